@@ -11,11 +11,14 @@
  * These parts share `MirrorState` and queue work for each other there. `step` processes the queues
  * until they are empty, so all invariants apply after each step.
  */
+
+import type { RegionNews } from '../dirty-log/dirty-log.ts';
 import { invariant } from '../invariant.ts';
 import { CheckPath } from './check-path.ts';
 import type { Effect, PersistentState } from './effect.ts';
 import { FlushPath } from './flush-path.ts';
 import type { AdminRequest, Input, IoOutcome, LegChange, RequestId } from './input.ts';
+import { NO_LEGS, without } from './leg-mask.ts';
 import { LogPath } from './log-path.ts';
 import { LostDataPath } from './lost-data-path.ts';
 import type { EngineOptions } from './mirror-state.ts';
@@ -24,6 +27,7 @@ import { ReadBalancer } from './read/read-balancer.ts';
 import type { LegRead } from './read/read-path.ts';
 import { ReadPath } from './read/read-path.ts';
 import { ReadRepair } from './read/read-repair.ts';
+import { LogClaims } from './recovery/log-claims.ts';
 import { RecoveryMonitor, RecoveryPath } from './recovery/recovery-path.ts';
 import { RecoveryScheduler } from './recovery/recovery-scheduler.ts';
 import { SlotTable } from './slot-table.ts';
@@ -60,7 +64,8 @@ export class Engine {
     );
     this.#sweep = new SweepPath(this.state, this.#flushes, this.#stateWriter, this.#log);
     const scheduler = new RecoveryScheduler();
-    this.recovery = new RecoveryPath(this.state, scheduler, options.recoveriesMax);
+    const claims = new LogClaims(this.state, this.#flushes);
+    this.recovery = new RecoveryPath(this.state, scheduler, claims, options.recoveriesMax);
     this.#recoveryMonitor = new RecoveryMonitor(this.state, this.recovery);
     this.check = new CheckPath(this.state, this.recovery, this.#log, this.#stateWriter);
     const add = (operation: LegRead | LegWrite) => this.#operations.put(operation);
@@ -124,15 +129,14 @@ export class Engine {
         this.#log.writeEnded(input.outcome);
         break;
       case 'logNews':
-        this.state.learn(input.news);
-        this.#log.continueWrites();
-        this.recovery.searchSoon();
+        this.#learn(input.news);
         break;
       case 'stateWritten':
         this.#stateWriter.writeEnded(input.outcome === 'ok');
         break;
       case 'copyEnded':
         this.recovery.copyEnded(input.region, input.readFailed, input.failedTargets);
+        if (this.state.log.type === 'shared' && !input.readFailed) this.#recordCopy();
         this.#writes.answerUnblocked();
         break;
       case 'legOffline':
@@ -152,6 +156,23 @@ export class Engine {
     }
   }
 
+  /** Other nodes may make the target of a copy the primary once it has been flushed, not before. */
+  #recordCopy(): void {
+    this.#stateWriter.writeSoon();
+    this.#sweep.flushSoon();
+  }
+
+  #learn(news: readonly RegionNews[]): void {
+    const { syncMap } = this.state;
+    const before = syncMap.incompleteLegs;
+    this.state.learn(news);
+    this.#log.continueWrites();
+    for (const { region } of news) this.recovery.learn(region);
+    if (without(before, syncMap.incompleteLegs) === NO_LEGS) return;
+    this.#recordCopy();
+    this.state.reportIfInSync();
+  }
+
   #legChanged(change: LegChange): void {
     const { leg } = change;
     switch (change.kind) {
@@ -162,6 +183,7 @@ export class Engine {
         this.state.setLegOnline(leg);
         this.recovery.retryFailed();
         this.#repair.legOnline(leg);
+        if (this.state.log.type === 'shared') this.#sweep.flushSoon();
         break;
       case 'legLostData':
         this.#lostData.legLostData(leg);
@@ -255,17 +277,24 @@ export class Engine {
     state.replaceOfflinePrimary();
     this.#lostData.advance();
     this.check.advance();
+    do {
+      this.#beginReleasedWrites();
+      this.recovery.startCopies();
+    } while (state.releasedWrites.length > 0);
+    this.#recoveryMonitor.update();
+    this.#stateWriter.startWrite();
+    this.#log.startWrite();
+    if (this.#stopPhase !== 'none') this.#advanceStop();
+  }
+
+  #beginReleasedWrites(): void {
+    const { state } = this;
     while (state.releasedWrites.length > 0) {
       const released = state.releasedWrites;
       state.releasedWrites = [];
       for (const piece of released) this.#writes.beginPiece(piece);
       this.check.advance();
     }
-    this.recovery.startCopies();
-    this.#recoveryMonitor.update();
-    this.#stateWriter.startWrite();
-    this.#log.startWrite();
-    if (this.#stopPhase !== 'none') this.#advanceStop();
   }
 
   /** Each phase begins when the operations of the previous one have ended. */

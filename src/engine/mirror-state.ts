@@ -171,6 +171,13 @@ export class MirrorState {
     }
   }
 
+  /** Called when regions have been recovered. */
+  reportIfInSync(): void {
+    if (this.syncMap.inSyncCount !== this.syncMap.regionCount) return;
+    this.legs.resetErrors();
+    this.emit({ kind: 'event', event: { event: 'inSync' } });
+  }
+
   /** Counts the region as written now, so that the next sweep flushes the legs and clears it. */
   countAsWritten(region: RegionIndex): void {
     this.regionHash.beginWrite(region);

@@ -24,6 +24,10 @@ export class SlotTable<Item> {
     return item;
   }
 
+  values(): Item[] {
+    return this.#items.filter((item) => item !== undefined);
+  }
+
   take(slot: number): Item {
     const item = this.at(slot);
     this.#items[slot] = undefined;

@@ -31,6 +31,7 @@ export class SweepPath {
   readonly #stateWriter: StateWriter;
   readonly #log: LogPath;
   #isSweeping = false;
+  #isFlushDue = false;
   #nextAt = 0;
 
   constructor(state: MirrorState, flushes: FlushPath, stateWriter: StateWriter, log: LogPath) {
@@ -45,7 +46,12 @@ export class SweepPath {
     if (this.#isSweeping || now < this.#nextAt || this.#log.rejectsMarks) return;
     this.#nextAt = now + INTERVAL;
     const regions = regionHash.beginSweep(regionHash.trackedCount > TRACKED_MAX ? now : now - IDLE);
-    if (regions.length > 0) this.#sweep(regions, () => {});
+    if (regions.length > 0 || this.#isFlushDue) this.#sweep(regions, () => {});
+  }
+
+  /** The next sweep flushes the legs even if all regions are still being written. */
+  flushSoon(): void {
+    this.#isFlushDue = true;
   }
 
   /** Sweeps all regions without writes in flight. Flushes the legs even if there are none. */
@@ -55,6 +61,7 @@ export class SweepPath {
 
   #sweep(regions: readonly RegionIndex[], ended: () => void): void {
     this.#isSweeping = true;
+    this.#isFlushDue = false;
     const began = this.#state.now;
     this.#flushes.flush((outcome) => {
       const { now } = this.#state;

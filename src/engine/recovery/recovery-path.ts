@@ -5,12 +5,12 @@
  *                       │ a write fails on a leg   │ copy fails
  *                       └──────────────────────────┴───▶ nosync, tried again later
  *
- * If several nodes share the log, it must grant a region before it is copied. If it refuses, because
- * another node has marked the region, the region is tried again later.
+ * If several nodes share the log, it must grant a region before it is copied (log-claims.ts).
  *
  * The number of regions in the states quiescing and recovering is limited, and lower while clients
  * are active.
  */
+
 import { invariant } from '../../invariant.ts';
 import type { Throttle } from '../../state/schema/throttle.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
@@ -27,6 +27,7 @@ import {
 } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
 import { RESUMED_EPOCH } from '../mirror-state.ts';
+import type { LogClaims } from './log-claims.ts';
 import { RecoveryProgress } from './recovery-progress.ts';
 import type { RecoveryScheduler } from './recovery-scheduler.ts';
 import { RecoveryThrottle } from './recovery-throttle.ts';
@@ -54,6 +55,7 @@ export class RecoveryPath {
   readonly progress = new RecoveryProgress();
   readonly #state: MirrorState;
   readonly #scheduler: RecoveryScheduler;
+  readonly #claims: LogClaims;
   readonly #adminThrottle = new RecoveryThrottle();
   readonly #clientThrottle = new RecoveryThrottle(CLIENT_BURST);
   readonly #recoveriesMax: number;
@@ -65,9 +67,15 @@ export class RecoveryPath {
   /** Regions may have become recoverable since the last search. */
   #isSearchDue = true;
 
-  constructor(state: MirrorState, scheduler: RecoveryScheduler, recoveriesMax: number) {
+  constructor(
+    state: MirrorState,
+    scheduler: RecoveryScheduler,
+    claims: LogClaims,
+    recoveriesMax: number,
+  ) {
     this.#state = state;
     this.#scheduler = scheduler;
+    this.#claims = claims;
     this.#recoveriesMax = recoveriesMax;
     this.#clientThrottle.setLimit(CLIENT_LIMIT, Number.NEGATIVE_INFINITY);
   }
@@ -120,9 +128,18 @@ export class RecoveryPath {
     this.#scheduler.clearFailures();
   }
 
-  /** Regions may have become recoverable. */
-  searchSoon(): void {
+  /** Other nodes have changed or claimed the region. */
+  learn(region: RegionIndex): void {
+    const { syncMap, regionHash, log, now } = this.#state;
     this.#isSearchDue = true;
+    if (!syncMap.isRecoverable(region)) {
+      this.#scheduler.recordSuccess(region);
+      return;
+    }
+    const isWritten = regionHash.writtenAt(region) !== null;
+    if (log.admits(region) || !isWritten || this.#isPaused || !this.#isFree(region)) return;
+    if (this.#scheduler.hasJustFailed(region, now)) return;
+    if (regionHash.claim(region)) this.#ungranted.add(region);
   }
 
   setThrottle(throttle: Throttle): void {
@@ -160,7 +177,7 @@ export class RecoveryPath {
   }
 
   #claimInLog(region: RegionIndex): void {
-    const verdict = this.#state.log.claim(region);
+    const verdict = this.#claims.claim(region);
     if (verdict === 'later') {
       this.#ungranted.add(region);
       return;
@@ -169,7 +186,9 @@ export class RecoveryPath {
     if (verdict === 'yes') {
       this.#copy(region, NO_LEGS);
     } else {
-      this.#scheduler.recordFailure(region, this.#state.now);
+      const { syncMap, now } = this.#state;
+      if (syncMap.isRecoverable(region)) this.#scheduler.recordFailure(region, now);
+      this.#isSearchDue = true;
       this.#complete(region, NO_LEGS, NO_LEGS);
     }
   }
@@ -228,10 +247,7 @@ export class RecoveryPath {
     }
     const released = regionHash.endCopy(region, isInSync ? 'copySucceeds' : 'copyFails');
     this.#state.releasedWrites.push(...released);
-    if (isInSync && syncMap.inSyncCount === syncMap.regionCount) {
-      legs.resetErrors();
-      this.#state.emit({ kind: 'event', event: { event: 'inSync' } });
-    }
+    if (recovered !== NO_LEGS) this.#state.reportIfInSync();
   }
 
   /** Starts a copy. Completes without one if legs went offline since the region was claimed. */
@@ -281,10 +297,13 @@ export class RecoveryPath {
     return this.#state.now - this.#lastClientRequest < CLIENT_WINDOW;
   }
 
+  #isFree(region: RegionIndex): boolean {
+    return !this.#state.regionHash.delaysWrites(region) && this.#state.hasSafeMark(region);
+  }
+
   #nextRegion(): RegionIndex | null {
-    const { syncMap, regionHash, now } = this.#state;
-    const isFree = (region: RegionIndex) =>
-      !regionHash.delaysWrites(region) && this.#state.hasSafeMark(region);
+    const { syncMap, log, now } = this.#state;
+    const isFree = (region: RegionIndex) => this.#isFree(region) && log.admits(region);
     const canClaim = (region: RegionIndex) => syncMap.isRecoverable(region) && isFree(region);
     return this.#scheduler.next(now, canClaim, (from) => {
       let region = syncMap.nextRecoverable(from);
@@ -306,6 +325,7 @@ export class RecoveryMonitor {
   #hasStarted = false;
   #isStalled = false;
   #recoveredBytes = 0;
+  #regionsLeft = 0;
   #lastProgress = 0;
 
   constructor(state: MirrorState, recovery: RecoveryPath) {
@@ -330,7 +350,10 @@ export class RecoveryMonitor {
       this.#recordProgress(progress.recoveredBytes);
       this.#emit('recoveryStarted');
     }
-    if (progress.recoveredBytes !== this.#recoveredBytes) {
+    // Other nodes may copy instead of this one.
+    const hasFewer = syncMap.recoverableCount < this.#regionsLeft;
+    this.#regionsLeft = syncMap.recoverableCount;
+    if (progress.recoveredBytes !== this.#recoveredBytes || hasFewer) {
       this.#recordProgress(progress.recoveredBytes);
     }
     if (!this.#hasStarted || this.#isStalled || now - this.#lastProgress < STALL_AFTER) return;

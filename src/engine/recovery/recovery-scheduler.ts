@@ -41,6 +41,12 @@ export class RecoveryScheduler {
     this.#failed.set(region, { retryAt: now + wait, wait });
   }
 
+  /** True for half of the shortest time between two attempts. */
+  hasJustFailed(region: RegionIndex, now: number): boolean {
+    const failure = this.#failed.get(region);
+    return failure !== undefined && now < failure.retryAt - failure.wait + FIRST_RETRY_AFTER / 2;
+  }
+
   recordSuccess(region: RegionIndex): void {
     this.#failed.delete(region);
     this.#prioritized.delete(region);

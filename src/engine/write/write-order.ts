@@ -33,7 +33,7 @@ export interface OrderedWrite<Write> {
 }
 
 export class WriteOrder<Write extends OrderedWrite<Write>> {
-  readonly #buckets: readonly Write[][] = Array.from({ length: BUCKETS }, () => []);
+  readonly #buckets: readonly Write[][] = new Array(BUCKETS).fill(null).map(() => []);
   readonly #blockBytes: number;
 
   /**
