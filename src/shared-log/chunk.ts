@@ -4,13 +4,16 @@
  *
  *   table               the definition of the mirror, its legs and the number of regions
  *   primary             the leg that is read, and from which recovery copies
- *   sess/NODE           a node that uses the mirror; leased. Its create revision is the token T
+ *   sess/NODE           a node that uses the mirror; leased. Its revision is the token T
  *   alone               exists while a node uses the mirror exclusively; leased
  *   seq/NODE.T          number of transactions of the node, compared and written by each of them
  *   mark/CHUNK/NODE.T   regions that the node may be writing
  *   debt/LEG/NODE.T     the leg may lack acknowledged writes where the node has marks
  *   chunk/CHUNK         claims; for each leg the regions that are missing there; torn regions
  *   lacks/LEG/CHUNK     exists if regions of the chunk are missing on the leg
+ *   lacks/LEG/from      all regions from this one on are missing on the leg (table-change.ts)
+ *   former/LEG          the leg was the primary, and nodes may still read it
+ *   loss                written when the primary has lost writes that no other leg had
  *   life/LEG            changes when unflushed writes of the leg may have been lost
  *   seen/LEG            the leg has cut off all nodes whose session had ended at this revision
  *
@@ -48,8 +51,8 @@ export class Chunk {
   /** `value` is null if the key does not exist: all regions are equal on all legs. */
   static parse(number: number, value: string | null, { legs, regionCount }: ChunkTable): Chunk {
     const first = number * CHUNK_REGIONS;
-    const flags = new Uint16Array(Math.min(CHUNK_REGIONS, regionCount - first));
-    const claims = new Map<RegionIndex, string>();
+    // A mirror that was shrunk may have chunks beyond its end.
+    const flags = new Uint16Array(Math.max(0, Math.min(CHUNK_REGIONS, regionCount - first)));
     const stored: StoredChunk = value === null ? {} : JSON.parse(value);
     const setFlag = (list: string | undefined, flag: number) => {
       for (const region of parseRegions(list ?? '')) {
@@ -58,10 +61,12 @@ export class Chunk {
     };
     for (const [leg, id] of legs.entries()) setFlag(stored.missing?.[id], 2 ** leg);
     setFlag(stored.torn, TORN);
-    for (const [owner, list] of Object.entries(stored.claims ?? {})) {
-      for (const region of parseRegions(list)) claims.set(region, owner);
-    }
-    return new Chunk(first, flags, claims);
+    return new Chunk(first, flags, new Map(claimsOf(stored)));
+  }
+
+  /** The claims alone, which takes no time for each region. */
+  static claimsIn(value: string): [RegionIndex, string][] {
+    return claimsOf(JSON.parse(value));
   }
 
   copy(): Chunk {
@@ -118,6 +123,11 @@ export class Chunk {
     this.#flags[region - this.#first] = this.#flagsOf(region) | legs;
   }
 
+  /** All regions of the chunk from `first` on are missing on `legs`. */
+  addMissingFrom(first: number, legs: number): void {
+    for (const region of this.#regions((_, one) => one >= first)) this.addMissing(region, legs);
+  }
+
   addTorn(region: RegionIndex): void {
     this.addMissing(region, TORN);
   }
@@ -149,9 +159,9 @@ export class Chunk {
 
   #regions(isSelected: (flags: number, region: RegionIndex) => boolean): RegionIndex[] {
     const regions: RegionIndex[] = [];
-    for (const [index, flags] of this.#flags.entries()) {
+    for (let index = 0; index < this.#flags.length; index += 1) {
       const region = (this.#first + index) as RegionIndex;
-      if (isSelected(flags, region)) regions.push(region);
+      if (isSelected(this.#flags[index] ?? 0, region)) regions.push(region);
     }
     return regions;
   }
@@ -161,6 +171,12 @@ interface StoredChunk {
   readonly claims?: Readonly<Record<string, string>> | undefined;
   readonly missing?: Readonly<Record<string, string>> | undefined;
   readonly torn?: string | undefined;
+}
+
+function claimsOf({ claims = {} }: StoredChunk): [RegionIndex, string][] {
+  return Object.entries(claims).flatMap(([owner, list]) =>
+    parseRegions(list).map((region): [RegionIndex, string] => [region, owner]),
+  );
 }
 
 const regionOf = ([region]: [RegionIndex, string]): RegionIndex => region;
@@ -188,7 +204,8 @@ export function formatRegions(regions: Iterable<RegionIndex>): string {
 export function parseRegions(list: string): RegionIndex[] {
   const regions: RegionIndex[] = [];
   for (const run of list === '' ? [] : list.split(',')) {
-    const [first = 0, last = first] = run.split('-').map(Number);
+    const first = Number.parseInt(run, 10);
+    const last = Number(run.slice(run.indexOf('-') + 1));
     for (let region = first; region <= last; region += 1) regions.push(region as RegionIndex);
   }
   return regions;

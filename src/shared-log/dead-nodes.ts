@@ -11,8 +11,8 @@ import { maskOf, NO_LEGS, union } from '../engine/leg-mask.ts';
 import type { LegIndex } from '../units.ts';
 import { parseRegions } from './chunk.ts';
 import type { NodeSession } from './node-session.ts';
-import type { Answer, Entry, Progress } from './transaction.ts';
-import { all, ask, find, key } from './transaction.ts';
+import type { Answer, Progress } from './transaction.ts';
+import { all, ask, find, findAll, key, ownerOfSession, partOf } from './transaction.ts';
 
 /** A leg that writes no `seen` for so long serves no node whose session has ended (leg-fence.ts). */
 export const SILENCE = 5_500;
@@ -31,25 +31,25 @@ export class DeadNodes {
     this.#session = session;
   }
 
-  /** Buries all dead nodes. */
-  *buryAll(): Progress<void> {
+  /** Removes all dead nodes. */
+  *removeAll(): Progress<void> {
     for (;;) {
-      const left = yield* this.bury();
+      const left = yield* this.removeCutOff();
       const [next] = left;
       if (next === undefined) return;
       yield* this.#session.waitFor(next);
     }
   }
 
-  /** Buries the dead nodes that all legs have cut off, and returns the others. */
-  *bury(): Progress<string[]> {
+  /** Removes the dead nodes that all legs have cut off, and returns the others. */
+  *removeCutOff(): Progress<string[]> {
     const look = yield* ask({ reads: [all('seq/'), all('sess/'), all('seen/')] });
     const dead = deadOwners(look);
     if (dead.includes(this.#session.owner)) yield* this.#session.stop('sessionLost');
     for (const owner of this.#deaths.keys()) if (!dead.includes(owner)) this.#deaths.delete(owner);
     const left: string[] = [];
     for (const owner of dead) {
-      if (this.#isCutOff(owner, look)) yield* this.#bury(owner);
+      if (this.#isCutOff(owner, look)) yield* this.#remove(owner);
       else left.push(owner);
     }
     return left;
@@ -64,7 +64,7 @@ export class DeadNodes {
     return legs.every((leg) => seenBy(leg) >= death.revision);
   }
 
-  *#bury(owner: string): Progress<void> {
+  *#remove(owner: string): Progress<void> {
     const { legs, view } = this.#session;
     const look = yield* ask({ reads: [all('mark/'), all('debt/'), all('chunk/')] });
     view.learn(look, [all('chunk/')]);
@@ -77,14 +77,14 @@ export class DeadNodes {
       .filter((entry) => entry.key.startsWith('mark/') && entry.key.endsWith(`/${owner}`))
       .map((entry) => Number(partOf(entry)));
     for (const number of new Set([...marked, ...view.chunksClaimedBy(owner)])) {
-      yield* this.#buryChunk(number, owner, indebted);
+      yield* this.#removeFromChunk(number, owner, indebted);
     }
     const debts = legs.map((leg) => key(`debt/${leg}/${owner}`));
-    yield* this.#session.commit({ deletes: [key(`seq/${owner}`), ...debts] });
+    yield* this.#session.commitSurely(() => ({ deletes: [key(`seq/${owner}`), ...debts] }));
   }
 
   /** `indebted`: legs on which acknowledged writes of the node may be missing. */
-  *#buryChunk(number: number, owner: string, indebted: LegMask): Progress<void> {
+  *#removeFromChunk(number: number, owner: string, indebted: LegMask): Progress<void> {
     const { view } = this.#session;
     const mark = key(`mark/${number}/${owner}`);
     const reads = [mark, key(`chunk/${number}`)];
@@ -105,13 +105,10 @@ export class DeadNodes {
   }
 }
 
-const partOf = (entry: Entry): string => entry.key.split('/')[1] ?? '';
-
-/** Nodes whose session has ended, and whose marks have not. */
-function deadOwners(look: Answer): string[] {
-  const ofKind = (kind: string) => look.entries.filter((entry) => entry.key.startsWith(kind));
-  const alive = ofKind('sess/').map((entry) => `${partOf(entry)}.${entry.createRevision}`);
-  return ofKind('seq/')
+/** Nodes whose session has ended, and whose marks have not. `look` has read `sess/` and `seq/`. */
+export function deadOwners(look: Answer): string[] {
+  const alive = findAll(look, 'sess/').map(ownerOfSession);
+  return findAll(look, 'seq/')
     .map(partOf)
     .filter((owner) => !alive.includes(owner));
 }

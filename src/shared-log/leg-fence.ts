@@ -10,7 +10,7 @@
  * - a node is served only for `VALID_FOR` after the beginning of the last complete look, so a leg that
  *   writes no `seen` for longer than that serves no dead node;
  * - when the leg may have lost unflushed writes (another life), all regions that were marked or torn
- *   are missing on it before it serves anybody. If it was the primary, another leg becomes the primary
+ *   are missing on it before it serves a node. If it was the primary, another leg becomes the primary
  *   first;
  * - an etcd that was set back, for example restored from a snapshot, has lost marks. The leg remembers
  *   what it has written to `seen`, and serves no node if it finds an older value there.
@@ -19,8 +19,20 @@ import type { RegionIndex } from '../units.ts';
 import { Chunk, parseRegions } from './chunk.ts';
 import type { StoredTable } from './log-view.ts';
 import type { StoredPrimary } from './node-session.ts';
-import type { Answer, Entry, Progress, Put, Transaction } from './transaction.ts';
-import { all, ask, find, isMissing, isUnchanged, key, TransactionSequence } from './transaction.ts';
+import type { Answer, Compare, Entry, Progress, Put, Transaction } from './transaction.ts';
+import {
+  all,
+  ask,
+  find,
+  findAll,
+  isComplete,
+  isMissing,
+  isUnchanged,
+  key,
+  ownerOfSession,
+  partOf,
+  TransactionSequence,
+} from './transaction.ts';
 
 const VALID_FOR = 5_000;
 const LOOK_INTERVAL = 1_000;
@@ -39,16 +51,14 @@ export class LegFence {
   readonly #sequence = new TransactionSequence(this.#run());
   #now = 0;
   #members: ReadonlySet<string> = new Set();
-  /**
-   * The leg may be read: it is the primary, or only one node uses the mirror, which knows if this leg
-   * has lost data.
-   */
-  #isReadable = false;
+  /** Nodes that may wrongly regard this leg as the primary. */
+  #outdated: ReadonlySet<string> = new Set();
   /** The beginning of the last complete look. */
   #lookedAt = Number.NEGATIVE_INFINITY;
   #isLookWanted = false;
   #isCutOff = false;
   #seen: number;
+  #primary: string | null = null;
   #isSetBack = false;
 
   constructor(options: LegFenceOptions) {
@@ -59,6 +69,11 @@ export class LegFence {
   /** The revision of the last complete look; the caller keeps it. */
   get seen(): number {
     return this.#seen;
+  }
+
+  /** The primary at that revision; null before the first look. */
+  get primary(): string | null {
+    return this.#primary;
   }
 
   /** The log has lost changes. Only the administrator can say which leg is right. */
@@ -98,9 +113,9 @@ export class LegFence {
     return isValid && this.#members.has(owner);
   }
 
-  /** The same for a read. If several nodes use the mirror, only the primary has all their writes. */
+  /** The same for a read. Only the primary has all writes, so the node must know which leg that is. */
   admitsRead(owner: string, now: number): boolean {
-    return this.#isReadable && this.admits(owner, now);
+    return !this.#outdated.has(owner) && this.admits(owner, now);
   }
 
   *#run(): Progress<never> {
@@ -121,32 +136,26 @@ export class LegFence {
   *#look(): Progress<void> {
     const beganAt = this.#now;
     const seen = `seen/${this.#options.leg}`;
-    const sessionKeys = [all('sess/'), key('alone'), all('seq/')];
-    const look = yield* ask({ reads: [...sessionKeys, key('primary'), key(seen)] });
+    const look = yield* ask({ reads: [all('sess/'), all('seq/'), key('primary'), key(seen)] });
     const primary = find(look, 'primary');
     // The mirror was removed.
     if (primary === undefined) return;
     this.#compareSeen(look);
     const stored: StoredPrimary = JSON.parse(primary.value);
-    const sessions = look.entries.filter((entry) => entry.key.startsWith('sess/'));
-    this.#members = new Set(sessions.map((entry) => `${partOf(entry)}.${entry.createRevision}`));
+    this.#members = new Set(findAll(look, 'sess/').map(ownerOfSession));
     // Each transaction of a node proves that it knows the primary.
-    const knowsLoss = [...this.#members].every(
-      (owner) => (find(look, `seq/${owner}`)?.modRevision ?? 0) > primary.modRevision,
-    );
-    const isComplete = stored.replaces !== this.#options.leg || knowsLoss;
-    const isAlone = find(look, 'alone') !== undefined;
-    this.#isReadable = stored.leg === this.#options.leg || (isAlone && isComplete);
+    const outdated = findAll(look, 'seq/').filter((seq) => seq.modRevision < primary.modRevision);
+    this.#outdated = new Set(stored.leg === this.#options.leg ? [] : outdated.map(partOf));
     this.#isCutOff = false;
     while (!this.#isCutOff) yield null;
-    const before = find(look, seen);
     const { isCommitted } = yield* ask({
-      compares: [before === undefined ? isMissing(key(seen)) : isUnchanged(before)],
+      compares: [isAsIn(look, seen)],
       puts: [{ key: seen, value: String(look.revision) }],
     });
     // Otherwise an earlier attempt was committed; the next look finds its value.
     if (!isCommitted) return;
     this.#seen = look.revision;
+    this.#primary = stored.leg;
     this.#lookedAt = beganAt;
   }
 
@@ -169,33 +178,37 @@ export class LegFence {
     if (find(look, lifeKey)?.value === life) return true;
     const stored: StoredTable = JSON.parse(table.value);
     const open = openRegions(look, stored);
+    // A transaction that etcd processes late must have no effect once the life is recorded.
+    const compares = ['primary', 'table', lifeKey].map((name) => isAsIn(look, name));
     const newLife = { key: lifeKey, value: life };
     // Until its life is recorded, the leg cannot become the primary.
     const debt = { key: `debt/${leg}/restart`, value: '' };
     const { leg: current }: StoredPrimary = JSON.parse(primary.value);
     if (current === leg && open.size > 0) {
-      if (yield* this.#handOver(stored.legs, primary, debt)) return false;
+      if (yield* this.#handOver(stored.legs, compares, debt)) return false;
       // No leg is complete: what was not flushed is lost.
       const lost: StoredPrimary = { leg, hasLostData: true };
-      const puts = [newLife, { key: 'primary', value: JSON.stringify(lost) }];
-      return (yield* ask({ compares: [isUnchanged(primary)], puts })).isCommitted;
+      const puts = [
+        newLife,
+        { key: 'primary', value: JSON.stringify(lost) },
+        { key: 'loss', value: leg },
+      ];
+      return (yield* ask({ compares, puts, deletes: [key(debt.key)] })).isCommitted;
     }
-    const indebted = yield* ask({ compares: [isUnchanged(primary)], puts: [debt] });
+    const indebted = yield* ask({ compares, puts: [debt] });
     if (!indebted.isCommitted) return false;
     for (const [number, regions] of open) {
       if (!(yield* this.#addMissing(look, number, regions, stored))) return false;
     }
-    const compares = [isUnchanged(primary), isUnchanged(table)];
     return (yield* ask({ compares, puts: [newLife], deletes: [key(debt.key)] })).isCommitted;
   }
 
   /** Makes a leg the primary that has all acknowledged writes. Returns false if there is none. */
-  *#handOver(legs: readonly string[], primary: Entry, debt: Put): Progress<boolean> {
+  *#handOver(legs: readonly string[], compares: readonly Compare[], debt: Put): Progress<boolean> {
     for (const leg of legs.filter((one) => one !== this.#options.leg)) {
-      const stored: StoredPrimary = { leg, replaces: this.#options.leg };
-      const isComplete = [isMissing(all(`lacks/${leg}/`)), isMissing(all(`debt/${leg}/`))];
+      const stored: StoredPrimary = { leg };
       const { isCommitted } = yield* ask({
-        compares: [isUnchanged(primary), ...isComplete],
+        compares: [...compares, ...isComplete(leg)],
         puts: [{ key: 'primary', value: JSON.stringify(stored) }, debt],
       });
       if (isCommitted) return true;
@@ -215,7 +228,7 @@ export class LegFence {
     for (const region of regions) chunk.addMissing(region, 2 ** table.legs.indexOf(leg));
     const name = `chunk/${number}`;
     const { isCommitted } = yield* ask({
-      compares: [entry === undefined ? isMissing(key(name)) : isUnchanged(entry)],
+      compares: ['table', `life/${leg}`, name].map((one) => isAsIn(look, one)),
       puts: [
         { key: name, value: chunk.format(table.legs) },
         { key: `lacks/${leg}/${number}`, value: '' },
@@ -225,12 +238,15 @@ export class LegFence {
   }
 }
 
+function isAsIn(look: Answer, name: string): Compare {
+  const entry = find(look, name);
+  return entry === undefined ? isMissing(key(name)) : isUnchanged(entry);
+}
+
 function hasLeg({ value }: Entry, leg: string): boolean {
   const { legs }: StoredTable = JSON.parse(value);
   return legs.includes(leg);
 }
-
-const partOf = ({ key: name }: Entry): string => name.split('/')[1] ?? '';
 
 /** For each chunk: the regions that any node has marked, and torn ones. */
 function openRegions(look: Answer, table: StoredTable): Map<number, Set<RegionIndex>> {

@@ -3,7 +3,7 @@
  * log, and writes what the engine decides. It performs no I/O: the caller commits the transactions from
  * `take` and passes the answers to `ended`. It may commit them twice, and late (node-session.ts).
  *
- *   join ─▶ bury dead nodes ─▶ load ─▶ ready: write log and state ─▶ ended
+ *   join ─▶ remove dead nodes ─▶ load ─▶ ready: write log and state ─▶ ended
  *            wait until all legs have cut them off
  *
  * An engine is a cache of the log. When the log contradicts it (the session has ended, the table or
@@ -13,47 +13,47 @@
  * shares the mirror does not move the primary while its engine runs: when an operation fails on the
  * primary, the engine does not learn of that, and the next client replaces the primary.
  */
+
 import type { LogWrite, RegionNews } from '../dirty-log/dirty-log.ts';
 import type { Effect, PersistentState } from '../engine/effect.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { Input } from '../engine/input.ts';
 import type { LegMask } from '../engine/leg-mask.ts';
-import { has, NO_LEGS, union } from '../engine/leg-mask.ts';
+import { has, NO_LEGS } from '../engine/leg-mask.ts';
 import { SyncMap } from '../engine/region/sync-map.ts';
 import { invariant } from '../invariant.ts';
 import type { LegIndex, RegionCount, RegionIndex } from '../units.ts';
 import { chunkOf } from './chunk.ts';
 import { DeadNodes } from './dead-nodes.ts';
+import type { StoredTable } from './log-view.ts';
 import { LogWriter, regionsOf } from './log-writer.ts';
 import type { EndReason, SessionOptions } from './node-session.ts';
 import { NodeSession } from './node-session.ts';
 import type { RegionFact } from './shared-log.ts';
 import { SharedLog } from './shared-log.ts';
 import { StateRecord } from './state-record.ts';
-import type { Answer, Change, KeyRange, Progress, Transaction } from './transaction.ts';
-import { all, key, TransactionSequence } from './transaction.ts';
+import { recordAddedRegions } from './table-change.ts';
+import type { Answer, Change, Progress, Transaction } from './transaction.ts';
+import { find, findAll, TransactionSequence } from './transaction.ts';
 
 export interface LogContents {
-  readonly definition: string;
-  readonly legs: readonly string[];
+  /** From it, a client in another thread continues the session with the same contents. */
+  readonly snapshot: Answer;
   readonly primary: LegIndex;
   /** The primary has lost data, and no other leg was complete. */
   readonly hasLostPrimary: boolean;
+  /** The revision at which that happened last; 0: never. */
+  readonly lossRevision: number;
   readonly log: SharedLog;
   /** `memory`: as for `SyncMap`. */
   readonly createSyncMap: (memory?: Uint16Array) => SyncMap;
 }
 
-/** The keys that the caller watches, from `LogClient.watchFrom` on. */
-export const WATCHED: readonly KeyRange[] = [
-  all('chunk/'),
-  all('sess/'),
-  key('table'),
-  key('primary'),
-];
+/** True for the keys that the caller watches, from `LogClient.watchFrom` on. */
+export const isWatched = ({ key }: Change): boolean => /^(chunk\/|sess\/|table|primary)/.test(key);
 
 /** How often a node looks for others that have died. */
-const BURY_INTERVAL = 1_000;
+const DEAD_NODES_INTERVAL = 1_000;
 
 export class LogClient {
   readonly #session: NodeSession;
@@ -62,21 +62,24 @@ export class LogClient {
   readonly #state: StateRecord;
   readonly #sequence = new TransactionSequence(this.#run());
   #contents: LogContents | null = null;
-  #watchFrom = 0;
+  /** The engine regards its first state as durable, so that is written before its first change. */
+  #firstDebts = NO_LEGS;
   #engine: Pick<Engine, 'persistentState'> | null = null;
   #inputs: Input[] = [];
   /** Effects of the engine that have not ended. */
   #logWrite: LogWrite | null = null;
   #stateWrite: PersistentState | null = null;
-  #unusableLegs: readonly string[] | null = null;
+  #unusableLegs: readonly string[] = [];
   #isLeaving = false;
-  #buryAt = 0;
+  #deadNodesAt = 0;
 
-  constructor(options: SessionOptions) {
+  /** `snapshot`: of a client of the same session that has not started an engine. */
+  constructor(options: SessionOptions, snapshot?: Answer) {
     this.#session = new NodeSession(options);
     this.#deadNodes = new DeadNodes(this.#session);
     this.#writer = new LogWriter(this.#session);
     this.#state = new StateRecord(this.#session);
+    if (snapshot !== undefined) this.#continueFrom(snapshot);
   }
 
   get phase(): 'joining' | 'ready' | 'ended' {
@@ -98,6 +101,11 @@ export class LogClient {
     return this.#session.owner;
   }
 
+  /** Null until the session is open. */
+  get table(): StoredTable | null {
+    return this.#session.isJoined ? this.#session.view.table : null;
+  }
+
   /** Available once ready. */
   get contents(): LogContents {
     invariant(this.#contents !== null, 'the shared log is not loaded');
@@ -105,7 +113,7 @@ export class LogClient {
   }
 
   get watchFrom(): number {
-    return this.#watchFrom;
+    return this.contents.snapshot.revision + 1;
   }
 
   /** Returns the next transaction; null if there is none or one is in flight. */
@@ -121,10 +129,10 @@ export class LogClient {
     return this.#takeInputs();
   }
 
-  /** Processes the events of a watch of `WATCHED`. Returns inputs for the engine. */
+  /** Processes the events of the watch. Returns inputs for the engine. */
   changed(changes: readonly Change[]): Input[] {
     for (const change of changes) {
-      this.#session.changed(change, this.#stateWrite !== null);
+      this.#session.changed(change, this.#isMovingPrimary);
       const [kind, number] = change.key.split('/');
       if (kind !== 'chunk') continue;
       const { value, revision } = change;
@@ -133,9 +141,21 @@ export class LogClient {
     return this.#takeInputs();
   }
 
+  /** The watch may report a move of this node before the transaction is answered. */
+  get #isMovingPrimary(): boolean {
+    const primary = this.#engine?.persistentState.primary ?? this.#session.primary;
+    return this.#stateWrite !== null || primary !== this.#session.primary;
+  }
+
+  /** The caller has noticed that the session cannot continue. */
+  end(reason: EndReason): void {
+    this.#session.end(reason);
+  }
+
   /** `engine` was created from the contents. Returns inputs for it, with the changes since then. */
   start(engine: Pick<Engine, 'persistentState'>): Input[] {
     this.#engine = engine;
+    this.#firstDebts = engine.persistentState.missing;
     return this.#takeInputs();
   }
 
@@ -156,10 +176,11 @@ export class LogClient {
   }
 
   /**
-   * The primary cannot be used: makes another leg the primary that has all acknowledged writes and is
-   * not in `unusable`. Only before an engine uses the contents; they are loaded again.
+   * Loads the contents again, before an engine uses them. If the primary is in `unusable`, another
+   * leg that has all acknowledged writes replaces it first.
    */
-  replacePrimary(unusable: readonly string[]): void {
+  loadAgain(unusable: readonly string[]): void {
+    this.#session.view.isLoaded = false;
     this.#contents = null;
     this.#unusableLegs = unusable;
   }
@@ -170,42 +191,52 @@ export class LogClient {
   }
 
   *#run(): Progress<never> {
-    yield* this.#session.join();
-    yield* this.#deadNodes.buryAll();
-    yield* this.#load();
+    if (!this.#session.isJoined) {
+      yield* this.#session.join();
+      yield* this.#deadNodes.removeAll();
+      yield* recordAddedRegions(this.#session);
+    }
     for (;;) {
-      if (this.#unusableLegs !== null) yield* this.#replacePrimary(this.#unusableLegs);
-      else if (this.#stateWrite !== null && (yield* this.#writeState(this.#stateWrite))) continue;
-      else if (this.#logWrite !== null) yield* this.#writeLog(this.#logWrite);
+      if (this.#contents === null) yield* this.#load();
+      else if (this.#stateWrite !== null || this.#logWrite !== null) yield* this.#write();
       else if (this.#isLeaving) yield* this.#session.leave(this.#writer.hasMarks);
-      else yield* this.#buryOthers();
+      else yield* this.#removeDeadNodes();
     }
   }
 
-  *#buryOthers(): Progress<void> {
+  *#write(): Progress<void> {
+    if (this.#firstDebts !== NO_LEGS) yield* this.#state.writeDebts(this.#firstDebts);
+    this.#firstDebts = NO_LEGS;
+    if (this.#stateWrite !== null && (yield* this.#writeState(this.#stateWrite))) return;
+    if (this.#logWrite !== null) yield* this.#writeLog(this.#logWrite);
+  }
+
+  *#removeDeadNodes(): Progress<void> {
     const { mode, now } = this.#session;
-    if (mode !== 'shared' || now < this.#buryAt) {
+    if (mode !== 'shared' || this.#engine === null || now < this.#deadNodesAt) {
       yield null;
       return;
     }
-    this.#buryAt = now + BURY_INTERVAL;
-    yield* this.#deadNodes.bury();
-  }
-
-  *#replacePrimary(unusable: readonly string[]): Progress<void> {
-    this.#unusableLegs = null;
-    yield* this.#state.replacePrimary(unusable);
-    yield* this.#load();
+    this.#deadNodesAt = now + DEAD_NODES_INTERVAL;
+    yield* this.#deadNodes.removeCutOff();
   }
 
   *#load(): Progress<void> {
+    // The debts of a node that has died meanwhile would keep legs from becoming the primary.
+    if (this.#unusableLegs.length > 0) yield* this.#deadNodes.removeCutOff();
+    yield* this.#state.replacePrimary(this.#unusableLegs);
+    this.#unusableLegs = [];
+    const snapshot = yield* this.#session.readLog();
+    const [former] = this.#session.mode === 'shared' ? findAll(snapshot, 'former/') : [];
+    if (former === undefined) this.#continueFrom(snapshot);
+    else yield* this.#state.awaitFormerPrimary(former);
+  }
+
+  #continueFrom(snapshot: Answer): void {
     const session = this.#session;
-    const { revision } = yield* session.load([all('chunk/'), all('life/')]);
-    session.view.takeChanged();
-    this.#watchFrom = revision + 1;
-    const { definition, legs, regionCount } = session.view.table;
+    session.continueFrom(snapshot);
+    const { legs, regionCount } = session.view.table;
     const outOfSync = new Uint16Array(regionCount);
-    let incomplete = NO_LEGS;
     for (
       let region = 0 as RegionIndex;
       region < regionCount;
@@ -213,13 +244,11 @@ export class LogClient {
     ) {
       if (!session.view.hasChunk(chunkOf(region))) continue;
       outOfSync[region] = this.#factOf(region).outOfSync;
-      incomplete = union(incomplete, outOfSync[region] as LegMask);
     }
     const { primary, hasLostPrimary } = session;
-    // The engine relies on it that its state at the start is durable.
-    yield* this.#state.writeDebts(incomplete);
     this.#contents = {
-      ...{ definition, legs, primary, hasLostPrimary },
+      ...{ snapshot, primary, hasLostPrimary },
+      lossRevision: find(snapshot, 'loss')?.modRevision ?? 0,
       log: new SharedLog(outOfSync.slice()),
       createSyncMap: (memory) => createSyncMap(outOfSync, legs.length, memory),
     };

@@ -5,7 +5,7 @@ import type { LegIndex, RegionIndex } from '../units.ts';
 import { Chunk, chunkOf } from './chunk.ts';
 import type { RegionFact } from './shared-log.ts';
 import type { Answer, Entry, KeyRange, Transaction } from './transaction.ts';
-import { key } from './transaction.ts';
+import { key, partOf } from './transaction.ts';
 
 /** The value of the key `table`. */
 export interface StoredTable {
@@ -13,6 +13,10 @@ export interface StoredTable {
   /** The identifiers of the legs, without `/`, in the order of the engine. */
   readonly legs: readonly string[];
   readonly regionCount: number;
+  /** Changes when the log is reset, so that the legs forget the revisions that they have seen. */
+  readonly generation?: string;
+  /** What distinguishes it from the previous table, for the events of the nodes. */
+  readonly change?: string;
 }
 
 interface KnownChunk {
@@ -24,10 +28,10 @@ interface KnownChunk {
 
 export type Writes = Pick<Transaction, 'compares' | 'puts' | 'deletes'>;
 
-const partOf = (name: string): string => name.split('/')[1] ?? '';
-
 export class LogView {
   table: StoredTable = { definition: '', legs: [], regionCount: 0 };
+  /** The contents of an engine were taken from it, so later changes concern that engine. */
+  isLoaded = false;
   /** The revision of each leg's `life`. */
   readonly lives = new Map<string, number>();
   readonly #chunks = new Map<number, KnownChunk>();
@@ -66,8 +70,8 @@ export class LogView {
   learn({ entries, revision }: Answer, reads: readonly KeyRange[]): void {
     const found = new Map<number, Entry>();
     for (const entry of entries) {
-      if (entry.key.startsWith('life/')) this.lives.set(partOf(entry.key), entry.modRevision);
-      if (entry.key.startsWith('chunk/')) found.set(Number(partOf(entry.key)), entry);
+      if (entry.key.startsWith('life/')) this.lives.set(partOf(entry), entry.modRevision);
+      if (entry.key.startsWith('chunk/')) found.set(Number(partOf(entry)), entry);
     }
     for (const number of this.#numbersIn(reads, found)) {
       const { value = null, modRevision = 0 } = found.get(number) ?? {};
@@ -86,6 +90,7 @@ export class LogView {
     const before = this.chunk(number);
     const chunk = Chunk.parse(number, value, this.table);
     this.#chunks.set(number, { chunk, modRevision, asOf });
+    if (!this.isLoaded) return;
     for (const region of chunk.changesFrom(before)) this.#changed.add(region);
   }
 
@@ -93,7 +98,7 @@ export class LogView {
     const isAll = reads.some((read) => read.key === 'chunk/');
     const numbers = reads
       .filter((read) => read.key.startsWith('chunk/') && read.isPrefix !== true)
-      .map((read) => Number(partOf(read.key)));
+      .map((read) => Number(partOf(read)));
     return new Set([...found.keys(), ...numbers, ...(isAll ? this.#chunks.keys() : [])]);
   }
 

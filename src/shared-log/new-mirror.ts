@@ -1,5 +1,5 @@
 /** Creates the keys of a mirror in the shared log. */
-import type { LegIndex, RegionIndex } from '../units.ts';
+import type { LegIndex } from '../units.ts';
 import { CHUNK_REGIONS, Chunk } from './chunk.ts';
 import type { StoredTable } from './log-view.ts';
 import type { StoredPrimary } from './node-session.ts';
@@ -24,9 +24,7 @@ export function createMirror({ source, isInSync, ...table }: NewMirror): Transac
   for (let first = 0; !isInSync && first < regionCount; first += CHUNK_REGIONS) {
     const number = first / CHUNK_REGIONS;
     const chunk = Chunk.parse(number, null, table);
-    for (let region = first; region < Math.min(first + CHUNK_REGIONS, regionCount); region += 1) {
-      chunk.addMissing(region as RegionIndex, others);
-    }
+    chunk.addMissingFrom(first, others);
     puts.push({ key: `chunk/${number}`, value: chunk.format(legs) });
     for (const [leg, id] of legs.entries()) {
       if (leg !== source) puts.push({ key: `lacks/${id}/${number}`, value: '' });

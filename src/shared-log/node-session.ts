@@ -8,11 +8,20 @@
  * session determines if an earlier attempt was committed, if the transaction must be composed again, or
  * if the session has ended.
  */
+import { invariant } from '../invariant.ts';
 import type { LegIndex } from '../units.ts';
 import type { StoredTable } from './log-view.ts';
 import { LogView } from './log-view.ts';
-import type { Answer, Change, Compare, Entry, Progress, Transaction } from './transaction.ts';
-import { all, ask, find, isMissing, key } from './transaction.ts';
+import type {
+  Answer,
+  Change,
+  Compare,
+  Entry,
+  KeyRange,
+  Progress,
+  Transaction,
+} from './transaction.ts';
+import { all, ask, find, findAll, isMissing, isUnchanged, key, partOf } from './transaction.ts';
 
 /**
  * `exclusive`: fails if another node uses the mirror. `takeOver`: ends its session. `standby`: waits
@@ -23,11 +32,13 @@ export type JoinMode = 'exclusive' | 'takeOver' | 'standby' | 'shared';
 export interface SessionOptions {
   /** Without `/`. Only one process of a node uses the mirror; an earlier one has ended. */
   readonly node: string;
-  /**
-   * Different for each session. A later client with the same one continues the session; the earlier one
-   * must not have marked regions.
-   */
+  /** Different for each session. */
   readonly id: string;
+  /**
+   * The `id` of a session of this process that the new one replaces in one transaction, so that no
+   * other node takes over in between. Joining fails if that session has ended.
+   */
+  readonly replaces?: string | undefined;
   readonly mode: JoinMode;
 }
 
@@ -38,18 +49,23 @@ export type EndReason =
   | 'tableChanged'
   | 'primaryMoved'
   | 'primaryFailed'
+  | 'historyLost'
   | 'left';
+
+/** True if the node may continue with another session and engine, and repeat its requests there. */
+export function mayRejoin(reason: EndReason | null): boolean {
+  return ['tableChanged', 'primaryMoved', 'primaryFailed', 'historyLost'].includes(reason ?? '');
+}
 
 /** The value of the key `primary`. */
 export interface StoredPrimary {
   readonly leg: string;
   /** Acknowledged writes are lost: no other leg had them. */
   readonly hasLostData?: boolean;
-  /** The previous primary, if it has lost data and handed over by itself. */
-  readonly replaces?: string;
 }
 
 const POLL_INTERVAL = 200;
+const CONTENTS = [all('chunk/'), all('life/')];
 
 export class NodeSession {
   readonly view = new LogView();
@@ -63,7 +79,7 @@ export class NodeSession {
   /** The node or leg for which this node waits. */
   waitsFor: string | null = null;
   readonly #options: SessionOptions;
-  /** The create revision of the session's key. */
+  /** The revision of the session's key. */
   #token = 0;
   /** The value of `seq` after the last committed transaction, and of the latest one. */
   #committed = 0;
@@ -77,6 +93,10 @@ export class NodeSession {
 
   get owner(): string {
     return `${this.#options.node}.${this.#token}`;
+  }
+
+  get isJoined(): boolean {
+    return this.#token !== 0;
   }
 
   get legs(): readonly string[] {
@@ -110,33 +130,36 @@ export class NodeSession {
     const seq = key(`seq/${this.owner}`);
     const compares = [this.#isOpen, isMissing(seq)];
     const opened = yield* ask({ compares, puts: [{ ...seq, value: '0' }], reads: [seq] });
-    const [entry] = opened.entries;
-    if (entry === undefined) return yield* this.stop('sessionLost');
-    // An earlier client with the same session may have written.
-    this.#committed = Number(entry.value);
-    this.#latest = this.#committed;
+    if (opened.entries.length === 0) yield* this.stop('sessionLost');
   }
 
   *#tryToJoin(): Progress<void> {
-    const { node, mode, id } = this.#options;
+    const { node, id, replaces } = this.#options;
     const look = yield* ask({ reads: [key('table'), key('primary'), all('sess/'), key('alone')] });
-    const table = find(look, 'table');
-    const primary = find(look, 'primary');
-    if (table === undefined || primary === undefined) return yield* this.stop('noMirror');
-    this.learnTable(table, primary);
-    const sessions = look.entries.filter((entry) => entry.key.startsWith('sess/'));
-    const own = sessions.filter((entry) => entry.key === `sess/${node}`);
-    if (own[0]?.value === id) {
-      this.#token = own[0].createRevision;
-      return;
+    if (find(look, 'table') === undefined) return yield* this.stop('noMirror');
+    this.#learnTable(look);
+    const own = find(look, `sess/${node}`);
+    if (own?.value === id) this.#token = own.modRevision;
+    else if (replaces === undefined) yield* this.#tryToOpen(look, own);
+    else if (own?.value !== replaces) yield* this.stop('sessionLost');
+    else {
+      const session = { key: own.key, value: id, isLeased: true };
+      yield* ask({ compares: [isUnchanged(own)], puts: [session] });
     }
-    const ended = mode === 'takeOver' ? sessions : own;
+  }
+
+  /** `own`: the session of an earlier process of this node. */
+  *#tryToOpen(look: Answer, own: Entry | undefined): Progress<void> {
+    const { mode } = this;
+    const sessions = findAll(look, 'sess/');
+    const [other] = sessions;
+    const ended = sessions.filter((session) => mode === 'takeOver' || session === own);
     const isShared = mode === 'shared' && find(look, 'alone') === undefined;
     if (ended.length > 0) yield* ask(endSessions(ended));
-    else if (isShared || sessions.length === 0) yield* ask(this.#openSession());
-    else if (mode === 'standby') yield* this.waitFor(partOf(sessions[0]));
+    else if (isShared || other === undefined) yield* ask(this.#openSession());
+    else if (mode === 'standby') yield* this.waitFor(partOf(other));
     else {
-      this.waitsFor = partOf(sessions[0]);
+      this.waitsFor = partOf(other);
       yield* this.stop('isActive');
     }
   }
@@ -152,7 +175,7 @@ export class NodeSession {
 
   get #isOpen(): Compare {
     const { node } = this.#options;
-    return { key: `sess/${node}`, target: 'createRevision', equals: this.#token };
+    return { key: `sess/${node}`, target: 'modRevision', equals: this.#token };
   }
 
   /** `hasMarks`: the marks stay, as those of a dead node. */
@@ -165,20 +188,29 @@ export class NodeSession {
     return yield* this.stop('left');
   }
 
-  /** Reads the table again, and `reads`. */
-  *load(reads: Transaction['reads']): Progress<Answer> {
-    const look = yield* ask({ reads: [key('table'), key('primary'), ...reads] });
-    const table = find(look, 'table');
-    const primary = find(look, 'primary');
-    if (table?.modRevision !== this.#tableRevision || primary === undefined) {
-      return yield* this.stop('tableChanged');
-    }
-    this.learnTable(table, primary);
-    this.view.learn(look, reads);
-    return look;
+  /** Reads all that `continueFrom` needs. No earlier transaction takes effect afterwards. */
+  *readLog(): Progress<Answer> {
+    const reads = [...this.#identity, ...CONTENTS, all('former/'), key('loss')];
+    return yield* this.commitSurely(() => ({ reads }));
   }
 
-  learnTable(table: Entry, primary: Entry): void {
+  /** `log`: the result of `readLog` of this session, possibly from another thread. */
+  continueFrom(log: Answer): void {
+    this.#token = find(log, `sess/${this.#options.node}`)?.modRevision ?? 0;
+    this.#committed = Number(find(log, `seq/${this.owner}`)?.value);
+    this.#latest = this.#committed;
+    this.#learnTable(log);
+    this.view.learn(log, CONTENTS);
+    this.view.isLoaded = true;
+  }
+
+  get #identity(): KeyRange[] {
+    return [`seq/${this.owner}`, `sess/${this.#options.node}`, 'table', 'primary'].map(key);
+  }
+
+  #learnTable(look: Answer): void {
+    const [table, primary] = [find(look, 'table'), find(look, 'primary')];
+    invariant(table !== undefined && primary !== undefined, 'a mirror has a table and a primary');
     const { leg, hasLostData = false }: StoredPrimary = JSON.parse(primary.value);
     const stored: StoredTable = JSON.parse(table.value);
     this.view.table = stored;
@@ -210,11 +242,11 @@ export class NodeSession {
     });
     if (!answer.isCommitted) {
       // An earlier attempt may have been committed, although its answer was lost.
-      const identity = [seq, key(`sess/${this.#options.node}`), key('table'), key('primary')];
-      const look = yield* ask({ reads: [...identity, ...reads] });
+      const look = yield* ask({ reads: [...this.#identity, ...reads] });
       answer = { ...look, isCommitted: find(look, seq.key)?.value === number };
       const reason = this.#reasonToEnd(answer);
       if (reason !== null) yield* this.stop(reason);
+      if (!this.view.isLoaded) this.#learnTable(look);
     }
     this.view.learn(answer, reads);
     if (answer.isCommitted) this.#committed = this.#latest;
@@ -234,10 +266,10 @@ export class NodeSession {
     const seq = find(answer, `seq/${this.owner}`);
     const session = find(answer, `sess/${this.#options.node}`);
     const isKnown = isCommitted || seq?.value === String(this.#committed);
-    if (!isKnown || session?.createRevision !== this.#token) return 'sessionLost';
+    if (!isKnown || session?.modRevision !== this.#token) return 'sessionLost';
     if (find(answer, 'table')?.modRevision !== this.#tableRevision) return 'tableChanged';
     const isMoved = find(answer, 'primary')?.modRevision !== this.primaryRevision;
-    return isMoved && !isCommitted ? 'primaryMoved' : null;
+    return isMoved && !isCommitted && this.view.isLoaded ? 'primaryMoved' : null;
   }
 
   /** `isMoving`: this node may have moved the primary itself. */
@@ -245,18 +277,13 @@ export class NodeSession {
     if (name === `sess/${this.#options.node}` && revision > this.#token) this.end('sessionLost');
     if (name === 'table' && revision > this.#tableRevision) this.end('tableChanged');
     if (name !== 'primary' || value === null || isMoving) return;
-    const { leg }: StoredPrimary = JSON.parse(value);
-    if (this.legs[this.primary] !== leg) this.end('primaryMoved');
+    if (revision > this.primaryRevision) this.end('primaryMoved');
   }
 }
 
-const partOf = (entry: Entry | undefined): string => entry?.key.split('/')[1] ?? '';
-
 function endSessions(sessions: readonly Entry[]): Partial<Transaction> {
   return {
-    compares: sessions.map(({ key: name, createRevision }) => ({
-      ...{ key: name, target: 'createRevision', equals: createRevision },
-    })),
+    compares: sessions.map(isUnchanged),
     deletes: [...sessions.map(({ key: name }) => key(name)), key('alone')],
   };
 }

@@ -11,8 +11,8 @@ import { has, maskOf, NO_LEGS, without } from '../engine/leg-mask.ts';
 import type { LegIndex } from '../units.ts';
 import { SILENCE } from './dead-nodes.ts';
 import type { NodeSession, StoredPrimary } from './node-session.ts';
-import type { Progress, Transaction } from './transaction.ts';
-import { all, ask, find, isMissing, key } from './transaction.ts';
+import type { Entry, Progress, Transaction } from './transaction.ts';
+import { ask, find, isComplete, isUnchanged, key, partOf } from './transaction.ts';
 
 const MOVE_TIME_MAX = 5_000;
 
@@ -43,15 +43,14 @@ export class StateRecord {
     yield* this.#session.commitSurely(() => this.#composeDebts(missing));
   }
 
-  /** Makes a complete leg the primary that is not in `unusable`, if there is one. */
+  /** If the primary is in `unusable`, a complete leg that is not replaces it, if there is one. */
   *replacePrimary(unusable: readonly string[]): Progress<void> {
-    const { legs, primary } = this.#session;
-    yield* this.writeDebts(NO_LEGS);
-    for (const [leg, id] of legs.entries()) {
-      if (leg === primary || unusable.includes(id)) continue;
-      if (!(yield* this.#movePrimary(leg as LegIndex, false, NO_LEGS))) continue;
-      yield* this.#awaitSilence(legs[primary] ?? '');
-      return;
+    const session = this.#session;
+    const legs = [...session.legs.entries()];
+    // In turn, so that a request that fails on two legs reaches the third.
+    for (const [leg, id] of [...legs.slice(session.primary), ...legs.slice(0, session.primary)]) {
+      if (!unusable.includes(session.legs[session.primary] ?? '')) return;
+      if (!unusable.includes(id)) yield* this.#movePrimary(leg as LegIndex, false, NO_LEGS);
     }
   }
 
@@ -71,11 +70,12 @@ export class StateRecord {
     const stored: StoredPrimary = hasLostData ? { leg: id, hasLostData } : { leg: id };
     const value = JSON.stringify(stored);
     const debts = this.#composeDebts(without(missing, maskOf(leg)));
-    const isComplete = [isMissing(all(`lacks/${id}/`)), isMissing(all(`debt/${id}/`))];
+    const former = { key: `former/${session.legs[session.primary]}`, value: '' };
+    const mayBeRead = session.mode === 'shared' && leg !== session.primary;
     const answer = yield* session.commit({
       ...debts,
-      compares: leg === session.primary ? [] : isComplete,
-      puts: [...debts.puts, { key: 'primary', value }],
+      compares: leg === session.primary ? [] : isComplete(id),
+      puts: [...debts.puts, { key: 'primary', value }, ...(mayBeRead ? [former] : [])],
       reads: [key('primary')],
     });
     if (!answer.isCommitted) return false;
@@ -87,14 +87,19 @@ export class StateRecord {
     return true;
   }
 
-  /** Other nodes may read the previous primary until its server knows that it is not the primary. */
-  *#awaitSilence(leg: string): Progress<void> {
+  /**
+   * Waits until the leg of the key `former` refuses reads of nodes that still regard it as the
+   * primary. Until then no write may be acknowledged that the leg lacks.
+   */
+  *awaitFormerPrimary(former: Entry): Progress<void> {
     const session = this.#session;
-    const movedAt = session.now;
-    while (session.mode === 'shared' && session.now - movedAt < SILENCE) {
-      const look = yield* ask({ reads: [key(`seen/${leg}`)] });
-      if (Number(look.entries[0]?.value ?? 0) >= session.primaryRevision) return;
-      yield* session.waitFor(leg);
+    const seen = key(`seen/${partOf(former)}`);
+    for (const end = session.now + SILENCE; session.now < end; ) {
+      const look = yield* ask({ reads: [seen, key(former.key)] });
+      if (find(look, former.key) === undefined) return;
+      if (Number(find(look, seen.key)?.value ?? 0) >= former.modRevision) break;
+      yield* session.pause();
     }
+    yield* ask({ compares: [isUnchanged(former)], deletes: [key(former.key)] });
   }
 }

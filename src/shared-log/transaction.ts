@@ -87,8 +87,10 @@ export class TransactionSequence {
   }
 }
 
+export const NOTHING: Transaction = { compares: [], puts: [], deletes: [], reads: [] };
+
 export function* ask(transaction: Partial<Transaction>): Progress<Answer> {
-  const answer = yield { compares: [], puts: [], deletes: [], reads: [], ...transaction };
+  const answer = yield { ...NOTHING, ...transaction };
   invariant(answer !== null, 'a transaction has an answer');
   return answer;
 }
@@ -111,6 +113,27 @@ export const isUnchanged = ({ key: name, modRevision }: Entry): Compare => ({
 export function find({ entries }: Answer, name: string): Entry | undefined {
   return entries.find((entry) => entry.key === name);
 }
+
+export function findAll({ entries }: Answer, prefix: string): Entry[] {
+  return entries.filter((entry) => entry.key.startsWith(prefix));
+}
+
+/** `NODE` of `sess/NODE`, `LEG` of `debt/LEG/NODE.T`. */
+export function partOf({ key: name }: KeyRange): string {
+  const start = name.indexOf('/') + 1;
+  const end = name.indexOf('/', start);
+  return name.slice(start, end < 0 ? name.length : end);
+}
+
+/** `NODE.T` for the key of a session. */
+export const ownerOfSession = (session: Entry): string =>
+  `${partOf(session)}.${session.modRevision}`;
+
+/** The leg has all acknowledged writes, so it may become the primary. */
+export const isComplete = (leg: string): Compare[] => [
+  isMissing(all(`lacks/${leg}/`)),
+  isMissing(all(`debt/${leg}/`)),
+];
 
 /** etcd's default limit for the comparisons and for the operations of one transaction. */
 export const OPERATIONS_MAX = 128;

@@ -66,10 +66,10 @@ describe('a leg', () => {
     expect([fence.isSetBack, scene.keys('')]).toEqual([false, []]);
   });
 
-  test('is read by several nodes only while it is the primary', () => {
+  test('that is not the primary may be read by nodes that know this, for a check', () => {
     const { owner } = scene.join('host1', 'shared').client;
     expect(startFence('a').admitsRead(owner, 0)).toBe(true);
-    expect(startFence('b').admitsRead(owner, 0)).toBe(false);
+    expect(startFence('b').admitsRead(owner, 0)).toBe(true);
   });
 });
 
@@ -92,7 +92,7 @@ describe('a leg that may have lost unflushed writes', () => {
     scene.runFence(fence);
     scene.now += 1_000;
     scene.runFence(fence);
-    expect(scene.keys('primary')).toEqual(['primary={"leg":"b","replaces":"a"}']);
+    expect(scene.keys('primary')).toEqual(['primary={"leg":"b"}']);
     expect(scene.keys('chunk/')).toEqual(['chunk/0={"missing":{"a":"2-3"}}']);
   });
 

@@ -10,7 +10,7 @@ const region = (index: number) => index as RegionIndex;
 describe('a node that joins', () => {
   test('loads the legs that are out of sync', () => {
     const { contents } = new LogScene({ isInSync: false }).join('host1').client;
-    expect(contents).toMatchObject({ definition: 'm0', primary: 0, hasLostPrimary: false });
+    expect(contents).toMatchObject({ primary: 0, hasLostPrimary: false });
     expect(contents.createSyncMap().outOfSyncLegs(region(7))).toBe(0b10);
   });
 
@@ -50,12 +50,51 @@ describe('a node that joins', () => {
     const scene = new LogScene();
     const first = scene.join('host1');
     const { lease } = first;
-    const client = new LogClient({ node: 'host1', id: lease, mode: 'exclusive' });
+    const client = new LogClient(
+      { node: 'host1', id: lease, mode: 'exclusive' },
+      first.client.contents.snapshot,
+    );
     const next = new LogNode(scene, client, lease);
     next.run();
     expect(next.client.owner).toBe(first.client.owner);
     next.mark(2);
     expect(scene.keys('mark/')).toEqual([`mark/0/${client.owner}=2`]);
+  });
+
+  test('replaces its own session without letting a waiting node in', () => {
+    const scene = new LogScene();
+    const first = scene.join('host1').mark(3);
+    const standby = scene.join('host2', 'standby');
+    const next = scene.rejoin(first);
+    standby.run();
+    expect([next.client.phase, standby.client.waitsFor]).toEqual(['ready', 'host1']);
+    expect(scene.etcd.history).not.toContainEqual(
+      expect.objectContaining({ key: 'sess/host1', value: null }),
+    );
+    expect(scene.keys('chunk/')).toEqual(['chunk/0={"torn":"3"}']);
+  });
+
+  test('cannot replace its session after a take-over, even if the other node has gone', () => {
+    const scene = new LogScene();
+    const first = scene.join('host1');
+    scene.join('host2', 'takeOver').die();
+    expect(scene.rejoin(first).client.endReason).toBe('sessionLost');
+  });
+
+  test('waits until the previous primary refuses reads, also if another node has moved it', () => {
+    const scene = new LogScene();
+    const fence = new LegFence({ leg: 'a', life: 'x' });
+    const [reader, mover] = [scene.join('host1', 'shared'), scene.join('host2', 'shared')];
+    scene.runFence(fence);
+    mover.client.loadAgain(['a']);
+    mover.run();
+    const next = scene.join('host3', 'shared');
+    const mayRead = ({ client }: LogNode) => fence.admitsRead(client.owner, scene.now);
+    expect([next.client.phase, mayRead(reader)]).toEqual(['joining', true]);
+    scene.now += 1_000;
+    scene.runFence(fence);
+    next.run();
+    expect([next.client.phase, mayRead(reader), mayRead(next)]).toEqual(['ready', false, true]);
   });
 
   test('finds no mirror', () => {
@@ -110,7 +149,7 @@ describe('the marks of a dead node', () => {
     scene.now += SILENCE;
     next.run();
     expect(scene.keys('chunk/')).toEqual(['chunk/0={"missing":{"b":"3"},"torn":"3"}']);
-    next.client.replacePrimary(['a']);
+    next.client.loadAgain(['a']);
     next.run();
     expect(next.client.contents.primary).toBe(0);
   });
@@ -121,7 +160,7 @@ describe('the marks of a dead node', () => {
     const next = scene.join('host2');
     scene.now += SILENCE;
     next.run();
-    next.client.replacePrimary(['a']);
+    next.client.loadAgain(['a']);
     next.run();
     expect(next.client.contents.primary).toBe(1);
     expect(next.client.contents.createSyncMap().outOfSyncLegs(region(3))).toBe(0b01);

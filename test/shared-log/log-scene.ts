@@ -1,7 +1,9 @@
 /** A mirror with two legs in a simulated etcd, and the nodes and legs that use it. */
+
 import assert from 'node:assert/strict';
 import type { Input } from '../../src/engine/input.ts';
 import { NO_LEGS } from '../../src/engine/leg-mask.ts';
+import { SILENCE } from '../../src/shared-log/dead-nodes.ts';
 import type { LegFence } from '../../src/shared-log/leg-fence.ts';
 import { LogClient } from '../../src/shared-log/log-client.ts';
 import { createMirror } from '../../src/shared-log/new-mirror.ts';
@@ -37,6 +39,17 @@ export class LogScene {
     const id = `lease${this.#clients}`;
     const client = new LogClient({ node, id, mode });
     const joined = new LogNode(this, client, id);
+    joined.run();
+    return joined;
+  }
+
+  /** The process of `before`, which has its first session, continues with another one. */
+  rejoin({ client, lease }: LogNode): LogNode {
+    const [node = ''] = client.owner.split('.');
+    const options = { node, id: `after ${lease}`, replaces: lease, mode: 'exclusive' } as const;
+    const joined = new LogNode(this, new LogClient(options), lease);
+    joined.run();
+    this.now += SILENCE;
     joined.run();
     return joined;
   }

@@ -11,7 +11,7 @@ import type { SimulatedNode } from '../../src/simulator/cluster/simulated-node.t
 
 export interface ClusterBug extends Omit<ClusterOptions, 'seed'> {
   readonly name: string;
-  /** Too rare for `npm test`: hundreds of seeds may be needed. */
+  /** Too rare for `npm test`: hundreds of seeds may be needed. `npm run planted` runs them. */
   readonly isRare?: boolean;
 }
 
@@ -236,6 +236,20 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
     changeLeg: ({ fence }) => {
       fence.admits = (owner) => fence.members.has(owner);
     },
+  },
+  {
+    name: 'late transaction of a leg not recognized',
+    isRare: true,
+    isShared: false,
+    changeTransaction: (transaction, from) => {
+      const compares = transaction.compares.filter(({ key }) => key !== `life/${from}`);
+      return { ...transaction, compares };
+    },
+  },
+  {
+    name: 'added regions count as in sync',
+    isShared: true,
+    changeAnswer: (answer) => withoutEntries(answer, 'lacks/'),
   },
   {
     name: 'older news of the log replaces the result of a copy',

@@ -31,10 +31,13 @@ test('nodes that use the mirror at the same time lose no write', () => {
   expect(counts.get('copy')).toBeGreaterThan(SEEDS);
 });
 
-test('legs serve nobody after etcd was restored from a snapshot', () => {
+test('legs serve no node after etcd was restored from a snapshot', () => {
+  let refusingLegs = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {
-    new SimulatedCluster({ seed, isShared: seed % 2 === 0 }).runUntilRestore(LENGTH / 2);
+    const cluster = new SimulatedCluster({ seed, isShared: seed % 2 === 0 });
+    refusingLegs += cluster.runUntilRestore(LENGTH / 2);
   }
+  expect(refusingLegs).toBeGreaterThan(SEEDS);
 });
 
 describe('random runs', () => {

@@ -31,6 +31,8 @@ const LENGTHS = [100, 300, 300, 300, 2_000];
 const CRASHED_EVERY = 20;
 const CRASHED_LENGTH = 80;
 const PROGRESS_EVERY_MS = 20_000;
+const PROGRESS_EVERY_SEEDS = 10_000;
+const CLUSTERS_PER_REQUEST = 100;
 
 const { values } = parseArgs({
   options: {
@@ -73,7 +75,7 @@ function isGoalReached(): boolean {
   return totals.crashStates >= statesMin && totals.faultSchedules >= schedulesMin;
 }
 
-async function ask<Result>(worker: Worker, request: SeedRequest | number): Promise<Result> {
+async function ask<Result>(worker: Worker, request: SeedRequest | number[]): Promise<Result> {
   const { promise, resolve, reject } = Promise.withResolvers<Result>();
   worker.once('message', resolve).once('error', reject);
   worker.postMessage(request);
@@ -124,10 +126,12 @@ let nextCluster = firstSeed;
 async function runClusters(): Promise<void> {
   const worker = new Worker(new URL('./worker.ts', import.meta.url));
   while (nextCluster < lastCluster) {
-    const seed = nextCluster;
-    nextCluster += 1;
-    const failure = await ask<string | null>(worker, seed);
-    if (failure !== null) fail(failure);
+    const length = Math.min(CLUSTERS_PER_REQUEST, lastCluster - nextCluster);
+    const seeds = Array.from({ length }, (_, index) => nextCluster + index);
+    nextCluster += length;
+    for (const failure of await ask<string[]>(worker, seeds)) fail(failure);
+    const reached = seeds.find((seed) => seed % PROGRESS_EVERY_SEEDS === 0);
+    if (reached !== undefined) console.log(`seed ${reached} with several nodes`);
   }
   await worker.terminate();
 }

@@ -6,25 +6,26 @@ import type { SeedRequest } from '../../src/simulator/run-seed.ts';
 import { runSeed } from '../../src/simulator/run-seed.ts';
 import { LARGER_MODELS, SMALL_MODELS } from './small-models.ts';
 
-const CLUSTER_LENGTH = 3_000;
+/** Most runs are short and dense with faults; two of a hundred are long. */
+const clusterLength = (seed: number) => (seed % 100 < 2 ? 3_000 : 250);
 
-/** A string is the name of a model, a number the seed of several nodes on one log. */
-parentPort?.on('message', (request: SeedRequest | string | number) => {
-  if (typeof request === 'number') parentPort?.postMessage(runCluster(request));
+/** A string is the name of a model, an array has seeds of several nodes on one log. */
+parentPort?.on('message', (request: SeedRequest | string | number[]) => {
+  if (Array.isArray(request))
+    parentPort?.postMessage(request.flatMap((seed) => runCluster(seed) ?? []));
   else if (typeof request === 'string') parentPort?.postMessage(checkModel(request));
   else parentPort?.postMessage(runSeed(request));
 });
 
 /** Returns the first violation, or null. */
 function runCluster(seed: number): string | null {
-  for (const isShared of [false, true]) {
-    try {
-      new SimulatedCluster({ seed, isShared }).run(CLUSTER_LENGTH);
-    } catch (error) {
-      return `seed ${seed}, ${isShared ? 'shared' : 'one active node'}: ${error}`;
-    }
+  const isShared = seed % 3 !== 0;
+  try {
+    new SimulatedCluster({ seed, isShared }).run(clusterLength(seed));
+    return null;
+  } catch (error) {
+    return `seed ${seed}, ${isShared ? 'shared' : 'one active node'}: ${error}`;
   }
-  return null;
 }
 
 function checkModel(name: string) {

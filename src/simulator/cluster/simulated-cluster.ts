@@ -2,7 +2,7 @@
  * Simulates several nodes that share a mirror: real engines, log clients and leg fences on a simulated
  * etcd, from one seed. Transactions are late, repeated and unanswered; sessions end at any time; nodes
  * are killed; nodes and legs are cut off from etcd; legs lose their cache, are unreachable, or lose
- * connections.
+ * connections; the administrator moves the primary and extends the mirror.
  *
  * Checked at each event:
  * - a read returns every write that was acknowledged before it began;
@@ -11,16 +11,20 @@
  * - a check by one node finds no difference, whatever the others write;
  * - nothing is missing on the primary.
  *
- * After the last fault every region becomes clean, and every request is answered.
+ * After the last fault every region becomes clean, every leg could become the primary, and every
+ * request is answered.
  */
+
 import type { Effect } from '../../engine/effect.ts';
 import type { Input } from '../../engine/input.ts';
 import { has, maskOfLegs } from '../../engine/leg-mask.ts';
 import { Chunk, parseRegions } from '../../shared-log/chunk.ts';
-import { WATCHED } from '../../shared-log/log-client.ts';
+import { isWatched } from '../../shared-log/log-client.ts';
 import type { StoredTable } from '../../shared-log/log-view.ts';
 import { createMirror } from '../../shared-log/new-mirror.ts';
 import type { JoinMode, StoredPrimary } from '../../shared-log/node-session.ts';
+import { mayRejoin } from '../../shared-log/node-session.ts';
+import { changeTable } from '../../shared-log/table-change.ts';
 import type { Answer, Transaction } from '../../shared-log/transaction.ts';
 import { EMPTY_TALLY } from '../../state/schema/check-report.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
@@ -30,27 +34,31 @@ import { violate } from '../violation.ts';
 import { SimulatedEtcd } from './simulated-etcd.ts';
 import type { LegOperation } from './simulated-leg.ts';
 import { SimulatedLeg } from './simulated-leg.ts';
+import type { ClientRequest } from './simulated-node.ts';
 import { SimulatedNode } from './simulated-node.ts';
 
 const SECTOR = 512;
 const REGION_SECTORS = 2;
 const REGIONS = 8;
 const SECTORS = REGIONS * REGION_SECTORS;
-const SIZE = byteCount(SECTORS * SECTOR);
+/** At the start; the legs differ beyond them. */
+const FIRST_REGIONS = 6;
 const REGION_BYTES = byteCount(REGION_SECTORS * SECTOR);
 const LEASE = 10_000;
 const OUTAGES = [500, 3_000, 20_000];
 const TIME_STEPS = [10, 50, 200, 700, 2_500];
-/** Faults in a thousand events. */
-const FAULT_RATES = [1, 4, 15];
+/** Faults in a run, on average, and at most in a thousand events. */
+const FAULT_COUNTS = [3, 12, 45];
+const FAULT_RATE_MAX = 20;
 /** The probability that a watch has not delivered its events yet. */
 const WATCH_DELAYS = [0, 0.5, 0.95];
 /** What happens to an answer; the transaction is repeated if it was lost, or seems to be. */
 const ANSWERS = [...new Array<'answered'>(18).fill('answered'), 'late', 'lost'] as const;
+const UNCHECKED_KEYS = /^(seen|seq|sess|debt|life)\//;
 /** After etcd was restored. */
 const RESTORE_STEPS = 30;
 /** Simulated time after the last fault. */
-const SETTLE_STEP = 1_000;
+const SETTLE_STEP = 2_000;
 const SETTLE_STEPS_MAX = 2_000;
 
 export interface ClusterOptions {
@@ -78,7 +86,6 @@ export class SimulatedCluster {
   nodes: SimulatedNode[] = [];
   readonly #options: ClusterOptions;
   readonly #random: SeededRandom;
-  readonly #faultRate: number;
   readonly #watchDelay: number;
   /** Messages that arrive at any time, roughly in order. */
   #messages: (() => void)[] = [];
@@ -88,14 +95,15 @@ export class SimulatedCluster {
   readonly #interrupted = new Map<string, number>();
   #now = 0;
   #nodeCount = 0;
-  #lastValue = 0;
+  #lastValue = 1;
+  #regionCount = FIRST_REGIONS;
   #hasFaults = true;
-  #checkedRevision = 0;
+  #checkedChanges = 0;
   #cleanRegions: number[] = [];
   #claims: ReadonlyMap<number, string> = new Map();
   readonly #acknowledged = Array.from({ length: SECTORS }, () => 0);
   /** The nodes that may still write a sector. */
-  readonly #writers = new Map<number, SimulatedNode>();
+  readonly #writers = new Map<number, readonly SimulatedNode[]>();
   readonly #copies = new Set<Copy>();
   /** Nodes that have ended, and whose lease has not. */
   #ended: SimulatedNode[] = [];
@@ -103,14 +111,19 @@ export class SimulatedCluster {
   constructor(options: ClusterOptions) {
     this.#options = options;
     this.#random = new SeededRandom(options.seed);
-    this.#faultRate = this.#random.pick(FAULT_RATES);
     this.#watchDelay = this.#random.pick(WATCH_DELAYS);
-    this.legs = [0, 1].map((index) => new SimulatedLeg(index, SECTORS));
+    this.legs = [0, 1].map((index) => {
+      const contentOf = (sector: number) => (sector < FIRST_REGIONS * REGION_SECTORS ? 0 : index);
+      return new SimulatedLeg(
+        index,
+        Array.from({ length: SECTORS }, (_, at) => contentOf(at)),
+      );
+    });
     for (const leg of this.legs) options.changeLeg?.(leg);
     const legs = this.legs.map(({ id }) => id);
     const source = 0 as LegIndex;
     const isInSync = this.#random.chance(0.5);
-    const mirror = { definition: 'm0', legs, regionCount: REGIONS, source, isInSync };
+    const mirror = { definition: 'm0', legs, regionCount: FIRST_REGIONS, source, isInSync };
     for (const transaction of createMirror(mirror)) this.etcd.commit(transaction, '');
   }
 
@@ -122,9 +135,9 @@ export class SimulatedCluster {
 
   /**
    * Restores etcd from a snapshot after `steps` events. Legs that reached etcd since the snapshot must
-   * notice, and serve no node.
+   * notice, and serve no node. Returns their number.
    */
-  runUntilRestore(steps: number): void {
+  runUntilRestore(steps: number): number {
     this.#runRandomly(steps);
     const snapshot = this.etcd.snapshot();
     this.#runRandomly(steps);
@@ -142,11 +155,13 @@ export class SimulatedCluster {
       const isServing = owners.some((owner) => fence.admits(owner, this.#now));
       if (isServing) violate(`${id} serves nodes although etcd was set back`);
     }
+    return noticing.length;
   }
 
   #runRandomly(steps: number): void {
+    const faultRate = Math.min(FAULT_RATE_MAX, (this.#random.pick(FAULT_COUNTS) * 1000) / steps);
     for (let step = 0; step < steps; step += 1) {
-      this.#randomEvent();
+      this.#randomEvent(faultRate);
       this.#check();
     }
   }
@@ -161,10 +176,10 @@ export class SimulatedCluster {
     else this.#messages.push(message);
   }
 
-  #randomEvent(): void {
+  #randomEvent(faultRate: number): void {
     const random = this.#random;
     const kind = random.below(1000);
-    if (kind < this.#faultRate) this.#fault();
+    if (kind < faultRate) this.#fault();
     else if (kind < 60 || this.#messages.length === 0) this.#passTime(random.pick(TIME_STEPS));
     else if (kind < 130) this.#request();
     else this.#deliver();
@@ -201,11 +216,25 @@ export class SimulatedCluster {
 
   #fault(): void {
     const leg = this.#random.pick(this.legs);
-    if (this.#random.chance(0.5) && this.nodes.length > 0) {
+    if (this.#random.chance(0.1)) {
+      this.#changeTable(leg);
+    } else if (this.#random.chance(0.5) && this.nodes.length > 0) {
       this.#nodeFault(this.#random.pick(this.nodes), leg);
     } else {
       this.#legFault(leg);
     }
+  }
+
+  #changeTable(primary: SimulatedLeg): void {
+    const before = this.etcd.summary();
+    const { regionCount } = before.table;
+    const grows = regionCount < REGIONS && this.#random.chance(0.5);
+    const change = changeTable(before, {
+      table: { ...before.table, regionCount: regionCount + Number(grows) },
+      primary: grows ? before.primary : primary.id,
+      ...{ offline: [], growsFrom: grows ? regionCount : null, shrinks: false },
+    });
+    this.#commit(change, 'administrator', () => this.#count('change'));
   }
 
   #nodeFault(node: SimulatedNode, leg: SimulatedLeg): void {
@@ -290,10 +319,24 @@ export class SimulatedCluster {
       const isTakingOver = this.#hasFaults && this.#random.chance(0.1);
       const mode: JoinMode = isShared ? 'shared' : isTakingOver ? 'takeOver' : 'standby';
       this.#nodeCount += 1;
-      const node = new SimulatedNode(name, `client${this.#nodeCount}`, mode);
+      const node = new SimulatedNode({ node: name, id: `client${this.#nodeCount}`, mode });
       this.#options.changeNode?.(node);
       this.nodes.push(node);
     }
+  }
+
+  /** The process continues with another session, and keeps its lease and its requests. */
+  #rejoin(before: SimulatedNode): void {
+    this.#nodeCount += 1;
+    const ids = { id: `client${this.#nodeCount}`, replaces: before.options.id };
+    const node = new SimulatedNode({ ...before.options, ...ids }, before.id);
+    node.repeated = [...before.repeated, ...before.requests.values()];
+    for (const [sector, writers] of this.#writers) {
+      if (writers.includes(before)) this.#writers.set(sector, [...writers, node]);
+    }
+    this.#ended = this.#ended.filter((one) => one !== before);
+    this.#options.changeNode?.(node);
+    this.nodes.push(node);
   }
 
   #runClient(node: SimulatedNode): void {
@@ -301,6 +344,7 @@ export class SimulatedCluster {
     const { client } = node;
     if (client.phase === 'ended') {
       this.#end(node, client.endReason ?? '');
+      if (mayRejoin(client.endReason)) this.#rejoin(node);
       return;
     }
     if (client.phase === 'ready' && node.engine === null && !this.#activate(node)) return;
@@ -346,11 +390,10 @@ export class SimulatedCluster {
   #watch(node: SimulatedNode): void {
     if (node.client.phase !== 'ready' || !this.#reaches(node.id)) return;
     if (this.#hasFaults && this.#random.chance(this.#watchDelay)) return;
-    const changes = this.etcd.history.filter(
-      ({ key, revision }) =>
-        revision >= Math.max(node.watchedTo, node.client.watchFrom) &&
-        WATCHED.some((range) => (range.isPrefix ? key.startsWith(range.key) : key === range.key)),
-    );
+    const { history } = this.etcd;
+    const from = Math.max(node.watchedTo, node.client.watchFrom);
+    const first = history.findLastIndex(({ revision }) => revision < from) + 1;
+    const changes = history.slice(first).filter(isWatched);
     node.watchedTo = this.etcd.revision + 1;
     this.#feed(node, node.client.changed(changes));
   }
@@ -369,12 +412,13 @@ export class SimulatedCluster {
       if (leg.isUp(this.#now) && this.#reaches(node.name, leg.id)) return false;
       const unusable = this.legs.filter((_, leg) => connections[leg]?.isOnline !== true);
       if (unusable.length === this.legs.length) return false;
-      client.replacePrimary(unusable.map(({ id }) => id));
+      client.loadAgain(unusable.map(({ id }) => id));
       return true;
     }
     this.#count('activation');
-    const engine = node.activate(connections, SIZE, REGION_BYTES);
+    const engine = node.activate(connections, REGION_BYTES);
     this.#feed(node, [{ kind: 'tick', now: this.#now }, ...client.start(engine)]);
+    for (const request of node.repeated.splice(0)) this.#submit(node, request);
     return true;
   }
 
@@ -628,21 +672,29 @@ export class SimulatedCluster {
       const read: LegOperation['perform'] = (device) => {
         contents.add(device.contents.slice(first, first + REGION_SECTORS).join());
       };
-      this.#send(node, leg, read, (ok) => {
-        if (!ok) unreadable.push(leg);
-        left -= 1;
-        if (left > 0) return;
-        this.#count('comparison');
-        if (contents.size > 1) violate(`region ${region} differs: ${[...contents].join(' and ')}`);
-        const outcome = { unreadable: maskOfLegs(unreadable), difference: null };
-        this.#feed(node, [{ kind: 'compareEnded', region, ...outcome }]);
-      });
+      this.#send(
+        node,
+        leg,
+        read,
+        (ok) => {
+          if (!ok) unreadable.push(leg);
+          left -= 1;
+          if (left > 0) return;
+          this.#count('comparison');
+          if (contents.size > 1)
+            violate(`region ${region} differs: ${[...contents].join(' and ')}`);
+          const outcome = { unreadable: maskOfLegs(unreadable), difference: null };
+          this.#feed(node, [{ kind: 'compareEnded', region, ...outcome }]);
+        },
+        true,
+      );
     }
   }
 
   #startCheck(node: SimulatedNode): void {
     if (node.engine?.check.phase !== 'none') return;
-    const check = { next: regionIndex(0), end: REGIONS, repairFrom: null, throttle: null };
+    const end = node.client.contents.log.regionCount;
+    const check = { next: regionIndex(0), end, repairFrom: null, throttle: null };
     this.#feed(node, [{ kind: 'startCheck', check: { ...check, before: EMPTY_TALLY } }]);
   }
 
@@ -653,24 +705,27 @@ export class SimulatedCluster {
     if (active.length === 0) return;
     const node = this.#random.pick(active);
     if (node.requests.size >= 6) return;
-    const sector = this.#random.below(SECTORS);
-    const place = { offset: byteOffset(sector * SECTOR), length: byteCount(SECTOR) };
+    const sector = this.#random.below(node.client.contents.log.regionCount * REGION_SECTORS);
     const kind = this.#random.below(10);
     if (this.#random.chance(0.05)) this.#startCheck(node);
     if (kind === 0) {
-      const request = node.addRequest({ kind: 'flush', sector: 0, value: 0 });
-      this.#feed(node, [{ kind: 'flush', request }]);
+      this.#submit(node, { kind: 'flush', sector: 0, value: 0 });
     } else if (kind < 4) {
-      const value = this.#acknowledged[sector] ?? 0;
-      const request = node.addRequest({ kind: 'read', sector, value });
-      this.#feed(node, [{ kind: 'read', request, ...place }]);
+      this.#submit(node, { kind: 'read', sector, value: this.#acknowledged[sector] ?? 0 });
     } else if (this.#mayWrite(sector)) {
       this.#count('write');
       this.#lastValue += 1;
-      this.#writers.set(sector, node);
-      const request = node.addRequest({ kind: 'write', sector, value: this.#lastValue });
-      this.#feed(node, [{ kind: 'write', request, ...place, fua: false, mayPunch: false }]);
+      this.#writers.set(sector, [node]);
+      this.#submit(node, { kind: 'write', sector, value: this.#lastValue });
     }
+  }
+
+  #submit(node: SimulatedNode, clientRequest: ClientRequest): void {
+    const { kind, sector } = clientRequest;
+    const request = node.addRequest(clientRequest);
+    const place = { offset: byteOffset(sector * SECTOR), length: byteCount(SECTOR) };
+    const input = { kind, request, ...place, fua: false, mayPunch: false };
+    this.#feed(node, [input]);
   }
 
   /**
@@ -678,10 +733,8 @@ export class SimulatedCluster {
    * a dead node only after it was cut off.
    */
   #mayWrite(sector: number): boolean {
-    const writer = this.#writers.get(sector);
-    return (
-      writer === undefined ||
-      (!writer.isAlive && this.etcd.value(`seq/${writer.client.owner}`) === null)
+    return (this.#writers.get(sector) ?? []).every(
+      ({ isAlive, client }) => !isAlive && this.etcd.value(`seq/${client.owner}`) === null,
     );
   }
 
@@ -710,12 +763,13 @@ export class SimulatedCluster {
   }
 
   #check(): void {
-    if (this.#checkedRevision !== this.etcd.revision) this.#readLog();
+    const changes = this.etcd.history.slice(this.#checkedChanges);
+    this.#checkedChanges += changes.length;
+    if (changes.some(({ key }) => !UNCHECKED_KEYS.test(key))) this.#readLog();
     for (const region of this.#cleanRegions) this.#checkClean(region);
   }
 
   #readLog(): void {
-    this.#checkedRevision = this.etcd.revision;
     const table: StoredTable = JSON.parse(this.etcd.value('table') ?? '{}');
     const chunk = Chunk.parse(0, this.etcd.value('chunk/0'), table);
     const { leg }: StoredPrimary = JSON.parse(this.etcd.value('primary') ?? '{}');
@@ -724,7 +778,16 @@ export class SimulatedCluster {
     const marked = new Set(marks.flatMap(({ value }) => parseRegions(value)));
     this.#cleanRegions = [];
     this.#claims = chunk.claims;
-    for (let region = regionIndex(0); region < REGIONS; region = regionIndex(region + 1)) {
+    this.#regionCount = table.regionCount;
+    for (const [index, id] of table.legs.entries()) {
+      const from = this.etcd.value(`lacks/${id}/from`);
+      if (from !== null) chunk.addMissingFrom(Number(from), 2 ** index);
+    }
+    for (
+      let region = regionIndex(0);
+      region < table.regionCount;
+      region = regionIndex(region + 1)
+    ) {
       const missing = chunk.missing(region) as ReturnType<typeof maskOfLegs>;
       if (has(missing, primary)) violate(`region ${region} is missing on the primary`);
       const isOpen = marked.has(region) || chunk.claims.has(region) || chunk.isTorn(region);
@@ -736,15 +799,15 @@ export class SimulatedCluster {
     const [one, other] = this.legs as [SimulatedLeg, SimulatedLeg];
     const first = region * REGION_SECTORS;
     for (let sector = first; sector < first + REGION_SECTORS; sector += 1) {
-      const values = [one, other].map(({ device }) => device.read(sector));
-      if (values[0] !== values[1]) {
-        violate(`region ${region} is clean, and its legs contain ${values.join(' and ')}`);
+      const [value, otherValue] = [one.device.read(sector), other.device.read(sector)];
+      if (value !== otherValue) {
+        violate(`region ${region} is clean, and its legs contain ${value} and ${otherValue}`);
       }
-      if ((values[0] ?? 0) < (this.#acknowledged[sector] ?? 0)) {
+      if (value < (this.#acknowledged[sector] ?? 0)) {
         violate(`region ${region} is clean and lacks an acknowledged write`);
       }
     }
-    const isDurable = [one, other].every(({ device }) => device.isDurable(first, REGION_SECTORS));
+    const isDurable = this.legs.every(({ device }) => device.isDurable(first, REGION_SECTORS));
     if (!isDurable) violate(`region ${region} is clean, and a leg has not flushed it`);
   }
 
@@ -769,8 +832,11 @@ export class SimulatedCluster {
 
   get #isSettled(): boolean {
     const isActive = this.nodes.some(({ engine }) => engine !== null);
-    const isIdle = this.nodes.every(({ requests }) => requests.size === 0);
-    return isActive && isIdle && this.#cleanRegions.length === REGIONS;
+    const isIdle = this.nodes.every(
+      ({ requests, repeated }) => requests.size + repeated.length === 0,
+    );
+    const isRedundant = this.etcd.entries({ key: 'debt/', isPrefix: true }).length === 0;
+    return isActive && isIdle && isRedundant && this.#cleanRegions.length === this.#regionCount;
   }
 
   #describe(): string {

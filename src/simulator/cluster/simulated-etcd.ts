@@ -1,4 +1,5 @@
 /** Simulates etcd for one mirror: transactions, leases and the history for watches. */
+import { LogSummary, SUMMARY_KEYS } from '../../shared-log/log-summary.ts';
 import type {
   Answer,
   Change,
@@ -32,13 +33,18 @@ export class SimulatedEtcd {
   }
 
   entries(range: KeyRange): Entry[] {
-    const entries = [...this.#entries.values()].filter(({ key }) => isWithin(key, range));
-    return entries.map(({ key, value, createRevision, modRevision }) => ({
-      key,
-      value,
-      createRevision,
-      modRevision,
-    }));
+    if (range.isPrefix !== true) {
+      const entry = this.#entries.get(range.key);
+      return entry === undefined ? [] : [entry];
+    }
+    const entries: Entry[] = [];
+    for (const entry of this.#entries.values()) if (isWithin(entry.key, range)) entries.push(entry);
+    return entries;
+  }
+
+  summary(): LogSummary {
+    const entries = SUMMARY_KEYS.flatMap((range) => this.entries(range));
+    return new LogSummary({ isCommitted: true, revision: this.#revision, entries });
   }
 
   value(key: string): string | null {
@@ -69,7 +75,8 @@ export class SimulatedEtcd {
     if (puts.some(({ isLeased }) => isLeased) && this.hasExpired(lease)) return null;
     const isCommitted = compares.every((compare) => this.#isTrue(compare));
     if (isCommitted) this.#write(puts, deletes, lease);
-    const entries = reads.flatMap((range) => this.entries(range));
+    const entries: Entry[] = [];
+    for (const range of reads) entries.push(...this.entries(range));
     return { isCommitted, revision: this.#revision, entries };
   }
 

@@ -33,10 +33,10 @@ export class SimulatedLeg {
   upAt = 0;
   operations: LegOperation[] = [];
 
-  constructor(index: number, sectors: number) {
+  constructor(index: number, contents: number[]) {
     this.index = index;
     this.id = `leg${index}`;
-    this.device = new SimulatedDevice(Array.from({ length: sectors }, () => 0));
+    this.device = new SimulatedDevice(contents);
     this.fence = this.#createFence();
   }
 

@@ -2,14 +2,16 @@
  * Simulates one process that uses a shared mirror: the real log client and engine, its connections to
  * the legs, and the requests of its clients.
  */
+
 import type { Effect } from '../../engine/effect.ts';
 import { Engine } from '../../engine/engine.ts';
 import type { Input } from '../../engine/input.ts';
 import { maskOf, union } from '../../engine/leg-mask.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { LogClient } from '../../shared-log/log-client.ts';
-import type { JoinMode } from '../../shared-log/node-session.ts';
+import type { SessionOptions } from '../../shared-log/node-session.ts';
 import type { ByteCount, LegIndex } from '../../units.ts';
+import { byteCount } from '../../units.ts';
 import type { LegOperation } from './simulated-leg.ts';
 
 export interface ClientRequest {
@@ -25,10 +27,14 @@ export interface Connection {
 
 export class SimulatedNode {
   readonly name: string;
+  /** Of its lease, which all sessions of a process use. */
   readonly id: string;
+  readonly options: SessionOptions;
   readonly client: LogClient;
   readonly requests = new Map<number, ClientRequest>();
   readonly operations = new Set<LegOperation>();
+  /** Requests that the previous engine of the process has not answered. */
+  repeated: ClientRequest[] = [];
   connections: Connection[] = [];
   engine: Engine | null = null;
   /** False once the process has been killed, or has ended by itself. */
@@ -38,16 +44,17 @@ export class SimulatedNode {
   watchedTo = 0;
   #nextRequest = 0;
 
-  constructor(name: string, id: string, mode: JoinMode) {
-    this.name = name;
-    this.id = id;
-    this.client = new LogClient({ node: name, id, mode });
+  constructor(options: SessionOptions, lease = options.id) {
+    this.name = options.node;
+    this.id = lease;
+    this.options = options;
+    this.client = new LogClient(options);
   }
 
   /** Creates the engine; `connections` says which legs can be used. */
-  activate(connections: Connection[], sizeBytes: ByteCount, regionBytes: ByteCount): Engine {
+  activate(connections: Connection[], regionBytes: ByteCount): Engine {
     const { log, primary, createSyncMap } = this.client.contents;
-    const geometry = RegionGeometry.of(sizeBytes, regionBytes);
+    const geometry = RegionGeometry.of(byteCount(log.regionCount * regionBytes), regionBytes);
     const syncMap = createSyncMap();
     const online = connections.flatMap(({ isOnline }, leg) => (isOnline ? [leg as LegIndex] : []));
     syncMap.setOnline(online.map(maskOf).reduce(union));
