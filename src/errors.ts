@@ -86,6 +86,7 @@ export const EXIT_CODE_OF = {
   LEG_OFFLINE: EXIT.tryAgain,
   LOG_LOCKED: EXIT.tryAgain,
   LOG_NO_QUORUM: EXIT.tryAgain,
+  LOG_FULL: EXIT.tryAgain,
   NODE_FENCED: EXIT.tryAgain,
   WAIT_TIMED_OUT: EXIT.tryAgain,
   CHECK_UNFINISHED: EXIT.tryAgain,
@@ -99,6 +100,10 @@ export const EXIT_CODE_OF = {
   /** Another mirror with this name is in etcd. */
   CLUSTER_FOREIGN: EXIT.badConfig,
   LEG_UNGUARDED: EXIT.badConfig,
+  /** The leg belongs to another mirror in etcd. */
+  LEG_FOREIGN: EXIT.badConfig,
+  /** etcd was restored from a snapshot. */
+  LOG_WENT_BACK: EXIT.badConfig,
 
   PROMISE_BROKEN: EXIT.invariantBroken,
 

@@ -3,23 +3,36 @@
  * The server asks etcd itself, so a node is cut off although it does not know yet that its session
  * has ended.
  *
- * A node connects as `MIRROR:UUID:NODE.T`, so the server knows in which log to look.
+ * A node connects as `MIRROR:UUID:NODE.T`, so the server knows in which log to look. It changes to
+ * another log only if the table there has this leg.
  */
+
 import { setTimeout } from 'node:timers/promises';
 import { LegFence } from '../shared-log/leg-fence.ts';
+import type { StoredTable } from '../shared-log/log-view.ts';
+import type { Answer, Transaction } from '../shared-log/transaction.ts';
+import { key, NOTHING } from '../shared-log/transaction.ts';
 import { prefixOf } from './etcd/etcd-access.ts';
 import type { EtcdClient } from './etcd/etcd-client.ts';
 
 const RUN_MS = 200;
 const POLL_MS = 50;
-const RECORD_MS = 60_000;
+const RECORD_MS = 10_000;
 /** A client is refused if its session is not found for so long. */
 const KNOWN_MS_MAX = 5_000;
 
-/** The name of a node on the servers of the legs of a mirror. */
-export function ownerOf(mirror: { readonly name: string; readonly uuid: string }, node: string) {
-  return `${mirror.name}:${mirror.uuid}:${node}`;
+/** `MIRROR:UUID`; another one after the log was reset. */
+function mirrorOf({ definition, generation }: StoredTable): string {
+  const { name, uuid } = JSON.parse(definition);
+  return `${name}:${generation ?? uuid}`;
 }
+
+/** The name of a session on the servers of the legs. */
+export const ownerOf = (table: StoredTable, session: string) => `${mirrorOf(table)}:${session}`;
+
+/** Matches the refusal of a server that has seen more than etcd has: the revision, and its primary. */
+export const SET_BACK =
+  /etcd was set back: this leg has seen revision (\d+) with the primary ([\w-]*)/;
 
 interface LegGuardHost {
   /**
@@ -28,12 +41,16 @@ interface LegGuardHost {
   cutOffOthers(isMember: (owner: string) => boolean): boolean;
   /** Keeps it for the next process. */
   recordSeen(seen: SeenLog): void;
+  /** etcd refuses the access. */
+  fail(error: unknown): void;
 }
 
 /** The latest revision of the log of a mirror that the leg has seen. */
 export interface SeenLog {
   readonly mirror: string;
   readonly revision: number;
+  /** The identifier of the leg that was the primary then; empty: unknown. */
+  readonly primary: string;
 }
 
 interface GuardOptions {
@@ -48,10 +65,11 @@ export class LegGuard {
   readonly #host: LegGuardHost;
   readonly #timer = setInterval(() => this.#run(), RUN_MS).unref();
   #options: GuardOptions;
-  #recordedAt = 0;
+  #recordedAt = Number.NEGATIVE_INFINITY;
   /** `MIRROR:UUID` of the latest client. */
   #mirror = '';
   #fence: LegFence | null = null;
+  #problem: string | null = null;
 
   constructor(client: EtcdClient, options: GuardOptions, host: LegGuardHost) {
     this.#client = client;
@@ -74,23 +92,47 @@ export class LegGuard {
   async whenKnown(owner: string): Promise<void> {
     const [mirror] = partsOf(owner);
     if (mirror === '') return;
-    if (mirror !== this.#mirror) {
-      this.#mirror = mirror;
-      this.#fence = this.#createFence();
-    }
     const end = performance.now() + KNOWN_MS_MAX;
-    while (!this.admits(owner) && performance.now() < end) {
+    if (mirror !== this.#mirror && !(await this.#changeTo(mirror))) return;
+    while (!this.admits(owner) && !this.#fence?.isSetBack && performance.now() < end) {
       this.#fence?.lookSoon();
       this.#run();
       await setTimeout(POLL_MS, null, { ref: false });
     }
   }
 
+  async #changeTo(mirror: string): Promise<boolean> {
+    const read = { ...NOTHING, reads: [key('table')] };
+    this.#problem = null;
+    const answer = await this.#commit(mirror, read, KNOWN_MS_MAX / 2).catch((error: Error) => {
+      this.#problem = error.message;
+    });
+    const [entry] = answer?.entries ?? [];
+    if (entry === undefined) return false;
+    const table: StoredTable = JSON.parse(entry.value);
+    if (mirrorOf(table) !== mirror || !table.legs.includes(this.#options.leg)) return false;
+    if (mirror === this.#mirror) return true;
+    this.#mirror = mirror;
+    this.#fence = this.#createFence();
+    return true;
+  }
+
+  #commit(mirror: string, transaction: Transaction, timeoutMs: number): Promise<Answer> {
+    const [name = ''] = mirror.split(':');
+    return this.#client.commit(transaction, prefixOf(name), 0, { timeoutMs });
+  }
+
   /** Unflushed writes may have been lost. */
   beginLife(life: string): void {
-    const seen = { mirror: this.#mirror, revision: this.#fence?.seen ?? 0 };
-    this.#options = { ...this.#options, life, seen };
+    this.#options = { ...this.#options, life, seen: this.seen };
     if (this.#fence !== null) this.#fence = this.#createFence();
+  }
+
+  /** Undefined if no node has used the leg yet. */
+  get seen(): SeenLog | undefined {
+    const fence = this.#fence;
+    if (fence?.primary == null) return this.#options.seen;
+    return { mirror: this.#mirror, revision: fence.seen, primary: fence.primary };
   }
 
   close(): void {
@@ -98,9 +140,14 @@ export class LegGuard {
     this.#fence = null;
   }
 
-  /** The log has lost changes, because etcd was restored from a snapshot. */
-  get isSetBack(): boolean {
-    return this.#fence?.isSetBack ?? false;
+  /** Why the owner is not admitted. */
+  refusalOf(owner: string): string {
+    if (this.#fence?.isSetBack === true) {
+      const { revision, primary } = this.seen ?? {};
+      return `etcd was set back: this leg has seen revision ${revision} with the primary ${primary}`;
+    }
+    if (this.#problem !== null) return `the server cannot use etcd: ${this.#problem}`;
+    return `${owner} has no session for a mirror with this leg, or etcd does not answer the server`;
   }
 
   #createFence(): LegFence {
@@ -109,11 +156,15 @@ export class LegGuard {
     return new LegFence({ leg, life, seen: revision });
   }
 
-  #recordSeen({ seen, isSetBack }: LegFence): void {
+  #recordSeen({ isSetBack }: LegFence): void {
+    const { seen } = this;
     const now = performance.now();
-    if (!isSetBack && now - this.#recordedAt < RECORD_MS) return;
+    const before = this.#options.seen;
+    const isSame = seen?.mirror === before?.mirror && seen?.primary === before?.primary;
+    if (seen === undefined || (isSame && !isSetBack && now - this.#recordedAt < RECORD_MS)) return;
     this.#recordedAt = now;
-    this.#host.recordSeen({ mirror: this.#mirror, revision: seen });
+    this.#options = { ...this.#options, seen };
+    this.#host.recordSeen(seen);
   }
 
   #run(): void {
@@ -126,16 +177,16 @@ export class LegGuard {
     if (this.#host.cutOffOthers(isMember)) fence.cutOff();
     const transaction = fence.take(performance.now());
     if (transaction === null) return;
-    const [name = ''] = this.#mirror.split(':');
-    void this.#client
-      .commit(transaction, prefixOf(name), 0, { timeoutMs: Infinity })
-      .then((answer) => {
+    void this.#commit(this.#mirror, transaction, Infinity).then(
+      (answer) => {
         // Otherwise it belongs to an earlier life or mirror.
         if (this.#fence !== fence) return;
         fence.ended(answer, performance.now());
         this.#recordSeen(fence);
         this.#run();
-      });
+      },
+      (error: unknown) => this.#fence === fence && this.#host.fail(error),
+    );
   }
 }
 

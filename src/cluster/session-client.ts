@@ -4,7 +4,7 @@ import path from 'node:path';
 import type { MessagePort } from 'node:worker_threads';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import type { Answer, Change, Transaction } from '../shared-log/transaction.ts';
-import type { FromSession, SessionStart, ToSession } from './session-messages.ts';
+import type { FromSession, PlainError, SessionStart, ToSession } from './session-messages.ts';
 import { restoreError } from './session-messages.ts';
 
 /** The worker is started from the sources or from the compiled files, like this module. */
@@ -12,23 +12,33 @@ const ENTRY = new URL(`./session-worker${path.extname(import.meta.url)}`, import
 
 /** One thread's connection to the session. */
 export class SessionPort {
-  /** False while etcd does not answer. */
-  isAnswering = true;
+  /** Why nothing can be written to etcd; null: it can. */
+  problem: PlainError | null = null;
+  /** Called when a problem begins or ends. */
+  onProblem: (problem: PlainError | null) => void = () => {};
   readonly #port: Worker | MessagePort;
   readonly #pending = new Map<number, (answer: Answer | null) => void>();
   #changed: (changes: readonly Change[] | null) => void = () => {};
   #nextId = 0;
+  #watchFrom = 0;
 
   constructor(port: Worker | MessagePort) {
     this.#port = port;
     port.on('message', (message: FromSession) => {
-      if (message.kind === 'answering') this.isAnswering = message.isAnswering;
-      if (message.kind === 'changed') this.#changed(message.changes);
+      if (message.kind === 'problem') this.#setProblem(message.error);
+      if (message.kind === 'changed' && message.from === this.#watchFrom)
+        this.#changed(message.changes);
       if (message.kind !== 'committed') return;
       const ended = this.#pending.get(message.id);
       this.#pending.delete(message.id);
       ended?.(message.answer);
     });
+  }
+
+  #setProblem(problem: PlainError | null): void {
+    const isChanged = problem?.code !== this.problem?.code;
+    this.problem = problem;
+    if (isChanged) this.onProblem(problem);
   }
 
   /** Waits while etcd does not answer. `ended` receives null if the lease has ended. */
@@ -44,13 +54,12 @@ export class SessionPort {
    */
   watch(from: number, changed: (changes: readonly Change[] | null) => void): void {
     this.#changed = changed;
+    this.#watchFrom = from;
     this.#port.postMessage({ kind: 'watch', from } satisfies ToSession);
   }
 }
 
 export class SessionClient {
-  /** Different for each session. */
-  readonly id: string;
   readonly port: SessionPort;
   readonly #worker: Worker;
 
@@ -58,14 +67,13 @@ export class SessionClient {
   static async open(start: SessionStart): Promise<SessionClient> {
     const worker = new Worker(ENTRY, { workerData: start, name: 'mirrorctl-session' });
     const [message] = (await once(worker, 'message')) as [FromSession];
-    if (message.kind === 'opened') return new SessionClient(worker, message.id);
+    if (message.kind === 'opened') return new SessionClient(worker);
     await worker.terminate();
     if (message.kind === 'failed') throw restoreError(message.error);
     throw new TypeError(`unexpected message ${message.kind}`);
   }
 
-  private constructor(worker: Worker, id: string) {
-    this.id = id;
+  private constructor(worker: Worker) {
     this.port = new SessionPort(worker);
     this.#worker = worker;
   }

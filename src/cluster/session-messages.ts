@@ -16,20 +16,20 @@ export interface SessionStart {
 
 export type ToSession =
   | { readonly kind: 'commit'; readonly id: number; readonly transaction: Transaction }
+  /** Replaces the previous watch of the thread. */
   | { readonly kind: 'watch'; readonly from: number }
   /** Another thread will use the session, too. */
   | { readonly kind: 'connect'; readonly port: MessagePort }
   | { readonly kind: 'close' };
 
 export type FromSession =
-  /** `id`: different for each session. */
-  | { readonly kind: 'opened'; readonly id: string }
+  | { readonly kind: 'opened' }
   /** `answer`: null if the lease has ended. */
   | { readonly kind: 'committed'; readonly id: number; readonly answer: Answer | null }
   /** `changes`: null if etcd has removed the history; the watch has ended. */
-  | { readonly kind: 'changed'; readonly changes: readonly Change[] | null }
-  /** Sent when etcd does not answer any more, and when it answers again. */
-  | { readonly kind: 'answering'; readonly isAnswering: boolean }
+  | { readonly kind: 'changed'; readonly from: number; readonly changes: readonly Change[] | null }
+  /** Why nothing can be written to etcd; null: it can again. */
+  | { readonly kind: 'problem'; readonly error: PlainError | null }
   | { readonly kind: 'failed'; readonly error: PlainError };
 
 /** An error without its class, which messages between threads do not keep. */

@@ -2,12 +2,15 @@
  * The thread that has the session of a mirror. It renews the lease, whatever delays the other
  * threads, and commits their transactions.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { MessagePort } from 'node:worker_threads';
 import { parentPort, workerData } from 'node:worker_threads';
 import { status } from '@grpc/grpc-js';
 import { MirrorError } from '../errors.ts';
 import { invariant } from '../invariant.ts';
+import { isWatched } from '../shared-log/log-client.ts';
 import type { Answer, Transaction } from '../shared-log/transaction.ts';
+import { NOTHING } from '../shared-log/transaction.ts';
 import { prefixOf } from './etcd/etcd-access.ts';
 import type { EtcdError } from './etcd/etcd-client.ts';
 import { EtcdClient } from './etcd/etcd-client.ts';
@@ -17,15 +20,27 @@ import type { FromSession, SessionStart, ToSession } from './session-messages.ts
 import { plainError } from './session-messages.ts';
 
 const CALL = { timeoutMs: 10_000 };
-const CHECK_MS = 500;
+const PROBE_MS = 2_000;
+/** Its comparison is never true. */
+const PROBE: Transaction = {
+  ...NOTHING,
+  compares: [{ key: 'probe', target: 'value', equals: 'true' }],
+  puts: [{ key: 'probe', value: '' }],
+};
+const SILENT = new MirrorError(
+  'LOG_UNREACHABLE',
+  'no answer from etcd',
+  {},
+  'etcdctl endpoint health',
+);
 
 async function run(port: MessagePort, { access, name }: SessionStart): Promise<void> {
-  const client = new EtcdClient(access);
   const post = (message: FromSession) => port.postMessage(message);
   try {
+    const client = new EtcdClient(access);
     const lease = await EtcdLease.grant(client, CALL);
     new Session(client, lease, prefixOf(name)).serve(port);
-    post({ kind: 'opened', id: String(lease.id) });
+    post({ kind: 'opened' });
   } catch (error) {
     if (!(error instanceof MirrorError)) throw error;
     post({ kind: 'failed', error: plainError(error) });
@@ -36,21 +51,19 @@ class Session {
   readonly #client: EtcdClient;
   readonly #lease: EtcdLease;
   readonly #prefix: string;
+  readonly #ports: MessagePort[] = [];
 
   constructor(client: EtcdClient, lease: EtcdLease, prefix: string) {
     this.#client = client;
     this.#lease = lease;
     this.#prefix = prefix;
+    void this.#probe();
   }
 
   serve(port: MessagePort): void {
     const post = (message: FromSession) => port.postMessage(message);
-    let isAnswering = true;
-    setInterval(() => {
-      if (this.#lease.isRenewed === isAnswering) return;
-      isAnswering = this.#lease.isRenewed;
-      post({ kind: 'answering', isAnswering });
-    }, CHECK_MS);
+    this.#ports.push(port);
+    let watch: EtcdWatch | null = null;
     port.on('message', async (message: ToSession) => {
       switch (message.kind) {
         case 'commit': {
@@ -59,20 +72,48 @@ class Session {
           break;
         }
         case 'watch':
-          new EtcdWatch(this.#client, this.#prefix, message.from - 1, {
-            changed: (changes) => post({ kind: 'changed', changes }),
-            compacted: () => post({ kind: 'changed', changes: null }),
-          });
+          watch?.close();
+          watch = this.#watch(message.from, post);
           break;
         case 'connect':
           this.serve(message.port);
           break;
         case 'close':
           // If etcd does not answer, the lease ends some seconds later.
-          await this.#lease.revoke(CALL).catch(() => {});
+          await Promise.race([this.#lease.revoke(CALL).catch(() => {}), sleep(PROBE_MS)]);
           process.exit();
       }
     });
+  }
+
+  #watch(from: number, post: (message: FromSession) => void): EtcdWatch {
+    return new EtcdWatch(this.#client, this.#prefix, from - 1, {
+      changed: (all) => {
+        const changes = all.filter(isWatched);
+        if (changes.length > 0) post({ kind: 'changed', from, changes });
+      },
+      compacted: () => post({ kind: 'changed', from, changes: null }),
+    });
+  }
+
+  /** Reports whether etcd accepts writes. It also renews leases while its database is full. */
+  async #probe(): Promise<never> {
+    let problem: MirrorError | null = null;
+    for (;;) {
+      await sleep(PROBE_MS);
+      const silence = setTimeout(() => this.#report(problem ?? SILENT), PROBE_MS);
+      problem = await this.#client.commit(PROBE, this.#prefix, 0, { timeoutMs: PROBE_MS }).then(
+        () => null,
+        (error: unknown) => (error instanceof MirrorError ? error : SILENT),
+      );
+      clearTimeout(silence);
+      this.#report(problem);
+    }
+  }
+
+  #report(problem: MirrorError | null): void {
+    const message: FromSession = { kind: 'problem', error: problem && plainError(problem) };
+    for (const port of this.#ports) port.postMessage(message);
   }
 
   /** Repeated until it is answered. */

@@ -34,7 +34,7 @@ export interface ServedLeg {
    */
   readonly stamp: string | null;
   /** The latest known revision of the log; an older one there means that changes were lost. */
-  readonly seen?: { readonly mirror: string; readonly revision: number };
+  readonly seen?: { readonly mirror: string; readonly revision: number; readonly primary: string };
   /** The last client that could write to the leg. */
   readonly owner: string | null;
   /** Of the system start: cached writes do not survive it. */
@@ -57,7 +57,12 @@ const reader = object<ServedLeg>(
       bootId: text,
     },
     ...{ identity: nullable(text), sizeBytes: count },
-    ...{ reservesLabel: flag, seen: optional(object({ mirror: text, revision: count }, 'refuse')) },
+    ...{
+      reservesLabel: flag,
+      seen: optional(
+        object({ mirror: text, revision: count, primary: withDefault(text, '') }, 'refuse'),
+      ),
+    },
   },
   'refuse',
 );

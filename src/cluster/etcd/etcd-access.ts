@@ -18,6 +18,9 @@ export interface EtcdAccess {
   readonly user: { readonly name: string; readonly password: string } | null;
 }
 
+/** The lease of a dead machine ends after 10 seconds, or later if etcd had to elect a leader. */
+export const LEASE_MS_MAX = 15_000;
+
 /** Of the keys of a mirror. */
 export const prefixOf = (mirror: string) => `/mirrorctl/${mirror}/`;
 

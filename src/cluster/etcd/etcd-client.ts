@@ -9,7 +9,7 @@
  * (shared-log/).
  */
 import { setTimeout } from 'node:timers/promises';
-import type { ClientOptions } from '@grpc/grpc-js';
+import type { ChannelCredentials, ClientOptions } from '@grpc/grpc-js';
 import { Client, credentials, Metadata, status } from '@grpc/grpc-js';
 import { MirrorError } from '../../errors.ts';
 import type {
@@ -46,13 +46,15 @@ const CHANNEL_OPTIONS: ClientOptions = {
   'grpc.use_local_subchannel_pool': 1,
 };
 
-/** Statuses that say nothing about whether the call was carried out. */
+/** Statuses after which a call is repeated. It may have been carried out. */
 const TRANSIENT: ReadonlySet<number> = new Set([
   status.UNAVAILABLE,
   status.DEADLINE_EXCEEDED,
   status.CANCELLED,
   status.UNKNOWN,
   status.INTERNAL,
+  // The quota is used up, or etcd has too many requests.
+  status.RESOURCE_EXHAUSTED,
 ]);
 
 export interface EtcdError extends Error {
@@ -65,14 +67,12 @@ export class EtcdClient {
   readonly #clients: readonly Client[];
   #current = 0;
   #token: string | null = null;
+  #isClosed = false;
 
   constructor(access: EtcdAccess) {
     this.#access = access;
     const { tls, members } = access;
-    const security =
-      tls === null
-        ? credentials.createInsecure()
-        : credentials.createSsl(pem(tls.authority), pem(tls.key), pem(tls.certificate));
+    const security = securityOf(tls);
     this.#clients = members.map((member) => new Client(member, security, CHANNEL_OPTIONS));
   }
 
@@ -101,7 +101,7 @@ export class EtcdClient {
   }
 
   /**
-   * Throws LOG_UNREACHABLE or LOG_NO_QUORUM after the time limit, NOT_PERMITTED, and an `EtcdError` if
+   * Throws LOG_UNREACHABLE, LOG_NO_QUORUM or LOG_FULL after the time limit, NOT_PERMITTED, and an `EtcdError` if
    * etcd refuses the call.
    */
   async call<Name extends Call>(
@@ -116,8 +116,9 @@ export class EtcdClient {
         return await this.#attempt(member, name, request, attemptMs);
       } catch (error) {
         signal?.throwIfAborted();
+        if (this.#isClosed) throw new MirrorError('LOG_UNREACHABLE', 'etcd is no longer used');
         this.#throwRefusal(error as EtcdError);
-        if (performance.now() >= end) throw await this.#explainSilence();
+        if (performance.now() >= end) throw await this.#explain(error as EtcdError);
       }
       this.leave(member);
       await setTimeout(RETRY_MS);
@@ -127,24 +128,33 @@ export class EtcdClient {
   /** Returns if the call can be repeated. */
   #throwRefusal(error: EtcdError): void {
     const { code, details } = error;
-    const isExpired = code === status.UNAUTHENTICATED && this.#token !== null;
+    const isUnknown =
+      code === status.UNAUTHENTICATED || /user name is empty|auth store is old/.test(details);
+    const isExpired = isUnknown && this.#access.user !== null;
     if (isExpired) this.#token = null;
     if (isExpired || TRANSIENT.has(code)) return;
-    if (code !== status.PERMISSION_DENIED && code !== status.UNAUTHENTICATED) throw error;
+    const isDenied = code === status.PERMISSION_DENIED || /authentication/.test(details);
+    if (!isDenied && !isUnknown) throw error;
     const hint = 'set ETCDCTL_USER=NAME:PASSWORD to a user who may write /mirrorctl/';
     throw new MirrorError('NOT_PERMITTED', `etcd refuses the access: ${details}`, {}, hint, error);
   }
 
   /** Uses another member from now on, unless that was already done. */
   leave(member: number): void {
-    if (member === this.#current) this.#current = (member + 1) % this.#clients.length;
+    if (member !== this.#current) return;
+    this.#current = (member + 1) % this.#clients.length;
+    // A member that was restarted does not know it.
+    this.#token = null;
   }
 
   /** A watch on the current member. */
   async openWatch(request: object) {
     const { path, encode, decode } = methodOf('Watch');
     const member = this.#current;
-    const metadata = await this.#metadata(member, ATTEMPT_MS);
+    const metadata = await this.#metadata(member, ATTEMPT_MS_MAX).catch((error: unknown) => {
+      this.leave(member);
+      throw error;
+    });
     // Otherwise a member that is cut off from the others reports nothing, forever.
     metadata.set('hasleader', 'true');
     const client = this.#clients[member] as Client;
@@ -153,7 +163,9 @@ export class EtcdClient {
     return { stream, member };
   }
 
+  /** Calls in progress fail with LOG_UNREACHABLE. */
   close(): void {
+    this.#isClosed = true;
     for (const client of this.#clients) client.close();
   }
 
@@ -187,10 +199,11 @@ export class EtcdClient {
     const { user } = this.#access;
     if (user === null) return metadata;
     this.#token ??= await this.#authenticate(member, user, timeoutMs);
-    metadata.set('token', this.#token);
+    if (this.#token !== '') metadata.set('token', this.#token);
     return metadata;
   }
 
+  /** Returns an empty token while etcd has no users. */
   #authenticate(member: number, user: object, timeoutMs: number): Promise<string> {
     const { path, encode, decode } = methodOf('Authenticate');
     const options = { deadline: Date.now() + timeoutMs };
@@ -203,34 +216,53 @@ export class EtcdClient {
         user,
         new Metadata(),
         options,
-        (error, answer) => (error === null ? resolve(answer?.token ?? '') : reject(error)),
+        (error, answer) => {
+          const isOff = error?.details.includes('authentication is not enabled');
+          if (error === null || isOff) resolve(answer?.token ?? '');
+          else reject(error);
+        },
       );
     });
   }
 
   /** A member without a quorum still answers reads that need not be current. */
-  async #explainSilence(): Promise<MirrorError> {
+  async #explain({ details = '' }: EtcdError): Promise<MirrorError> {
+    if (details.includes('database space exceeded')) {
+      const hint = 'etcdctl compact REVISION, etcdctl defrag --cluster, etcdctl alarm disarm';
+      return new MirrorError('LOG_FULL', 'the database of etcd has reached its quota', {}, hint);
+    }
     const { members } = this.#access;
     const read = { key: Buffer.from('/'), serializable: true };
     // With new connections, because a broken one is not repaired immediately.
-    const client = new EtcdClient(this.#access);
+    const client = new EtcdClient({ ...this.#access, user: null });
     const answers = await Promise.allSettled(
       members.map((_, member) => client.#attempt(member, 'Range', read, EXPLAIN_MS)),
     );
     client.close();
-    const count = answers.filter(({ status: outcome }) => outcome === 'fulfilled').length;
+    const count = answers.filter(
+      (one) => one.status === 'fulfilled' || !TRANSIENT.has(one.reason.code),
+    ).length;
     if (count === 0) {
-      const message = `no answer from etcd at ${members.join(', ')}`;
-      return new MirrorError(
-        'LOG_UNREACHABLE',
-        message,
-        {},
-        'is it running? etcdctl endpoint health',
-      );
+      const tls = /[\w /]*(certificate|alert|wrong version)[\w ']*/.exec(details)?.[0].trim();
+      const message = `no answer from etcd at ${members.join(', ')}${tls ? `: ${tls}` : ''}`;
+      const hint =
+        'is it running? etcdctl endpoint health; with TLS, set ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY';
+      return new MirrorError('LOG_UNREACHABLE', message, {}, hint);
     }
     const message = `${count} of ${members.length} etcd members answer, but they cannot decide`;
     const hint = 'start the others: more than half of all members must run';
     return new MirrorError('LOG_NO_QUORUM', message, { answering: count }, hint);
+  }
+}
+
+function securityOf(tls: EtcdAccess['tls']): ChannelCredentials {
+  if (tls === null) return credentials.createInsecure();
+  try {
+    return credentials.createSsl(pem(tls.authority), pem(tls.key), pem(tls.certificate));
+  } catch (cause) {
+    const message = `the certificates for etcd cannot be used: ${(cause as Error).message}`;
+    const hint = 'set ETCDCTL_CERT to a certificate and ETCDCTL_KEY to its key';
+    throw new MirrorError('NOT_PERMITTED', message, {}, hint, cause);
   }
 }
 

@@ -19,7 +19,6 @@ export class EtcdLease {
   readonly ended: Promise<void>;
   readonly #client: EtcdClient;
   readonly #stop = new AbortController();
-  #renewedAt = performance.now();
 
   static async grant(client: EtcdClient, limits: CallLimits): Promise<EtcdLease> {
     const id = randomInt(1, ID_MAX);
@@ -36,11 +35,6 @@ export class EtcdLease {
     this.#client = client;
     this.id = id;
     this.ended = this.#renew();
-  }
-
-  /** False: etcd has not renewed the lease in time, for example because it has no quorum. */
-  get isRenewed(): boolean {
-    return performance.now() - this.#renewedAt < 2 * RENEW_MS;
   }
 
   /** Ends the lease, so that its keys are deleted immediately. */
@@ -60,7 +54,6 @@ export class EtcdLease {
       try {
         const { TTL } = await this.#client.call('LeaseKeepAlive', { ID: this.id }, limits);
         if (TTL <= 0) return;
-        this.#renewedAt = performance.now();
         await setTimeout(RENEW_MS, null, { signal });
       } catch (error) {
         if (!signal.aborted) throw error;

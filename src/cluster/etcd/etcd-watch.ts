@@ -55,7 +55,7 @@ export class EtcdWatch {
           stream.on('error', () => resolve());
           stream.on('end', () => resolve());
         });
-        this.#client.leave(member);
+        if (!this.#isClosed) this.#client.leave(member);
       }
       if (!this.#isClosed) await setTimeout(RETRY_MS);
     }

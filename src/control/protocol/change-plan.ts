@@ -72,7 +72,10 @@ export const changePlan = object(
     loss: nullable(text),
     /** The added leg was not written since the mirror removed it, so it holds only old data of it. */
     isFormerLeg: flag,
-    /** The leg that is taken offline is in sync in every region; null: the change is another one. */
+    /**
+     * The leg that is taken offline is in sync in every region. Null: the change is another one, or
+     * several machines stop writing to the leg at different times.
+     */
     isCompleteCopy: nullable(flag),
   },
   'ignore',

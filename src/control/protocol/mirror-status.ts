@@ -204,6 +204,24 @@ const connectedClient = object(
 );
 export type ConnectedClient = ValueOf<typeof connectedClient>;
 
+/** A machine that uses a mirror whose log is in etcd. */
+const nodeStatus = object(
+  {
+    /** Its name in etcd. */
+    node: text,
+    host: text,
+    /** False: its session has ended; the regions that it had marked will be copied. */
+    alive: flag,
+    /** The machine on which the status was asked for. */
+    local: flag,
+    markedRegions: count,
+    /** Regions that it copies or compares. */
+    claimedRegions: count,
+  },
+  'ignore',
+);
+export type NodeStatus = ValueOf<typeof nodeStatus>;
+
 /** For a mirror that is not active. */
 export const NO_IO: IoStatus = {
   backend: null,
@@ -246,6 +264,8 @@ export const mirrorStatus = object(
     exports: listOf(text),
     /** The NBD clients that use the mirror, one for each connection; null: unknown. */
     clients: withDefault(nullable(listOf(connectedClient)), null),
+    /** Empty unless the log is in etcd. */
+    nodes: withDefault(listOf(nodeStatus), []),
     io: ioStatus,
     /** The problem and the next step; both empty if there is none. */
     attention: object({ status: text, action: text }, 'ignore'),

@@ -1,7 +1,17 @@
 /** What the engine knows about one region: the answer to `why`. */
 import { REGION_STATES } from '../../engine/region/region-state.ts';
 import type { ValueOf } from '../../json-reader.ts';
-import { amount, count, flag, listOf, nullable, object, oneOf, text } from '../../json-reader.ts';
+import {
+  amount,
+  count,
+  flag,
+  listOf,
+  nullable,
+  object,
+  oneOf,
+  text,
+  withDefault,
+} from '../../json-reader.ts';
 
 /** Indices. */
 const legs = listOf(count);
@@ -36,6 +46,9 @@ export const regionFacts = object(
     workBefore: nullable(count),
     secondsBefore: nullable(amount),
     retryInSeconds: nullable(amount),
+    /** With a log in etcd: the hosts that have marked the region, and one that copies or compares it. */
+    markedBy: withDefault(listOf(text), []),
+    claimedBy: withDefault(listOf(text), []),
     activatedAt: text,
     /** Why the activation considered regions out of sync. */
     activationReason: text,

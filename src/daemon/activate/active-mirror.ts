@@ -4,7 +4,7 @@
  *
  *   activate    lock, open, plan (prepare-activation.ts) ─▶ worker writes the log ─▶ state file: session open
  *               ─▶ definition: one-time options reset ─▶ listen ─▶ control socket
- *   change      reload.ts
+ *   change      reload.ts; with a log in etcd shared-reload.ts
  *   deactivate  worker finishes requests, flushes, cleans the log ─▶ state file: session closed ─▶ close devices ─▶ unlock
  *
  * The order at the activation makes a crash harmless: the state file says that the session is open
@@ -24,8 +24,9 @@ import { createStateFile } from '../../engine/activation/session-state.ts';
 import type { MirrorEvent, PersistentState } from '../../engine/effect.ts';
 import { stateRuns } from '../../engine/region/region-state.ts';
 import { MirrorError } from '../../errors.ts';
-import { InvariantBroken } from '../../invariant.ts';
+import { InvariantBroken, invariant } from '../../invariant.ts';
 import { quoted } from '../../printable.ts';
+import type { EndReason } from '../../shared-log/node-session.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import type { LegSyncState } from '../../state/schema/change-definition.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -48,6 +49,10 @@ import {
 } from '../events/event-text.ts';
 import type { ReloadHost } from '../reload/reload.ts';
 import { Reload } from '../reload/reload.ts';
+import type { OtherNodesHost } from '../shared/other-nodes.ts';
+import { SharedReload } from '../shared/shared-reload.ts';
+import { findUsers } from '../shared/shared-report.ts';
+import type { SharedSession } from '../shared/shared-session.ts';
 import { HistoryWriter } from '../status/history-writer.ts';
 import { MapReader } from '../status/map-reader.ts';
 import { reportRegion } from '../status/region-report.ts';
@@ -61,9 +66,9 @@ import type {
   TableLoad,
   WorkerAnswer,
 } from '../worker/worker-messages.ts';
+import { findOfflineLegs } from './open-devices.ts';
 import type { ActivationRequest, PreparedActivation } from './prepare-activation.ts';
 import { SessionFiles } from './session-files.ts';
-import type { SharedMirror } from './shared-mirror.ts';
 
 /** The pause between attempts to reach the server of a missing leg. */
 const RETURN_MS = 5_000;
@@ -79,7 +84,9 @@ export async function activateMirror(
   prepared: PreparedActivation,
   onEvent: (notice: Notice) => void,
 ): Promise<ActiveMirror> {
-  const { request, definition, plan, missing, devices, found, isReadOnly } = prepared;
+  const { request, definition, plan, devices, found, isReadOnly, shared } = prepared;
+  // Legs of a shared log that cannot be reached are offline only until they are connected.
+  const missing = shared === null ? prepared.missing : findOfflineLegs(definition);
   const { regionCount } = plan.geometry;
   const view = viewOf(new SharedArrayBuffer(viewBytes(regionCount)), regionCount);
   const table = { definition, devices, missing, view };
@@ -110,7 +117,7 @@ class ActiveMirror {
   readonly #request: ActivationRequest;
   readonly #plan: ActivationPlan;
   readonly #lock: MirrorLock;
-  readonly #shared: SharedMirror | null;
+  readonly #shared: SharedSession | null;
   readonly #onEvent: (notice: Notice) => void;
   readonly #hooks: EventHooks;
   readonly #events: EventLog;
@@ -118,7 +125,7 @@ class ActiveMirror {
   readonly #history: HistoryWriter | null;
   readonly #files: SessionFiles;
   readonly #worker: WorkerClient;
-  readonly #reload: Reload;
+  readonly #reload: Reload | SharedReload;
   readonly #pathWatch = new PathWatch();
   readonly #logResults = new LogResults();
   /** Devices of previous tables that operations still use, by their descriptors. */
@@ -146,7 +153,10 @@ class ActiveMirror {
     this.#hooks = new EventHooks(definition.name, request.hooks, process.env, (message) =>
       this.#report(notice('hook-failed', 'warning', message)),
     );
-    this.#events = new EventLog(request.paths, definition.name, isReadOnly, this.#hooks);
+    this.#events = new EventLog(request.paths, definition.name, isReadOnly, (event) => {
+      this.#hooks.run(event);
+      this.#shared?.others.publish(event);
+    });
     this.serving = this.#serving.promise;
     this.stopped = this.#stopped.promise;
     this.stopped.catch(() => {}); // `serving` also rejects, and callers may wait only for that
@@ -159,7 +169,9 @@ class ActiveMirror {
     this.#map = new MapReader(view, definition.legs.length);
     const warn = (text: string) => this.#events.record(notice('history-ended', 'warning', text));
     this.#history = isReadOnly ? null : new HistoryWriter(prepared, view.states, warn);
-    this.#reload = new Reload(this.#createReloadHost());
+    const host = this.#createReloadHost();
+    this.#reload = this.#shared === null ? new Reload(host) : new SharedReload(host, this.#shared);
+    this.#serveOtherNodes();
     const memory = view.counters.buffer as SharedArrayBuffer;
     this.#worker = new WorkerClient(engineStart(prepared, memory), {
       message: (message) => this.#handleMessage(message),
@@ -173,6 +185,13 @@ class ActiveMirror {
   }
 
   async status(): Promise<MirrorStatus> {
+    const reload = this.#reload;
+    return reload instanceof Reload
+      ? this.#localStatus()
+      : reload.status(() => this.#localStatus());
+  }
+
+  async #localStatus(): Promise<MirrorStatus> {
     const hadFailed = this.#files.writeError !== null;
     this.#files.retryWrite();
     this.#reportWriteError(hadFailed);
@@ -254,13 +273,14 @@ class ActiveMirror {
 
   /** Deactivates the mirror. Further calls wait for the same deactivation. */
   stop(): Promise<DeactivationReport> {
+    this.#shared?.stopWaiting().catch((error: unknown) => this.#fail(error));
     this.#badLegs ??= this.#findBadLegs().finally(() => this.#worker.post({ kind: 'stop' }));
     return this.stopped;
   }
 
   async #findBadLegs(): Promise<readonly string[]> {
     try {
-      const { legs } = await this.status();
+      const { legs } = await this.#localStatus();
       return legs
         .filter(({ letter }) => letter === 'D')
         .map(({ path, cause }) => `leg ${path} ${cause}`);
@@ -277,13 +297,14 @@ class ActiveMirror {
       throw new MirrorError('REGION_UNKNOWN', message, { region });
     }
     const reading = await this.#worker.readRegion(region);
-    return reportRegion(reading, {
+    const facts = reportRegion(reading, {
       region,
       events: this.#events.since(0),
       plan: this.#plan,
       regionBytes: definition.regionSizeBytes,
       nowMs: Date.now(),
     });
+    return { ...facts, ...findUsers((await this.#shared?.others.read()) ?? [], region) };
   }
 
   #regions(states: readonly string[] | null): ControlAnswer {
@@ -339,6 +360,7 @@ class ActiveMirror {
       definition,
       copiesEverything,
       differing: view.differing,
+      fixedSource: this.#shared?.mode === 'shared' ? this.#shared.table.contents.primary : null,
       run: (command) => this.#worker.run(command),
       report: (what) => this.#report(what),
     });
@@ -383,13 +405,16 @@ class ActiveMirror {
     this.#map = this.#map.continueWith(view, definition.legs.length);
     this.#history?.continueWith(view.states);
     this.#worker.post({ kind: 'serve' });
-    void this.#check.resumeInterrupted();
+    if (!this.#files.isReadOnly) void this.#check.resumeInterrupted();
   }
 
   #handleMessage(message: Exclude<FromWorker, WorkerAnswer>): void {
     switch (message.kind) {
       case 'resumed':
         void this.#beginSession(message.state);
+        break;
+      case 'sessionEnded':
+        void this.#rejoin(message.reason);
         break;
       case 'legReplaced':
         this.#reload.finishReplacement().catch((error: unknown) => this.#fail(error));
@@ -399,9 +424,6 @@ class ActiveMirror {
         this.#serving.resolve();
         break;
       case 'failed':
-        if (message.code === 'NODE_FENCED') {
-          this.#events.record(notice('cut-off', 'bad', message.message));
-        }
         this.#fail(new MirrorError(message.code, message.message, {}, message.hint));
         break;
       case 'writeState':
@@ -420,6 +442,27 @@ class ActiveMirror {
         this.#stopReport = message;
         break;
     }
+  }
+
+  async #rejoin(reason: EndReason): Promise<void> {
+    invariant(this.#reload instanceof SharedReload, 'only a shared log has sessions');
+    this.#check.abandon();
+    try {
+      await this.#reload.rejoin(reason);
+    } catch (error) {
+      if (error instanceof MirrorError)
+        this.#events.record(notice('cut-off', 'bad', error.message));
+      this.#fail(error);
+    }
+  }
+
+  #serveOtherNodes(): void {
+    const host: OtherNodesHost = {
+      answer: (request) => this.serving.then(() => this.answer(request)),
+      recordEvents: (events) => this.#events.recordOthers(events),
+      report: (what) => this.#report(what),
+    };
+    void this.#shared?.others.serve(host, this.#shared.openedAt);
   }
 
   #closeRetired(fd: number): void {
@@ -457,7 +500,7 @@ class ActiveMirror {
 
   #handleServing(exports: readonly string[]): void {
     this.exports = exports;
-    const { definition, missing } = this.#files.table;
+    const { definition, missing } = this.#shared?.table ?? this.#files.table;
     for (const what of startNotices(this.#plan, exports, missing, definition.legs)) {
       this.#events.record(what);
     }
@@ -483,9 +526,11 @@ class ActiveMirror {
 
   /** Until the mirror is stopped. */
   async #returnRemoteLegs(): Promise<void> {
+    const reload = this.#reload;
+    if (!(reload instanceof Reload)) return;
     while (this.#stopReport === null && !this.#files.isReadOnly) {
       await setTimeout(RETURN_MS, null, { ref: false });
-      await this.#reload.returnRemoteLegs().catch((error: unknown) => this.#fail(error));
+      await reload.returnRemoteLegs().catch((error: unknown) => this.#fail(error));
     }
   }
 
@@ -511,7 +556,7 @@ class ActiveMirror {
       this.#history?.end();
       const retired = [...this.#retired.values()].map(({ device }) => device);
       closeDevices([...this.#files.table.devices, ...retired]);
-      await this.#shared?.session.close();
+      await this.#shared?.close();
       this.#lock.release();
     }
     await this.#hooks.close();
@@ -540,7 +585,7 @@ function engineStart(
     legs: devices.slice(0, definition.legs.length),
     log: devices[definition.legs.length] ?? null,
     missing: [...missing.keys()].map(legIndex),
-    shared: shared && { port: shared.session.openPort(), options: shared.options },
+    shared: shared && { port: shared.client.openPort(), session: shared.table.session },
     listen: request.listen,
     readOnly: isReadOnly,
     io: request.io,

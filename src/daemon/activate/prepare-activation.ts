@@ -24,6 +24,7 @@ import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
 import type { LegIndex } from '../../units.ts';
 import type { Hook } from '../events/event-hooks.ts';
+import type { SharedSession } from '../shared/shared-session.ts';
 import type { IoOptions } from '../worker/data-path.ts';
 import {
   findInactiveLegs,
@@ -34,7 +35,6 @@ import {
 } from './find-legs.ts';
 import type { AvailableDevices } from './open-devices.ts';
 import { deviceRequests, findOfflineLegs, openAvailable, readLogArea } from './open-devices.ts';
-import type { SharedMirror } from './shared-mirror.ts';
 
 /**
  * Which legs may be missing: `no`, none; `auto`, those without which another leg can be the source;
@@ -77,7 +77,7 @@ export class PreparedActivation {
   readonly isReadOnly: boolean;
   readonly lock: MirrorLock;
   /** Null: this machine alone uses the mirror. */
-  readonly shared: SharedMirror | null;
+  readonly shared: SharedSession | null;
   /** The legs, then the log if it is on disk. */
   readonly devices: readonly OpenDevice[];
 
@@ -85,7 +85,7 @@ export class PreparedActivation {
   constructor(
     request: ActivationRequest,
     lock: MirrorLock = lockMirror(request.paths, request.name, 'activate'),
-    shared: SharedMirror | null = null,
+    shared: SharedSession | null = null,
   ) {
     this.request = request;
     this.lock = lock;
@@ -98,7 +98,8 @@ export class PreparedActivation {
       this.isReadOnly = request.readOnly ?? defined.readOnly;
       const requests = deviceRequests(this.definition, this.isReadOnly ? 'read' : 'write');
       const { degraded, confirmed } = request;
-      const available = openAvailable(requests, () => true, findOfflineLegs(this.definition));
+      const available =
+        shared?.table ?? openAvailable(requests, () => true, findOfflineLegs(this.definition));
       devices = available.devices;
       this.missing = available.missing;
       this.found = findLegs(this.definition, available);
@@ -115,7 +116,7 @@ export class PreparedActivation {
         confirmed,
       };
       this.plan =
-        shared === null ? planActivation(input) : planShared(this.definition, shared.contents);
+        shared === null ? planActivation(input) : planOfLog(this.definition, shared.table.contents);
       refuseWithoutSource(this.plan, this.missing, degraded);
       const becomesWritable = defined.readOnly && !this.isReadOnly;
       const suffix = becomesWritable
@@ -148,7 +149,7 @@ export class PreparedActivation {
   }
 
   #release(): void {
-    void this.shared?.session.close();
+    void this.shared?.close();
     this.lock.release();
   }
 }
@@ -167,9 +168,11 @@ function definitionFor(
 }
 
 function findLegs(
-  { legs, sizeBytes }: MirrorDefinition,
+  { legs, log, sizeBytes }: MirrorDefinition,
   { devices, missing }: AvailableDevices,
 ): (FoundLeg | null)[] {
+  // Such a log identifies its legs itself.
+  if (log.type === 'etcd') return legs.map(() => null);
   return legs.map((place, leg) => {
     const { offsetBytes } = place;
     const error = missing.get(leg);
@@ -207,20 +210,25 @@ function readStateFileFor(
   return stateFile;
 }
 
+function planOfLog(definition: MirrorDefinition, contents: LogContents): ActivationPlan {
+  const { log, primary, hasLostPrimary } = contents;
+  const plan = planShared(definition, primary, log.regionCount - log.cleanCount());
+  const reason = 'the primary has lost writes that no other leg had';
+  return hasLostPrimary ? { ...plan, reason } : plan;
+}
+
 /** The log in etcd alone decides what is copied. */
-function planShared(
+export function planShared(
   { legs, sizeBytes, regionSizeBytes }: MirrorDefinition,
-  { log, primary, hasLostPrimary }: LogContents,
+  primary: LegIndex,
+  copyRegions: number,
 ): ActivationPlan {
   const geometry = RegionGeometry.of(sizeBytes, regionSizeBytes);
-  const copyRegions = log.regionCount - log.cleanCount();
   return {
     ...{ geometry, primary, isNamed: false, sourcePath: legs[primary]?.path ?? '' },
     ...{ session: 1, stateFile: null, area: null, syncIntent: null, blank: [], overwritten: [] },
     copyRegions,
     copyBytes: Math.min(copyRegions * regionSizeBytes, sizeBytes),
-    reason: hasLostPrimary
-      ? 'the primary has lost writes that no other leg had'
-      : 'according to the log in etcd',
+    reason: 'according to the log in etcd',
   };
 }

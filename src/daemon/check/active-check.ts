@@ -36,6 +36,8 @@ export interface CheckHost {
   readonly copiesEverything: boolean;
   /** One byte per region, 1 if it is mismatched; written by the engine. */
   readonly differing: Uint8Array;
+  /** The only leg that a repair may copy from, while other machines read it; null: any leg. */
+  readonly fixedSource: LegIndex | null;
   run(command: EngineCommand): Promise<EngineSnapshot>;
   report(notice: Notice): void;
 }
@@ -84,6 +86,7 @@ export class ActiveCheck {
       await this.#start({ ...report, anew: false });
     } catch (error) {
       if (!(error instanceof MirrorError)) throw error;
+      this.#recorder.update({ state: 'stopped' });
       const text = `check cannot be continued: ${error.message}`;
       this.#host.report(notice('check-stopped', 'warning', text));
     }
@@ -92,6 +95,15 @@ export class ActiveCheck {
   /** Stops a running check, which `resumeInterrupted` continues. */
   async interrupt(): Promise<void> {
     if (this.#isRunning) await this.#stop('running');
+  }
+
+  /** The engine has ended without stopping the check. The next one continues from the report. */
+  abandon(): void {
+    if (!this.#isRunning) return;
+    this.#isRunning = false;
+    this.#recorder.update({ state: this.#stateAfterStop });
+    this.writeReport();
+    for (const resolve of this.#stopWaiters.splice(0)) resolve();
   }
 
   /** Throws MIRROR_BUSY, LEG_NOT_FOUND, LEG_NEEDED, REGION_UNKNOWN or CHECK_UNKNOWN. */
@@ -167,7 +179,16 @@ export class ActiveCheck {
     }
   }
 
+  #refuseSource(leg: number | null): void {
+    const { fixedSource, definition } = this.#host;
+    if (leg === null || fixedSource === null || leg === fixedSource) return;
+    const message = `${definition.name} is shared, so it can be repaired only from its primary`;
+    const hint = `first: mirrorctl leg set ${definition.name} ${leg} --primary`;
+    throw new MirrorError('LEG_NEEDED', message, { leg }, hint);
+  }
+
   async #start(options: CheckOptions): Promise<void> {
+    this.#refuseSource(options.repairFrom);
     const { next, end, repairFrom, throttle, tally } = this.#recorder.begin(options);
     this.#stateAfterStop = 'running';
     this.#isRunning = true;

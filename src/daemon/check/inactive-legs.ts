@@ -47,7 +47,7 @@ export function openInactiveLegs(legs: readonly Leg[]): InactiveLegs {
     buffers: path.transports.payloadPool,
     close: () => {
       clearInterval(timer);
-      remoteLegs.closeAll();
+      void remoteLegs.closeAll();
     },
   };
 }

@@ -8,7 +8,6 @@
 import { appendEvent, EVENTS_KEPT, readEvents } from '../../state/event-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { EngineEvent } from '../../state/schema/event.ts';
-import type { EventHooks } from './event-hooks.ts';
 import type { Notice } from './event-text.ts';
 
 export class EventLog {
@@ -16,24 +15,43 @@ export class EventLog {
   readonly #name: string;
   /** A read-only mirror writes no files. */
   readonly #isReadOnly: boolean;
-  readonly #hooks: EventHooks;
+  readonly #recorded: (event: EngineEvent) => void;
   readonly #events: EngineEvent[];
 
-  constructor(paths: StatePaths, name: string, isReadOnly: boolean, hooks: EventHooks) {
+  /** `recorded` receives the events of this machine. */
+  constructor(
+    paths: StatePaths,
+    name: string,
+    isReadOnly: boolean,
+    recorded: (event: EngineEvent) => void,
+  ) {
     this.#paths = paths;
     this.#name = name;
     this.#isReadOnly = isReadOnly;
-    this.#hooks = hooks;
+    this.#recorded = recorded;
     this.#events = readEvents(paths, name);
   }
 
   record(notice: Notice): void {
+    this.#recorded(this.#append(new Date().toISOString(), notice));
+  }
+
+  /** Adds events of other machines, unless they were added before. */
+  recordOthers(events: readonly EngineEvent[]): void {
+    const oldest = this.#events.length < EVENTS_KEPT ? '' : (this.#events[0]?.at ?? '');
+    for (const { at, number: _, ...notice } of events) {
+      const isKnown = this.#events.some((one) => one.at === at && one.text === notice.text);
+      if (at > oldest && !isKnown) this.#append(at, notice);
+    }
+  }
+
+  #append(at: string, notice: Notice): EngineEvent {
     const number = (this.#events.at(-1)?.number ?? 0) + 1;
-    const event: EngineEvent = { number, at: new Date().toISOString(), ...notice };
+    const event: EngineEvent = { number, at, ...notice };
     this.#events.push(event);
     if (this.#events.length > EVENTS_KEPT) this.#events.shift();
     if (!this.#isReadOnly) appendEvent(this.#paths, this.#name, event);
-    this.#hooks.run(event);
+    return event;
   }
 
   /** The events after number `since`, as far as they are still in memory. */

@@ -23,6 +23,8 @@ export interface LegReport {
   readonly owner: string | null;
   /** Its identifier in a shared log; null: the leg was served without `--log`. */
   readonly id: string | null;
+  /** The mirror in etcd that has used the leg last; null: none. */
+  readonly mirror: string | null;
   readonly sizeBytes: number;
   readonly found: FoundLeg;
   /** Undetermined while a client uses the leg. */

@@ -1,22 +1,3 @@
-/**
- * The exports of a leg server, and the rule that a leg has one owner at a time:
- *
- *   NAME              the data, for any NBD client, which is its own owner
- *   NAME/OWNER/n      the data, for the mirror OWNER; n counts its attachments
- *   NAME:leg          what the leg is, and its label (label-export.ts)
- *
- *   client asks for the data
- *     ├─ another owner is connected ───────────▶ refused
- *     ├─ OWNER has used a higher n ────────────▶ refused
- *     ├─ connections with a lower n are open ──▶ closed
- *     └─ requests of closed connections run ───▶ waits until they have ended, then asks again
- *
- * So after a reconnect no earlier write can reach the leg, and the owner may repeat the requests that
- * were not answered.
- *
- * With a guard, the owners are the nodes with a session in the shared log of the mirror, and several may
- * be connected. The rules for connections then apply to each owner alone.
- */
 import { META_CONTEXTS } from '../../nbd/protocol/constants.ts';
 import type { ExportInfo } from '../../nbd/protocol/handshake.ts';
 import type {
@@ -38,7 +19,7 @@ export interface OwnerGuard {
   admits(owner: string): boolean;
   admitsRead(owner: string): boolean;
   whenKnown(owner: string): Promise<void>;
-  readonly isSetBack: boolean;
+  refusalOf(owner: string): string;
 }
 
 /** Only mirrors have regions. */
@@ -172,12 +153,7 @@ export class LegExports implements ExportSet {
   }
 
   #refusalOf({ owner, number }: Attachment): string | null {
-    if (this.guard?.isSetBack) {
-      return 'etcd lacks changes of the log; it was restored from a snapshot';
-    }
-    if (this.guard?.admits(owner) === false) {
-      return `${owner} has no session in etcd for a mirror with this leg`;
-    }
+    if (this.guard?.admits(owner) === false) return this.guard.refusalOf(owner);
     for (const [{ usesExport }, other] of this.#clients) {
       const isOther = other.owner !== owner && this.#excludes(other.owner, owner);
       if (usesExport && isOther) return `the leg is in use by ${other.owner}`;

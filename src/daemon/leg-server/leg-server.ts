@@ -101,6 +101,7 @@ export class LegServer {
         {
           cutOffOthers: (isMember) => this.#exports.cutOffOthers(isMember),
           recordSeen: (log) => this.#record({ ...this.#state, seen: log }),
+          fail: (error) => this.#failure.reject(error),
         },
       );
     this.#exports.guard = this.#guard;
@@ -119,6 +120,8 @@ export class LegServer {
 
   /** Answers the requests in flight first. */
   async close(): Promise<void> {
+    const seen = this.#guard?.seen;
+    if (seen !== undefined) this.#record({ ...this.#state, seen });
     this.#guard?.close();
     await this.#listener.close();
     this.#options.etcd?.close();
@@ -151,6 +154,7 @@ export class LegServer {
       data: id,
       owner,
       id: this.#guard === null ? null : id,
+      mirror: this.#guard?.seen?.mirror.split(':')[0] ?? null,
       sizeBytes: this.sizeBytes,
       found,
       content,

@@ -2,6 +2,7 @@
  * Prepares the table that an active mirror uses after a change: opens the devices that are added,
  * takes over the others, and estimates how much has to be copied.
  */
+
 import { statSync } from 'node:fs';
 import { viewBytes, viewOf } from '../../control/protocol/engine-counters.ts';
 import { maskOfLegs } from '../../engine/leg-mask.ts';
@@ -21,8 +22,10 @@ import {
 } from '../../storage/open/open-device.ts';
 import { waitForRemote } from '../../storage/remote/wait-for-remote.ts';
 import type { RegionIndex } from '../../units.ts';
+import { legIndex } from '../../units.ts';
 import { deviceRequests, findOfflineLegs } from '../activate/open-devices.ts';
 import type { ActiveTable } from '../activate/session-files.ts';
+import type { TableLoad } from '../worker/worker-messages.ts';
 import type { CopyEstimate } from './plan-change.ts';
 
 /**
@@ -84,12 +87,28 @@ export function createNextTable(
   };
 }
 
+/** What the engine worker needs of `next`. */
+export function loadOf(before: ActiveTable, next: ActiveTable): TableLoad {
+  const { definition, devices, missing, view } = next;
+  return {
+    definition,
+    known: previousLegs(before.definition, definition),
+    missing: [...missing.keys()].map(legIndex),
+    view: view.counters.buffer as SharedArrayBuffer,
+    legs: devices.slice(0, definition.legs.length),
+    log: devices[definition.legs.length] ?? null,
+  };
+}
+
 /**
  * Counts the regions that are out of sync now, those beyond the current size, and all for an added
  * leg.
  */
 export function estimateCopy(
-  { definition: before, view }: Pick<ActiveTable, 'definition' | 'view'>,
+  {
+    definition: before,
+    view,
+  }: { readonly definition: MirrorDefinition; readonly view: Pick<ActiveTable['view'], 'missing'> },
   next: MirrorDefinition,
 ): CopyEstimate {
   const current = RegionGeometry.of(before.sizeBytes, before.regionSizeBytes);
@@ -113,8 +132,9 @@ export function estimateCopy(
     copyBytes += geometry.lengthOf(region);
   }
   const isLarger = next.sizeBytes > before.sizeBytes;
+  const where = next.legs.some(({ offline }) => offline) ? ' on the legs that are online' : '';
   const reason =
-    copyRegions === 0 ? 'all regions are in sync' : reasonFor(addedLeg?.path, isLarger);
+    copyRegions === 0 ? `all regions are in sync${where}` : reasonFor(addedLeg?.path, isLarger);
   return { copyRegions, copyBytes, sourcePath: next.legs[next.source]?.path ?? '', reason };
 }
 

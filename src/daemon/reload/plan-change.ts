@@ -119,9 +119,9 @@ export function isCompleteCopy(
   return inSync.some((leg) => isSameLeg(legs[leg] as LegPlace, change.leg));
 }
 
-function formatPlan(
+export function formatPlan(
   before: MirrorDefinition,
-  { definition, fileGrowth }: NextMirror,
+  { definition, fileGrowth }: Pick<NextMirror, 'definition' | 'fileGrowth'>,
   copyEstimate: CopyEstimate,
 ): Omit<ChangePlan, 'isCompleteCopy'> {
   const { legs, source, readPolicy, sizeBytes, regionSizeBytes } = definition;

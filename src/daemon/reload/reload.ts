@@ -39,7 +39,6 @@ import { findPathTarget } from '../../storage/open/path-target.ts';
 import { readRemoteLeg } from '../../storage/remote/remote-leg.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import type { LegIndex } from '../../units.ts';
-import { legIndex } from '../../units.ts';
 import { eraseLabels, findInactiveLegs } from '../activate/find-legs.ts';
 import type { ActiveTable, SessionFiles } from '../activate/session-files.ts';
 import type { Notice } from '../events/event-text.ts';
@@ -47,7 +46,7 @@ import { changeNotice, notice, replacedNotice } from '../events/event-text.ts';
 import type { Resumed } from '../worker/worker-client.ts';
 import type { EngineSnapshot, TableLoad } from '../worker/worker-messages.ts';
 import { growFiles, growLog } from './grow-devices.ts';
-import { createNextTable, estimateCopy, openNextDevices } from './next-table.ts';
+import { createNextTable, estimateCopy, loadOf, openNextDevices } from './next-table.ts';
 import type { ChangeRequest, PlannedChange } from './plan-change.ts';
 import { isCompleteCopy, planChange, withNextPrimary } from './plan-change.ts';
 
@@ -333,18 +332,10 @@ export class Reload {
   /** False if the log could not be written; the state file then says so. */
   async #resume(before: ActiveTable, next: ActiveTable): Promise<boolean> {
     const host = this.#host;
-    const { definition, devices, view } = next;
     this.#retireDevices(before, next);
     host.files.table = next;
-    host.files.stateFile = matchLegs(definition, host.files.stateFile);
-    const { state, logWritten } = await host.load({
-      definition,
-      known: previousLegs(before.definition, definition),
-      missing: [...next.missing.keys()].map(legIndex),
-      view: view.counters.buffer as SharedArrayBuffer,
-      legs: devices.slice(0, definition.legs.length),
-      log: devices[definition.legs.length] ?? null,
-    });
+    host.files.stateFile = matchLegs(next.definition, host.files.stateFile);
+    const { state, logWritten } = await host.load(loadOf(before, next));
     try {
       await this.#recordResumed(next, state, logWritten);
     } catch (error) {

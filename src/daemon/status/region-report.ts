@@ -35,6 +35,7 @@ export function reportRegion(reading: RegionReading, context: RegionContext): Re
   const isEstimable = workBefore !== null && bytesPerSecond !== null && bytesPerSecond > 0;
   return {
     ...details,
+    ...{ markedBy: [], claimedBy: [] },
     writtenAt: writtenAt === null ? null : timeOf(writtenAt),
     lost:
       lost === null

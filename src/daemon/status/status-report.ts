@@ -77,6 +77,7 @@ export function reportStatus(input: StatusInput, snapshot: EngineSnapshot): Mirr
     mismatchedRegions: snapshot.differingRegions,
     exports: input.exports,
     clients: snapshot.clients,
+    nodes: [],
     io: {
       backend: snapshot.backend,
       backendReason: snapshot.backendReason,

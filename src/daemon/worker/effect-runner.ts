@@ -28,14 +28,14 @@ import type { LegMask } from '../../engine/leg-mask.ts';
 import { maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
 import { REGION_STATES, stateRuns } from '../../engine/region/region-state.ts';
 import { SlotTable } from '../../engine/slot-table.ts';
-import type { BlockRequest, Extent, NbdExport } from '../../nbd/server/nbd-export.ts';
+import type { BlockOutcome, BlockRequest, Extent, NbdExport } from '../../nbd/server/nbd-export.ts';
 import { allocationExtents } from '../../nbd/server/nbd-export.ts';
 import type { Backend, IoError } from '../../storage/backend.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
 import type { LegEnds } from '../../storage/leg-ends.ts';
 import { mayContainHole } from '../../storage/leg-ends.ts';
-import { ioError } from '../../storage/syscalls/io-error.ts';
-import { ABANDONED } from '../../storage/timed-backend.ts';
+import { ioError, isNoSpace } from '../../storage/syscalls/io-error.ts';
+import { ABANDONED, REFUSED } from '../../storage/timed-backend.ts';
 import type { LegIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
 import type { FailureCauses } from './failure-causes.ts';
@@ -51,7 +51,7 @@ export interface EffectRunnerOptions {
   /** Null for a core log, and if the mirror is read-only. */
   readonly log: Backend | null;
   /** Writes log and state instead, if several machines share them; null otherwise. */
-  readonly shared: Pick<SharedNode, 'begin'> | null;
+  readonly shared: SharedNode | null;
   readonly failures: FailureCauses;
   readonly copier: Copier;
   readonly view: EngineView;
@@ -74,6 +74,12 @@ export interface EngineHost {
   retry(request: BlockRequest): void;
 }
 
+export interface UnansweredRequest {
+  readonly request: BlockRequest;
+  /** What the primary has answered; null: nothing, or no error. */
+  readonly failure: BlockOutcome | null;
+}
+
 export class EffectRunner implements NbdExport {
   readonly exportName: string;
   readonly sizeBytes: number;
@@ -88,6 +94,9 @@ export class EffectRunner implements NbdExport {
   #inputCount = 0;
   #isRunning = false;
   #isStopping = false;
+  #isAbandoned = false;
+  /** Requests for which the primary of a shared mirror has reported an error. */
+  readonly #failedRequests = new Map<BlockRequest, BlockOutcome>();
 
   constructor(options: EffectRunnerOptions, host: EngineHost) {
     this.#options = options;
@@ -147,7 +156,27 @@ export class EffectRunner implements NbdExport {
     this.feed({ kind: 'stop' });
   }
 
+  /** The engine receives no further input. Returns the requests that it has not answered. */
+  abandon(): UnansweredRequest[] {
+    this.#isAbandoned = true;
+    return this.#requests
+      .values()
+      .map((request) => ({ request, failure: this.#failedRequests.get(request) ?? null }));
+  }
+
+  /**
+   * While other machines use the mirror, the engine must not replace the primary. If `leg` is the
+   * primary then, this engine ends, and the next one is created with another primary.
+   */
+  handleLegFailure(leg: LegIndex): void {
+    const { engine, shared } = this.#options;
+    if (leg === engine.state.legs.primary && shared?.client.endsWithPrimary()) {
+      this.#isAbandoned = true;
+    }
+  }
+
   feed(input: Input): void {
+    if (this.#isAbandoned) return;
     this.#inputs[this.#inputCount] = input;
     this.#inputCount += 1;
     if (this.#isRunning) return;
@@ -186,6 +215,7 @@ export class EffectRunner implements NbdExport {
         break;
       case 'flushLeg':
         legs.submit({ kind: 'flush', leg: effect.leg }, (error) => {
+          if (error !== null) this.#handleError(effect.leg, error, this.#flushRequests());
           const outcome = failures.outcomeOf(effect.leg, error);
           this.feed({ kind: 'legFlushEnded', leg: effect.leg, outcome });
         });
@@ -248,6 +278,7 @@ export class EffectRunner implements NbdExport {
       if (error?.code === ABANDONED) reader.abandonBuffers();
       else if (reader.into !== into) reader.into?.set(part, bufferOffset);
       const failure = error ?? (mayContainHole(part) ? this.#findLoss(leg) : null);
+      if (failure !== null) this.#handleError(leg, failure, [reader]);
       this.#endLegOperation(operation, leg, startedAt, failure);
     });
   }
@@ -266,6 +297,7 @@ export class EffectRunner implements NbdExport {
     const startedAt = this.#startLegOperation(leg, 'write', length);
     const done = (error: IoError | null) => {
       if (error?.code === ABANDONED) request.abandonBuffers();
+      if (error !== null) this.#handleError(leg, error, [request]);
       this.#endLegOperation(operation, leg, startedAt, error);
     };
     const loss = offset + length === this.sizeBytes ? this.#findLoss(leg) : null;
@@ -297,6 +329,19 @@ export class EffectRunner implements NbdExport {
     this.feed({ kind: 'legOperationEnded', operation, outcome });
   }
 
+  #handleError(leg: LegIndex, error: IoError, requests: readonly BlockRequest[]): void {
+    this.handleLegFailure(leg);
+    const isPrimary = leg === this.#options.engine.state.legs.primary;
+    if (!this.#isAbandoned || !isPrimary || isUnavailable(error)) return;
+    for (const request of requests) {
+      this.#failedRequests.set(request, isNoSpace(error.code) ? 'noSpace' : 'ioError');
+    }
+  }
+
+  #flushRequests(): BlockRequest[] {
+    return this.#requests.values().filter(({ verb }) => verb === 'flush');
+  }
+
   /** Reports first that the leg has lost data, if that is the cause of the error. */
   #outcomeOf(leg: LegIndex, error: IoError | null): IoOutcome {
     if (error === null) return 'ok';
@@ -322,6 +367,7 @@ export class EffectRunner implements NbdExport {
   #copyRegion(effect: Extract<Effect, { kind: 'copyRegion' }>, copier: Copier): void {
     const { region, source, targets, offset, length } = effect;
     copier.copy({ source, targets, offset, length }, (outcome) => {
+      if (isUnavailable(outcome.readError)) this.handleLegFailure(source);
       const readFailed = this.#outcomeOf(source, outcome.readError) !== 'ok';
       let failedTargets = NO_LEGS;
       for (const [place, leg] of targets.entries()) {
@@ -362,6 +408,11 @@ export class EffectRunner implements NbdExport {
     const first = geometry.regionOf(byteOffset(offset));
     addRegionWrite(view, first, geometry.lastRegionOf(byteOffset(offset), byteCount(length)));
   }
+}
+
+/** The leg has not answered. */
+function isUnavailable(error: IoError | null): boolean {
+  return error?.code === ABANDONED || error?.code === REFUSED;
 }
 
 function microsSince(startedAt: number): number {

@@ -10,26 +10,31 @@
  * Clients are served only after the log on disk agrees with the engine and the state file is
  * durable. A table is replaced by stopping the engine and starting another one, while the requests
  * of clients are queued (suspendable-export.ts).
+ *
+ * With a shared log the engine is not stopped but abandoned when its session ends, as if the process
+ * had died. The next engine repeats the requests that were not answered.
  */
+
 import { performance } from 'node:perf_hooks';
 import type { MessagePort } from 'node:worker_threads';
 import { parentPort, workerData } from 'node:worker_threads';
 import { SessionPort } from '../../cluster/session-client.ts';
+import type { LoadedSession } from '../../cluster/shared-node.ts';
 import { SharedNode } from '../../cluster/shared-node.ts';
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import { carryOver, setConnections, viewOf } from '../../control/protocol/engine-counters.ts';
-import { engineOptions, optionsOfActivation } from '../../engine/activation/engine-options.ts';
+import { optionsOfActivation } from '../../engine/activation/engine-options.ts';
 import { Engine } from '../../engine/engine.ts';
-import { has, legsOf, maskOfLegs, NO_LEGS, union, without } from '../../engine/leg-mask.ts';
-import type { EngineOptions } from '../../engine/mirror-state.ts';
+import { has, legsOf, NO_LEGS, union, without } from '../../engine/leg-mask.ts';
 import { describeRegion } from '../../engine/region/region-details.ts';
 import { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
 import { RemoteLegs } from '../../nbd/remote/remote-legs.ts';
+import type { BlockRequest } from '../../nbd/server/nbd-export.ts';
 import { REQUEST_DEFAULTS, singleExport } from '../../nbd/server/nbd-export.ts';
 import { NbdListener } from '../../nbd/server/nbd-listener.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
-import type { LogContents } from '../../shared-log/log-client.ts';
+import type { EndReason } from '../../shared-log/node-session.ts';
 import type { LegSyncState } from '../../state/schema/change-definition.ts';
 import { findReplacedLeg } from '../../state/schema/change-definition.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -42,10 +47,11 @@ import type { LegIndex, RegionIndex } from '../../units.ts';
 import { legIndex } from '../../units.ts';
 import type { DataPath } from './data-path.ts';
 import { openDataPath } from './data-path.ts';
+import type { UnansweredRequest } from './effect-runner.ts';
 import { FailureCauses } from './failure-causes.ts';
-import type { SessionContext } from './live-table.ts';
+import type { SessionContext, TableOptions } from './live-table.ts';
 import { LiveTable } from './live-table.ts';
-import { createNextEngine } from './next-engine.ts';
+import { createNextEngine, createSharedEngine } from './next-engine.ts';
 import { SuspendableExport } from './suspendable-export.ts';
 import type {
   EngineCommand,
@@ -83,17 +89,23 @@ class EngineWorker {
   #table: LiveTable;
   #phase: 'resuming' | 'serving' | 'suspending' | 'suspended' | 'stopping' | 'failed' = 'resuming';
   #isListening = false;
+  #listenerClosed: Promise<void> | null = null;
   #suspension = { id: 0, deadline: 0 };
   /** Recovery was already paused before the suspension. */
   #wasRecoveryPaused = false;
   /** Messages that wait until the mirror serves again. */
   #postponed: ToWorker[] = [];
   #replacedAt = Number.NEGATIVE_INFINITY;
+  /** Null unless the log is in etcd. */
+  readonly #session: SessionPort | null;
+  /** Of an abandoned engine. */
+  #unanswered: readonly UnansweredRequest[] = [];
+  readonly #failureCounts = new WeakMap<BlockRequest, number>();
 
-  /** `shared` has joined the nodes that use the mirror. */
-  constructor(port: MessagePort, start: EngineStart, shared: SharedNode | null) {
+  constructor(port: MessagePort, start: EngineStart) {
     this.#port = port;
     this.#start = start;
+    this.#session = start.shared && new SessionPort(start.shared.port);
     const { definition, legs, io, readOnly } = start;
     this.#path = openDataPath(io);
     this.#faults = new FaultPlan(io.faults);
@@ -103,16 +115,15 @@ class EngineWorker {
     this.#remoteLegs = new RemoteLegs(this.#timed, this.#path, {
       cacheLost: (leg, isCertain) => {
         // All legs were flushed before the suspension.
-        if (this.#phase !== 'suspended') {
-          this.#table.runner.feed({ kind: 'legLostCache', leg, isCertain });
-        }
+        if (this.#phase === 'suspended') return;
+        this.#table.runner.handleLegFailure(leg);
+        this.#table.runner.feed({ kind: 'legLostCache', leg, isCertain });
       },
       reconnected: (leg, afterMs) => this.#post({ kind: 'reconnected', leg, afterMs }),
     });
     this.#context = {
       ...{ path: this.#path, faults: this.#faults, timed: this.#timed, readOnly },
-      ...{ remoteLegs: this.#remoteLegs, shared },
-      ...{ failures: this.#failures },
+      ...{ remoteLegs: this.#remoteLegs, failures: this.#failures },
       ...{ copyOptions: { compares: io.comparesCopies }, direct: io.direct },
       writeState: (state) => this.#post({ kind: 'writeState', state }),
       handleEvent: (event) => {
@@ -124,16 +135,16 @@ class EngineWorker {
       retry: (request) => this.#export.submit(request),
     };
     const view = viewFor(definition, start.view);
-    const options =
+    const shared = this.#continueSession(start.shared?.session);
+    const engine =
       shared === null
-        ? optionsOfActivation(start, view)
-        : optionsOfLog(shared.contents, start, view);
-    const engine = new Engine(options);
+        ? new Engine(optionsOfActivation(start, view))
+        : createSharedEngine(shared.client.contents, start, view);
     const log = readOnly ? null : start.log;
     const known = definition.legs.map(() => null);
-    const table = { definition, legs, log, known, isOtherLog: false, engine, view };
-    this.#table = new LiveTable(table, this.#context);
-    for (const leg of start.missing) this.#timed.setOffline(leg);
+    const table = { definition, legs, log, known, isOtherLog: false, engine, view, shared };
+    this.#table = this.#openTable(table);
+    for (const leg of start.missing) this.#setMissing(leg);
     this.#export = new SuspendableExport(this.#table.runner);
     const countConnections = (count: number) => setConnections(this.#table.view, count);
     this.#listener = new NbdListener(
@@ -150,19 +161,32 @@ class EngineWorker {
 
   /** The first tick makes the engine write the resumed log. */
   run(): void {
-    // Recovery starts with `serve`, when the state file is durable.
-    this.#table.runner.feed({ kind: 'pauseRecovery' });
+    const { shared, engine, runner } = this.#table;
+    shared?.start(engine, (input) => runner.feed(input));
     this.#tick(this.#clock.now);
-    const { shared } = this.#context;
-    shared?.start(this.#table.engine, (input) => this.#table.runner.feed(input));
-    shared?.ended.catch((error: unknown) => this.#fail(error));
+  }
+
+  /** Recovery starts with `serve`, when the state file is durable. */
+  #openTable(options: TableOptions): LiveTable {
+    const table = new LiveTable(options, this.#context);
+    table.runner.feed({ kind: 'pauseRecovery' });
+    return table;
+  }
+
+  #continueSession(loaded: LoadedSession | undefined): SharedNode | null {
+    if (this.#session === null || loaded === undefined) return null;
+    return new SharedNode(this.#session, loaded.options, loaded.snapshot);
+  }
+
+  #setMissing(leg: LegIndex): void {
+    if (this.#table.legs[leg]?.kind === 'remote') this.#remoteLegs.fenceUntilAttached(leg);
+    else this.#timed.setOffline(leg);
   }
 
   #tick(now: number): void {
-    const { shared } = this.#context;
-    shared?.run();
+    this.#table.shared?.run();
     // The servers of the legs do not answer either while etcd does not.
-    this.#timed.tick(now, shared?.isAnswering === false);
+    this.#timed.tick(now, this.#session?.problem != null);
     this.#remoteLegs.tick(this.#timed.elapsed);
     this.#table.tick(this.#timed.elapsed);
     this.#table.runner.feed({ kind: 'tick', now });
@@ -170,6 +194,39 @@ class EngineWorker {
     if (this.#phase === 'suspending') this.#checkDrained(now);
     if (this.#phase === 'serving') this.#checkReplaced(now);
     this.#clock.schedule(this.#tickDelay());
+    const reason = this.#table.shared?.client.endReason ?? null;
+    if (reason !== null && this.#isListening && !this.#export.isSuspended)
+      void this.#abandon(reason);
+  }
+
+  async #abandon(reason: EndReason): Promise<void> {
+    const { engine, runner, legs } = this.#table;
+    const isStopping = this.#phase === 'stopping';
+    this.#phase = 'suspended';
+    this.#wasRecoveryPaused = engine.recovery.isPaused;
+    this.#export.suspend();
+    this.#unanswered = runner.abandon();
+    // Otherwise copies in progress would continue on the legs of the next table.
+    for (const leg of legs.keys()) this.#timed.setOffline(legIndex(leg));
+    await this.#remoteLegs.closeAll();
+    if (isStopping) this.#postponed.push({ kind: 'stop' });
+    this.#post({ kind: 'sessionEnded', reason });
+  }
+
+  /** A request that failed on the primary is repeated only if another leg has replaced it, once for each leg. */
+  #continueAbandoned(before: LiveTable, known: TableLoad['known']): void {
+    const { engine, shared } = this.#table;
+    const isSamePrimary = known[engine.state.legs.primary] === before.engine.state.legs.primary;
+    for (const { request, failure } of this.#unanswered) {
+      const count = (this.#failureCounts.get(request) ?? 0) + Number(failure !== null);
+      this.#failureCounts.set(request, count);
+      if (failure !== null && (isSamePrimary || count >= known.length)) request.done(failure);
+      else this.#export.submit(request);
+    }
+    this.#unanswered = [];
+    const hasLoss =
+      shared?.client.contents.lossRevision !== before.shared?.client.contents.lossRevision;
+    engine.state.hasUnreportedLoss = before.engine.state.hasUnreportedLoss || hasLoss;
   }
 
   #tickDelay(): number {
@@ -203,7 +260,7 @@ class EngineWorker {
   #handleMessage(message: ToWorker): void {
     switch (message.kind) {
       case 'command':
-        if (message.command.command !== 'snapshot' && this.#postpone(message)) break;
+        if (this.#concernsNextEngine(message.command) && this.#postpone(message)) break;
         void this.#run(message.command).then(() => {
           const snapshot = this.#createSnapshot();
           this.#post({ kind: 'commandDone', id: message.id, snapshot });
@@ -238,6 +295,11 @@ class EngineWorker {
     }
   }
 
+  /** The check of an abandoned engine is continued by the main thread. */
+  #concernsNextEngine({ command }: EngineCommand): boolean {
+    return command !== 'snapshot' && (this.#session === null || !command.endsWith('Check'));
+  }
+
   /** True while the table is replaced; the message is then handled afterwards. */
   #postpone(message: ToWorker): boolean {
     const isBusy = this.#isListening && (this.#phase !== 'serving' || this.#export.isSuspended);
@@ -268,7 +330,7 @@ class EngineWorker {
       case 'startCheck':
         // The leg to repair from must be in sync on stable storage.
         if (command.check.repairFrom !== null) await this.#flush();
-        this.#table.runner.feed({ kind: 'startCheck', check: command.check });
+        runner.feed({ kind: 'startCheck', check: command.check });
         break;
       default:
         runner.feed({ kind: command.command });
@@ -315,7 +377,7 @@ class EngineWorker {
   #flush(): Promise<void> {
     return new Promise((resolve) => {
       const request = { verb: 'flush', offset: 0, length: 0, ...REQUEST_DEFAULTS } as const;
-      this.#table.runner.submit({ ...request, abandonBuffers: () => {}, done: () => resolve() });
+      this.#export.submit({ ...request, abandonBuffers: () => {}, done: () => resolve() });
     });
   }
 
@@ -354,17 +416,24 @@ class EngineWorker {
     const before = this.#table;
     const { definition, legs, log, known, missing } = load;
     await before.close();
-    this.#reportUnused(before, [...legs, ...(log === null ? [] : [log])]);
+    const shared = this.#continueSession(load.session);
+    if (shared === null) this.#reportUnused(before, [...legs, ...(log === null ? [] : [log])]);
     const view = viewFor(definition, load.view);
     carryOver(before.view, view, known);
     this.#faults.rearrange(known);
     this.#failures.rearrange(known);
-    const engine = createNextEngine(before.engine, load, view);
+    const engine =
+      shared === null
+        ? createNextEngine(before.engine, load, view)
+        : createSharedEngine(shared.client.contents, load, view);
     const isOtherLog = log?.fd !== before.log?.fd;
-    const options = { definition, legs, log, known, isOtherLog, engine, view };
-    this.#table = new LiveTable(options, this.#context);
+    // The servers of the legs have ended all operations of an earlier session.
+    const continued = shared === null ? known : known.map(() => null);
+    const options = { definition, legs, log, known: continued, isOtherLog, engine, view, shared };
+    this.#table = this.#openTable(options);
+    if (shared !== null) this.#continueAbandoned(before, known);
     for (const leg of definition.legs.keys()) {
-      if (missing.includes(legIndex(leg))) this.#timed.setOffline(legIndex(leg));
+      if (missing.includes(legIndex(leg))) this.#setMissing(legIndex(leg));
       else this.#timed.setOnline(legIndex(leg));
     }
     for (const leg of missing) this.#table.runner.feed({ kind: 'acceptLegFailure', leg });
@@ -392,7 +461,7 @@ class EngineWorker {
         this.#timed.whenIdle(user, () => {
           left -= 1;
           if (left > 0) return;
-          this.#remoteLegs.close(fd);
+          void this.#remoteLegs.close(fd);
           this.#post({ kind: 'deviceUnused', fd });
         });
       }
@@ -401,6 +470,7 @@ class EngineWorker {
 
   #feedLegState(leg: LegIndex, isOnline: boolean): void {
     const isLate = this.#timed.isFenced(leg);
+    if (!isOnline) this.#table.runner.handleLegFailure(leg);
     this.#table.runner.feed(
       isOnline ? { kind: 'legOnline', leg } : { kind: 'legOffline', leg, isLate },
     );
@@ -433,8 +503,10 @@ class EngineWorker {
     if (this.#phase === 'stopping') return;
     this.#phase = 'stopping';
     this.#table.runner.feed({ kind: 'failBlockedWrites' });
-    await this.#listener.close();
-    this.#table.runner.stop();
+    this.#listenerClosed ??= this.#listener.close();
+    await this.#listenerClosed;
+    // Otherwise the engine was abandoned meanwhile, and the next one is stopped.
+    if (this.#phase === 'stopping') this.#table.runner.stop();
   }
 
   async #handleStopped(logClean: boolean, outOfSync: number): Promise<void> {
@@ -447,8 +519,8 @@ class EngineWorker {
     }
     this.#clock.stop();
     await this.#table.close();
-    this.#remoteLegs.closeAll();
-    await this.#context.shared?.leave();
+    void this.#remoteLegs.closeAll();
+    await this.#table.shared?.leave();
     this.#start.shared?.port.close();
     this.#path.close();
     this.#post({ kind: 'stopped', logClean, outOfSync });
@@ -508,7 +580,9 @@ class EngineWorker {
   }
 
   #fail(error: unknown): void {
-    this.#post(failure(error));
+    if (!(error instanceof MirrorError)) throw error;
+    const { code, message, hint } = error;
+    this.#post({ kind: 'failed', code, message, hint });
   }
 
   #post(message: FromWorker): void {
@@ -560,25 +634,6 @@ function findSyncState({ state }: Engine, unflushedLegs = NO_LEGS): LegSyncState
   };
 }
 
-/** Only the primary has all writes of other machines. */
-function optionsOfLog(
-  { log, primary, createSyncMap }: LogContents,
-  { definition, missing }: EngineStart,
-  view: EngineView,
-): EngineOptions {
-  const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
-  const syncMap = createSyncMap(view.missing);
-  syncMap.setOnline(without(syncMap.allLegs, maskOfLegs(missing)));
-  const policies = { ...definition, readPolicy: 'primary' } as const;
-  return engineOptions(policies, { geometry, log, syncMap, primary }, view);
-}
-
-function failure(error: unknown): FromWorker {
-  if (!(error instanceof MirrorError)) throw error;
-  const { code, message, hint } = error;
-  return { kind: 'failed', code, message, hint };
-}
-
 function viewFor(
   { sizeBytes, regionSizeBytes }: MirrorDefinition,
   view: SharedArrayBuffer,
@@ -586,17 +641,5 @@ function viewFor(
   return viewOf(view, RegionGeometry.of(sizeBytes, regionSizeBytes).regionCount);
 }
 
-async function run(port: MessagePort, start: EngineStart): Promise<void> {
-  const shared =
-    start.shared && new SharedNode(start.shared.options, new SessionPort(start.shared.port));
-  try {
-    await shared?.join();
-  } catch (error) {
-    port.postMessage(failure(error));
-    return;
-  }
-  new EngineWorker(port, start, shared).run();
-}
-
 invariant(parentPort !== null, 'engine-worker.ts runs in a worker thread');
-void run(parentPort, workerData as EngineStart);
+new EngineWorker(parentPort, workerData as EngineStart).run();

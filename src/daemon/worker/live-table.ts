@@ -49,6 +49,8 @@ export interface TableOptions {
   readonly isOtherLog: boolean;
   readonly engine: Engine;
   readonly view: EngineView;
+  /** Null unless the log is in etcd. */
+  readonly shared: SharedNode | null;
 }
 
 /** What all tables of a session share. */
@@ -59,8 +61,6 @@ export interface SessionContext extends EngineHost {
   /** Knows which operations have exceeded their time limit, also those of previous tables. */
   readonly timed: TimedBackend;
   readonly remoteLegs: RemoteLegs;
-  /** Null: this machine alone uses the mirror. */
-  readonly shared: SharedNode | null;
   readonly readOnly: boolean;
   readonly copyOptions: CopyOptions;
   /** `--direct` */
@@ -75,6 +75,7 @@ export class LiveTable {
   readonly log: OpenDevice | null;
   readonly runner: EffectRunner;
   readonly ends: LegEnds;
+  readonly shared: SharedNode | null;
   readonly #copyPool: CopyPool;
 
   constructor(options: TableOptions, context: SessionContext) {
@@ -84,6 +85,7 @@ export class LiveTable {
     this.log = log;
     this.engine = engine;
     this.view = view;
+    this.shared = options.shared;
     const ranges = definition.legs.map(({ offsetBytes }, index) => {
       const device = legs[index];
       invariant(device !== undefined, `leg ${index} is open`);
@@ -107,7 +109,7 @@ export class LiveTable {
         legs: timed,
         ends: this.ends,
         log: log === null ? null : timed,
-        shared: context.shared,
+        shared: options.shared,
         failures: context.failures,
         copier: new GuardedCopier(this.#chooseCopier(remoteLegs, context), faults, (leg) =>
           timed.refusal(leg),

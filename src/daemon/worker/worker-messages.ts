@@ -8,7 +8,7 @@
  *   serve                          ──▶
  *                                  ◀── serving | failed
  *   suspend                        ──▶
- *                                  ◀── suspended
+ *                                  ◀── suspended      or, unasked: sessionEnded
  *   load                           ──▶                another table
  *                                  ◀── deviceUnused   for each device that only the previous one used
  *                                  ◀── resumed
@@ -23,7 +23,7 @@
  * `id` pairs an answer with its message.
  */
 import type { MessagePort } from 'node:worker_threads';
-import type { SharedNodeOptions } from '../../cluster/shared-node.ts';
+import type { LoadedSession } from '../../cluster/shared-node.ts';
 import type {
   ConnectedClient,
   IoName,
@@ -37,6 +37,7 @@ import type { FaultLetter, LegFault } from '../../engine/leg-set.ts';
 import type { RegionDetails } from '../../engine/region/region-details.ts';
 import type { MirrorErrorCode } from '../../errors.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
+import type { EndReason } from '../../shared-log/node-session.ts';
 import type { LegSyncState } from '../../state/schema/change-definition.ts';
 import type { CheckTally } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -51,7 +52,7 @@ export interface EngineStart extends ActivationStart {
   /** Null for a core log. */
   readonly log: OpenDevice | null;
   /** Null: this machine alone uses the mirror. */
-  readonly shared: { readonly port: MessagePort; readonly options: SharedNodeOptions } | null;
+  readonly shared: { readonly port: MessagePort; readonly session: LoadedSession } | null;
   readonly listen: readonly ListenAddress[];
   readonly readOnly: boolean;
   readonly io: IoOptions;
@@ -67,8 +68,10 @@ export interface TableLoad {
   readonly log: OpenDevice | null;
   /** For each leg its index in the previous table; null for an added leg. */
   readonly known: readonly (LegIndex | null)[];
-  /** Their devices are stand-ins. */
+  /** Their devices are stand-ins, or legs of a shared log that are not connected yet. */
   readonly missing: readonly LegIndex[];
+  /** After `sessionEnded`: the next session. */
+  readonly session?: LoadedSession;
   readonly view: SharedArrayBuffer;
 }
 
@@ -173,6 +176,8 @@ export type FromWorker =
    * continues to serve.
    */
   | { readonly kind: 'suspended'; readonly id: number; readonly state: LegSyncState | null }
+  /** The session in the shared log has ended. No device is used; requests wait for `load`. */
+  | { readonly kind: 'sessionEnded'; readonly reason: EndReason }
   /** No operation uses this device of a previous table any more. */
   | { readonly kind: 'deviceUnused'; readonly fd: number }
   /** A leaving leg can be removed; repeated until that is done. */

@@ -107,7 +107,7 @@ export class RemoteLeg {
   #closing: Promise<void>[] = [];
   #isClosed = false;
   /** Identifies the data that the server has; null before the first attachment. */
-  #data: string | null = null;
+  #data: string | null;
   #problem: string | null = null;
   #attachments = 0;
   #roundTripMs: number | null = null;
@@ -118,6 +118,7 @@ export class RemoteLeg {
     this.uri = parseNbdUri(device.path);
     this.#device = device;
     this.#owner = device.identity.owner ?? null;
+    this.#data = device.identity.data ?? null;
     this.#io = io;
     this.#host = host;
     this.#carryOut(this.#session.start());
@@ -153,16 +154,16 @@ export class RemoteLeg {
   }
 
   /** Operations in flight fail, when the server can no longer access their buffers. */
-  close(): void {
+  async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    const earlier = this.#previous;
     this.#disconnect();
-    void this.#previous.then(() => {
-      for (const { operation, done } of this.#pending.values()) {
-        done(ioError('EIO', `${this.uri.text}: ${operation.kind}: the leg is no longer used`));
-      }
-      this.#pending.clear();
-    });
+    await Promise.all([earlier, this.#previous]);
+    for (const { operation, done } of this.#pending.values()) {
+      done(ioError('EIO', `${this.uri.text}: ${operation.kind}: the leg is no longer used`));
+    }
+    this.#pending.clear();
   }
 
   #feed(input: SessionInput): void {

@@ -62,7 +62,7 @@ export class RemoteLegs {
   /** Their operations would never end, and they would compete with a new connection to the leg. */
   #closeLostLegs(): void {
     for (const { index, leg } of this.#entries.values()) {
-      if (index === null && !leg.isAttached) leg.close();
+      if (index === null && !leg.isAttached) void leg.close();
     }
   }
 
@@ -86,8 +86,9 @@ export class RemoteLegs {
     entry.detachedSince = null;
     entry.unfence = null;
     const afterMs = elapsed - detachedSince;
+    const isReported = afterMs >= REPORTED_MS_MIN && entry.leg.status.reconnects > 0;
     if (unfence !== null) unfence();
-    else if (index !== null && afterMs >= REPORTED_MS_MIN) this.#host.reconnected(index, afterMs);
+    else if (index !== null && isReported) this.#host.reconnected(index, afterMs);
   }
 
   /** Null: a local leg. */
@@ -96,16 +97,25 @@ export class RemoteLegs {
     return entry?.leg.status ?? null;
   }
 
-  /** No operation on the device may be in flight. */
-  close(fd: number): void {
-    const leg = this.#entries.get(fd)?.leg;
-    this.#lastAttachment = Math.max(this.#lastAttachment, leg?.attachment ?? 0);
-    leg?.close();
-    this.#entries.delete(fd);
+  /** The leg is known to be unreachable, so requests need not wait for the time limit. */
+  fenceUntilAttached(leg: LegIndex): void {
+    for (const entry of this.#entries.values()) {
+      if (entry.index !== leg) continue;
+      entry.detachedSince = this.#timed.elapsed;
+      entry.unfence = this.#timed.fence(leg);
+    }
   }
 
-  closeAll(): void {
-    for (const fd of [...this.#entries.keys()]) this.close(fd);
+  /** Resolves when the operations in flight have failed. */
+  async close(fd: number): Promise<void> {
+    const leg = this.#entries.get(fd)?.leg;
+    this.#lastAttachment = Math.max(this.#lastAttachment, leg?.attachment ?? 0);
+    this.#entries.delete(fd);
+    await leg?.close();
+  }
+
+  async closeAll(): Promise<void> {
+    await Promise.all([...this.#entries.keys()].map((fd) => this.close(fd)));
   }
 
   #open(device: OpenDevice): Entry {

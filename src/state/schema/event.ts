@@ -13,6 +13,8 @@ export const EVENT_NAMES = [
   'deactivated',
   /** Another machine can use the mirror now, so this one has ended. */
   'cut-off',
+  /** Another machine has deactivated the mirror, has died, or was cut off. */
+  'node-left',
   'leg-failed',
   /** A leg is offline. */
   'leg-out',

@@ -27,6 +27,8 @@ export interface DeviceIdentity {
    * `mirrorctl leg serve`, so the leg has no label.
    */
   readonly owner?: string | null;
+  /** Of a leg in a shared log: the identifier that its server must report. */
+  readonly data?: string;
 }
 
 /** In bytes from the start of the device. The length may be Infinity: to the end of the device. */

@@ -252,12 +252,7 @@ function convertErrors<Value>(
  * By this name the servers of remote legs know this process. It is random, so that a connection of
  * an earlier process does not count as one of this process.
  */
-let owner = `${os.hostname()}.${process.pid}.${randomBytes(4).toString('hex')}`;
-
-/** Replaces the random name, for a machine that has the session of a mirror. */
-export function setRemoteOwner(name: string): void {
-  owner = name;
-}
+const owner = `${os.hostname()}.${process.pid}.${randomBytes(4).toString('hex')}`;
 
 /** Throws LEG_UNREACHABLE or LEG_LOCKED. */
 function openRemote(request: DeviceRequest, identity: DeviceIdentity): OpenDevice {

@@ -31,6 +31,8 @@ export interface LegReport {
   readonly owner: string | null;
   /** Its identifier in a shared log; null: the leg was served without `--log`. */
   readonly id: string | null;
+  /** The mirror in etcd that has used the leg last; null: none. */
+  readonly mirror: string | null;
   /** A `FoundLeg` of the engine. */
   readonly found: unknown;
   /** A `DeviceContent`. */
@@ -46,12 +48,14 @@ export interface RemoteLeg {
 /** The size of the export NAME:leg. */
 export const REPORT_BYTES = 64 * 1024;
 const CALL_MS_MAX = 10_000;
+/** The server waits for etcd for 5 seconds before it refuses a node. */
+const ATTACH_MS_MAX = 5_500;
 
 const anything: Reader<unknown> = (value) => value;
 const legReport: Reader<LegReport> = object(
   {
     ...{ sizeBytes: count, owner: nullable(text), id: withDefault(nullable(text), null) },
-    ...{ found: anything, content: anything },
+    ...{ mirror: withDefault(nullable(text), null), found: anything, content: anything },
   },
   'ignore',
 );
@@ -83,12 +87,14 @@ export function writeRemoteLabel(uri: string, label: string): Promise<boolean> {
   });
 }
 
-/** Resolves when the server admits `owner` to the data of the leg. */
-export async function attachRemoteLeg(text: string, owner: string): Promise<void> {
+/** Resolves with the size of the leg when the server admits `owner` to its data. */
+export async function attachRemoteLeg(text: string, owner: string): Promise<number> {
   const uri = parseNbdUri(text);
-  const limit = AbortSignal.timeout(CALL_MS_MAX);
+  const limit = AbortSignal.timeout(ATTACH_MS_MAX);
   try {
-    (await NbdClient.open(uri, `${uri.exportName}/${owner}/0`, limit)).close();
+    const client = await NbdClient.open(uri, `${uri.exportName}/${owner}/0`, limit);
+    client.close();
+    return client.sizeBytes;
   } catch (cause) {
     throw unreachable(text, cause as Error);
   }

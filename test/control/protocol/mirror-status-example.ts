@@ -43,6 +43,7 @@ export const RUNNING: MirrorStatus = {
   mismatchedRegions: 0,
   exports: ['nbd+unix:///m0?socket=/run/m0.nbd'],
   clients: [{ address: null, pid: 4712, command: 'qemu-nbd' }],
+  nodes: [],
   io: {
     backend: 'uring',
     backendReason: 'the kernel offers io_uring',

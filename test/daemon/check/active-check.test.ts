@@ -10,6 +10,7 @@ import { readCheckReport } from '../../../src/state/check-file.ts';
 import type { StatePaths } from '../../../src/state/paths.ts';
 import type { CheckTally } from '../../../src/state/schema/check-report.ts';
 import { EMPTY_TALLY } from '../../../src/state/schema/check-report.ts';
+import type { LegIndex } from '../../../src/units.ts';
 import { legIndex, regionIndex } from '../../../src/units.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { HOME } from '../../state/example-definition.ts';
@@ -35,13 +36,14 @@ class Session {
   readonly check: ActiveCheck;
   refuses = false;
 
-  constructor(paths: StatePaths, copiesEverything = false) {
+  constructor(paths: StatePaths, copiesEverything = false, fixedSource: LegIndex | null = null) {
     this.paths = paths;
     this.check = new ActiveCheck({
       paths,
       definition: HOME,
       copiesEverything,
       differing: this.differing,
+      fixedSource,
       run: async (command) => this.#run(command),
       report: (what) => this.notices.push(what),
     });
@@ -173,4 +175,13 @@ test('only the first of many unreadable regions are events', async () => {
     session.handle({ event: 'unreadable', region: regionIndex(region), legs: [legIndex(1)] });
   }
   expect(session.notices.filter(({ event }) => event === 'unreadable')).toHaveLength(16);
+});
+
+test('a repair of a shared mirror is not continued after the primary has moved', async () => {
+  const session = new Session(newStatePaths(), false, 0 as LegIndex);
+  await session.check.handle({ ...START, repairFrom: 0 });
+  session.check.abandon();
+  const next = new Session(session.paths, false, 1 as LegIndex);
+  await next.check.resumeInterrupted();
+  expect([next.commands, next.check.report?.state]).toEqual([[], 'stopped']);
 });

@@ -128,7 +128,7 @@ describe('a leg with a guard', () => {
     admits: (owner: string) => sessions.has(owner),
     admitsRead: (owner: string) => sessions.has(owner),
     whenKnown: async () => {},
-    isSetBack: false,
+    refusalOf: (owner: string) => `${owner} has no session in etcd for a mirror with this leg`,
   };
   const [first, second] = ['m:1:host1.7', 'm:1:host2.9'];
   beforeEach(() => {
@@ -151,13 +151,6 @@ describe('a leg with a guard', () => {
         { refusal: expect.stringContaining('no session') },
         { refusal: expect.stringContaining('no session') },
       ]);
-  });
-
-  test('says why it refuses all nodes once etcd was set back', async () => {
-    exports.guard = { ...guard, isSetBack: true };
-    const client = new Client(`m0/${first}/1`);
-    const refusal = { refusal: expect.stringContaining('restored from a snapshot') };
-    await expect.poll(() => client.answer).toEqual(refusal);
   });
 
   test('cuts off a node, and reports it when its requests have ended', () => {

@@ -1,0 +1,64 @@
+/**
+ * Sends requests of the control socket to the daemon of another machine. They pass through etcd, so
+ * the daemons need no port and no certificates of their own:
+ *
+ *   command ─▶ `nodes/request/NODE` ─watch─▶ daemon (other-nodes.ts) ─▶ `nodes/answer` ─watch─▶ command
+ *
+ * Each message overwrites the previous one; a watch reports all of them.
+ */
+import { randomUUID } from 'node:crypto';
+import { setTimeout } from 'node:timers/promises';
+import { deflateSync, inflateSync } from 'node:zlib';
+import type { ControlAnswer, ControlRequest } from '../../control/protocol/messages.ts';
+import { decodeAnswer, encodeRequest } from '../../control/protocol/messages.ts';
+import { MirrorError } from '../../errors.ts';
+import { hostOf } from './node-name.ts';
+import type { StoredMirror } from './stored-mirror.ts';
+
+export const ANSWER_KEY = 'nodes/answer';
+
+/** Compressed, because etcd limits the size of values and keeps their history. */
+export function packMessage(id: string, line: string): string {
+  return `${id} ${deflateSync(line).toString('base64')}`;
+}
+
+export function unpackMessage(value: string): string {
+  const [, packed = ''] = value.split(' ');
+  return inflateSync(Buffer.from(packed, 'base64')).toString();
+}
+
+/** Throws the daemon's error, ENGINE_UNREACHABLE, or an error of `StoredMirror`. */
+export async function askNode(
+  stored: StoredMirror,
+  node: string,
+  request: ControlRequest,
+  timeoutMs: number,
+): Promise<ControlAnswer> {
+  const id = randomUUID();
+  const answered = Promise.withResolvers<string>();
+  // Read first: a repeated transaction returns a revision after that of the answer.
+  const { revision } = await stored.commit({ reads: [{ key: 'primary' }] });
+  const watch = stored.watch(ANSWER_KEY, revision, {
+    changed: (changes) => {
+      for (const { value } of changes) if (value?.startsWith(id)) answered.resolve(value);
+    },
+    compacted: () => {},
+  });
+  try {
+    const value = packMessage(id, encodeRequest(request));
+    await stored.commit({ puts: [{ key: `nodes/request/${node}`, value }] });
+    const silence = setTimeout(timeoutMs, null, { ref: false });
+    const answer = await Promise.race([answered.promise, silence]);
+    if (answer !== null) return decodeAnswer(unpackMessage(answer));
+  } finally {
+    watch.close();
+  }
+  const host = hostOf(node);
+  const hint = 'try again; if that machine has died, its session ends after 10 seconds';
+  throw new MirrorError(
+    'ENGINE_UNREACHABLE',
+    `the daemon on ${host} does not answer`,
+    { host },
+    hint,
+  );
+}
