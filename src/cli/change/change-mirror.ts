@@ -1,9 +1,11 @@
 /**
  * Carries out the commands that change a mirror: shows the plan, asks if data would be lost,
- * applies it. An active mirror is changed by its daemon, an inactive one by this process.
+ * applies it. An active mirror is changed by its daemon, an inactive one by this process,
+ * and so is one whose log is in etcd.
  *
  *   plan ─▶ print ─▶ --dry-run? ─ no ─▶ loses data? ─ yes ─▶ confirm ─▶ apply
  */
+
 import fs from 'node:fs';
 import type { ChangePlan, PlannedLeg } from '../../control/protocol/change-plan.ts';
 import type { ControlRequest } from '../../control/protocol/messages.ts';
@@ -11,10 +13,12 @@ import type { ContentLoss } from '../../daemon/activate/find-legs.ts';
 import { findInactiveLegs, findLosses, formatLosses } from '../../daemon/activate/find-legs.ts';
 import { OfflineChange } from '../../daemon/reload/offline-change.ts';
 import type { ChangeRequest } from '../../daemon/reload/plan-change.ts';
+import { planSharedChange } from '../../daemon/shared/shared-change.ts';
 import type { ExitCode } from '../../errors.ts';
-import { EXIT, MirrorError } from '../../errors.ts';
+import { EXIT } from '../../errors.ts';
 import { printable } from '../../printable.ts';
 import { formatBytes, formatDuration, formatRegions } from '../../sizes.ts';
+import { writeDefinition } from '../../state/definition-file.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorChange } from '../../state/schema/change-definition.ts';
@@ -49,12 +53,9 @@ export async function changeMirror(
   request: ChangeRequest,
 ): Promise<ExitCode> {
   const { name } = definition;
-  refuseShared(definition);
   const dryRun = flags.has('dry-run');
-  const isActive = findDaemon(paths, name) !== null;
-  const prepared = isActive
-    ? await prepareOnline(paths, definition, request)
-    : prepareOffline(paths, name, request);
+  const prepared = await prepare(paths, definition, request);
+  const { isActive } = prepared;
   try {
     const losses = findLossesOf(request.change, prepared.plan);
     const plan = { ...prepared.plan, loss: prepared.plan.loss ?? formatLosses(losses) };
@@ -80,14 +81,6 @@ export async function changeMirror(
   } finally {
     prepared.close();
   }
-}
-
-/** Only the log in etcd knows which regions a leg lacks, and changes keep all of its legs. */
-function refuseShared({ name, log }: MirrorDefinition): void {
-  if (log.type !== 'etcd') return;
-  const message = `${name} cannot be changed, because its log is in etcd`;
-  const hint = `create it again, with other legs: mirrorctl deactivate ${name}; mirrorctl remove ${name}`;
-  throw new MirrorError('NOT_PERMITTED', message, { mirror: name }, hint);
 }
 
 interface Outcome {
@@ -120,6 +113,41 @@ function findLossesOf(change: MirrorChange, plan: ChangePlan): readonly ContentL
   if (!isAdded) return [];
   const next = { legs: [leg], sizeBytes: byteCount(plan.sizeBytes) };
   return findLosses(next, [legIndex(0)], findInactiveLegs(next));
+}
+
+async function prepare(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  request: ChangeRequest,
+): Promise<PreparedChange> {
+  const { name, log } = definition;
+  if (log.type === 'etcd') return await prepareShared(paths, definition, request);
+  if (findDaemon(paths, name) === null) return prepareOffline(paths, name, request);
+  return await prepareOnline(paths, definition, request);
+}
+
+async function prepareShared(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  { change }: ChangeRequest,
+): Promise<PreparedChange> {
+  const { StoredMirror } = await import('../../daemon/shared/stored-mirror.ts');
+  const stored = new StoredMirror(definition);
+  try {
+    const { plan, isActive, apply } = await planSharedChange(stored, change);
+    return {
+      ...{ plan, isActive, throttledSeconds: null },
+      apply: async () => {
+        const next = await apply();
+        if (findDaemon(paths, next.name) === null) writeDefinition(paths, next);
+        return plan;
+      },
+      close: () => stored.close(),
+    };
+  } catch (error) {
+    stored.close();
+    throw error;
+  }
 }
 
 function prepareOffline(paths: StatePaths, name: string, request: ChangeRequest): PreparedChange {
@@ -202,7 +230,8 @@ function formatResult(
   const { copyRegions, regionCount, copyBytes } = plan;
   const verb = dryRun ? 'would be' : 'is';
   if (change.change === 'failLeg') {
-    const copy = plan.isCompleteCopy ? 'a copy of this moment' : 'out of sync, so no usable copy';
+    const cause = plan.isCompleteCopy === null ? 'left by several machines in turn' : 'out of sync';
+    const copy = plan.isCompleteCopy ? 'a copy of this moment' : `${cause}, so no usable copy`;
     return `leg ${change.leg.path} ${verb} offline until leg clear; it is ${copy}`;
   }
   if (change.change === 'clearLeg') {

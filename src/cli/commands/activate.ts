@@ -12,7 +12,6 @@ import type {
   DegradedMode,
   PreparedActivation,
 } from '../../daemon/activate/prepare-activation.ts';
-import type { SharedMirror } from '../../daemon/activate/shared-mirror.ts';
 import type { IoOptions } from '../../daemon/worker/data-path.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
@@ -20,8 +19,6 @@ import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import { tryAddresses } from '../../nbd/server/nbd-listener.ts';
 import { printable } from '../../printable.ts';
 import { readDefinition } from '../../state/definition-file.ts';
-import type { MirrorLock } from '../../state/mirror-lock.ts';
-import { lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { controlSocketPath, makeRuntimeDirectory, nbdSocketPath } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -31,6 +28,7 @@ import { parseInjectedFault } from '../../storage/faults/injected-fault.ts';
 import { lockCode, restartAsIoFlusher } from '../../storage/syscalls/io-flusher.ts';
 import { legIndex } from '../../units.ts';
 import { announceServing, printExports } from '../activate/announce-serving.ts';
+import { beginSession, JOIN_FLAGS } from '../activate/begin-session.ts';
 import type { DaemonParent } from '../activate/detach.ts';
 import { findParent, startDaemon } from '../activate/detach.ts';
 import { MIRROR } from '../args/common-arguments.ts';
@@ -64,18 +62,11 @@ export const command: Command = {
       value: 'none',
       help: 'allow writes from now on, for a mirror that was defined or imported read-only',
     },
-    'take-over': {
-      value: 'none',
-      help: 'with a log in etcd: cut off the machine that uses the mirror, even if it is alive',
-    },
-    standby: {
-      value: 'none',
-      help: 'with a log in etcd: wait while another machine uses the mirror, and activate it when that one ends or dies',
-    },
+    ...JOIN_FLAGS,
     source: {
       value: 'required',
       metavar: 'LEG',
-      help: 'copy from this leg (path or index), whatever the state file says',
+      help: 'copy from this leg (path or index), whatever the state file says; with a log in etcd, copy all regions',
     },
     'accept-log': {
       value: 'none',
@@ -131,6 +122,7 @@ export const command: Command = {
       words: 'mirrorctl activate m0 --standby',
       does: 'activate m0 when the machine that uses it dies; its log must be in etcd',
     },
+    { words: 'mirrorctl activate m0 --shared', does: 'use m0 together with other machines' },
     { words: 'mirrorctl activate m0 --tui', does: 'activate m0 and open the dashboard' },
     {
       words: 'mirrorctl activate m0 --listen tcp:127.0.0.1:10809',
@@ -165,7 +157,8 @@ export const command: Command = {
     if (flags.has('read-only') && flags.has('read-write')) {
       throw conflict('--read-only', '--read-write');
     }
-    if (flags.has('take-over') && flags.has('standby')) throw conflict('--take-over', '--standby');
+    const [mode, otherMode] = Object.keys(JOIN_FLAGS).filter((flag) => flags.has(flag));
+    if (otherMode !== undefined) throw conflict(`--${mode}`, `--${otherMode}`);
     const withDashboard = wantsDashboard(environment, flags);
     const parent = findParent(statePathsFor(environment, flags), input.one('NAME'), 'activate');
     try {
@@ -236,7 +229,12 @@ async function activate(
   surroundings: Surroundings,
 ): Promise<ExitCode> {
   const { PreparedActivation } = await import('../../daemon/activate/prepare-activation.ts');
-  const { lock, shared } = await beginSession(environment, request, flags, surroundings);
+  const { lock, shared } = await beginSession(
+    environment,
+    request,
+    flags,
+    surroundings.parent?.lock,
+  );
   const prepared = new PreparedActivation(request, lock, shared);
   const notes = [
     prepared.description,
@@ -259,30 +257,6 @@ async function activate(
     throw error;
   }
   return serve(environment, prepared, flags, notes, surroundings);
-}
-
-/** Locks the mirror if its log is in etcd, and begins to use it. */
-async function beginSession(
-  { env }: Environment,
-  { paths, name, dryRun }: ActivationRequest,
-  flags: Flags,
-  { parent }: Surroundings,
-): Promise<{ readonly lock?: MirrorLock | undefined; readonly shared: SharedMirror | null }> {
-  const definition = readDefinition(paths, name);
-  const uri = etcdUriOf(definition);
-  if (uri === null) return { lock: parent?.lock, shared: null };
-  const { findEtcdAccess } = await import('../../cluster/etcd/etcd-access.ts');
-  const { openSharedMirror } = await import('../../daemon/activate/shared-mirror.ts');
-  const lock = parent?.lock ?? lockMirror(paths, name, 'activate');
-  const isTakingOver = flags.has('take-over') && !dryRun;
-  const mode = isTakingOver ? 'takeOver' : flags.has('standby') ? 'standby' : 'exclusive';
-  try {
-    const access = findEtcdAccess(uri, env);
-    return { lock, shared: await openSharedMirror(paths, definition, access, mode) };
-  } catch (error) {
-    lock.release();
-    throw error;
-  }
 }
 
 /** Returns when the mirror is deactivated, also after an error. */
@@ -397,8 +371,7 @@ function logIntentFrom(flags: Flags): MirrorDefinition['logIntent'] {
 function childArguments(name: string, flags: Flags, isConfirmed: boolean): string[] {
   const plain = [
     ...[
-      'take-over',
-      'standby',
+      ...Object.keys(JOIN_FLAGS),
       'read-only',
       'read-write',
       'accept-log',

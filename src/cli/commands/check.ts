@@ -16,7 +16,6 @@ import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import { readCheckReport } from '../../state/check-file.ts';
-import { readDefinition } from '../../state/definition-file.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
@@ -32,6 +31,7 @@ import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 import { formatCheck } from '../output/format-check.ts';
 import { ByteRate, PROGRESS_FLAG, Progress } from '../output/progress.ts';
+import { readCurrentDefinition } from '../status/daemon-connection.ts';
 import { ask } from '../status/observe-mirror.ts';
 import { offlineFacts } from '../status/offline-status.ts';
 import { regionStates } from '../status/region-states.ts';
@@ -93,8 +93,9 @@ export const command: Command = {
 
   async run(environment, input, flags): Promise<ExitCode> {
     const paths = statePathsFor(environment, flags);
-    const definition = readDefinition(paths, input.one('NAME'));
-    const isActive = findDaemon(paths, definition.name) !== null;
+    const definition = await readCurrentDefinition(paths, input.one('NAME'));
+    // The legs of a log in etcd can be read only by a daemon, which may be that of another machine.
+    const isActive = definition.log.type === 'etcd' || findDaemon(paths, definition.name) !== null;
     const action = actionFrom(flags);
     if (action !== null) return control(environment, paths, definition.name, flags, action);
     if (flags.has('list')) return list(environment, paths, definition, flags, isActive);

@@ -3,14 +3,13 @@
  * come first; after a failure no new file remains.
  */
 
-import { findEtcdAccess } from '../../cluster/etcd/etcd-access.ts';
 import { agreeToLose, formatLosses } from '../../daemon/activate/find-legs.ts';
 import { EXIT } from '../../errors.ts';
 import { printable } from '../../printable.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { checkMirrorName } from '../../state/paths.ts';
 import { LOG_FAILURE_POLICIES } from '../../state/schema/definition.ts';
-import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
+import { etcdUriOf, parseEtcdUri } from '../../state/schema/etcd-uri.ts';
 import { LEG_COUNT_MAX } from '../../units.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
@@ -142,6 +141,7 @@ export const command: Command = {
     const options = readCreateOptions(name, legs, flags, environment.cwd);
     const dryRun = flags.has('dry-run');
     const mirror = planMirror(paths, options);
+    await refuseStored(mirror);
     if (!dryRun) {
       await confirmLoss(environment, flags, formatLosses(mirror.losses));
       await storeShared(environment, mirror);
@@ -155,17 +155,29 @@ export const command: Command = {
   },
 };
 
+/** Before the question whether the legs of that mirror may be overwritten. */
+async function refuseStored({ definition }: NewMirror): Promise<void> {
+  if (definition.log.type !== 'etcd') return;
+  const { StoredMirror } = await import('../../daemon/shared/stored-mirror.ts');
+  await StoredMirror.with(definition, (stored) => stored.refuseExisting());
+}
+
 /** With `--log etcd://…`, the definition is there first, so that no other machine creates it, too. */
 async function storeShared(
-  { env }: Environment,
+  environment: Environment,
   { definition, losses, firstActivation }: NewMirror,
 ): Promise<void> {
   const uri = etcdUriOf(definition);
   if (uri === null) return;
-  const { storeNewMirror } = await import('../../daemon/activate/shared-mirror.ts');
+  if (parseEtcdUri(uri).length === 2) {
+    const warning =
+      'if etcd has only two members, the mirror stands still when either fails; use three';
+    environment.printError(`${definition.name}: ${warning}\n`);
+  }
+  const { StoredMirror } = await import('../../daemon/shared/stored-mirror.ts');
   const agreed = agreeToLose(definition, losses);
   const isInSync = firstActivation.copyRegions === 0;
-  await storeNewMirror(agreed, isInSync, findEtcdAccess(uri, env));
+  await StoredMirror.with(agreed, (stored) => stored.create(agreed, isInSync));
 }
 
 /** On a terminal the legs may be chosen from a list. */

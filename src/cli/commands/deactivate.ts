@@ -17,7 +17,8 @@ import type { Flags } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
-import { ask, isEngineMissing } from '../status/observe-mirror.ts';
+import { isEngineMissing } from '../status/daemon-connection.ts';
+import { ANSWER_MS_MAX, ask } from '../status/observe-mirror.ts';
 
 /** The last flush may wait for the timeout of a device that hangs. */
 const DEACTIVATE_MS_MAX = 10 * 60 * 1000;
@@ -65,7 +66,7 @@ export const command: Command = {
 /** Asks before it disconnects clients or loses data. */
 async function deactivate(environment: Environment, paths: StatePaths, name: string, flags: Flags) {
   const request = (confirmed: boolean) =>
-    ask(paths, name, { ask: 'deactivate', confirmed }, 'deactivated', DEACTIVATE_MS_MAX);
+    ask(paths, name, { ask: 'deactivate', confirmed }, 'deactivated', DEACTIVATE_MS_MAX, 'here');
   try {
     return await request(flags.has('yes'));
   } catch (error) {
@@ -88,7 +89,7 @@ function refuseMissing(paths: StatePaths, name: string): never {
 }
 
 async function plan(environment: Environment, paths: StatePaths, name: string, asJson: boolean) {
-  const { status } = await ask(paths, name, { ask: 'status' }, 'status');
+  const { status } = await ask(paths, name, { ask: 'status' }, 'status', ANSWER_MS_MAX, 'here');
   const { pid, inSyncRegions, regionCount, clients } = status;
   const outOfSyncRegions = inSyncRegions === null ? null : regionCount - inSyncRegions;
   if (asJson) {

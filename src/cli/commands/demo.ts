@@ -13,6 +13,7 @@
  * All files are in a temporary directory, which is deleted at the end, also after Ctrl-C. The exit
  * code is 1 if the legs differ or a write cannot be read back.
  */
+
 import { closeSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -35,7 +36,8 @@ import { requireTerminal } from '../environment.ts';
 import { main } from '../main.ts';
 import { PROGRESS_FLAG, Progress, recoveryJob, showRecovery } from '../output/progress.ts';
 import { openScreen } from '../screen/open-screen.ts';
-import { ask, isEngineMissing } from '../status/observe-mirror.ts';
+import { daemonSource, isEngineMissing } from '../status/daemon-connection.ts';
+import { ask } from '../status/observe-mirror.ts';
 
 const NAME = 'demo';
 const MIB = 1024 * 1024;
@@ -57,7 +59,7 @@ export const command: Command = {
     tui: { value: 'none', help: 'open the dashboard, and let a leg fail' },
     cluster: {
       value: 'none',
-      help: 'let one machine continue when another one dies; requires etcd',
+      help: 'let two machines share a mirror while processes die; requires etcd',
     },
     ...PROGRESS_FLAG,
   },
@@ -206,8 +208,7 @@ class Demo {
       this.#writeUntil(closed.signal, workload),
       this.#failLegAfterRecovery(closed.signal),
     ]);
-    const { liveSource } = await import('../../tui/watch/mirror-watch.ts');
-    const source = liveSource(NAME, controlSocketPath(this.#paths, NAME));
+    const source = daemonSource(this.#paths, NAME);
     const { stateDir } = this.#paths;
     await openScreen(this.#environment, this.#flags, source, { table: this.#table, stateDir });
     closed.abort();

@@ -26,7 +26,7 @@ import { commonWords, runCommand, runMount } from '../attach/run-step.ts';
 import type { Command, CommandEntry } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
-import { ask } from '../status/observe-mirror.ts';
+import { ANSWER_MS_MAX, ask } from '../status/observe-mirror.ts';
 
 /** The attacher checks every second whether its device is still connected. */
 const ATTACHER_MS_MAX = 10_000;
@@ -138,7 +138,7 @@ async function deactivate(
   table: readonly CommandEntry[],
 ): Promise<ExitCode> {
   for (let waited = 0; ; waited += CHECK_EVERY_MS) {
-    const { status } = await ask(paths, name, { ask: 'status' }, 'status');
+    const { status } = await ask(paths, name, { ask: 'status' }, 'status', ANSWER_MS_MAX, 'here');
     const clients = status.clients ?? [];
     if (clients.length === 0) break;
     if (waited >= CLIENTS_MS_MAX) {

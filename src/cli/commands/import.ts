@@ -10,7 +10,6 @@
 
 import { rmSync } from 'node:fs';
 import path from 'node:path';
-import { findEtcdAccess } from '../../cluster/etcd/etcd-access.ts';
 import type { LvmVolumeGroup } from '../../dirty-log/foreign/lvm-metadata.ts';
 import type { LvmImport, LvmPlace } from '../../dirty-log/foreign/lvm-mirrors.ts';
 import {
@@ -126,9 +125,9 @@ async function importShared(
   uri: string,
   flags: Flags,
 ): Promise<ExitCode> {
-  const { readSharedDefinition } = await import('../../daemon/activate/shared-mirror.ts');
-  const stored = await readSharedDefinition(name, findEtcdAccess(uri, environment.env));
-  const definition = { ...stored, log: { type: 'etcd', uri } } as const;
+  const { StoredMirror } = await import('../../daemon/shared/stored-mirror.ts');
+  const log = { type: 'etcd', uri } as const;
+  const { definition } = await StoredMirror.with({ name, log }, (stored) => stored.read());
   const lock = lockMirror(paths, name, 'change');
   try {
     // Another process may have created it before the lock was taken.

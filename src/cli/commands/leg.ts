@@ -4,7 +4,6 @@
  */
 import type { ExitCode } from '../../errors.ts';
 import { MirrorError } from '../../errors.ts';
-import { readDefinition } from '../../state/definition-file.ts';
 import type { MirrorChange } from '../../state/schema/change-definition.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
@@ -16,6 +15,7 @@ import { usageError } from '../args/usage-errors.ts';
 import { changeMirror } from '../change/change-mirror.ts';
 import type { Argument, Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
+import { readCurrentDefinition } from '../status/daemon-connection.ts';
 
 const LEG: Argument = {
   name: 'LEG',
@@ -166,7 +166,7 @@ async function changeLegs(
   changeOf: (definition: MirrorDefinition) => MirrorChange | Promise<MirrorChange>,
 ): Promise<ExitCode> {
   const paths = statePathsFor(environment, flags);
-  const definition = readDefinition(paths, input.one('NAME'));
+  const definition = await readCurrentDefinition(paths, input.one('NAME'));
   const change = await changeOf(definition);
   return changeMirror(environment, flags, paths, definition, { change, growLegs: false });
 }

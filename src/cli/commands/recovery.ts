@@ -9,7 +9,7 @@ import { parseThrottle } from '../args/parse-values.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { formatThrottle } from '../output/format-status.ts';
-import { ask } from '../status/observe-mirror.ts';
+import { ask, askAll } from '../status/observe-mirror.ts';
 
 export const recoveryPause: Command = {
   args: [MIRROR],
@@ -77,7 +77,7 @@ async function control(
   const dryRun = flags.has('dry-run');
   // A dry run asks for the status, so it fails if the mirror is not active.
   if (dryRun) await ask(paths, name, { ask: 'status' }, 'status');
-  else await ask(paths, name, request, 'done');
+  else await askAll(paths, name, request);
   if (flags.has('json')) {
     environment.print(`${JSON.stringify({ mirror: name, request, dryRun })}\n`);
   } else environment.print(`recovery of ${name} ${dryRun ? 'would be' : 'is'} ${result}\n`);

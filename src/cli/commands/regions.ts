@@ -7,7 +7,6 @@ import type { RegionRun } from '../../control/protocol/messages.ts';
 import type { RegionState } from '../../engine/region/region-state.ts';
 import { REGION_STATES } from '../../engine/region/region-state.ts';
 import { EXIT } from '../../errors.ts';
-import { readDefinition } from '../../state/definition-file.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
@@ -15,6 +14,7 @@ import type { Flags } from '../args/parse-arguments.ts';
 import { invalidFlag } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import { tableLines } from '../output/text-layout.ts';
+import { readCurrentDefinition } from '../status/daemon-connection.ts';
 import { regionStates } from '../status/region-states.ts';
 
 export const command: Command = {
@@ -37,7 +37,7 @@ export const command: Command = {
   async run(environment, input, flags) {
     const paths = statePathsFor(environment, flags);
     const wanted = statesFrom(flags);
-    const definition = readDefinition(paths, input.one('NAME'));
+    const definition = await readCurrentDefinition(paths, input.one('NAME'));
     const { from, runs } = await regionStates(paths, definition);
     const shown = runs.filter(({ state }) => wanted.includes(state));
     if (flags.has('json')) {

@@ -4,7 +4,6 @@
  * current, so the command asks for confirmation.
  */
 import { existsSync } from 'node:fs';
-import { findEtcdAccess } from '../../cluster/etcd/etcd-access.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { eraseLabels } from '../../daemon/activate/find-legs.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
@@ -57,7 +56,7 @@ export const command: Command = {
         await confirmLoss(environment, flags, loss);
         const uri = etcdUriOf(definition);
         if (uri === null) eraseLabels(definition);
-        else if (!flags.has('keep-log')) await removeShared(environment, definition, uri);
+        else if (!flags.has('keep-log')) await removeShared(definition);
         for (const file of files) removeFile(file);
       }
       const kept = keptFiles(definition, files);
@@ -70,13 +69,9 @@ export const command: Command = {
 };
 
 /** Other machines cannot use the mirror any more. */
-async function removeShared(
-  { env }: Environment,
-  definition: MirrorDefinition,
-  uri: string,
-): Promise<void> {
-  const { removeSharedMirror } = await import('../../daemon/activate/shared-mirror.ts');
-  await removeSharedMirror(definition, findEtcdAccess(uri, env));
+async function removeShared(definition: MirrorDefinition): Promise<void> {
+  const { StoredMirror } = await import('../../daemon/shared/stored-mirror.ts');
+  await StoredMirror.with(definition, (stored) => stored.remove());
 }
 
 /** Programs that use the block device would wait for a mirror that cannot be activated. */

@@ -1,11 +1,11 @@
 /** `mirrorctl resize NAME SIZE`: changes the size of a mirror. */
 
 import { parseSize } from '../../sizes.ts';
-import { readDefinition } from '../../state/definition-file.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import { changeMirror } from '../change/change-mirror.ts';
 import type { Command } from '../command.ts';
+import { readCurrentDefinition } from '../status/daemon-connection.ts';
 
 export const command: Command = {
   args: [
@@ -36,9 +36,9 @@ export const command: Command = {
     'The region size does not change. A log in a file grows if necessary; a log on a device must be large enough.',
   ],
 
-  run(environment, input, flags) {
+  async run(environment, input, flags) {
     const paths = statePathsFor(environment, flags);
-    const definition = readDefinition(paths, input.one('NAME'));
+    const definition = await readCurrentDefinition(paths, input.one('NAME'));
     const sizeBytes = parseSize(input.one('SIZE'), 'the size');
     const change = { change: 'resize', sizeBytes } as const;
     const growLegs = flags.has('grow-legs');

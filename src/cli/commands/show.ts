@@ -2,7 +2,6 @@
 
 import { EXIT } from '../../errors.ts';
 import { printable } from '../../printable.ts';
-import { readDefinition } from '../../state/definition-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import {
   checkPath,
@@ -19,6 +18,7 @@ import { statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { formatStatus } from '../output/format-status.ts';
 import { twoColumns } from '../output/text-layout.ts';
+import { readCurrentDefinition } from '../status/daemon-connection.ts';
 import { readStatus } from '../status/observe-mirror.ts';
 
 export const command: Command = {
@@ -32,7 +32,7 @@ export const command: Command = {
 
   async run(environment, input, flags) {
     const paths = statePathsFor(environment, flags);
-    const definition = readDefinition(paths, input.one('NAME'));
+    const definition = await readCurrentDefinition(paths, input.one('NAME'));
     const status = await readStatus(paths, definition);
     const read = readStateFile(paths, definition);
     const stateFile = read.ok ? read.value : null;

@@ -1,10 +1,10 @@
 /** `mirrorctl top [NAME]`: shows charts of a mirror. */
 
 import { readDefinition } from '../../state/definition-file.ts';
-import { controlSocketPath } from '../../state/paths.ts';
 import { chooseMirror, statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { requireTerminal } from '../environment.ts';
+import { daemonSource } from '../status/daemon-connection.ts';
 
 export const command: Command = {
   args: [
@@ -28,10 +28,9 @@ export const command: Command = {
     const paths = statePathsFor(environment, flags);
     const name = chooseMirror(paths, input.optional('NAME'));
     readDefinition(paths, name);
-    const { liveSource } = await import('../../tui/watch/mirror-watch.ts');
     const { runWallboard } = await import('../../tui/wallboard/run-wallboard.ts');
     const { NO_COLOR = '' } = environment.env;
     const colors = NO_COLOR === '' && !flags.has('no-color');
-    return await runWallboard(liveSource(name, controlSocketPath(paths, name)), colors);
+    return await runWallboard(daemonSource(paths, name), colors);
   },
 };

@@ -6,7 +6,6 @@ import { EXIT, MirrorError } from '../../errors.ts';
 import { listMirrors, readDefinition } from '../../state/definition-file.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
-import { controlSocketPath } from '../../state/paths.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
 import { chooseMirror, statePathsFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
@@ -18,6 +17,7 @@ import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
 import { readLogInput } from '../log/read-log.ts';
 import { exportPicture, PICTURE_FLAGS, refusePictureFlags } from '../screen/export-picture.ts';
 import { openScreen } from '../screen/open-screen.ts';
+import { daemonSource } from '../status/daemon-connection.ts';
 
 const THEME_NAMES = ['dark', 'light', 'safe'] as const;
 
@@ -143,8 +143,7 @@ async function sourceFor(
   const showMirrors = named === null && names.length > 1;
   const name = showMirrors ? firstActive(paths, names) : chooseMirror(paths, named);
   readDefinition(paths, name);
-  const { liveSource } = await import('../../tui/watch/mirror-watch.ts');
-  const live = liveSource(name, controlSocketPath(paths, name));
+  const live = daemonSource(paths, name);
   const record = flags.value('record');
   if (record === null) return { source: live, showMirrors };
   const file = openNew(environment, record);

@@ -9,7 +9,6 @@ import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, parseSize } from '../../sizes.ts';
 import { readCheckReport } from '../../state/check-file.ts';
-import { readDefinition } from '../../state/definition-file.ts';
 import { readEvents } from '../../state/event-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
@@ -20,9 +19,10 @@ import { statePathsFor } from '../args/find-mirror.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import { twoColumns } from '../output/text-layout.ts';
+import { isEngineMissing, readCurrentDefinition } from '../status/daemon-connection.ts';
 import type { Explanation } from '../status/explain-region.ts';
 import { explainActive, explainInactive, formatRegionCheck } from '../status/explain-region.ts';
-import { ask, isEngineMissing, readStatus } from '../status/observe-mirror.ts';
+import { ask, readStatus } from '../status/observe-mirror.ts';
 import { offlineFacts } from '../status/offline-status.ts';
 import { findRun, regionStates } from '../status/region-states.ts';
 
@@ -61,7 +61,7 @@ export const command: Command = {
 
   async run(environment, input, flags) {
     const paths = statePathsFor(environment, flags);
-    const definition = readDefinition(paths, input.one('NAME'));
+    const definition = await readCurrentDefinition(paths, input.one('NAME'));
     const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
     const region = parseRegion(input.one('REGION'), geometry);
     const answer =
@@ -123,7 +123,7 @@ async function explainFromFiles(
     {
       state: state === 'clean' ? 'clean' : 'nosync',
       missesSince: known?.legs.map(({ missesSince }) => missesSince) ?? [],
-      primary: known?.primary ?? definition.source,
+      primary: status.legs.findIndex(({ primary }) => primary),
       reason: plan.ok ? plan.value.reason : plan.error.message,
       differs: isDiffering(check, region),
       lastEvent: readEvents(paths, definition.name).at(-1) ?? null,

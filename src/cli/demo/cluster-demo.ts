@@ -1,10 +1,11 @@
 /**
  * `mirrorctl demo --cluster`: several machines on this one, each with a state directory of its own.
  *
- *   3 etcd members, 2 leg servers ─▶ host1: create, activate, write ─▶ kill -9
- *     ─▶ host2: import, activate, read back, write ─▶ kill -9 of a leg server and of an etcd member
+ *   3 etcd members, 2 leg servers ─▶ host1 and host2 share the mirror and write ─▶ kill -9 of host1
+ *     ─▶ host2 reads its blocks back, and writes ─▶ kill -9 of a leg server and of an etcd member
  *     ─▶ start the leg server again ─▶ deactivate ─▶ compare the legs
  */
+
 import type { ChildProcess } from 'node:child_process';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,8 +13,10 @@ import { rmSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:net';
 import path from 'node:path';
+import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
+import { findDaemon } from '../../state/mirror-lock.ts';
 import { nbdSocketPath } from '../../state/paths.ts';
 import { startFile } from '../activate/detach.ts';
 import type { CommandEntry } from '../command.ts';
@@ -26,6 +29,7 @@ const NAME = 'demo';
 const LEG_BYTES = 64 * 1024 * 1024;
 const MEMBERS = 3;
 const WRITE_MS = 2_000;
+const POLL_MS = 250;
 
 type Host = 'host1' | 'host2';
 type Leg = 'a' | 'b';
@@ -35,7 +39,8 @@ export class ClusterDemo {
   readonly #directory: string;
   readonly #table: readonly CommandEntry[];
   readonly #children = new Set<ChildProcess>();
-  readonly #active = new Set<Host>();
+  /** The processes of the daemons. */
+  readonly #active = new Map<Host, number>();
   #etcdUri = '';
 
   constructor(environment: Environment, directory: string, table: readonly CommandEntry[]) {
@@ -50,16 +55,17 @@ export class ClusterDemo {
     const second = await this.#serveLeg('b');
     const log = ['--log', this.#etcdUri];
     await this.#command('host1', 'create', NAME, first.uri, second.uri, ...log);
-    await this.#activate('host1');
-    const before = await Workload.connect(this.#nbd('host1'), NAME, 'random');
-    await this.#writeFor(before);
-    this.#say(`${before.count} writes were acknowledged; now host1 dies`);
-    await this.#kill('host1', before);
-
     await this.#command('host2', 'import', NAME, this.#etcdUri);
-    await this.#activate('host2');
-    const workload = await before.reconnect(this.#nbd('host2'), NAME);
-    this.#say(`host2 has ${await workload.readBack()} of ${workload.blockCount} blocks`);
+    const [dying, workload] = [await this.#activate('host1'), await this.#activate('host2')];
+    await Promise.all([this.#writeFor(dying), this.#writeFor(workload)]);
+    await this.#command('host2', 'status', NAME);
+    this.#say(`host1 has acknowledged ${dying.count} writes, host2 ${workload.count}; host1 dies`);
+    await Promise.all([this.#kill('host1', dying), this.#writeFor(workload)]);
+
+    const inherited = await dying.reconnect(this.#nbd('host2'), NAME);
+    this.#say(
+      `host2 reads ${await inherited.readBack()} of the ${inherited.blockCount} blocks of host1`,
+    );
     this.#say('a leg server and an etcd member die, and the leg server is started again');
     second.server.kill('SIGKILL');
     members[0]?.kill('SIGKILL');
@@ -67,21 +73,27 @@ export class ClusterDemo {
     await this.#serveLeg('b');
     await writes;
 
+    this.#say('when the session of host1 has ended, host2 copies the regions that it had marked');
+    while ((await this.#statusOf('host2')).nodes.length !== 1)
+      await this.#environment.sleep(POLL_MS);
     await this.#command('host2', 'wait', NAME, '--until', 'in-sync');
-    const readBack = await workload.readBack();
+    const readBack = (await inherited.readBack()) + (await workload.readBack());
+    const blockCount = inherited.blockCount + workload.blockCount;
+    inherited.close();
     workload.close();
     await this.#command('host2', 'deactivate', NAME);
     this.#active.delete('host2');
     const difference = firstDifference(this.#fileOf('a'), this.#fileOf('b'), LEG_BYTES);
     const legs = difference === null ? 'are equal' : `DIFFER at byte ${difference}`;
-    this.#say(`${workload.count - before.count} more writes were acknowledged`);
-    this.#say(`${readBack} of ${workload.blockCount} blocks read back correctly; the legs ${legs}`);
-    return readBack === workload.blockCount && difference === null ? EXIT.ok : EXIT.findings;
+    this.#say(`${readBack} of ${blockCount} blocks read back correctly; the legs ${legs}`);
+    return readBack === blockCount && difference === null ? EXIT.ok : EXIT.findings;
   }
 
   /** Stops all processes and deletes all files, also after a failure. */
   async cleanUp(): Promise<void> {
-    for (const host of this.#active) process.kill(await this.#pidOf(host), 'SIGKILL');
+    for (const [host, pid] of this.#active) {
+      if (findDaemon(this.#pathsOf(host), NAME) !== null) process.kill(pid, 'SIGKILL');
+    }
     const children = [...this.#children];
     const exited = children.map((child) => once(child, 'exit'));
     for (const child of children) child.kill('SIGKILL');
@@ -143,23 +155,22 @@ export class ClusterDemo {
     const writes = this.#writeFor(workload).catch((error: unknown) => {
       if (!isDisconnected(error)) throw error;
     });
-    const pid = await this.#pidOf(host);
+    const pid = this.#active.get(host) as number;
     this.#print(`${host}$ kill -9 ${pid}`);
     process.kill(pid, 'SIGKILL');
     this.#active.delete(host);
     await writes;
   }
 
-  async #activate(host: Host): Promise<void> {
-    const startedAt = performance.now();
-    await this.#command(host, 'activate', NAME, '--detach');
-    this.#active.add(host);
-    this.#say(`${host} serves after ${((performance.now() - startedAt) / 1000).toFixed(1)} s`);
+  /** The hosts write to the same regions, but never to the same block. */
+  async #activate(host: Host): Promise<Workload> {
+    await this.#command(host, 'activate', NAME, '--shared', '--detach');
+    this.#active.set(host, (await this.#statusOf(host)).pid as number);
+    return await Workload.connect(this.#nbd(host), NAME, host === 'host1' ? 'even' : 'odd');
   }
 
-  async #pidOf(host: Host): Promise<number> {
-    const { status } = await ask(this.#pathsOf(host), NAME, { ask: 'status' }, 'status');
-    return status.pid as number;
+  async #statusOf(host: Host): Promise<MirrorStatus> {
+    return (await ask(this.#pathsOf(host), NAME, { ask: 'status' }, 'status')).status;
   }
 
   /** Prints a command line and runs it. */

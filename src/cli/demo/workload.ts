@@ -34,7 +34,8 @@ const BATCHES_PER_PASS = 4000;
 /** In the moving pattern, one write of every so many batches has a random place. */
 const RANDOM_EVERY = 8;
 
-type Pattern = 'random' | 'moving';
+/** `even`, `odd`: random blocks with such numbers. */
+type Pattern = 'random' | 'moving' | 'even' | 'odd';
 
 /**
  * Writes numbered blocks to a mirror over NBD and checks later that they can be read back. A batch
@@ -94,6 +95,9 @@ export class Workload {
   }
 
   #pickBlock(index: number, blocks: number): number {
+    if (this.#pattern === 'even' || this.#pattern === 'odd') {
+      return 2 * Math.floor((Math.random() * blocks) / 2) + Number(this.#pattern === 'odd');
+    }
     const isRandom = index === 0 && this.#batches % RANDOM_EVERY === 0;
     if (this.#pattern === 'random' || isRandom) return Math.floor(Math.random() * blocks);
     const place = this.#batches / BATCHES_PER_PASS + Math.random() * WINDOW_SHARE;

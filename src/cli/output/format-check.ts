@@ -7,7 +7,9 @@
  *
  * The columns of the legs show the first digits of the SHA-256 of these bytes.
  */
+
 import path from 'node:path';
+import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { printable } from '../../printable.ts';
 import { formatBytes, formatDuration, formatRate, formatRegions } from '../../sizes.ts';
 import type { CheckFinding, CheckReport, CheckStatus } from '../../state/schema/check-report.ts';
@@ -63,8 +65,8 @@ function formatResult(compared: number, different: number, unreadable: number): 
 
 function findingLines({ findings, legs, repairFrom }: CheckReport): string[] {
   if (findings.length === 0) return [];
-  const head = ['REGION', 'OFFSET', 'LENGTH', ...legs.map((leg) => printable(path.basename(leg)))];
-  const source = path.basename(legs[repairFrom ?? 0] ?? '');
+  const head = ['REGION', 'OFFSET', 'LENGTH', ...legs.map((leg) => printable(shortName(leg)))];
+  const source = shortName(legs[repairFrom ?? 0] ?? '');
   const rows = findings.map((finding) => findingRow(finding, legs.length, source));
   const numbers = ['right', 'right', 'right'] as const;
   const alignments = [...numbers, ...legs.map(() => 'left' as const), 'left' as const];
@@ -86,7 +88,9 @@ function remarkLines(name: string, report: CheckReport): string[] {
   const unlisted = mismatches - findings.filter(({ repaired }) => !repaired).length;
   return [
     ...(tally.skipped > 0
-      ? [`not compared, because out of sync or on one leg only: ${formatRegions(tally.skipped)}`]
+      ? [
+          `not compared, because out of sync, on one leg only, or in use by another machine: ${formatRegions(tally.skipped)}`,
+        ]
       : []),
     ...(unlisted > 0
       ? [`mismatches of earlier checks, not listed: ${formatRegions(unlisted)}`]
@@ -95,4 +99,11 @@ function remarkLines(name: string, report: CheckReport): string[] {
       ? [`nothing was changed; to repair: mirrorctl check ${name} --repair --from LEG`]
       : []),
   ];
+}
+
+/** `b.img`, or `host2/b` for a URI. */
+function shortName(leg: string): string {
+  if (!isNbdUri(leg)) return path.basename(leg);
+  const { host, pathname } = new URL(leg);
+  return `${host}${pathname}`;
 }

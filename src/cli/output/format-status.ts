@@ -13,7 +13,9 @@
  *     remote: leg 1 connected to host2:10809, 0.4 ms round trip, no reconnects
  *        log: disk m0.log, 128 regions of 512 KiB, 124 clean
  */
+
 import { formatClients } from '../../control/format-clients.ts';
+import { formatNodes } from '../../control/format-nodes.ts';
 import type {
   AttachedDevice,
   LegConnection,
@@ -57,6 +59,7 @@ export function formatStatus(status: ObservedStatus): string[] {
         : [labelled('remote', `leg ${index} ${formatConnection(connection)}`)],
     ),
     labelled('log', formatLog(status)),
+    ...(status.nodes.length === 0 ? [] : [labelled('nodes', formatNodes(status.nodes))]),
     ...status.exports.map((uri) => labelled('export', uri)),
     ...(status.attached === null ? [] : [labelled('device', formatAttached(status.attached))]),
     ...(status.clients === null || status.clients.length === 0
@@ -81,9 +84,11 @@ function labelled(label: string, text: string): string {
   return `${label.padStart(LABEL_WIDTH)}: ${printable(text)}`;
 }
 
-function formatState({ active, health, activity, pid }: MirrorStatus): string {
+function formatState({ active, health, activity, pid, nodes, log }: MirrorStatus): string {
   const doing = activity === 'idle' ? '' : `, ${activity}`;
-  const where = active ? (pid === null ? '' : ` (process ${pid})`) : ', not active';
+  const elsewhere = nodes.length === 0 ? '' : ', active on other machines';
+  const here = log.type === 'etcd' && log.letter === 'U' ? ' on this machine' : '';
+  const where = active ? (pid === null ? elsewhere : ` (process ${pid})`) : `, not active${here}`;
   return `${health.toUpperCase()}${doing}${where}`;
 }
 
@@ -147,7 +152,7 @@ export function formatConnection({
 
 function formatLog(status: MirrorStatus): string {
   const { log, regionCount, regionSizeBytes, inSyncRegions, dirtyRegions } = status;
-  const where = log.path === null ? 'core' : `${log.type} ${log.path}`;
+  const where = log.path === null ? 'core' : log.type === 'disk' ? `disk ${log.path}` : log.path;
   const state = log.letter === 'A' ? '' : ` (${log.state})`;
   const clean =
     inSyncRegions === null

@@ -20,7 +20,7 @@ import type { Flags } from '../args/parse-arguments.ts';
 import type { Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { hasScreenReader } from '../environment.ts';
-import { isEngineMissing } from '../status/observe-mirror.ts';
+import { isEngineMissing } from '../status/daemon-connection.ts';
 
 export const PROGRESS_FLAG = {
   progress: {

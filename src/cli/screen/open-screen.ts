@@ -2,20 +2,21 @@
  * Opens the dashboard for a command, or its version for screen readers. React and ink are loaded
  * only here, because loading them takes as long as most commands.
  */
+
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { EXIT } from '../../errors.ts';
 import { printable } from '../../printable.ts';
-import { controlSocketPath, findStatePaths } from '../../state/paths.ts';
+import { findStatePaths } from '../../state/paths.ts';
 import type { DeviceList, StateDirectory } from '../../tui/overlays/command-runner.ts';
 import type { Host } from '../../tui/overlays/overlay.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
-import { liveSource } from '../../tui/watch/mirror-watch.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { CommandEntry } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { hasScreenReader } from '../environment.ts';
 import { main } from '../main.ts';
+import { daemonSource } from '../status/daemon-connection.ts';
 import { listStatuses } from '../status/observe-mirror.ts';
 
 export interface ScreenOptions {
@@ -91,7 +92,7 @@ function openStateDirectory(
   return {
     mirrors: () => listStatuses(paths),
     devices: (sizeBytes) => listDevices(stateDirArguments(stateDir), sizeBytes),
-    source: (name) => liveSource(name, controlSocketPath(paths, name)),
+    source: (name) => daemonSource(paths, name),
     knows: (command) => table.some(({ name }) => name === command),
     run: async (words, ask) => {
       let output = '';

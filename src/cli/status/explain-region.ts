@@ -41,7 +41,9 @@ const pathOf = (status: MirrorStatus, leg: number) => status.legs[leg]?.path ?? 
 const pathsOf = (status: MirrorStatus, legs: readonly number[]) =>
   legs.map((leg) => pathOf(status, leg)).join(', ');
 
-export function explainActive(facts: RegionFacts, status: MirrorStatus): Explanation {
+export function explainActive(local: RegionFacts, status: MirrorStatus): Explanation {
+  const { markedBy, claimedBy } = local;
+  const facts = { ...local, state: stateOnAllMachines(local) };
   const { state, holders, missing, writesInFlight, delayedWrites } = facts;
   const primary = status.legs.find((leg) => leg.primary)?.path ?? '';
   return {
@@ -55,13 +57,20 @@ export function explainActive(facts: RegionFacts, status: MirrorStatus): Explana
         ? [`a check found a mismatch, so the region is read only from ${primary}`]
         : []),
       ...(facts.markDurable ? [] : ['writes wait until the log on disk records it as dirty']),
+      ...(markedBy.length === 0 ? [] : [`marked by ${markedBy.join(', ')}`]),
+      ...claimedBy.map((host) => `${host} ${missing.length > 0 ? 'copies' : 'compares'} it`),
     ],
-    since: sinceActive(facts, status),
+    since: sinceActive(local, status),
     holders,
     missing,
     writes: { inFlight: writesInFlight, delayed: delayedWrites },
     next: nextActive(facts, status),
   };
+}
+
+function stateOnAllMachines({ state, markedBy, claimedBy }: RegionFacts): RegionState {
+  if (state === 'clean' && markedBy.length > 0) return 'dirty';
+  return state === 'nosync' && claimedBy.length > 0 ? 'recovering' : state;
 }
 
 function sinceActive(facts: RegionFacts, status: MirrorStatus): string | null {

@@ -2,7 +2,7 @@
  * Reads the status of mirrors: from the daemon if the mirror is active, otherwise from its files.
  * Both have the same form.
  */
-import { askDaemon } from '../../control/client.ts';
+
 import type { ControlAnswer, ControlRequest } from '../../control/protocol/messages.ts';
 import type { MirrorStatus, ObservedStatus } from '../../control/protocol/mirror-status.ts';
 import { MirrorError } from '../../errors.ts';
@@ -10,17 +10,16 @@ import { readAttachment } from '../../state/attachment-file.ts';
 import { listMirrors, readDefinition } from '../../state/definition-file.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
-import { checkMirrorName, controlSocketPath } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
-import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
 import { findMountPoint } from '../../storage/open/device-holders.ts';
+import { DaemonConnection, isEngineMissing, withOtherMachines } from './daemon-connection.ts';
 
 /** The daemon needs no I/O to answer. */
 export const ANSWER_MS_MAX = 10_000;
 
 /**
- * Sends a request to the daemon and returns its answer, which must have the key `key`. The
- * definition may be damaged or missing; only if there is no daemon, its error is thrown.
+ * Sends a request to the daemon and returns its answer, which must have the key `key`. `where`: the
+ * machines whose daemon may answer.
  */
 export async function ask<Key extends KeyOfUnion<ControlAnswer>>(
   paths: StatePaths,
@@ -28,16 +27,27 @@ export async function ask<Key extends KeyOfUnion<ControlAnswer>>(
   request: ControlRequest,
   key: Key,
   timeoutMs = ANSWER_MS_MAX,
+  where: 'here' | 'anywhere' = 'anywhere',
 ): Promise<Extract<ControlAnswer, Readonly<Record<Key, unknown>>>> {
-  checkMirrorName(name);
-  const socketPath = controlSocketPath(paths, name);
-  const answer = await askDaemon(socketPath, request, timeoutMs).catch((error: unknown) => {
-    if (isEngineMissing(error)) readDefinition(paths, name);
-    throw error;
-  });
+  const connection = new DaemonConnection(paths, name, timeoutMs, where === 'here');
+  const answer = await connection.ask(request).finally(() => connection.close());
   if (key in answer) return answer as Extract<ControlAnswer, Readonly<Record<Key, unknown>>>;
   const message = `unexpected answer of the daemon of ${name}: no ${key}`;
   throw new MirrorError('ENGINE_REPLY_MALFORMED', message, { mirror: name });
+}
+
+/** Sends a request to the daemons of all machines that use the mirror. */
+export async function askAll(
+  paths: StatePaths,
+  name: string,
+  request: ControlRequest,
+): Promise<void> {
+  const { status } = await ask(paths, name, { ask: 'status' }, 'status');
+  if (status.pid !== null) await ask(paths, name, request, 'done');
+  if (status.log.type !== 'etcd') return;
+  await withOtherMachines(paths, readDefinition(paths, name), async (others) => {
+    for (const node of await others.findNodes()) await others.ask(node, request, ANSWER_MS_MAX);
+  });
 }
 
 type KeyOfUnion<Union> = Union extends unknown ? keyof Union : never;
@@ -60,30 +70,17 @@ async function readMirrorStatus(
   try {
     return (await ask(paths, definition.name, { ask: 'status' }, 'status')).status;
   } catch (error) {
-    if (!isEngineMissing(error)) throw error;
+    // `offlineFacts` reports the errors of etcd.
+    const isOfEtcd = definition.log.type === 'etcd' && error instanceof MirrorError;
+    if (!isEngineMissing(error) && !isOfEtcd) throw error;
     const daemon = findDaemon(paths, definition.name);
     // Loads the code that opens legs and logs.
     const { offlineFacts, offlineStatus } = await import('./offline-status.ts');
     const offline = offlineStatus(await offlineFacts(paths, definition));
     if (daemon !== null) return unresponsiveStatus(offline, daemon.pid);
-    const uri = etcdUriOf(definition);
-    return uri === null ? offline : await sharedStatus(offline, uri);
-  }
-}
-
-/** Only etcd knows whether the legs are in sync, and which machines use them. */
-async function sharedStatus(offline: MirrorStatus, uri: string): Promise<MirrorStatus> {
-  const { findHosts } = await import('../../daemon/activate/shared-mirror.ts');
-  const { name } = offline;
-  try {
-    const hosts = await findHosts(name, uri);
-    if (hosts.length === 0) return offline;
-    const status = `active on ${hosts.join(', ')}`;
-    const action = `mirrorctl status ${name} there; to use it here: mirrorctl activate ${name} --take-over`;
-    return { ...offline, attention: { status, action } };
-  } catch (error) {
-    if (!(error instanceof MirrorError)) throw error;
-    return { ...offline, attention: { status: error.message, action: error.hint } };
+    if (!offline.nodes.some(({ alive, local }) => alive && !local)) return offline;
+    const { message: status, hint: action } = error as MirrorError;
+    return { ...unresponsiveStatus(offline, null), attention: { status, action } };
   }
 }
 
@@ -104,11 +101,6 @@ export function listStatuses(paths: StatePaths): Promise<Listed[]> {
       }
     }),
   );
-}
-
-/** The mirror is not active. */
-export function isEngineMissing(error: unknown): boolean {
-  return error instanceof MirrorError && error.code === 'ENGINE_UNREACHABLE';
 }
 
 /** The mirror is locked by a daemon that does not answer: it is starting, stopping or hanging. */

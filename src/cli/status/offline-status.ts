@@ -4,6 +4,7 @@
  *
  * A region counts as in sync if the next activation would not copy it.
  */
+
 import { statSync } from 'node:fs';
 import type {
   Health,
@@ -41,6 +42,7 @@ import { readRemoteLegs } from '../../storage/remote/remote-leg.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import type { ByteCount } from '../../units.ts';
 import { byteCount, SECTOR_BYTES } from '../../units.ts';
+import { withOtherMachines } from './daemon-connection.ts';
 
 export interface OfflineFacts {
   readonly definition: MirrorDefinition;
@@ -51,12 +53,15 @@ export interface OfflineFacts {
   readonly plan: Result<ActivationPlan, MirrorError>;
   /** The last check of the legs. */
   readonly check: CheckReport | null;
+  readonly nodes: MirrorStatus['nodes'];
 }
 
 export async function offlineFacts(
   paths: StatePaths,
-  defined: MirrorDefinition,
+  local: MirrorDefinition,
 ): Promise<OfflineFacts> {
+  const shared = await readSharedLog(paths, local);
+  const defined = shared?.definition ?? local;
   const remote = defined.legs.map(({ path }) => path).filter(isNbdUri);
   // A server that does not answer takes seconds, so each one is asked once.
   const readRemote = await readRemoteLegs(remote);
@@ -64,10 +69,25 @@ export async function offlineFacts(
   const known = read.ok ? read.value : null;
   const definition = locateOfflineLegs(defined, known, readRemote);
   const faults = definition.legs.map((leg) => legFault(leg, definition.sizeBytes, readRemote));
-  const plan = planOffline(definition, known, readRemote);
+  const plan = shared?.plan ?? planOffline(definition, known, readRemote);
   // Legs may have exchanged their paths.
   const stateFile = read.ok && plan.ok ? accept(plan.value.stateFile) : read;
-  return { definition, faults, stateFile, plan, check: readCheckReport(paths, definition) };
+  const check = readCheckReport(paths, definition);
+  return { definition, faults, stateFile, plan, check, nodes: shared?.nodes ?? [] };
+}
+
+/** Null unless the log is in etcd. */
+async function readSharedLog(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+): Promise<Pick<OfflineFacts, 'definition' | 'plan' | 'nodes'> | null> {
+  try {
+    const log = await withOtherMachines(paths, definition, (others) => others.readLog());
+    return log && { ...log, plan: accept(log.plan) };
+  } catch (error) {
+    if (!(error instanceof MirrorError)) throw error;
+    return { definition, plan: reject(error), nodes: [] };
+  }
 }
 
 function planOffline(
@@ -107,8 +127,9 @@ export function offlineStatus(facts: OfflineFacts): MirrorStatus {
   const blank = plan.ok ? plan.value.blank : [];
   // Another leg takes over from a missing primary.
   const primary = plan.ok ? plan.value.primary : (known?.primary ?? definition.source);
+  const knowsPrimary = plan.ok || definition.log.type !== 'etcd';
   const inSync =
-    definition.log.type !== 'disk' || !plan.ok ? null : regionCount - plan.value.copyRegions;
+    definition.log.type === 'core' || !plan.ok ? null : regionCount - plan.value.copyRegions;
   return {
     name: definition.name,
     active: false,
@@ -123,7 +144,12 @@ export function offlineStatus(facts: OfflineFacts): MirrorStatus {
     recoveringRegions: 0,
     recoverableRegions: null,
     legs: definition.legs.map((leg, index) =>
-      legStatus(leg, index, index === primary, faults[index] ?? blankCause(leg, index, blank)),
+      legStatus(
+        leg,
+        index,
+        knowsPrimary && index === primary,
+        faults[index] ?? blankCause(leg, index, blank),
+      ),
     ),
     log: logStatus(definition, plan.ok),
     recovery: {
@@ -139,6 +165,7 @@ export function offlineStatus(facts: OfflineFacts): MirrorStatus {
     mismatchedRegions: mismatched,
     exports: [],
     clients: [],
+    nodes: facts.nodes,
     io: NO_IO,
     attention: attentionOf(facts),
   };

@@ -9,7 +9,8 @@ import { invariant } from '../../invariant.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { regionIndex } from '../../units.ts';
-import { ask, isEngineMissing } from './observe-mirror.ts';
+import { isEngineMissing, withOtherMachines } from './daemon-connection.ts';
+import { ask } from './observe-mirror.ts';
 import { offlineFacts } from './offline-status.ts';
 
 /** A million regions with alternating states take some seconds. */
@@ -30,7 +31,7 @@ export async function regionStates(
     const answer = await ask(paths, definition.name, request, 'regions', REGIONS_MS_MAX);
     return { from: 'engine', runs: answer.regions };
   } catch (error) {
-    if (!isEngineMissing(error) || definition.log.type !== 'disk') throw error;
+    if (!isEngineMissing(error) || definition.log.type === 'core') throw error;
     return { from: 'log', runs: await readRunsOfLog(paths, definition) };
   }
 }
@@ -39,6 +40,8 @@ async function readRunsOfLog(
   paths: StatePaths,
   definition: MirrorDefinition,
 ): Promise<RegionRun[]> {
+  const shared = await withOtherMachines(paths, definition, (others) => others.readLog());
+  if (shared !== null) return runsOf(shared.copied.length, (region) => shared.copied[region] === 0);
   const { plan } = await offlineFacts(paths, definition);
   if (!plan.ok) throw plan.error;
   const { area, geometry } = plan.value;
@@ -46,12 +49,16 @@ async function readRunsOfLog(
   const resumed = DiskLog.resume({ ...area, geometry });
   if (!resumed.ok) throw resumed.error;
   const { log } = resumed.value;
-  const stateOf = (region: number) => (log.isClean(regionIndex(region)) ? 'clean' : 'nosync');
+  return runsOf(geometry.regionCount, (region) => log.isClean(regionIndex(region)));
+}
+
+function runsOf(regionCount: number, isClean: (region: number) => boolean): RegionRun[] {
+  const stateOf = (region: number) => (isClean(region) ? 'clean' : 'nosync');
   const runs: RegionRun[] = [];
-  for (let first = 0; first < geometry.regionCount; ) {
+  for (let first = 0; first < regionCount; ) {
     const state = stateOf(first);
     let end = first + 1;
-    while (end < geometry.regionCount && stateOf(end) === state) end += 1;
+    while (end < regionCount && stateOf(end) === state) end += 1;
     runs.push({ first, count: end - first, state });
     first = end;
   }

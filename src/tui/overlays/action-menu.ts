@@ -57,7 +57,8 @@ function mirrorItems(dashboard: Dashboard, status: MirrorStatus): readonly MenuI
       `leg add ${name} PATH`,
       legForm(`Add a leg to ${name}`, status, (path) => addLeg(status, path)),
     ),
-    actionItem(`Deactivate ${name}`, deactivate(status)),
+    // Without a process, the daemon of another machine has answered.
+    ...(status.pid === null ? [] : [actionItem(`Deactivate ${name}`, deactivate(status))]),
   ];
 }
 

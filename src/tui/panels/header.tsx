@@ -1,5 +1,7 @@
 /** The first three rows: health and progress of the mirror, what is wrong, and what to do. */
+
 import { Text } from 'ink';
+import { formatNodes } from '../../control/format-nodes.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { Dashboard } from '../dashboard.ts';
 import {
@@ -151,11 +153,12 @@ function alertOf(dashboard: Dashboard): AlertText {
   return {
     meaning: health === 'failed' ? 'bad' : needsAction(status) ? 'warning' : 'accent',
     problem: shortenLegPaths(attention.status, status),
-    advice: addKeys(dashboard, status),
+    advice: (attention.action === '' && formatNodes(status.nodes)) || addKeys(dashboard, status),
   };
 }
 
-function describeClients({ io, exports }: MirrorStatus): string {
+function describeClients({ io, exports, nodes }: MirrorStatus): string {
+  if (nodes.length > 0) return formatNodes(nodes);
   const clients = io.connections ?? 0;
   const count = `${clients} ${clients === 1 ? 'client' : 'clients'}`;
   return exports.length === 0 ? '' : `${count} connected to ${exports.join(' ')}`;

@@ -81,7 +81,7 @@ const COLUMNS: readonly Column[] = [
 const CONNECTION_COLUMNS: readonly Column[] = [
   {
     title: 'RTT',
-    width: 8,
+    width: 9,
     text: ({ leg: { connection } }) =>
       connection?.roundTripMs == null ? UNKNOWN : formatLatency(connection.roundTripMs * 1000),
   },

@@ -99,6 +99,7 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     mismatchedRegions: null,
     exports: [],
     clients: [],
+    nodes: [],
     io: NO_IO,
     attention: {
       status: `at the next activation, Linux ${dump.kernelOnResume}`,

@@ -1,19 +1,3 @@
-/**
- * Polls one mirror and keeps its latest status, events, rates and region states. The dashboard, the
- * wallboard and the screen reader read from here.
- *
- *   source ─open─▶ ask: map        10 times a second ─▶ regionMap ─▶ onMap
- *                  ask: status     every second    ┐
- *                  ask: counters                   ├▶ snapshot ─▶ onChange
- *                  ask: events                     ┘
- *   request failed ─▶ connection 'failed', the last snapshot ─▶ open again, once a second
- *
- * All numbers on a screen are those of one snapshot. While the watch is frozen, snapshot and region
- * map remain as they are, and events and samples are collected for the next snapshot.
- *
- * A running engine, a recording and a log on disk are sources that answer the same requests.
- */
-import { ControlClient } from '../../control/client.ts';
 import type { ControlAnswer, ControlRequest } from '../../control/protocol/messages.ts';
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { NO_IO, OUT_OF_SERVICE } from '../../control/protocol/mirror-status.ts';
@@ -40,17 +24,6 @@ export interface Source {
   /** Length of a recording. */
   readonly seconds?: number;
   open(): EngineConnection;
-}
-
-const ANSWER_MS_MAX = 5000;
-
-/** A running engine, over its control socket. */
-export function liveSource(name: string, socketPath: string): Source {
-  return {
-    name,
-    kind: 'live',
-    open: () => new ControlClient(socketPath, ANSWER_MS_MAX),
-  };
 }
 
 export interface Snapshot {

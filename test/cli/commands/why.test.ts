@@ -29,7 +29,12 @@ const CLEAN: RegionFacts = {
   ...{ writesInFlight: 0, delayedWrites: 0, writtenAt: null, lost: null },
   ...{ logClean: true, markDurable: true, beingCompared: false, differs: false },
   ...{ isWork: false, workBefore: null, secondsBefore: null, retryInSeconds: null },
-  ...{ activatedAt: '2026-01-01T00:00:00.000Z', activationReason: 'the log is new' },
+  ...{
+    markedBy: [],
+    claimedBy: [],
+    activatedAt: '2026-01-01T00:00:00.000Z',
+    activationReason: 'the log is new',
+  },
 };
 
 const DIRTY: RegionFacts = { ...CLEAN, state: 'dirty', logClean: false };

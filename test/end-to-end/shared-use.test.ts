@@ -1,0 +1,211 @@
+/** A mirror that two machines use at the same time, while a third one observes and changes it. */
+import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { expect } from 'vitest';
+import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { all, NOTHING } from '../../src/shared-log/transaction.ts';
+import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { testUnless } from '../storage/scratch-devices.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { ServedLeg } from './served-leg.ts';
+
+const SIZE = 4 * MIB;
+const REGION = 64 * KIB;
+const BLOCK = 4 * KIB;
+/** Both machines write these all the time. */
+const HOT_REGIONS = [0, 1, 2, 3];
+
+const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
+const uri = etcd?.uri ?? '';
+const test = testUnless(noEtcd);
+
+function serveLeg(name: string): Promise<ServedLeg> {
+  const file = makeFile(path.join(scratchDirectory(), `${name}.img`), SIZE, 'zero');
+  return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', uri]).start();
+}
+
+async function createMirror() {
+  await etcd?.clear();
+  const [a, b] = await Promise.all([serveLeg('a'), serveLeg('b')]);
+  const machine = () => new ScratchMirror(scratchDirectory(), []);
+  const [first, second, observer] = [machine(), machine(), machine()];
+  await first.do('create', 'm', a.uri, b.uri, '--log', uri, '--region-size', '64k', '--nosync');
+  for (const other of [second, observer]) await other.do('import', 'm', uri);
+  return { a, b, first, second, observer };
+}
+
+async function shareMirror(...flags: string[]) {
+  const mirror = await createMirror();
+  const { first, second } = mirror;
+  for (const machine of [first, second]) await machine.activate('--shared', ...flags);
+  return { ...mirror, load: new CrossedLoad([await first.connect(), await second.connect()]) };
+}
+
+/** Each machine writes its own block in the same regions, and the other one reads it back. */
+class CrossedLoad {
+  readonly #running: Promise<void>;
+  #rounds = 0;
+  #isEnding = false;
+
+  constructor(clients: readonly NbdClient[]) {
+    this.#running = this.#run(clients);
+    this.#running.catch(() => {});
+  }
+
+  async round(): Promise<void> {
+    const before = this.#rounds;
+    await expect
+      .poll(() => Promise.race([this.#running, this.#rounds]), WAIT_LIMIT)
+      .toBeGreaterThan(before + 1);
+  }
+
+  async end(): Promise<void> {
+    this.#isEnding = true;
+    await this.#running;
+  }
+
+  async #run(clients: readonly NbdClient[]): Promise<void> {
+    for (; !this.#isEnding; this.#rounds += 1) {
+      const block = Buffer.alloc(BLOCK, `round ${this.#rounds}`);
+      const exchanges = clients.map(async (writer, index) => {
+        for (const offset of HOT_REGIONS.map((region) => region * REGION + index * BLOCK)) {
+          await writer.write(offset, block);
+          const read = await (clients[1 - index] as NbdClient).read(offset, BLOCK);
+          expect(block.equals(read)).toBe(true);
+        }
+      });
+      await Promise.all(exchanges);
+    }
+    for (const client of clients) client.close();
+  }
+}
+
+const areEqual = (one: ServedLeg, other: ServedLeg) =>
+  readFileSync(one.file).equals(readFileSync(other.file));
+
+test('a machine without a daemon observes and controls all others', async () => {
+  const { b, first, second, observer, load } = await shareMirror();
+  await load.round();
+  expect(await observer.do('status', 'm')).toMatch(
+    /active on other machines.*nodes: [^;]+; [^;]+$/s,
+  );
+  expect((await second.status()).nodes).toMatchObject([{ local: false }, { local: true }]);
+  await expect.poll(() => observer.do('why', 'm', '1'), WAIT_LIMIT).toMatch(/marked by \S+, \S+/);
+
+  const spoiled = Buffer.alloc(SIZE).fill(1, SIZE - BLOCK);
+  await load.end();
+  readFileSync(b.file).copy(spoiled, 0, 0, SIZE - BLOCK);
+  writeFileSync(b.file, spoiled, { flag: 'r+' });
+  expect((await observer.run('check', 'm')).exitCode).toBe(1);
+  await observer.run('check', 'm', '--repair', '--from', '0', '--yes');
+  await observer.inSync();
+  expect((await second.run('check', 'm')).exitCode).toBe(0);
+
+  await observer.do('recovery', 'pause', 'm');
+  for (const machine of [first, second])
+    expect((await machine.status()).recovery.paused).toBe(true);
+  await observer.run('deactivate', 'm', '--yes');
+  expect((await observer.status()).nodes).toHaveLength(2);
+  await first.do('deactivate', 'm', '--yes');
+  await expect
+    .poll(() => second.do('events', 'm'), WAIT_LIMIT)
+    .toContain('no longer uses the mirror');
+  await second.do('deactivate', 'm', '--yes');
+  expect((await observer.do('events', 'm')).match(/: activated: serving/g)).toHaveLength(2);
+  expect(await observer.status()).toMatchObject({ active: false, health: 'ok', nodes: [] });
+});
+
+test('the primary fails and returns, and regions that both machines write are recovered', async () => {
+  const { a, b, first, second, load } = await shareMirror('--io-timeout', '3');
+  await load.round();
+  await a.kill();
+  await load.round();
+  expect((await second.status()).legs).toMatchObject([{ letter: 'D' }, { primary: true }]);
+  await a.start();
+  for (const machine of [first, second]) await machine.inSync();
+  await load.end();
+  expect(areEqual(a, b)).toBe(true);
+});
+
+test('the primary is replaced and the mirror grows while both machines write', async () => {
+  const { b, first, second, observer, load } = await shareMirror();
+  const c = await serveLeg('c');
+  await observer.do('leg', 'replace', 'm', '0', c.uri);
+  const legsOf = async (machine: ScratchMirror) =>
+    (await machine.status()).legs.map((leg) => leg.path);
+  for (const machine of [first, second]) {
+    await expect.poll(() => legsOf(machine), WAIT_LIMIT).toEqual([c.uri, b.uri]);
+  }
+  expect((await observer.run('resize', 'm', '8M')).stderr).toContain('[LEG_TOO_SMALL]');
+  for (const leg of [b, c]) {
+    truncateSync(leg.file, 2 * SIZE);
+    await leg.kill('SIGTERM');
+    await leg.start();
+    await load.round();
+  }
+  await observer.do('resize', 'm', '8M');
+  await load.round();
+  expect((await second.status()).sizeBytes).toBe(2 * SIZE);
+  expect((await observer.run('resize', 'm', '4M', '--yes')).stderr).toContain('[MIRROR_BUSY]');
+  await first.inSync();
+  await load.end();
+  expect(areEqual(b, c)).toBe(true);
+});
+
+test('a leg that was taken offline receives only the regions written meanwhile', async () => {
+  const { a, b, first, observer, load } = await shareMirror();
+  await observer.do('leg', 'fail', 'm', '0');
+  const frozen = readFileSync(a.file);
+  await load.round();
+  expect(readFileSync(a.file).equals(frozen)).toBe(true);
+  expect((await first.status()).legs[0]?.outOfSyncRegions).toBe(HOT_REGIONS.length);
+  await observer.do('leg', 'clear', 'm', '0');
+  await first.inSync();
+  await load.end();
+  expect(areEqual(a, b)).toBe(true);
+});
+
+test('a request that fails on all legs is the only one to fail', async () => {
+  const { first } = await createMirror();
+  await first.activate('--shared', '--inject', '0:read:eio@1M+4k', '--inject', '1:read:eio@1M+4k');
+  const client = await first.connect();
+  const reads = await Promise.allSettled([client.read(MIB, BLOCK), client.read(0, BLOCK)]);
+  client.close();
+  expect(reads.map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
+});
+
+test('after etcd has lost changes, the administrator must name the source', async () => {
+  const { a, b, first, second } = await createMirror();
+  const client = (etcd as EtcdCluster).connect();
+  const commit = (parts: object) =>
+    client.commit({ ...NOTHING, ...parts }, '/mirrorctl/', 0, { timeoutMs: WAIT_LIMIT.timeout });
+  const snapshot = await commit({ reads: [all('')] });
+  await first.do('leg', 'fail', 'm', '0');
+  await first.activate();
+  const writer = await first.connect();
+  await writer.write(0, Buffer.alloc(BLOCK, 7));
+  writer.close();
+  await first.do('deactivate', 'm', '--yes');
+  const stranger = new ScratchMirror(scratchDirectory(), []);
+  const foreign = await stranger.run('create', 'other', a.uri, b.uri, '--log', uri, '--yes');
+  expect(foreign.stderr).toContain('[LEG_FOREIGN]');
+  await etcd?.clear();
+  await commit({ puts: snapshot.entries });
+
+  expect((await second.run('activate', 'm', '--detach')).stderr).toMatch(
+    /LOG_WENT_BACK.* --source 1 /,
+  );
+  await second.activate('--source', '1', '--yes');
+  await second.inSync();
+  expect([readFileSync(a.file)[0], areEqual(a, b)]).toEqual([7, true]);
+});
+
+test('a deactivation does not wait for etcd for ever', async () => {
+  const { first } = await createMirror();
+  await first.activate('--shared');
+  etcd?.signal(0, 'SIGSTOP');
+  const { stderr } = await first.run('deactivate', 'm').finally(() => etcd?.signal(0, 'SIGCONT'));
+  expect(stderr).toContain('m has ended without cleaning its log');
+});
