@@ -1,15 +1,15 @@
 /** An etcd cluster of real processes for one test file, with its data in memory if possible. */
+
 import type { ChildProcess } from 'node:child_process';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import type { AddressInfo } from 'node:net';
-import { createServer } from 'node:net';
 import path from 'node:path';
 import { afterAll } from 'vitest';
 import { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { freePorts } from './free-ports.ts';
 
 /** Why no etcd can be started; null: it can. */
 export const noEtcd =
@@ -89,12 +89,4 @@ export class EtcdCluster {
       client.close();
     }
   }
-}
-
-async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
 }

@@ -1,15 +1,17 @@
 /**
  * Runs a mirror on eight machines in network namespaces, and lets them fail:
  *
- *   npm run chaos -- [--seed N] [--minutes M] [--failovers N] [--without-fencing]
+ *   npm run chaos -- [--seed N] [--minutes M] [--only shared|standby] [--failovers N]
+ *                    [--without-fencing]
  *
  *   etcd0 etcd1 etcd2      the members of etcd
  *   leg0 leg1              `mirrorctl leg serve --log`; leg1 loses its write cache when it is killed
- *   node0 node1 node2      `mirrorctl activate --standby`, started again whenever it ends
+ *   node0 node1 node2      `mirrorctl activate`, started again whenever it ends
+ *   observer               never fails: replays each revision of etcd, and changes the mirror
  *
- * Rounds of a minute: random faults from the seed, while clients write and read (verified-load.ts);
- * then all faults end, a machine must serve within a minute, all blocks are read, and the legs must
- * be equal.
+ * Rounds of a minute, with `--shared` and `--standby` in turn: random faults and changes from the
+ * seed, while clients write and read (verified-load.ts); then all faults end, the machines must serve
+ * again and recover all regions under load, all blocks are read, and the legs must be equal.
  *
  * `--failovers` kills the active node so many times instead, and prints the time until another one
  * acknowledges a write. `--without-fencing` lets the legs serve machines that were cut off, and
@@ -17,6 +19,7 @@
  *
  * Exits with 1 after a violation; then the messages of all programs are kept. Needs root and etcd.
  */
+
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
@@ -25,10 +28,12 @@ import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts';
 import { createSwitch, Host } from './hosts.ts';
+import type { Observation } from './observe-log.ts';
 import { VerifiedLoad } from './verified-load.ts';
 
 const MIRRORCTL = path.resolve(import.meta.dirname, '../../../bin/mirrorctl');
 const WITHOUT_FENCING = path.join(import.meta.dirname, 'without-fencing.ts');
+const OBSERVE_LOG = path.join(import.meta.dirname, 'observe-log.ts');
 const SERVE_VOLATILE_LEG = path.resolve(
   import.meta.dirname,
   '../../daemon/leg-server/serve-volatile-leg.ts',
@@ -52,6 +57,7 @@ const { values } = parseArgs({
     minutes: { type: 'string', default: '4' },
     seed: { type: 'string', default: String(Date.now() % 1_000_000) },
     failovers: { type: 'string', default: '0' },
+    only: { type: 'string' },
     'without-fencing': { type: 'boolean', default: false },
   },
 });
@@ -62,12 +68,14 @@ const endAt = startedAt + Number(values.minutes) * 60_000;
 const directory = mkdtempSync(path.join(existsSync('/dev/shm') ? '/dev/shm' : os.tmpdir(), 'mc-'));
 const load = new VerifiedLoad(new SeededRandom(Number(values.seed) + 1), SIZE_BYTES);
 const failures: string[] = [];
+let isShared = false;
 
 createSwitch();
 const names = ['etcd0', 'etcd1', 'etcd2', 'leg0', 'leg1', 'node0', 'node1', 'node2'];
 const hosts = names.map(
   (name, index) => new Host(name, index + 1, inDirectory(`${name}.messages`)),
 );
+const observer = new Host('observer', hosts.length + 1, inDirectory('observer.messages'));
 const ofKind = (kind: string) => hosts.filter(({ name }) => name.startsWith(kind));
 const [members, legs, nodes] = [ofKind('etcd'), ofKind('leg'), ofKind('node')];
 const volatileLeg = legs[1] as Host;
@@ -124,7 +132,13 @@ async function startCluster(): Promise<void> {
   while (!(await hasSucceeded(mirrorctl(first, 'create', NAME, ...uris, ...options)))) {
     await setTimeout(POLL_MS);
   }
-  await Promise.all(others.map((node) => mirrorctl(node, 'import', NAME, etcdUri)));
+  await Promise.all([...others, observer].map((node) => mirrorctl(node, 'import', NAME, etcdUri)));
+  observer.start(['node', OBSERVE_LOG, etcdUri, NAME, inDirectory('observation')]);
+  await waitFor(() => existsSync(inDirectory('observation')));
+}
+
+function observe(): Observation {
+  return JSON.parse(readFileSync(inDirectory('observation'), 'utf8'));
 }
 
 function hasSucceeded(running: Promise<void>): Promise<boolean> {
@@ -140,7 +154,13 @@ function mirrorctl(node: Host, ...words: readonly string[]): Promise<void> {
 
 function startNodes(): void {
   for (const node of nodes) {
-    const options = ['--standby', '--io-timeout', '3', '--state-dir', inDirectory(node.name)];
+    const options = [
+      isShared ? '--shared' : '--standby',
+      '--io-timeout',
+      '3',
+      '--state-dir',
+      inDirectory(node.name),
+    ];
     node.start([MIRRORCTL, 'activate', NAME, ...options]);
   }
 }
@@ -149,7 +169,7 @@ interface Fault {
   readonly text: string;
   readonly losesCache?: boolean;
   begin(): unknown;
-  end(): void;
+  end(): unknown;
 }
 
 function killed(targets: readonly Host[]): Fault {
@@ -186,6 +206,28 @@ function cut(from: readonly Host[], to: readonly Host[], isMutual: boolean): Fau
   };
 }
 
+/** The command may be refused, for example because a leg is out of sync. */
+function changed(words: readonly string[]): Fault {
+  let running: Promise<unknown> = Promise.resolve();
+  return {
+    text: words.join(' '),
+    begin: () => {
+      running = hasSucceeded(mirrorctl(observer, ...words));
+    },
+    end: () => running,
+  };
+}
+
+function takenOffline(leg: string): Fault {
+  const fault = changed(['leg', 'fail', NAME, leg]);
+  const clear = () => hasSucceeded(mirrorctl(observer, 'leg', 'clear', NAME, leg));
+  const end = async () => {
+    await fault.end();
+    while (!(await clear())) await setTimeout(SHORT_MS[0]);
+  };
+  return { ...fault, end };
+}
+
 function active(): Host {
   return nodes.find(({ name }) => name === load.latest.machine) ?? (nodes[0] as Host);
 }
@@ -197,6 +239,7 @@ function randomFault(): Fault {
   const number = String(random.below(3));
   const machine = hosts.filter(({ name }) => name.endsWith(number));
   const rest = hosts.filter((host) => !machine.includes(host));
+  const leg = String(random.below(legs.length));
   return random.pick([
     () => killed([one]),
     () => paused([one]),
@@ -204,13 +247,20 @@ function randomFault(): Fault {
     () => cut([one], others, true),
     () => cut([random.pick(hosts.slice(0, 5))], [one], true),
     () => random.pick([killed(machine), paused(machine), cut(machine, rest, true)]),
+    () => random.pick([changed(['leg', 'set', NAME, leg, '--primary']), takenOffline(leg)]),
   ])();
 }
 
-/** Waits for half a minute. False, too, if another node takes over meanwhile. */
+/** All faults have ended. In shared use each node must serve. */
+function isServed(): Promise<boolean> {
+  const since = performance.now();
+  const serves = ({ name }: Host) => (load.writtenAt.get(name) ?? 0) > since;
+  return waitFor(() => (isShared ? nodes.every(serves) : nodes.some(serves)));
+}
+
 function isInSync(): Promise<boolean> {
-  const words = ['wait', NAME, '--until', 'in-sync', '--timeout', '30'];
-  return hasSucceeded(mirrorctl(active(), ...words));
+  const since = Date.now();
+  return waitFor(() => observe().at > since && observe().isRedundant);
 }
 
 /** A lost cache contains acknowledged data, so the other leg must have all of it. */
@@ -219,7 +269,7 @@ async function nextFault(running: Iterable<Promise<void>>): Promise<Fault> {
     const fault = randomFault();
     if (!fault.losesCache) return fault;
     await Promise.all(running);
-    if (await isInSync()) return fault;
+    if ((await isServed()) && (await isInSync())) return fault;
   }
 }
 
@@ -233,8 +283,8 @@ async function runFaults(): Promise<void> {
       const milliseconds = random.between(least, most);
       say(`${fault.text}, for ${(milliseconds / 1_000).toFixed(1)} s`);
       fault.begin();
-      const ended = setTimeout(milliseconds).then(() => {
-        fault.end();
+      const ended = setTimeout(milliseconds).then(async () => {
+        await fault.end();
         running.delete(ended);
       });
       running.add(ended);
@@ -262,20 +312,20 @@ async function provokeLateWrites(): Promise<void> {
 /** All faults have ended. */
 async function checkAll(): Promise<void> {
   const healedAt = performance.now();
-  if (!(await waitFor(() => load.latest.at > healedAt))) {
-    failures.push('no node serves the mirror after all faults have ended');
+  if (!(await isServed())) {
+    failures.push('the mirror is not served after all faults have ended');
     return;
   }
   say(`served again after ${((load.latest.at - healedAt) / 1_000).toFixed(1)} s`);
-  while (!(await isInSync())) {
-    if (performance.now() < healedAt + 2 * RECOVERY_MS_MAX) continue;
-    failures.push(`${active().name} has not recovered all regions`);
+  if (!(await isInSync()) && !(await isInSync())) {
+    failures.push('not all regions were recovered');
     return;
   }
+  say('in sync');
   await load.end();
   const serving = active();
   await load.readAll(serving.name, sockets.get(serving.name) ?? '', NAME);
-  await Promise.all(nodes.filter((node) => node !== serving).map((node) => node.stop()));
+  await Promise.all(nodes.filter((node) => node !== serving).map((node) => node.stop('SIGTERM')));
   await serving.stop('SIGTERM');
   const [first, second] = legs.map(({ name }) => readFileSync(inDirectory(`${name}.img`)));
   const at = first?.findIndex((byte, index) => byte !== second?.[index]);
@@ -302,23 +352,30 @@ async function measureFailovers(count: number): Promise<void> {
   if (seconds.length < count) failures.push(`only ${seconds.length} of ${count} failovers`);
 }
 
+async function runRound(): Promise<void> {
+  const only = isFenced && values.failovers === '0' ? values.only : 'standby';
+  isShared = only === undefined ? !isShared : only === 'shared';
+  say(isShared ? 'shared use' : 'one active node');
+  startNodes();
+  load.begin(sockets, NAME, isShared);
+  if (!(await isServed())) throw new Error('the mirror is not served');
+  if (Number(values.failovers) > 0) await measureFailovers(Number(values.failovers));
+  else if (isFenced) await runFaults();
+  else await provokeLateWrites();
+  if (load.violations.length === 0) await checkAll();
+  failures.push(...load.violations, ...observe().violations);
+}
+
 async function run(): Promise<void> {
   say(`seed ${values.seed}, in ${directory}`);
   await startCluster();
   let { machine } = load.latest;
   setInterval(() => {
-    if (machine !== load.latest.machine) say(`${load.latest.machine} serves`);
+    if (!isShared && machine !== load.latest.machine) say(`${load.latest.machine} serves`);
     machine = load.latest.machine;
   }, POLL_MS).unref();
   do {
-    startNodes();
-    load.begin(sockets, NAME);
-    if (!(await waitFor(() => load.latest.machine !== ''))) throw new Error('no node serves');
-    if (Number(values.failovers) > 0) await measureFailovers(Number(values.failovers));
-    else if (isFenced) await runFaults();
-    else await provokeLateWrites();
-    if (load.violations.length === 0) await checkAll();
-    failures.push(...load.violations);
+    await runRound();
   } while (failures.length === 0 && performance.now() < endAt && values.failovers === '0');
 }
 
@@ -327,10 +384,11 @@ if (reason !== undefined) throw new Error(`etcd is missing: ${reason}`);
 try {
   await run();
 } finally {
-  await Promise.all(hosts.map((host) => host.stop()));
+  await Promise.all([...hosts, observer].map((host) => host.stop()));
 }
 for (const failure of failures.slice(0, 10)) say(`VIOLATION ${failure}`);
-const isAsExpected = isFenced === (failures.length === 0);
+const isAsExpected = isFenced ? failures.length === 0 : load.violations.length > 0;
+const { revisions } = observe();
 if (isAsExpected) rmSync(directory, { recursive: true });
-say(`${load.writes} writes and ${load.reads} reads; ${failures.length} violations`);
+say(`${load.reads} reads, ${revisions} revisions of etcd; ${failures.length} violations`);
 process.exit(isAsExpected ? 0 : 1);

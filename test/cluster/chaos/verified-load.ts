@@ -4,7 +4,8 @@
  *   latest version that was acknowledged when the read began ≤ version read ≤ latest version written
  *
  * Each write of a block has the next version. A machine that was cut off may still have writes, so the
- * check also finds those that reach a leg too late.
+ * check also finds those that reach a leg too late. In shared use each block has one machine that
+ * writes it, as under the locks of a cluster file system; the two blocks of a region have different ones.
  */
 import { setTimeout } from 'node:timers/promises';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
@@ -28,12 +29,16 @@ export class VerifiedLoad {
   readonly violations: string[] = [];
   /** The machine that acknowledged the latest write, and when. */
   latest = { machine: '', at: 0 };
+  /** For each machine: when it acknowledged its latest write. */
+  readonly writtenAt = new Map<string, number>();
   writes = 0;
   reads = 0;
   readonly #random: SeededRandom;
   readonly #written: Uint32Array;
   readonly #acknowledged: Uint32Array;
   #isEnding = false;
+  /** Empty: each machine writes all blocks. */
+  #writers: readonly string[] = [];
   #running: Promise<void>[] = [];
 
   constructor(random: SeededRandom, sizeBytes: number) {
@@ -43,8 +48,9 @@ export class VerifiedLoad {
   }
 
   /** `sockets`: the NBD socket of each machine. */
-  begin(sockets: ReadonlyMap<string, string>, exportName: string): void {
+  begin(sockets: ReadonlyMap<string, string>, exportName: string, isShared: boolean): void {
     this.#isEnding = false;
+    this.#writers = isShared ? [...sockets.keys()] : [];
     this.#running = [...sockets].map(async ([machine, path]) => {
       while (!this.#isEnding) {
         const client = await NbdClient.connect({ path }, exportName).catch(() => null);
@@ -74,8 +80,7 @@ export class VerifiedLoad {
         const block = this.#pickBlock();
         if (busy.has(block)) continue;
         busy.add(block);
-        const isRead = this.#random.chance(READ_SHARE);
-        const request = isRead ? this.#read : this.#write;
+        const request = this.#choosesRead(machine, block) ? this.#read : this.#write;
         const isAnswered = await request.call(this, client, machine, block).then(
           () => true,
           () => false,
@@ -86,6 +91,11 @@ export class VerifiedLoad {
     });
     await Promise.all(requests);
     client.close();
+  }
+
+  #choosesRead(machine: string, block: number): boolean {
+    const writer = this.#writers[block % this.#writers.length] ?? machine;
+    return writer !== machine || this.#random.chance(READ_SHARE);
   }
 
   #pickBlock(): number {
@@ -101,6 +111,7 @@ export class VerifiedLoad {
     await client.write(block * DISTANCE_BYTES, new Uint8Array(words.buffer));
     this.#acknowledged[block] = Math.max(this.#acknowledged[block] ?? 0, version);
     this.latest = { machine, at: performance.now() };
+    this.writtenAt.set(machine, this.latest.at);
     this.writes += 1;
   }
 

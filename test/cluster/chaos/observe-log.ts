@@ -1,0 +1,25 @@
+/** `observe-log.ts URI MIRROR FILE`: replays every revision of a log, and keeps the result in FILE. */
+import { renameSync, writeFileSync } from 'node:fs';
+import { findEtcdAccess, prefixOf } from '../../../src/cluster/etcd/etcd-access.ts';
+import { EtcdClient } from '../../../src/cluster/etcd/etcd-client.ts';
+import { EtcdWatch } from '../../../src/cluster/etcd/etcd-watch.ts';
+import { LogHistory } from './log-history.ts';
+
+export interface Observation extends Pick<LogHistory, 'revisions' | 'violations' | 'isRedundant'> {
+  /** `Date.now()` at the latest revision. The legs write one every second. */
+  readonly at: number;
+}
+
+const [uri = '', mirror = '', file = ''] = process.argv.slice(2);
+const history = new LogHistory();
+
+new EtcdWatch(new EtcdClient(findEtcdAccess(uri, {})), prefixOf(mirror), 0, {
+  changed: (changes) => {
+    history.replay(changes);
+    const { revisions, violations, isRedundant } = history;
+    const observation: Observation = { revisions, violations, isRedundant, at: Date.now() };
+    writeFileSync(`${file}.next`, JSON.stringify(observation));
+    renameSync(`${file}.next`, file);
+  },
+  compacted: () => process.exit(1),
+});
