@@ -9,6 +9,7 @@
  *   direct-recovery   the same with direct I/O
  *   foreground  the latency of a client while the mirror recovers
  *   log         the cost of a log on a device, compared with a log in memory
+ *   shared-log  the cost of a log in etcd, compared with a log on a device
  *   scale       1 GiB to 16 TiB, 1 to 64 connections, two million regions
  *   crowd       a thousand connections, and a client that does not read
  *   screen      CPU use of the dashboard, and its effect on clients
@@ -17,6 +18,7 @@
  * Requires fio; servers that are not installed are skipped with a message. `--quick` runs one short
  * round.
  */
+
 import { cpus, release, tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { benchCrowd } from './crowd.ts';
@@ -27,6 +29,7 @@ import { benchDirectRecovery, benchForeground, benchRecovery } from './recovery-
 import { benchScale } from './scale.ts';
 import { has } from './scratch.ts';
 import { benchScreen } from './screen.ts';
+import { benchSharedLog } from './shared-log-cost.ts';
 
 const IN_MEMORY = '/dev/shm';
 const parents = [IN_MEMORY, tmpdir()];
@@ -48,6 +51,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
     benchDirectRecovery({ rounds, legMib: quick ? 512 : 2048, parents: [tmpdir()] }),
   foreground: () => benchForeground({ rounds, legMib: quick ? 2048 : 4096, parents }),
   log: () => benchLogCost({ rounds, seconds, legMib, parent: IN_MEMORY, logParents: parents }),
+  'shared-log': () => benchSharedLog(rounds, seconds, IN_MEMORY),
   scale: () => benchScale(rounds, IN_MEMORY),
   crowd: () => benchCrowd(seconds, IN_MEMORY),
   screen: () => benchScreen(rounds, seconds, IN_MEMORY),
