@@ -222,9 +222,13 @@ export class RemoteLeg {
   #end(id: number, error: number): void {
     const { operation, done } = this.#pending.get(id) as Pending;
     this.#pending.delete(id);
+    if (error === 0) {
+      done(null);
+      return;
+    }
     const code = ERROR_NAMES.get(error) ?? 'EIO';
     const message = `${this.uri.text}: ${operation.kind}: the server replied with ${code}`;
-    done(error === 0 ? null : ioError(code, message));
+    done(ioError(code, message));
   }
 
   async #connect(place: ConnectionPlace): Promise<void> {

@@ -185,7 +185,7 @@ export class ReceiveWindow implements ReceiveBuffer {
   }
 
   #view(bytes: number): Uint8Array {
-    invariant(bytes <= this.length, `${bytes} bytes requested of ${this.length}`);
+    invariant(bytes <= this.length, 'only received bytes are taken');
     this.#start += bytes;
     return this.#window.bytes.subarray(this.#start - bytes, this.#start);
   }

@@ -159,7 +159,7 @@ export class LegSession {
 
   #replied(id: number, error: number): void {
     const unanswered = this.#unanswered.get(id);
-    invariant(unanswered?.command != null, `request ${id} is in flight`);
+    invariant(unanswered?.command != null, 'only a request in flight is answered');
     if (error === ESHUTDOWN) {
       // The request was not carried out; the server will be back.
       this.#detach();
