@@ -79,10 +79,11 @@ export class LogPath {
   }
 
   get isIdle(): boolean {
-    return !this.#isWriting && (!this.#isWritable || this.#state.log.owes() === 'nothing');
+    return !this.#isWriting && (!this.#isWritable() || this.#state.log.owes() === 'nothing');
   }
 
-  get #isWritable(): boolean {
+  /** Not a getter: V8 does not inline private ones, and each step calls this. */
+  #isWritable(): boolean {
     return this.#health === 'ok' || this.#health === 'rewriting';
   }
 
@@ -99,7 +100,7 @@ export class LogPath {
 
   /** Runs at the end of each step: starts a write if there are changes and none is in flight. */
   startWrite(): void {
-    if (this.#isWriting || !this.#isWritable) return;
+    if (this.#isWriting || !this.#isWritable()) return;
     const write = this.#state.log.takeWrite();
     if (write !== null) this.#start(write);
   }

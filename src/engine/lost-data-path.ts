@@ -10,7 +10,7 @@
  * activation recognizes it after a crash.
  */
 import type { LegIndex, RegionIndex } from '../units.ts';
-import { legsOf, maskOf, union, without } from './leg-mask.ts';
+import { legsOf, maskOf, NO_LEGS, union, without } from './leg-mask.ts';
 import type { MirrorState } from './mirror-state.ts';
 import type { StateWriter } from './state-writer.ts';
 
@@ -57,6 +57,7 @@ export class LostDataPath {
   /** Runs in each step, after the primary may have moved. */
   advance(): void {
     const { lostLegs, legs, now } = this.#state;
+    if (lostLegs === NO_LEGS) return;
     for (const leg of legsOf(without(lostLegs, maskOf(legs.primary)))) {
       const loss = this.#losses.get(leg) ?? this.#desync(leg);
       const isDue = !loss.isBeingRecorded && !this.#isStopping && now >= this.#retryAt;

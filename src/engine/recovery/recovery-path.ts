@@ -161,7 +161,7 @@ export class RecoveryPath {
   startCopies(): void {
     const { drainedRegions } = this.#state;
     while (drainedRegions.length > 0) this.#ungranted.add(drainedRegions.shift() as RegionIndex);
-    for (const region of this.#ungranted) this.#claimInLog(region);
+    if (this.#ungranted.size > 0) for (const region of this.#ungranted) this.#claimInLog(region);
     const { regionHash, now, syncMap } = this.#state;
     if (!this.#isSearchDue || this.#isPaused || !this.#state.isMarkSafe(RESUMED_EPOCH)) return;
     this.#isSearchDue = false;

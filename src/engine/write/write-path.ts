@@ -125,6 +125,9 @@ export class WritePath {
   #split(request: WriteRequest): WritePiece[] {
     const { geometry, regionHash } = this.#state;
     const { offset, length } = request.input;
+    if (request.first === request.last) {
+      return [new WritePiece(request, request.first, request.last, offset, length)];
+    }
     const end = offset + length;
     const pieces: WritePiece[] = [];
     for (let first = request.first, from: number = offset; from < end; ) {
@@ -351,8 +354,8 @@ export class WriteStreams {
 
   /** Records a write. Returns true if it begins where an earlier one ended. */
   isSequential(offset: number, length: number): boolean {
-    const place = this.#ends.indexOf(offset);
-    if (place >= 0) {
+    for (let place = 0; place < STREAMS_MAX; place += 1) {
+      if (this.#ends[place] !== offset) continue;
       this.#ends[place] = offset + length;
       return true;
     }
