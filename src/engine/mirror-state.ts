@@ -64,6 +64,8 @@ export class MirrorState {
   readonly syncMap: SyncMap;
   readonly log: DirtyLog;
   readonly legs: LegSet;
+  /** Remote legs first, so that their servers work while the local legs are written. */
+  readonly legsInWriteOrder: readonly LegIndex[];
   readonly regionHash: RegionHash<WritePiece>;
   readonly differing: DifferingRegions;
   readonly desyncHistory = new DesyncHistory();
@@ -108,6 +110,11 @@ export class MirrorState {
       this.differing.setInSyncLegs(region, syncMap.inSyncLegs(region));
     }
     this.regionHash = new RegionHash(states);
+    const localLegs = without(this.syncMap.allLegs, options.remoteLegs ?? NO_LEGS);
+    this.legsInWriteOrder = [
+      ...legsOf(without(this.syncMap.allLegs, localLegs)),
+      ...legsOf(localLegs),
+    ];
   }
 
   /**

@@ -183,7 +183,7 @@ export class WritePath {
     const { syncMap, legs } = this.#state;
     const { request } = piece;
     if (request.cacheLossesAtStart < 0) request.cacheLossesAtStart = legs.cacheLosses;
-    for (let leg = 0 as LegIndex; leg < legs.legCount; leg = (leg + 1) as LegIndex) {
+    for (const leg of this.#state.legsInWriteOrder) {
       let region = piece.first;
       while (region <= piece.last) {
         const first = region;
