@@ -49,9 +49,10 @@ export class RingBackend implements Backend {
   ) {
     this.#memory = parts.memory;
     const devices = new Map<OpenDevice, RingDevice>();
+    const lastLocal = legs.findLast(({ device }) => device.kind !== 'remote');
     this.#legs = legs.map(({ device, offsetBytes, writePolicy, direct }) => {
       const policy = writePolicy === 'pool' ? 'ring' : writePolicy;
-      const cost = newWriteCost(device === legs.at(-1)?.device);
+      const cost = newWriteCost(device === lastLocal?.device);
       const ringDevice =
         devices.get(device) ?? new RingDevice(parts, device, { policy, direct, cost });
       devices.set(device, ringDevice);

@@ -142,7 +142,11 @@ export class RingDevice implements TransferDevice {
     } else if (this.#cost?.isExpensive(range.length) === true) {
       this.#begin('write', range, ON_WORKER_THREAD, done);
     } else {
-      done(this.#cost === null ? this.#writeSync(range) : this.#writeMeasured(range, this.#cost));
+      done(
+        this.#cost?.isTimed(range.length)
+          ? this.#writeMeasured(range, this.#cost)
+          : this.#writeSync(range),
+      );
     }
   }
 
@@ -253,9 +257,11 @@ function isAligned({ blockBytes, memoryBytes }: DirectAccess, range: Range): boo
 }
 
 const EXPENSIVE_MS = 0.015;
-const EXPENSIVE_LONG_MS = 0.03;
+const EXPENSIVE_LONG_MS = 0.1;
 const LONG_BYTES = 32 * 1024;
-const SAMPLE_MS_MAX = 0.06;
+const SAMPLE_LIMITS_MAX = 4;
+/** Reading the clock twice costs a fifth of a cheap write. */
+const TIMED_EVERY = 8;
 const SAMPLE_EVERY = 64;
 /** The weight of a new sample in the average. */
 const SAMPLE_WEIGHT = 1 / 8;
@@ -268,10 +274,10 @@ const SIZE_CLASSES = 33;
  * takes 180 µs. Using a worker thread costs 5 µs, but then the legs are written in parallel. So the
  * time of writes is averaged per size class (powers of two) and compared with a limit, which is
  * higher for long writes. One in `SAMPLE_EVERY` expensive writes still runs on the calling thread,
- * to update the average. A sample counts for at most `SAMPLE_MS_MAX`, because the thread may have
- * been preempted.
+ * to update the average. A sample counts for at most `SAMPLE_LIMITS_MAX` times the limit, because
+ * the thread may have been preempted.
  *
- * Short writes to the last leg always run on the calling thread, while worker threads write the
+ * Short writes to the last local leg run on the calling thread, while worker threads write the
  * other legs. During long writes it is better to receive the next request.
  */
 export class WriteCost {
@@ -279,6 +285,7 @@ export class WriteCost {
   readonly #shortestBytes: number;
   readonly #averageMs = new Float64Array(SIZE_CLASSES);
   readonly #skipped = new Uint8Array(SIZE_CLASSES);
+  #untimed = 0;
 
   constructor(processors: number, isLastLeg = false) {
     this.#processors = processors;
@@ -288,21 +295,28 @@ export class WriteCost {
   /** Must be called once for each write. */
   isExpensive(length: number): boolean {
     const size = sizeClassOf(length);
-    const limitMs = length < LONG_BYTES ? EXPENSIVE_MS : EXPENSIVE_LONG_MS;
     if (this.#processors < 2 || length < this.#shortestBytes) return false;
-    if ((this.#averageMs[size] ?? 0) <= limitMs) return false;
+    if ((this.#averageMs[size] ?? 0) <= limitMsOf(length)) return false;
     const count = ((this.#skipped[size] ?? 0) + 1) % SAMPLE_EVERY;
     this.#skipped[size] = count;
     return count !== 0;
+  }
+
+  /** Returns true if the next write on the calling thread is to be timed. */
+  isTimed(length: number): boolean {
+    if (length < this.#shortestBytes) return false;
+    this.#untimed = (this.#untimed + 1) % TIMED_EVERY;
+    return this.#untimed === 0 || (this.#averageMs[sizeClassOf(length)] ?? 0) > EXPENSIVE_MS;
   }
 
   /** Adds the time of a write on the calling thread. */
   add(length: number, milliseconds: number): void {
     const size = sizeClassOf(length);
     const average = this.#averageMs[size] ?? 0;
-    const sample = Math.min(milliseconds, SAMPLE_MS_MAX);
+    const sample = Math.min(milliseconds, SAMPLE_LIMITS_MAX * limitMsOf(length));
     this.#averageMs[size] = average + (sample - average) * SAMPLE_WEIGHT;
   }
 }
 
+const limitMsOf = (length: number) => (length < LONG_BYTES ? EXPENSIVE_MS : EXPENSIVE_LONG_MS);
 const sizeClassOf = (length: number) => 32 - Math.clz32(length - 1);
