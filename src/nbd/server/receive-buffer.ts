@@ -33,6 +33,7 @@ export interface ReceiveBuffer {
   /** The number of bytes that can be taken. */
   readonly length: number;
   push(chunk: Uint8Array): void;
+  /** At most `REQUEST_BYTES`. The result is valid until the next call. */
   peek(bytes: number): DataView | null;
   skip(bytes: number): number;
   /** The result is valid until the next `push`. */
@@ -105,6 +106,8 @@ class Window implements ReleasableBuffer {
 
 export class ReceiveWindow implements ReceiveBuffer {
   readonly #pool: PayloadPool;
+  /** Copying a header is cheaper than creating a view of it. */
+  readonly #header = new DataView(new ArrayBuffer(REQUEST_BYTES));
   #window: Window;
   #start = 0;
   #end = 0;
@@ -152,8 +155,9 @@ export class ReceiveWindow implements ReceiveBuffer {
 
   peek(bytes: number): DataView | null {
     if (this.length < bytes) return null;
-    const { buffer, byteOffset } = this.#window.bytes;
-    return new DataView(buffer, byteOffset + this.#start, bytes);
+    const from = this.#window.bytes;
+    for (let at = 0; at < bytes; at += 1) this.#header.setUint8(at, from[this.#start + at] ?? 0);
+    return this.#header;
   }
 
   skip(bytes: number): number {
