@@ -5,8 +5,10 @@
  *   matrix      IOPS and CPU over NBD against qemu's quorum and a plain C mirror, legs in memory
  *   buffered    the same over legs on a disk
  *   direct      the same with direct I/O
+ *   remote      the same with one leg behind qemu-nbd, over TCP on this machine
  *   recovery    a whole recovery against dd, cp and nbdcopy
  *   direct-recovery   the same with direct I/O
+ *   remote-recovery   the same to a leg behind qemu-nbd, against nbdcopy
  *   foreground  the latency of a client while the mirror recovers
  *   log         the cost of a log on a device, compared with a log in memory
  *   shared-log  the cost of a log in etcd, compared with a log on a device
@@ -25,7 +27,12 @@ import { benchCrowd } from './crowd.ts';
 import { benchLogCost } from './log-cost.ts';
 import { benchMatrix } from './nbd-matrix.ts';
 import { watchOtherLoad } from './other-load.ts';
-import { benchDirectRecovery, benchForeground, benchRecovery } from './recovery-rate.ts';
+import {
+  benchDirectRecovery,
+  benchForeground,
+  benchRecovery,
+  benchRemoteRecovery,
+} from './recovery-rate.ts';
 import { benchScale } from './scale.ts';
 import { has } from './scratch.ts';
 import { benchScreen } from './screen.ts';
@@ -46,9 +53,11 @@ const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
   matrix: () => benchMatrix('matrix', { rounds, seconds, legMib, parent: IN_MEMORY }),
   buffered: () => benchMatrix('buffered', { rounds, seconds, legMib, parent: tmpdir() }),
   direct: () => benchMatrix('direct', { rounds, seconds, legMib, parent: tmpdir() }),
+  remote: () => benchMatrix('remote', { rounds, seconds, legMib, parent: IN_MEMORY }),
   recovery: () => benchRecovery({ rounds, legMib: quick ? 512 : 4096, parents }),
   'direct-recovery': () =>
     benchDirectRecovery({ rounds, legMib: quick ? 512 : 2048, parents: [tmpdir()] }),
+  'remote-recovery': () => benchRemoteRecovery(rounds, quick ? 1024 : 2048, IN_MEMORY),
   foreground: () => benchForeground({ rounds, legMib: quick ? 2048 : 4096, parents }),
   log: () => benchLogCost({ rounds, seconds, legMib, parent: IN_MEMORY, logParents: parents }),
   'shared-log': () => benchSharedLog(rounds, seconds, IN_MEMORY),
@@ -56,7 +65,13 @@ const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
   crowd: () => benchCrowd(seconds, IN_MEMORY),
   screen: () => benchScreen(rounds, seconds, IN_MEMORY),
 };
-const WITHOUT_FIO = ['recovery', 'direct-recovery'];
+/** Programs that a section requires; the other sections require fio. */
+const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
+  recovery: [],
+  'direct-recovery': [],
+  remote: ['fio', 'qemu-nbd'],
+  'remote-recovery': ['nbdcopy', 'qemu-nbd'],
+};
 
 const unknown = positionals.filter((section) => SECTIONS[section] === undefined);
 if (unknown.length > 0 || !(rounds >= 1)) {
@@ -71,8 +86,9 @@ console.log(
 );
 for (const [section, run] of Object.entries(SECTIONS)) {
   if (positionals.length > 0 && !positionals.includes(section)) continue;
-  if (!WITHOUT_FIO.includes(section) && !has('fio')) {
-    console.log(`\nnot measured: ${section} (fio is not installed)`);
+  const missing = (PROGRAMS[section] ?? ['fio']).find((program) => !has(program));
+  if (missing !== undefined) {
+    console.log(`\nnot measured: ${section} (${missing} is not installed)`);
   } else {
     const warnIfBusy = watchOtherLoad();
     console.log(`\n${await run()}${warnIfBusy()}`);

@@ -13,7 +13,7 @@
 import path from 'node:path';
 import { RANDOM_WRITES, runFio } from './fio.ts';
 import type { Peer } from './peers.ts';
-import { OURS, startPeers } from './peers.ts';
+import { OURS, serveLeg, startPeers } from './peers.ts';
 import { cpuSeconds, inScratch, makeLeg, median, stopServer, table } from './scratch.ts';
 
 interface Cell {
@@ -23,7 +23,7 @@ interface Cell {
 
 const RANDOM_READS = ['--rw=randread', '--bs=4k', '--iodepth=32'];
 
-const IN_MEMORY: readonly Cell[] = [
+const ONE_CONNECTION: readonly Cell[] = [
   { name: 'randwrite 4k QD32', args: RANDOM_WRITES },
   { name: 'randread 4k QD32', args: RANDOM_READS },
   { name: 'randwrite 4k QD1', args: ['--rw=randwrite', '--bs=4k', '--iodepth=1'] },
@@ -32,6 +32,10 @@ const IN_MEMORY: readonly Cell[] = [
   { name: '1M sequential read QD4', args: ['--rw=read', '--bs=1m', '--iodepth=4'] },
   { name: '1M sequential write QD4', args: ['--rw=write', '--bs=1m', '--iodepth=4'] },
   { name: '4k write + flush QD1', args: ['--rw=randwrite', '--bs=4k', '--iodepth=1', '--fsync=1'] },
+];
+
+const IN_MEMORY: readonly Cell[] = [
+  ...ONE_CONNECTION,
   ...[8, 32].flatMap((depth) =>
     ['randwrite', 'randread'].map((rw) => ({
       name: `${rw} 4k 4×QD${depth}`,
@@ -43,6 +47,11 @@ const IN_MEMORY: readonly Cell[] = [
 /** Sections of the benchmark. */
 export const MATRICES = {
   matrix: { title: 'legs in memory', direct: false, cells: IN_MEMORY },
+  remote: {
+    title: 'legs in memory, one of them behind qemu-nbd',
+    direct: false,
+    cells: ONE_CONNECTION,
+  },
   buffered: {
     title: 'legs on a disk, buffered',
     direct: false,
@@ -84,8 +93,10 @@ export async function benchMatrix(
   return inScratch(options.parent, async (directory) => {
     makeLeg(path.join(directory, 'a.img'), options.legMib, 1);
     makeLeg(path.join(directory, 'b.img'), options.legMib, 1);
-    const peers = await startPeers(directory, direct);
+    const remote = which === 'remote' ? await serveLeg(path.join(directory, 'b.img')) : null;
+    let peers: Peer[] = [];
     try {
+      peers = await startPeers(directory, direct, remote);
       const runs = await runRounds(cells, peers, options);
       return report(
         title,
@@ -95,6 +106,7 @@ export async function benchMatrix(
       );
     } finally {
       for (const { server } of peers) await stopServer(server);
+      if (remote !== null) await stopServer(remote.server);
     }
   });
 }

@@ -5,6 +5,9 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import type { AddressInfo } from 'node:net';
+import { createServer } from 'node:net';
 import path from 'node:path';
 import { has, MIRRORCTL, mirrorctl, startServer } from './scratch.ts';
 
@@ -16,8 +19,35 @@ export interface Peer {
 
 export const OURS = 'mirrorctl';
 
-/** The legs are `a.img` and `b.img` in `directory`; `direct` bypasses the page cache. */
-export async function startPeers(directory: string, direct: boolean): Promise<Peer[]> {
+export interface LegServer {
+  readonly port: number;
+  readonly uri: string;
+  readonly server: ChildProcess;
+}
+
+/** Serves `file` with qemu-nbd over TCP on the loopback interface, to any number of clients. */
+export async function serveLeg(file: string): Promise<LegServer> {
+  const probe = createServer().listen(0, '127.0.0.1');
+  await once(probe, 'listening');
+  const { port } = probe.address() as AddressInfo;
+  await once(probe.close(), 'close');
+  const pidFile = `${file}.pid`;
+  const command = [
+    ...['qemu-nbd', '--format=raw', '--persistent', '--shared=0', `--pid-file=${pidFile}`],
+    ...['--bind=127.0.0.1', `--port=${port}`, file],
+  ];
+  return { port, uri: `nbd://127.0.0.1:${port}`, server: await startServer(command, pidFile) };
+}
+
+/**
+ * The legs are `a.img` and `b.img` in `directory`; `direct` bypasses the page cache. `remote` serves
+ * `b.img`; null: both legs are local.
+ */
+export async function startPeers(
+  directory: string,
+  direct: boolean,
+  remote: LegServer | null,
+): Promise<Peer[]> {
   const leg = (name: string) => path.join(directory, name);
   const peers: Peer[] = [];
   const start = async (name: string, exportName: string, command: (socket: string) => string[]) => {
@@ -26,7 +56,7 @@ export async function startPeers(directory: string, direct: boolean): Promise<Pe
     peers.push({ name, uri: `nbd+unix:///${exportName}?socket=${socket}`, server });
   };
   const state = leg('state');
-  mirrorctl(state, 'create', 'm', leg('a.img'), leg('b.img'), '--nosync');
+  mirrorctl(state, 'create', 'm', leg('a.img'), remote?.uri ?? leg('b.img'), '--nosync', '--yes');
   await start(OURS, 'm', (socket) => [
     ...[MIRRORCTL, 'activate', 'm', '--state-dir', state, '--listen', `unix:${socket}`],
     ...(direct ? ['--direct'] : []),
@@ -34,11 +64,11 @@ export async function startPeers(directory: string, direct: boolean): Promise<Pe
   if (has('qemu-storage-daemon')) {
     for (const aio of direct ? ['native', 'io_uring'] : ['threads', 'io_uring']) {
       await start(`quorum ${aio}`, 'q', (socket) =>
-        quorum(leg('a.img'), leg('b.img'), { aio, direct }, socket),
+        quorum(leg('a.img'), remote ?? leg('b.img'), { aio, direct }, socket),
       );
     }
   } else console.log('not measured: qemu quorum (qemu-storage-daemon is not installed)');
-  if (direct) return peers; // the C mirror does not support O_DIRECT
+  if (direct || remote !== null) return peers; // the C mirror supports neither
   if (has('nbdkit') && buildPlainMirror(leg('plain-mirror.so'))) {
     await start('plain C', '', (socket) => [
       ...['nbdkit', '-f', '-U', socket, leg('plain-mirror.so')],
@@ -50,17 +80,21 @@ export async function startPeers(directory: string, direct: boolean): Promise<Pe
 
 function quorum(
   legA: string,
-  legB: string,
+  legB: string | LegServer,
   { aio, direct }: { readonly aio: string; readonly direct: boolean },
   socket: string,
 ): string[] {
   const cache = direct ? 'cache.direct=on' : 'discard=unmap';
   const file = (node: string, name: string) =>
     `driver=file,node-name=${node},filename=${name},aio=${aio},locking=off,${cache}`;
+  const second =
+    typeof legB === 'string'
+      ? file('f1', legB)
+      : `driver=nbd,node-name=f1,server.type=inet,server.host=127.0.0.1,server.port=${legB.port}`;
   const children = 'vote-threshold=1,read-pattern=fifo,children.0=f0,children.1=f1';
   return [
     'qemu-storage-daemon',
-    ...['--blockdev', file('f0', legA), '--blockdev', file('f1', legB)],
+    ...['--blockdev', file('f0', legA), '--blockdev', second],
     ...['--blockdev', `driver=quorum,node-name=q,${children}`],
     ...['--nbd-server', `addr.type=unix,addr.path=${socket},max-connections=0`],
     ...['--export', 'type=nbd,id=e,node-name=q,name=q,writable=on'],

@@ -12,6 +12,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { runFio } from './fio.ts';
+import { serveLeg } from './peers.ts';
 import {
   has,
   inScratch,
@@ -81,6 +82,34 @@ export function benchDirectRecovery(options: RecoveryOptions): Promise<string> {
   return runContest(DIRECT, options);
 }
 
+/** Recovery to a leg behind qemu-nbd, compared with nbdcopy to the same server. */
+export function benchRemoteRecovery(
+  rounds: number,
+  legMib: number,
+  parent: string,
+): Promise<string> {
+  return inScratch(parent, async (directory) => {
+    const { a, b, state } = makeLegs(directory, legMib);
+    const { uri, server } = await serveLeg(b);
+    const [copies, recoveries]: [number[], number[]] = [[], []];
+    try {
+      mirrorctl(state, 'create', 'm', a, uri, '--yes');
+      for (let round = 0; round < rounds; round += 1) {
+        copies.push(copySeconds(['nbdcopy', a, uri]));
+        recoveries.push(await recoverySeconds(state, []));
+      }
+    } finally {
+      await stopServer(server);
+    }
+    const rates = [copies, recoveries].map((took) => formatRate(legMib, median(took)));
+    const ratio = median(copies.map((seconds, round) => seconds / (recoveries[round] ?? 0)));
+    const head = ['legs on', 'nbdcopy', 'mirrorctl', '× nbdcopy'];
+    return `### Recovery of a remote leg, MB/s (medians)\n\n${table(head, [[parent, ...rates, ratio.toFixed(2)]])}`;
+  });
+}
+
+const formatRate = (mib: number, seconds: number) => ((mib * MIB) / 1e6 / seconds).toFixed(0);
+
 async function runContest(
   { title, tools: all, activation, settle }: Contest,
   { rounds, legMib, parents }: RecoveryOptions,
@@ -100,7 +129,7 @@ async function runContest(
         settle(a, b);
         recovery.push(await recoverySeconds(state, activation));
       }
-      const rate = (seconds: number) => ((legMib * MIB) / 1e6 / seconds).toFixed(0);
+      const rate = (seconds: number) => formatRate(legMib, seconds);
       const best = recovery.map((_, round) =>
         Math.min(...[...tookEach.values()].map((took) => took[round] ?? Number.POSITIVE_INFINITY)),
       );
@@ -167,11 +196,15 @@ async function foregroundMicros(state: string, directory: string) {
   return { idleMicros: idle.p99Micros, duringMicros: during.p99Micros };
 }
 
-function makeMirror(directory: string, legMib: number) {
+function makeLegs(directory: string, legMib: number) {
   const [a, b] = [path.join(directory, 'a.img'), path.join(directory, 'b.img')];
   makeLeg(a, legMib, 1);
   makeLeg(b, legMib, 2);
-  const state = path.join(directory, 'state');
+  return { a, b, state: path.join(directory, 'state') };
+}
+
+function makeMirror(directory: string, legMib: number) {
+  const { a, b, state } = makeLegs(directory, legMib);
   mirrorctl(state, 'create', 'm', a, b, '--yes');
   return { a, b, state };
 }

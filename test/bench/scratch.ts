@@ -51,10 +51,10 @@ export function statusOf(stateDir: string): MirrorStatus {
   return mirrors[0];
 }
 
-/** A server that listens on `socket` when this resolves. */
+/** Resolves when the server has created `readyFile`: its socket, or the file with its pid. */
 export async function startServer(
   command: readonly string[],
-  socket: string,
+  readyFile: string,
 ): Promise<ChildProcess> {
   const [file = '', ...args] = command;
   const server = spawn(file, args, { stdio: ['ignore', 'ignore', 'pipe'] });
@@ -62,7 +62,7 @@ export async function startServer(
   server.stderr.on('data', (chunk: Buffer) => {
     if (said.length < 4096) said += chunk.toString();
   });
-  while (!existsSync(socket)) {
+  while (!existsSync(readyFile)) {
     if (server.exitCode !== null) throw new Error(`${file} ended with ${server.exitCode}: ${said}`);
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
