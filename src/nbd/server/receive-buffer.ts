@@ -11,6 +11,9 @@
  * then, and when the window is full, another one takes its place. An incomplete large payload gets
  * a window of exactly its size, to which its first bytes are copied.
  *
+ * The memory budget counts payloads, not windows. So a connection keeps no window of a large
+ * payload, and copies small payloads while it has more than `WINDOWS_MAX` windows.
+ *
  * After a large payload, another one is likely. Then an empty window receives only
  * `SHORT_RECEIVE_BYTES`: enough for many requests, but little of a payload.
  *
@@ -62,29 +65,42 @@ export class CopyingBuffer extends ChunkBuffer {
   }
 
   override takePayload(bytes: number): WritePayload {
-    const buffer = this.#pool.take(bytes);
-    const copy = buffer.data(bytes);
-    let at = 0;
-    for (const piece of this.take(bytes)) {
-      copy.set(piece, at);
-      at += piece.length;
-    }
-    return { pieces: [copy], buffer };
+    return copyPayload(this.#pool, this.take(bytes), bytes);
   }
+}
+
+function copyPayload(
+  pool: PayloadPool,
+  pieces: readonly Uint8Array[],
+  bytes: number,
+): WritePayload {
+  const buffer = pool.take(bytes);
+  const copy = buffer.data(bytes);
+  let at = 0;
+  for (const piece of pieces) {
+    copy.set(piece, at);
+    at += piece.length;
+  }
+  return { pieces: [copy], buffer };
 }
 
 const WINDOW_BYTES = 256 * 1024;
 /** A longer payload gets a window of its own if it is incomplete. */
 const LARGE_PAYLOAD_BYTES = 128 * 1024;
 const SHORT_RECEIVE_BYTES = 2048;
+const WINDOWS_MAX = 6;
 
 /** Memory that is reused when neither its connection nor a write uses it any more. */
 class Window implements ReleasableBuffer {
   readonly bytes: Uint8Array;
   readonly #buffer: PayloadBuffer;
+  readonly #windows: { count: number };
   #users = 1;
 
-  constructor(pool: PayloadPool, length: number) {
+  /** `windows` counts the windows of a connection that are in use. */
+  constructor(pool: PayloadPool, length: number, windows: { count: number }) {
+    this.#windows = windows;
+    windows.count += 1;
     this.#buffer = pool.take(length);
     this.bytes = this.#buffer.data(length);
   }
@@ -100,7 +116,9 @@ class Window implements ReleasableBuffer {
 
   release(): void {
     this.#users -= 1;
-    if (this.#users === 0) this.#buffer.release();
+    if (this.#users > 0) return;
+    this.#windows.count -= 1;
+    this.#buffer.release();
   }
 }
 
@@ -108,6 +126,7 @@ export class ReceiveWindow implements ReceiveBuffer {
   readonly #pool: PayloadPool;
   /** Copying a header is cheaper than creating a view of it. */
   readonly #header = new DataView(new ArrayBuffer(REQUEST_BYTES));
+  readonly #windows = { count: 0 };
   #window: Window;
   #start = 0;
   #end = 0;
@@ -119,7 +138,7 @@ export class ReceiveWindow implements ReceiveBuffer {
 
   constructor(pool: PayloadPool) {
     this.#pool = pool;
-    this.#window = new Window(pool, WINDOW_BYTES);
+    this.#window = new Window(pool, WINDOW_BYTES, this.#windows);
   }
 
   get length(): number {
@@ -133,7 +152,6 @@ export class ReceiveWindow implements ReceiveBuffer {
 
   /** Returns the memory for the next receive; pass the part that was filled to `push`. */
   target(): Uint8Array {
-    this.#isReceiving = true;
     if (this.length === 0 && !this.#window.isShared) {
       this.#start = 0;
       this.#end = 0;
@@ -141,6 +159,7 @@ export class ReceiveWindow implements ReceiveBuffer {
     const { length } = this.#window.bytes;
     const needed = Math.max(this.#payloadBytes, REQUEST_BYTES);
     if (this.#end === length || this.#start + needed > length) this.#moveTo(WINDOW_BYTES);
+    this.#isReceiving = true;
     const isShort = this.#wasPayloadLarge && this.length < REQUEST_BYTES;
     const end = isShort ? this.#end + SHORT_RECEIVE_BYTES : this.#window.bytes.length;
     return this.#window.bytes.subarray(this.#end, end);
@@ -179,7 +198,13 @@ export class ReceiveWindow implements ReceiveBuffer {
   takePayload(bytes: number): WritePayload {
     this.#wasPayloadLarge = this.awaitsPayload;
     this.#payloadBytes = 0;
-    return { pieces: [this.#view(bytes)], buffer: this.#window.share() };
+    const payload = this.#view(bytes);
+    if (bytes <= LARGE_PAYLOAD_BYTES && this.#windows.count > WINDOWS_MAX) {
+      return copyPayload(this.#pool, [payload], bytes);
+    }
+    const buffer = this.#window.share();
+    if (this.#wasPayloadLarge) this.#moveTo(WINDOW_BYTES);
+    return { pieces: [payload], buffer };
   }
 
   /** Called when the connection is closed and the kernel no longer writes to this memory. */
@@ -196,9 +221,10 @@ export class ReceiveWindow implements ReceiveBuffer {
 
   /** Continues in another window of `windowBytes`, which begins with the remaining bytes. */
   #moveTo(windowBytes: number): void {
+    invariant(!this.#isReceiving, 'a window is not replaced during a receive');
     const { length } = this;
     const old = this.#window;
-    this.#window = new Window(this.#pool, windowBytes);
+    this.#window = new Window(this.#pool, windowBytes, this.#windows);
     this.#window.bytes.set(old.bytes.subarray(this.#start, this.#end));
     old.release();
     this.#start = 0;
