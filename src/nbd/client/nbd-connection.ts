@@ -33,8 +33,6 @@ export interface StreamReceiver {
   target(): Uint8Array;
   /** `received` has nothing to do before the whole target is filled. */
   readonly needsWholeTarget: boolean;
-  /** Requests are in flight. */
-  readonly expectsReplies: boolean;
   received(bytes: number): void;
   /** The last call. */
   closed(reason: string): void;
@@ -79,14 +77,10 @@ export class NbdConnection {
   constructor(open: OpenStream, onClose: (reason: string) => void) {
     this.#onClose = onClose;
     const isReading = () => this.#reading !== null;
-    const isWaiting = () => this.#freeSlots.length < this.#operations.length;
     this.#stream = open({
       target: () => (this.#reading === null ? this.#window.subarray(this.#end) : this.#rest),
       get needsWholeTarget() {
         return isReading();
-      },
-      get expectsReplies() {
-        return isWaiting();
       },
       received: (bytes) => this.#received(bytes),
       closed: (reason) => this.#onClose(this.#failure ?? reason),

@@ -83,13 +83,11 @@ class RingStream implements Stream {
       return;
     }
     this.#receiver.received(bytes);
-    if (this.#receiver.expectsReplies) this.#parts.loop.expectLongWait();
     this.#receive();
   }
 
   #sendAll(): void {
     this.#isSendScheduled = false;
-    this.#parts.loop.expectLongWait();
     while (this.#unsent.length > 0 && !this.#connection.isFull) {
       let sent = this.#sentOfFirst + this.#connection.send(this.#unsent, this.#sentOfFirst);
       let done = 0;

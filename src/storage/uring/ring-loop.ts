@@ -44,7 +44,6 @@ export class RingLoop {
   readonly #busyPoll = new BusyPoll(availableParallelism());
   #deferred: (() => void)[] = [];
   #running = false;
-  #isLongWait = false;
 
   constructor(ring: IoUring, calls: RingCalls, memory: NativeMemory) {
     this.ring = ring;
@@ -82,14 +81,6 @@ export class RingLoop {
     this.#visitDue = true;
   }
 
-  /**
-   * Lets the thread sleep in its next wait without polling: a remote server answers later, or needs
-   * the processor.
-   */
-  expectLongWait(): void {
-    this.#isLongWait = true;
-  }
-
   /** Calls `work` after the current batch of completions, before the thread waits. */
   defer(work: () => void): void {
     this.#deferred.push(work);
@@ -119,8 +110,7 @@ export class RingLoop {
   /** Submits, and returns when there is a completion. */
   #wait(): void {
     const from = performance.now();
-    const polls = !this.#isLongWait && this.#busyPoll.isWorthwhile(from - this.#roundStart);
-    this.#isLongWait = false;
+    const polls = this.#busyPoll.isWorthwhile(from - this.#roundStart);
     if (!polls || !this.#poll(from + POLL_MS_MAX)) this.ring.enter(1);
     this.#roundStart = performance.now();
   }
@@ -166,8 +156,8 @@ export class RingLoop {
   }
 }
 
-const POLL_MS_MAX = 0.05;
-const SHORT_ROUND_MS = 0.1;
+const POLL_MS_MAX = 0.1;
+const SHORT_ROUND_MS = 0.2;
 const SKIPPED_WAITS_MAX = 64;
 
 /**
