@@ -72,6 +72,9 @@ test.each(['SIGKILL', 'SIGTERM'] as const)(
     await load.end();
     expect(await stateOfRemote()).toBe('alive');
     expect(await recoveredBytes()).toBe(0);
+    expect(await mirror.do('why', 'm', '0')).toMatch(
+      /remote: +leg 1 connected to \S+, [\d.]+ ms round trip, \d+ reconnects/,
+    );
     await mirror.do('deactivate', 'm');
     expect(legsAreEqual()).toBe(true);
   },

@@ -3,6 +3,7 @@
  * happens next. The answer comes from the daemon, or from the files of an inactive mirror.
  */
 
+import type { LegConnection } from '../../control/protocol/mirror-status.ts';
 import { CLEAN_BITS_OFFSET } from '../../dirty-log/disk-format.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { printable } from '../../printable.ts';
@@ -18,6 +19,7 @@ import { MIRROR } from '../args/common-arguments.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
+import { formatConnection } from '../output/format-status.ts';
 import { twoColumns } from '../output/text-layout.ts';
 import { isEngineMissing, readCurrentDefinition } from '../status/daemon-connection.ts';
 import type { Explanation } from '../status/explain-region.ts';
@@ -32,6 +34,8 @@ interface Answer extends Explanation {
   /** The region's bit in the log; null: unknown. */
   readonly clean: boolean | null;
   readonly check: string;
+  /** One for each remote leg; null: the mirror is not active. */
+  readonly connections: readonly (LegConnection & { readonly leg: number })[] | null;
 }
 
 export const command: Command = {
@@ -96,6 +100,9 @@ async function explainFromDaemon(
       ...explanation,
       from: 'engine',
       clean: why.logClean,
+      connections: status.legs.flatMap(({ index, connection }) =>
+        connection === null ? [] : [{ leg: index, ...connection }],
+      ),
       ...shared(definition, check, region),
     };
   } catch (error) {
@@ -134,6 +141,7 @@ async function explainFromFiles(
     ...explanation,
     from: 'log',
     clean: state === 'clean',
+    connections: null,
     ...shared(definition, check, region),
   };
 }
@@ -194,6 +202,9 @@ function linesOf(definition: MirrorDefinition, region: number, answer: Answer): 
     ...(writes === null
       ? []
       : [['writes:', `${writes.inFlight} in flight, ${writes.delayed} waiting`] as const]),
+    ...(answer.connections ?? []).map(
+      (connection) => ['remote:', `leg ${connection.leg} ${formatConnection(connection)}`] as const,
+    ),
     ['log bit:', logBitOf(definition, region, answer)],
     ['check:', check],
     ...because.map((line, index) => [index === 0 ? 'because:' : '', line] as const),

@@ -178,6 +178,7 @@ test('why --json has the same facts', async () => {
     writes: { inFlight: 0, delayed: 0 },
     log: { byte: 1036, mask: 8, clean: false },
     check: 'never checked',
+    connections: [],
     next: 'recovery copies it next',
   });
 });
