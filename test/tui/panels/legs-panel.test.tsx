@@ -27,17 +27,20 @@ test('a wide panel shows paths and each kind of error', () => {
   expect(second).toMatch(/\/data\/b\.img +write-failed +0 +3 +0 +0 /);
 });
 
-test('for a leg on another machine, round-trip time and reconnects are shown', () => {
+test('for a leg on another machine, server, round-trip time and reconnects are shown', () => {
   const [first, second] = RUNNING.legs as [LegStatus, LegStatus];
   const connection = {
     ...{ server: 'host2:10809', connected: true, problem: null, roundTripMs: 0.4 },
     ...{ reconnects: 3, unanswered: 0, trusted: true },
   };
-  const legs = [first, { ...second, path: 'nbds://host2/b', connection }];
+  const legs = [
+    first,
+    { ...second, path: 'nbds://mirror@host2/b?tls-psk-file=/etc/mirror.psk', connection },
+  ];
   const [heading, local, remote] = linesOf(dashboardIn({ status: { legs } }), 70);
   expect(heading).toMatch(/NOSYNC .*RTT +RECONN$/);
   expect(local).toMatch(/alive .* – +–$/);
-  expect(remote).toMatch(/host2\/b +alive .* 400 µs +3$/);
+  expect(remote).toMatch(/host2:10809 +alive .* 400 µs +3$/);
 });
 
 test('more legs than rows can be scrolled', () => {
