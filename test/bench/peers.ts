@@ -55,6 +55,8 @@ export async function startPeers(
     const server = await startServer(command(socket), socket);
     peers.push({ name, uri: `nbd+unix:///${exportName}?socket=${socket}`, server });
   };
+  const second = remote ?? leg('b.img');
+  const aioModes = direct ? ['native', 'io_uring'] : ['threads', 'io_uring'];
   const state = leg('state');
   mirrorctl(state, 'create', 'm', leg('a.img'), remote?.uri ?? leg('b.img'), '--nosync', '--yes');
   await start(OURS, 'm', (socket) => [
@@ -62,9 +64,9 @@ export async function startPeers(
     ...(direct ? ['--direct'] : []),
   ]);
   if (has('qemu-storage-daemon')) {
-    for (const aio of direct ? ['native', 'io_uring'] : ['threads', 'io_uring']) {
+    for (const aio of aioModes) {
       await start(`quorum ${aio}`, 'q', (socket) =>
-        quorum(leg('a.img'), remote ?? leg('b.img'), { aio, direct }, socket),
+        quorum(leg('a.img'), second, { aio, direct }, socket),
       );
     }
   } else console.log('not measured: qemu quorum (qemu-storage-daemon is not installed)');
