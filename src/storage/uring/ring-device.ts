@@ -260,7 +260,7 @@ const EXPENSIVE_MS = 0.015;
 const EXPENSIVE_LONG_MS = 0.1;
 const LONG_BYTES = 32 * 1024;
 const SAMPLE_LIMITS_MAX = 4;
-/** Reading the clock twice costs a fifth of a cheap write. */
+/** Cheap writes are timed rarely, because reading the clock adds to their cost. */
 const TIMED_EVERY = 8;
 const SAMPLE_EVERY = 64;
 /** The weight of a new sample in the average. */

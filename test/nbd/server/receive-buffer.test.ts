@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { InvariantBroken } from '../../../src/invariant.ts';
+import type { PayloadBuffer, PayloadPool } from '../../../src/nbd/server/payload-buffers.ts';
 import { HeapPayloadPool } from '../../../src/nbd/server/payload-buffers.ts';
 import { ReceiveWindow } from '../../../src/nbd/server/receive-buffer.ts';
 
@@ -14,7 +15,47 @@ function receive(window: ReceiveWindow, bytes: Uint8Array): void {
   }
 }
 
+class CountingPool implements PayloadPool {
+  usedBytes = 0;
+
+  take(length: number): PayloadBuffer {
+    this.usedBytes += length;
+    const release = () => {
+      this.usedBytes -= length;
+    };
+    return Object.assign(new HeapPayloadPool().take(length), { release });
+  }
+}
+
 describe('ReceiveWindow', () => {
+  test('the memory of a large payload is released with its write', () => {
+    const pool = new CountingPool();
+    const window = new ReceiveWindow(pool);
+    const idleBytes = pool.usedBytes;
+    window.expectPayload(4_000_000);
+    receive(window, Buffer.alloc(4_000_000));
+    window.takePayload(4_000_000).buffer?.release();
+    window.target();
+    expect(pool.usedBytes).toBe(idleBytes);
+  });
+
+  test('small writes in flight between skipped payloads do not keep a window each', () => {
+    const pool = new CountingPool();
+    const window = new ReceiveWindow(pool);
+    const fills = Array.from({ length: 100 }, (_, index) => index);
+    const payloads = fills.map((fill) => {
+      window.push(window.target().fill(fill));
+      const payload = window.takePayload(1);
+      window.skip(window.length);
+      return payload;
+    });
+    expect(pool.usedBytes).toBeLessThan(2_000_000);
+    expect(payloads.map(({ pieces }) => pieces[0]?.[0])).toEqual(fills);
+    for (const { buffer } of payloads) buffer?.release();
+    window.release();
+    expect(pool.usedBytes).toBe(0);
+  });
+
   test('the rest of a large payload is received into a window of its own', () => {
     const window = new ReceiveWindow(new HeapPayloadPool());
     receive(window, Buffer.alloc(1000, 1));

@@ -13,7 +13,7 @@ function countExpensive(
   let count = 0;
   for (let at = 0; at < writes; at += 1) {
     if (cost.isExpensive(length)) count += 1;
-    else cost.add(length, milliseconds);
+    else if (cost.isTimed(length)) cost.add(length, milliseconds);
   }
   return count;
 }
@@ -25,14 +25,14 @@ describe('WriteCost', () => {
 
   test('slow writes are expensive after a few samples, except one in 64', () => {
     const cost = new WriteCost(2);
-    expect(countExpensive(cost, 20, 4 * KIB, 0.02)).toBeGreaterThan(0);
+    expect(countExpensive(cost, 160, 4 * KIB, 0.02)).toBeGreaterThan(0);
     expect(countExpensive(cost, 6400, 4 * KIB, 0.02)).toBe(6300);
   });
 
   test('the limit for long writes is higher', () => {
     const cost = new WriteCost(2);
-    expect(countExpensive(cost, 1000, 64 * KIB, 0.025)).toBe(0);
-    expect(countExpensive(cost, 6400, 64 * KIB, 0.04)).toBeGreaterThan(6000);
+    expect(countExpensive(cost, 1000, 64 * KIB, 0.08)).toBe(0);
+    expect(countExpensive(cost, 6400, 64 * KIB, 0.15)).toBeGreaterThan(6000);
   });
 
   test('each size class has its own average', () => {
