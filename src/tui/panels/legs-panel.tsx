@@ -142,7 +142,7 @@ interface LegRowProps {
 function LegRow({ panel, leg, pathWidth, columns }: LegRowProps) {
   const { dashboard, status } = panel;
   const data: LegData = { leg, sample: dashboard.watch.snapshot.latest?.legs[leg.index] };
-  const shortName = baseName(leg.connection?.server ?? leg.path);
+  const shortName = baseName(leg.connection?.server.replace(/:\d+$/, '') ?? leg.path);
   const path = pathWidth < leg.path.length ? shortName : leg.path;
   const isLast = leg.index === status.legs.length - 1;
   const [branch, corner, star] = dashboard.settings.traits.ascii

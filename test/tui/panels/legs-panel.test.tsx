@@ -40,7 +40,7 @@ test('for a leg on another machine, server, round-trip time and reconnects are s
   const [heading, local, remote] = linesOf(dashboardIn({ status: { legs } }), 70);
   expect(heading).toMatch(/NOSYNC .*RTT +RECONN$/);
   expect(local).toMatch(/alive .* – +–$/);
-  expect(remote).toMatch(/host2:10809 +alive .* 400 µs +3$/);
+  expect(remote).toMatch(/ host2 +alive .* 400 µs +3$/);
 });
 
 test('more legs than rows can be scrolled', () => {
