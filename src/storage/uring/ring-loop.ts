@@ -122,7 +122,8 @@ export class RingLoop {
       this.#calls.yieldProcessor();
       ring.enter(0);
     }
-    this.#busyPoll.polled(ring.hasCompletions);
+    if (performance.now() > until + PREEMPTED_MS) this.#busyPoll.preempted();
+    else this.#busyPoll.polled(ring.hasCompletions);
     return ring.hasCompletions;
   }
 
@@ -159,6 +160,9 @@ export class RingLoop {
 const POLL_MS_MAX = 0.1;
 const SHORT_ROUND_MS = 0.2;
 const SKIPPED_WAITS_MAX = 64;
+/** A poll that ends so much too late has yielded a time slice to another program. */
+const PREEMPTED_MS = 1;
+const SKIPPED_WAITS_IF_PREEMPTED = 256;
 
 /**
  * Decides whether to poll for completions for up to `POLL_MS_MAX` before the thread sleeps.
@@ -191,7 +195,12 @@ export class BusyPoll {
     return false;
   }
 
-  /** Must be called after each poll. */
+  /** Pauses polling: on a busy machine, a thread that sleeps runs sooner than one that yields. */
+  preempted(): void {
+    this.#skipsLeft = SKIPPED_WAITS_IF_PREEMPTED;
+  }
+
+  /** Must be called after each poll that was not preempted. */
   polled(hasCompletions: boolean): void {
     this.#toSkip = hasCompletions ? 0 : Math.min(SKIPPED_WAITS_MAX, this.#toSkip * 2 + 1);
     this.#skipsLeft = this.#toSkip;

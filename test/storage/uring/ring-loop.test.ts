@@ -132,6 +132,12 @@ describe('BusyPoll', () => {
     expect(countPolls(busyPoll, 100, true)).toBe(100);
   });
 
+  test('pauses after a poll that was preempted', () => {
+    const busyPoll = new BusyPoll(2);
+    busyPoll.preempted();
+    expect(countPolls(busyPoll, 300, true)).toBe(300 - 256);
+  });
+
   test('does not poll after a long round', () => {
     expect(new BusyPoll(2).isWorthwhile(1)).toBe(false);
   });
