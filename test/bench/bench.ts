@@ -70,6 +70,7 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   recovery: [],
   'direct-recovery': [],
   remote: ['fio', 'qemu-nbd'],
+  'shared-log': ['fio', 'etcd'],
   'remote-recovery': ['nbdcopy', 'qemu-nbd'],
 };
 

@@ -230,9 +230,7 @@ function formatResult(
   const { copyRegions, regionCount, copyBytes } = plan;
   const verb = dryRun ? 'would be' : 'is';
   if (change.change === 'failLeg') {
-    const cause = plan.isCompleteCopy === null ? 'left by several machines in turn' : 'out of sync';
-    const copy = plan.isCompleteCopy ? 'a copy of this moment' : `${cause}, so no usable copy`;
-    return `leg ${change.leg.path} ${verb} offline until leg clear; it is ${copy}`;
+    return `leg ${change.leg.path} ${verb} offline until leg clear; it is ${formatOfflineCopy(plan)}`;
   }
   if (change.change === 'clearLeg') {
     const amount = `${formatRegions(copyRegions, regionCount)} (${formatBytes(copyBytes)})`;
@@ -244,6 +242,11 @@ function formatResult(
   return isActive
     ? `changed; recovery is running: mirrorctl wait ${name} --until in-sync`
     : `changed; the next activation copies: mirrorctl activate ${name}`;
+}
+
+function formatOfflineCopy({ isCompleteCopy }: ChangePlan): string {
+  if (isCompleteCopy === null) return 'no copy of one moment, because several machines write';
+  return isCompleteCopy ? 'a copy of this moment' : 'out of sync, so no usable copy';
 }
 
 const SAMPLE_BYTES = 1024 * 1024;
