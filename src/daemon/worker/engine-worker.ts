@@ -595,7 +595,8 @@ class Clock {
   readonly #tick: (now: number) => void;
   readonly #wakeWithin: (delayMs: number) => void;
   readonly #startedAt = performance.now();
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
+  #isStopped = false;
 
   /** `wakeWithin` makes a thread that waits in the ring return to Node's event loop in time. */
   constructor(tick: (now: number) => void, wakeWithin: (delayMs: number) => void) {
@@ -609,14 +610,16 @@ class Clock {
 
   /** Replaces a tick that was already scheduled. */
   schedule(delayMs: number): void {
-    this.stop();
+    if (this.#isStopped) return;
+    clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#tick(this.now), delayMs);
     this.#wakeWithin(delayMs);
   }
 
+  /** Final, also during a tick: another timer would keep the thread alive. */
   stop(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
   }
 }
 
