@@ -110,12 +110,13 @@ export class Chunk {
     if (this.claims.get(region) === owner) this.claims.delete(region);
   }
 
-  /** `owner` is dead: the regions that it has claimed are torn. */
-  releaseAll(owner: string): void {
+  /** `owner` is dead. It may have written to the regions that it had claimed, except on `indebted`. */
+  releaseAll(owner: string, indebted: number): void {
     for (const [region, claimer] of this.claims) {
       if (claimer !== owner) continue;
       this.claims.delete(region);
       this.addTorn(region);
+      this.addMissing(region, indebted);
     }
   }
 

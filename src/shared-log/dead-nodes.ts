@@ -97,7 +97,7 @@ export class DeadNodes {
         chunk.addTorn(region);
         chunk.addMissing(region, indebted);
       }
-      chunk.releaseAll(owner);
+      chunk.releaseAll(owner, indebted);
       const writes = view.writesOf(number, chunk);
       const deletes = [...writes.deletes, mark];
       if ((yield* this.#session.commit({ ...writes, deletes })).isCommitted) return;

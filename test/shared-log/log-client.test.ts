@@ -138,9 +138,10 @@ describe('the marks of a dead node', () => {
     expect(next.client.phase).toBe('ready');
   });
 
-  test('are missing on the legs that missed acknowledged writes', () => {
+  test.each(['mark', 'claim'] as const)('are missing on the legs that missed writes: %s', (use) => {
     const scene = new LogScene();
-    const dead = scene.join('host1').mark(3);
+    const dead = scene.join('host1');
+    dead[use](3);
     const state = { primary: 0, missing: 0b10, hasLostPrimary: false, logTrusted: true };
     dead.client.begin({ kind: 'writeState', state } as Parameters<typeof dead.client.begin>[0]);
     expect(dead.run()).toEqual([{ kind: 'stateWritten', outcome: 'ok' }]);
