@@ -1,7 +1,7 @@
 /** A mirror that two machines use at the same time, while a third one observes and changes it. */
 import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { all, NOTHING } from '../../src/shared-log/transaction.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
@@ -20,6 +20,8 @@ const HOT_REGIONS = [0, 1, 2, 3];
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
 const uri = etcd?.uri ?? '';
 const test = testUnless(noEtcd);
+// Each test starts up to ten processes, one after the other.
+vi.setConfig({ testTimeout: 360_000 });
 
 function serveLeg(name: string): Promise<ServedLeg> {
   const file = makeFile(path.join(scratchDirectory(), `${name}.img`), SIZE, 'zero');

@@ -134,7 +134,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   {
     name: 'region cleared while a write that was given up may still change it',
     isRare: true,
-    isShared: true,
+    isShared: false,
     ...changedState((state) => {
       state.clearInLog = (region) => state.log.clear(region, state.syncMap.outOfSyncLegs(region));
     }),
@@ -146,6 +146,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'node reported as cut off while its I/O is in flight',
+    isRare: true,
     isShared: false,
     changeLeg: (leg) => {
       leg.cutOff = () => leg.fence.cutOff();
@@ -196,14 +197,6 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
     name: 'previous primary still read by other nodes',
     isRare: true,
     isShared: true,
-    changeLeg: ({ fence }) => {
-      fence.admitsRead = fence.admits.bind(fence);
-    },
-  },
-  {
-    name: 'previous primary that has lost data read by the only node',
-    isRare: true,
-    isShared: false,
     changeLeg: ({ fence }) => {
       fence.admitsRead = fence.admits.bind(fence);
     },

@@ -19,7 +19,7 @@ import { FIRST_SEEDS, PLANTED_BUGS } from './planted-bugs.ts';
 const LENGTH = 200;
 const SEEDS_DEFAULT = 200;
 const CLUSTER_LENGTH = 3_000;
-const CLUSTER_SEEDS_MAX = 3_000;
+const CLUSTER_SEEDS_MAX = 10_000;
 
 const { positionals } = parseArgs({ allowPositionals: true });
 const seeds = Number(positionals[0] ?? SEEDS_DEFAULT);

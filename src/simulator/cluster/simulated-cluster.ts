@@ -9,7 +9,9 @@
  * - the legs are equal in clean regions, also after a power failure;
  * - no region is written while another node copies it;
  * - a check by one node finds no difference, whatever the others write;
- * - nothing is missing on the primary.
+ * - nothing is missing on the primary;
+ * - a node with a session changes a region only while it has marked or claimed it;
+ * - a leg would serve no node whose marks have ended, and no read that misses an acknowledged write.
  *
  * After the last fault every region becomes clean, every leg could become the primary, and every
  * request is answered.
@@ -26,6 +28,7 @@ import type { JoinMode, StoredPrimary } from '../../shared-log/node-session.ts';
 import { mayRejoin } from '../../shared-log/node-session.ts';
 import { changeTable } from '../../shared-log/table-change.ts';
 import type { Answer, Transaction } from '../../shared-log/transaction.ts';
+import { all, ownerOfSession } from '../../shared-log/transaction.ts';
 import { EMPTY_TALLY } from '../../state/schema/check-report.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import { byteCount, byteOffset, regionIndex } from '../../units.ts';
@@ -46,6 +49,8 @@ const FIRST_REGIONS = 6;
 const REGION_BYTES = byteCount(REGION_SECTORS * SECTOR);
 const LEASE = 10_000;
 const OUTAGES = [500, 3_000, 20_000];
+/** A node may learn of a fault only after this time, when the others have handled it. */
+const UNAWARE = 40_000;
 const TIME_STEPS = [10, 50, 200, 700, 2_500];
 /** Faults in a run, on average, and at most in a thousand events. */
 const FAULT_COUNTS = [3, 12, 45];
@@ -96,8 +101,11 @@ export class SimulatedCluster {
   #now = 0;
   #nodeCount = 0;
   #lastValue = 1;
+  /** A reported loss includes the writes up to this value, even if they are acknowledged later. */
+  #lostUpTo = 0;
   #regionCount = FIRST_REGIONS;
   #hasFaults = true;
+  #isRestored = false;
   #checkedChanges = 0;
   #cleanRegions: number[] = [];
   #claims: ReadonlyMap<number, string> = new Map();
@@ -142,6 +150,7 @@ export class SimulatedCluster {
     const snapshot = this.etcd.snapshot();
     this.#runRandomly(steps);
     this.etcd.restore(snapshot);
+    this.#isRestored = true;
     const isOlder = ({ id, fence }: SimulatedLeg) =>
       Number(this.etcd.value(`seen/${id}`) ?? 0) < fence.seen;
     const noticing = this.legs.filter(isOlder);
@@ -203,6 +212,7 @@ export class SimulatedCluster {
       if (this.#now - node.endedAt >= LEASE) this.#expire(node);
     }
     this.#join();
+    for (const node of this.nodes) this.#checkAdmission(node);
     for (const leg of this.legs) this.#runFence(leg);
     for (const node of [...this.nodes]) {
       this.#watch(node);
@@ -216,6 +226,9 @@ export class SimulatedCluster {
 
   #fault(): void {
     const leg = this.#random.pick(this.legs);
+    if (this.nodes.length > 0 && this.#random.chance(0.15)) {
+      this.#interrupt(this.#random.pick(this.nodes).id, 'etcd', this.#now + UNAWARE);
+    }
     if (this.#random.chance(0.1)) {
       this.#changeTable(leg);
     } else if (this.#random.chance(0.5) && this.nodes.length > 0) {
@@ -495,11 +508,11 @@ export class SimulatedCluster {
       this.#later(() => this.#advance(node, leg, operation));
       return;
     }
-    if (!node.isAlive && !operation.isOrphan) {
-      // I/O of a dead process may take long.
+    if ((!node.isAlive || operation.isReported) && !operation.isOrphan) {
+      // I/O that no node waits for may take long.
       operation.isOrphan = true;
       this.#slowMessages.push({
-        at: this.#outageEnd(),
+        at: this.#outageEnd() + this.#random.pick(OUTAGES),
         message: () => this.#advance(node, leg, operation),
       });
       return;
@@ -590,6 +603,7 @@ export class SimulatedCluster {
           violate(`${node.client.owner} writes region ${region}, which another node copies`);
         }
       }
+      this.#checkMarked(node, regionIndex(region));
       device.write(sector, written?.value ?? 0, this.#lastValue);
     };
     this.#send(node, leg, perform, (ok) => {
@@ -744,7 +758,7 @@ export class SimulatedCluster {
     if (request?.kind !== 'write') return;
     this.#writers.delete(request.sector);
     if (outcome !== 'ok') this.#count('failed write');
-    else this.#acknowledged[request.sector] = request.value;
+    else if (request.value > this.#lostUpTo) this.#acknowledged[request.sector] = request.value;
   }
 
   // Checks
@@ -756,6 +770,7 @@ export class SimulatedCluster {
     );
     if (primary.hasLostData !== true) return;
     this.#count('data lost and reported');
+    this.#lostUpTo = this.#lastValue;
     const device = this.legs.find(({ id }) => id === primary.leg)?.device;
     for (const [sector, value] of this.#acknowledged.entries()) {
       this.#acknowledged[sector] = Math.min(value, device?.read(sector) ?? 0);
@@ -774,7 +789,7 @@ export class SimulatedCluster {
     const chunk = Chunk.parse(0, this.etcd.value('chunk/0'), table);
     const { leg }: StoredPrimary = JSON.parse(this.etcd.value('primary') ?? '{}');
     const primary = table.legs.indexOf(leg) as LegIndex;
-    const marks = this.etcd.entries({ key: 'mark/', isPrefix: true });
+    const marks = this.etcd.entries(all('mark/'));
     const marked = new Set(marks.flatMap(({ value }) => parseRegions(value)));
     this.#cleanRegions = [];
     this.#claims = chunk.claims;
@@ -792,6 +807,28 @@ export class SimulatedCluster {
       if (has(missing, primary)) violate(`region ${region} is missing on the primary`);
       const isOpen = marked.has(region) || chunk.claims.has(region) || chunk.isTorn(region);
       if (!isOpen && missing === 0) this.#cleanRegions.push(region);
+    }
+  }
+
+  #checkMarked({ client: { owner } }: SimulatedNode, region: RegionIndex): void {
+    if (this.#isRestored || this.#claims.get(region) === owner) return;
+    const isAlive = this.etcd.entries(all('sess/')).map(ownerOfSession).includes(owner);
+    const marks = parseRegions(this.etcd.value(`mark/0/${owner}`) ?? '');
+    if (isAlive && !marks.includes(region))
+      violate(`${owner} writes region ${region} without a mark`);
+  }
+
+  /** Checks what the legs would do now, so that no request has to arrive at the right moment. */
+  #checkAdmission({ engine, client: { owner } }: SimulatedNode): void {
+    if (engine === null || this.#isRestored) return;
+    const isRemoved = this.etcd.value(`seq/${owner}`) === null;
+    if (isRemoved && this.legs.some(({ fence }) => fence.admits(owner, this.#now))) {
+      violate(`a leg admits ${owner}, whose marks have ended`);
+    }
+    const { id, fence, device } = this.legs[engine.state.legs.primary] as SimulatedLeg;
+    const isStale = this.#acknowledged.some((value, sector) => device.read(sector) < value);
+    if (isStale && fence.admitsRead(owner, this.#now)) {
+      violate(`${id} admits reads of ${owner}, and lacks an acknowledged write`);
     }
   }
 
@@ -835,7 +872,7 @@ export class SimulatedCluster {
     const isIdle = this.nodes.every(
       ({ requests, repeated }) => requests.size + repeated.length === 0,
     );
-    const isRedundant = this.etcd.entries({ key: 'debt/', isPrefix: true }).length === 0;
+    const isRedundant = this.etcd.entries(all('debt/')).length === 0;
     return isActive && isIdle && isRedundant && this.#cleanRegions.length === this.#regionCount;
   }
 

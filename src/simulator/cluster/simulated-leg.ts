@@ -15,7 +15,7 @@ export interface LegOperation {
   readonly leg: number;
   readonly isRead: boolean;
   isStarted: boolean;
-  /** Its node died while it was in flight. */
+  /** Its node died or gave up while it was in flight. */
   isOrphan: boolean;
   /** The node has learned the outcome, or given up. */
   isReported: boolean;
