@@ -176,6 +176,16 @@ export class LogClient {
   }
 
   /**
+   * The leg has lost its cache. Returns true if the client has ended, because the engine would go on
+   * reading it: the engine may have made it the primary without the log, which knows a better leg.
+   */
+  endsWithLostCache(leg: LegIndex): boolean {
+    if (leg !== this.#engine?.persistentState.primary) return false;
+    this.#session.end('primaryMoved');
+    return true;
+  }
+
+  /**
    * Loads the contents again, before an engine uses them. If the primary is in `unusable`, another
    * leg that has all acknowledged writes replaces it first.
    */

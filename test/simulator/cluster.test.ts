@@ -2,8 +2,10 @@
  * Runs several nodes on one log in the simulator, and checks that it detects the planted bugs that are
  * not rare. `npm run soak -- --clusters N` runs more seeds.
  */
+
 import { describe, expect, test } from 'vitest';
 import { SimulatedCluster } from '../../src/simulator/cluster/simulated-cluster.ts';
+import type { SimulatedNode } from '../../src/simulator/cluster/simulated-node.ts';
 import type { ClusterBug } from './cluster-bugs.ts';
 import { CLUSTER_BUGS } from './cluster-bugs.ts';
 
@@ -38,6 +40,19 @@ test('legs serve no node after etcd was restored from a snapshot', () => {
     refusingLegs += cluster.runUntilRestore(LENGTH / 2);
   }
   expect(refusingLegs).toBeGreaterThan(SEEDS);
+});
+
+test('a leg that only the engine has made the primary is not read after it has lost its cache', () => {
+  const run = (ignoresLoss: boolean) => () => {
+    const changeNode = ({ client }: SimulatedNode) => {
+      // The watch would report the loss in time.
+      client.changed = () => [];
+      if (ignoresLoss) client.endsWithLostCache = () => false;
+    };
+    new SimulatedCluster({ seed: 34_590, isShared: false, changeNode }).run(250);
+  };
+  expect(run(true)).toThrow('lacks an acknowledged write');
+  expect(run(false)).not.toThrow();
 });
 
 describe('random runs', () => {

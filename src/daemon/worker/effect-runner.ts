@@ -175,6 +175,11 @@ export class EffectRunner implements NbdExport {
     }
   }
 
+  handleLostCache(leg: LegIndex, isCertain: boolean): void {
+    if (this.#options.shared?.client.endsWithLostCache(leg)) this.#isAbandoned = true;
+    else this.feed({ kind: 'legLostCache', leg, isCertain });
+  }
+
   feed(input: Input): void {
     if (this.#isAbandoned) return;
     this.#inputs[this.#inputCount] = input;

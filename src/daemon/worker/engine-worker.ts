@@ -115,9 +115,7 @@ class EngineWorker {
     this.#remoteLegs = new RemoteLegs(this.#timed, this.#path, {
       cacheLost: (leg, isCertain) => {
         // All legs were flushed before the suspension.
-        if (this.#phase === 'suspended') return;
-        this.#table.runner.handleLegFailure(leg);
-        this.#table.runner.feed({ kind: 'legLostCache', leg, isCertain });
+        if (this.#phase !== 'suspended') this.#table.runner.handleLostCache(leg, isCertain);
       },
       reconnected: (leg, afterMs) => this.#post({ kind: 'reconnected', leg, afterMs }),
     });

@@ -456,9 +456,10 @@ export class SimulatedCluster {
     if (!node.isAlive || !this.#reaches(node.name, leg.id)) return;
     if (!leg.attach(node.client.owner, this.#now)) return;
     const hasLostCache = connection.life !== leg.life;
+    const index = leg.index as LegIndex;
+    if (hasLostCache && node.client.endsWithLostCache(index)) return;
     connection.isOnline = true;
     connection.life = leg.life;
-    const index = leg.index as LegIndex;
     const lost: Input[] = [{ kind: 'legLostCache', leg: index, isCertain: true }];
     this.#feed(node, [...(hasLostCache ? lost : []), { kind: 'legOnline', leg: index }]);
   }
@@ -819,13 +820,15 @@ export class SimulatedCluster {
   }
 
   /** Checks what the legs would do now, so that no request has to arrive at the right moment. */
-  #checkAdmission({ engine, client: { owner } }: SimulatedNode): void {
+  #checkAdmission({ engine, connections, client: { owner } }: SimulatedNode): void {
     if (engine === null || this.#isRestored) return;
     const isRemoved = this.etcd.value(`seq/${owner}`) === null;
     if (isRemoved && this.legs.some(({ fence }) => fence.admits(owner, this.#now))) {
       violate(`a leg admits ${owner}, whose marks have ended`);
     }
-    const { id, fence, device } = this.legs[engine.state.legs.primary] as SimulatedLeg;
+    const { id, index, life, fence, device } = this.legs[engine.state.legs.primary] as SimulatedLeg;
+    // The node learns of another life before it reads.
+    if (connections[index]?.life !== life) return;
     const isStale = this.#acknowledged.some((value, sector) => device.read(sector) < value);
     if (isStale && fence.admitsRead(owner, this.#now)) {
       violate(`${id} admits reads of ${owner}, and lacks an acknowledged write`);
