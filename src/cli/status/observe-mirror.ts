@@ -42,12 +42,23 @@ export async function askAll(
   name: string,
   request: ControlRequest,
 ): Promise<void> {
-  const { status } = await ask(paths, name, { ask: 'status' }, 'status');
-  if (status.pid !== null) await ask(paths, name, request, 'done');
-  if (status.log.type !== 'etcd') return;
-  await withOtherMachines(paths, readDefinition(paths, name), async (others) => {
+  await ask(paths, name, request, 'done');
+  const definition = findDefinition(paths, name);
+  if (definition === null) return;
+  // One of them may have answered already, so the request must be one that can be repeated.
+  await withOtherMachines(paths, definition, async (others) => {
     for (const node of await others.findNodes()) await others.ask(node, request, ANSWER_MS_MAX);
   });
+}
+
+/** Null if it is damaged or missing; the daemon of this machine can be controlled without it. */
+function findDefinition(paths: StatePaths, name: string): MirrorDefinition | null {
+  try {
+    return readDefinition(paths, name);
+  } catch (error) {
+    if (error instanceof MirrorError) return null;
+    throw error;
+  }
 }
 
 type KeyOfUnion<Union> = Union extends unknown ? keyof Union : never;
