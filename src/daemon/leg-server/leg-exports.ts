@@ -1,3 +1,22 @@
+/**
+ * The exports of a leg server, and the rule that a leg has one owner at a time:
+ *
+ *   NAME              the data, for any NBD client, which is its own owner
+ *   NAME/OWNER/n      the data, for the mirror OWNER; n counts its attachments
+ *   NAME:leg          what the leg is, and its label (label-export.ts)
+ *
+ *   client asks for the data
+ *     ├─ another owner is connected ───────────▶ refused
+ *     ├─ OWNER has used a higher n ────────────▶ refused
+ *     ├─ connections with a lower n are open ──▶ closed
+ *     └─ requests of closed connections run ───▶ waits until they have ended, then asks again
+ *
+ * So after a reconnect no earlier write can reach the leg, and the owner may repeat the requests that
+ * were not answered.
+ *
+ * With a guard, the owners are the nodes with a session in the shared log of the mirror, and several may
+ * be connected. The rules for connections then apply to each owner alone.
+ */
 import { META_CONTEXTS } from '../../nbd/protocol/constants.ts';
 import type { ExportInfo } from '../../nbd/protocol/handshake.ts';
 import type {

@@ -1,3 +1,18 @@
+/**
+ * Polls one mirror and keeps its latest status, events, rates and region states. The dashboard, the
+ * wallboard and the screen reader read from here.
+ *
+ *   source ─open─▶ ask: map        10 times a second ─▶ regionMap ─▶ onMap
+ *                  ask: status     every second    ┐
+ *                  ask: counters                   ├▶ snapshot ─▶ onChange
+ *                  ask: events                     ┘
+ *   request failed ─▶ connection 'failed', the last snapshot ─▶ open again, once a second
+ *
+ * All numbers on a screen are those of one snapshot. While the watch is frozen, snapshot and region
+ * map remain as they are, and events and samples are collected for the next snapshot.
+ *
+ * A running engine, a recording and a log on disk are sources that answer the same requests.
+ */
 import type { ControlAnswer, ControlRequest } from '../../control/protocol/messages.ts';
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { NO_IO, OUT_OF_SERVICE } from '../../control/protocol/mirror-status.ts';
