@@ -70,6 +70,8 @@ export class LegGuard {
   #mirror = '';
   #fence: LegFence | null = null;
   #problem: string | null = null;
+  /** `NODE.T` by owner, so that no request has to take the name of its owner apart. */
+  #members: ReadonlyMap<string, string> = new Map();
 
   constructor(client: EtcdClient, options: GuardOptions, host: LegGuardHost) {
     this.#client = client;
@@ -79,19 +81,17 @@ export class LegGuard {
 
   /** True if the owner may write now. */
   admits(owner: string): boolean {
-    const [mirror, node] = partsOf(owner);
-    return mirror === this.#mirror && this.#fence?.admits(node, performance.now()) === true;
+    return this.#fence?.admits(this.#members.get(owner) ?? '', performance.now()) === true;
   }
 
   admitsRead(owner: string): boolean {
-    const [mirror, node] = partsOf(owner);
-    return mirror === this.#mirror && this.#fence?.admitsRead(node, performance.now()) === true;
+    return this.#fence?.admitsRead(this.#members.get(owner) ?? '', performance.now()) === true;
   }
 
   /** Resolves when the owner is admitted, or after a while. */
   async whenKnown(owner: string): Promise<void> {
-    const [mirror] = partsOf(owner);
-    if (mirror === '') return;
+    const mirror = /^([^:]+:[^:]+):[^:]+$/.exec(owner)?.[1];
+    if (mirror === undefined) return;
     const end = performance.now() + KNOWN_MS_MAX;
     if (mirror !== this.#mirror && !(await this.#changeTo(mirror))) return;
     while (!this.admits(owner) && !this.#fence?.isSetBack && performance.now() < end) {
@@ -170,11 +170,8 @@ export class LegGuard {
   #run(): void {
     const fence = this.#fence;
     if (fence === null) return;
-    const isMember = (owner: string) => {
-      const [mirror, node] = partsOf(owner);
-      return mirror === this.#mirror && fence.members.has(node);
-    };
-    if (this.#host.cutOffOthers(isMember)) fence.cutOff();
+    this.#members = new Map([...fence.members].map((node) => [`${this.#mirror}:${node}`, node]));
+    if (this.#host.cutOffOthers((owner) => this.#members.has(owner))) fence.cutOff();
     const transaction = fence.take(performance.now());
     if (transaction === null) return;
     void this.#commit(this.#mirror, transaction, Infinity).then(
@@ -188,10 +185,4 @@ export class LegGuard {
       (error: unknown) => this.#fence === fence && this.#host.fail(error),
     );
   }
-}
-
-/** `MIRROR:UUID` and `NODE.T`; empty for clients that are not nodes. */
-function partsOf(owner: string): [string, string] {
-  const [, mirror = '', node = ''] = /^([^:]+:[^:]+):([^:]+)$/.exec(owner) ?? [];
-  return [mirror, node];
 }
