@@ -228,7 +228,7 @@ class ActiveMirror {
       case 'regions':
         return this.#regions(request.states);
       case 'map':
-        return this.#map.map(request.since);
+        return this.#map.map(request.since, this.#shared?.others.marked);
       case 'counters':
         return this.#map.counters();
       case 'events':
@@ -307,8 +307,9 @@ class ActiveMirror {
     return { ...facts, ...findUsers((await this.#shared?.others.read()) ?? [], region) };
   }
 
-  #regions(states: readonly string[] | null): ControlAnswer {
-    const runs = [...stateRuns(this.#files.table.view.states)];
+  async #regions(states: readonly string[] | null): Promise<ControlAnswer> {
+    await this.#shared?.others.read();
+    const runs = [...stateRuns(this.#map.states(this.#shared?.others.marked ?? null))];
     const regions = states === null ? runs : runs.filter(({ state }) => states.includes(state));
     const { sizeBytes, regionSizeBytes } = this.definition;
     return { regions, regionSizeBytes, sizeBytes };

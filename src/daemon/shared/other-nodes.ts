@@ -35,6 +35,8 @@ export interface OtherNodesHost {
 
 export class OtherNodes {
   readonly node: string;
+  /** The regions that other nodes had marked at the latest `read`. */
+  marked: readonly number[] = [];
   readonly #stored: StoredMirror;
   /** Of the latest requests, because etcd may process a transaction twice. */
   #answeredIds: readonly string[] = [];
@@ -86,7 +88,9 @@ export class OtherNodes {
       ({ log }) => log.nodes(),
       () => [],
     );
-    return await Promise.race([nodes, setTimeout(WAIT_MS_MAX, [], { ref: false })]);
+    const found = await Promise.race([nodes, setTimeout(WAIT_MS_MAX, [], { ref: false })]);
+    this.marked = found.flatMap(({ node, marks }) => (node === this.node ? [] : marks));
+    return found;
   }
 
   async close(): Promise<void> {

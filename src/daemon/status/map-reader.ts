@@ -14,10 +14,13 @@ import {
   TIMED,
 } from '../../control/protocol/engine-counters.ts';
 import type { ControlAnswer } from '../../control/protocol/messages.ts';
+import { REGION_STATES } from '../../engine/region/region-state.ts';
 import { legIndex } from '../../units.ts';
 import { ChangedValues } from './changed-values.ts';
 
 const REFRESH_MS = 40;
+const CLEAN = REGION_STATES.indexOf('clean');
+const DIRTY = REGION_STATES.indexOf('dirty');
 
 export class MapReader {
   readonly #view: EngineView;
@@ -25,6 +28,7 @@ export class MapReader {
   /** Created by the first request for the map, because they need 21 bytes per region. */
   #planes: Record<'states' | 'writes' | 'missing' | 'differing', ChangedValues> | null = null;
   #version = 1;
+  #merged: Uint8Array | null = null;
   #refreshedAt = -REFRESH_MS;
 
   constructor(view: EngineView, legCount: number) {
@@ -39,8 +43,22 @@ export class MapReader {
     return next;
   }
 
-  map(since: number): Extract<ControlAnswer, { map: unknown }> {
-    const { states, writes, missing, differing } = this.#view;
+  /** `marked`: the regions that other machines have marked; null unless the log is in etcd. */
+  states(marked: readonly number[] | null): Uint8Array {
+    const { states } = this.#view;
+    if (marked === null) return states;
+    this.#merged ??= new Uint8Array(states.length);
+    this.#merged.set(states);
+    for (const region of marked) if (states[region] === CLEAN) this.#merged[region] = DIRTY;
+    return this.#merged;
+  }
+
+  map(
+    since: number,
+    marked: readonly number[] | null = null,
+  ): Extract<ControlAnswer, { map: unknown }> {
+    const { writes, missing, differing } = this.#view;
+    const states = this.states(marked);
     this.#planes ??= {
       states: new ChangedValues(states, this.#version),
       // What was written before is not a change.

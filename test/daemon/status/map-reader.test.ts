@@ -52,3 +52,8 @@ test('carryOver keeps the counters, those of a leg also at another index', () =>
   expect([after.writes[1], after.differing[0]]).toEqual([5, 1]);
   expect([after.legs[0], after.legs[legLength]]).toEqual([0, 22]);
 });
+
+test('clean regions that other machines have marked are dirty', () => {
+  const reader = new MapReader(viewWith([0, 0, 2]), 2);
+  expect(reader.map(0, [1, 2]).map.states).toEqual([0, 1, 0, 1, 1, 1, 2, 1, 2]);
+});
