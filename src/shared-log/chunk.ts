@@ -96,6 +96,11 @@ export class Chunk {
     return this.#flagsOf(region) & ~TORN;
   }
 
+  /** The legs to which the region must be copied. `others`: all legs but the primary. */
+  outOfSync(region: RegionIndex, others: number): number {
+    return this.missing(region) | (this.isTorn(region) ? others : 0);
+  }
+
   /** True if regions are missing on `leg`. */
   lacks(leg: number): boolean {
     return this.#flags.some((flags) => (flags & (2 ** leg)) !== 0);

@@ -5,7 +5,16 @@ import { CHUNK_REGIONS, Chunk, parseRegions } from './chunk.ts';
 import type { StoredTable } from './log-view.ts';
 import type { StoredPrimary } from './node-session.ts';
 import type { Answer, Compare, KeyRange } from './transaction.ts';
-import { all, find, findAll, isUnchanged, key, ownerOfSession, partOf } from './transaction.ts';
+import {
+  all,
+  find,
+  findAll,
+  isComplete,
+  isUnchanged,
+  key,
+  ownerOfSession,
+  partOf,
+} from './transaction.ts';
 
 export const SUMMARY_KEYS: readonly KeyRange[] = [
   ...['table', 'primary'].map(key),
@@ -42,7 +51,7 @@ export class LogSummary {
 
   /** True if the leg has all acknowledged writes. */
   isComplete(leg: string): boolean {
-    return [`lacks/${leg}/`, `debt/${leg}/`].every((keys) => findAll(this.look, keys).length === 0);
+    return isComplete(leg).every((missing) => findAll(this.look, missing.key).length === 0);
   }
 
   /** Those that are alive come first, in the order of their activation. */
@@ -77,7 +86,7 @@ export class LogSummary {
       }
       const end = Math.min(first + CHUNK_REGIONS, regionCount);
       for (let region = first as RegionIndex; region < end; region = (region + 1) as RegionIndex) {
-        masks[region] = chunk.missing(region) | (chunk.isTorn(region) ? others : 0);
+        masks[region] = chunk.outOfSync(region, others);
       }
     }
     return masks;

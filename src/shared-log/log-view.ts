@@ -105,7 +105,7 @@ export class LogView {
   factOf(region: RegionIndex, primary: LegIndex, owner: string): RegionFact {
     const chunk = this.chunk(chunkOf(region));
     const others = without(allLegs(this.table.legs.length), maskOf(primary));
-    const outOfSync = (chunk.missing(region) | (chunk.isTorn(region) ? others : 0)) as LegMask;
+    const outOfSync = chunk.outOfSync(region, others) as LegMask;
     const claimer = chunk.claims.get(region);
     return { region, outOfSync, isClaimed: claimer !== undefined && claimer !== owner };
   }
