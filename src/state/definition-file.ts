@@ -48,6 +48,16 @@ export function findDefinition(paths: StatePaths, name: string): MirrorDefinitio
   return readJsonFile(definitionPath(paths, name), definitionReader(name));
 }
 
+/** Null also for an invalid definition; `mirrorctl list` reports it. */
+export function findValidDefinition(paths: StatePaths, name: string): MirrorDefinition | null {
+  try {
+    return findDefinition(paths, name);
+  } catch (error) {
+    if (error instanceof MirrorError) return null;
+    throw error;
+  }
+}
+
 /** Durable when it returns. The caller has locked the mirror. Throws STATE_WRITE_FAILED. */
 export function writeDefinition(paths: StatePaths, definition: MirrorDefinition): void {
   makeDirectory(paths.stateDir);

@@ -5,7 +5,7 @@
 
 import { MirrorError } from '../errors.ts';
 import { findOverlap, identityAt } from '../storage/open/device-identity.ts';
-import { findDefinition, listMirrors } from './definition-file.ts';
+import { findValidDefinition, listMirrors } from './definition-file.ts';
 import type { StatePaths } from './paths.ts';
 import type { MirrorDefinition } from './schema/definition.ts';
 
@@ -44,19 +44,9 @@ export function refuseLegsInUse(paths: StatePaths, definition: Devices): void {
 /** The legs and logs of all mirrors. */
 export function rangesInUse(paths: StatePaths): RangeInUse[] {
   return listMirrors(paths).flatMap((name) => {
-    const mirror = readValidDefinition(paths, name);
+    const mirror = findValidDefinition(paths, name);
     return mirror === null ? [] : usedRanges(mirror).map((range) => ({ mirror, ...range }));
   });
-}
-
-/** Null for an invalid definition; `mirrorctl list` reports it. */
-function readValidDefinition(paths: StatePaths, name: string): MirrorDefinition | null {
-  try {
-    return findDefinition(paths, name);
-  } catch (error) {
-    if (error instanceof MirrorError) return null;
-    throw error;
-  }
 }
 
 function usedRanges({ legs, log, sizeBytes }: Devices): UsedRange[] {

@@ -7,7 +7,7 @@ import type { ControlAnswer, ControlRequest } from '../../control/protocol/messa
 import type { MirrorStatus, ObservedStatus } from '../../control/protocol/mirror-status.ts';
 import { MirrorError } from '../../errors.ts';
 import { readAttachment } from '../../state/attachment-file.ts';
-import { listMirrors, readDefinition } from '../../state/definition-file.ts';
+import { findValidDefinition, listMirrors, readDefinition } from '../../state/definition-file.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -43,22 +43,13 @@ export async function askAll(
   request: ControlRequest,
 ): Promise<void> {
   await ask(paths, name, request, 'done');
-  const definition = findDefinition(paths, name);
+  // The daemon of this machine can be controlled without a definition.
+  const definition = findValidDefinition(paths, name);
   if (definition === null) return;
   // One of them may have answered already, so the request must be one that can be repeated.
   await withOtherMachines(paths, definition, async (others) => {
     for (const node of await others.findNodes()) await others.ask(node, request, ANSWER_MS_MAX);
   });
-}
-
-/** Null if it is damaged or missing; the daemon of this machine can be controlled without it. */
-function findDefinition(paths: StatePaths, name: string): MirrorDefinition | null {
-  try {
-    return readDefinition(paths, name);
-  } catch (error) {
-    if (error instanceof MirrorError) return null;
-    throw error;
-  }
 }
 
 type KeyOfUnion<Union> = Union extends unknown ? keyof Union : never;
