@@ -144,6 +144,7 @@ export class LegSet {
 
   /** The legs of `mask` whose letter is A. */
   withoutErrors(mask: LegMask): LegMask {
-    return WORST_FIRST.reduce((alive, fault) => without(alive, this.#faulty[fault]), mask);
+    const { read, write, sync, flush } = this.#faulty;
+    return without(mask, (read | write | sync | flush) as LegMask);
   }
 }

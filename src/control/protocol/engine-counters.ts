@@ -111,8 +111,20 @@ export function carryOver(
 }
 
 export function addTo(view: EngineView, counter: Counter, amount: number): void {
-  const place = PLACE_OF[counter];
-  view.counters[place] = (view.counters[place] ?? 0) + amount;
+  add(view.counters, PLACE_OF[counter], amount);
+}
+
+/** Faster than `addTo`, which looks its counter up by name. */
+export function addRequest({ counters }: EngineView, isRead: boolean, bytes: number): void {
+  add(counters, isRead ? PLACE_OF.reads : PLACE_OF.writes, 1);
+  add(counters, isRead ? PLACE_OF.readBytes : PLACE_OF.writeBytes, bytes);
+}
+
+/** Returns the count before. */
+function add(counts: Float64Array, place: number, amount: number): number {
+  const count = counts[place] ?? 0;
+  counts[place] = count + amount;
+  return count;
 }
 
 /** The only counter that can decrease. */
@@ -124,17 +136,14 @@ export function counterOf(view: EngineView, counter: Counter): number {
   return view.counters[PLACE_OF[counter]] ?? 0;
 }
 
-const HISTOGRAM_OF = Object.fromEntries(
-  TIMED.map((timed, place) => [timed, place * LATENCY_BUCKETS]),
-) as Readonly<Record<Timed, number>>;
+const histogramOf = (timed: Timed) => TIMED.indexOf(timed) * LATENCY_BUCKETS;
 
 export function addLatency(view: EngineView, timed: Timed, micros: number): void {
-  const place = HISTOGRAM_OF[timed] + latencyBucket(micros);
-  view.latencies[place] = (view.latencies[place] ?? 0) + 1;
+  add(view.latencies, histogramOf(timed) + latencyBucket(micros), 1);
 }
 
 export function latenciesOf(view: EngineView, timed: Timed): Float64Array {
-  const first = HISTOGRAM_OF[timed];
+  const first = histogramOf(timed);
   return view.latencies.subarray(first, first + LATENCY_BUCKETS);
 }
 
@@ -158,24 +167,16 @@ export function beginLegIo(
 ): boolean {
   const at = leg * LEG_LENGTH;
   const isRead = verb === 'read';
-  const count = at + (isRead ? LEG_PLACE.reads : LEG_PLACE.writes);
-  const amount = at + (isRead ? LEG_PLACE.readBytes : LEG_PLACE.writeBytes);
-  const inFlight = at + LEG_PLACE.inFlight;
-  const begun = legs[count] ?? 0;
-  legs[count] = begun + 1;
-  legs[amount] = (legs[amount] ?? 0) + bytes;
-  legs[inFlight] = (legs[inFlight] ?? 0) + 1;
-  return begun % TIMED_EVERY === 0;
+  add(legs, at + (isRead ? LEG_PLACE.readBytes : LEG_PLACE.writeBytes), bytes);
+  add(legs, at + LEG_PLACE.inFlight, 1);
+  return add(legs, at + (isRead ? LEG_PLACE.reads : LEG_PLACE.writes), 1) % TIMED_EVERY === 0;
 }
 
 /** `micros` is null if the latency was not measured. */
 export function endLegIo({ legs }: EngineView, leg: LegIndex, micros: number | null): void {
   const at = leg * LEG_LENGTH;
-  const inFlight = at + LEG_PLACE.inFlight;
-  legs[inFlight] = (legs[inFlight] ?? 0) - 1;
-  if (micros === null) return;
-  const bucket = at + LEG_COUNTERS.length + latencyBucket(micros);
-  legs[bucket] = (legs[bucket] ?? 0) + 1;
+  add(legs, at + LEG_PLACE.inFlight, -1);
+  if (micros !== null) add(legs, at + LEG_COUNTERS.length + latencyBucket(micros), 1);
 }
 
 export function legReading({ legs }: EngineView, leg: LegIndex) {

@@ -17,6 +17,7 @@ import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import {
   addLatency,
   addRegionWrite,
+  addRequest,
   addTo,
   beginLegIo,
   endLegIo,
@@ -406,8 +407,7 @@ export class EffectRunner implements NbdExport {
       addTo(view, 'flushes', 1);
       return;
     }
-    addTo(view, verb === 'read' ? 'reads' : 'writes', 1);
-    addTo(view, verb === 'read' ? 'readBytes' : 'writeBytes', length);
+    addRequest(view, verb === 'read', length);
     if (verb === 'read') return;
     const { geometry } = engine.state;
     const first = geometry.regionOf(byteOffset(offset));

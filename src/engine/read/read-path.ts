@@ -116,12 +116,14 @@ export class ReadPath {
         request.hasFailed = true;
         this.#endRange(request);
       } else {
-        const place = {
+        const range = {
+          request,
           offset: from,
           length: to - from,
           bufferOffset: bufferOffset + from - offset,
+          failedLegs,
         };
-        this.#readLeg({ request, ...place, failedLegs }, legs, this.#isAtRest(first, last));
+        this.#readLeg(range, legs, this.#isAtRest(first, last));
       }
       from = to;
     }

@@ -86,8 +86,9 @@ export class NativeMemory {
   readonly #calls: RingCalls;
   readonly #free: readonly NativeSlot[][] = Array.from({ length: CLASS_COUNT }, () => []);
   readonly #addresses = new Map<ArrayBufferLike, number>();
-  #lastMemory: ArrayBufferLike | null = null;
-  #lastAddress = 0;
+  /** All legs are written from the same view, and reading its `buffer` is slow. */
+  #lastView: Uint8Array | null = null;
+  #lastAddress: number | null = null;
 
   constructor(calls: RingCalls) {
     this.#calls = calls;
@@ -105,14 +106,12 @@ export class NativeMemory {
 
   /** The address of `bytes` if it is a view of a slot; else null. */
   addressOf(bytes: Uint8Array): number | null {
-    const { buffer, byteOffset } = bytes;
-    if (buffer !== this.#lastMemory) {
-      const address = this.#addresses.get(buffer);
-      if (address === undefined) return null;
-      this.#lastMemory = buffer;
-      this.#lastAddress = address;
+    if (bytes !== this.#lastView) {
+      const start = this.#addresses.get(bytes.buffer);
+      this.#lastView = bytes;
+      this.#lastAddress = start === undefined ? null : start + bytes.byteOffset;
     }
-    return this.#lastAddress + byteOffset;
+    return this.#lastAddress;
   }
 
   #map(shift: number, free: NativeSlot[]): void {
