@@ -84,11 +84,12 @@ function copyPayload(
   return { pieces: [copy], buffer };
 }
 
-const WINDOW_BYTES = 256 * 1024;
+/** More than twice the socket buffer of a client, so that few receives end at the window's end. */
+const WINDOW_BYTES = 512 * 1024;
 /** A longer payload gets a window of its own if it is incomplete. */
 const LARGE_PAYLOAD_BYTES = 128 * 1024;
 const SHORT_RECEIVE_BYTES = 2048;
-const WINDOWS_MAX = 6;
+const WINDOWS_MAX = 3;
 
 /** Memory that is reused when neither its connection nor a write uses it any more. */
 class Window implements ReleasableBuffer {
@@ -175,8 +176,10 @@ export class ReceiveWindow implements ReceiveBuffer {
   peek(bytes: number): DataView | null {
     if (this.length < bytes) return null;
     const from = this.#window.bytes;
-    for (let at = 0; at < bytes; at += 1) this.#header.setUint8(at, from[this.#start + at] ?? 0);
-    return this.#header;
+    const start = this.#start;
+    const header = this.#header;
+    for (let at = 0; at < bytes; at += 1) header.setUint8(at, from[start + at] ?? 0);
+    return header;
   }
 
   skip(bytes: number): number {

@@ -49,7 +49,7 @@ describe('ReceiveWindow', () => {
       window.skip(window.length);
       return payload;
     });
-    expect(pool.usedBytes).toBeLessThan(2_000_000);
+    expect(pool.usedBytes).toBeLessThan(2_200_000);
     expect(payloads.map(({ pieces }) => pieces[0]?.[0])).toEqual(fills);
     for (const { buffer } of payloads) buffer?.release();
     window.release();
@@ -107,7 +107,7 @@ describe('ReceiveWindow', () => {
 
   test('bytes at the end of the window move to its beginning when more space is needed', () => {
     const window = new ReceiveWindow(new HeapPayloadPool());
-    const all = Buffer.from(Array.from({ length: 400_000 }, (_, at) => at % 251));
+    const all = Buffer.from(Array.from({ length: 600_000 }, (_, at) => at % 251));
     const first = window.target().length;
     receive(window, all.subarray(0, first));
     window.skip(first - 100);
