@@ -104,6 +104,7 @@ class RingTransport implements Transport, Connection {
     if (this.#isPaused || this.#isEnding || this.#connection.isBusy) return;
     this.#target = this.#window.target();
     const { length } = this.#target;
+    if (this.#window.awaitsPayload) this.#loop.expectLongTransfer();
     this.#connection.receive(this.#addressOf(this.#target), length, this.#window.awaitsPayload);
   }
 

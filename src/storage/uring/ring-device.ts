@@ -186,7 +186,9 @@ export class RingDevice implements TransferDevice {
 
   #begin(verb: 'read' | 'write', range: Range, options: TransferOptions, done: Done): void {
     this.#limit.enter(() => this.#transfer().begin(verb, this.#fd, range, options, done));
-    if (options.onWorkerThread || this.ring.prepared >= SUBMIT_BATCH) this.ring.enter(0);
+    // A short write starts before this thread writes the last leg, a long one with the next receive.
+    const isUrgent = options.onWorkerThread && range.length < LONG_BYTES;
+    if (isUrgent || this.ring.prepared >= SUBMIT_BATCH) this.ring.enter(0);
   }
 
   #transfer(): Transfer {

@@ -81,6 +81,11 @@ export class RingLoop {
     this.#visitDue = true;
   }
 
+  /** The next waits are long, and polling would take the processor from the sender. */
+  expectLongTransfer(): void {
+    this.#busyPoll.pause(WAITS_PER_LONG_TRANSFER);
+  }
+
   /** Calls `work` after the current batch of completions, before the thread waits. */
   defer(work: () => void): void {
     this.#deferred.push(work);
@@ -122,7 +127,8 @@ export class RingLoop {
       this.#calls.yieldProcessor();
       ring.enter(0);
     }
-    if (performance.now() > until + PREEMPTED_MS) this.#busyPoll.preempted();
+    // On a busy machine, a thread that sleeps runs sooner than one that yields.
+    if (performance.now() > until + PREEMPTED_MS) this.#busyPoll.pause(SKIPPED_WAITS_IF_PREEMPTED);
     else this.#busyPoll.polled(ring.hasCompletions);
     return ring.hasCompletions;
   }
@@ -163,6 +169,8 @@ const SKIPPED_WAITS_MAX = 64;
 /** A poll that ends so much too late has yielded a time slice to another program. */
 const PREEMPTED_MS = 1;
 const SKIPPED_WAITS_IF_PREEMPTED = 256;
+/** For the payload, two legs and the next request. */
+const WAITS_PER_LONG_TRANSFER = 4;
 
 /**
  * Decides whether to poll for completions for up to `POLL_MS_MAX` before the thread sleeps.
@@ -195,9 +203,9 @@ export class BusyPoll {
     return false;
   }
 
-  /** Pauses polling: on a busy machine, a thread that sleeps runs sooner than one that yields. */
-  preempted(): void {
-    this.#skipsLeft = SKIPPED_WAITS_IF_PREEMPTED;
+  /** At least the next `waits` waits do not poll. */
+  pause(waits: number): void {
+    this.#skipsLeft = Math.max(this.#skipsLeft, waits);
   }
 
   /** Must be called after each poll that was not preempted. */

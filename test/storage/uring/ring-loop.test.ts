@@ -132,9 +132,10 @@ describe('BusyPoll', () => {
     expect(countPolls(busyPoll, 100, true)).toBe(100);
   });
 
-  test('pauses after a poll that was preempted', () => {
+  test('a short pause does not end a long one', () => {
     const busyPoll = new BusyPoll(2);
-    busyPoll.preempted();
+    busyPoll.pause(256);
+    busyPoll.pause(4);
     expect(countPolls(busyPoll, 300, true)).toBe(300 - 256);
   });
 
