@@ -163,6 +163,9 @@ export const command: Command = {
     const parent = findParent(statePathsFor(environment, flags), input.one('NAME'), 'activate');
     try {
       const request = requestFrom(environment, input, flags);
+      if (flags.has('standby')) {
+        environment.printError(`${request.name}: waiting until no other machine uses it\n`);
+      }
       if (flags.has('detach') && !flags.has('dry-run')) {
         return await detach(environment, request, flags);
       }
