@@ -3,6 +3,7 @@
  * happens next. The answer comes from the daemon, or from the files of an inactive mirror.
  */
 
+import { formatConnection } from '../../control/format-connection.ts';
 import type { LegConnection } from '../../control/protocol/mirror-status.ts';
 import { CLEAN_BITS_OFFSET } from '../../dirty-log/disk-format.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
@@ -19,7 +20,6 @@ import { MIRROR } from '../args/common-arguments.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
-import { formatConnection } from '../output/format-status.ts';
 import { twoColumns } from '../output/text-layout.ts';
 import { isEngineMissing, readCurrentDefinition } from '../status/daemon-connection.ts';
 import type { Explanation } from '../status/explain-region.ts';

@@ -15,10 +15,10 @@
  */
 
 import { formatClients } from '../../control/format-clients.ts';
+import { formatConnection } from '../../control/format-connection.ts';
 import { formatNodes } from '../../control/format-nodes.ts';
 import type {
   AttachedDevice,
-  LegConnection,
   LegStatus,
   MirrorStatus,
   ObservedStatus,
@@ -128,26 +128,6 @@ function legLines(legs: readonly LegStatus[]): string[] {
       ? `${'legs'.padStart(LABEL_WIDTH)}: ${line}`
       : `${' '.repeat(LABEL_WIDTH + 2)}${line}`,
   );
-}
-
-/** Follows the leg: `connected to host2:10809, 0.4 ms round trip, 2 reconnects`. */
-export function formatConnection({
-  server,
-  connected,
-  problem,
-  roundTripMs,
-  reconnects,
-  unanswered,
-  trusted,
-}: LegConnection): string {
-  return [
-    connected ? `connected to ${server}` : `not connected to ${server}`,
-    ...(problem === null ? [] : [problem]),
-    ...(roundTripMs === null ? [] : [`${roundTripMs.toFixed(1)} ms round trip`]),
-    `${reconnects === 0 ? 'no' : formatCount(reconnects)} reconnect${reconnects === 1 ? '' : 's'}`,
-    ...(unanswered === 0 ? [] : [`${formatCount(unanswered)} waiting for a reply`]),
-    ...(trusted ? [] : ['not served by mirrorctl: copies more after interruptions']),
-  ].join(', ');
 }
 
 function formatLog(status: MirrorStatus): string {

@@ -3,6 +3,7 @@
  * and a name with fields. The text may change, names and fields may not.
  */
 
+import { formatConnection } from '../../control/format-connection.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import type { MirrorEvent } from '../../engine/effect.ts';
 import type { MirrorError } from '../../errors.ts';
@@ -13,10 +14,10 @@ import { hasPassed } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { EngineEvent, EventFields, EventName } from '../../state/schema/event.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
-import type { LegIndex } from '../../units.ts';
 import type { DeactivationReport } from '../activate/active-mirror.ts';
 import { actionAfterFailure } from '../status/leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from '../status/log-problem.ts';
+import type { FromWorker } from '../worker/worker-messages.ts';
 
 /** An event without number and time, which the event log adds. */
 export type Notice = Omit<EngineEvent, 'number' | 'at'>;
@@ -205,12 +206,21 @@ export function stateFailedNotice({ message, hint, facts }: MirrorError): Notice
 export const STATE_WRITTEN = notice('state-written', 'good', 'state file: writable again');
 
 export function reconnectedNotice(
-  { leg, afterMs }: { readonly leg: LegIndex; readonly afterMs: number },
-  { legs }: MirrorDefinition,
+  { leg, afterMs, connection }: Extract<FromWorker, { kind: 'reconnected' }>,
+  { legs }: Pick<MirrorDefinition, 'legs'>,
 ): Notice {
   const { path = '' } = legs[leg] ?? {};
-  const text = `leg ${path}: connected again after ${(afterMs / 1000).toFixed(1)} s`;
-  return notice('leg-reconnected', 'plain', text, { leg, path, afterMs: Math.round(afterMs) });
+  const text = `leg ${path}: interrupted for ${(afterMs / 1000).toFixed(1)} s; ${formatConnection(connection)}`;
+  const { server, roundTripMs, reconnects, unanswered } = connection;
+  return notice('leg-reconnected', 'plain', text, {
+    leg,
+    path,
+    afterMs: Math.round(afterMs),
+    server,
+    ...(roundTripMs === null ? {} : { roundTripMs }),
+    reconnects,
+    unanswered,
+  });
 }
 
 type DefinitionChange = Exclude<MirrorChange, { change: 'reattachLog' }>;

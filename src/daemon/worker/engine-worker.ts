@@ -117,7 +117,8 @@ class EngineWorker {
         // All legs were flushed before the suspension.
         if (this.#phase !== 'suspended') this.#table.runner.handleLostCache(leg, isCertain);
       },
-      reconnected: (leg, afterMs) => this.#post({ kind: 'reconnected', leg, afterMs }),
+      reconnected: (leg, afterMs, connection) =>
+        this.#post({ kind: 'reconnected', leg, afterMs, connection }),
     });
     this.#context = {
       ...{ path: this.#path, faults: this.#faults, timed: this.#timed, readOnly },

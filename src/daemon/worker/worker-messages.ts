@@ -197,5 +197,10 @@ export type FromWorker =
   /** `failure`: symbolic errno of the error that caused the event. */
   | { readonly kind: 'event'; readonly event: MirrorEvent; readonly failure: string | null }
   /** The server of a remote leg is connected again after an interruption. */
-  | { readonly kind: 'reconnected'; readonly leg: LegIndex; readonly afterMs: number }
+  | {
+      readonly kind: 'reconnected';
+      readonly leg: LegIndex;
+      readonly afterMs: number;
+      readonly connection: LegConnection;
+    }
   | ({ readonly kind: 'stopped' } & StopReport);

@@ -28,7 +28,7 @@ interface RemoteLegsHost {
   /** Called before requests are repeated: the leg has lost writes, or may have (see `LegSession`). */
   cacheLost(leg: LegIndex, isCertain: boolean): void;
   /** Not called for a leg that was offline. */
-  reconnected(leg: LegIndex, afterMs: number): void;
+  reconnected(leg: LegIndex, afterMs: number, connection: RemoteLegStatus): void;
 }
 
 export class RemoteLegs {
@@ -88,7 +88,7 @@ export class RemoteLegs {
     const afterMs = elapsed - detachedSince;
     const isReported = afterMs >= REPORTED_MS_MIN && entry.leg.status.reconnects > 0;
     if (unfence !== null) unfence();
-    else if (index !== null && isReported) this.#host.reconnected(index, afterMs);
+    else if (index !== null && isReported) this.#host.reconnected(index, afterMs, entry.leg.status);
   }
 
   /** Null: a local leg. */
