@@ -5,7 +5,8 @@
  *   matrix      IOPS and CPU over NBD against qemu's quorum and a plain C mirror, legs in memory
  *   buffered    the same over legs on a disk
  *   direct      the same with direct I/O
- *   remote      the same with one leg behind qemu-nbd, over TCP on this machine
+ *   remote      the same with one leg over TCP on this machine: behind leg serve, and qemu-nbd for quorum
+ *   foreign     the same with qemu-nbd for all
  *   recovery    a whole recovery against dd, cp and nbdcopy
  *   direct-recovery   the same with direct I/O
  *   remote-recovery   the same to a leg behind qemu-nbd, against nbdcopy
@@ -54,6 +55,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
   buffered: () => benchMatrix('buffered', { rounds, seconds, legMib, parent: tmpdir() }),
   direct: () => benchMatrix('direct', { rounds, seconds, legMib, parent: tmpdir() }),
   remote: () => benchMatrix('remote', { rounds, seconds, legMib, parent: IN_MEMORY }),
+  foreign: () => benchMatrix('foreign', { rounds, seconds, legMib, parent: IN_MEMORY }),
   recovery: () => benchRecovery({ rounds, legMib: quick ? 512 : 4096, parents }),
   'direct-recovery': () =>
     benchDirectRecovery({ rounds, legMib: quick ? 512 : 2048, parents: [tmpdir()] }),

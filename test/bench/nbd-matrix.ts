@@ -12,8 +12,8 @@
  */
 import path from 'node:path';
 import { RANDOM_WRITES, runFio } from './fio.ts';
-import type { Peer } from './peers.ts';
-import { OURS, serveLeg, startPeers } from './peers.ts';
+import type { LegServer, Peer } from './peers.ts';
+import { OURS, serveLeg, serveOwnLeg, startPeers } from './peers.ts';
 import { cpuSeconds, inScratch, makeLeg, median, stopServer, table } from './scratch.ts';
 
 interface Cell {
@@ -48,6 +48,11 @@ const IN_MEMORY: readonly Cell[] = [
 export const MATRICES = {
   matrix: { title: 'legs in memory', direct: false, cells: IN_MEMORY },
   remote: {
+    title: 'legs in memory, one of them behind leg serve (mirrorctl) or qemu-nbd (quorum)',
+    direct: false,
+    cells: ONE_CONNECTION,
+  },
+  foreign: {
     title: 'legs in memory, one of them behind qemu-nbd',
     direct: false,
     cells: ONE_CONNECTION,
@@ -93,10 +98,17 @@ export async function benchMatrix(
   return inScratch(options.parent, async (directory) => {
     makeLeg(path.join(directory, 'a.img'), options.legMib, 1);
     makeLeg(path.join(directory, 'b.img'), options.legMib, 1);
-    const remote = which === 'remote' ? await serveLeg(path.join(directory, 'b.img')) : null;
+    const legServers: LegServer[] = [];
     let peers: Peer[] = [];
     try {
-      peers = await startPeers(directory, direct, remote);
+      if (which === 'remote' || which === 'foreign') {
+        legServers.push(await serveLeg(path.join(directory, 'b.img')));
+      }
+      if (which === 'remote') {
+        makeLeg(path.join(directory, 'c.img'), options.legMib, 1);
+        legServers.push(await serveOwnLeg(path.join(directory, 'c.img')));
+      }
+      peers = await startPeers(directory, direct, legServers);
       const runs = await runRounds(cells, peers, options);
       return report(
         title,
@@ -105,8 +117,7 @@ export async function benchMatrix(
         runs,
       );
     } finally {
-      for (const { server } of peers) await stopServer(server);
-      if (remote !== null) await stopServer(remote.server);
+      for (const { server } of [...peers, ...legServers]) await stopServer(server);
     }
   });
 }

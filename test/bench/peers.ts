@@ -25,12 +25,29 @@ export interface LegServer {
   readonly server: ChildProcess;
 }
 
-/** Serves `file` with qemu-nbd over TCP on the loopback interface, to any number of clients. */
-export async function serveLeg(file: string): Promise<LegServer> {
+async function findFreePort(): Promise<number> {
   const probe = createServer().listen(0, '127.0.0.1');
   await once(probe, 'listening');
   const { port } = probe.address() as AddressInfo;
   await once(probe.close(), 'close');
+  return port;
+}
+
+/** Serves `file` with `mirrorctl leg serve` over TCP on the loopback interface. */
+export async function serveOwnLeg(file: string): Promise<LegServer> {
+  const port = await findFreePort();
+  // Created after the port was opened.
+  const socket = `${file}.sock`;
+  const command = [
+    ...[MIRRORCTL, 'leg', 'serve', file, '--name', 'leg', '--state-dir', `${file}.state`],
+    ...['--listen', `tcp:127.0.0.1:${port}`, '--listen', `unix:${socket}`],
+  ];
+  return { port, uri: `nbd://127.0.0.1:${port}/leg`, server: await startServer(command, socket) };
+}
+
+/** Serves `file` with qemu-nbd over TCP on the loopback interface, to any number of clients. */
+export async function serveLeg(file: string): Promise<LegServer> {
+  const port = await findFreePort();
   const pidFile = `${file}.pid`;
   const command = [
     ...['qemu-nbd', '--format=raw', '--persistent', '--shared=0', `--pid-file=${pidFile}`],
@@ -40,13 +57,13 @@ export async function serveLeg(file: string): Promise<LegServer> {
 }
 
 /**
- * The legs are `a.img` and `b.img` in `directory`; `direct` bypasses the page cache. `remote` serves
- * `b.img`; null: both legs are local.
+ * The legs are `a.img` and `b.img` in `directory`; `direct` bypasses the page cache. If the second
+ * leg is remote, `remote` serves it; to mirrorctl `own` does, if that is given.
  */
 export async function startPeers(
   directory: string,
   direct: boolean,
-  remote: LegServer | null,
+  [remote, own = remote]: readonly LegServer[],
 ): Promise<Peer[]> {
   const leg = (name: string) => path.join(directory, name);
   const peers: Peer[] = [];
@@ -58,7 +75,7 @@ export async function startPeers(
   const second = remote ?? leg('b.img');
   const aioModes = direct ? ['native', 'io_uring'] : ['threads', 'io_uring'];
   const state = leg('state');
-  mirrorctl(state, 'create', 'm', leg('a.img'), remote?.uri ?? leg('b.img'), '--nosync', '--yes');
+  mirrorctl(state, 'create', 'm', leg('a.img'), own?.uri ?? leg('b.img'), '--nosync', '--yes');
   await start(OURS, 'm', (socket) => [
     ...[MIRRORCTL, 'activate', 'm', '--state-dir', state, '--listen', `unix:${socket}`],
     ...(direct ? ['--direct'] : []),
@@ -70,7 +87,7 @@ export async function startPeers(
       );
     }
   } else console.log('not measured: qemu quorum (qemu-storage-daemon is not installed)');
-  if (direct || remote !== null) return peers; // the C mirror supports neither
+  if (direct || remote !== undefined) return peers; // the C mirror supports neither
   if (has('nbdkit') && buildPlainMirror(leg('plain-mirror.so'))) {
     await start('plain C', '', (socket) => [
       ...['nbdkit', '-f', '-U', socket, leg('plain-mirror.so')],
