@@ -105,12 +105,16 @@ export class LegGuard {
     const read = { ...NOTHING, reads: [key('table')] };
     this.#problem = null;
     const answer = await this.#commit(mirror, read, KNOWN_MS_MAX / 2).catch((error: Error) => {
-      this.#problem = error.message;
+      this.#problem = `the server cannot use etcd: ${error.message}`;
     });
     const [entry] = answer?.entries ?? [];
     if (entry === undefined) return false;
     const table: StoredTable = JSON.parse(entry.value);
-    if (mirrorOf(table) !== mirror || !table.legs.includes(this.#options.leg)) return false;
+    if (mirrorOf(table) !== mirror) return false;
+    if (!table.legs.includes(this.#options.leg)) {
+      this.#problem = 'it has another file, or its data was changed by others';
+      return false;
+    }
     if (mirror === this.#mirror) return true;
     this.#mirror = mirror;
     this.#fence = this.#createFence();
@@ -146,7 +150,7 @@ export class LegGuard {
       const { revision, primary } = this.seen ?? {};
       return `etcd was set back: this leg has seen revision ${revision} with the primary ${primary}`;
     }
-    if (this.#problem !== null) return `the server cannot use etcd: ${this.#problem}`;
+    if (this.#problem !== null) return this.#problem;
     return `${owner} has no session for a mirror with this leg, or etcd does not answer the server`;
   }
 

@@ -33,7 +33,7 @@ export interface ServedLeg {
    * killed, or the leg is a disk.
    */
   readonly stamp: string | null;
-  /** The latest known revision of the log; an older one there means that changes were lost. */
+  /** The latest revision recorded in the log for `id`; an older one there means lost changes. */
   readonly seen?: { readonly mirror: string; readonly revision: number; readonly primary: string };
   /** The last client that could write to the leg. */
   readonly owner: string | null;

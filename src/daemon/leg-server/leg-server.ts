@@ -88,7 +88,8 @@ export class LegServer {
     const changeOwner = (owner: string) => {
       // With a shared log, the log knows what earlier owners have not flushed.
       if (this.#guard !== null || owner === this.#state.owner) return;
-      this.#state = { ...this.#state, id: randomUUID() };
+      const { seen: _, ...rest } = this.#state;
+      this.#state = { ...rest, id: randomUUID() };
       this.#beginLife(owner);
     };
     this.#exports = new LegExports(data, labels, changeOwner);
@@ -198,7 +199,7 @@ function nextState(
     !isOtherStamp(known.stamp, legStamp(stat));
   const { id, owner } = isSame ? known : { id: randomUUID(), owner: null };
   const life = isSame && known.bootId === bootId ? known.life : randomUUID();
-  const seen = known?.seen === undefined ? {} : { seen: known.seen };
+  const seen = isSame && known.seen !== undefined ? { seen: known.seen } : {};
   const rest = { stamp: null, owner, bootId, identity, sizeBytes, reservesLabel };
   return { schema: 1, id, ...seen, life, ...rest };
 }
