@@ -39,7 +39,7 @@ export const command: Command = {
   losesData: true,
   examples: [{ words: 'mirrorctl remove m0', does: 'remove m0, but not its legs' }],
   notes: [
-    'The mirror must be inactive. A log that existed before `create` is never deleted. If the legs differ, the command asks for confirmation, because only the log and the state file say which leg is current.',
+    'The mirror must be inactive. A log that existed before `create` is never deleted. A log in etcd is deleted for all machines, unless --keep-log is given. If the legs differ, the command asks for confirmation, because only the log and the state file say which leg is current.',
   ],
 
   async run(environment, input, flags) {
@@ -51,22 +51,31 @@ export const command: Command = {
     const lock = lockMirror(paths, definition.name, 'change');
     try {
       refuseAttached(paths, definition.name);
-      const loss = lossOf(await offlineFacts(paths, definition));
+      const facts = await offlineFacts(paths, definition);
+      const uri = etcdUriOf(definition);
+      const removesShared = uri !== null && !flags.has('keep-log') && isInEtcd(facts);
+      const loss = uri === null || removesShared ? lossOf(facts) : null;
       if (!dryRun) {
         await confirmLoss(environment, flags, loss);
-        const uri = etcdUriOf(definition);
         if (uri === null) eraseLabels(definition);
-        else if (!flags.has('keep-log')) await removeShared(definition);
+        if (removesShared) await removeShared(definition);
         for (const file of files) removeFile(file);
       }
       const kept = keptFiles(definition, files);
-      print(environment, flags, { mirror: definition.name, removed: files, kept, loss, dryRun });
+      const removed = removesShared ? [`the log in ${uri}, for all machines`, ...files] : files;
+      print(environment, flags, { mirror: definition.name, removed, kept, loss, dryRun });
       return EXIT.ok;
     } finally {
       lock.release();
     }
   },
 };
+
+/** False if another machine has removed the mirror. Throws the other errors of etcd. */
+function isInEtcd({ plan }: OfflineFacts): boolean {
+  if (plan.ok || ['MIRROR_UNKNOWN', 'CLUSTER_FOREIGN'].includes(plan.error.code)) return plan.ok;
+  throw plan.error;
+}
 
 /** Other machines cannot use the mirror any more. */
 async function removeShared(definition: MirrorDefinition): Promise<void> {
@@ -120,7 +129,7 @@ function keptFiles({ legs, log }: MirrorDefinition, removed: readonly string[]):
 /** Null if the mirror was never active or its legs are equal. */
 function lossOf(facts: OfflineFacts): string | null {
   const { definition, stateFile } = facts;
-  if (stateFile.ok && stateFile.value === null) return null;
+  if (definition.log.type !== 'etcd' && stateFile.ok && stateFile.value === null) return null;
   const status = offlineStatus(facts);
   const { inSyncRegions, regionCount } = status;
   if (inSyncRegions === regionCount) return null;
