@@ -309,7 +309,10 @@ function planLog(
   const plan = planWith(intent);
   const isNew = stateFile === null && ['core', 'empty', 'init', 'nosync'].includes(plan.basis);
   const isEmpty = isNew && found.every((leg) => leg?.isEmpty);
-  return isEmpty ? { ...planWith('nosync'), basis: 'no-data' } : plan;
+  if (isEmpty) return { ...planWith('nosync'), basis: 'no-data' };
+  return plan.basis === 'core' && definition.log.type === 'etcd'
+    ? { ...plan, basis: 'empty' }
+    : plan;
 }
 
 function estimateCopy(
