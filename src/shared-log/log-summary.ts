@@ -72,7 +72,7 @@ export class LogSummary {
     }));
   }
 
-  /** For each region: the legs to which it must be copied. */
+  /** For each region: the legs to which it must be copied if all sessions end now. */
   outOfSync(): Uint16Array {
     const { legs, regionCount } = this.table;
     const others = 2 ** legs.length - 1 - 2 ** legs.indexOf(this.primary);
@@ -88,6 +88,9 @@ export class LogSummary {
       for (let region = first as RegionIndex; region < end; region = (region + 1) as RegionIndex) {
         masks[region] = chunk.outOfSync(region, others);
       }
+    }
+    for (const { marks, claims } of this.nodes()) {
+      for (const region of [...marks, ...claims]) masks[region] = (masks[region] ?? 0) | others;
     }
     return masks;
   }

@@ -169,6 +169,59 @@ test('a leg that was taken offline receives only the regions written meanwhile',
   expect(areEqual(a, b)).toBe(true);
 });
 
+test('a machine reports the writes of another one that an offline leg has missed', async () => {
+  const { a, first, second } = await createMirror();
+  await first.do('leg', 'fail', 'm', '0');
+  for (const machine of [first, second]) await machine.activate('--shared');
+  const load = new CrossedLoad([await second.connect(), await second.connect()]);
+  await load.round();
+  expect(await first.status()).toMatchObject({
+    inSyncRegions: SIZE / REGION - HOT_REGIONS.length,
+    legs: [{ outOfSyncRegions: HOT_REGIONS.length }, { outOfSyncRegions: 0 }],
+  });
+  expect(await first.do('why', 'm', '1')).toContain(`out of sync: ${a.uri}`);
+  expect(await first.do('leg', 'clear', 'm', '0', '--dry-run')).toContain('4 of 64 regions');
+  await load.end();
+});
+
+test('a log is removed only with consent if it alone says which leg is current', async () => {
+  const { b, first, second } = await createMirror();
+  await first.do('leg', 'fail', 'm', '0');
+  await first.activate();
+  const client = await first.connect();
+  await client.write(0, Buffer.alloc(BLOCK, 1));
+  client.close();
+  await first.do('deactivate', 'm', '--yes');
+  expect((await second.run('remove', 'm')).stderr).toContain(`that ${b.uri} is current`);
+  expect(await second.do('remove', 'm', '--yes')).toContain(`removed the log in ${uri}`);
+  expect((await first.run('remove', 'm')).exitCode).toBe(0);
+});
+
+test('a leg that was overwritten while it was not served is copied after `leg clear`', async () => {
+  const { a, b, first, load } = await shareMirror('--io-timeout', '3');
+  await load.end();
+  await b.kill('SIGTERM');
+  writeFileSync(b.file, Buffer.alloc(SIZE, 1));
+  await b.start();
+  await expect
+    .poll(() => first.do('status', 'm'), WAIT_LIMIT)
+    .toMatch(/offline: .*changed by others/);
+  await first.do('leg', 'clear', 'm', '1', '--yes');
+  await first.inSync();
+  expect(areEqual(a, b)).toBe(true);
+});
+
+test('an event reports that requests wait for the only complete leg', async () => {
+  const { a, first } = await createMirror();
+  await first.do('leg', 'fail', 'm', '1');
+  await first.activate('--shared', '--io-timeout', '3');
+  await a.kill();
+  await expect.poll(() => first.do('events', 'm'), WAIT_LIMIT).toContain('requests wait');
+  expect((await first.status()).legs[0]?.state).toBe('out');
+  await a.start();
+  await expect.poll(() => first.do('events', 'm'), WAIT_LIMIT).toContain('requests continue');
+});
+
 test('a request that fails on all legs is the only one to fail', async () => {
   const { first } = await createMirror();
   await first.activate('--shared', '--inject', '0:read:eio@1M+4k', '--inject', '1:read:eio@1M+4k');

@@ -79,6 +79,8 @@ function sinceActive(facts: RegionFacts, status: MirrorStatus): string | null {
     const who = pathsOf(status, lost.legs);
     return `${lost.at}, when ${who} missed a write${lost.because === null ? '' : `: ${lost.because}`}`;
   }
+  // With a log in etcd, it may have been a write of another machine.
+  if (missing.length > 0 && status.nodes.length > 0) return null;
   if (missing.length > 0) return `the activation at ${activatedAt}: ${facts.activationReason}`;
   if (state !== 'dirty') return null;
   if (writesInFlight > 0) return 'now: a write is in flight';

@@ -59,8 +59,6 @@ export class OtherMachines {
     const { log, definition } = await this.#stored.read();
     const nodes = log.nodes();
     const copied = log.outOfSync();
-    for (const region of nodes.flatMap(({ marks, claims }) => [...marks, ...claims]))
-      copied[region] = 1;
     const primary = legIndex(log.table.legs.indexOf(log.primary));
     const plan = planShared(definition, primary, copied.filter((legs) => legs !== 0).length);
     return { definition, copied, plan, nodes: reportNodes(nodes, this.#local) };

@@ -26,6 +26,7 @@ import { stateRuns } from '../../engine/region/region-state.ts';
 import { MirrorError } from '../../errors.ts';
 import { InvariantBroken, invariant } from '../../invariant.ts';
 import { quoted } from '../../printable.ts';
+import type { NodeSummary } from '../../shared-log/log-summary.ts';
 import type { EndReason } from '../../shared-log/node-session.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import type { LegSyncState } from '../../state/schema/change-definition.ts';
@@ -51,7 +52,7 @@ import type { ReloadHost } from '../reload/reload.ts';
 import { Reload } from '../reload/reload.ts';
 import type { OtherNodesHost } from '../shared/other-nodes.ts';
 import { SharedReload } from '../shared/shared-reload.ts';
-import { findUsers } from '../shared/shared-report.ts';
+import { withMissedWrites, withUsers } from '../shared/shared-report.ts';
 import type { SharedSession } from '../shared/shared-session.ts';
 import { HistoryWriter } from '../status/history-writer.ts';
 import { MapReader } from '../status/map-reader.ts';
@@ -188,10 +189,10 @@ class ActiveMirror {
     const reload = this.#reload;
     return reload instanceof Reload
       ? this.#localStatus()
-      : reload.status(() => this.#localStatus());
+      : reload.status((nodes) => this.#localStatus(nodes));
   }
 
-  async #localStatus(): Promise<MirrorStatus> {
+  async #localStatus(nodes: readonly NodeSummary[] = []): Promise<MirrorStatus> {
     const hadFailed = this.#files.writeError !== null;
     this.#files.retryWrite();
     this.#reportWriteError(hadFailed);
@@ -214,7 +215,7 @@ class ActiveMirror {
         view,
         check: this.#check.reportAt(snapshot),
       },
-      { ...snapshot, recovery: { ...recovery, paused } },
+      { ...withMissedWrites(snapshot, view.missing, nodes), recovery: { ...recovery, paused } },
     );
   }
 
@@ -304,7 +305,7 @@ class ActiveMirror {
       regionBytes: definition.regionSizeBytes,
       nowMs: Date.now(),
     });
-    return { ...facts, ...findUsers((await this.#shared?.others.read()) ?? [], region) };
+    return withUsers(facts, (await this.#shared?.others.read()) ?? [], region);
   }
 
   async #regions(states: readonly string[] | null): Promise<ControlAnswer> {

@@ -9,8 +9,10 @@ import { setTimeout } from 'node:timers/promises';
 import type { ChangePlan } from '../../control/protocol/change-plan.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { MirrorError } from '../../errors.ts';
+import type { NodeSummary } from '../../shared-log/log-summary.ts';
 import type { EndReason } from '../../shared-log/node-session.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
+import type { Notice } from '../events/event-text.ts';
 import { notice } from '../events/event-text.ts';
 import { createNextTable, loadOf } from '../reload/next-table.ts';
 import type { ChangeRequest } from '../reload/plan-change.ts';
@@ -44,11 +46,15 @@ export class SharedReload {
     );
   }
 
-  async status(readLocal: () => Promise<MirrorStatus>): Promise<MirrorStatus> {
+  async status(
+    readLocal: (nodes: readonly NodeSummary[]) => Promise<MirrorStatus>,
+  ): Promise<MirrorStatus> {
     await Promise.race([this.#rejoining, setTimeout(STATUS_WAIT_MS, null, { ref: false })]);
     const wasRejoining = this.#rejoining !== null;
-    const status = await readLocal();
-    return await withNodes(status, this.#session, wasRejoining || this.#rejoining !== null);
+    const { client, others } = this.#session;
+    const nodes = client.port.problem === null ? await others.read() : [];
+    const status = await readLocal(nodes);
+    return withNodes(status, nodes, this.#session, wasRejoining || this.#rejoining !== null);
   }
 
   async change({ change }: ChangeRequest, dryRun: boolean): Promise<ChangePlan> {
@@ -72,6 +78,11 @@ export class SharedReload {
     this.#rejoining = promise;
     const host = this.#host;
     const previous = this.#session.table;
+    const endings: Notice[] = [];
+    this.#session.onObstacle = (message, leg) => {
+      host.report(notice('leg-out', 'bad', `${message}; requests wait`, leg));
+      endings.push(notice('leg-in', 'good', 'a leg with all data answers; requests continue', leg));
+    };
     const joined = await this.#session.rejoin(reason);
     const { definition, devices, missing, session } = joined;
     const before = host.files.table;
@@ -79,7 +90,7 @@ export class SharedReload {
     host.files.table = next;
     await host.load({ ...loadOf(before, { ...next, missing }), session });
     closeDevices(before.devices);
-    for (const what of rejoinNotices(previous, joined)) host.report(what);
+    for (const what of [...endings, ...rejoinNotices(previous, joined)]) host.report(what);
     host.serve();
     this.#rejoining = null;
     resolve();

@@ -6,6 +6,7 @@ import type { NodeSummary } from '../../shared-log/log-summary.ts';
 import type { RegionIndex } from '../../units.ts';
 import type { Notice } from '../events/event-text.ts';
 import { notice } from '../events/event-text.ts';
+import type { EngineSnapshot } from '../worker/worker-messages.ts';
 import { hostOf } from './node-name.ts';
 import type { SharedSession, SharedTable } from './shared-session.ts';
 
@@ -18,24 +19,49 @@ export function reportNodes(nodes: readonly NodeSummary[], local: string): NodeS
 }
 
 /** `isRejoining`: `status` is that of an engine whose session has ended. */
-export async function withNodes(
+export function withNodes(
   status: MirrorStatus,
+  all: readonly NodeSummary[],
   { others, obstacle, client }: SharedSession,
   isRejoining: boolean,
-): Promise<MirrorStatus> {
+): MirrorStatus {
   const { problem } = client.port;
-  const all = problem === null ? await others.read() : [];
   const nodes = reportNodes(all, others.node);
   const waiting = problem ?? obstacle ?? (isRejoining ? REJOINING : null);
   if (waiting === null) return { ...withMarks(status, all), nodes };
+  const { path } = obstacle?.facts ?? {};
+  const legs = status.legs.map((leg) => (leg.path === path ? { ...leg, ...AWAITED_LEG } : leg));
   return {
-    ...{ ...status, nodes, inSyncRegions: null },
+    ...{ ...status, legs, nodes, inSyncRegions: null },
     health: waiting === REJOINING ? 'unknown' : 'failed',
     attention: { status: `${waiting.message}; requests wait meanwhile`, action: waiting.hint },
   };
 }
 
+const AWAITED_LEG = { state: 'out', letter: 'D', cause: 'is offline' } as const;
+
 /** The engine learns that a leg has missed a write of another node only when that node clears it. */
+function findIndebtedRegions(nodes: readonly NodeSummary[]): Set<number> {
+  return new Set(nodes.flatMap(({ hasDebts, marks }) => (hasDebts ? marks : [])));
+}
+
+/** Counts those regions as out of sync on offline legs. `missing`: what the engine knows. */
+export function withMissedWrites(
+  snapshot: EngineSnapshot,
+  missing: Uint16Array,
+  nodes: readonly NodeSummary[],
+): EngineSnapshot {
+  if (!snapshot.legs.some(({ isOffline }) => isOffline)) return snapshot;
+  const known = [...findIndebtedRegions(nodes)].map((region) => missing[region] ?? 0);
+  const legs = snapshot.legs.map((leg, index) => {
+    const missed = known.filter((mask) => leg.isOffline && (mask & (2 ** index)) === 0);
+    return { ...leg, missedRegions: leg.missedRegions + missed.length };
+  });
+  const missed = known.filter((mask) => mask === 0);
+  return { ...snapshot, legs, inSyncRegions: Math.max(0, snapshot.inSyncRegions - missed.length) };
+}
+
+/** A leg that is online here may have missed writes of another node, too. */
 function withMarks(status: MirrorStatus, nodes: readonly NodeSummary[]): MirrorStatus {
   const countMarks = (some: readonly NodeSummary[]) =>
     new Set(some.flatMap(({ marks }) => marks)).size;
@@ -60,15 +86,25 @@ const REJOINING: Pick<MirrorError, 'message' | 'hint'> = {
   hint: '',
 };
 
-export function findUsers(
+export function withUsers(
+  facts: RegionFacts,
   nodes: readonly NodeSummary[],
   region: number,
-): Pick<RegionFacts, 'markedBy' | 'claimedBy'> {
+): RegionFacts {
   const hostsWith = (list: 'marks' | 'claims') =>
     nodes
       .filter((one) => one[list].includes(region as RegionIndex))
       .map(({ node }) => hostOf(node));
-  return { markedBy: hostsWith('marks'), claimedBy: hostsWith('claims') };
+  const markedBy = hostsWith('marks');
+  const offline = findIndebtedRegions(nodes).has(region) ? facts.outOfService : [];
+  const missed = facts.holders.filter((leg) => offline.includes(leg));
+  return {
+    ...{ ...facts, markedBy, claimedBy: hostsWith('claims') },
+    logClean: facts.logClean && markedBy.length === 0,
+    state: missed.length > 0 ? 'nosync' : facts.state,
+    holders: facts.holders.filter((leg) => !missed.includes(leg)),
+    missing: [...facts.missing, ...missed],
+  };
 }
 
 export function problemNotice(problem: Pick<MirrorError, 'message'> | null): Notice {

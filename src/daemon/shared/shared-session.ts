@@ -24,6 +24,7 @@ import { writeDefinition } from '../../state/definition-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
+import type { EventFields } from '../../state/schema/event.ts';
 import type { AvailableDevices } from '../activate/open-devices.ts';
 import { hostOf, nodeName } from './node-name.ts';
 import { OtherNodes } from './other-nodes.ts';
@@ -50,6 +51,8 @@ export class SharedSession {
   table!: SharedTable;
   /** Why the next table cannot be used yet: the error of its primary. */
   obstacle: MirrorError | null = null;
+  /** Called when the first `obstacle` of a new session appears. */
+  onObstacle: (message: string, leg: EventFields) => void = () => {};
   /** False: `obstacle` is thrown instead. */
   #waitsForPrimary: boolean;
   readonly #paths: StatePaths;
@@ -179,23 +182,27 @@ export class SharedSession {
       if (!(await load())) return null;
       const { contents } = client;
       const error = missing.get(contents.primary);
-      this.obstacle = error === undefined ? null : this.#primaryError(error);
-      if (this.obstacle === null) {
+      if (error === undefined) {
+        this.obstacle = null;
         const devices = devicesOf(definition, stored, owner);
         const session = { options, snapshot: contents.snapshot };
         return { stored, definition, contents, session, devices, missing };
       }
-      if (!this.#waitsForPrimary) {
-        const { code, message, facts, hint } = this.obstacle;
-        throw new MirrorError(code, `${this.#name} is not active now: ${message}`, facts, hint);
-      }
-      await setTimeout(POLL_MS);
+      const path = definition.legs[contents.primary]?.path ?? '';
+      await this.#awaitPrimary(error, { leg: contents.primary, path });
     }
   }
 
-  #primaryError({ code, message, facts }: MirrorError): MirrorError {
+  /** Waits before the next attempt, or throws if this node does not wait. */
+  async #awaitPrimary({ code, message: cause }: MirrorError, leg: EventFields): Promise<void> {
+    const message = `${cause}; no other usable leg has all data`;
     const hint = `bring it back; if it is lost, continue with older data: deactivate on all machines, then mirrorctl activate ${this.#name} --source LEG`;
-    return new MirrorError(code, `${message}; no other usable leg has all data`, facts, hint);
+    if (!this.#waitsForPrimary) {
+      throw new MirrorError(code, `${this.#name} is not active now: ${message}`, leg, hint);
+    }
+    if (this.obstacle === null) this.onObstacle(message, leg);
+    this.obstacle = new MirrorError(code, message, leg, hint);
+    await setTimeout(POLL_MS);
   }
 
   #activeError(node: string | null): MirrorError {
