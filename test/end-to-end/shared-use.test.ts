@@ -132,8 +132,9 @@ test('the primary fails and returns, and regions that both machines write are re
 });
 
 test('the primary is replaced and the mirror grows while both machines write', async () => {
-  const { b, first, second, observer, load } = await shareMirror();
+  // First, so that it is still served when the mirror is deactivated after the test.
   const c = await serveLeg('c');
+  const { b, first, second, observer, load } = await shareMirror();
   await observer.do('leg', 'replace', 'm', '0', c.uri);
   const legsOf = async (machine: ScratchMirror) =>
     (await machine.status()).legs.map((leg) => leg.path);
