@@ -194,7 +194,7 @@ test('a log is removed only with consent if it alone says which leg is current',
   client.close();
   await first.do('deactivate', 'm', '--yes');
   expect((await second.run('remove', 'm')).stderr).toContain(`that ${b.uri} is current`);
-  expect(await second.do('remove', 'm', '--yes')).toContain(`removed the log in ${uri}`);
+  expect(await second.do('remove', 'm', '--yes')).toContain(`removed ${uri}`);
   expect((await first.run('remove', 'm')).exitCode).toBe(0);
 });
 

@@ -62,7 +62,7 @@ export const command: Command = {
         for (const file of files) removeFile(file);
       }
       const kept = keptFiles(definition, files);
-      const removed = removesShared ? [`the log in ${uri}, for all machines`, ...files] : files;
+      const removed = removesShared ? [uri, ...files] : files;
       print(environment, flags, { mirror: definition.name, removed, kept, loss, dryRun });
       return EXIT.ok;
     } finally {

@@ -210,7 +210,7 @@ export function reconnectedNotice(
   { legs }: Pick<MirrorDefinition, 'legs'>,
 ): Notice {
   const { path = '' } = legs[leg] ?? {};
-  const text = `leg ${path}: interrupted for ${(afterMs / 1000).toFixed(1)} s; ${formatConnection(connection)}`;
+  const text = `leg ${path}: back after ${(afterMs / 1000).toFixed(1)} s; ${formatConnection(connection)}`;
   const { server, roundTripMs, reconnects, unanswered } = connection;
   return notice('leg-reconnected', 'plain', text, {
     leg,

@@ -10,7 +10,7 @@ test('the event of a reconnect names server, round-trip time, reconnects and que
     { legs: [{ path: 'nbd://host2/b', offsetBytes: byteCount(0) }] },
   );
   expect(notice.text).toBe(
-    'leg nbd://host2/b: interrupted for 3.2 s; connected to host2:10809, 0.4 ms round trip, 2 reconnects, 7 waiting for a reply',
+    'leg nbd://host2/b: back after 3.2 s; connected to host2:10809, 0.4 ms round trip, 2 reconnects, 7 waiting for a reply',
   );
   expect(notice.fields).toMatchObject(counts);
 });
