@@ -5,10 +5,8 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import { execFileSync } from 'node:child_process';
-import { once } from 'node:events';
-import type { AddressInfo } from 'node:net';
-import { createServer } from 'node:net';
 import path from 'node:path';
+import { freePorts } from '../cluster/free-ports.ts';
 import { has, MIRRORCTL, mirrorctl, startServer } from './scratch.ts';
 
 export interface Peer {
@@ -25,17 +23,9 @@ export interface LegServer {
   readonly server: ChildProcess;
 }
 
-async function findFreePort(): Promise<number> {
-  const probe = createServer().listen(0, '127.0.0.1');
-  await once(probe, 'listening');
-  const { port } = probe.address() as AddressInfo;
-  await once(probe.close(), 'close');
-  return port;
-}
-
 /** Serves `file` with `mirrorctl leg serve` over TCP on the loopback interface. */
 export async function serveOwnLeg(file: string): Promise<LegServer> {
-  const port = await findFreePort();
+  const [port = 0] = await freePorts(1);
   // Created after the port was opened.
   const socket = `${file}.sock`;
   const command = [
@@ -47,7 +37,7 @@ export async function serveOwnLeg(file: string): Promise<LegServer> {
 
 /** Serves `file` with qemu-nbd over TCP on the loopback interface, to any number of clients. */
 export async function serveLeg(file: string): Promise<LegServer> {
-  const port = await findFreePort();
+  const [port = 0] = await freePorts(1);
   const pidFile = `${file}.pid`;
   const command = [
     ...['qemu-nbd', '--format=raw', '--persistent', '--shared=0', `--pid-file=${pidFile}`],

@@ -3,12 +3,10 @@
  *
  * To kill the engine often, it runs outside of the machine, where it starts faster.
  */
-import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
-import type { AddressInfo } from 'node:net';
-import { createServer } from 'node:net';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
+import { freePorts } from '../cluster/free-ports.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
 import { ENTER_ROOT, makeRoot, noMachine, runInMachine } from './kernel-machine.ts';
@@ -26,14 +24,6 @@ const keepDevice = (port: number) => `
 import { keepKernelDevice } from '/mirrorctl/src/nbd/kernel/kernel-device.ts';
 await keepKernelDevice('mirrorctl/m', { host: '10.0.2.2', port: ${port} }, 'm', () => {});
 `;
-
-async function findFreePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  return port;
-}
 
 /** Disks: a the root file system, b and c the legs. */
 const COMMANDS = `${ENTER_ROOT}
@@ -100,7 +90,7 @@ echo ENDED
 async function killUnderLoad(type: string, check: string): Promise<void> {
   const mirror = new ScratchMirror(scratchDirectory(), []);
   const at = (name: string) => path.join(mirror.directory, name);
-  const port = await findFreePort();
+  const [port = 0] = await freePorts(1);
   const activate = () =>
     mirror.do('activate', 'm', '--detach', '--listen', `tcp:127.0.0.1:${port}`);
   onTestFinished(async () => void (await mirror.run('deactivate', 'm', '--yes')));
