@@ -127,8 +127,7 @@ export class RingLoop {
       this.#calls.yieldProcessor();
       ring.enter(0);
     }
-    // On a busy machine, a thread that sleeps runs sooner than one that yields.
-    if (performance.now() > until + PREEMPTED_MS) this.#busyPoll.pause(SKIPPED_WAITS_IF_PREEMPTED);
+    if (performance.now() > until + PREEMPTED_MS) this.#busyPoll.preempted();
     else this.#busyPoll.polled(ring.hasCompletions);
     return ring.hasCompletions;
   }
@@ -201,6 +200,11 @@ export class BusyPoll {
     if (this.#skipsLeft === 0) return true;
     this.#skipsLeft -= 1;
     return false;
+  }
+
+  /** Pauses polling: on a busy machine, a thread that sleeps runs sooner than one that yields. */
+  preempted(): void {
+    this.pause(SKIPPED_WAITS_IF_PREEMPTED);
   }
 
   /** At least the next `waits` waits do not poll. */

@@ -132,9 +132,9 @@ describe('BusyPoll', () => {
     expect(countPolls(busyPoll, 100, true)).toBe(100);
   });
 
-  test('a short pause does not end a long one', () => {
+  test('pauses after a poll that was preempted, also if a shorter pause follows', () => {
     const busyPoll = new BusyPoll(2);
-    busyPoll.pause(256);
+    busyPoll.preempted();
     busyPoll.pause(4);
     expect(countPolls(busyPoll, 300, true)).toBe(300 - 256);
   });
