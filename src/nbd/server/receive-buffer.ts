@@ -89,7 +89,7 @@ const WINDOW_BYTES = 512 * 1024;
 /** A longer payload gets a window of its own if it is incomplete. */
 const LARGE_PAYLOAD_BYTES = 128 * 1024;
 const SHORT_RECEIVE_BYTES = 2048;
-const WINDOWS_MAX = 3;
+const WINDOWS_MAX = 2;
 
 /** Memory that is reused when neither its connection nor a write uses it any more. */
 class Window implements ReleasableBuffer {

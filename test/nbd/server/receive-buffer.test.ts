@@ -49,7 +49,7 @@ describe('ReceiveWindow', () => {
       window.skip(window.length);
       return payload;
     });
-    expect(pool.usedBytes).toBeLessThan(2_200_000);
+    expect(pool.usedBytes).toBeLessThan(2_000_000);
     expect(payloads.map(({ pieces }) => pieces[0]?.[0])).toEqual(fills);
     for (const { buffer } of payloads) buffer?.release();
     window.release();
