@@ -23,7 +23,7 @@ import {
   unlinkSync,
 } from 'node:fs';
 import type { ListenOptions, Server } from 'node:net';
-import { connect } from 'node:net';
+import { connect, createServer } from 'node:net';
 import path from 'node:path';
 import { MirrorError } from '../errors.ts';
 
@@ -39,18 +39,12 @@ export interface SocketFile {
  * Resolves when clients can connect to `socketPath`. Throws LISTEN_FAILED, with the fact `inUse` if
  * another process listens there, or the error of the file system.
  */
-export async function listenOnUnixSocket(
+export function listenOnUnixSocket(
   server: Server,
   socketPath: string,
   options: ListenOptions = {},
 ): Promise<SocketFile> {
-  const directory = path.dirname(socketPath);
-  checkLength(socketPath, path.join(directory, '.XXXXXX', randomName()));
-  const privateDirectory = mkdtempSync(path.join(directory, '.'));
-  const bindingPath = path.join(privateDirectory, randomName());
-  try {
-    await startListening(server, { ...options, path: bindingPath });
-    chmodSync(bindingPath, 0o600);
+  return bindPrivately(server, socketPath, options, async (bindingPath) => {
     const { dev, ino } = lstatSync(bindingPath, { bigint: true });
     await linkOrReplaceStale(bindingPath, socketPath);
     return {
@@ -59,6 +53,35 @@ export async function listenOnUnixSocket(
         if (found?.dev === dev && found.ino === ino) unlinkSync(socketPath);
       },
     };
+  });
+}
+
+/** Throws what `listenOnUnixSocket` would, without creating the file that clients may wait for. */
+export async function tryUnixSocket(socketPath: string): Promise<void> {
+  const server = createServer();
+  await bindPrivately(server, socketPath, {}, async () => {
+    if (lstatSync(socketPath, { throwIfNoEntry: false }) === undefined) return;
+    const found = await probe(socketPath);
+    if (found !== 'stale') throw pathTaken(socketPath, found === 'inUse');
+  });
+  server.close();
+}
+
+/** Calls `use` while `server` listens in a private directory next to `socketPath`. */
+async function bindPrivately<Result>(
+  server: Server,
+  socketPath: string,
+  options: ListenOptions,
+  use: (bindingPath: string) => Promise<Result>,
+): Promise<Result> {
+  const directory = path.dirname(socketPath);
+  checkLength(socketPath, path.join(directory, '.XXXXXX', randomName()));
+  const privateDirectory = mkdtempSync(path.join(directory, '.'));
+  const bindingPath = path.join(privateDirectory, randomName());
+  try {
+    await startListening(server, { ...options, path: bindingPath });
+    chmodSync(bindingPath, 0o600);
+    return await use(bindingPath);
   } catch (error) {
     server.close();
     throw error;
@@ -98,9 +121,11 @@ async function linkOrReplaceStale(bindingPath: string, socketPath: string): Prom
   if (linkIfFree(bindingPath, socketPath)) return;
   const found = await probe(socketPath);
   if (found === 'stale') unlinkSync(socketPath);
-  if (linkIfFree(bindingPath, socketPath)) return;
-  const inUse = found !== 'other';
-  throw new MirrorError(
+  if (!linkIfFree(bindingPath, socketPath)) throw pathTaken(socketPath, found !== 'other');
+}
+
+function pathTaken(socketPath: string, inUse: boolean): MirrorError {
+  return new MirrorError(
     'LISTEN_FAILED',
     inUse ? `another process listens on ${socketPath}` : `${socketPath} exists and is not a socket`,
     { path: socketPath, inUse },

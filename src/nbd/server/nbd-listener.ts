@@ -12,7 +12,7 @@ import { createServer } from 'node:net';
 import { hostname } from 'node:os';
 import { MirrorError } from '../../errors.ts';
 import type { SocketFile } from '../../sockets/unix-socket.ts';
-import { listenOnUnixSocket, startListening } from '../../sockets/unix-socket.ts';
+import { listenOnUnixSocket, startListening, tryUnixSocket } from '../../sockets/unix-socket.ts';
 import type { NbdTlsOptions } from '../protocol/nbd-uri.ts';
 import { formatNbdUri } from '../protocol/nbd-uri.ts';
 import type { MemoryLimits } from './memory-budget.ts';
@@ -142,8 +142,14 @@ export class NbdListener {
 /** Throws LISTEN_FAILED if a listener could not use one of the addresses now. */
 export async function tryAddresses(addresses: readonly ListenAddress[]): Promise<void> {
   for (const address of addresses) {
-    const server = createServer((socket) => socket.destroy());
-    await closeAddress(await bind(server, address, ''));
+    if ('unix' in address) {
+      await tryUnixSocket(address.unix).catch((error) => {
+        throw listenFailed(address, error);
+      });
+    } else {
+      const server = createServer((socket) => socket.destroy());
+      await closeAddress(await bind(server, address, ''));
+    }
   }
 }
 
@@ -153,7 +159,7 @@ async function bind(server: Server, address: ListenAddress, name: string): Promi
       ? await bindUnix(server, address.unix, name)
       : await bindTcp(server, address, name);
   } catch (error) {
-    throw error instanceof MirrorError ? error : listenFailed(address, error);
+    throw listenFailed(address, error);
   }
 }
 
@@ -191,6 +197,7 @@ function closeAddress({ server, socketFile }: BoundAddress): Promise<void> {
 }
 
 function listenFailed(address: ListenAddress, cause: unknown): MirrorError {
+  if (cause instanceof MirrorError) return cause;
   const place = 'unix' in address ? address.unix : `${address.host}:${address.port}`;
   const reason = cause instanceof Error ? cause.message : String(cause);
   return new MirrorError(

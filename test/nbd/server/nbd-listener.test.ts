@@ -1,4 +1,4 @@
-import { once } from 'node:events';
+import { on, once } from 'node:events';
 import {
   existsSync,
   linkSync,
@@ -6,6 +6,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  watch,
   writeFileSync,
 } from 'node:fs';
 import { createConnection, createServer } from 'node:net';
@@ -13,6 +14,7 @@ import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
 import type { ListenAddress } from '../../../src/nbd/server/nbd-listener.ts';
+import { tryAddresses } from '../../../src/nbd/server/nbd-listener.ts';
 import { SocketTransportFactory } from '../../../src/nbd/server/socket-transport.ts';
 import { SocketClient } from './socket-client.ts';
 import { TestServer } from './test-server.ts';
@@ -41,6 +43,25 @@ describe('a unix socket', () => {
   test('with special characters in its path is escaped in the URI', async () => {
     const uri = await server.createListener().listen({ unix: socketPath('a b&c#?.nbd') });
     expect(uri).toBe(`nbd+unix:///m0?socket=${server.directory}/a%20b%26c%23%3F.nbd`);
+  });
+
+  test('exists at no time if its address is only tried', async () => {
+    const watcher = watch(server.directory);
+    const changes = on(watcher, 'change');
+    await tryAddresses([{ unix: socketPath() }]);
+    writeFileSync(socketPath('end'), '');
+    const names: string[] = [];
+    while (!names.includes('end')) names.push((await changes.next()).value?.[1]);
+    watcher.close();
+    expect(names).not.toContain('m0.nbd');
+  });
+
+  test('may be tried if it is stale, but not if it is in use', async () => {
+    const address = { unix: socketPath() };
+    await createStaleSocket(socketPath());
+    await tryAddresses([address]);
+    await server.createListener().listen(address);
+    await expect(tryAddresses([address])).rejects.toThrow('another process listens');
   });
 
   test('is removed on close', async () => {
