@@ -159,7 +159,7 @@ function report(title: string, cells: readonly string[], names: readonly string[
   const iops = cells.map((cell) => [
     cell,
     ...names.map((peer) => Math.round(median(iopsOf(runs, cell, peer))).toString()),
-    ...rivals.map((rival) => ratio(runs, cell, names, rival).toFixed(2)),
+    ...rivals.map((rival) => ratio(runs, cell, names, rival)),
   ]);
   const cpu = cells.map((cell) => [
     cell,
@@ -168,7 +168,7 @@ function report(title: string, cells: readonly string[], names: readonly string[
     ),
   ]);
   return [
-    `### IOPS (medians), and mirrorctl as a multiple of each peer: ${title}`,
+    `### IOPS (medians), and mirrorctl as a multiple of each peer (lowest–highest round): ${title}`,
     table(['cell', ...names, ...rivals.map((name) => `× ${name}`)], iops),
     `### CPU of the server, ms per 1000 operations (medians): ${title}`,
     table(['cell', ...names], cpu),
@@ -181,13 +181,13 @@ function iopsOf(runs: Runs, cell: string, peer: string): number[] {
   return (runs.get(`${cell}/${peer}`) ?? []).map((run) => run.iops);
 }
 
-/** The median of the rounds' ratios; the best quorum is the faster one in that round. */
-function ratio(runs: Runs, cell: string, names: readonly string[], rival: string): number {
+/** Median and range of the rounds' ratios; the best quorum is the faster one in that round. */
+function ratio(runs: Runs, cell: string, names: readonly string[], rival: string): string {
   const rivals = rival === BEST_QUORUM ? names.filter(isQuorum) : [rival];
   const theirs = rivals.map((peer) => iopsOf(runs, cell, peer));
-  return median(
-    iopsOf(runs, cell, OURS).map(
-      (ours, round) => ours / Math.max(...theirs.map((each) => each[round] ?? 0)),
-    ),
+  const ratios = iopsOf(runs, cell, OURS).map(
+    (ours, round) => ours / Math.max(...theirs.map((each) => each[round] ?? 0)),
   );
+  const range = [Math.min(...ratios), Math.max(...ratios)].map((each) => each.toFixed(2));
+  return `${median(ratios).toFixed(2)} (${range.join('–')})`;
 }
