@@ -3,6 +3,7 @@
  * pending messages when the worker ends.
  */
 import path from 'node:path';
+import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
@@ -17,6 +18,17 @@ import type {
   ToWorker,
   WorkerAnswer,
 } from './worker-messages.ts';
+
+/**
+ * Limits of V8 for all threads that start later. After an idle period V8 would shrink the young
+ * generation to 1 MiB, and then collect it 150 times a second. A request passes through more small
+ * functions than V8 inlines by default.
+ */
+export const V8_FLAGS = [
+  '--min-semi-space-size=8',
+  '--max-inlined-bytecode-size=1000',
+  '--max-inlined-bytecode-size-cumulative=3000',
+];
 
 /** The worker is started from the sources or from the compiled files, like this module. */
 const ENTRY = new URL(`./engine-worker${path.extname(import.meta.url)}`, import.meta.url);
@@ -43,6 +55,7 @@ export class WorkerClient {
 
   constructor(start: EngineStart, handlers: WorkerHandlers) {
     this.#name = start.definition.name;
+    for (const flag of V8_FLAGS) setFlagsFromString(flag);
     this.#worker = new Worker(ENTRY, {
       workerData: start,
       transferList: start.shared === null ? [] : [start.shared.port],

@@ -1,9 +1,10 @@
 /** The engine worker, controlled by the messages of the main thread. */
+import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { viewBytes } from '../../../src/control/protocol/engine-counters.ts';
 import { deviceRequests } from '../../../src/daemon/activate/open-devices.ts';
-import { WorkerClient } from '../../../src/daemon/worker/worker-client.ts';
+import { V8_FLAGS, WorkerClient } from '../../../src/daemon/worker/worker-client.ts';
 import type { EngineStart, FromWorker } from '../../../src/daemon/worker/worker-messages.ts';
 import type { MirrorEvent } from '../../../src/engine/effect.ts';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
@@ -45,6 +46,11 @@ function startIn(directory: string, delayMs: number): EngineStart {
     view: new SharedArrayBuffer(viewBytes(regionCount(128))),
   };
 }
+
+test('this version of V8 knows the flags of the worker', () => {
+  const node = spawnSync(process.execPath, [...V8_FLAGS, '--eval', '0'], { encoding: 'utf8' });
+  expect(node).toMatchObject({ status: 0, stderr: '' });
+});
 
 test('a leg that comes back online during a suspension is reported to the next engine only', async () => {
   let delayMs = 1_000;
