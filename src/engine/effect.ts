@@ -2,10 +2,10 @@
  * The effects of the engine: operations that the caller carries out, replies to clients, and
  * events.
  *
- * The caller starts them in the order given and reports completions through `step`. Two orders
- * matter, and the engine enforces both by waiting for a completion: a region's mark is durable in
- * the log before the legs are written, and the legs are flushed before the region is cleared in the
- * log.
+ * The caller starts them in the order given, possibly after further steps, and reports completions
+ * through `step`. Two orders matter, and the engine enforces both by waiting for a completion: a
+ * region's mark is durable in the log before the legs are written, and the legs are flushed before
+ * the region is cleared in the log.
  */
 
 import type { LogWrite } from '../dirty-log/dirty-log.ts';

@@ -96,8 +96,15 @@ export class Engine {
 
   /** The caller may modify the returned array. */
   step(input: Input): Effect[] {
-    this.#apply(input);
-    this.#processQueues();
+    return this.stepAll([input]);
+  }
+
+  /** Returns the effects of one step for each input, in order. */
+  stepAll(inputs: readonly Input[]): Effect[] {
+    for (const input of inputs) {
+      this.#apply(input);
+      this.#processQueues();
+    }
     const { effects } = this.state;
     this.state.effects = [];
     return effects;

@@ -2,13 +2,14 @@
  * Turns requests of clients into inputs of the engine, carries out its effects, and feeds the
  * results back.
  *
- *   NBD session ──submit──▶ input ─▶ engine.step ─▶ effects ─▶ legs, log, copier, main thread
+ *   NBD session ──submit──▶ input ───▶ engine ────▶ effects ─▶ legs, log, copier, main thread
  *                             ▲                                     │
  *                             └────────────── result ───────────────┘
  *
  * An operation may end while effects are still being carried out, because some writes are
- * synchronous. Its result is queued, so `step` is never entered recursively. Any number of requests
- * can be in flight.
+ * synchronous. Its result is queued, so the engine is never entered recursively. It processes
+ * all queued inputs before their effects are carried out, in order. Any number of requests can be in
+ * flight.
  */
 
 import { performance } from 'node:perf_hooks';
@@ -41,9 +42,6 @@ import type { LegIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
 import type { FailureCauses } from './failure-causes.ts';
 import type { Copier } from './guarded-copier.ts';
-
-/** The input queue is shrunk after it contained more inputs than this, which is rare. */
-const QUEUE_LENGTH_MAX = 64;
 
 export interface EffectRunnerOptions {
   readonly engine: Engine;
@@ -90,9 +88,10 @@ export class EffectRunner implements NbdExport {
   readonly #requests = new SlotTable<BlockRequest>();
   /** The time at which each request arrived, by its slot. */
   readonly #arrivedAt: number[] = [];
-  /** The first `#inputCount` are queued. Later elements are obsolete. */
-  readonly #inputs: Input[] = [];
-  #inputCount = 0;
+  #inputs: Input[] = [];
+  /** The result of `#batchTime`; 0: the clock has to be read. */
+  #now = 0;
+  #isInBatch = false;
   #isRunning = false;
   #isStopping = false;
   #isAbandoned = false;
@@ -123,6 +122,13 @@ export class EffectRunner implements NbdExport {
     }
     this.#countRequest(request);
     this.feed(this.#inputFor(request, verb));
+  }
+
+  batch(submitAll: () => void): void {
+    this.#isInBatch = true;
+    submitAll();
+    this.#isInBatch = false;
+    this.#run();
   }
 
   allocation(offset: number, length: number, extentsMax: number): Extent[] {
@@ -183,25 +189,33 @@ export class EffectRunner implements NbdExport {
 
   feed(input: Input): void {
     if (this.#isAbandoned) return;
-    this.#inputs[this.#inputCount] = input;
-    this.#inputCount += 1;
+    this.#inputs.push(input);
+    // A read that waited would count as load of its leg, and the next would use another leg's cache.
+    if (!this.#isInBatch || input.kind !== 'write') this.#run();
+  }
+
+  #run(): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
-    for (let next = 0; next < this.#inputCount; next += 1) {
-      const effects = this.#options.engine.step(this.#inputs[next] as Input);
-      for (let place = 0; place < effects.length; place += 1) {
-        this.#carryOut(effects[place] as Effect);
-      }
+    while (this.#inputs.length > 0) {
+      const inputs = this.#inputs;
+      this.#inputs = [];
+      this.#now = 0;
+      for (const effect of this.#options.engine.stepAll(inputs)) this.#carryOut(effect);
     }
-    // Not emptied each time, because that would release its memory and allocate it again.
-    if (this.#inputCount > QUEUE_LENGTH_MAX) this.#inputs.length = 0;
-    this.#inputCount = 0;
+    this.#now = 0;
     this.#isRunning = false;
+  }
+
+  /** Requests that arrive or end together share one reading of the clock. */
+  #batchTime(): number {
+    this.#now ||= performance.now();
+    return this.#now;
   }
 
   #inputFor(request: BlockRequest, verb: Exclude<BlockRequest['verb'], 'cache'>): Input {
     const slot = this.#requests.put(request);
-    this.#arrivedAt[slot] = performance.now();
+    this.#arrivedAt[slot] = this.#batchTime();
     if (verb === 'flush') return { kind: 'flush', request: slot };
     const offset = byteOffset(request.offset);
     const length = byteCount(request.length);
@@ -261,7 +275,7 @@ export class EffectRunner implements NbdExport {
       this.#host.retry(blockRequest);
       return;
     }
-    const micros = microsSince(this.#arrivedAt[request] ?? 0);
+    const micros = (this.#batchTime() - (this.#arrivedAt[request] ?? 0)) * 1000;
     const { verb } = blockRequest;
     addLatency(this.#options.view, verb === 'read' || verb === 'flush' ? verb : 'write', micros);
     blockRequest.done(outcome satisfies ReplyOutcome);

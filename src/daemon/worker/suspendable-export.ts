@@ -13,11 +13,11 @@
 import type { BlockRequest, Extent, NbdExport } from '../../nbd/server/nbd-export.ts';
 
 export class SuspendableExport implements NbdExport {
-  #target: NbdExport;
+  #target: Required<NbdExport>;
   /** Null unless suspended. */
   #queue: BlockRequest[] | null = null;
 
-  constructor(target: NbdExport) {
+  constructor(target: Required<NbdExport>) {
     this.#target = target;
   }
 
@@ -41,7 +41,7 @@ export class SuspendableExport implements NbdExport {
     this.#queue ??= [];
   }
 
-  resume(target: NbdExport): void {
+  resume(target: Required<NbdExport>): void {
     this.#target = target;
     const queue = this.#queue ?? [];
     this.#queue = null;
@@ -52,6 +52,10 @@ export class SuspendableExport implements NbdExport {
     if (this.#queue !== null) this.#queue.push(request);
     else if (this.#covers(request)) this.#target.submit(request);
     else request.done(request.verb === 'write' || request.verb === 'zero' ? 'noSpace' : 'ioError');
+  }
+
+  batch(submitAll: () => void): void {
+    this.#target.batch(submitAll);
   }
 
   allocation(offset: number, length: number, extentsMax: number): Extent[] {

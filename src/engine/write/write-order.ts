@@ -35,9 +35,6 @@ export interface OrderedWrite<Write> {
 export class WriteOrder<Write extends OrderedWrite<Write>> {
   readonly #buckets: readonly Write[][] = new Array(BUCKETS).fill(null).map(() => []);
   readonly #blockBytes: number;
-  #count = 0;
-  /** Not in the buckets before a second piece arrives: most buffered writes end before that. */
-  #only: Write | null = null;
 
   /**
    * Pieces in different regions never share a block: no device has blocks larger than its regions.
@@ -48,37 +45,6 @@ export class WriteOrder<Write extends OrderedWrite<Write>> {
 
   /** Adds `piece`. Returns true if it can start, because it shares no block with an earlier one. */
   enter(piece: Write): boolean {
-    this.#count += 1;
-    if (this.#count === 1) {
-      this.#only = piece;
-      return true;
-    }
-    if (this.#only !== null) this.#insert(this.#only);
-    this.#only = null;
-    this.#insert(piece);
-    return piece.blockers === 0;
-  }
-
-  /** Removes `piece`. Returns the pieces that can start now, in order of arrival. */
-  leave(piece: Write): readonly Write[] {
-    this.#count -= 1;
-    if (piece === this.#only) {
-      this.#only = null;
-      return [];
-    }
-    for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
-      this.#remove(region, piece);
-    }
-    if (piece.followers === null) return [];
-    const { followers } = piece;
-    piece.followers = null;
-    return followers.filter((follower) => {
-      follower.blockers -= 1;
-      return follower.blockers === 0;
-    });
-  }
-
-  #insert(piece: Write): void {
     const blockBytes = this.#blockBytes;
     const start = Math.floor(piece.offset / blockBytes) * blockBytes;
     const end = Math.ceil((piece.offset + piece.length) / blockBytes) * blockBytes;
@@ -91,8 +57,24 @@ export class WriteOrder<Write extends OrderedWrite<Write>> {
         const overlaps = earlier.offset < end && start < earlier.offset + earlier.length;
         if (overlaps) follow(earlier, piece);
       }
-      bucket.push(piece);
+      // V8 does not inline `push` for so many arrays that start empty.
+      bucket[bucket.length] = piece;
     }
+    return piece.blockers === 0;
+  }
+
+  /** Removes `piece`. Returns the pieces that can start now, in order of arrival. */
+  leave(piece: Write): readonly Write[] {
+    for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
+      this.#remove(region, piece);
+    }
+    if (piece.followers === null) return [];
+    const { followers } = piece;
+    piece.followers = null;
+    return followers.filter((follower) => {
+      follower.blockers -= 1;
+      return follower.blockers === 0;
+    });
   }
 
   #remove(region: RegionIndex, piece: Write): void {

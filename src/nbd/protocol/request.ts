@@ -49,16 +49,16 @@ export interface RequestContext {
   readonly shuttingDown: boolean;
 }
 
-/** Decodes the request at the start of `view`; null: it does not begin with the magic number. */
-export function decodeRequest(view: DataView): WireRequest | null {
-  if (view.getUint32(0) !== REQUEST_MAGIC) return null;
+/** Decodes the request at byte `at`; null: it does not begin with the magic number. */
+export function decodeRequest(view: DataView, at = 0): WireRequest | null {
+  if (view.getUint32(at) !== REQUEST_MAGIC) return null;
   return {
-    flags: view.getUint16(4),
-    command: view.getUint16(6),
-    cookieHigh: view.getUint32(8),
-    cookieLow: view.getUint32(12),
-    offset: view.getUint32(16) * 2 ** 32 + view.getUint32(20),
-    length: view.getUint32(24),
+    flags: view.getUint16(at + 4),
+    command: view.getUint16(at + 6),
+    cookieHigh: view.getUint32(at + 8),
+    cookieLow: view.getUint32(at + 12),
+    offset: view.getUint32(at + 16) * 2 ** 32 + view.getUint32(at + 20),
+    length: view.getUint32(at + 24),
   };
 }
 

@@ -99,7 +99,7 @@ export class MemoryBudget {
 
   /** Removes `user` from the queue, because it cannot continue even with more memory. */
   cancelWait(user: MemoryUser): void {
-    if (this.#waiting.delete(user)) this.#retryFirst();
+    if (this.#waiting.size > 0 && this.#waiting.delete(user)) this.#retryFirst();
   }
 
   /** Adds `bytes`, which may be negative, to the used memory. */

@@ -67,6 +67,8 @@ export interface NbdExport {
   readonly sizeBytes: number;
   readonly readOnly: boolean;
   submit(request: BlockRequest): void;
+  /** Calls `submitAll`, whose writes may wait until it returns: together they take less time. */
+  batch?(submitAll: () => void): void;
   /** base:allocation: bit 0 hole, bit 1 reads as zeroes. Returns 1 to `extentsMax` extents. */
   allocation(offset: number, length: number, extentsMax: number): Extent[];
   /** mirrorctl:regions: the state numbers of engine/region/region-state.ts. */

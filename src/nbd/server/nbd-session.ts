@@ -8,8 +8,8 @@
  *                                                 └─ no requests are in flight
  *
  * `process` runs when a chunk was received, when replies were sent, and after requests have
- * completed. It takes as many requests as were received and the limits allow, then sends all
- * replies together. At a limit requests are not refused: the session stops reading from the
+ * completed. It takes as many requests as were received and the limits allow, in batches, and sends
+ * replies after each. At a limit requests are not refused: the session stops reading from the
  * connection until memory is released (memory-budget.ts).
  *
  * Invariants: The mirror gets only complete, valid requests. Each request is answered exactly once,
@@ -30,7 +30,7 @@ import {
   SIMPLE_REPLY_BYTES,
 } from '../protocol/reply.ts';
 import type { Refusal, RequestContext, WireRequest } from '../protocol/request.ts';
-import { checkRequest, decodeRequest, REQUEST_BYTES } from '../protocol/request.ts';
+import { checkRequest, REQUEST_BYTES } from '../protocol/request.ts';
 import type { MemoryBudget, MemoryUser } from './memory-budget.ts';
 import type { BlockOutcome, ExportClient, ExportSet, Extent, NbdExport } from './nbd-export.ts';
 import type { ReplyHandler } from './nbd-request.ts';
@@ -52,6 +52,9 @@ const SKIPPED_PAYLOAD_BYTES_MAX = 64 * 1024 * 1024;
  * together, and the disk would be idle in between.
  */
 const REPLIES_PER_SEND = 4;
+
+/** Replies that are ready are sent after so many requests, so that the client works meanwhile. */
+const BATCH_REQUESTS_MAX = 12;
 
 const OUTCOME_ERRORS: Readonly<Record<Exclude<BlockOutcome, 'ok'>, Refusal>> = {
   ioError: { error: NBD_ERROR.EIO, message: 'no leg could complete the request' },
@@ -207,7 +210,7 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     this.#isProcessing = true;
     this.#isBlocked = false;
     if (this.#stage === 'handshake') this.#advanceHandshake();
-    while (this.#stage === 'transmission' && this.#processRequest());
+    while (this.#stage === 'transmission' && this.#processBatch()) this.#sendReplies();
     this.#sendReplies();
     this.#isProcessing = false;
     this.#endOrUpdatePause();
@@ -282,31 +285,41 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     startTls();
   }
 
+  /** Returns true if further requests may be ready. The end of a batch may also end a limit. */
+  #processBatch(): boolean {
+    let count = 0;
+    const submitAll = () => {
+      while (count < BATCH_REQUESTS_MAX && this.#stage === 'transmission') {
+        if (!this.#processRequest()) return;
+        count += 1;
+      }
+    };
+    this.#isBlocked = false;
+    if (this.#export?.batch === undefined) submitAll();
+    else this.#export.batch(submitAll);
+    return count > 0 && this.#received.length >= REQUEST_BYTES;
+  }
+
   /** Returns false if no complete request was received, or no request may be processed now. */
   #processRequest(): boolean {
     const request = this.#incomplete ?? this.#takeRequest();
     if (request === null) return false;
-    this.#incomplete = request;
-    if (request.refusal !== null) {
-      request.payloadLeft -= this.#received.skip(request.payloadLeft);
-      if (request.payloadLeft > 0) return false;
-      this.#incomplete = null;
-      this.#replyError(request.wire, request.refusal);
-      return true;
-    }
+    const { refusal } = request;
+    if (refusal !== null) request.payloadLeft -= this.#received.skip(request.payloadLeft);
     if (this.#received.length < request.payloadLeft) {
-      this.#received.expectPayload(request.payloadLeft);
+      this.#incomplete = request;
+      if (refusal === null) this.#received.expectPayload(request.payloadLeft);
       return false;
     }
     this.#incomplete = null;
-    this.#execute(request);
+    if (refusal === null) this.#execute(request);
+    else this.#replyError(request.wire, refusal);
     return true;
   }
 
   #takeRequest(): NbdRequest | null {
-    const header = this.#received.peek(REQUEST_BYTES);
-    if (header === null) return null;
-    const wire = decodeRequest(header);
+    if (this.#received.length < REQUEST_BYTES) return null;
+    const wire = this.#received.peekRequest();
     if (wire === null || wire.command === COMMAND.DISC) {
       this.#stage = 'draining';
       return null;

@@ -22,7 +22,8 @@
  */
 import { invariant } from '../../invariant.ts';
 import { ByteStream } from '../protocol/byte-stream.ts';
-import { REQUEST_BYTES } from '../protocol/request.ts';
+import type { WireRequest } from '../protocol/request.ts';
+import { decodeRequest, REQUEST_BYTES } from '../protocol/request.ts';
 import type { PayloadBuffer, PayloadPool, ReleasableBuffer } from './payload-buffers.ts';
 
 /** The data of a write. */
@@ -36,8 +37,10 @@ export interface ReceiveBuffer {
   /** The number of bytes that can be taken. */
   readonly length: number;
   push(chunk: Uint8Array): void;
-  /** At most `REQUEST_BYTES`. The result is valid until the next call. */
+  /** The result is valid until the next call. */
   peek(bytes: number): DataView | null;
+  /** Needs `REQUEST_BYTES`; null: they are not a request. */
+  peekRequest(): WireRequest | null;
   skip(bytes: number): number;
   /** The result is valid until the next `push`. */
   take(bytes: number): Uint8Array[];
@@ -47,6 +50,10 @@ export interface ReceiveBuffer {
 }
 
 export class ChunkBuffer extends ByteStream implements ReceiveBuffer {
+  peekRequest(): WireRequest | null {
+    return decodeRequest(this.peek(REQUEST_BYTES) as DataView);
+  }
+
   /** Does nothing: a payload is taken from the chunks without copying. */
   expectPayload(): void {}
 
@@ -94,6 +101,7 @@ const WINDOWS_MAX = 2;
 /** Memory that is reused when neither its connection nor a write uses it any more. */
 class Window implements ReleasableBuffer {
   readonly bytes: Uint8Array;
+  readonly view: DataView;
   readonly #buffer: PayloadBuffer;
   readonly #windows: { count: number };
   #users = 1;
@@ -104,6 +112,7 @@ class Window implements ReleasableBuffer {
     windows.count += 1;
     this.#buffer = pool.take(length);
     this.bytes = this.#buffer.data(length);
+    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, length);
   }
 
   get isShared(): boolean {
@@ -125,8 +134,6 @@ class Window implements ReleasableBuffer {
 
 export class ReceiveWindow implements ReceiveBuffer {
   readonly #pool: PayloadPool;
-  /** Copying a header is cheaper than creating a view of it. */
-  readonly #header = new DataView(new ArrayBuffer(REQUEST_BYTES));
   readonly #windows = { count: 0 };
   #window: Window;
   #start = 0;
@@ -175,11 +182,12 @@ export class ReceiveWindow implements ReceiveBuffer {
 
   peek(bytes: number): DataView | null {
     if (this.length < bytes) return null;
-    const from = this.#window.bytes;
-    const start = this.#start;
-    const header = this.#header;
-    for (let at = 0; at < bytes; at += 1) header.setUint8(at, from[start + at] ?? 0);
-    return header;
+    const { buffer, byteOffset } = this.#window.view;
+    return new DataView(buffer, byteOffset + this.#start, bytes);
+  }
+
+  peekRequest(): WireRequest | null {
+    return decodeRequest(this.#window.view, this.#start);
   }
 
   skip(bytes: number): number {

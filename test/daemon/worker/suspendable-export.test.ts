@@ -18,6 +18,10 @@ class TestExport implements NbdExport {
     request.done('ok');
   }
 
+  batch(submitAll: () => void): void {
+    submitAll();
+  }
+
   allocation(_: number, length: number) {
     return [{ length, flags: 3 }];
   }

@@ -27,6 +27,8 @@ export class MemoryMirror implements NbdExport {
   readonly pending: BlockRequest[] = [];
   isSuspended: boolean;
   readonly #written: Uint8Array;
+  readonly #queued: BlockRequest[] = [];
+  #isInBatch = false;
 
   constructor({ sizeBytes, readOnly = false, isSuspended = false }: MemoryMirrorOptions) {
     this.sizeBytes = sizeBytes;
@@ -39,7 +41,19 @@ export class MemoryMirror implements NbdExport {
   submit(request: BlockRequest): void {
     this.#check(request);
     if (this.isSuspended) this.pending.push(request);
-    else this.#execute(request);
+    else this.#queued.push(request);
+    if (!this.#isInBatch || request.verb !== 'write') this.#executeQueued();
+  }
+
+  batch(submitAll: () => void): void {
+    this.#isInBatch = true;
+    submitAll();
+    this.#isInBatch = false;
+    this.#executeQueued();
+  }
+
+  #executeQueued(): void {
+    for (const request of this.#queued.splice(0)) this.#execute(request);
   }
 
   /** Executes the pending request at `index`. */

@@ -190,7 +190,7 @@ describe('the order and the sending of replies', () => {
     expect(client.replies().map(({ cookie }) => cookie)).toEqual([7, 2 ** 52, 0]);
   });
 
-  test('the replies to requests of one chunk that complete immediately are sent together', () => {
+  test('the replies to requests of one chunk that complete immediately are sent twelve at a time', () => {
     const client = new FakeClient();
     const before = client.transport.sends;
     const reads = Array.from({ length: 20 }, (_, k) => ({
@@ -199,7 +199,7 @@ describe('the order and the sending of replies', () => {
       cookie: k,
     }));
     client.request(...reads, { command: FLUSH, cookie: 20 }, { command: FLUSH, cookie: 21 });
-    expect(client.transport.sends).toBe(before + 1);
+    expect(client.transport.sends).toBe(before + 2);
     expect(client.replies().map(({ cookie }) => cookie)).toEqual([...Array(22).keys()]);
   });
 
@@ -362,7 +362,11 @@ describe.each(RECEIVE_BUFFERS)('a stream received in %s', (receiveBuffer) => {
     assert.equal(client.budget.usedBytes, 0);
     client.disconnect();
     assert.equal(client.payloadPool.taken, 0);
-    return { answers, content: mirror.bytes };
+    // A refusal does not wait for the writes of its batch.
+    const sorted = answers.toSorted((a, b) => a.cookie - b.cookie);
+    const isAccepted = ({ error }: { error: number }) => error === 0;
+    assert.deepEqual(answers.filter(isAccepted), sorted.filter(isAccepted));
+    return { answers: sorted, content: mirror.bytes };
   }
 
   test('has the same effects however it is divided into chunks, and all buffers are released', () => {

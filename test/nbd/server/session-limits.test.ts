@@ -60,6 +60,14 @@ describe('requests in flight', () => {
     expect(client.transport.paused).toBe(false);
   });
 
+  test('a limit that is reached within a batch ends with that batch', () => {
+    const client = new FakeClient({ budget: createBudget({ requestsInFlightMax: 3 }) });
+    const write = { command: WRITE, length: 512, payload: Buffer.alloc(512) };
+    client.request(...Array.from({ length: 10 }, (_, cookie) => ({ ...write, cookie })));
+    expect(client.replies().length).toBe(10);
+    expect(client.transport.paused).toBe(false);
+  });
+
   test('a request that uses almost all memory of its connection is processed', () => {
     const budget = createBudget({ connectionBytesMax: 33 * MIB });
     const client = new FakeClient({ mirror: createSuspendedMirror(), budget });
