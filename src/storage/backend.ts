@@ -37,8 +37,7 @@ export interface WriteOperation {
   readonly kind: 'write';
   readonly leg: LegIndex;
   readonly offset: ByteOffset;
-  /** Written one after the other. */
-  readonly pieces: readonly Uint8Array[];
+  readonly from: Uint8Array;
   readonly fua: boolean;
 }
 

@@ -25,7 +25,7 @@ export interface Subject {
 export const LEG_BYTES = 192 * 1024;
 
 type Action =
-  | { readonly kind: 'write'; readonly bytes: Uint8Array; readonly cuts: readonly number[] }
+  | { readonly kind: 'write'; readonly bytes: Uint8Array }
   | { readonly kind: 'zero'; readonly mayPunch: boolean }
   | { readonly kind: 'read' };
 
@@ -42,24 +42,17 @@ const ranges = fc
   .map(([offset, length]) => ({ offset, length: Math.min(length, LEG_BYTES - offset) }));
 
 const steps: fc.Arbitrary<Step> = fc
-  .tuple(ranges, fc.boolean(), fc.nat(1), fc.nat(3), fc.nat(255), fc.array(fc.nat(9000)))
-  .map(([{ offset, length }, fua, leg, kind, seed, cuts]) => {
+  .tuple(ranges, fc.boolean(), fc.nat(1), fc.nat(3), fc.nat(255))
+  .map(([{ offset, length }, fua, leg, kind, seed]) => {
     const bytes = Uint8Array.from({ length }, (_, index) => (seed + index * 7) % 256);
     const actions: readonly Action[] = [
-      { kind: 'write', bytes, cuts },
+      { kind: 'write', bytes },
       { kind: 'zero', mayPunch: false },
       { kind: 'zero', mayPunch: true },
       { kind: 'read' },
     ];
     return { leg: legIndex(leg), offset, length, fua, action: actions[kind] as Action };
   });
-
-/** `bytes` in pieces, some of them possibly empty, as they arrive from a socket. */
-function cut(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
-  const places = [0, ...cuts.map((place) => Math.min(place, bytes.length)), bytes.length];
-  places.sort((one, other) => one - other);
-  return places.slice(1).map((end, index) => bytes.subarray(places[index], end));
-}
 
 async function carryOut(backend: Backend, expected: Uint8Array, step: Step): Promise<void> {
   const { leg, offset, length, fua, action } = step;
@@ -68,7 +61,7 @@ async function carryOut(backend: Backend, expected: Uint8Array, step: Step): Pro
   switch (action.kind) {
     case 'write':
       range.set(action.bytes);
-      error = await run(backend, write(leg, cut(action.bytes, action.cuts), offset, fua));
+      error = await run(backend, write(leg, action.bytes, offset, fua));
       break;
     case 'zero':
       range.fill(0);
@@ -122,7 +115,7 @@ function testData(name: string, create: () => Subject): void {
       leg: index % 2 === 0 ? first : second,
     }));
     const written = blocks.map(({ leg, bytes, offset }, index) =>
-      run(backend, write(leg, [bytes], offset, index % 7 === 0)),
+      run(backend, write(leg, bytes, offset, index % 7 === 0)),
     );
     expect(new Set(await Promise.all(written))).toEqual(new Set([null]));
     const results = blocks.map(async ({ leg, bytes, offset }) => {
@@ -131,18 +124,6 @@ function testData(name: string, create: () => Subject): void {
       return error === null && Buffer.from(into).equals(bytes);
     });
     expect(new Set(await Promise.all(results))).toEqual(new Set([true]));
-  });
-
-  test(`${name}: writes more pieces than one system call accepts`, async () => {
-    const { backend, bytesOf } = create();
-    const pieces = Array.from({ length: 3000 }, (_, index) => new Uint8Array(7).fill(index % 251));
-    for (const fua of [false, true]) {
-      const offset = fua ? 4099 : 50_001;
-      expect(await run(backend, write(second, pieces, offset, fua))).toBeNull();
-      const { bytes, start } = bytesOf(second);
-      const found = bytes.subarray(start + offset, start + offset + 21_000);
-      expect(Buffer.from(found).equals(Buffer.concat(pieces))).toBe(true);
-    }
   });
 }
 
@@ -168,7 +149,7 @@ function testAllocation(name: string, create: () => Subject): void {
     const { backend, bytesOf } = create();
     const ones = new Uint8Array(16_384).fill(1);
     await run(backend, zero(first, 0, LEG_BYTES));
-    await run(backend, write(first, [ones], 32_768, true));
+    await run(backend, write(first, ones, 32_768, true));
     const range = [byteOffset(1000), byteCount(LEG_BYTES - 2000)] as const;
     const runs = backend.allocation(first, ...range, 100);
     expect(runs.reduce((sum, { length }) => sum + length, 0)).toBe(LEG_BYTES - 2000);

@@ -26,8 +26,8 @@ test('a write changes the leg when the gate ends it, not when it is submitted', 
     if (operation.kind === 'write' && operation.leg === second) pending.push(end);
     else end(null);
   };
-  expect(await run(backend, write(first, [ones]))).toBeNull();
-  const late = run(backend, write(second, [ones]));
+  expect(await run(backend, write(first, ones))).toBeNull();
+  const late = run(backend, write(second, ones));
   expect([backend.legs[0]?.[0], backend.legs[1]?.[0]]).toEqual([1, 0]);
   pending[0]?.(null);
   expect(await late).toBeNull();
@@ -40,7 +40,7 @@ test('an operation that the gate lets fail changes nothing', async () => {
   backend.gate = (_, end) => end(failure);
   const into = Uint8Array.from(ones);
   const results = await Promise.all([
-    run(backend, write(first, [ones], 0, true)),
+    run(backend, write(first, ones, 0, true)),
     run(backend, read(first, into)),
     run(backend, writeLog([{ offset: 10, bytes: ones }], true)),
   ]);

@@ -50,16 +50,12 @@ export class MemoryBackend implements Backend {
     const range = leg.subarray(operation.offset, operation.offset + length);
     if (range.length < length) return { code: 'EIO', message: `the leg has ${leg.length} bytes` };
     if (operation.kind === 'read') operation.into.set(range);
-    else range.set(operation.kind === 'zero' ? new Uint8Array(length) : joined(operation.pieces));
+    else range.set(operation.kind === 'zero' ? new Uint8Array(length) : operation.from);
     return null;
   }
 }
 
 function lengthOf(operation: Extract<Operation, { offset: ByteOffset }>): number {
   if (operation.kind === 'read') return operation.into.length;
-  return operation.kind === 'zero' ? operation.length : joined(operation.pieces).length;
-}
-
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
-  return Buffer.concat(pieces);
+  return operation.kind === 'zero' ? operation.length : operation.from.length;
 }

@@ -7,13 +7,8 @@ export function read(leg: LegIndex, into: Uint8Array, offset = 0): Operation {
   return { kind: 'read', leg, offset: byteOffset(offset), into };
 }
 
-export function write(
-  leg: LegIndex,
-  pieces: readonly Uint8Array[],
-  offset = 0,
-  fua = false,
-): Operation {
-  return { kind: 'write', leg, offset: byteOffset(offset), pieces, fua };
+export function write(leg: LegIndex, from: Uint8Array, offset = 0, fua = false): Operation {
+  return { kind: 'write', leg, offset: byteOffset(offset), from, fua };
 }
 
 export function zero(

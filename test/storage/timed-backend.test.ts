@@ -21,7 +21,7 @@ testBackend('backend with a time limit', () => {
 const LIMIT_MS = 3_000;
 const [LEG, OTHER] = [legIndex(0), legIndex(1)];
 const readLeg = () => read(LEG, new Uint8Array(512));
-const writeOne = (leg: typeof LEG) => write(leg, [new Uint8Array(512)]);
+const writeOne = (leg: typeof LEG) => write(leg, new Uint8Array(512));
 const logWrite = writeLog([{ offset: 0, bytes: new Uint8Array(8) }], true);
 
 /**

@@ -44,7 +44,7 @@ export function openInactiveLegs(legs: readonly Leg[]): InactiveLegs {
   }, TICK_MS);
   return {
     backend: timed,
-    buffers: path.transports.payloadPool,
+    buffers: path.payloadPool,
     close: () => {
       clearInterval(timer);
       void remoteLegs.closeAll();

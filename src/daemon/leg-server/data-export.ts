@@ -129,9 +129,9 @@ class LegWrite implements OrderedWrite<LegWrite> {
 }
 
 function operationOf(request: BlockRequest): Operation {
-  const { verb, pieces, fua, mayPunch } = request;
+  const { verb, payload, fua, mayPunch } = request;
   const offset = byteOffset(request.offset);
-  if (verb === 'write') return { kind: 'write', leg: LEG, offset, pieces, fua };
+  if (verb === 'write') return { kind: 'write', leg: LEG, offset, from: payload, fua };
   const length = byteCount(request.length);
   const canPunch = mayPunch || verb === 'discard';
   return { kind: 'zero', leg: LEG, offset, length, mayPunch: canPunch, fua };

@@ -86,8 +86,8 @@ export class LabelExport implements NbdExport {
     return 'ok';
   }
 
-  async #write({ offset, length, pieces }: BlockRequest): Promise<BlockOutcome> {
-    const [label = ''] = Buffer.concat(pieces).toString('utf8').split('\0');
+  async #write({ offset, length, payload }: BlockRequest): Promise<BlockOutcome> {
+    const [label = ''] = Buffer.from(payload).toString('utf8').split('\0');
     if (offset !== 0 || length > LABEL_BYTES) return 'ioError';
     try {
       if (label === '') {

@@ -12,8 +12,10 @@ import { MirrorError } from '../../errors.ts';
 import { socketStream } from '../../nbd/client/socket-stream.ts';
 import type { RemoteIo } from '../../nbd/remote/remote-leg.ts';
 import { ringStream } from '../../nbd/remote/ring-stream.ts';
-import { RingTransportFactory } from '../../nbd/server/ring-transport.ts';
-import { SocketTransportFactory } from '../../nbd/server/socket-transport.ts';
+import type { PayloadPool } from '../../nbd/server/payload-buffers.ts';
+import { HeapPayloadPool } from '../../nbd/server/payload-buffers.ts';
+import { ringTransports } from '../../nbd/server/ring-transport.ts';
+import { socketTransports } from '../../nbd/server/socket-transport.ts';
 import type { TransportFactory } from '../../nbd/server/transport.ts';
 import type { Backend } from '../../storage/backend.ts';
 import type { InjectedFault } from '../../storage/faults/injected-fault.ts';
@@ -25,6 +27,7 @@ import { NativeMemory } from '../../storage/syscalls/native-memory.ts';
 import { IoUring } from '../../storage/uring/io-uring.ts';
 import type { RingLeg } from '../../storage/uring/ring-backend.ts';
 import { RingBackend } from '../../storage/uring/ring-backend.ts';
+import type { ConnectionParts } from '../../storage/uring/ring-connection.ts';
 import { SendMessage } from '../../storage/uring/ring-connection.ts';
 import { RingLoop } from '../../storage/uring/ring-loop.ts';
 
@@ -46,6 +49,8 @@ export interface DataPath extends RemoteIo {
   readonly reason: string;
   /** Called for each table. */
   openBackend(legs: readonly RingLeg[], log: OpenDevice | null): Backend;
+  /** Memory that the backend can read into and write from. */
+  readonly payloadPool: PayloadPool;
   readonly transports: TransportFactory;
   /** Called when no requests are in flight. */
   close(): void;
@@ -72,11 +77,13 @@ export function openDataPath(
 }
 
 function createFsPath(reason: string): DataPath {
+  const payloadPool = new HeapPayloadPool();
   return {
     name: 'fs',
     reason,
     openBackend: (legs, log) => new FsBackend(legs, log),
-    transports: new SocketTransportFactory(),
+    payloadPool,
+    transports: socketTransports(payloadPool),
     openStream: socketStream,
     wakeWithin: () => {},
     close: () => {},
@@ -91,12 +98,14 @@ function openRingPath(calls: RingCalls | null, direct: boolean): DataPath | stri
   const memory = new NativeMemory(calls);
   const loop = new RingLoop(ring, calls, memory);
   loop.start();
-  const parts = { loop, calls, memory, message: new SendMessage(memory) };
+  const message = new SendMessage(calls, memory);
+  const parts: ConnectionParts = { loop, calls, memory, message, withLargeBuffer: new Set() };
   return {
     name: 'uring',
     reason: direct ? 'io_uring, bypassing the page cache' : 'io_uring',
     openBackend: (legs, log) => new RingBackend({ ring, calls, memory }, legs, log),
-    transports: new RingTransportFactory(parts),
+    payloadPool: memory,
+    transports: ringTransports(parts),
     openStream: (socket) =>
       'encrypted' in socket ? socketStream(socket) : ringStream(parts, socket),
     wakeWithin: (delayMs) => loop.visitWithin(delayMs),

@@ -292,7 +292,7 @@ export class EffectRunner implements NbdExport {
     const reader = this.#requests.at(request);
     const { into } = reader;
     if (into === null) throw new TypeError('a read needs a buffer');
-    const part = length === into.length ? into : into.subarray(bufferOffset, bufferOffset + length);
+    const part = partOf(into, bufferOffset, length);
     const startedAt = this.#startLegOperation(leg, 'read', length);
     this.#options.legs.submit({ kind: 'read', leg, offset, into: part }, (error) => {
       if (error?.code === ABANDONED) reader.abandonBuffers();
@@ -324,8 +324,8 @@ export class EffectRunner implements NbdExport {
     if (loss !== null) {
       done(loss);
     } else if (verb === 'write') {
-      const pieces = slicePayload(request, effect.bufferOffset, length);
-      legs.submit({ kind: 'write', leg, offset, pieces, fua }, done);
+      const from = partOf(request.payload, effect.bufferOffset, length);
+      legs.submit({ kind: 'write', leg, offset, from, fua }, done);
     } else {
       // A discarded range reads as zeroes on all legs, which is stricter than NBD's trim.
       const canPunch = mayPunch || verb === 'discard';
@@ -438,20 +438,6 @@ function microsSince(startedAt: number): number {
   return (performance.now() - startedAt) * 1000;
 }
 
-/** The buffers with the bytes from `offset` to `offset + length` of the payload. */
-function slicePayload(
-  request: BlockRequest,
-  offset: number,
-  length: number,
-): readonly Uint8Array[] {
-  if (offset === 0 && length === request.length) return request.pieces;
-  const slices: Uint8Array[] = [];
-  let start = 0;
-  for (const piece of request.pieces) {
-    const from = Math.max(offset - start, 0);
-    const to = Math.min(offset + length - start, piece.length);
-    if (from < to) slices.push(piece.subarray(from, to));
-    start += piece.length;
-  }
-  return slices;
+function partOf(data: Uint8Array, offset: number, length: number): Uint8Array {
+  return length === data.length ? data : data.subarray(offset, offset + length);
 }

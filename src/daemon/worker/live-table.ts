@@ -130,7 +130,7 @@ export class LiveTable {
   ): Copier {
     if (remoteLegs.every((leg) => leg === null)) return this.#copyPool;
     const isShort = (leg: LegIndex) => this.ends.isShort(leg);
-    const copier = new BackendCopier(timed, path.transports.payloadPool, isShort);
+    const copier = new BackendCopier(timed, path.payloadPool, isShort);
     const copierFor = (legs: readonly LegIndex[]) =>
       legs.some((leg) => remoteLegs[leg] !== null) ? copier : this.#copyPool;
     return {

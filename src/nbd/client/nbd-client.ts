@@ -10,8 +10,6 @@ import type { OpenExport } from './open-export.ts';
 import { clientFailed, openExport } from './open-export.ts';
 import { socketStream } from './socket-stream.ts';
 
-const NO_PIECES: readonly Uint8Array[] = [];
-
 export class NbdClient {
   readonly sizeBytes: number;
   /** `TRANSMISSION_FLAG` */
@@ -51,7 +49,7 @@ export class NbdClient {
 
   async write(offset: number, data: Uint8Array, fua = false): Promise<void> {
     const flags = fua ? COMMAND_FLAG.FUA : 0;
-    await this.#request(COMMAND.WRITE, offset, data.length, { pieces: [data], flags });
+    await this.#request(COMMAND.WRITE, offset, data.length, { from: data, flags });
   }
 
   async zero(offset: number, length: number): Promise<void> {
@@ -75,7 +73,7 @@ export class NbdClient {
     command: number,
     offset: number,
     length: number,
-    { flags = 0, pieces = NO_PIECES, into = null as Uint8Array | null } = {},
+    { flags = 0, from = null as Uint8Array | null, into = null as Uint8Array | null } = {},
   ): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -85,7 +83,7 @@ export class NbdClient {
       if (error === 0) resolve();
       else reject(clientFailed(`the server replied with error ${error}`));
     };
-    this.#connection.send({ command, flags, offset, length, pieces, into, ended });
+    this.#connection.send({ command, flags, offset, length, from, into, ended });
     return promise;
   }
 }

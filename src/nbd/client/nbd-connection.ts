@@ -46,7 +46,7 @@ export interface WireOperation {
   readonly offset: number;
   readonly length: number;
   /** The data of a write. */
-  readonly pieces: readonly Uint8Array[];
+  readonly from: Uint8Array | null;
   /** The buffer of a read. */
   readonly into: Uint8Array | null;
   /** `error` 0: success; else an error number of NBD. */
@@ -94,9 +94,9 @@ export class NbdConnection {
     const slot = this.#freeSlots.pop() as number;
     this.#operations[slot] = operation;
     const isOnly = this.#freeSlots.length === this.#operations.length - 1;
-    const { pieces } = operation;
+    const { from } = operation;
     const header = this.#putHeader(slot, operation);
-    this.#stream.send(pieces.length === 0 ? [header] : [header, ...pieces], !isOnly);
+    this.#stream.send(from === null ? [header] : [header, from], !isOnly);
   }
 
   /** Ends the connection as the protocol demands; no operation may be in flight. */

@@ -74,7 +74,6 @@ const CONNECT_MS_MAX = 5_000;
 /** When the network is lost, the leg is connected again after this time. */
 const SILENCE_MS_MAX = 5_000;
 const ZEROES = Buffer.alloc(1024 * 1024);
-const NO_PIECES: readonly Uint8Array[] = [];
 
 const COMMANDS: Readonly<Record<LegCommand['kind'], number>> = {
   read: COMMAND.READ,
@@ -204,7 +203,7 @@ export class RemoteLeg {
       flags: (fua ? COMMAND_FLAG.FUA : 0) | noHole,
       offset,
       length,
-      pieces: kind === 'writeZeroes' ? [ZEROES.subarray(0, length)] : dataOf(operation),
+      from: kind === 'writeZeroes' ? ZEROES.subarray(0, length) : dataOf(operation),
       into: operation.kind === 'read' ? operation.into : null,
       ended: (error) => {
         this.#addRoundTrip(performance.now() - sentAt);
@@ -337,7 +336,7 @@ function requestOf(operation: LegOperation): LegRequest {
     case 'read':
       return { kind: 'read', length: operation.into.length, fua: false };
     case 'write':
-      return { kind: 'write', length: lengthOf(operation.pieces), fua: operation.fua };
+      return { kind: 'write', length: operation.from.length, fua: operation.fua };
     case 'zero':
       return { kind: 'zero', length: operation.length, fua: operation.fua };
     case 'flush':
@@ -345,10 +344,6 @@ function requestOf(operation: LegOperation): LegRequest {
   }
 }
 
-function dataOf(operation: LegOperation): readonly Uint8Array[] {
-  return operation.kind === 'write' ? operation.pieces : NO_PIECES;
-}
-
-function lengthOf(pieces: readonly Uint8Array[]): number {
-  return pieces.reduce((sum, piece) => sum + piece.length, 0);
+function dataOf(operation: LegOperation): Uint8Array | null {
+  return operation.kind === 'write' ? operation.from : null;
 }

@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net';
 import type { NativeSlot } from '../../storage/syscalls/native-memory.ts';
 import type { ConnectionParts } from '../../storage/uring/ring-connection.ts';
-import { RingConnection, SendBufferQuota } from '../../storage/uring/ring-connection.ts';
+import { RingConnection } from '../../storage/uring/ring-connection.ts';
 import type { OpenStream, Stream, StreamReceiver } from '../client/nbd-connection.ts';
 import { clientFailed } from '../client/open-export.ts';
 import { descriptorOf } from '../server/peer.ts';
@@ -15,12 +15,11 @@ import { descriptorOf } from '../server/peer.ts';
  * NBD_CLIENT_FAILED if it is closed already.
  */
 export function ringStream(parts: ConnectionParts, socket: Socket): OpenStream {
-  // Only TCP sockets have a remote family. The kernel sizes their send buffers itself.
-  const quota = socket.remoteFamily === undefined ? new SendBufferQuota() : null;
+  const isUnix = socket.remoteFamily === undefined;
   const fd = socket.destroyed ? -1 : parts.calls.duplicate(descriptorOf(socket));
   socket.destroy();
   if (fd < 0) throw clientFailed('the server closed the connection');
-  return (receiver) => new RingStream(parts, fd, quota, receiver);
+  return (receiver) => new RingStream(parts, fd, isUnix, receiver);
 }
 
 class RingStream implements Stream {
@@ -29,24 +28,14 @@ class RingStream implements Stream {
   readonly #connection: RingConnection;
   readonly #slots: NativeSlot[] = [];
   #unsent: Uint8Array[] = [];
-  /** Bytes of the first piece that were sent. */
-  #sentOfFirst = 0;
-  #isSendScheduled = false;
 
-  constructor(
-    parts: ConnectionParts,
-    fd: number,
-    quota: SendBufferQuota | null,
-    receiver: StreamReceiver,
-  ) {
+  constructor(parts: ConnectionParts, fd: number, isUnix: boolean, receiver: StreamReceiver) {
     this.#parts = parts;
     this.#receiver = receiver;
-    const events = {
-      received: (bytes: number) => this.#received(bytes),
-      writable: () => this.#sendAll(),
+    this.#connection = new RingConnection(parts, fd, isUnix, {
+      received: (bytes) => this.#received(bytes),
       closed: () => this.#closed(),
-    };
-    this.#connection = new RingConnection(parts, fd, events, quota);
+    });
     parts.loop.defer(() => this.#receive());
   }
 
@@ -57,13 +46,9 @@ class RingStream implements Stream {
   }
 
   send(pieces: readonly Uint8Array[], mayWait: boolean): void {
+    if (mayWait && this.#unsent.length === 0) this.#parts.loop.defer(() => this.#sendAll());
     this.#unsent.push(...pieces);
-    if (!mayWait) {
-      this.#sendAll();
-    } else if (!this.#isSendScheduled) {
-      this.#isSendScheduled = true;
-      this.#parts.loop.defer(() => this.#sendAll());
-    }
+    if (!mayWait) this.#sendAll();
   }
 
   close(): void {
@@ -72,9 +57,7 @@ class RingStream implements Stream {
 
   #receive(): void {
     if (this.#connection.isBusy) return;
-    const target = this.#receiver.target();
-    const address = this.#parts.memory.addressOf(target) ?? 0;
-    this.#connection.receive(address, target.length, this.#receiver.needsWholeTarget);
+    this.#connection.receive(this.#receiver.target(), this.#receiver.needsWholeTarget);
   }
 
   #received(bytes: number): void {
@@ -87,23 +70,14 @@ class RingStream implements Stream {
   }
 
   #sendAll(): void {
-    this.#isSendScheduled = false;
-    while (this.#unsent.length > 0 && !this.#connection.isFull) {
-      let sent = this.#sentOfFirst + this.#connection.send(this.#unsent, this.#sentOfFirst);
-      let done = 0;
-      for (; done < this.#unsent.length; done += 1) {
-        const { length } = this.#unsent[done] as Uint8Array;
-        if (sent < length) break;
-        sent -= length;
-      }
-      this.#sentOfFirst = sent;
-      this.#unsent.splice(0, done);
-    }
+    const pieces = this.#unsent;
+    this.#unsent = [];
+    const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
+    if (bytes > 0) this.#connection.send({ pieces, bytes, release: () => {} });
   }
 
   #closed(): void {
     for (const slot of this.#slots.splice(0)) slot.release();
     this.#receiver.closed('the connection ended');
-    this.#parts.loop.visitNow();
   }
 }

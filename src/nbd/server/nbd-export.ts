@@ -4,7 +4,7 @@
  *
  * A request passed to `submit` lies within the mirror and has at least one byte (a flush has none).
  * The mirror calls `request.done` exactly once, possibly before `submit` returns. Until then it may
- * use the buffers of the request: a read fills `into`, a write only reads `pieces`.
+ * use the buffers of the request: a read fills `into`, a write only reads `payload`.
  */
 import type { AllocationRun } from '../../storage/backend.ts';
 import { META_CONTEXTS } from '../protocol/constants.ts';
@@ -23,8 +23,8 @@ export interface BlockRequest {
   readonly length: number;
   /** Read: the `length` bytes to fill. */
   readonly into: Uint8Array | null;
-  /** Write: the payload, `length` bytes in one or more pieces. */
-  readonly pieces: readonly Uint8Array[];
+  /** Write: the `length` bytes to write. */
+  readonly payload: Uint8Array;
   readonly fua: boolean;
   /** Zero: the range may become a hole. */
   readonly mayPunch: boolean;
@@ -41,7 +41,7 @@ export interface BlockRequest {
 /** The fields of a request that has no data and no flags. */
 export const REQUEST_DEFAULTS = {
   into: null,
-  pieces: [],
+  payload: new Uint8Array(),
   fua: false,
   mayPunch: false,
   fastOnly: false,

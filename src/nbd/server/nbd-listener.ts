@@ -18,13 +18,13 @@ import { formatNbdUri } from '../protocol/nbd-uri.ts';
 import type { MemoryLimits } from './memory-budget.ts';
 import { MEMORY_LIMITS, MemoryBudget } from './memory-budget.ts';
 import type { ExportSet } from './nbd-export.ts';
-import { NbdSession } from './nbd-session.ts';
+import type { NbdSession } from './nbd-session.ts';
 import type { Peer } from './peer.ts';
 import { identifyPeer, limitSilence } from './peer.ts';
-import { SocketTransportFactory } from './socket-transport.ts';
+import { socketTransports } from './socket-transport.ts';
 import type { TlsSource } from './tls-server.ts';
 import { checkTls, readKeys } from './tls-server.ts';
-import type { Connection, TransportFactory } from './transport.ts';
+import type { TransportFactory } from './transport.ts';
 
 /** Connections waiting to be accepted: clients open several at the same time. */
 const BACKLOG = 1024;
@@ -50,7 +50,7 @@ export class NbdListener {
   readonly #budget: MemoryBudget;
   readonly #transports: TransportFactory;
   readonly #addresses: BoundAddress[] = [];
-  readonly #connections = new Map<NbdSession, Connection>();
+  readonly #sessions = new Set<NbdSession>();
   /** Called when the last connection is closed. */
   readonly #idleCallbacks: (() => void)[] = [];
   readonly #stallTimer: NodeJS.Timeout;
@@ -61,7 +61,7 @@ export class NbdListener {
   constructor(
     exports: ExportSet,
     onConnectionCount: (count: number) => void,
-    transports: TransportFactory = new SocketTransportFactory(),
+    transports: TransportFactory = socketTransports(),
     limits: MemoryLimits = MEMORY_LIMITS,
   ) {
     this.#transports = transports;
@@ -77,9 +77,7 @@ export class NbdListener {
 
   /** One for each connection that uses the export. */
   get clients(): readonly Peer[] {
-    return [...this.#connections.keys()]
-      .filter(({ usesExport }) => usesExport)
-      .map(({ peer }) => peer);
+    return [...this.#sessions].filter(({ usesExport }) => usesExport).map(({ peer }) => peer);
   }
 
   /** Starts to accept clients at `address`; returns its NBD URI. Throws LISTEN_FAILED. */
@@ -96,9 +94,9 @@ export class NbdListener {
   async close(graceMs: number = GRACE_MS): Promise<void> {
     this.#isClosing = true;
     const closed = this.#addresses.splice(0).map(closeAddress);
-    for (const session of this.#connections.keys()) session.close();
+    for (const session of this.#sessions) session.close();
     const graceTimer = setTimeout(() => {
-      for (const connection of this.#connections.values()) connection.destroy();
+      for (const session of this.#sessions) session.disconnect();
     }, graceMs);
     await Promise.all(closed);
     await this.#waitUntilIdle();
@@ -108,33 +106,27 @@ export class NbdListener {
 
   #accept(socket: Socket, address: ListenAddress): void {
     const { connectionsMax } = this.#budget.limits;
-    if (this.#isClosing || this.#connections.size >= connectionsMax) return void socket.destroy();
+    if (this.#isClosing || this.#sessions.size >= connectionsMax) return void socket.destroy();
     limitSilence(socket, SILENCE_MS_MAX);
-    const { payloadPool } = this.#transports;
-    const peer = identifyPeer(socket);
-    const parts = { exports: this.#exports, peer, budget: this.#budget, payloadPool };
-    const connection = this.#transports.open(
-      socket,
-      'tls' in address ? address.tls : null,
-      (transport, received, startTls) => {
-        return new NbdSession({ ...parts, transport, received, startTls });
-      },
-      (session) => this.#remove(session),
-    );
-    if (connection === null) return;
-    this.#connections.set(connection.session, connection);
-    this.#onConnectionCount(this.#connections.size);
+    const session = this.#transports(socket, 'tls' in address ? address.tls : null, {
+      exports: this.#exports,
+      budget: this.#budget,
+      peer: identifyPeer(socket),
+      onClose: (closed) => this.#remove(closed),
+    });
+    if (session === null) return;
+    this.#sessions.add(session);
+    this.#onConnectionCount(this.#sessions.size);
   }
 
   #remove(session: NbdSession): void {
-    this.#connections.delete(session);
-    this.#onConnectionCount(this.#connections.size);
-    if (this.#connections.size === 0)
-      for (const resolve of this.#idleCallbacks.splice(0)) resolve();
+    this.#sessions.delete(session);
+    this.#onConnectionCount(this.#sessions.size);
+    if (this.#sessions.size === 0) for (const resolve of this.#idleCallbacks.splice(0)) resolve();
   }
 
   #waitUntilIdle(): Promise<void> {
-    if (this.#connections.size === 0) return Promise.resolve();
+    if (this.#sessions.size === 0) return Promise.resolve();
     return new Promise((resolve) => this.#idleCallbacks.push(resolve));
   }
 }

@@ -14,6 +14,7 @@ import { COMMAND, COMMAND_FLAG } from '../protocol/constants.ts';
 import type { Refusal, WireRequest } from '../protocol/request.ts';
 import { payloadLength } from '../protocol/request.ts';
 import type { BlockOutcome, BlockRequest, BlockVerb } from './nbd-export.ts';
+import { REQUEST_DEFAULTS } from './nbd-export.ts';
 import type { ReleasableBuffer } from './payload-buffers.ts';
 
 /** An estimate of the memory that a request uses besides its payload. */
@@ -46,7 +47,7 @@ export class NbdRequest implements BlockRequest {
   buffer: ReleasableBuffer | null = null;
   whole: Uint8Array | null = null;
   into: Uint8Array | null = null;
-  pieces: readonly Uint8Array[] = [];
+  payload: Uint8Array = REQUEST_DEFAULTS.payload;
   readonly #handler: ReplyHandler;
   #hasEnded = false;
 

@@ -7,7 +7,7 @@
  *       └── ABORT, protocol error ────┘           │         └─ the connection is closed, at any time
  *                                                 └─ no requests are in flight
  *
- * `process` runs when a chunk was received, when replies were sent, and after requests have
+ * `process` runs when bytes were received, when replies were sent, and after requests have
  * completed. It takes as many requests as were received and the limits allow, in batches, and sends
  * replies after each. At a limit requests are not refused: the session stops reading from the
  * connection until memory is released (memory-budget.ts).
@@ -37,8 +37,8 @@ import type { ReplyHandler } from './nbd-request.ts';
 import { NbdRequest } from './nbd-request.ts';
 import type { PayloadPool } from './payload-buffers.ts';
 import type { Peer } from './peer.ts';
-import type { ReceiveBuffer } from './receive-buffer.ts';
-import { ReplyQueue, releaseBatch } from './reply-queue.ts';
+import { ReceiveWindow } from './receive-buffer.ts';
+import { ReplyQueue } from './reply-queue.ts';
 import type { Transport } from './transport.ts';
 
 /** Extents in one block status reply; the client repeats the request for the rest. */
@@ -63,25 +63,20 @@ const OUTCOME_ERRORS: Readonly<Record<Exclude<BlockOutcome, 'ok'>, Refusal>> = {
   shuttingDown: { error: NBD_ERROR.ESHUTDOWN, message: 'the mirror is shutting down' },
 };
 
-/**
- * `peer`, `transport`, `received` and `startTls` belong to the connection, the other parts to all
- * sessions of the server.
- */
+/** What a session gets from its listener. */
 export interface SessionParts {
   readonly exports: ExportSet;
-  readonly peer: Peer;
-  readonly transport: Transport;
-  readonly received: ReceiveBuffer;
-  /** Null: the connection is not encrypted. */
-  readonly startTls: (() => void) | null;
   readonly budget: MemoryBudget;
-  readonly payloadPool: PayloadPool;
+  readonly peer: Peer;
+  readonly onClose: (session: NbdSession) => void;
 }
 
 type Stage = 'handshake' | 'transmission' | 'draining' | 'ended' | 'closed';
 
 export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
   readonly peer: Peer;
+  readonly input: ReceiveWindow;
+  readonly #onClose: SessionParts['onClose'];
   readonly #exports: ExportSet;
   /** Null during the handshake. */
   #export: NbdExport | null = null;
@@ -91,7 +86,6 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
   readonly #handshake: Handshake;
   /** Null: the connection is not encrypted, or TLS was started. */
   #startTls: (() => void) | null;
-  readonly #received: ReceiveBuffer;
   readonly #replies: ReplyQueue;
   #stage: Stage = 'handshake';
   #context: RequestContext;
@@ -112,22 +106,29 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
   #isProcessing = false;
   #isProcessScheduled = false;
 
-  constructor(parts: SessionParts) {
-    const { exports, budget, payloadPool } = parts;
+  /** `startTls` is called when the client has asked for TLS; null: it is not offered. */
+  constructor(
+    parts: SessionParts,
+    transport: Transport,
+    payloadPool: PayloadPool,
+    startTls: (() => void) | null,
+  ) {
+    const { exports, budget } = parts;
     this.peer = parts.peer;
     this.#exports = exports;
-    this.#transport = parts.transport;
-    this.#received = parts.received;
+    this.#transport = transport;
+    this.input = new ReceiveWindow(payloadPool);
+    this.#onClose = parts.onClose;
     this.#budget = budget;
     this.#payloadPool = payloadPool;
     this.#replies = new ReplyQueue(payloadPool);
-    this.#startTls = parts.startTls;
+    this.#startTls = startTls;
     const choice: ExportChoice = {
       list: () => exports.list(),
       find: (name) => exports.find(name),
       admit: (name) => this.#connect(name),
     };
-    this.#handshake = new Handshake(choice, parts.startTls !== null);
+    this.#handshake = new Handshake(choice, startTls !== null);
     this.#context = {
       sizeBytes: 0,
       readOnly: true,
@@ -155,14 +156,15 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
 
   get waitsForClient(): boolean {
     const isOptionIncomplete =
-      this.#stage === 'handshake' && this.#received.length > 0 && !this.#handshake.isWaiting;
+      this.#stage === 'handshake' && this.input.length > 0 && !this.#handshake.isWaiting;
     return isOptionIncomplete || this.#incomplete !== null || this.#unsentBytes() > 0;
   }
 
-  receive(chunk: Uint8Array): void {
-    if (this.#stage !== 'handshake' && this.#stage !== 'transmission') return;
-    this.#receivedBytes += chunk.length;
-    this.#received.push(chunk);
+  /** The first `bytes` bytes of `input.target()` were filled. */
+  received(bytes: number): void {
+    const isReading = this.#stage === 'handshake' || this.#stage === 'transmission';
+    this.input.push(isReading ? bytes : 0);
+    if (isReading) this.#receivedBytes += bytes;
     this.process();
   }
 
@@ -180,10 +182,12 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
   connectionClosed(): void {
     this.#stage = 'closed';
     this.#discardInput();
-    releaseBatch(this.#replies.take());
+    this.input.release();
+    this.#replies.take().release();
     this.#budget.remove(this);
     this.updateUsage();
     if (this.#inFlight === 0) this.#exports.disconnected(this);
+    this.#onClose(this);
   }
 
   /** Refuses further requests, and ends the connection when those in flight are answered. */
@@ -198,7 +202,7 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     this.#transport.scheduleProcess();
   }
 
-  /** Called by the memory budget if the client neither sends nor reads, and by the exports. */
+  /** Closes the connection immediately. */
   disconnect(): void {
     if (this.#stage === 'transmission') this.#stage = 'draining';
     this.#transport.destroy();
@@ -237,7 +241,7 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
   }
 
   updateUsage(): void {
-    const unparsedBytes = this.#received.length - (this.#incomplete?.payloadLeft ?? 0);
+    const unparsedBytes = this.input.length - (this.#incomplete?.payloadLeft ?? 0);
     const usedBytes =
       this.#requestBytes + Math.max(0, unparsedBytes) + this.#replies.bytes + this.#unsentBytes();
     const addedBytes = usedBytes - this.#usedBytes;
@@ -256,11 +260,11 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
   #advanceHandshake(): void {
     this.#isBlocked = this.#isAtLimit(0);
     if (this.#isBlocked) return;
-    for (const reply of this.#handshake.advance(this.#received)) this.#replies.push(reply);
+    for (const reply of this.#handshake.advance(this.input)) this.#replies.push(reply);
     if (this.#handshake.stage === 'startTls') this.#encrypt();
     if (this.#handshake.stage === 'closed') this.#stage = 'draining';
     // Still reads a little from a client that waits, to notice when it closes the connection.
-    this.#isBlocked = this.#handshake.isWaiting && this.#received.length > 0;
+    this.#isBlocked = this.#handshake.isWaiting && this.input.length > 0;
     if (this.#export === null) return;
     this.#stage = 'transmission';
     const { sizeBytes, readOnly } = this.#export;
@@ -278,7 +282,7 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     this.#startTls = null;
     this.#sendReplies();
     // Options sent before TLS could come from somebody else, and must not count afterwards.
-    if (this.#received.length > 0) {
+    if (this.input.length > 0) {
       this.#stage = 'draining';
       return;
     }
@@ -297,7 +301,7 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     this.#isBlocked = false;
     if (this.#export?.batch === undefined) submitAll();
     else this.#export.batch(submitAll);
-    return count > 0 && this.#received.length >= REQUEST_BYTES;
+    return count > 0 && this.input.length >= REQUEST_BYTES;
   }
 
   /** Returns false if no complete request was received, or no request may be processed now. */
@@ -305,10 +309,10 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     const request = this.#incomplete ?? this.#takeRequest();
     if (request === null) return false;
     const { refusal } = request;
-    if (refusal !== null) request.payloadLeft -= this.#received.skip(request.payloadLeft);
-    if (this.#received.length < request.payloadLeft) {
+    if (refusal !== null) request.payloadLeft -= this.input.skip(request.payloadLeft);
+    if (this.input.length < request.payloadLeft) {
       this.#incomplete = request;
-      if (refusal === null) this.#received.expectPayload(request.payloadLeft);
+      if (refusal === null) this.input.expectPayload(request.payloadLeft);
       return false;
     }
     this.#incomplete = null;
@@ -318,8 +322,8 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
   }
 
   #takeRequest(): NbdRequest | null {
-    if (this.#received.length < REQUEST_BYTES) return null;
-    const wire = this.#received.peekRequest();
+    if (this.input.length < REQUEST_BYTES) return null;
+    const wire = this.input.peekRequest();
     if (wire === null || wire.command === COMMAND.DISC) {
       this.#stage = 'draining';
       return null;
@@ -330,7 +334,7 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
       return null;
     }
     if (!this.#reserveMemory(request)) return null;
-    this.#received.skip(REQUEST_BYTES);
+    this.input.skip(REQUEST_BYTES);
     return request;
   }
 
@@ -370,8 +374,8 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     if (command === COMMAND.READ) {
       this.#allocateBuffers(request);
     } else if (command === COMMAND.WRITE) {
-      const { pieces, buffer } = this.#received.takePayload(length);
-      request.pieces = pieces;
+      const { payload, buffer } = this.input.takePayload(length);
+      request.payload = payload;
       request.buffer = buffer;
     }
     this.#inFlight += 1;
@@ -457,7 +461,7 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
 
   /** Discards received bytes and an incomplete request, which will not be executed. */
   #discardInput(): void {
-    this.#received.skip(this.#received.length);
+    this.input.skip(this.input.length);
     if (this.#incomplete !== null) this.#requestBytes -= this.#incomplete.usedBytes;
     this.#incomplete = null;
   }

@@ -1,8 +1,5 @@
 /**
- * Bytes that a client has sent and its session has not processed yet.
- *
- * `ChunkBuffer` collects chunks from a Node.js socket. `ReceiveWindow` provides the memory into
- * which the kernel receives when the socket is in an io_uring ring:
+ * Bytes that a client has sent and its session has not processed yet, and the memory for the next:
  *
  *   window   │ taken │ request │ payload │ request │ payl… │ free │
  *            └ in use by writes                               └ the next receive
@@ -21,74 +18,16 @@
  * its bytes are neither moved nor passed on.
  */
 import { invariant } from '../../invariant.ts';
-import { ByteStream } from '../protocol/byte-stream.ts';
+import type { ByteSource } from '../protocol/byte-stream.ts';
 import type { WireRequest } from '../protocol/request.ts';
 import { decodeRequest, REQUEST_BYTES } from '../protocol/request.ts';
 import type { PayloadBuffer, PayloadPool, ReleasableBuffer } from './payload-buffers.ts';
 
 /** The data of a write. */
 interface WritePayload {
-  readonly pieces: readonly Uint8Array[];
-  /** The buffer to release after the write; null: the garbage collector frees the memory. */
-  readonly buffer: ReleasableBuffer | null;
-}
-
-export interface ReceiveBuffer {
-  /** The number of bytes that can be taken. */
-  readonly length: number;
-  push(chunk: Uint8Array): void;
-  /** The result is valid until the next call. */
-  peek(bytes: number): DataView | null;
-  /** Needs `REQUEST_BYTES`; null: they are not a request. */
-  peekRequest(): WireRequest | null;
-  skip(bytes: number): number;
-  /** The result is valid until the next `push`. */
-  take(bytes: number): Uint8Array[];
-  /** Announces that the next `bytes` bytes are one payload, which is taken when it is complete. */
-  expectPayload(bytes: number): void;
-  takePayload(bytes: number): WritePayload;
-}
-
-export class ChunkBuffer extends ByteStream implements ReceiveBuffer {
-  peekRequest(): WireRequest | null {
-    return decodeRequest(this.peek(REQUEST_BYTES) as DataView);
-  }
-
-  /** Does nothing: a payload is taken from the chunks without copying. */
-  expectPayload(): void {}
-
-  takePayload(bytes: number): WritePayload {
-    return { pieces: this.take(bytes), buffer: null };
-  }
-}
-
-/** Copies payloads to buffers of a pool, for a backend that needs them in native memory. */
-export class CopyingBuffer extends ChunkBuffer {
-  readonly #pool: PayloadPool;
-
-  constructor(pool: PayloadPool) {
-    super();
-    this.#pool = pool;
-  }
-
-  override takePayload(bytes: number): WritePayload {
-    return copyPayload(this.#pool, this.take(bytes), bytes);
-  }
-}
-
-function copyPayload(
-  pool: PayloadPool,
-  pieces: readonly Uint8Array[],
-  bytes: number,
-): WritePayload {
-  const buffer = pool.take(bytes);
-  const copy = buffer.data(bytes);
-  let at = 0;
-  for (const piece of pieces) {
-    copy.set(piece, at);
-    at += piece.length;
-  }
-  return { pieces: [copy], buffer };
+  readonly payload: Uint8Array;
+  /** The buffer to release after the write. */
+  readonly buffer: ReleasableBuffer;
 }
 
 /** More than twice the socket buffer of a client, so that few receives end at the window's end. */
@@ -132,7 +71,7 @@ class Window implements ReleasableBuffer {
   }
 }
 
-export class ReceiveWindow implements ReceiveBuffer {
+export class ReceiveWindow implements ByteSource {
   readonly #pool: PayloadPool;
   readonly #windows = { count: 0 };
   #window: Window;
@@ -158,7 +97,7 @@ export class ReceiveWindow implements ReceiveBuffer {
     return this.#payloadBytes > LARGE_PAYLOAD_BYTES;
   }
 
-  /** Returns the memory for the next receive; pass the part that was filled to `push`. */
+  /** Returns the memory for the next receive, which `push` ends. */
   target(): Uint8Array {
     if (this.length === 0 && !this.#window.isShared) {
       this.#start = 0;
@@ -173,11 +112,11 @@ export class ReceiveWindow implements ReceiveBuffer {
     return this.#window.bytes.subarray(this.#end, end);
   }
 
-  /** `chunk` is the beginning of the memory that `target` returned. */
-  push(chunk: Uint8Array): void {
+  /** The first `bytes` bytes of the memory that `target` returned were filled. */
+  push(bytes: number): void {
     invariant(this.#isReceiving, 'bytes are received only after a call of target()');
     this.#isReceiving = false;
-    this.#end += chunk.length;
+    this.#end += bytes;
   }
 
   peek(bytes: number): DataView | null {
@@ -186,6 +125,7 @@ export class ReceiveWindow implements ReceiveBuffer {
     return new DataView(buffer, byteOffset + this.#start, bytes);
   }
 
+  /** Needs `REQUEST_BYTES`; null: they are not a request. */
   peekRequest(): WireRequest | null {
     return decodeRequest(this.#window.view, this.#start);
   }
@@ -197,9 +137,10 @@ export class ReceiveWindow implements ReceiveBuffer {
   }
 
   take(bytes: number): Uint8Array[] {
-    return [this.#view(bytes).slice()];
+    return [new Uint8Array(this.#view(bytes))];
   }
 
+  /** Announces that the next `bytes` bytes are one payload, which is taken when it is complete. */
   expectPayload(bytes: number): void {
     if (this.#payloadBytes > 0) return;
     this.#payloadBytes = bytes;
@@ -211,16 +152,17 @@ export class ReceiveWindow implements ReceiveBuffer {
     this.#payloadBytes = 0;
     const payload = this.#view(bytes);
     if (bytes <= LARGE_PAYLOAD_BYTES && this.#windows.count > WINDOWS_MAX) {
-      return copyPayload(this.#pool, [payload], bytes);
+      const copy = this.#pool.take(bytes);
+      copy.data(bytes).set(payload);
+      return { payload: copy.data(bytes), buffer: copy };
     }
     const buffer = this.#window.share();
     if (this.#wasPayloadLarge) this.#moveTo(WINDOW_BYTES);
-    return { pieces: [payload], buffer };
+    return { payload, buffer };
   }
 
   /** Called when the connection is closed and the kernel no longer writes to this memory. */
   release(): void {
-    this.#start = this.#end;
     this.#window.release();
   }
 

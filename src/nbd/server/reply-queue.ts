@@ -8,19 +8,13 @@
  * them is one piece. Each batch has its own slabs, because they are released when the batch was
  * sent.
  */
+import type { SendBatch } from '../../storage/uring/ring-connection.ts';
 import { putSimpleReply, SIMPLE_REPLY_BYTES } from '../protocol/reply.ts';
 import type { Cookie } from '../protocol/request.ts';
 import type { PayloadPool, ReleasableBuffer } from './payload-buffers.ts';
 
 const SLAB_BYTES = 4096;
 const NO_SLAB = new Uint8Array();
-
-/** Replies that are sent together, and the buffers to release afterwards. */
-export interface ReplyBatch {
-  readonly pieces: readonly Uint8Array[];
-  readonly buffers: readonly ReleasableBuffer[];
-  readonly bytes: number;
-}
 
 export class ReplyQueue {
   readonly #pool: PayloadPool;
@@ -57,9 +51,13 @@ export class ReplyQueue {
   }
 
   /** Removes and returns all queued replies. */
-  take(): ReplyBatch {
+  take(): SendBatch {
     this.#closeRun();
-    const batch = { pieces: this.#pieces, buffers: this.#buffers, bytes: this.#bytes };
+    const buffers = this.#buffers;
+    const release = () => {
+      for (const buffer of buffers) buffer.release();
+    };
+    const batch = { pieces: this.#pieces, bytes: this.#bytes, release };
     this.#pieces = [];
     this.#buffers = [];
     this.#bytes = 0;
@@ -83,8 +81,4 @@ export class ReplyQueue {
     this.#runStart = 0;
     this.#runEnd = 0;
   }
-}
-
-export function releaseBatch({ buffers }: ReplyBatch): void {
-  for (const buffer of buffers) buffer.release();
 }

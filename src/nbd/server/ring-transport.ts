@@ -1,73 +1,53 @@
 /**
- * NBD connections over io_uring: receives into a window, and queues replies that the socket does
- * not accept yet.
- *
- *   kernel ─▶ window ─▶ session ─▶ batch │ batch │ batch ─▶ kernel
- *                                    └ the first one may have been sent partially
+ * NBD connections over io_uring: the kernel receives directly into the window of the session.
  *
  * Node.js accepts the connection. The transport duplicates the descriptor and destroys the Node.js
  * socket, so that Node's event loop does not poll it. Encrypted connections stay with Node.js
  * (socket-transport.ts).
  */
-import type { Socket } from 'node:net';
-import type { ConnectionParts } from '../../storage/uring/ring-connection.ts';
-import { RingConnection, SendBufferQuota } from '../../storage/uring/ring-connection.ts';
+import type { ConnectionParts, SendBatch } from '../../storage/uring/ring-connection.ts';
+import { RingConnection } from '../../storage/uring/ring-connection.ts';
 import type { RingLoop } from '../../storage/uring/ring-loop.ts';
-import type { NbdSession } from './nbd-session.ts';
-import type { PayloadPool } from './payload-buffers.ts';
+import type { SessionParts } from './nbd-session.ts';
+import { NbdSession } from './nbd-session.ts';
 import { descriptorOf } from './peer.ts';
-import { CopyingBuffer, ReceiveWindow } from './receive-buffer.ts';
-import type { ReplyBatch } from './reply-queue.ts';
-import { releaseBatch } from './reply-queue.ts';
-import { SocketTransportFactory } from './socket-transport.ts';
-import type { TlsSource } from './tls-server.ts';
-import type { Connection, CreateSession, Transport, TransportFactory } from './transport.ts';
+import { socketTransports } from './socket-transport.ts';
+import type { Transport, TransportFactory } from './transport.ts';
 
-class RingTransport implements Transport, Connection {
+export function ringTransports(ring: ConnectionParts): TransportFactory {
+  const openEncrypted = socketTransports(ring.memory, () => ring.loop.visitNow());
+  return (socket, tls, parts) => {
+    if (tls !== null) return openEncrypted(socket, tls, parts);
+    const fd = ring.calls.duplicate(descriptorOf(socket));
+    socket.destroy();
+    return fd < 0 ? null : new RingTransport(ring, fd, parts).session;
+  };
+}
+
+class RingTransport implements Transport {
   readonly session: NbdSession;
   readonly #loop: RingLoop;
   readonly #connection: RingConnection;
-  readonly #window: ReceiveWindow;
-  readonly #addressOf: (bytes: Uint8Array) => number;
-  readonly #onClose: (session: NbdSession) => void;
-  #unsent: ReplyBatch[] = [];
-  #unsentBytes = 0;
-  /** Bytes of the first batch that were sent. */
-  #sentOfFirst = 0;
-  #target: Uint8Array = new Uint8Array();
   #isPaused = false;
   #isEnding = false;
-  #isProcessScheduled = false;
 
-  constructor(
-    parts: ConnectionParts,
-    fd: number,
-    quota: SendBufferQuota | null,
-    createSession: CreateSession,
-    onClose: (session: NbdSession) => void,
-  ) {
-    this.#loop = parts.loop;
-    this.#onClose = onClose;
-    this.#addressOf = (bytes) => parts.memory.addressOf(bytes) ?? 0;
-    this.#window = new ReceiveWindow(parts.memory);
-    const events = {
-      received: (bytes: number) => this.#received(bytes),
-      writable: () => this.#writable(),
-      closed: () => this.#closed(),
-    };
-    this.#connection = new RingConnection(parts, fd, events, quota);
-    this.session = createSession(this, this.#window, null);
-    this.scheduleProcess();
+  constructor(ring: ConnectionParts, fd: number, parts: SessionParts) {
+    this.#loop = ring.loop;
+    this.#connection = new RingConnection(ring, fd, parts.peer.address === null, {
+      received: (bytes) => this.#received(bytes),
+      drained: () => (this.#isEnding ? this.destroy() : this.session.process()),
+      closed: () => this.session.connectionClosed(),
+    });
+    this.session = new NbdSession(parts, this, ring.memory, null);
+    this.#receive();
   }
 
   get unsentBytes(): number {
-    return this.#unsentBytes;
+    return this.#connection.unsentBytes;
   }
 
-  send(batch: ReplyBatch): void {
-    this.#unsent.push(batch);
-    this.#unsentBytes += batch.bytes;
-    this.#sendMore();
+  send(batch: SendBatch): void {
+    this.#connection.send(batch);
   }
 
   pause(): void {
@@ -80,32 +60,23 @@ class RingTransport implements Transport, Connection {
   }
 
   scheduleProcess(): void {
-    if (this.#isProcessScheduled) return;
-    this.#isProcessScheduled = true;
-    this.#loop.defer(() => this.#process());
+    this.#loop.defer(() => this.session.process());
   }
 
   end(): void {
     this.#isEnding = true;
-    if (this.#unsentBytes === 0) this.destroy();
+    if (this.unsentBytes === 0) this.destroy();
   }
 
   destroy(): void {
     this.#connection.close();
   }
 
-  #process(): void {
-    this.#isProcessScheduled = false;
-    this.session.process();
-    this.#receive();
-  }
-
   #receive(): void {
     if (this.#isPaused || this.#isEnding || this.#connection.isBusy) return;
-    this.#target = this.#window.target();
-    const { length } = this.#target;
-    if (this.#window.awaitsPayload) this.#loop.expectLongTransfer();
-    this.#connection.receive(this.#addressOf(this.#target), length, this.#window.awaitsPayload);
+    const { input } = this.session;
+    if (input.awaitsPayload) this.#loop.expectLongTransfer();
+    this.#connection.receive(input.target(), input.awaitsPayload);
   }
 
   #received(bytes: number): void {
@@ -114,70 +85,7 @@ class RingTransport implements Transport, Connection {
       this.session.inputEnded();
       return;
     }
-    this.session.receive(this.#target.subarray(0, bytes));
+    this.session.received(bytes);
     this.#receive();
-  }
-
-  #writable(): void {
-    this.#sendMore();
-    if (this.#unsentBytes > 0) return;
-    if (this.#isEnding) this.destroy();
-    else this.session.process();
-  }
-
-  #sendMore(): void {
-    while (this.#unsentBytes > 0 && !this.#connection.isFull) {
-      const [first] = this.#unsent;
-      if (first === undefined) return;
-      const sent = this.#connection.send(first.pieces, this.#sentOfFirst);
-      this.#sentOfFirst += sent;
-      this.#unsentBytes -= sent;
-      if (this.#sentOfFirst < first.bytes) continue;
-      this.#sentOfFirst = 0;
-      this.#unsent.shift();
-      releaseBatch(first);
-    }
-  }
-
-  #closed(): void {
-    for (const batch of this.#unsent.splice(0)) releaseBatch(batch);
-    this.#unsentBytes = 0;
-    this.#window.release();
-    this.session.connectionClosed();
-    this.#onClose(this.session);
-    this.#loop.visitNow();
-  }
-}
-
-export class RingTransportFactory implements TransportFactory {
-  readonly payloadPool: PayloadPool;
-  readonly #parts: ConnectionParts;
-  readonly #quota = new SendBufferQuota();
-  /** For TLS, which Node.js implements. */
-  readonly #sockets: SocketTransportFactory;
-
-  constructor(parts: ConnectionParts) {
-    this.payloadPool = parts.memory;
-    this.#parts = parts;
-    this.#sockets = new SocketTransportFactory({
-      payloadPool: parts.memory,
-      createBuffer: () => new CopyingBuffer(parts.memory),
-      visitNow: () => parts.loop.visitNow(),
-    });
-  }
-
-  open(
-    socket: Socket,
-    tls: TlsSource | null,
-    createSession: CreateSession,
-    onClose: (session: NbdSession) => void,
-  ): Connection | null {
-    if (tls !== null) return this.#sockets.open(socket, tls, createSession, onClose);
-    const fd = this.#parts.calls.duplicate(descriptorOf(socket));
-    // Only TCP sockets have a remote family. The kernel sizes their send buffers itself.
-    const quota = socket.remoteFamily === undefined ? this.#quota : null;
-    socket.destroy();
-    if (fd < 0) return null;
-    return new RingTransport(this.#parts, fd, quota, createSession, onClose);
   }
 }

@@ -5,44 +5,44 @@
  *   TLS       socket ⇄ session, until the client has sent STARTTLS ─▶ socket ⇄ TLS socket ⇄ session
  */
 import type { Socket } from 'node:net';
-import type { NbdSession } from './nbd-session.ts';
+import type { SendBatch } from '../../storage/uring/ring-connection.ts';
+import type { SessionParts } from './nbd-session.ts';
+import { NbdSession } from './nbd-session.ts';
 import type { PayloadPool } from './payload-buffers.ts';
 import { HeapPayloadPool } from './payload-buffers.ts';
-import { ChunkBuffer } from './receive-buffer.ts';
-import type { ReplyBatch } from './reply-queue.ts';
-import { releaseBatch } from './reply-queue.ts';
 import type { TlsSource } from './tls-server.ts';
 import { acceptTls, certificateFault } from './tls-server.ts';
-import type { Connection, CreateSession, Transport, TransportFactory } from './transport.ts';
+import type { Transport, TransportFactory } from './transport.ts';
 
-/** What the connections of a factory share. */
-interface SocketContext {
-  readonly payloadPool: PayloadPool;
-  readonly createBuffer: () => ChunkBuffer;
-  /** Makes Node's event loop run soon, if the thread waits elsewhere. */
-  readonly visitNow: () => void;
+/** `visitNow` makes Node's event loop run soon, if the thread waits elsewhere. */
+export function socketTransports(
+  pool: PayloadPool = new HeapPayloadPool(),
+  visitNow = () => {},
+): TransportFactory {
+  return (socket, tls, parts) => new SocketTransport(socket, tls, parts, pool, visitNow).session;
 }
 
-class SocketTransport implements Transport, Connection {
+class SocketTransport implements Transport {
   readonly session: NbdSession;
-  readonly #context: SocketContext;
+  readonly #visitNow: () => void;
   #socket: Socket;
 
   constructor(
     socket: Socket,
     tls: TlsSource | null,
-    context: SocketContext,
-    createSession: CreateSession,
-    onClose: (session: NbdSession) => void,
+    parts: SessionParts,
+    pool: PayloadPool,
+    visitNow: () => void,
   ) {
     this.#socket = socket;
-    this.#context = context;
+    this.#visitNow = visitNow;
     const startTls = tls === null ? null : () => this.#startTls(tls);
-    this.session = createSession(this, context.createBuffer(), startTls);
+    this.session = new NbdSession(parts, this, pool, startTls);
     // A TLS socket closes the socket below it.
     socket.on('close', () => {
+      // It may still have data, but the session releases its window.
+      this.#socket.removeAllListeners('data');
       this.session.connectionClosed();
-      onClose(this.session);
     });
     this.#listen(socket);
   }
@@ -51,17 +51,17 @@ class SocketTransport implements Transport, Connection {
     return this.#socket.writableLength;
   }
 
-  send(batch: ReplyBatch): void {
+  send(batch: SendBatch): void {
     const { pieces } = batch;
     const last = pieces.length - 1;
     this.#socket.cork();
     pieces.forEach((piece, index) => {
       // The callback is called when the data was sent or the connection is broken.
-      if (index === last) this.#socket.write(piece, () => releaseBatch(batch));
+      if (index === last) this.#socket.write(piece, () => batch.release());
       else this.#socket.write(piece);
     });
     this.#socket.uncork();
-    this.#context.visitNow();
+    this.#visitNow();
   }
 
   pause(): void {
@@ -75,26 +75,37 @@ class SocketTransport implements Transport, Connection {
   /** Runs after all other ready events, so that requests which complete together share one send. */
   scheduleProcess(): void {
     setImmediate(() => this.session.process());
-    this.#context.visitNow();
+    this.#visitNow();
   }
 
   end(): void {
     this.#socket.destroySoon();
-    this.#context.visitNow();
+    this.#visitNow();
   }
 
   destroy(): void {
     this.#socket.destroy();
-    this.#context.visitNow();
+    this.#visitNow();
   }
 
   #listen(socket: Socket): void {
-    socket.on('data', (chunk: Buffer) => this.session.receive(chunk));
+    socket.on('data', (chunk: Buffer) => this.#receive(socket, chunk));
     socket.on('drain', () => this.session.process());
     socket.on('end', () => this.session.inputEnded());
     // 'close' follows every error and cleans up.
     socket.on('error', () => {});
     socket.resume();
+  }
+
+  /** Copies `chunk` to the session. If the session pauses, the socket keeps the rest. */
+  #receive(socket: Socket, chunk: Buffer): void {
+    let at = 0;
+    while (at < chunk.length && !socket.isPaused()) {
+      const bytes = chunk.copy(this.session.input.target(), 0, at);
+      at += bytes;
+      this.session.received(bytes);
+    }
+    if (at < chunk.length) socket.unshift(chunk.subarray(at));
   }
 
   #startTls(tls: TlsSource): void {
@@ -109,30 +120,5 @@ class SocketTransport implements Transport, Connection {
       this.session.tlsStarted(certificateFault(secure, tls));
       this.#listen(secure);
     });
-  }
-}
-
-export class SocketTransportFactory implements TransportFactory {
-  readonly payloadPool: PayloadPool;
-  readonly #context: SocketContext;
-
-  constructor(context: Partial<SocketContext> = {}) {
-    const payloadPool = context.payloadPool ?? new HeapPayloadPool();
-    this.payloadPool = payloadPool;
-    this.#context = {
-      createBuffer: () => new ChunkBuffer(),
-      visitNow: () => {},
-      ...context,
-      payloadPool,
-    };
-  }
-
-  open(
-    socket: Socket,
-    tls: TlsSource | null,
-    createSession: CreateSession,
-    onClose: (session: NbdSession) => void,
-  ): Connection {
-    return new SocketTransport(socket, tls, this.#context, createSession, onClose);
   }
 }

@@ -130,7 +130,7 @@ export class BackendCopier {
         return;
       }
       job.bytesCopied += length;
-      const write = { kind: 'write', offset, pieces: [into], fua: false } as const;
+      const write = { kind: 'write', offset, from: into, fua: false } as const;
       const release = (isInUse: boolean) => isInUse || buffer.release();
       this.#write(job, (leg, done) => this.#backend.submit({ ...write, leg }, done), release);
     });

@@ -114,7 +114,7 @@ function faultyOperation(operation: Operation): FaultyOperation {
 function lengthOf(operation: Extract<Operation, { offset: ByteOffset }>): number {
   if (operation.kind === 'read') return operation.into.length;
   if (operation.kind === 'zero') return operation.length;
-  return operation.pieces.reduce((sum, piece) => sum + piece.length, 0);
+  return operation.from.length;
 }
 
 function faultyLogWrite({

@@ -100,7 +100,7 @@ export class FsBackend implements Backend {
         device.read(operation.into, start + operation.offset, done);
         break;
       case 'write':
-        device.write(operation.pieces, start + operation.offset, operation.fua, done);
+        device.write(operation.from, start + operation.offset, operation.fua, done);
         break;
       case 'zero':
         device.zero(start + operation.offset, operation, done);
@@ -170,16 +170,16 @@ class FsDevice {
     this.#inPool((ended) => this.#readAll(rest, position + count, ended), done);
   }
 
-  write(pieces: readonly Uint8Array[], position: number, fua: boolean, done: Done): void {
+  write(from: Uint8Array, position: number, fua: boolean, done: Done): void {
     const { path, isWritable, traits } = this.#device;
     if (this.#writesSync && (!fua || traits.inMemory)) {
-      done(this.#writeSync(pieces, position));
+      done(this.#writeSync(from, position));
       return;
     }
     invariant(isWritable, `${path} is open for reading only`);
     this.#inPool((ended) => {
       const writeOnce = (isSynced: boolean, written: Done) =>
-        this.#writeAll(isSynced, pieces, position, written);
+        this.#writeAll(isSynced, from, position, written);
       if (fua) this.#durable.write(writeOnce, ended);
       else writeOnce(false, ended);
     }, done);
@@ -220,20 +220,11 @@ class FsDevice {
     return Math.max(0, read(this.fd, into, position));
   }
 
-  #writeSync(pieces: readonly Uint8Array[], start: number): IoError | null {
-    const { fd } = this.#device;
-    let position = start;
-    for (const piece of pieces) {
-      let rest = piece;
-      while (rest.length > 0) {
-        const count = pwriteSync(fd, rest, position);
-        if (count <= 0) return writeError(this.#device, count, position);
-        position += count;
-        if (count === rest.length) break;
-        rest = rest.subarray(count);
-      }
-    }
-    return null;
+  #writeSync(from: Uint8Array, position: number): IoError | null {
+    const count = pwriteSync(this.fd, from, position);
+    if (count === from.length) return null;
+    if (count <= 0) return writeError(this.#device, count, position);
+    return this.#writeSync(from.subarray(count), position + count);
   }
 
   /** Runs `start` as soon as the device may use another thread of the pool. */
@@ -256,15 +247,14 @@ class FsDevice {
     });
   }
 
-  #writeAll(isSynced: boolean, pieces: readonly Uint8Array[], position: number, ended: Done): void {
+  #writeAll(isSynced: boolean, from: Uint8Array, position: number, ended: Done): void {
     const written = (count: number) => {
       if (count <= 0) return ended(writeError(this.#device, count, position));
-      const rest = piecesAfter(pieces, count);
-      if (rest.length === 0) ended(null);
-      else this.#writeAll(isSynced, rest, position + count, ended);
+      if (count === from.length) ended(null);
+      else this.#writeAll(isSynced, from.subarray(count), position + count, ended);
     };
-    if (isSynced) pwriteDurablyAsync(this.fd, pieces, position, written);
-    else fs.writev(this.fd, pieces, position, (cause, count) => written(cause?.errno ?? count));
+    if (isSynced) pwriteDurablyAsync(this.fd, from, position, written);
+    else fs.writev(this.fd, [from], position, (cause, count) => written(cause?.errno ?? count));
   }
 
   #sync(ended: Done): void {
@@ -284,20 +274,9 @@ export function writeError({ path }: OpenDevice, count: number, position: number
   return count < 0 ? ioErrorOfErrno(count, attempt) : ioError('EIO', `${attempt}: wrote 0 bytes`);
 }
 
-/** The pieces without their first `count` bytes; empty pieces are dropped. */
-function piecesAfter(pieces: readonly Uint8Array[], count: number): Uint8Array[] {
-  const rest: Uint8Array[] = [];
-  let toSkip = count;
-  for (const piece of pieces) {
-    if (toSkip < piece.length) rest.push(toSkip === 0 ? piece : piece.subarray(toSkip));
-    toSkip = Math.max(0, toSkip - piece.length);
-  }
-  return rest;
-}
-
 /** The device of a log. */
 export interface LogDevice {
-  write(pieces: readonly Uint8Array[], position: number, fua: boolean, done: Done): void;
+  write(from: Uint8Array, position: number, fua: boolean, done: Done): void;
   flush(done: Done): void;
 }
 
@@ -332,5 +311,5 @@ export function writeLogParts(
     if (failure === null && needsFlush) log.flush(done);
     else done(failure);
   };
-  for (const { bytes, offset } of parts) log.write([bytes], offset, durable && !needsFlush, ended);
+  for (const { bytes, offset } of parts) log.write(bytes, offset, durable && !needsFlush, ended);
 }

@@ -17,8 +17,6 @@ export const ENXIO = -os.constants.errno.ENXIO;
 export const EOPNOTSUPP = -os.constants.errno.EOPNOTSUPP;
 
 const PAGE_BYTES = 4096;
-/** The limit of the kernel for one call. */
-const PIECES_MAX = 1024;
 
 const RWF_DSYNC = 0x2;
 const RWF_NOWAIT = 0x8;
@@ -84,23 +82,18 @@ const vectorsInUse = new Set<BigUint64Array>();
 
 /**
  * Writes in libuv's thread pool; the data is durable when `ended` is called. A short count is
- * possible. The caller references `pieces` until then.
+ * possible. The caller references `from` until then.
  */
 export function pwriteDurablyAsync(
   fd: number,
-  pieces: readonly Uint8Array[],
+  from: Uint8Array,
   position: number,
   ended: (result: number) => void,
 ): void {
   const { address, pwritev2 } = libc();
-  const count = Math.min(pieces.length, PIECES_MAX);
-  const vector = new BigUint64Array(count * 2);
-  for (let index = 0; index < count; index += 1) {
-    const bytes = pieces[index] as Uint8Array;
-    vector.set([address(bytes), BigInt(bytes.length)], index * 2);
-  }
+  const vector = BigUint64Array.of(address(from), BigInt(from.length));
   vectorsInUse.add(vector);
-  pwritev2.async(fd, address(vector), count, position, RWF_DSYNC, (_, result) => {
+  pwritev2.async(fd, address(vector), 1, position, RWF_DSYNC, (_, result) => {
     const outcome = withErrno(result);
     vectorsInUse.delete(vector);
     ended(outcome);

@@ -7,8 +7,7 @@
  *   word of a submission entry   0 opcode, flags   1 fd   2-3 offset   4-5 address   6 length
  *                                7 flags of the operation   8-9 token (user_data)   10-15 zero
  *
- * A token is the index of a registered `Completion`. Long-lived objects keep their token, so a
- * request allocates nothing. Each prepared entry leads to exactly one call of `completed`.
+ * A token is the index of the entry's `Completion`, which is called exactly once.
  *
  * The ring belongs to the thread that opened it, and the kernel handles completions only during
  * `enter` (SINGLE_ISSUER, DEFER_TASKRUN: Linux 6.1), so nothing interrupts JavaScript. The memory
@@ -33,19 +32,15 @@ export const OPERATION = {
 /** Added to an operation to run it on a worker thread of the kernel. */
 export const IOSQE_ASYNC = 1 << 12; // bit 4 of the flags, which are the second byte of the entry
 
-export interface Completion {
-  /** `result`: a count or a negative errno. */
-  completed(result: number): void;
-}
+/** `result`: a count or a negative errno. */
+export type Completion = (result: number) => void;
 
 const SETUP_CQSIZE = 1 << 3;
 const SETUP_SUBMIT_ALL = 1 << 7;
 const SETUP_SINGLE_ISSUER = 1 << 12;
 const SETUP_DEFER_TASKRUN = 1 << 13;
 const ENTER_GETEVENTS = 1 << 0;
-const ENTER_REGISTERED_RING = 1 << 4;
 const REGISTER_IOWQ_MAX_WORKERS = 19;
-const REGISTER_RING_FDS = 20;
 const FEATURE_SINGLE_MMAP = 1 << 0;
 const FEATURE_NODROP = 1 << 1;
 const OFFSET_OF_SUBMISSIONS = 0x10000000;
@@ -58,8 +53,6 @@ const { EINTR, EAGAIN, EBUSY } = os.constants.errno;
 export class IoUring {
   readonly #calls: RingCalls;
   readonly #fd: number;
-  #enterFd: number;
-  #enterFlags = ENTER_GETEVENTS;
   /** Heads and tails of both queues, and the completion entries. */
   readonly #words: Int32Array;
   readonly #submissions: Int32Array;
@@ -77,7 +70,6 @@ export class IoUring {
   private constructor(calls: RingCalls, fd: number, parameters: DataView) {
     this.#calls = calls;
     this.#fd = fd;
-    this.#enterFd = fd;
     const word = (byte: number) => parameters.getUint32(byte, true);
     const submissionCount = word(0);
     const completionCount = word(4);
@@ -113,26 +105,10 @@ export class IoUring {
     const features = view.getUint32(20, true);
     const needed = FEATURE_SINGLE_MMAP | FEATURE_NODROP;
     invariant((features & needed) === needed, 'a kernel with DEFER_TASKRUN has these features');
-    const ring = new IoUring(calls, fd, view);
-    ring.#registerDescriptor();
-    return ring;
+    return new IoUring(calls, fd, view);
   }
 
-  /** Returns the token of `completion`, valid until `unregister`. */
-  register(completion: Completion): number {
-    const token = this.#freeTokens.pop() ?? this.#completions.length;
-    this.#completions[token] = completion;
-    return token;
-  }
-
-  unregister(token: number): void {
-    this.#completions[token] = null;
-    this.#freeTokens.push(token);
-  }
-
-  /**
-   * Adds an entry, which the next `enter` submits. Parameters, not an object: nothing is allocated.
-   */
+  /** Adds an entry, which the next `enter` submits. */
   prepare(
     operation: number,
     fd: number,
@@ -140,9 +116,11 @@ export class IoUring {
     address: number,
     length: number,
     flags: number,
-    token: number,
+    completion: Completion,
   ): void {
     if (this.#prepared > this.#submissionMask) this.#submitAll();
+    const token = this.#freeTokens.pop() ?? this.#completions.length;
+    this.#completions[token] = completion;
     const words = this.#submissions;
     const at = (this.#tail & this.#submissionMask) * SUBMISSION_WORDS;
     words[at] = operation;
@@ -154,7 +132,6 @@ export class IoUring {
     words[at + 6] = length;
     words[at + 7] = flags;
     words[at + 8] = token;
-    for (let word = 9; word < SUBMISSION_WORDS; word += 1) words[at + word] = 0;
     this.#tail = (this.#tail + 1) | 0;
     this.#prepared += 1;
   }
@@ -162,7 +139,7 @@ export class IoUring {
   /** Submits the prepared entries, and returns when there are at least `waitFor` completions. */
   enter(waitFor: number): void {
     Atomics.store(this.#words, this.#submissionTailAt, this.#tail);
-    const taken = this.#calls.enter(this.#enterFd, this.#prepared, waitFor, this.#enterFlags);
+    const taken = this.#calls.enter(this.#fd, this.#prepared, waitFor, ENTER_GETEVENTS);
     if (taken >= 0) this.#prepared -= taken;
     // Interrupted by a signal, or completions must be reaped first: the next call submits the rest.
     else invariant(TRANSIENT_ERRORS.includes(-taken), `io_uring_enter failed with errno ${-taken}`);
@@ -178,7 +155,7 @@ export class IoUring {
     return Atomics.load(words, this.#completionTailAt) !== words[this.#completionHeadAt];
   }
 
-  /** Calls `completed` for each completion; returns their number. */
+  /** Calls the completions of all entries that have ended; returns their number. */
   reap(): number {
     const words = this.#words;
     const tail = Atomics.load(words, this.#completionTailAt);
@@ -190,7 +167,10 @@ export class IoUring {
       const result = words[at + 2] ?? 0;
       head = (head + 1) | 0;
       Atomics.store(words, this.#completionHeadAt, head);
-      this.#completions[token]?.completed(result);
+      const completion = this.#completions[token];
+      this.#completions[token] = null;
+      this.#freeTokens.push(token);
+      completion?.(result);
     }
     return count;
   }
@@ -211,17 +191,6 @@ export class IoUring {
   /** Must not be called while operations are in flight. */
   close(): void {
     fs.closeSync(this.#fd);
-  }
-
-  /** Registers the ring's own descriptor, which makes each `enter` cheaper. */
-  #registerDescriptor(): void {
-    const update = new DataView(new ArrayBuffer(16)); // struct io_uring_rsrc_update
-    update.setUint32(0, 0xffffffff, true);
-    update.setBigUint64(8, BigInt(this.#fd), true);
-    const address = this.#calls.addressOf(new Uint8Array(update.buffer));
-    if (this.#calls.register(this.#fd, REGISTER_RING_FDS, address, 1) !== 1) return;
-    this.#enterFd = update.getUint32(0, true);
-    this.#enterFlags |= ENTER_REGISTERED_RING;
   }
 }
 

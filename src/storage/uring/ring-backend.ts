@@ -35,7 +35,6 @@ interface Leg {
 }
 
 export class RingBackend implements Backend {
-  readonly #memory: NativeMemory;
   readonly #legs: readonly Leg[];
   readonly #log: LogDevice | null;
   readonly #fs: FsBackend;
@@ -47,7 +46,6 @@ export class RingBackend implements Backend {
     log: OpenDevice | null,
     newWriteCost = (isLastLeg: boolean) => new WriteCost(availableParallelism(), isLastLeg),
   ) {
-    this.#memory = parts.memory;
     const devices = new Map<OpenDevice, RingDevice>();
     const lastLocal = legs.findLast(({ device }) => device.kind !== 'remote');
     this.#legs = legs.map(({ device, offsetBytes, writePolicy, direct }) => {
@@ -72,11 +70,7 @@ export class RingBackend implements Backend {
       }
       case 'write': {
         const { device, offset } = this.#leg(operation.leg);
-        const { pieces, fua } = operation;
-        const [piece] = pieces;
-        const position = offset + operation.offset;
-        if (piece !== undefined && pieces.length === 1) device.write(piece, position, fua, done);
-        else this.#writeCopy(device, pieces, position, fua, done);
+        device.write(operation.from, offset + operation.offset, operation.fua, done);
         break;
       }
       case 'flush':
@@ -113,31 +107,17 @@ export class RingBackend implements Backend {
   #logDevice(parts: RingParts, log: OpenDevice): LogDevice {
     const device = new RingDevice(parts, log, { policy: null, direct: null, cost: null });
     return {
-      write: (pieces, position, fua, done) => this.#writeCopy(device, pieces, position, fua, done),
+      write: (from, position, fua, done) => {
+        const slot = parts.memory.take(from.length);
+        const copy = slot.data(from.length);
+        copy.set(from);
+        device.write(copy, position, fua, (error) => {
+          slot.release();
+          done(error);
+        });
+      },
       flush: (done) => device.flush(done),
     };
-  }
-
-  /** Joins the pieces in native memory first. */
-  #writeCopy(
-    device: RingDevice,
-    pieces: readonly Uint8Array[],
-    position: number,
-    fua: boolean,
-    done: Done,
-  ): void {
-    const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-    const slot = this.#memory.take(length);
-    const copy = slot.data(length);
-    let at = 0;
-    for (const piece of pieces) {
-      copy.set(piece, at);
-      at += piece.length;
-    }
-    device.write(copy, position, fua, (error) => {
-      slot.release();
-      done(error);
-    });
   }
 
   #leg(index: LegIndex): Leg {

@@ -3,10 +3,10 @@
  *
  *   receive   one operation in the ring, which completes when the client has sent something
  *   send      sendmsg on the calling thread, many pieces in one call; when the socket buffer is full,
- *             the rest waits for a poll in the ring
+ *             the rest is queued and waits for a poll in the ring
  *
  * By default Linux buffers 208 KiB per unix socket, so a reply of 1 MiB needs several wake-ups. The
- * first connections whose buffer was full get a larger one (`SendBufferQuota`).
+ * first connections whose buffer was full get a larger one.
  *
  * Owns its descriptor. `closed` is the last call, when no operation is in flight.
  */
@@ -18,9 +18,11 @@ import type { NativeMemory } from '../syscalls/native-memory.ts';
 import { OPERATION } from './io-uring.ts';
 import type { RingLoop } from './ring-loop.ts';
 
-/** struct msghdr of a 64-bit machine, followed by the vector: { address u64, length u64 } each. */
-const HEADER_BYTES = 56;
-const VECTOR_BYTES = 16;
+/** In i32 words: struct msghdr of a 64-bit machine, then { address u64, length u64 } per piece. */
+const MSG_IOV = 4;
+const MSG_IOVLEN = 6;
+const HEADER_WORDS = 16;
+const VECTOR_WORDS = 4;
 const VECTORS_MAX = 1024;
 const MSG_DONTWAIT = 0x40;
 const MSG_WAITALL = 0x100;
@@ -32,34 +34,39 @@ const { EINTR, EAGAIN } = os.constants.errno;
  * A struct msghdr for sendmsg. One per thread is enough, because each call ends before the next.
  */
 export class SendMessage {
-  readonly address: number;
+  readonly #calls: RingCalls;
+  readonly #memory: NativeMemory;
+  readonly #address: number;
   readonly #words: Int32Array;
-  #count = 0;
 
-  constructor(memory: NativeMemory) {
-    const bytes = HEADER_BYTES + 8 + VECTORS_MAX * VECTOR_BYTES;
-    const slot = memory.take(bytes);
-    const { buffer, byteOffset } = slot.data(bytes);
-    this.address = slot.address;
-    this.#words = new Int32Array(buffer, byteOffset, bytes >> 2);
-    this.#words.fill(0);
-    this.#putU64(4, slot.address + HEADER_BYTES + 8);
+  constructor(calls: RingCalls, memory: NativeMemory) {
+    const words = HEADER_WORDS + VECTORS_MAX * VECTOR_WORDS;
+    const slot = memory.take(words * 4);
+    const { buffer, byteOffset } = slot.data(words * 4);
+    this.#calls = calls;
+    this.#memory = memory;
+    this.#address = slot.address;
+    this.#words = new Int32Array(buffer, byteOffset, words).fill(0);
+    this.#putU64(MSG_IOV, slot.address + HEADER_WORDS * 4);
   }
 
-  get isFull(): boolean {
-    return this.#count === VECTORS_MAX;
-  }
-
-  begin(): void {
-    this.#count = 0;
-  }
-
-  add(address: number, length: number): void {
-    const at = (HEADER_BYTES + 8) / 4 + this.#count * 4;
-    this.#putU64(at, address);
-    this.#words[at + 2] = length;
-    this.#count += 1;
-    this.#words[6] = this.#count;
+  /** Sends `pieces` without their first `skip` bytes; returns a count or a negative errno. */
+  send(fd: number, pieces: readonly Uint8Array[], skip: number): number {
+    let toSkip = skip;
+    let count = 0;
+    for (const piece of pieces) {
+      if (toSkip < piece.length && count < VECTORS_MAX) {
+        // Handshake and error replies are in the JavaScript heap, which does not move during the call.
+        const address = this.#memory.addressOf(piece) ?? this.#calls.addressOf(piece);
+        const at = HEADER_WORDS + count * VECTOR_WORDS;
+        this.#putU64(at, address + toSkip);
+        this.#words[at + 2] = piece.length - toSkip;
+        count += 1;
+      }
+      toSkip = Math.max(0, toSkip - piece.length);
+    }
+    this.#words[MSG_IOVLEN] = count;
+    return this.#calls.send(fd, this.#address, MSG_DONTWAIT | MSG_NOSIGNAL);
   }
 
   #putU64(word: number, value: number): void {
@@ -73,33 +80,28 @@ const SEND_BUFFER_BYTES = 1024 * 1024;
 /** Limits the kernel memory used by clients that do not read their replies. */
 const LARGE_BUFFERS_MAX = 64;
 
-/** Limits how many sockets get a larger send buffer. */
-export class SendBufferQuota {
-  #taken = 0;
-
-  take(): boolean {
-    if (this.#taken === LARGE_BUFFERS_MAX) return false;
-    this.#taken += 1;
-    return true;
-  }
-
-  release(): void {
-    this.#taken -= 1;
-  }
-}
-
+/** What the connections of a thread share. */
 export interface ConnectionParts {
   readonly loop: RingLoop;
   readonly calls: RingCalls;
   readonly memory: NativeMemory;
   readonly message: SendMessage;
+  readonly withLargeBuffer: Set<RingConnection>;
+}
+
+/** Data that is sent together. */
+export interface SendBatch {
+  readonly pieces: readonly Uint8Array[];
+  readonly bytes: number;
+  /** Called when the pieces were sent, or the connection is closed. */
+  release(): void;
 }
 
 interface ConnectionEvents {
-  /** `bytes` were received; 0: the client has closed its side. */
+  /** `bytes` were received; 0: the other side has closed the connection. */
   received(bytes: number): void;
-  /** The socket accepts data again. */
-  writable(): void;
+  /** All queued batches were sent. */
+  drained?(): void;
   closed(): void;
 }
 
@@ -107,30 +109,21 @@ export class RingConnection {
   readonly #parts: ConnectionParts;
   readonly #fd: number;
   readonly #events: ConnectionEvents;
-  readonly #quota: SendBufferQuota | null;
-  readonly #receiver: number;
-  readonly #poller: number;
+  readonly #unsent: SendBatch[] = [];
+  #unsentBytes = 0;
+  /** Bytes of the first batch that were sent. */
+  #sentOfFirst = 0;
   #receiving = false;
-  #receiveAt = 0;
-  #receiveBytes = 0;
-  #receiveFlags = 0;
   #polling = false;
   #closing = false;
-  #hasLargeBuffer = false;
+  /** False for TCP, whose send buffers the kernel sizes itself. */
+  #hasSmallBuffer: boolean;
 
-  /** `quota` null: the kernel sizes the send buffer itself, as for TCP. */
-  constructor(
-    parts: ConnectionParts,
-    fd: number,
-    events: ConnectionEvents,
-    quota: SendBufferQuota | null,
-  ) {
+  constructor(parts: ConnectionParts, fd: number, isUnix: boolean, events: ConnectionEvents) {
     this.#parts = parts;
     this.#fd = fd;
     this.#events = events;
-    this.#quota = quota;
-    this.#receiver = parts.loop.ring.register({ completed: (result) => this.#received(result) });
-    this.#poller = parts.loop.ring.register({ completed: () => this.#writable() });
+    this.#hasSmallBuffer = isUnix;
   }
 
   /** `receive` must not be called. */
@@ -138,49 +131,32 @@ export class RingConnection {
     return this.#receiving || this.#closing;
   }
 
-  /** `send` must not be called; `writable` follows unless the connection is closing. */
-  get isFull(): boolean {
-    return this.#polling || this.#closing;
+  /** Bytes passed to `send` that the socket has not accepted yet. */
+  get unsentBytes(): number {
+    return this.#unsentBytes;
   }
 
-  /** `whole`: calls `received` only with all `length` bytes, or at the end of the stream. */
-  receive(address: number, length: number, whole: boolean): void {
-    invariant(!this.#receiving && !this.#closing, 'one receive at a time, on an open connection');
+  /** `whole`: calls `received` only when `target` is full, or at the end of the stream. */
+  receive(target: Uint8Array, whole: boolean): void {
+    invariant(!this.isBusy, 'one receive at a time, on an open connection');
     this.#receiving = true;
-    this.#receiveAt = address;
-    this.#receiveBytes = length;
-    this.#receiveFlags = whole ? MSG_WAITALL : 0;
-    const { ring } = this.#parts.loop;
-    const flags = this.#receiveFlags;
-    ring.prepare(OPERATION.RECV, this.#fd, 0, address, length, flags, this.#receiver);
+    const { loop, memory } = this.#parts;
+    const address = memory.addressOf(target) ?? 0;
+    const flags = whole ? MSG_WAITALL : 0;
+    loop.ring.prepare(OPERATION.RECV, this.#fd, 0, address, target.length, flags, (result) => {
+      this.#receiving = false;
+      if (this.#closing) this.#finishIfIdle();
+      else if (result >= 0) this.#events.received(result);
+      else if (result === -EINTR || result === -EAGAIN) this.receive(target, whole);
+      else this.close();
+    });
   }
 
-  /**
-   * Sends `pieces` without their first `skip` bytes; returns how many bytes the socket accepted. If
-   * not all, `writable` is called when it accepts more. Closes a broken connection.
-   */
-  send(pieces: readonly Uint8Array[], skip: number): number {
-    const { message, calls } = this.#parts;
-    message.begin();
-    let toSkip = skip;
-    let wanted = 0;
-    for (const piece of pieces) {
-      if (toSkip >= piece.length) {
-        toSkip -= piece.length;
-        continue;
-      }
-      if (message.isFull) break;
-      message.add(this.#addressOf(piece) + toSkip, piece.length - toSkip);
-      wanted += piece.length - toSkip;
-      toSkip = 0;
-    }
-    const result = calls.send(this.#fd, message.address, MSG_DONTWAIT | MSG_NOSIGNAL);
-    const isBroken =
-      result < 0 ? result !== -EAGAIN && result !== -EINTR : result === 0 && wanted > 0;
-    if (isBroken) this.close();
-    const count = Math.max(0, result);
-    if (count < wanted) this.#waitUntilWritable();
-    return count;
+  /** Sends `batch`, which is not empty, after all earlier ones. Closes a broken connection. */
+  send(batch: SendBatch): void {
+    this.#unsent.push(batch);
+    this.#unsentBytes += batch.bytes;
+    this.#sendQueued();
   }
 
   /** `closed` follows when no operation is in flight, never during this call. */
@@ -191,35 +167,35 @@ export class RingConnection {
     this.#finishIfIdle();
   }
 
-  #addressOf(piece: Uint8Array): number {
-    // Handshake and error replies may be in the JavaScript heap, which does not move during the
-    // call.
-    return this.#parts.memory.addressOf(piece) ?? this.#parts.calls.addressOf(piece);
+  #sendQueued(): void {
+    while (this.#unsentBytes > 0 && !this.#polling && !this.#closing) {
+      const first = this.#unsent[0] as SendBatch;
+      const result = this.#parts.message.send(this.#fd, first.pieces, this.#sentOfFirst);
+      const sent = Math.max(0, result);
+      this.#sentOfFirst += sent;
+      this.#unsentBytes -= sent;
+      if (this.#sentOfFirst === first.bytes) {
+        this.#sentOfFirst = 0;
+        this.#unsent.shift()?.release();
+      } else if (sent > 0 || result === -EAGAIN || result === -EINTR) this.#waitUntilWritable();
+      else this.close();
+    }
   }
 
   #waitUntilWritable(): void {
-    if (this.#polling || this.#closing) return;
-    if (!this.#hasLargeBuffer && this.#quota?.take() === true) {
-      this.#hasLargeBuffer = true;
-      this.#parts.calls.setSendBufferBytes(this.#fd, SEND_BUFFER_BYTES);
+    const { loop, calls, withLargeBuffer } = this.#parts;
+    if (this.#hasSmallBuffer && withLargeBuffer.size < LARGE_BUFFERS_MAX) {
+      this.#hasSmallBuffer = false;
+      withLargeBuffer.add(this);
+      calls.setSendBufferBytes(this.#fd, SEND_BUFFER_BYTES);
     }
     this.#polling = true;
-    this.#parts.loop.ring.prepare(OPERATION.POLL_ADD, this.#fd, 0, 0, 0, POLLOUT, this.#poller);
-  }
-
-  #received(result: number): void {
-    this.#receiving = false;
-    if (this.#closing) this.#finishIfIdle();
-    else if (result >= 0) this.#events.received(result);
-    else if (result === -EINTR || result === -EAGAIN) {
-      this.receive(this.#receiveAt, this.#receiveBytes, this.#receiveFlags !== 0);
-    } else this.close();
-  }
-
-  #writable(): void {
-    this.#polling = false;
-    if (this.#closing) this.#finishIfIdle();
-    else this.#events.writable();
+    loop.ring.prepare(OPERATION.POLL_ADD, this.#fd, 0, 0, 0, POLLOUT, () => {
+      this.#polling = false;
+      if (this.#closing) return this.#finishIfIdle();
+      this.#sendQueued();
+      if (this.#unsentBytes === 0) this.#events.drained?.();
+    });
   }
 
   #finishIfIdle(): void {
@@ -227,11 +203,10 @@ export class RingConnection {
   }
 
   #finish(): void {
-    const { ring } = this.#parts.loop;
-    ring.unregister(this.#receiver);
-    ring.unregister(this.#poller);
     fs.closeSync(this.#fd);
-    if (this.#hasLargeBuffer) this.#quota?.release();
+    this.#parts.withLargeBuffer.delete(this);
+    for (const batch of this.#unsent.splice(0)) batch.release();
     this.#events.closed();
+    this.#parts.loop.visitNow();
   }
 }

@@ -32,8 +32,8 @@ import { fadviseAsync } from '../syscalls/file-calls.ts';
 import type { RingCalls } from '../syscalls/io-uring-calls.ts';
 import type { NativeMemory, NativeSlot } from '../syscalls/native-memory.ts';
 import type { IoUring } from './io-uring.ts';
-import type { Range, TransferDevice, TransferOptions } from './ring-transfer.ts';
-import { Transfer } from './ring-transfer.ts';
+import type { Range, TransferKind } from './ring-transfer.ts';
+import { NO_RANGE, rangeAfter, TRANSFER, transfer } from './ring-transfer.ts';
 
 interface RingDeviceOptions {
   /** Null: decided by the kind of device. */
@@ -51,23 +51,17 @@ export const IN_FLIGHT_MAX = 64;
  * prepared.
  */
 const SUBMIT_BATCH = 4;
-const RWF_DSYNC = 2;
 const RWF_NOWAIT = 8;
 /** struct iovec { address, length }. */
 const PAIR_BYTES = 16;
 /** Larger reads would delay other clients if they ran on the calling thread. */
 const SYNC_READ_BYTES_MAX = 1024 * 1024;
 const ZERO_WRITE_BYTES_MAX = 1024 * 1024;
-const PLAIN: TransferOptions = { flags: 0, onWorkerThread: false };
-const ON_WORKER_THREAD: TransferOptions = { flags: 0, onWorkerThread: true };
-const DURABLE: TransferOptions = { flags: RWF_DSYNC, onWorkerThread: false };
 const { EINTR } = os.constants.errno;
 
 /** Positions are bytes from the start of the device. */
-export class RingDevice implements TransferDevice {
-  readonly ring: IoUring;
-  readonly idle: Transfer[] = [];
-  readonly path: string;
+export class RingDevice {
+  readonly #ring: IoUring;
   readonly #calls: RingCalls;
   readonly memory: NativeMemory;
   readonly blockBytes: number;
@@ -88,11 +82,10 @@ export class RingDevice implements TransferDevice {
     { policy, direct, cost }: RingDeviceOptions,
   ) {
     const { traits, nowaitReads } = device;
-    this.ring = parts.ring;
+    this.#ring = parts.ring;
     this.#calls = parts.calls;
     this.memory = parts.memory;
     this.#device = device;
-    this.path = device.path;
     this.#fd = device.fd;
     this.#direct = direct;
     this.blockBytes = direct?.blockBytes ?? 1;
@@ -101,7 +94,7 @@ export class RingDevice implements TransferDevice {
     this.#cost = policy === null ? cost : null;
     this.#readsSync = (traits.inMemory || nowaitReads) && direct === null;
     this.#durable = new DurableWrites(traits.obeysSync, (done) => {
-      this.#limit.enter(() => this.#transfer().beginFlush(this.#fd, done));
+      this.#begin(TRANSFER.flush, NO_RANGE, done);
     });
     this.#pair = parts.memory.take(PAIR_BYTES);
     const { buffer, byteOffset } = this.#pair.data(PAIR_BYTES);
@@ -110,37 +103,32 @@ export class RingDevice implements TransferDevice {
 
   /** `into` is a view of native memory. */
   read(into: Uint8Array, position: number, done: Done): void {
-    const address = this.#addressOf(into);
-    const { length } = into;
-    if (this.#direct !== null && !isAligned(this.#direct, { address, length, position })) {
+    const range = { address: this.#addressOf(into), length: into.length, position };
+    if (this.#direct !== null && !isAligned(this.#direct, range)) {
       readUnaligned(this, into, position, done);
       return;
     }
-    const count = this.#readsSync ? this.#readSync(address, length, position) : 0;
-    if (count === length) {
-      done(null);
-      return;
-    }
-    const rest = { address: address + count, length: length - count, position: position + count };
-    this.#begin('read', rest, PLAIN, done);
+    const count = this.#readsSync ? this.#readSync(range) : 0;
+    if (count === range.length) done(null);
+    else this.#begin(TRANSFER.read, rangeAfter(range, count), done);
   }
 
   /** `from` is a view of native memory. */
   write(from: Uint8Array, position: number, fua: boolean, done: Done): void {
     const { traits, isWritable } = this.#device;
-    if (!isWritable) failInvariant(`${this.path} is open for reading only`);
+    if (!isWritable) failInvariant(`${this.#device.path} is open for reading only`);
     const address = this.#addressOf(from);
     const range = { address, length: from.length, position };
     if (this.#direct !== null && !isAligned(this.#direct, range)) {
       writeUnaligned(this, from, position, fua, done);
     } else if (fua && !traits.inMemory) {
       this.#durable.write((isSynced, written) => {
-        this.#begin('write', range, isSynced ? DURABLE : PLAIN, written);
+        this.#begin(isSynced ? TRANSFER.writeDurably : TRANSFER.write, range, written);
       }, done);
     } else if (!this.#writesSync) {
-      this.#begin('write', range, PLAIN, done);
+      this.#begin(TRANSFER.write, range, done);
     } else if (this.#cost?.isExpensive(range.length) === true) {
-      this.#begin('write', range, ON_WORKER_THREAD, done);
+      this.#begin(TRANSFER.writeOnWorker, range, done);
     } else {
       done(
         this.#cost?.isTimed(range.length)
@@ -180,19 +168,15 @@ export class RingDevice implements TransferDevice {
     };
   }
 
-  ended(): void {
-    this.#limit.leave();
-  }
-
-  #begin(verb: 'read' | 'write', range: Range, options: TransferOptions, done: Done): void {
-    this.#limit.enter(() => this.#transfer().begin(verb, this.#fd, range, options, done));
+  #begin(kind: TransferKind, range: Range, done: Done): void {
+    const ended: Done = (error) => {
+      this.#limit.leave();
+      done(error);
+    };
+    this.#limit.enter(() => transfer(this.#ring, this.#device, kind, range, ended));
     // A short write starts before this thread writes the last leg, a long one with the next receive.
-    const isUrgent = options.onWorkerThread && range.length < LONG_BYTES;
-    if (isUrgent || this.ring.prepared >= SUBMIT_BATCH) this.ring.enter(0);
-  }
-
-  #transfer(): Transfer {
-    return this.idle.pop() ?? new Transfer(this);
+    const isUrgent = kind === TRANSFER.writeOnWorker && range.length < LONG_BYTES;
+    if (isUrgent || this.#ring.prepared >= SUBMIT_BATCH) this.#ring.enter(0);
   }
 
   #addressOf(bytes: Uint8Array): number {
@@ -202,22 +186,15 @@ export class RingDevice implements TransferDevice {
   }
 
   /** The number of bytes read without blocking. After an error it is 0, and the ring reports it. */
-  #readSync(address: number, length: number, position: number): number {
+  #readSync({ address, length, position }: Range): number {
     if (length > SYNC_READ_BYTES_MAX) return 0;
     if (this.#device.traits.inMemory) {
       return Math.max(0, this.#calls.read(this.#fd, address, length, position));
     }
-    const vector = this.#putPair(address, length);
+    this.#pairView.setBigUint64(0, BigInt(address), true);
+    this.#pairView.setBigUint64(8, BigInt(length), true);
+    const vector = this.#pair.address;
     return Math.max(0, this.#calls.readVector(this.#fd, vector, 1, position, RWF_NOWAIT));
-  }
-
-  /**
-   * The address of a struct of two numbers for a system call.
-   */
-  #putPair(first: number, second: number): number {
-    this.#pairView.setBigUint64(0, BigInt(first), true);
-    this.#pairView.setBigUint64(8, BigInt(second), true);
-    return this.#pair.address;
   }
 
   #writeZeroes({ start, end }: { start: number; end: number }, done: Done): void {

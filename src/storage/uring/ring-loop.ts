@@ -34,8 +34,6 @@ export class RingLoop {
   readonly #libuvFd: number;
   readonly #timespec: NativeSlot;
   readonly #timespecWords: Int32Array;
-  readonly #libuvReadable: number;
-  readonly #timeoutExpired: number;
   #polling = false;
   #visitDue = false;
   #visitAt = 0;
@@ -53,8 +51,6 @@ export class RingLoop {
     this.#timespec = memory.take(16);
     const { buffer, byteOffset } = this.#timespec.data(16);
     this.#timespecWords = new Int32Array(buffer, byteOffset, 4).fill(0);
-    this.#libuvReadable = ring.register({ completed: () => this.#visit('poll') });
-    this.#timeoutExpired = ring.register({ completed: () => this.#visit('timeout') });
   }
 
   /** From now on the thread waits in the ring. */
@@ -98,7 +94,10 @@ export class RingLoop {
     this.#roundStart = Number.NEGATIVE_INFINITY;
     if (!this.#polling) {
       this.#polling = true;
-      this.ring.prepare(OPERATION.POLL_ADD, this.#libuvFd, 0, 0, 0, POLLIN, this.#libuvReadable);
+      this.ring.prepare(OPERATION.POLL_ADD, this.#libuvFd, 0, 0, 0, POLLIN, () => {
+        this.#polling = false;
+        this.visitNow();
+      });
     }
     this.#runDeferred();
     while (!this.#visitDue) {
@@ -140,12 +139,6 @@ export class RingLoop {
     }
   }
 
-  #visit(reason: 'poll' | 'timeout'): void {
-    if (reason === 'poll') this.#polling = false;
-    else this.#timeoutAt = Number.POSITIVE_INFINITY;
-    this.#visitDue = true;
-  }
-
   #visitWithinMax(): void {
     this.#visitAt = performance.now() + VISIT_MS_MAX;
   }
@@ -158,7 +151,10 @@ export class RingLoop {
     this.#timespecWords[0] = Math.floor(nanoseconds / 1e9);
     this.#timespecWords[2] = nanoseconds % 1e9;
     const { address } = this.#timespec;
-    this.ring.prepare(OPERATION.TIMEOUT, -1, 0, address, 1, 0, this.#timeoutExpired);
+    this.ring.prepare(OPERATION.TIMEOUT, -1, 0, address, 1, 0, () => {
+      this.#timeoutAt = Number.POSITIVE_INFINITY;
+      this.visitNow();
+    });
   }
 }
 

@@ -22,7 +22,7 @@ const data = new DataExport({
 const outcomes: BlockOutcome[] = [];
 function write(offset: number, length: number): void {
   const request: BlockRequest = {
-    ...{ ...REQUEST_DEFAULTS, verb: 'write', offset, length, pieces: [Buffer.alloc(length)] },
+    ...{ ...REQUEST_DEFAULTS, verb: 'write', offset, length, payload: Buffer.alloc(length) },
     ...{ abandonBuffers: () => {}, done: (outcome) => outcomes.push(outcome) },
   };
   data.submit(request);

@@ -34,7 +34,7 @@ class VolatileBackend implements Backend {
         });
         break;
       case 'write':
-        this.#write(operation.offset, Buffer.concat(operation.pieces), operation.fua);
+        this.#write(operation.offset, Buffer.from(operation.from), operation.fua);
         break;
       case 'zero':
         this.#write(operation.offset, Buffer.alloc(operation.length), operation.fua);

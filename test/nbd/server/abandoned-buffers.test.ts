@@ -9,8 +9,7 @@ const LENGTH = 4096;
 
 function startRequest(structured: boolean, command: number) {
   const mirror = new MemoryMirror({ sizeBytes: 1024 * 1024, isSuspended: true });
-  // With 'window', the payloads of writes are in reusable buffers.
-  const client = new FakeClient({ mirror, structured, receiveBuffer: 'window' });
+  const client = new FakeClient({ mirror, structured });
   const payload = command === WRITE ? { payload: Buffer.alloc(LENGTH, 7) } : {};
   client.request({ command, length: LENGTH, ...payload });
   const [pending] = mirror.pending;
@@ -38,7 +37,7 @@ describe.each([true, false])('structured replies %s', (structured) => {
 
   test.each([READ, WRITE])('the abandoned buffer of command %i is never reused', (command) => {
     const { client, mirror, pending } = startRequest(structured, command);
-    const old = (command === READ ? pending.into : pending.pieces[0])?.buffer;
+    const old = (command === READ ? pending.into : pending.payload)?.buffer;
     pending.abandonBuffers();
     pending.done('ok');
     client.settle();

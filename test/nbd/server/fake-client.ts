@@ -8,10 +8,8 @@ import { singleExport } from '../../../src/nbd/server/nbd-export.ts';
 import { NbdSession } from '../../../src/nbd/server/nbd-session.ts';
 import type { PayloadBuffer, PayloadPool } from '../../../src/nbd/server/payload-buffers.ts';
 import { HeapPayloadPool } from '../../../src/nbd/server/payload-buffers.ts';
-import { ChunkBuffer, ReceiveWindow } from '../../../src/nbd/server/receive-buffer.ts';
-import type { ReplyBatch } from '../../../src/nbd/server/reply-queue.ts';
-import { releaseBatch } from '../../../src/nbd/server/reply-queue.ts';
 import type { Transport } from '../../../src/nbd/server/transport.ts';
+import type { SendBatch } from '../../../src/storage/uring/ring-connection.ts';
 import type { Reply, RequestFields } from '../protocol/client-messages.ts';
 import {
   contextQuery,
@@ -35,7 +33,7 @@ class FakeTransport implements Transport {
   /**
    * Not copied: as with a socket, a buffer that changes before it is sent is sent with the change.
    */
-  readonly unsent: ReplyBatch[] = [];
+  readonly unsent: SendBatch[] = [];
   isClientReading = true;
   paused = false;
   isProcessScheduled = false;
@@ -46,7 +44,7 @@ class FakeTransport implements Transport {
     return this.unsent.reduce((total, { bytes }) => total + bytes, 0);
   }
 
-  send(batch: ReplyBatch): void {
+  send(batch: SendBatch): void {
     assert(!this.ended && !this.destroyed, 'send was called after the end');
     this.sends += 1;
     this.unsent.push(batch);
@@ -57,7 +55,7 @@ class FakeTransport implements Transport {
   flush(): void {
     for (const batch of this.unsent.splice(0)) {
       this.sent.push(Buffer.concat(batch.pieces as Uint8Array[]));
-      releaseBatch(batch);
+      batch.release();
     }
   }
 
@@ -99,11 +97,7 @@ class CountingPool implements PayloadPool {
   }
 }
 
-/** The receive buffer of a Node.js socket, and that of a socket in a ring. */
-export const RECEIVE_BUFFERS = ['chunks', 'window'] as const;
-
 interface ClientOptions {
-  readonly receiveBuffer?: (typeof RECEIVE_BUFFERS)[number];
   readonly mirror?: MemoryMirror;
   readonly budget?: MemoryBudget;
   readonly structured?: boolean;
@@ -117,7 +111,6 @@ export class FakeClient {
   readonly budget: MemoryBudget;
   readonly transport = new FakeTransport();
   readonly payloadPool = new CountingPool();
-  readonly #window: ReceiveWindow | null;
   readonly session: NbdSession;
   readonly readLengths = new Map<number, number>();
   /** Sent by the client, but not received by the session, which has paused. */
@@ -126,16 +119,13 @@ export class FakeClient {
   constructor(options: ClientOptions = {}) {
     this.mirror = options.mirror ?? new MemoryMirror({ sizeBytes: 4 * 1024 * 1024 });
     this.budget = options.budget ?? new MemoryBudget(MEMORY_LIMITS);
-    this.#window = options.receiveBuffer === 'window' ? new ReceiveWindow(this.payloadPool) : null;
-    this.session = new NbdSession({
+    const parts = {
       exports: singleExport(this.mirror),
       peer: { address: null, pid: null, command: null },
-      transport: this.transport,
-      startTls: null,
       budget: this.budget,
-      received: this.#window ?? new ChunkBuffer(),
-      payloadPool: this.payloadPool,
-    });
+      onClose: () => {},
+    };
+    this.session = new NbdSession(parts, this.transport, this.payloadPool, null);
     assert.equal(this.takeSent().length, GREETING_BYTES);
     if (options.handshake === false) return;
     this.send(Buffer.from([0, 0, 0, 3]));
@@ -154,15 +144,11 @@ export class FakeClient {
   }
 
   #deliver(chunk: Uint8Array): void {
-    if (this.#window === null) {
-      this.session.receive(chunk);
-      return;
-    }
-    const target = this.#window.target();
+    const target = this.session.input.target();
     const bytes = Math.min(target.length, chunk.length);
     target.set(chunk.subarray(0, bytes));
     if (bytes < chunk.length) this.undelivered.unshift(chunk.subarray(bytes));
-    this.session.receive(target.subarray(0, bytes));
+    this.session.received(bytes);
   }
 
   /** Sends all requests in one chunk. */
@@ -203,8 +189,7 @@ export class FakeClient {
 
   /** Closes the connection; unsent replies are not sent. */
   disconnect(): void {
-    for (const batch of this.transport.unsent) releaseBatch(batch);
-    this.#window?.release();
+    for (const batch of this.transport.unsent) batch.release();
     this.session.connectionClosed();
   }
 

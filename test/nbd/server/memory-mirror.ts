@@ -78,19 +78,14 @@ export class MemoryMirror implements NbdExport {
   }
 
   /** Checks that the session passes only valid requests. */
-  #check({ verb, offset, length, into, pieces }: BlockRequest): void {
+  #check({ verb, offset, length, into, payload }: BlockRequest): void {
     if (verb === 'flush') {
       assert.equal(length, 0);
       return;
     }
     assert(length > 0 && offset >= 0 && offset + length <= this.sizeBytes);
     if (verb === 'read') assert.equal(into?.length, length);
-    if (verb === 'write') {
-      assert.equal(
-        pieces.reduce((total, piece) => total + piece.length, 0),
-        length,
-      );
-    }
+    if (verb === 'write') assert.equal(payload.length, length);
     if (verb === 'write' || verb === 'zero' || verb === 'discard') assert(!this.readOnly);
   }
 
@@ -99,11 +94,7 @@ export class MemoryMirror implements NbdExport {
     if (verb === 'read') {
       request.into?.set(this.bytes.subarray(offset, offset + length));
     } else if (verb === 'write') {
-      let at = offset;
-      for (const piece of request.pieces) {
-        this.bytes.set(piece, at);
-        at += piece.length;
-      }
+      this.bytes.set(request.payload, offset);
       this.#mark(Math.floor(offset / BLOCK_BYTES), Math.ceil((offset + length) / BLOCK_BYTES), 1);
     } else if (verb === 'zero' || verb === 'discard') {
       this.bytes.fill(0, offset, offset + length);

@@ -15,7 +15,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
 import type { ListenAddress } from '../../../src/nbd/server/nbd-listener.ts';
 import { tryAddresses } from '../../../src/nbd/server/nbd-listener.ts';
-import { SocketTransportFactory } from '../../../src/nbd/server/socket-transport.ts';
+import { socketTransports } from '../../../src/nbd/server/socket-transport.ts';
 import { SocketClient } from './socket-client.ts';
 import { TestServer } from './test-server.ts';
 
@@ -23,7 +23,7 @@ const GRACE_MS = 60_000;
 
 let server: TestServer;
 beforeEach(() => {
-  server = new TestServer(new SocketTransportFactory());
+  server = new TestServer(socketTransports());
 });
 afterEach(() => server.close());
 

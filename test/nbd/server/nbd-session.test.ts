@@ -6,7 +6,7 @@ import { InvariantBroken } from '../../../src/invariant.ts';
 import type { BlockOutcome } from '../../../src/nbd/server/nbd-export.ts';
 import type { RequestFields } from '../protocol/client-messages.ts';
 import { option, request, splitBytes } from '../protocol/client-messages.ts';
-import { FakeClient, RECEIVE_BUFFERS } from './fake-client.ts';
+import { FakeClient } from './fake-client.ts';
 import { MemoryMirror } from './memory-mirror.ts';
 
 const READ = 0;
@@ -101,10 +101,9 @@ describe('requests passed to the mirror', () => {
   test('the payload of a write is not copied', () => {
     const client = new FakeClient({ mirror: createMirror({ isSuspended: true }) });
     const bytes = request({ command: WRITE, length: 20_000, payload: Buffer.alloc(20_000, 7) });
+    const { buffer } = client.session.input.target();
     client.send(bytes);
-    const [piece, ...others] = client.mirror.pending[0]?.pieces ?? [];
-    expect(others).toEqual([]);
-    expect(piece?.buffer).toBe(bytes.buffer);
+    expect(client.mirror.pending[0]?.payload.buffer).toBe(buffer);
   });
 
   test('a read-only mirror receives no request that changes data', () => {
@@ -172,7 +171,7 @@ describe('block status', () => {
 function createBlockWrite(block: number) {
   return {
     ...({ verb: 'write', offset: block * 4096, length: 4096, into: null, pipe: null } as const),
-    ...{ pieces: [Buffer.alloc(4096, 1)], fua: false, mayPunch: true, fastOnly: false },
+    ...{ payload: Buffer.alloc(4096, 1), fua: false, mayPunch: true, fastOnly: false },
     abandonBuffers: () => {},
     done: () => {},
   };
@@ -351,11 +350,11 @@ function encodeStream(
   );
 }
 
-describe.each(RECEIVE_BUFFERS)('a stream received in %s', (receiveBuffer) => {
+describe('a stream', () => {
   /** Returns the replies and the content of the mirror after `stream` was received in chunks. */
   function processStream(stream: Uint8Array, sizes: readonly number[], lengths: readonly number[]) {
     const mirror = new MemoryMirror({ sizeBytes: BLOCKS * 512 + 3 });
-    const client = new FakeClient({ mirror, structured: false, receiveBuffer });
+    const client = new FakeClient({ mirror, structured: false });
     for (const chunk of splitBytes(stream, sizes)) client.send(chunk);
     lengths.forEach((length, cookie) => void client.readLengths.set(cookie, length));
     const answers = client.replies().map(({ cookie, error, data }) => ({ cookie, error, data }));
@@ -389,7 +388,7 @@ describe.each(RECEIVE_BUFFERS)('a stream received in %s', (receiveBuffer) => {
     fc.assert(
       fc.property(anyRequests, fc.nat(250_000), (some, end) => {
         const mirror = new MemoryMirror({ sizeBytes: BLOCKS * 512 + 3, isSuspended: true });
-        const client = new FakeClient({ mirror, receiveBuffer });
+        const client = new FakeClient({ mirror });
         const stream = encodeStream(some);
         client.send(stream.subarray(0, end % (stream.length + 1)));
         if (mirror.pending.length > 1) mirror.complete(0);

@@ -10,7 +10,7 @@ function receive(window: ReceiveWindow, bytes: Uint8Array): void {
     const target = window.target();
     const count = Math.min(target.length, bytes.length - at);
     target.set(bytes.subarray(at, at + count));
-    window.push(target.subarray(0, count));
+    window.push(count);
     at += count;
   }
 }
@@ -34,7 +34,7 @@ describe('ReceiveWindow', () => {
     const idleBytes = pool.usedBytes;
     window.expectPayload(4_000_000);
     receive(window, Buffer.alloc(4_000_000));
-    window.takePayload(4_000_000).buffer?.release();
+    window.takePayload(4_000_000).buffer.release();
     window.target();
     expect(pool.usedBytes).toBe(idleBytes);
   });
@@ -44,14 +44,14 @@ describe('ReceiveWindow', () => {
     const window = new ReceiveWindow(pool);
     const fills = Array.from({ length: 100 }, (_, index) => index);
     const payloads = fills.map((fill) => {
-      window.push(window.target().fill(fill));
+      window.push(window.target().fill(fill).length);
       const payload = window.takePayload(1);
       window.skip(window.length);
       return payload;
     });
     expect(pool.usedBytes).toBeLessThan(2_000_000);
-    expect(payloads.map(({ pieces }) => pieces[0]?.[0])).toEqual(fills);
-    for (const { buffer } of payloads) buffer?.release();
+    expect(payloads.map(({ payload }) => payload[0])).toEqual(fills);
+    for (const { buffer } of payloads) buffer.release();
     window.release();
     expect(pool.usedBytes).toBe(0);
   });
@@ -63,11 +63,10 @@ describe('ReceiveWindow', () => {
     const target = window.target();
     expect(target.length).toBe(199_000);
     target.fill(2);
-    window.push(target);
-    const { pieces } = window.takePayload(200_000);
-    expect(pieces.length).toBe(1);
-    expect(pieces[0]?.subarray(999, 1001)).toEqual(Buffer.of(1, 2));
-    expect(pieces[0]?.at(-1)).toBe(2);
+    window.push(target.length);
+    const { payload } = window.takePayload(200_000);
+    expect(payload.subarray(999, 1001)).toEqual(Buffer.of(1, 2));
+    expect(payload.at(-1)).toBe(2);
   });
 
   test('after a large payload, an empty window receives only 2048 bytes', () => {
@@ -76,7 +75,7 @@ describe('ReceiveWindow', () => {
     receive(window, Buffer.alloc(200_000));
     window.takePayload(200_000);
     expect(window.target().length).toBe(2048);
-    window.push(window.target().subarray(0, 28));
+    window.push(28);
     window.skip(28);
     window.expectPayload(1000);
     receive(window, Buffer.alloc(1000));
@@ -87,21 +86,21 @@ describe('ReceiveWindow', () => {
   test('memory in use by a write is not overwritten', () => {
     const window = new ReceiveWindow(new HeapPayloadPool());
     receive(window, Buffer.alloc(100, 1));
-    const { pieces } = window.takePayload(100);
+    const { payload } = window.takePayload(100);
     for (let round = 0; round < 3; round += 1) {
-      window.push(window.target().fill(2));
+      window.push(window.target().fill(2).length);
       window.skip(window.length);
     }
-    expect(pieces[0]?.every((byte) => byte === 1)).toBe(true);
+    expect(payload.every((byte) => byte === 1)).toBe(true);
   });
 
   test('an empty window is used from its beginning when the writes have ended', () => {
     const window = new ReceiveWindow(new HeapPayloadPool());
     const place = window.target();
-    window.push(place.subarray(0, 100));
+    window.push(100);
     const { buffer } = window.takePayload(100);
     expect(window.target().byteOffset).toBe(place.byteOffset + 100);
-    buffer?.release();
+    buffer.release();
     expect(window.target().byteOffset).toBe(place.byteOffset);
   });
 
@@ -118,7 +117,7 @@ describe('ReceiveWindow', () => {
 
   test('a push without a call of target() breaks an invariant', () => {
     const window = new ReceiveWindow(new HeapPayloadPool());
-    window.push(window.target().subarray(0, 10));
-    expect(() => window.push(new Uint8Array(10))).toThrow(InvariantBroken);
+    receive(window, new Uint8Array(10));
+    expect(() => window.push(10)).toThrow(InvariantBroken);
   });
 });

@@ -137,7 +137,7 @@ function testLimits(): void {
 
   test('all buffers of a closed connection are reusable, with and without unsent replies', async () => {
     const lengths = [4096, 128 * 1024, 512 * 1024];
-    const take = () => lengths.map((length) => path.transports.payloadPool.take(length));
+    const take = () => lengths.map((length) => path.payloadPool.take(length));
     const before = take();
     for (const payload of before) payload.release();
     const mirror = new MemoryMirror({ sizeBytes: 1024 * 1024 });

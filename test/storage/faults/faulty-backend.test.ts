@@ -33,7 +33,7 @@ testBackend('faulty backend without faults', () => {
 
 const OPERATIONS = {
   read: (leg: number, at: number) => read(legIndex(leg), new Uint8Array(LENGTH), at),
-  write: (leg: number, at: number) => write(legIndex(leg), [new Uint8Array(LENGTH).fill(1)], at),
+  write: (leg: number, at: number) => write(legIndex(leg), new Uint8Array(LENGTH).fill(1), at),
   zero: (leg: number, at: number) => zero(legIndex(leg), at, LENGTH),
   flush: (leg: number) => flush(legIndex(leg)),
 };

@@ -101,7 +101,7 @@ test('writes run on the calling thread for local files, in the thread pool if re
   const ended: string[] = [];
   const submit = (name: string, policy: WritePolicy | null) =>
     new Promise((resolve) => {
-      openBackend([device], policy).submit(write(first, [Buffer.from(name)]), (error) => {
+      openBackend([device], policy).submit(write(first, Buffer.from(name)), (error) => {
         ended.push(name);
         resolve(error);
       });
@@ -117,7 +117,7 @@ test('writes to a file system that may stall use the thread pool', async () => {
   const remote = { ...device, traits: { ...device.traits, mayStall: true } };
   let hasEnded = false;
   const result = new Promise((resolve) => {
-    openBackend([remote]).submit(write(first, [Buffer.from('x')]), (error) => {
+    openBackend([remote]).submit(write(first, Buffer.from('x')), (error) => {
       hasEnded = true;
       resolve(error);
     });
@@ -136,8 +136,8 @@ test('a FUA write is flushed where the file system does not obey RWF_DSYNC', asy
   });
   for (const obeysSync of [true, false]) {
     const backend = openBackend([{ ...device, traits: { ...device.traits, obeysSync } }]);
-    const pieces = [Buffer.from('f'), Buffer.from(obeysSync ? 'irs' : 'ua')];
-    expect(await run(backend, write(first, pieces, 8, true))).toBeNull();
+    const data = Buffer.from(obeysSync ? 'firs' : 'fua');
+    expect(await run(backend, write(first, data, 8, true))).toBeNull();
     expect(flushed).toEqual(obeysSync ? [] : ['fua']);
   }
   fdatasync.mockRestore();
@@ -148,7 +148,7 @@ test('errors contain the symbolic errno, the path and the position', async () =>
   const device = { ...openLeg(file), fd: openReadOnly(file) };
   for (const policy of ['inline', 'pool'] as const) {
     const backend = openBackend([device], policy);
-    expect(await run(backend, write(first, [Buffer.from('x')], 4096))).toEqual({
+    expect(await run(backend, write(first, Buffer.from('x'), 4096))).toEqual({
       code: 'EBADF',
       message: `${file}: write at byte 4096: bad file descriptor`,
     });
@@ -216,7 +216,7 @@ testUnless(noTmpfs)(
       const bytes = new Uint8Array(512);
       results.push([
         await endsSync(backend, read(first, bytes)),
-        await endsSync(backend, write(first, [bytes], 0, true)),
+        await endsSync(backend, write(first, bytes, 0, true)),
         await endsSync(backend, flush(first)),
         await endsSync(backend, writeLog([{ offset: 0, bytes }], true)),
         await endsSync(backend, writeLog([{ offset: 0, bytes }], false)),
@@ -309,7 +309,7 @@ test('flushes, and durable zeroing and log writes, call fdatasync after the data
   });
   const parts = [0, 8].map((offset) => ({ offset, bytes: Buffer.from('log') }));
   const operations = [
-    write(first, [Buffer.of(9)]),
+    write(first, Buffer.of(9)),
     flush(first),
     zero(first, 0, 4096, { fua: true }),
     zero(first, 0, 4096),
@@ -338,7 +338,7 @@ testUnless(noLoopDevices)('reads after a failed flush return what is on the devi
   const backing = image(small, 2 ** 20);
   const backend = openBackend([openLeg(attachLoop(backing))]);
   const ones = new Uint8Array(2 ** 20).fill(1);
-  expect(await run(backend, write(first, [ones]))).toBeNull();
+  expect(await run(backend, write(first, ones))).toBeNull();
   expect(await run(backend, flush(first))).toMatchObject({ code: 'EIO' });
   const into = new Uint8Array(2 ** 20);
   expect(await run(backend, read(first, into))).toBeNull();
@@ -354,7 +354,7 @@ testUnless(noFreezing)('a leg that hangs delays neither the other leg nor the lo
   const bytes = new Uint8Array(512);
   const writes = (leg: typeof first) =>
     Array.from({ length: 20 }, (_, index) =>
-      run(backend, write(leg, [bytes], 512 * index, index % 2 === 0)),
+      run(backend, write(leg, bytes, 512 * index, index % 2 === 0)),
     );
   const thaw = () => spawnSync('fsfreeze', ['--unfreeze', mountPoint]);
   atEnd(thaw);

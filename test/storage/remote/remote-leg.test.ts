@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
 import { MEMORY_LIMITS } from '../../../src/nbd/server/memory-budget.ts';
-import { SocketTransportFactory } from '../../../src/nbd/server/socket-transport.ts';
+import { socketTransports } from '../../../src/nbd/server/socket-transport.ts';
 import {
   copySamples,
   readRemoteLeg,
@@ -18,7 +18,7 @@ import { TestServer } from '../../nbd/server/test-server.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 
 const SIZE = 16 * 1024 * 1024;
-const server = new TestServer(new SocketTransportFactory());
+const server = new TestServer(socketTransports());
 const mirror = new MemoryMirror({ sizeBytes: SIZE });
 let uri: string;
 

@@ -68,7 +68,7 @@ console.log(
     bad: [calls.pwriteSync(9999, into, 0), calls.preadSync(9999, into, 0)],
     refusal,
     nowaitReads: device.nowaitReads,
-    durable: await run(backend, write(legIndex(0), [Buffer.from('durable')], 100, true)),
+    durable: await run(backend, write(legIndex(0), Buffer.from('durable'), 100, true)),
     written: fs.readFileSync(file, 'latin1').slice(100, 107),
     zero: await run(backend, zero(legIndex(0), 4096, 8192, { fua: true })),
     zeroed: fs.readFileSync(file).subarray(4095, 12_289).lastIndexOf(0),

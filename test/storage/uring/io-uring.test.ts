@@ -20,7 +20,7 @@ describeUnless(noRing)('IoUring', () => {
     if (typeof ring === 'number') throw new Error(`no ring: ${ring}`);
     const memory = new NativeMemory(calls);
     const results: number[] = [];
-    const token = ring.register({ completed: (result) => results.push(result) });
+    const record = (result: number) => results.push(result);
     const until = (count: number) => {
       while (results.length < count) {
         ring.enter(1);
@@ -28,22 +28,22 @@ describeUnless(noRing)('IoUring', () => {
       }
       return results;
     };
-    return { ring, memory, token, until };
+    return { ring, memory, record, until };
   }
 
   test('writes, reads and flushes at any offset, also above 4 GiB', () => {
-    const { ring, memory, token, until } = open(8);
+    const { ring, memory, record, until } = open(8);
     const file = path.join(directory, 'large');
     const fd = fs.openSync(file, 'w+');
     const position = 5 * GIB + 4096 + 3;
     const slot = memory.take(5);
     slot.data(5).set(Buffer.from('hello'));
-    ring.prepare(WRITE, fd, position, slot.address, 5, 0, token);
+    ring.prepare(WRITE, fd, position, slot.address, 5, 0, record);
     expect(until(1)).toEqual([5]);
     expect(bytesAt(file, position, 5).toString()).toBe('hello');
     slot.data(5).fill(0);
-    ring.prepare(READ, fd, position, slot.address, 5, 0, token);
-    ring.prepare(FSYNC, fd, 0, 0, 0, 1, token);
+    ring.prepare(READ, fd, position, slot.address, 5, 0, record);
+    ring.prepare(FSYNC, fd, 0, 0, 0, 1, record);
     expect(until(3).toSorted()).toEqual([0, 5, 5]);
     expect(Buffer.from(slot.data(5)).toString()).toBe('hello');
     fs.closeSync(fd);
@@ -51,13 +51,13 @@ describeUnless(noRing)('IoUring', () => {
   });
 
   test('accepts more operations than it has entries; each ends once, with its own bytes', () => {
-    const { ring, memory, token, until } = open(4);
+    const { ring, memory, record, until } = open(4);
     const file = path.join(directory, 'many');
     const fd = fs.openSync(file, 'w+');
     const slots = Array.from({ length: 300 }, (_, index) => {
       const slot = memory.take(1);
       slot.data(1)[0] = index % 251;
-      ring.prepare(WRITE, fd, index, slot.address, 1, 0, token);
+      ring.prepare(WRITE, fd, index, slot.address, 1, 0, record);
       return slot;
     });
     expect(until(300)).toEqual(Array(300).fill(1));
@@ -69,33 +69,25 @@ describeUnless(noRing)('IoUring', () => {
   });
 
   test('returns the negative errno of a failed operation', () => {
-    const { ring, memory, token, until } = open(8);
+    const { ring, memory, record, until } = open(8);
     const file = path.join(directory, 'read-only');
     fs.writeFileSync(file, '');
     const fd = fs.openSync(file, 'r');
-    ring.prepare(WRITE, fd, 0, memory.take(1).address, 1, 0, token);
+    ring.prepare(WRITE, fd, 0, memory.take(1).address, 1, 0, record);
     expect(until(1)).toEqual([-9]); // EBADF
     fs.closeSync(fd);
     ring.close();
   });
 
-  test('reuses unregistered tokens', () => {
-    const { ring } = open(8);
-    const reusable = ring.register({ completed: () => {} });
-    ring.unregister(reusable);
-    expect(ring.register({ completed: () => {} })).toBe(reusable);
-    ring.close();
-  });
-
   test('a poll completes when its descriptor is ready, and delays no other operation', () => {
-    const { ring, memory, token, until } = open(8);
+    const { ring, memory, record, until } = open(8);
     const fifo = path.join(directory, 'fifo');
     fs.writeFileSync(path.join(directory, 'beside'), 'x');
     expect(spawnSync('mkfifo', [fifo]).status).toBe(0);
     const pipe = fs.openSync(fifo, fs.constants.O_RDWR);
     const beside = fs.openSync(path.join(directory, 'beside'), 'r');
-    ring.prepare(POLL_ADD, pipe, 0, 0, 0, 1, token);
-    ring.prepare(READ, beside, 0, memory.take(1).address, 1, 0, token);
+    ring.prepare(POLL_ADD, pipe, 0, 0, 0, 1, record);
+    ring.prepare(READ, beside, 0, memory.take(1).address, 1, 0, record);
     expect(until(1)).toEqual([1]);
     fs.writeSync(pipe, 'now');
     expect(until(2).length).toBe(2);

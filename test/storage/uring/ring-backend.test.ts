@@ -106,8 +106,7 @@ function withNativeMemory(backend: Backend): Backend {
           visiting(done)(error);
         });
       } else if (operation.kind === 'write') {
-        const pieces = operation.pieces.map(native);
-        backend.submit({ ...operation, pieces }, visiting(done));
+        backend.submit({ ...operation, from: native(operation.from) }, visiting(done));
       } else backend.submit(operation, visiting(done));
     },
     prefetch: (...args) => backend.prefetch(...args),
@@ -166,7 +165,7 @@ async function checkDirectIo(file: string): Promise<void> {
   const writeAt = (from: number, length: number) => {
     expected.fill(9, 512 + from, 512 + from + length);
     const unaligned = native(Buffer.alloc(length + 1, 9)).subarray(1);
-    return run(backend, write(first, [unaligned], from));
+    return run(backend, write(first, unaligned, from));
   };
   const readAt = async (from: number, length: number) => {
     const unaligned = native(Buffer.alloc(length + 1)).subarray(1);
@@ -199,7 +198,7 @@ describeUnless(noRing)('RingBackend', () => {
     const ended: string[] = [];
     const submit = (name: string, target: OpenDevice, options: Options) =>
       new Promise((resolve) => {
-        const operation = write(first, [native(Buffer.from(name))]);
+        const operation = write(first, native(Buffer.from(name)));
         openBackend([target], options).submit(operation, (error) => {
           ended.push(name);
           visiting(resolve)(error);
@@ -219,7 +218,7 @@ describeUnless(noRing)('RingBackend', () => {
     const ended: string[] = [];
     const submit = (name: string, backend: RingBackend, leg: LegIndex) =>
       new Promise((resolve) => {
-        backend.submit(write(leg, [native(Buffer.of(1))]), (error) => {
+        backend.submit(write(leg, native(Buffer.of(1))), (error) => {
           ended.push(name);
           visiting(resolve)(error);
         });
@@ -270,7 +269,7 @@ describeUnless(noRing)('RingBackend', () => {
     const ended = () => {
       ends += 1;
     };
-    backend.submit(write(first, [data]), ended);
+    backend.submit(write(first, data), ended);
     backend.submit(read(first, data, 4096), ended);
     expect(ends).toBe(2);
     expect([...data]).toEqual([7, 7, 7, 7]);
@@ -278,7 +277,7 @@ describeUnless(noRing)('RingBackend', () => {
 
   test('refuses buffers in the JavaScript heap', () => {
     const backend = openBackend([openLeg(image(directory, 8192))]);
-    const operation = write(first, [Buffer.alloc(8)]);
+    const operation = write(first, Buffer.alloc(8));
     expect(() => backend.submit(operation, () => {})).toThrow(InvariantBroken);
   });
 
@@ -297,7 +296,7 @@ describeUnless(noRing)('RingBackend', () => {
     );
     const data = native(Buffer.from('x'));
     for (let round = 0; round < 100; round += 1) {
-      expect(await run(backend, write(first, [data], 0, true))).toBe(null);
+      expect(await run(backend, write(first, data, 0, true))).toBe(null);
       expect(await run(backend, flush(first))).toBe(null);
     }
     fs.writeSync(pipe, Buffer.alloc(200));
@@ -309,7 +308,7 @@ describeUnless(noRing)('RingBackend', () => {
     const readOnly = fs.openSync(device.path, 'r');
     atEnd(() => fs.closeSync(readOnly));
     const backend = openBackend([{ ...device, fd: readOnly }], { policy: 'pool' });
-    const error = await run(backend, write(first, [native(Buffer.from('x'))], 7));
+    const error = await run(backend, write(first, native(Buffer.from('x')), 7));
     expect(error?.code).toBe('EBADF');
     expect(error?.message).toContain(`${device.path}: write at byte 7`);
   });

@@ -63,13 +63,10 @@ describeUnless(noRing)('RingLoop', () => {
     spin();
     const after = await new Promise<string[]>((resolve) => {
       const order: string[] = [];
-      const token = ring.register({
-        completed: (result) => {
-          loop.defer(() => resolve([...order, 'deferred']));
-          order.push(`completed ${result}`);
-        },
+      ring.prepare(OPERATION.WRITE, fd, 0, slot.address, 1, 0, (result) => {
+        loop.defer(() => resolve([...order, 'deferred']));
+        order.push(`completed ${result}`);
       });
-      ring.prepare(OPERATION.WRITE, fd, 0, slot.address, 1, 0, token);
     });
     busy = false;
     expect(after).toEqual(['completed 1', 'deferred']);
