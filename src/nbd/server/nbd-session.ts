@@ -29,7 +29,7 @@ import {
   putSimpleReply,
   SIMPLE_REPLY_BYTES,
 } from '../protocol/reply.ts';
-import type { Refusal, RequestContext, WireRequest } from '../protocol/request.ts';
+import type { Refusal, WireRequest } from '../protocol/request.ts';
 import { checkRequest, REQUEST_BYTES } from '../protocol/request.ts';
 import type { MemoryBudget, MemoryUser } from './memory-budget.ts';
 import type { BlockOutcome, ExportClient, ExportSet, Extent, NbdExport } from './nbd-export.ts';
@@ -88,7 +88,14 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
   #startTls: (() => void) | null;
   readonly #replies: ReplyQueue;
   #stage: Stage = 'handshake';
-  #context: RequestContext;
+  /** Changed in place: V8 gives each spread copy a new hidden class, and compiles its users again. */
+  readonly #context = {
+    sizeBytes: 0,
+    readOnly: true,
+    structuredReplies: false,
+    metaContextCount: 0,
+    shuttingDown: false,
+  };
   /** A request whose payload was not received completely. */
   #incomplete: NbdRequest | null = null;
   #inFlight = 0;
@@ -129,13 +136,6 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
       admit: (name) => this.#connect(name),
     };
     this.#handshake = new Handshake(choice, startTls !== null);
-    this.#context = {
-      sizeBytes: 0,
-      readOnly: true,
-      structuredReplies: false,
-      metaContextCount: 0,
-      shuttingDown: false,
-    };
     budget.add(this);
     this.#replies.push(this.#handshake.greeting());
     this.#sendReplies();
@@ -192,7 +192,7 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
 
   /** Refuses further requests, and ends the connection when those in flight are answered. */
   close(): void {
-    this.#context = { ...this.#context, shuttingDown: true };
+    this.#context.shuttingDown = true;
     this.process();
   }
 
@@ -267,13 +267,10 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     this.#isBlocked = this.#handshake.isWaiting && this.input.length > 0;
     if (this.#export === null) return;
     this.#stage = 'transmission';
-    const { sizeBytes, readOnly } = this.#export;
-    this.#context = {
-      ...this.#context,
-      ...{ sizeBytes, readOnly },
-      structuredReplies: this.#handshake.structuredReplies,
-      metaContextCount: this.#handshake.metaContexts.length,
-    };
+    this.#context.sizeBytes = this.#export.sizeBytes;
+    this.#context.readOnly = this.#export.readOnly;
+    this.#context.structuredReplies = this.#handshake.structuredReplies;
+    this.#context.metaContextCount = this.#handshake.metaContexts.length;
   }
 
   #encrypt(): void {
