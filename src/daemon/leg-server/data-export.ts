@@ -37,6 +37,8 @@ export class DataExport implements NbdExport {
   readonly readOnly = false;
   readonly #options: DataExportOptions;
   readonly #order = new WriteOrder<LegWrite>(1);
+  /** Writes that `#start` is starting. */
+  #ready: LegWrite[] = [];
 
   constructor(options: DataExportOptions) {
     this.#options = options;
@@ -90,10 +92,18 @@ export class DataExport implements NbdExport {
     if (this.#order.enter(write)) this.#write(write);
   }
 
+  /** A loop, because each write may end at once and let another start. */
+  #start(write: LegWrite): void {
+    this.#ready.push(write);
+    if (this.#ready.length > 1) return;
+    for (const next of this.#ready) this.#write(next);
+    this.#ready = [];
+  }
+
   #write(write: LegWrite): void {
     const { request } = write;
     const ended = (error: IoError | null) => {
-      for (const next of this.#order.leave(write)) this.#write(next);
+      for (const next of this.#order.leave(write)) this.#start(next);
       this.#end(request, error);
     };
     // A write to the last byte would hide that the leg was truncated.
