@@ -28,6 +28,8 @@ const MSG_DONTWAIT = 0x40;
 const MSG_WAITALL = 0x100;
 const MSG_NOSIGNAL = 0x4000;
 const POLLOUT = 4;
+const POLLRDHUP = 0x2000;
+const SEND_RETRY_MS = 10;
 const { EINTR, EAGAIN } = os.constants.errno;
 
 /**
@@ -190,12 +192,22 @@ export class RingConnection {
       calls.setSendBufferBytes(this.#fd, SEND_BUFFER_BYTES);
     }
     this.#polling = true;
-    loop.ring.prepare(OPERATION.POLL_ADD, this.#fd, 0, 0, 0, POLLOUT, () => {
-      this.#polling = false;
-      if (this.#closing) return this.#finishIfIdle();
-      this.#sendQueued();
-      if (this.#unsentBytes === 0) this.#events.drained?.();
+    loop.ring.prepare(OPERATION.POLL_ADD, this.#fd, 0, 0, 0, POLLOUT, (events) => {
+      if (events !== POLLRDHUP) return this.#writable();
+      // After the other side has closed its sending side, every poll ends at once.
+      setTimeout(() => this.#writable(), SEND_RETRY_MS);
+      loop.visitWithin(SEND_RETRY_MS);
     });
+  }
+
+  #writable(): void {
+    this.#polling = false;
+    if (this.#closing) {
+      this.#finishIfIdle();
+      return;
+    }
+    this.#sendQueued();
+    if (this.#unsentBytes === 0) this.#events.drained?.();
   }
 
   #finishIfIdle(): void {

@@ -11,7 +11,7 @@ import { noRing, ringForTest } from './ring-for-test.ts';
 
 async function pair(): Promise<{ client: net.Socket; fd: number; socket: net.Socket }> {
   const address = path.join(scratchDirectory(), 'socket');
-  const server = net.createServer();
+  const server = net.createServer({ allowHalfOpen: true });
   const accepted = new Promise<net.Socket>((resolve) => server.once('connection', resolve));
   await new Promise<void>((resolve) => server.listen(address, resolve));
   const client = net.connect(address);
@@ -81,6 +81,28 @@ describeUnless(noRing)('RingConnection', () => {
     expect(Buffer.concat(chunks).equals(expected)).toBe(true);
     for (const { release } of batches) expect(release).toHaveBeenCalledOnce();
     expect(events.drained).toHaveBeenCalledOnce();
+    await close();
+  });
+
+  test('a full socket whose other side sends no more is tried again only after a pause', async () => {
+    const { parts, client, connection, received, close } = await connect();
+    client.pause().end();
+    connection.receive(parts.memory.take(10).data(10), false);
+    expect(await received).toBe(0);
+    const send = vi.spyOn(parts.message, 'send');
+    const batch = largeBatch(0);
+    vi.useFakeTimers({ toFake: ['setTimeout'] });
+    try {
+      connection.send(batch);
+      while (vi.getTimerCount() === 0 && send.mock.calls.length < 100) await waitForCompletions();
+      expect(send.mock.calls.length).toBeLessThan(100);
+      vi.runOnlyPendingTimers();
+    } finally {
+      vi.useRealTimers();
+    }
+    client.resume();
+    while (client.bytesRead < batch.bytes) await once(client, 'data');
+    expect(batch.release).toHaveBeenCalledOnce();
     await close();
   });
 
