@@ -8,8 +8,7 @@
 import type { Socket } from 'node:net';
 import { createConnection } from 'node:net';
 import { MirrorError } from '../../errors.ts';
-import { u16, u32 } from '../protocol/big-endian.ts';
-import { ByteStream, concatBytes } from '../protocol/byte-stream.ts';
+import { concatBytes, u16, u32 } from '../protocol/big-endian.ts';
 import {
   HANDSHAKE_FLAG,
   INFO,
@@ -63,7 +62,7 @@ export async function openExport(
 
 class Handshake {
   readonly #socket: Socket;
-  readonly #incoming = new ByteStream();
+  #incoming: Uint8Array = new Uint8Array();
 
   constructor(socket: Socket) {
     this.#socket = socket;
@@ -116,8 +115,12 @@ class Handshake {
 
   /** Returns a copy of the next `bytes` bytes. */
   async #receive(bytes: number): Promise<DataView> {
-    while (this.#incoming.length < bytes) this.#incoming.push(await nextChunk(this.#socket));
-    return new DataView(Uint8Array.from(concatBytes(this.#incoming.take(bytes))).buffer);
+    while (this.#incoming.length < bytes) {
+      this.#incoming = concatBytes([this.#incoming, await nextChunk(this.#socket)]);
+    }
+    const taken = this.#incoming.slice(0, bytes);
+    this.#incoming = this.#incoming.subarray(bytes);
+    return new DataView(taken.buffer);
   }
 }
 

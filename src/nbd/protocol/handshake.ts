@@ -24,9 +24,7 @@
  *
  * Source: NBD protocol document, "Fixed newstyle negotiation", "Option types", "Metadata querying".
  */
-import { latin1Bytes, latin1Text, u16, u32, u64 } from './big-endian.ts';
-import type { ByteSource } from './byte-stream.ts';
-import { concatBytes } from './byte-stream.ts';
+import { concatBytes, latin1Bytes, latin1Text, u16, u32, u64 } from './big-endian.ts';
 import type { MetaContext } from './constants.ts';
 import {
   BLOCK_BYTES_MIN,
@@ -44,6 +42,17 @@ import {
 
 /** Far more than a valid option needs: the protocol limits names to 4096 bytes. */
 const OPTION_BYTES_MAX = 64 * 1024;
+
+/** The bytes that a client has sent. */
+export interface ByteSource {
+  readonly length: number;
+  /** Null: there are fewer bytes. */
+  peek(bytes: number): DataView | null;
+  take(bytes: number): Uint8Array;
+  /** Discards up to `bytes` bytes; returns their number. */
+  skip(bytes: number): number;
+}
+
 const OPTION_HEADER_BYTES = 16;
 const CLIENT_FLAGS_BYTES = 4;
 /** Zeroes after the reply to EXPORT_NAME, unless the client sets NO_ZEROES. */
@@ -174,7 +183,7 @@ export class Handshake {
     }
     if (input.length < OPTION_HEADER_BYTES + length) return false;
     input.skip(OPTION_HEADER_BYTES);
-    replies.push(...this.#replyTo(option, concatBytes(input.take(length))));
+    replies.push(...this.#replyTo(option, input.take(length)));
     return true;
   }
 

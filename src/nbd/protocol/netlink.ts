@@ -11,8 +11,7 @@
  *
  * Source: Linux 6.12 include/uapi/linux/{netlink,genetlink,nbd-netlink}.h.
  */
-import { latin1Bytes } from './big-endian.ts';
-import { concatBytes } from './byte-stream.ts';
+import { concatBytes, latin1Bytes } from './big-endian.ts';
 
 const MESSAGE_HEADER_BYTES = 16;
 const COMMAND_HEADER_BYTES = 4;

@@ -15,7 +15,7 @@
 import { PAYLOAD_BYTES_MAX } from '../protocol/constants.ts';
 
 export interface MemoryLimits {
-  /** Each connection may have a window of unparsed input, which is counted but never refused. */
+  /** Each connection has a receive window, whose unparsed bytes are counted but never refused. */
   readonly connectionsMax: number;
   /** Memory used by one connection; at least twice the longest payload. */
   readonly connectionBytesMax: number;

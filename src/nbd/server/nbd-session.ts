@@ -267,6 +267,7 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     this.#isBlocked = this.#handshake.isWaiting && this.input.length > 0;
     if (this.#export === null) return;
     this.#stage = 'transmission';
+    this.input.enlarge();
     this.#context.sizeBytes = this.#export.sizeBytes;
     this.#context.readOnly = this.#export.readOnly;
     this.#context.structuredReplies = this.#handshake.structuredReplies;

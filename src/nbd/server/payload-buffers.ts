@@ -1,7 +1,6 @@
 /**
  * Buffers for the data of requests, reused because allocating a new one for each request would cost
- * more than the rest of its processing. A buffer is taken with its request and released when the
- * reply was sent.
+ * more than the rest of its processing.
  *
  *   whole(headerBytes, length)   │ reply header │ data … │
  *   data(length)                                └ length ┘

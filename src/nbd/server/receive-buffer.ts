@@ -18,7 +18,7 @@
  * its bytes are neither moved nor passed on.
  */
 import { invariant } from '../../invariant.ts';
-import type { ByteSource } from '../protocol/byte-stream.ts';
+import type { ByteSource } from '../protocol/handshake.ts';
 import type { WireRequest } from '../protocol/request.ts';
 import { decodeRequest, REQUEST_BYTES } from '../protocol/request.ts';
 import type { PayloadBuffer, PayloadPool, ReleasableBuffer } from './payload-buffers.ts';
@@ -32,6 +32,8 @@ interface WritePayload {
 
 /** More than twice the socket buffer of a client, so that few receives end at the window's end. */
 const WINDOW_BYTES = 512 * 1024;
+/** For a client that may not be admitted; more than the longest option. */
+const FIRST_WINDOW_BYTES = 128 * 1024;
 /** A longer payload gets a window of its own if it is incomplete. */
 const LARGE_PAYLOAD_BYTES = 128 * 1024;
 const SHORT_RECEIVE_BYTES = 2048;
@@ -75,6 +77,7 @@ export class ReceiveWindow implements ByteSource {
   readonly #pool: PayloadPool;
   readonly #windows = { count: 0 };
   #window: Window;
+  #windowBytes = FIRST_WINDOW_BYTES;
   #start = 0;
   #end = 0;
   /** The length of the incomplete payload at `#start`; 0: a request is next. */
@@ -85,7 +88,7 @@ export class ReceiveWindow implements ByteSource {
 
   constructor(pool: PayloadPool) {
     this.#pool = pool;
-    this.#window = new Window(pool, WINDOW_BYTES, this.#windows);
+    this.#window = new Window(pool, FIRST_WINDOW_BYTES, this.#windows);
   }
 
   get length(): number {
@@ -97,6 +100,11 @@ export class ReceiveWindow implements ByteSource {
     return this.#payloadBytes > LARGE_PAYLOAD_BYTES;
   }
 
+  /** Called after the handshake; takes effect with the next receive. */
+  enlarge(): void {
+    this.#windowBytes = WINDOW_BYTES;
+  }
+
   /** Returns the memory for the next receive, which `push` ends. */
   target(): Uint8Array {
     if (this.length === 0 && !this.#window.isShared) {
@@ -105,7 +113,9 @@ export class ReceiveWindow implements ByteSource {
     }
     const { length } = this.#window.bytes;
     const needed = Math.max(this.#payloadBytes, REQUEST_BYTES);
-    if (this.#end === length || this.#start + needed > length) this.#moveTo(WINDOW_BYTES);
+    const isFull = this.#end === length || this.#start + needed > length;
+    if (isFull || (length < this.#windowBytes && !this.awaitsPayload))
+      this.#moveTo(this.#windowBytes);
     this.#isReceiving = true;
     const isShort = this.#wasPayloadLarge && this.length < REQUEST_BYTES;
     const end = isShort ? this.#end + SHORT_RECEIVE_BYTES : this.#window.bytes.length;
@@ -136,8 +146,8 @@ export class ReceiveWindow implements ByteSource {
     return skipped;
   }
 
-  take(bytes: number): Uint8Array[] {
-    return [new Uint8Array(this.#view(bytes))];
+  take(bytes: number): Uint8Array {
+    return new Uint8Array(this.#view(bytes));
   }
 
   /** Announces that the next `bytes` bytes are one payload, which is taken when it is complete. */
@@ -157,7 +167,7 @@ export class ReceiveWindow implements ByteSource {
       return { payload: copy.data(bytes), buffer: copy };
     }
     const buffer = this.#window.share();
-    if (this.#wasPayloadLarge) this.#moveTo(WINDOW_BYTES);
+    if (this.#wasPayloadLarge) this.#moveTo(this.#windowBytes);
     return { payload, buffer };
   }
 

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteStream } from '../../../src/nbd/protocol/byte-stream.ts';
 import { META_CONTEXTS } from '../../../src/nbd/protocol/constants.ts';
 import type { Admission, ExportChoice, ExportInfo } from '../../../src/nbd/protocol/handshake.ts';
 import { Handshake } from '../../../src/nbd/protocol/handshake.ts';
+import { HeapPayloadPool } from '../../../src/nbd/server/payload-buffers.ts';
+import { ReceiveWindow } from '../../../src/nbd/server/receive-buffer.ts';
 import type { OptionReply } from './client-messages.ts';
 import {
   contextQuery,
@@ -61,7 +62,7 @@ const DF_FLAG = 0x0080;
 /** A client that has sent its flags. */
 class HandshakeClient {
   readonly handshake: Handshake;
-  readonly input = new ByteStream();
+  readonly input = new ReceiveWindow(new HeapPayloadPool());
 
   constructor(
     flags: Uint8Array = FIXED_NO_ZEROES,
@@ -73,8 +74,15 @@ class HandshakeClient {
   }
 
   send(bytes: Uint8Array): Buffer {
-    this.input.push(bytes);
-    return Buffer.concat(this.handshake.advance(this.input));
+    const replies: Uint8Array[] = [];
+    let at = 0;
+    do {
+      const count = Buffer.from(bytes).copy(this.input.target(), 0, at);
+      at += count;
+      this.input.push(count);
+      replies.push(...this.handshake.advance(this.input));
+    } while (at < bytes.length && this.handshake.stage !== 'closed');
+    return Buffer.concat(replies);
   }
 
   sendOption(number: number, data: readonly number[] = []): OptionReply[] {

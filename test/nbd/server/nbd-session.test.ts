@@ -98,6 +98,12 @@ describe('requests passed to the mirror', () => {
     expect(client.mirror.pending).toMatchObject([{ ...range, ...expected }]);
   });
 
+  test('a client gets a large window only after the handshake', () => {
+    const windowOf = (handshake: boolean) => new FakeClient({ handshake }).session.input.target();
+    expect(windowOf(false).length).toBe(128 * 1024);
+    expect(windowOf(true).length).toBe(512 * 1024);
+  });
+
   test('the payload of a write is not copied', () => {
     const client = new FakeClient({ mirror: createMirror({ isSuspended: true }) });
     const bytes = request({ command: WRITE, length: 20_000, payload: Buffer.alloc(20_000, 7) });

@@ -42,6 +42,7 @@ describe('ReceiveWindow', () => {
   test('small writes in flight between skipped payloads do not keep a window each', () => {
     const pool = new CountingPool();
     const window = new ReceiveWindow(pool);
+    window.enlarge();
     const fills = Array.from({ length: 100 }, (_, index) => index);
     const payloads = fills.map((fill) => {
       window.push(window.target().fill(fill).length);
@@ -71,6 +72,7 @@ describe('ReceiveWindow', () => {
 
   test('after a large payload, an empty window receives only 2048 bytes', () => {
     const window = new ReceiveWindow(new HeapPayloadPool());
+    window.enlarge();
     window.expectPayload(200_000);
     receive(window, Buffer.alloc(200_000));
     window.takePayload(200_000);
@@ -111,8 +113,8 @@ describe('ReceiveWindow', () => {
     receive(window, all.subarray(0, first));
     window.skip(first - 100);
     receive(window, all.subarray(first, first + 900));
-    const [piece] = window.take(1000);
-    expect([...(piece ?? [])]).toEqual([...all.subarray(first - 100, first + 900)]);
+    const taken = window.take(1000);
+    expect([...taken]).toEqual([...all.subarray(first - 100, first + 900)]);
   });
 
   test('a push without a call of target() breaks an invariant', () => {
