@@ -87,16 +87,15 @@ function callsOf(koffi: Koffi): RingCalls {
     ...(['mmap', 'intptr_t', 'uintptr_t', 'size_t', 'int', 'int', 'int', 'int64_t'] as const),
   );
   const madvise = call<[N, N, N]>('madvise', 'int', 'uintptr_t', 'size_t', 'int');
-  // Linux transfers less than 2 GiB per call, and an `int` is converted faster than an `ssize_t`.
-  const pread = call<[N, N, N, N]>('pread', 'int', 'int', 'uintptr_t', 'size_t', 'int64_t');
-  const pwrite = call<[N, N, N, N]>('pwrite', 'int', 'int', 'uintptr_t', 'size_t', 'int64_t');
+  const pread = call<[N, N, N, N]>('pread', 'int64_t', 'int', 'uintptr_t', 'size_t', 'int64_t');
+  const pwrite = call<[N, N, N, N]>('pwrite', 'int64_t', 'int', 'uintptr_t', 'size_t', 'int64_t');
   const preadv2 = call<[N, N, N, N, N]>(
-    ...(['preadv2', 'int', 'int', 'uintptr_t', 'int', 'int64_t', 'int'] as const),
+    ...(['preadv2', 'int64_t', 'int', 'uintptr_t', 'int', 'int64_t', 'int'] as const),
   );
   const setsockopt = call<[N, N, N, Int32Array, N]>(
     ...(['setsockopt', 'int', 'int', 'int', 'int', 'void *', 'uint32_t'] as const),
   );
-  const sendmsg = call<[N, N, N]>('sendmsg', 'int', 'int', 'uintptr_t', 'int');
+  const sendmsg = call<[N, N, N]>('sendmsg', 'int64_t', 'int', 'uintptr_t', 'int');
   const shutdown = call<[N, N]>('shutdown', 'int', 'int', 'int');
   const schedYield = call<[]>('sched_yield', 'int');
   const fcntl = call<[N, N, N]>('fcntl', 'int', 'int', 'int', 'int');

@@ -40,7 +40,9 @@ const SETUP_SUBMIT_ALL = 1 << 7;
 const SETUP_SINGLE_ISSUER = 1 << 12;
 const SETUP_DEFER_TASKRUN = 1 << 13;
 const ENTER_GETEVENTS = 1 << 0;
+const ENTER_REGISTERED_RING = 1 << 4;
 const REGISTER_IOWQ_MAX_WORKERS = 19;
+const REGISTER_RING_FDS = 20;
 const FEATURE_SINGLE_MMAP = 1 << 0;
 const FEATURE_NODROP = 1 << 1;
 const OFFSET_OF_SUBMISSIONS = 0x10000000;
@@ -53,6 +55,8 @@ const { EINTR, EAGAIN, EBUSY } = os.constants.errno;
 export class IoUring {
   readonly #calls: RingCalls;
   readonly #fd: number;
+  #enterFd: number;
+  #enterFlags = ENTER_GETEVENTS;
   /** Heads and tails of both queues, and the completion entries. */
   readonly #words: Int32Array;
   readonly #submissions: Int32Array;
@@ -70,6 +74,7 @@ export class IoUring {
   private constructor(calls: RingCalls, fd: number, parameters: DataView) {
     this.#calls = calls;
     this.#fd = fd;
+    this.#enterFd = fd;
     const word = (byte: number) => parameters.getUint32(byte, true);
     const submissionCount = word(0);
     const completionCount = word(4);
@@ -105,7 +110,9 @@ export class IoUring {
     const features = view.getUint32(20, true);
     const needed = FEATURE_SINGLE_MMAP | FEATURE_NODROP;
     invariant((features & needed) === needed, 'a kernel with DEFER_TASKRUN has these features');
-    return new IoUring(calls, fd, view);
+    const ring = new IoUring(calls, fd, view);
+    ring.#registerDescriptor();
+    return ring;
   }
 
   /** Adds an entry, which the next `enter` submits. */
@@ -139,7 +146,7 @@ export class IoUring {
   /** Submits the prepared entries, and returns when there are at least `waitFor` completions. */
   enter(waitFor: number): void {
     Atomics.store(this.#words, this.#submissionTailAt, this.#tail);
-    const taken = this.#calls.enter(this.#fd, this.#prepared, waitFor, ENTER_GETEVENTS);
+    const taken = this.#calls.enter(this.#enterFd, this.#prepared, waitFor, this.#enterFlags);
     if (taken >= 0) this.#prepared -= taken;
     // Interrupted by a signal, or completions must be reaped first: the next call submits the rest.
     else invariant(TRANSIENT_ERRORS.includes(-taken), `io_uring_enter failed with errno ${-taken}`);
@@ -191,6 +198,17 @@ export class IoUring {
   /** Must not be called while operations are in flight. */
   close(): void {
     fs.closeSync(this.#fd);
+  }
+
+  /** Registers the ring's own descriptor, which makes each `enter` cheaper. */
+  #registerDescriptor(): void {
+    const update = new DataView(new ArrayBuffer(16)); // struct io_uring_rsrc_update
+    update.setUint32(0, 0xffffffff, true);
+    update.setBigUint64(8, BigInt(this.#fd), true);
+    const address = this.#calls.addressOf(new Uint8Array(update.buffer));
+    if (this.#calls.register(this.#fd, REGISTER_RING_FDS, address, 1) !== 1) return;
+    this.#enterFd = update.getUint32(0, true);
+    this.#enterFlags |= ENTER_REGISTERED_RING;
   }
 }
 
