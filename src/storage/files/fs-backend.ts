@@ -221,10 +221,13 @@ class FsDevice {
   }
 
   #writeSync(from: Uint8Array, position: number): IoError | null {
-    const count = pwriteSync(this.fd, from, position);
-    if (count === from.length) return null;
-    if (count <= 0) return writeError(this.#device, count, position);
-    return this.#writeSync(from.subarray(count), position + count);
+    for (let written = 0; written < from.length; ) {
+      const rest = written === 0 ? from : from.subarray(written);
+      const count = pwriteSync(this.fd, rest, position + written);
+      if (count <= 0) return writeError(this.#device, count, position + written);
+      written += count;
+    }
+    return null;
   }
 
   /** Runs `start` as soon as the device may use another thread of the pool. */

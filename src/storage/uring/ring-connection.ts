@@ -57,7 +57,8 @@ export class SendMessage {
     let toSkip = skip;
     let count = 0;
     for (const piece of pieces) {
-      if (toSkip < piece.length && count < VECTORS_MAX) {
+      if (count === VECTORS_MAX) break;
+      if (toSkip < piece.length) {
         // Handshake and error replies are in the JavaScript heap, which does not move during the call.
         const address = this.#memory.addressOf(piece) ?? this.#calls.addressOf(piece);
         const at = HEADER_WORDS + count * VECTOR_WORDS;
@@ -119,13 +120,13 @@ export class RingConnection {
   #polling = false;
   #closing = false;
   /** False for TCP, whose send buffers the kernel sizes itself. */
-  #hasSmallBuffer: boolean;
+  readonly #isUnix: boolean;
 
   constructor(parts: ConnectionParts, fd: number, isUnix: boolean, events: ConnectionEvents) {
     this.#parts = parts;
     this.#fd = fd;
     this.#events = events;
-    this.#hasSmallBuffer = isUnix;
+    this.#isUnix = isUnix;
   }
 
   /** `receive` must not be called. */
@@ -186,15 +187,14 @@ export class RingConnection {
 
   #waitUntilWritable(): void {
     const { loop, calls, withLargeBuffer } = this.#parts;
-    if (this.#hasSmallBuffer && withLargeBuffer.size < LARGE_BUFFERS_MAX) {
-      this.#hasSmallBuffer = false;
+    if (this.#isUnix && !withLargeBuffer.has(this) && withLargeBuffer.size < LARGE_BUFFERS_MAX) {
       withLargeBuffer.add(this);
       calls.setSendBufferBytes(this.#fd, SEND_BUFFER_BYTES);
     }
     this.#polling = true;
     loop.ring.prepare(OPERATION.POLL_ADD, this.#fd, 0, 0, 0, POLLOUT, (events) => {
       if (events !== POLLRDHUP) return this.#writable();
-      // After the other side has closed its sending side, every poll ends at once.
+      // After the other side has closed its sending side, every poll ends immediately.
       setTimeout(() => this.#writable(), SEND_RETRY_MS);
       loop.visitWithin(SEND_RETRY_MS);
     });
