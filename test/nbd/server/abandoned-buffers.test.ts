@@ -47,5 +47,8 @@ describe.each([true, false])('structured replies %s', (structured) => {
       client.request({ command: READ, length: LENGTH });
       expect(mirror.pending[next]?.into?.buffer).not.toBe(old);
     }
+    mirror.completeAll();
+    client.disconnect();
+    expect(client.payloadPool.taken).toBe(1);
   });
 });

@@ -143,6 +143,18 @@ test('a FUA write is flushed where the file system does not obey RWF_DSYNC', asy
   fdatasync.mockRestore();
 });
 
+test('a short write in the thread pool is continued where it ended', async () => {
+  const file = image(directory, 4096);
+  const backend = openBackend([openLeg(file)], 'pool');
+  const writeTwoBytes = (fd: number, [from]: [Uint8Array], position: number, ended: () => void) =>
+    fs.write(fd, from, 0, 2, position, ended);
+  const writev = vi.spyOn(fs, 'writev').mockImplementation(writeTwoBytes as never);
+  const error = await run(backend, write(first, Buffer.from('abcdef'), 8));
+  const calls = writev.mock.calls.length;
+  writev.mockRestore();
+  expect([error, calls, fs.readFileSync(file, 'latin1').slice(8, 14)]).toEqual([null, 3, 'abcdef']);
+});
+
 test('errors contain the symbolic errno, the path and the position', async () => {
   const file = image(directory, 8192);
   const device = { ...openLeg(file), fd: openReadOnly(file) };

@@ -43,6 +43,7 @@ test('a continued write stays on a worker thread', () => {
     [WRITE | IOSQE_ASYNC, 3, 500, 10_000, 100, 0],
     [WRITE | IOSQE_ASYNC, 3, 530, 10_030, 70, 0],
   ]);
+  expect(run(TRANSFER.write, RANGE, []).entries).toEqual([[WRITE, 3, 500, 10_000, 100, 0]]);
 });
 
 test('a read fails at an error or the end of the device, with the position', () => {
