@@ -92,7 +92,7 @@ export class DataExport implements NbdExport {
     if (this.#order.enter(write)) this.#write(write);
   }
 
-  /** A loop, because each write may end at once and let another start. */
+  /** A loop, because each write may end immediately and let another start. */
   #start(write: LegWrite): void {
     this.#ready.push(write);
     if (this.#ready.length > 1) return;

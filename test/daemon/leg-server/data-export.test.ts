@@ -8,13 +8,13 @@ import { byteCount } from '../../../src/units.ts';
 
 /** Operations of the backend that have not ended, by their offset. */
 const pending = new Map<number, Done>();
-let endsAtOnce = false;
+let endsImmediately = false;
 const data = new DataExport({
   ...{ name: 'b', sizeBytes: 1024 * 1024, hasFastZeroes: true, handleLostCache: () => {} },
   ends: new LegEnds([], byteCount(0), () => {}),
   backend: {
     submit: (operation, done) =>
-      endsAtOnce
+      endsImmediately
         ? done(null)
         : void pending.set('offset' in operation ? operation.offset : -1, done),
     prefetch: () => {},
@@ -42,10 +42,10 @@ test('a write that overlaps an earlier one starts after it', () => {
   expect(outcomes).toEqual(['ok', 'noSpace']);
 });
 
-test('a long chain of overlapping writes that end at once does not overflow the stack', () => {
+test('a long chain of overlapping writes that end immediately does not overflow the stack', () => {
   outcomes.length = 0;
   for (let index = 0; index < 10_000; index += 1) write(100 + index, 2);
-  endsAtOnce = true;
+  endsImmediately = true;
   pending.get(100)?.(null);
   expect(outcomes).toEqual(Array(10_000).fill('ok'));
 });
