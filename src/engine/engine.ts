@@ -14,6 +14,7 @@
 
 import type { RegionNews } from '../dirty-log/dirty-log.ts';
 import { invariant } from '../invariant.ts';
+import { SlotTable } from '../slot-table.ts';
 import { CheckPath } from './check-path.ts';
 import type { Effect, PersistentState } from './effect.ts';
 import { FlushPath } from './flush-path.ts';
@@ -30,7 +31,6 @@ import { ReadRepair } from './read/read-repair.ts';
 import { LogClaims } from './recovery/log-claims.ts';
 import { RecoveryMonitor, RecoveryPath } from './recovery/recovery-path.ts';
 import { RecoveryScheduler } from './recovery/recovery-scheduler.ts';
-import { SlotTable } from './slot-table.ts';
 import { StateWriter } from './state-writer.ts';
 import { SweepPath } from './sweep-path.ts';
 import { WritePath } from './write/write-path.ts';

@@ -18,6 +18,7 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import { invariant } from '../../invariant.ts';
+import { SlotTable } from '../../slot-table.ts';
 import type { RingCalls } from '../syscalls/io-uring-calls.ts';
 
 export const OPERATION = {
@@ -68,8 +69,7 @@ export class IoUring {
   readonly #completionsAt: number;
   #tail: number;
   #prepared = 0;
-  readonly #completions: (Completion | null)[] = [];
-  readonly #freeTokens: number[] = [];
+  readonly #completions = new SlotTable<Completion>();
 
   private constructor(calls: RingCalls, fd: number, parameters: DataView) {
     this.#calls = calls;
@@ -126,8 +126,6 @@ export class IoUring {
     completion: Completion,
   ): void {
     if (this.#prepared > this.#submissionMask) this.#submitAll();
-    const token = this.#freeTokens.pop() ?? this.#completions.length;
-    this.#completions[token] = completion;
     const words = this.#submissions;
     const at = (this.#tail & this.#submissionMask) * SUBMISSION_WORDS;
     words[at] = operation;
@@ -138,7 +136,7 @@ export class IoUring {
     words[at + 5] = (address / 2 ** 32) | 0;
     words[at + 6] = length;
     words[at + 7] = flags;
-    words[at + 8] = token;
+    words[at + 8] = this.#completions.put(completion);
     this.#tail = (this.#tail + 1) | 0;
     this.#prepared += 1;
   }
@@ -174,10 +172,7 @@ export class IoUring {
       const result = words[at + 2] ?? 0;
       head = (head + 1) | 0;
       Atomics.store(words, this.#completionHeadAt, head);
-      const completion = this.#completions[token];
-      this.#completions[token] = null;
-      this.#freeTokens.push(token);
-      completion?.(result);
+      this.#completions.take(token)(result);
     }
     return count;
   }

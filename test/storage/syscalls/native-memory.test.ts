@@ -91,7 +91,7 @@ describeUnless(calls === null ? 'needs koffi' : null)('NativeMemory', () => {
     expect(slots.map((slot) => slot.data(1)[0])).toEqual([7, 7, 0, 0]);
   });
 
-  test('addressOf resteps null for other memory', () => {
+  test('addressOf returns null for other memory', () => {
     expect(memoryForTest().addressOf(new Uint8Array(100))).toBe(null);
   });
 });

@@ -2,7 +2,7 @@
  * Assigns small numbers to objects in flight: `put` returns a number, `take` returns the object and
  * frees the number. Takes constant time and allocates nothing once it has reached its largest size.
  */
-import { failInvariant } from '../invariant.ts';
+import { failInvariant } from './invariant.ts';
 
 export class SlotTable<Item> {
   readonly #items: (Item | undefined)[] = [];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { SlotTable } from '../../src/engine/slot-table.ts';
-import { InvariantBroken } from '../../src/invariant.ts';
+import { InvariantBroken } from '../src/invariant.ts';
+import { SlotTable } from '../src/slot-table.ts';
 
 /** Puts and takes items, and compares the table with a map. */
 class TableModel {
