@@ -42,10 +42,13 @@ const SETUP_SINGLE_ISSUER = 1 << 12;
 const SETUP_DEFER_TASKRUN = 1 << 13;
 const ENTER_GETEVENTS = 1 << 0;
 const ENTER_REGISTERED_RING = 1 << 4;
+const ENTER_NO_IOWAIT = 1 << 7;
 const REGISTER_IOWQ_MAX_WORKERS = 19;
 const REGISTER_RING_FDS = 20;
 const FEATURE_SINGLE_MMAP = 1 << 0;
 const FEATURE_NODROP = 1 << 1;
+/** Linux 6.15. */
+const FEATURE_NO_IOWAIT = 1 << 17;
 const OFFSET_OF_SUBMISSIONS = 0x10000000;
 
 const PARAMETER_BYTES = 120;
@@ -54,10 +57,16 @@ const COMPLETION_WORDS = 4;
 const { EINTR, EAGAIN, EBUSY } = os.constants.errno;
 
 export class IoUring {
+  /**
+   * Reads, writes and flushes in flight. While there are none, the thread waits only for clients and
+   * timers, which Linux would otherwise show as iowait.
+   */
+  transfers = 0;
   readonly #calls: RingCalls;
   readonly #fd: number;
   #enterFd: number;
   #enterFlags = ENTER_GETEVENTS;
+  readonly #idleFlags: number;
   /** Heads and tails of both queues, and the completion entries. */
   readonly #words: Int32Array;
   readonly #submissions: Int32Array;
@@ -76,6 +85,7 @@ export class IoUring {
     this.#fd = fd;
     this.#enterFd = fd;
     const word = (byte: number) => parameters.getUint32(byte, true);
+    this.#idleFlags = (word(20) & FEATURE_NO_IOWAIT) === 0 ? 0 : ENTER_NO_IOWAIT;
     const submissionCount = word(0);
     const completionCount = word(4);
     // struct io_sqring_offsets at byte 40, struct io_cqring_offsets at byte 80.
@@ -144,7 +154,8 @@ export class IoUring {
   /** Submits the prepared entries, and returns when there are at least `waitFor` completions. */
   enter(waitFor: number): void {
     Atomics.store(this.#words, this.#submissionTailAt, this.#tail);
-    const taken = this.#calls.enter(this.#enterFd, this.#prepared, waitFor, this.#enterFlags);
+    const flags = this.#enterFlags | (this.transfers === 0 ? this.#idleFlags : 0);
+    const taken = this.#calls.enter(this.#enterFd, this.#prepared, waitFor, flags);
     if (taken >= 0) this.#prepared -= taken;
     // Interrupted by a signal, or completions must be reaped first: the next call submits the rest.
     else invariant(TRANSIENT_ERRORS.includes(-taken), `io_uring_enter failed with errno ${-taken}`);

@@ -41,7 +41,7 @@ export function rangeAfter({ address, length, position }: Range, count: number):
 
 /** The memory of `range` must stay valid until `done` is called. */
 export function transfer(
-  ring: Pick<IoUring, 'prepare'>,
+  ring: Pick<IoUring, 'prepare' | 'transfers'>,
   device: Pick<OpenDevice, 'fd' | 'path'>,
   kind: TransferKind,
   range: Range,
@@ -49,7 +49,9 @@ export function transfer(
 ): void {
   const { verb, operation, flags } = kind;
   const { address, length, position } = range;
+  ring.transfers += 1;
   ring.prepare(operation, device.fd, position, address, length, flags, (result) => {
+    ring.transfers -= 1;
     if (result === length) return done(null);
     if (result > 0) return transfer(ring, device, kind, rangeAfter(range, result), done);
     if (result === -EINTR || result === -EAGAIN) return transfer(ring, device, kind, range, done);

@@ -2,9 +2,11 @@ import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
+import type { RingCalls } from '../../../src/storage/syscalls/io-uring-calls.ts';
 import { ringCalls } from '../../../src/storage/syscalls/io-uring-calls.ts';
 import { NativeMemory } from '../../../src/storage/syscalls/native-memory.ts';
 import { IoUring, OPERATION } from '../../../src/storage/uring/io-uring.ts';
+import { NO_RANGE, TRANSFER, transfer } from '../../../src/storage/uring/ring-transfer.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { bytesAt, describeUnless, GIB } from '../scratch-devices.ts';
 import { noRing } from './ring-for-test.ts';
@@ -12,6 +14,10 @@ import { noRing } from './ring-for-test.ts';
 const calls = ringCalls();
 const directory = scratchDirectory();
 const { READ, WRITE, FSYNC, POLL_ADD } = OPERATION;
+/** Source: Linux UAPI io_uring.h. */
+const FEATURES_WORD = 5;
+const FEATURE_NO_IOWAIT = 1 << 17;
+const ENTER_NO_IOWAIT = 1 << 7;
 
 describeUnless(noRing)('IoUring', () => {
   function open(entries: number) {
@@ -93,6 +99,40 @@ describeUnless(noRing)('IoUring', () => {
     expect(until(2).length).toBe(2);
     fs.closeSync(pipe);
     fs.closeSync(beside);
+    ring.close();
+  });
+
+  test.each([
+    ['only during a transfer', FEATURE_NO_IOWAIT, [false, true, false]],
+    ['always on a kernel without the flag against it', 0, [true, true, true]],
+  ])('a wait counts as iowait %s', (_, feature, expected) => {
+    if (calls === null) throw new Error('no calls');
+    let isIowait = false;
+    const kernel: RingCalls = {
+      ...calls,
+      setup(entries, parameters) {
+        const fd = calls.setup(entries, parameters);
+        const words = new Uint32Array(parameters.buffer);
+        words[FEATURES_WORD] = ((words[FEATURES_WORD] ?? 0) & ~FEATURE_NO_IOWAIT) | feature;
+        return fd;
+      },
+      enter(fd, submit, complete, flags) {
+        isIowait = (flags & ENTER_NO_IOWAIT) === 0;
+        return calls.enter(fd, submit, complete, flags & ~ENTER_NO_IOWAIT);
+      },
+    };
+    const ring = IoUring.open(kernel, 8) as IoUring;
+    const wait = (completions: number) => {
+      do ring.enter(completions);
+      while (ring.reap() < completions);
+      return isIowait;
+    };
+    const file = path.join(directory, 'flushed');
+    const fd = fs.openSync(file, 'w');
+    const before = wait(0);
+    transfer(ring, { fd, path: file }, TRANSFER.flush, NO_RANGE, () => {});
+    expect([before, wait(1), wait(0)]).toEqual(expected);
+    fs.closeSync(fd);
     ring.close();
   });
 

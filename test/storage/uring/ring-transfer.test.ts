@@ -20,7 +20,8 @@ function run(kind: TransferKind, range: Range, results: readonly number[]) {
     completions.push(entry[6]);
   };
   const errors: (IoError | null)[] = [];
-  transfer({ prepare }, { fd: 3, path: 'leg.img' }, kind, range, (error) => errors.push(error));
+  const ring = { prepare, transfers: 0 };
+  transfer(ring, { fd: 3, path: 'leg.img' }, kind, range, (error) => errors.push(error));
   for (const result of results) completions.shift()?.(result);
   return { entries, errors };
 }
