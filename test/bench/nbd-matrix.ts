@@ -19,6 +19,7 @@ import { cpuSeconds, inScratch, makeLeg, median, stopServer, table } from './scr
 interface Cell {
   readonly name: string;
   readonly args: readonly string[];
+  readonly warmUpSeconds?: number;
 }
 
 const RANDOM_READS = ['--rw=randread', '--bs=4k', '--iodepth=32'];
@@ -28,7 +29,12 @@ const ONE_CONNECTION: readonly Cell[] = [
   { name: 'randread 4k QD32', args: RANDOM_READS },
   { name: 'randwrite 4k QD1', args: ['--rw=randwrite', '--bs=4k', '--iodepth=1'] },
   { name: 'randread 4k QD1', args: ['--rw=randread', '--bs=4k', '--iodepth=1'] },
-  { name: '64k mixed QD16', args: ['--rw=randrw', '--rwmixread=70', '--bs=64k', '--iodepth=16'] },
+  {
+    name: '64k mixed QD16',
+    args: ['--rw=randrw', '--rwmixread=70', '--bs=64k', '--iodepth=16'],
+    // The kernel first fills its lists of free pages; see "Slow start" in docs/performance.md.
+    warmUpSeconds: 4,
+  },
   { name: '1M sequential read QD4', args: ['--rw=read', '--bs=1m', '--iodepth=4'] },
   { name: '1M sequential write QD4', args: ['--rw=write', '--bs=1m', '--iodepth=4'] },
   { name: '4k write + flush QD1', args: ['--rw=randwrite', '--bs=4k', '--iodepth=1', '--fsync=1'] },
@@ -145,8 +151,9 @@ async function runRounds(
 }
 
 /** A short run that is not counted: it marks regions and fills caches. */
-async function runCell({ args }: Cell, { uri, server }: Peer, seconds: number): Promise<Measured> {
-  await runFio(uri, args, WARM_UP_SECONDS);
+async function runCell(cell: Cell, { uri, server }: Peer, seconds: number): Promise<Measured> {
+  const { args, warmUpSeconds = WARM_UP_SECONDS } = cell;
+  await runFio(uri, args, warmUpSeconds);
   const pid = server.pid ?? 0;
   const before = cpuSeconds(pid);
   const { iops, requests } = await runFio(uri, args, seconds);
