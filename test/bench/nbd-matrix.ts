@@ -150,7 +150,7 @@ async function runRounds(
   return runs;
 }
 
-/** A short run that is not counted: it marks regions and fills caches. */
+/** Measures after a warm-up, which marks regions and fills caches. */
 async function runCell(cell: Cell, { uri, server }: Peer, seconds: number): Promise<Measured> {
   const { args, warmUpSeconds = WARM_UP_SECONDS } = cell;
   await runFio(uri, args, warmUpSeconds);

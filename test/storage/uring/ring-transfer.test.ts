@@ -23,6 +23,7 @@ function run(kind: TransferKind, range: Range, results: readonly number[]) {
   const ring = { prepare, transfers: 0 };
   transfer(ring, { fd: 3, path: 'leg.img' }, kind, range, (error) => errors.push(error));
   for (const result of results) completions.shift()?.(result);
+  expect(ring.transfers).toBe(completions.length);
   return { entries, errors };
 }
 
