@@ -66,7 +66,7 @@ export class IoUring {
   readonly #fd: number;
   #enterFd: number;
   #enterFlags = ENTER_GETEVENTS;
-  readonly #idleFlags: number;
+  #idleFlags = 0;
   /** Heads and tails of both queues, and the completion entries. */
   readonly #words: Int32Array;
   readonly #submissions: Int32Array;
@@ -85,7 +85,6 @@ export class IoUring {
     this.#fd = fd;
     this.#enterFd = fd;
     const word = (byte: number) => parameters.getUint32(byte, true);
-    this.#idleFlags = (word(20) & FEATURE_NO_IOWAIT) === 0 ? 0 : ENTER_NO_IOWAIT;
     const submissionCount = word(0);
     const completionCount = word(4);
     // struct io_sqring_offsets at byte 40, struct io_cqring_offsets at byte 80.
@@ -121,6 +120,7 @@ export class IoUring {
     const needed = FEATURE_SINGLE_MMAP | FEATURE_NODROP;
     invariant((features & needed) === needed, 'a kernel with DEFER_TASKRUN has these features');
     const ring = new IoUring(calls, fd, view);
+    if ((features & FEATURE_NO_IOWAIT) !== 0) ring.#idleFlags = ENTER_NO_IOWAIT;
     ring.#registerDescriptor();
     return ring;
   }
