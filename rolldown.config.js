@@ -12,6 +12,7 @@ import path from 'node:path';
 import { defineConfig } from 'rolldown';
 
 const PACKAGES = path.join(import.meta.dirname, 'node_modules');
+const NODE_20 = path.join(import.meta.dirname, 'src/node-20.ts');
 
 /** Changes to files of packages. */
 const CHANGES = {
@@ -98,6 +99,11 @@ export default defineConfig({
   platform: 'node',
   external: ['koffi', '@resvg/resvg-js', 'react-devtools-core', 'pty.js', 'term.js'],
   transform: {
+    target: 'node20.19',
+    inject: {
+      'Promise.withResolvers': [NODE_20, 'withResolvers'],
+      'Map.groupBy': [NODE_20, 'groupBy'],
+    },
     define: {
       'process.env.NODE_ENV': '"production"',
       __dirname: 'import.meta.dirname',

@@ -4,7 +4,7 @@
  */
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
 
-if (major > 22 || (major === 22 && minor >= 12)) {
+if (major > 20 || (major === 20 && minor >= 19)) {
   const [{ COMMANDS }, { processEnvironment }] = await Promise.all([
     import('./command-table.ts'),
     import('./environment.ts'),
@@ -33,7 +33,7 @@ if (major > 22 || (major === 22 && minor >= 12)) {
   }
 } else {
   process.stderr.write(
-    `mirrorctl: needs Node.js 22.12 or newer; ${process.execPath} is ${process.versions.node} [ENGINE_UNREACHABLE]; run 'npm run setup' or set MIRRORCTL_NODE\n`,
+    `mirrorctl: needs Node.js 20.19 or newer; ${process.execPath} is ${process.versions.node} [ENGINE_UNREACHABLE]; install a newer one, and put it first in PATH or set MIRRORCTL_NODE to its path\n`,
   );
   process.exitCode = 69;
 }

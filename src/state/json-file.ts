@@ -10,6 +10,7 @@ const { O_RDONLY, O_NOFOLLOW } = constants;
 /** Null if the file does not exist. Never follows a symbolic link. Throws a `FileError`. */
 export function readText(file: string): string | null {
   try {
+    // @ts-expect-error Node.js 20 accepts a number as `flag`, but its types do not.
     return readFileSync(file, { encoding: 'utf8', flag: O_RDONLY | O_NOFOLLOW });
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return null;

@@ -1,7 +1,8 @@
 /**
  * Mirrors on scratch files, driven by the commands of the built program. An engine runs in a
  * process of its own; all other commands run inside the test's process, through the same `main`,
- * because starting Node.js for each of them would take most of the time.
+ * because starting Node.js for each of them would take most of the time. With MIRRORCTL_NODE, every
+ * command runs on that Node.js instead.
  */
 
 import { randomFillSync } from 'node:crypto';
@@ -30,6 +31,8 @@ const { COMMANDS }: typeof import('../../src/cli/command-table.ts') = await impo
   `${BUILT}/command-table.js`
 );
 const { main }: typeof import('../../src/cli/main.ts') = await import(`${BUILT}/main.js`);
+
+const { MIRRORCTL_NODE } = process.env;
 
 export const MIRRORCTL = path.resolve(import.meta.dirname, '../../bin/mirrorctl');
 export const KIB = 1024;
@@ -96,7 +99,9 @@ export class ScratchMirror {
   async run(...words: string[]): Promise<Ran> {
     const returns = ['--detach', '--dry-run', '-n'].some((flag) => words.includes(flag));
     const isEngine = words[0] === 'activate' && !returns;
-    return isEngine ? this.#runProgram(words) : this.#runHere(words);
+    return isEngine || MIRRORCTL_NODE !== undefined
+      ? this.#runProgram(words)
+      : this.#runHere(words);
   }
 
   async #runHere(words: readonly string[]): Promise<Ran> {

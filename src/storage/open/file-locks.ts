@@ -39,7 +39,7 @@ export function checkLocking(): { readonly reason: string; readonly hint: string
   const { absence } = libc();
   if (absence === null) return null;
   const hint =
-    'run `npm install` in the directory of mirrorctl on this machine; commands that only read work without it';
+    'install mirrorctl again on this machine, with its optional packages (npm install --include=optional); commands that only read work without it';
   return { reason: `the system call is not available (${absence})`, hint };
 }
 

@@ -25,7 +25,7 @@ import { randomBytes } from 'node:crypto';
 import type { BigIntStats } from 'node:fs';
 import fs from 'node:fs';
 import os from 'node:os';
-import { getSystemErrorMessage, getSystemErrorName, promisify } from 'node:util';
+import { getSystemErrorName, promisify } from 'node:util';
 import { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
 import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
@@ -35,6 +35,7 @@ import { byteCount } from '../../units.ts';
 import { flushRemoteLeg } from '../remote/remote-leg.ts';
 import { waitForRemote } from '../remote/wait-for-remote.ts';
 import { ENOSYS, EOPNOTSUPP, preadNowait } from '../syscalls/file-calls.ts';
+import { errnoText } from '../syscalls/io-error.ts';
 import { describeHolder, loopDevicesOver, THIS_PROCESS } from './device-holders.ts';
 import type { DeviceIdentity, DeviceRange } from './device-identity.ts';
 import { backingFileOf, findOverlap, identityAt, identityOf } from './device-identity.ts';
@@ -383,7 +384,7 @@ function lockError(request: DeviceRequest, errno: number): MirrorError {
   const missing = checkLocking();
   return new MirrorError(
     ERROR_CODES[request.role].unusable,
-    `cannot lock ${name(request)}: ${missing?.reason ?? getSystemErrorMessage(errno)}`,
+    `cannot lock ${name(request)}: ${missing?.reason ?? errnoText(errno)}`,
     { path: request.path, errno: getSystemErrorName(errno) },
     missing?.hint ?? 'use a file system that supports file locks',
   );
@@ -392,7 +393,7 @@ function lockError(request: DeviceRequest, errno: number): MirrorError {
 function sizeError(request: DeviceRequest, errno: number): MirrorError {
   return new MirrorError(
     ERROR_CODES[request.role].unusable,
-    `cannot determine the size of ${name(request)}: ${getSystemErrorMessage(errno)}`,
+    `cannot determine the size of ${name(request)}: ${errnoText(errno)}`,
     { path: request.path, errno: getSystemErrorName(errno) },
   );
 }

@@ -4,15 +4,24 @@
  * to administrators.
  */
 import os from 'node:os';
-import { getSystemErrorMessage, getSystemErrorName } from 'node:util';
+import { getSystemErrorMap, getSystemErrorName } from 'node:util';
 import type { IoError } from '../backend.ts';
+
+/** Node.js builds this map at each call, and a failed leg can cause thousands of errors a second. */
+let errnoTexts: ReturnType<typeof getSystemErrorMap> | null = null;
 
 /** `errno`: negative, as returned by the functions of file-calls.ts. */
 export function ioErrorOfErrno(errno: number, attempt: string): IoError {
   const name = getSystemErrorName(errno);
   // libuv uses ENOTSUP for the same number, the kernel and the rest of mirrorctl EOPNOTSUPP.
   const code = name === 'ENOTSUP' ? 'EOPNOTSUPP' : name;
-  return ioError(code, `${attempt}: ${getSystemErrorMessage(errno)}`);
+  return ioError(code, `${attempt}: ${errnoText(errno)}`);
+}
+
+/** libuv's text for a negative `errno`. Node.js 20 lacks `util.getSystemErrorMessage`. */
+export function errnoText(errno: number): string {
+  errnoTexts ??= getSystemErrorMap();
+  return errnoTexts.get(errno)?.[1] ?? `Unknown system error ${errno}`;
 }
 
 /** `cause`: an error of Node's `fs`. */
@@ -41,6 +50,6 @@ const ERRNO_TEXTS: Readonly<Record<string, string>> = {
 /** `no space left on device (ENOSPC)` */
 export function formatErrno(code = 'unknown error'): string {
   const number = (os.constants.errno as Readonly<Record<string, number>>)[code];
-  const text = ERRNO_TEXTS[code] ?? (number === undefined ? null : getSystemErrorMessage(-number));
+  const text = ERRNO_TEXTS[code] ?? (number === undefined ? null : errnoText(-number));
   return text == null ? code : `${text} (${code})`;
 }

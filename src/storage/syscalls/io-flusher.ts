@@ -12,6 +12,11 @@ const MLOCK_ONFAULT = 1;
 /** A read-only part of a file in /proc/self/maps. */
 const FILE_MAPPING = /^([0-9a-f]+)-([0-9a-f]+) r-[x-]p .* \//gm;
 
+/** Node.js has `execve` from version 22.15 on. */
+type ProcessWithExecve = NodeJS.Process & {
+  execve?(file: string, words: readonly string[], env: NodeJS.ProcessEnv): never;
+};
+
 /**
  * Applies to this thread, and to threads and processes that it starts later. Returns false if it
  * did already, or without root.
@@ -25,8 +30,7 @@ export function becomeIoFlusher(): boolean {
 export function restartAsIoFlusher(): void {
   if (!becomeIoFlusher()) return;
   const { execPath, execArgv, argv, env } = process;
-  // Node.js 22.12 lacks it.
-  process.execve?.(execPath, [execPath, ...execArgv, ...argv.slice(1)], env);
+  (process as ProcessWithExecve).execve?.(execPath, [execPath, ...execArgv, ...argv.slice(1)], env);
 }
 
 /**

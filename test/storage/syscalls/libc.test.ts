@@ -68,7 +68,7 @@ test('without koffi activate fails with the reason and a hint, and status works'
   const { status, stdout, stderr } = mirrorctl('activate', HOME.name);
   expect([status, stdout]).toEqual([74, '']);
   expect(stderr).toMatch(
-    /^mirrorctl: cannot lock .*: the system call is not available \(koffi cannot be loaded: no koffi for this C library\) \[STATE_WRITE_FAILED\]; run `npm install` .*\n$/,
+    /^mirrorctl: cannot lock .*: the system call is not available \(koffi cannot be loaded: no koffi for this C library\) \[STATE_WRITE_FAILED\]; install mirrorctl again .*\n$/,
   );
   expect(mirrorctl('status', HOME.name)).toMatchObject({
     ...{ status: 0, stderr: '', stdout: expect.stringContaining('mirror: home') },
