@@ -18,21 +18,26 @@ export class JsonFault extends Error {
   }
 }
 
+/** `PLACE is not JSON`, or `PLACE: KEY is missing`. */
+export function describeFault(place: string, { at, message }: JsonFault): string {
+  return `${at === '' ? place : `${place}: ${at}`} ${message}`;
+}
+
 export type Reader<Value> = (value: unknown, at: string) => Value;
 
 /** The type that a reader returns, so that a message is declared once. */
 export type ValueOf<AnyReader> = AnyReader extends Reader<infer Value> ? Value : never;
 
-/** Parses and reads `source`. */
-export function readJson<Value>(source: string, reader: Reader<Value>): Value {
+/** Parses and reads `source`. `at`: its path, if it is a string in another document. */
+export function readJson<Value>(source: string, reader: Reader<Value>, at = ''): Value {
   let parsed: unknown;
   try {
     parsed = JSON.parse(source);
   } catch {
     // The message of the JavaScript engine would quote the whole source.
-    throw new JsonFault('', 'is not JSON');
+    throw new JsonFault(at, 'is not JSON');
   }
-  return reader(parsed, '');
+  return reader(parsed, at);
 }
 
 export const text: Reader<string> = (value, at) => {
@@ -139,6 +144,15 @@ export function object<Shape>(
       return reader.absent === undefined ? [] : [[key, reader.absent]];
     });
     return Object.fromEntries(read) as Shape;
+  };
+}
+
+/** An object with any keys. */
+export function recordOf<Value>(reader: Reader<Value>): Reader<Readonly<Record<string, Value>>> {
+  return (value, at) => {
+    object({}, 'ignore')(value, at);
+    const entries = Object.entries(value as object);
+    return Object.fromEntries(entries.map(([key, one]) => [key, reader(one, `${at}.${key}`)]));
   };
 }
 

@@ -17,6 +17,7 @@ import type { EtcdClient } from './etcd/etcd-client.ts';
 
 const RUN_MS = 200;
 const POLL_MS = 50;
+const RETRY_MS = 1_000;
 const RECORD_MS = 10_000;
 /** A client is refused if its session is not found for so long. */
 const KNOWN_MS_MAX = 5_000;
@@ -41,8 +42,8 @@ interface LegGuardHost {
   cutOffOthers(isMember: (owner: string) => boolean): boolean;
   /** Keeps it for the next process. */
   recordSeen(seen: SeenLog): void;
-  /** etcd refuses the access. */
-  fail(error: unknown): void;
+  /** etcd refuses the access, or has a value that cannot be read; null: that has ended. */
+  report(problem: string | null): void;
 }
 
 /** The latest revision of the log of a mirror that the leg has seen. */
@@ -105,7 +106,7 @@ export class LegGuard {
     const read = { ...NOTHING, reads: [key('table')] };
     this.#problem = null;
     const answer = await this.#commit(mirror, read, KNOWN_MS_MAX / 2).catch((error: Error) => {
-      this.#problem = `the server cannot use etcd: ${error.message}`;
+      this.#problem = describeProblem(error);
     });
     const [entry] = answer?.entries ?? [];
     if (entry === undefined) return false;
@@ -178,15 +179,34 @@ export class LegGuard {
     if (this.#host.cutOffOthers((owner) => this.#members.has(owner))) fence.cutOff();
     const transaction = fence.take(performance.now());
     if (transaction === null) return;
-    void this.#commit(this.#mirror, transaction, Infinity).then(
-      (answer) => {
-        // Otherwise it belongs to an earlier life or mirror.
-        if (this.#fence !== fence) return;
+    void this.#commitFor(fence, transaction);
+  }
+
+  /** While that fails, the fence does not look at the sessions, so it soon admits no node. */
+  async #commitFor(fence: LegFence, transaction: Transaction): Promise<void> {
+    // The table has the version of all keys.
+    const reads = [...transaction.reads, key('table')];
+    let problem: string | null = null;
+    // Otherwise it belongs to an earlier life or mirror.
+    while (this.#fence === fence) {
+      const answer = await this.#commit(this.#mirror, { ...transaction, reads }, Infinity).catch(
+        describeProblem,
+      );
+      if (this.#fence !== fence) return;
+      const next = typeof answer === 'string' ? answer : null;
+      if (next !== problem) {
+        this.#problem = problem = next;
+        this.#host.report(next);
+      }
+      if (typeof answer !== 'string') {
         fence.ended(answer, performance.now());
         this.#recordSeen(fence);
         this.#run();
-      },
-      (error: unknown) => this.#fence === fence && this.#host.fail(error),
-    );
+        return;
+      }
+      await setTimeout(RETRY_MS, null, { ref: false });
+    }
   }
 }
+
+const describeProblem = ({ message }: Error): string => `the server cannot use etcd: ${message}`;

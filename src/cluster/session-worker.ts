@@ -2,6 +2,7 @@
  * The thread that has the session of a mirror. It renews the lease, whatever delays the other
  * threads, and commits their transactions.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MessagePort } from 'node:worker_threads';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -9,6 +10,7 @@ import { status } from '@grpc/grpc-js';
 import { MirrorError } from '../errors.ts';
 import { invariant } from '../invariant.ts';
 import { isWatched } from '../shared-log/log-client.ts';
+import { isValidChange } from '../shared-log/stored-values.ts';
 import type { Answer, Transaction } from '../shared-log/transaction.ts';
 import { NOTHING } from '../shared-log/transaction.ts';
 import { prefixOf } from './etcd/etcd-access.ts';
@@ -21,6 +23,7 @@ import { plainError } from './session-messages.ts';
 
 const CALL = { timeoutMs: 10_000 };
 const PROBE_MS = 2_000;
+const RETRY_MS = 500;
 /** Its comparison is never true. */
 const PROBE: Transaction = {
   ...NOTHING,
@@ -52,6 +55,8 @@ class Session {
   readonly #lease: EtcdLease;
   readonly #prefix: string;
   readonly #ports: MessagePort[] = [];
+  /** Why transactions are being repeated, although etcd answers. */
+  readonly #refusals = new Map<Transaction, MirrorError>();
 
   constructor(client: EtcdClient, lease: EtcdLease, prefix: string) {
     this.#client = client;
@@ -90,7 +95,9 @@ class Session {
     return new EtcdWatch(this.#client, this.#prefix, from - 1, {
       changed: (all) => {
         const changes = all.filter(isWatched);
-        if (changes.length > 0) post({ kind: 'changed', from, changes });
+        // The keys are read again, which reports the value.
+        if (!changes.every(isValidChange)) post({ kind: 'changed', from, changes: null });
+        else if (changes.length > 0) post({ kind: 'changed', from, changes });
       },
       compacted: () => post({ kind: 'changed', from, changes: null }),
     });
@@ -107,7 +114,8 @@ class Session {
         (error: unknown) => (error instanceof MirrorError ? error : SILENT),
       );
       clearTimeout(silence);
-      this.#report(problem);
+      const [refusal = null] = this.#refusals.values();
+      this.#report(problem ?? refusal);
     }
   }
 
@@ -116,14 +124,22 @@ class Session {
     for (const port of this.#ports) port.postMessage(message);
   }
 
-  /** Repeated until it is answered. */
+  /** Repeated until it is answered with values that can be read. */
   async #commit(transaction: Transaction): Promise<Answer | null> {
-    try {
-      const limits = { timeoutMs: Infinity };
-      return await this.#client.commit(transaction, this.#prefix, this.#lease.id, limits);
-    } catch (error) {
-      if ((error as EtcdError).code === status.NOT_FOUND) return null;
-      throw error;
+    const limits = { timeoutMs: Infinity };
+    for (;;) {
+      try {
+        const answer = await this.#client.commit(transaction, this.#prefix, this.#lease.id, limits);
+        this.#refusals.delete(transaction);
+        return answer;
+      } catch (error) {
+        this.#refusals.delete(transaction);
+        if ((error as EtcdError).code === status.NOT_FOUND) return null;
+        if (!(error instanceof MirrorError)) throw error;
+        this.#refusals.set(transaction, error);
+        this.#report(error);
+      }
+      await sleep(RETRY_MS);
     }
   }
 }

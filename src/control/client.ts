@@ -86,7 +86,7 @@ export class ControlClient {
     try {
       request.resolve(decodeAnswer(line));
     } catch (error) {
-      request.reject(error);
+      request.reject(askForRestart(mirrorOf(this.#socketPath), error));
     }
   }
 
@@ -103,6 +103,15 @@ export class ControlClient {
 
 function mirrorOf(socketPath: string): string {
   return path.basename(socketPath, '.control');
+}
+
+/** A daemon keeps running while mirrorctl is upgraded, and may not know a request or its answer. */
+function askForRestart(mirror: string, error: unknown): unknown {
+  const codes = ['CONTROL_REQUEST_MALFORMED', 'ENGINE_REPLY_MALFORMED'];
+  if (!(error instanceof MirrorError) || !codes.includes(error.code)) return error;
+  const message = `the daemon of ${mirror} seems to be another version of mirrorctl: ${error.message}`;
+  const hint = `restart it: mirrorctl deactivate ${mirror} && mirrorctl activate ${mirror} --detach`;
+  return new MirrorError(error.code, message, error.facts, hint, error);
 }
 
 function noAnswer(socketPath: string, reason: string): MirrorError {

@@ -18,7 +18,7 @@ import {
 
 export const SUMMARY_KEYS: readonly KeyRange[] = [
   ...['table', 'primary'].map(key),
-  ...['sess/', 'seq/', 'mark/', 'chunk/', 'lacks/', 'debt/'].map(all),
+  ...['sess/', 'seq/', 'mark/', 'chunk/', 'lacks/', 'debt/', 'seen/'].map(all),
 ];
 
 export interface NodeSummary {

@@ -9,6 +9,8 @@ import { key, partOf } from './transaction.ts';
 
 /** The value of the key `table`. */
 export interface StoredTable {
+  /** See stored-values.ts. */
+  readonly schema?: string;
   readonly definition: string;
   /** The identifiers of the legs, without `/`, in the order of the engine. */
   readonly legs: readonly string[];

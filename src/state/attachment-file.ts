@@ -2,7 +2,9 @@
  * Reads and writes STATE_DIR/NAME.attached: what `attach` has done for a mirror. `detach` undoes
  * exactly that.
  */
+
 import { readFileSync } from 'node:fs';
+import { FORMATS, versioned } from '../formats.ts';
 import type { ValueOf } from '../json-reader.ts';
 import { flag, nullable, object, text } from '../json-reader.ts';
 import { readJsonFile } from './json-file.ts';
@@ -26,14 +28,18 @@ export type Attachment = Omit<ValueOf<typeof attachment>, 'bootId'>;
 
 /** Null: the mirror is not attached. */
 export function readAttachment(paths: StatePaths, name: string): Attachment | null {
-  const found = readJsonFile(attachmentPath(paths, name), attachment);
+  const found = readJsonFile(
+    attachmentPath(paths, name),
+    versioned(FORMATS.attachment, attachment),
+  );
   if (found?.bootId !== bootId()) return null;
   const { device, mountPoint, activated } = found;
   return { device, mountPoint, activated };
 }
 
 export function writeAttachment(paths: StatePaths, name: string, done: Attachment): void {
-  const text = `${JSON.stringify({ bootId: bootId(), ...done })}\n`;
+  const { schema } = FORMATS.attachment;
+  const text = `${JSON.stringify({ schema, bootId: bootId(), ...done })}\n`;
   replaceFile(attachmentPath(paths, name), text);
 }
 

@@ -1,13 +1,16 @@
 /**
  * Reads and writes STATE_DIR/NAME.check, the report of the last check of a mirror's legs.
  *
- * A damaged report, or one of another mirror, is ignored. After a change of the mirror's legs or
- * size, the mismatches that the report lists are still valid for the remaining legs and regions,
- * but the check itself cannot be continued. The next check replaces the file.
+ * The report of another mirror is ignored. After a change of the mirror's legs or size, the
+ * mismatches that the report lists are still valid for the remaining legs and regions, but the check
+ * itself cannot be continued. The next check replaces the file, also a damaged one, but not one of a
+ * later version.
  */
+
 import { MirrorError } from '../errors.ts';
+import { FORMATS, versioned } from '../formats.ts';
 import { RegionGeometry } from '../region-geometry.ts';
-import { readJsonFile } from './json-file.ts';
+import { isOfLaterVersion, readJsonFile } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 import { checkPath } from './paths.ts';
 import type { CheckFinding, CheckReport } from './schema/check-report.ts';
@@ -15,18 +18,32 @@ import { checkReport } from './schema/check-report.ts';
 import type { MirrorDefinition } from './schema/definition.ts';
 import { replaceFile } from './write-file.ts';
 
-/** Null if there is no valid report of this mirror. */
-export function readCheckReport(
-  paths: StatePaths,
-  definition: MirrorDefinition,
-): CheckReport | null {
+export interface CheckFile {
+  /** Null if there is no valid report of this mirror. */
+  readonly report: CheckReport | null;
+  /** Why the file cannot be read: then it is unknown whether the legs differ. */
+  readonly error: MirrorError | null;
+}
+
+export function readCheckFile(paths: StatePaths, definition: MirrorDefinition): CheckFile {
+  const { name } = definition;
   try {
-    const report = readJsonFile(checkPath(paths, definition.name), checkReport);
-    return report === null ? null : adaptReport(report, definition);
+    const reader = versioned(FORMATS.checkReport, checkReport);
+    const report = readJsonFile(checkPath(paths, name), reader);
+    return { report: report && adaptReport(report, definition), error: null };
   } catch (error) {
-    if (error instanceof MirrorError) return null;
-    throw error;
+    if (!(error instanceof MirrorError)) throw error;
+    const { code, facts, cause } = error;
+    const message = `the last check is unknown: ${error.message}`;
+    const isDamaged = code === 'REGISTRY_INVALID' && !isOfLaterVersion(error);
+    const hint = isDamaged ? `to compare the legs again: mirrorctl check ${name}` : error.hint;
+    return { report: null, error: new MirrorError(code, message, facts, hint, cause) };
   }
+}
+
+/** Throws if a new check must not replace the file. */
+export function refuseLaterReport({ error }: CheckFile): void {
+  if (error !== null && isOfLaterVersion(error)) throw error;
 }
 
 /** Durable when it returns. Throws STATE_WRITE_FAILED. */

@@ -1,6 +1,8 @@
 /** Checks the content of NAME.json: every key by itself, then that the values fit together. */
+
 import path from 'node:path';
 import { MirrorError } from '../errors.ts';
+import { FORMATS, versioned } from '../formats.ts';
 import type { Reader } from '../json-reader.ts';
 import {
   converted,
@@ -105,7 +107,8 @@ export function definitionReader(name: string): Reader<MirrorDefinition> {
     hasRun: optional(oneOf(true)),
     readOnly: flag,
   };
-  return converted(object<MirrorDefinition>(readers, 'refuse'), checkConsistency);
+  const current = converted(object<MirrorDefinition>(readers, 'refuse'), checkConsistency);
+  return versioned(FORMATS.definition, current);
 }
 
 function checkConsistency(definition: MirrorDefinition): MirrorDefinition {

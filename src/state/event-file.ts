@@ -1,47 +1,55 @@
 /**
  * Reads and appends the event log of a mirror, STATE_DIR/NAME.events: one JSON object per line.
  *
- * No decision depends on it, so lines are appended without waiting for the disk, and incomplete
+ * No decision depends on it, so lines are appended without waiting for the disk, and unreadable
  * lines are skipped. Above `EVENT_FILE_BYTES_MAX` the file is reduced to its newest `EVENTS_KEPT`
  * lines.
  */
+
 import { statSync } from 'node:fs';
 import { MirrorError } from '../errors.ts';
-import { JsonFault, readJson } from '../json-reader.ts';
+import { describeSkipped, readJsonLines } from '../json-lines.ts';
 import { readText } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 import { eventsPath } from './paths.ts';
 import type { EngineEvent } from './schema/event.ts';
-import { engineEvent } from './schema/event.ts';
+import { encodeEvent, storedEvent } from './schema/event.ts';
 import { appendLine, replaceFile } from './write-file.ts';
 
 export const EVENTS_KEPT = 256;
 const EVENT_FILE_BYTES_MAX = 256 * 1024;
 
-/** The newest events, oldest first. Empty if the file cannot be read. */
-export function readEvents(paths: StatePaths, name: string): EngineEvent[] {
-  let text: string;
+export interface EventFile {
+  /** The newest events, oldest first. */
+  readonly events: readonly EngineEvent[];
+  /** What could not be read, with the path of the file; null: nothing. */
+  readonly problem: string | null;
+}
+
+export function readEvents(paths: StatePaths, name: string): EventFile {
+  const file = eventsPath(paths, name);
   try {
-    text = readText(eventsPath(paths, name)) ?? '';
+    const { values, skipped } = readJsonLines(readText(file) ?? '', storedEvent);
+    const problem = describeSkipped(skipped);
+    return { events: values.slice(-EVENTS_KEPT), problem: problem && `${file}: ${problem}` };
   } catch (error) {
-    if (error instanceof MirrorError) return [];
+    if (error instanceof MirrorError) return { events: [], problem: error.message };
     throw error;
   }
-  const events = text.split('\n').flatMap((line) => readLine(line) ?? []);
-  return events.slice(-EVENTS_KEPT);
 }
 
 /** False if the event could not be written. The caller has locked the mirror. */
 export function appendEvent(paths: StatePaths, name: string, event: EngineEvent): boolean {
   const file = eventsPath(paths, name);
-  const line = `${JSON.stringify(event)}\n`;
+  const line = `${encodeEvent(event)}\n`;
   try {
     const { size = 0 } = statSync(file, { throwIfNoEntry: false }) ?? {};
     if (size < EVENT_FILE_BYTES_MAX) {
       appendLine(file, line);
     } else {
-      const kept = readEvents(paths, name).map((old) => `${JSON.stringify(old)}\n`);
-      replaceFile(file, kept.slice(1 - EVENTS_KEPT).join('') + line);
+      // Not parsed, so that lines of a later version stay as they are.
+      const lines = (readText(file) ?? '').split('\n').filter((old) => old !== '');
+      replaceFile(file, [...lines.slice(1 - EVENTS_KEPT), line].join('\n'));
     }
     return true;
   } catch (error) {
@@ -49,15 +57,5 @@ export function appendEvent(paths: StatePaths, name: string, event: EngineEvent)
     if (error instanceof MirrorError || (error as NodeJS.ErrnoException).code !== undefined)
       return false;
     throw error;
-  }
-}
-
-function readLine(line: string): EngineEvent | null {
-  if (line === '') return null;
-  try {
-    return readJson(line, engineEvent);
-  } catch (fault) {
-    if (fault instanceof JsonFault) return null;
-    throw fault;
   }
 }

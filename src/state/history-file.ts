@@ -3,6 +3,7 @@
  * per line. Only the mirror's daemon writes it. No decision depends on it, so lines are appended
  * without waiting for the disk.
  */
+
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type {
   HistoryBounds,
@@ -12,8 +13,10 @@ import type {
 } from '../dirty-log/inspect/log-history.ts';
 import { parseHistory, thinned } from '../dirty-log/inspect/log-history.ts';
 import { bitsetBytes, RegionBitset } from '../dirty-log/region-bitset.ts';
+import { FORMATS } from '../formats.ts';
+import { findLaterVersion } from '../json-lines.ts';
 import { regionCount } from '../units.ts';
-import { readText } from './json-file.ts';
+import { invalidFile, readText } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 import { historyPath, makeDirectory } from './paths.ts';
 import type { MirrorDefinition } from './schema/definition.ts';
@@ -58,11 +61,13 @@ export class HistoryFile {
   #lines: readonly (TimedLine & { readonly text: string })[];
   #nextNumber: number;
 
-  /** Throws as `readHistory` does. */
+  /** Throws as `readHistory` does, and for records of a later version, which thinning would lose. */
   constructor(paths: StatePaths, { name, uuid }: MirrorDefinition) {
     makeDirectory(paths.stateDir);
     this.#file = historyPath(paths, name);
-    const { records } = parseHistory(readText(this.#file) ?? '', uuid);
+    const { records, skipped } = parseHistory(readText(this.#file) ?? '', uuid);
+    const later = findLaterVersion(skipped);
+    if (later !== undefined) throw invalidFile(this.#file, later.fault);
     this.#lines = records.map(lineOf);
     this.#nextNumber = (records.at(-1)?.number ?? 0) + 1;
   }
@@ -84,6 +89,6 @@ export class HistoryFile {
 }
 
 function lineOf(record: HistoryRecord) {
-  const text = `${JSON.stringify(record)}\n`;
+  const text = `${JSON.stringify({ schema: FORMATS.historyRecord.schema, ...record })}\n`;
   return { atMs: Date.parse(record.at), moment: record.moment, bytes: text.length, text };
 }

@@ -1,8 +1,11 @@
 /** Reads files of the state directory, and checks JSON against a reader. */
+
 import { constants, readFileSync } from 'node:fs';
 import { MirrorError } from '../errors.ts';
+import { HINT_UPGRADE, LaterVersion } from '../formats.ts';
 import type { Reader } from '../json-reader.ts';
-import { JsonFault, readJson } from '../json-reader.ts';
+import { describeFault, JsonFault, readJson } from '../json-reader.ts';
+import type { FileError } from './file-errors.ts';
 import { cannotRead } from './file-errors.ts';
 
 const { O_RDONLY, O_NOFOLLOW } = constants;
@@ -26,9 +29,19 @@ export function readJsonFile<Value>(file: string, reader: Reader<Value>): Value 
     return readJson(text, reader);
   } catch (fault) {
     if (!(fault instanceof JsonFault)) throw fault;
-    const place = fault.at === '' ? file : `${file}: ${fault.at}`;
-    const facts = { path: file, key: fault.at };
-    const hint = `correct ${file} or restore it from a backup; nothing was changed`;
-    throw new MirrorError('REGISTRY_INVALID', `${place} ${fault.message}`, facts, hint);
+    throw invalidFile(file, fault);
   }
+}
+
+export function invalidFile(file: string, fault: JsonFault): FileError {
+  const isLater = fault instanceof LaterVersion;
+  const hint = isLater ? HINT_UPGRADE : `correct ${file} or restore it from a backup`;
+  const facts = { path: file, key: fault.at };
+  const message = describeFault(file, fault);
+  return new MirrorError('REGISTRY_INVALID', message, facts, `${hint}; nothing was changed`, fault);
+}
+
+/** True if the file of this error is not damaged, and must not be replaced. */
+export function isOfLaterVersion({ cause }: MirrorError): boolean {
+  return cause instanceof LaterVersion;
 }

@@ -8,6 +8,7 @@
  * another client could write to it, or a program wrote to the file while it was not served. With a
  * shared log, all machines of the mirror count as one owner.
  */
+import { FORMATS, versioned } from '../formats.ts';
 import {
   count,
   flag,
@@ -24,7 +25,7 @@ import { definitionPath } from './paths.ts';
 import { replaceFile } from './write-file.ts';
 
 export interface ServedLeg {
-  readonly schema: 1;
+  readonly schema: typeof FORMATS.servedLeg.schema;
   /** Identifies the data, for reconnecting mirrors and in shared logs; empty: not known yet. */
   readonly id: string;
   readonly life: string;
@@ -49,7 +50,7 @@ export interface ServedLeg {
 const reader = object<ServedLeg>(
   {
     ...{
-      schema: oneOf(1),
+      schema: oneOf(FORMATS.servedLeg.schema),
       id: withDefault(text, ''),
       life: text,
       stamp: withDefault(nullable(text), null),
@@ -69,7 +70,7 @@ const reader = object<ServedLeg>(
 
 /** `paths`: see `legPaths`. Null if the leg was never served. Throws a `FileError`. */
 export function readServedLeg(paths: StatePaths, name: string): ServedLeg | null {
-  return readJsonFile(definitionPath(paths, name), reader);
+  return readJsonFile(definitionPath(paths, name), versioned(FORMATS.servedLeg, reader));
 }
 
 /** Durable when it returns. Throws STATE_WRITE_FAILED. */

@@ -5,9 +5,11 @@
  *   definition   a  b  d          result   a      b      d
  *   state file      b  a  c                known  known  never in sync      c is dropped
  */
+
 import { randomUUID } from 'node:crypto';
 import type { Result } from '../errors.ts';
 import { accept, MirrorError, reject } from '../errors.ts';
+import { FORMATS, versioned } from '../formats.ts';
 import {
   converted,
   count,
@@ -20,10 +22,12 @@ import {
   oneOf,
   text,
 } from '../json-reader.ts';
+import { identityOf, statOf } from '../storage/open/device-identity.ts';
+import { legIdentity } from '../storage/open/leg-identity.ts';
 import { LEG_COUNT_MIN, legIndex, REGION_COUNT_MAX, regionCount } from '../units.ts';
 import { bytes, leg, legPlace, UUID_PATTERN } from './definition-reader.ts';
 import type { FileError } from './file-errors.ts';
-import { readJsonFile } from './json-file.ts';
+import { isOfLaterVersion, readJsonFile } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 import { makeDirectory, stateFilePath } from './paths.ts';
 import type { LegPlace, MirrorDefinition } from './schema/definition.ts';
@@ -71,22 +75,33 @@ export function readStateFile(
   definition: MirrorDefinition,
 ): Result<StateFile | null, FileError> {
   try {
+    const reader = versioned(FORMATS.stateFile, stateFileReader, definition.legs);
     const stateFile = readJsonFile(stateFilePath(paths, definition.name), (value, at) => {
-      const found = stateFileReader(value, at);
+      const found = reader(value, at);
       const { primary, legs, uuid } = found;
       if (primary >= legs.length) {
         throw new JsonFault('primary', `is ${primary}, but there are ${legs.length} legs`);
       }
       return uuid === definition.uuid ? matchLegs(definition, found) : null;
     });
-    return accept(stateFile);
+    return accept(stateFile && { ...stateFile, legs: stateFile.legs.map(identifyDisk) });
   } catch (error) {
     if (!(error instanceof MirrorError)) throw error;
     const { code, message, facts } = error as FileError;
-    if (code !== 'REGISTRY_INVALID') return reject(error as FileError);
+    if (code !== 'REGISTRY_INVALID' || isOfLaterVersion(error)) return reject(error as FileError);
     const hint = `to copy everything from one leg: mirrorctl activate ${definition.name} --source LEG`;
     return reject(new MirrorError(code, message, facts, hint, error));
   }
+}
+
+/**
+ * Up to version 3, a disk is identified by its device number. Numbers change, so one only confirms
+ * the disk at the recorded path, and never makes a record follow another path.
+ */
+function identifyDisk(record: LegRecord): LegRecord {
+  const stat = record.identity?.startsWith('block ') ? statOf(record.path) : null;
+  if (stat === null || identityOf(stat)?.id !== record.identity) return record;
+  return { ...record, identity: legIdentity(stat) };
 }
 
 /**

@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { RegionGeometry } from '../../src/region-geometry.ts';
-import { readCheckReport, writeCheckReport } from '../../src/state/check-file.ts';
+import { readCheckFile, writeCheckReport } from '../../src/state/check-file.ts';
 import { checkPath } from '../../src/state/paths.ts';
 import type { CheckReport } from '../../src/state/schema/check-report.ts';
 import { EMPTY_TALLY } from '../../src/state/schema/check-report.ts';
@@ -36,9 +36,9 @@ function newStatePaths() {
 
 test('a report is read as it was written', () => {
   const paths = newStatePaths();
-  expect(readCheckReport(paths, HOME)).toBe(null);
+  expect(readCheckFile(paths, HOME).report).toBe(null);
   writeCheckReport(paths, HOME.name, REPORT);
-  expect(readCheckReport(paths, HOME)).toEqual(REPORT);
+  expect(readCheckFile(paths, HOME).report).toEqual(REPORT);
 });
 
 test('a report of another mirror, or with another region size, is ignored', () => {
@@ -48,7 +48,7 @@ test('a report of another mirror, or with another region size, is ignored', () =
     { ...HOME, uuid: '00000000-0000-4000-8000-000000000000' },
     { ...HOME, regionSizeBytes: byteCount(HOME.regionSizeBytes * 2) },
   ]) {
-    expect(readCheckReport(paths, definition)).toBe(null);
+    expect(readCheckFile(paths, definition).report).toBe(null);
   }
 });
 
@@ -61,16 +61,16 @@ describe('after a change of the mirror, the report of an earlier check', () => {
   test('lists the mismatches of the remaining legs, and cannot be continued', () => {
     const paths = newStatePaths();
     writeCheckReport(paths, HOME.name, REPORT);
-    const found = readCheckReport(paths, { ...HOME, legs: [c, b, a] });
+    const found = readCheckFile(paths, { ...HOME, legs: [c, b, a] }).report;
     expect(found).toMatchObject({ state: 'outdated', next: 3, repairFrom: 1, differing: [1, 1] });
     expect(found?.findings[0]?.hashes).toEqual([
       { leg: 2, sha256: hashOfA },
       { leg: 1, sha256: hashOfB },
     ]);
-    const other = readCheckReport(paths, { ...HOME, legs: [a, c] });
+    const other = readCheckFile(paths, { ...HOME, legs: [a, c] }).report;
     expect(other).toMatchObject({ repairFrom: null, findings: [], differing: [1, 1] });
     writeCheckReport(paths, HOME.name, other as CheckReport);
-    expect(readCheckReport(paths, { ...HOME, legs: [a, c] })).toEqual(other);
+    expect(readCheckFile(paths, { ...HOME, legs: [a, c] }).report).toEqual(other);
   });
 
   test.each([
@@ -81,10 +81,10 @@ describe('after a change of the mirror, the report of an earlier check', () => {
     const paths = newStatePaths();
     const definition = { ...HOME, sizeBytes: byteCount(count * HOME.regionSizeBytes) };
     writeCheckReport(paths, HOME.name, REPORT);
-    const found = readCheckReport(paths, definition);
+    const found = readCheckFile(paths, definition).report;
     expect(found).toMatchObject({ regionCount: count, ...expected });
     writeCheckReport(paths, HOME.name, found as CheckReport);
-    expect(readCheckReport(paths, definition)).toEqual(found);
+    expect(readCheckFile(paths, definition).report).toEqual(found);
   });
 });
 
@@ -102,9 +102,11 @@ test.each<[string, object | string]>([
     'an invalid hash',
     { ...REPORT, findings: [{ ...REPORT.findings[0], hashes: [{ leg: 0, sha256: 'x' }] }] },
   ],
-])('a damaged report is ignored: %s', (_, content) => {
+])('a damaged report is named: %s', (_, content) => {
   const paths = newStatePaths();
   const text = typeof content === 'string' ? content : JSON.stringify(content);
   writeFileSync(checkPath(paths, HOME.name), text);
-  expect(readCheckReport(paths, HOME)).toBe(null);
+  const { report, error } = readCheckFile(paths, HOME);
+  expect(report).toBe(null);
+  expect(error?.message).toContain(checkPath(paths, HOME.name));
 });

@@ -116,7 +116,7 @@ test('other files of the state directory are not listed as mirrors', () => {
 const INVALID: readonly (readonly [key: string, edit: Record<string, unknown>])[] = [
   ['legs[0].stage', { legs: [{ ...A, stage: 'gone' }, B] }],
   ['legs[1].stage', { legs: [A, { ...B, stage: 'leaving' }] }],
-  ['schema', { schema: 'mirrorctl.mirror/2' }],
+  ['schema', { schema: 'mirrorctl.check/1' }],
   ['name', { name: 'other' }],
   ['uuid', { uuid: '01234567-89AB-cdef-0123-456789abcdef' }],
   ['sizeBytes', { sizeBytes: '64M' }],

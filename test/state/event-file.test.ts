@@ -26,11 +26,11 @@ function newStatePaths() {
 
 test('readEvents returns the newest events as they were written', () => {
   const paths = newStatePaths();
-  expect(readEvents(paths, 'm')).toEqual([]);
+  expect(readEvents(paths, 'm').events).toEqual([]);
   for (let number = 1; number <= EVENTS_KEPT + 5; number += 1) {
     expect(appendEvent(paths, 'm', event(number))).toBe(true);
   }
-  const read = readEvents(paths, 'm');
+  const read = readEvents(paths, 'm').events;
   expect([read.length, read[0]?.number, read.at(-1)]).toEqual([256, 6, event(EVENTS_KEPT + 5)]);
 });
 
@@ -39,7 +39,7 @@ test('the size of the file is limited', () => {
   const long = 'x'.repeat(500);
   for (let number = 1; number <= 2_000; number += 1) appendEvent(paths, 'm', event(number, long));
   expect(statSync(eventsPath(paths, 'm')).size).toBeLessThan(512 * 1024);
-  expect(readEvents(paths, 'm').map(({ number }) => number)).toEqual(
+  expect(readEvents(paths, 'm').events.map(({ number }) => number)).toEqual(
     Array.from({ length: 256 }, (_, index) => 2_000 - 255 + index),
   );
 });
@@ -50,9 +50,9 @@ test('invalid and incomplete lines are skipped', () => {
   writeFileSync(file, '{"number":1\nnonsense\n{"number":"x"}\n');
   appendEvent(paths, 'm', event(2));
   appendFileSync(file, JSON.stringify(event(3)).slice(0, 40));
-  expect(readEvents(paths, 'm')).toEqual([event(2)]);
+  expect(readEvents(paths, 'm').events).toEqual([event(2)]);
   appendEvent(paths, 'm', event(4));
-  expect(readEvents(paths, 'm')).toEqual([event(2), event(4)]);
+  expect(readEvents(paths, 'm').events).toEqual([event(2), event(4)]);
   expect(readFileSync(file, 'utf8')).toContain('nonsense');
 });
 
@@ -62,7 +62,7 @@ test('a symbolic link in place of the file is not followed', () => {
   const content = `${JSON.stringify(event(1))}\n`;
   writeFileSync(victim, content);
   symlinkSync(victim, eventsPath(paths, 'm'));
-  expect(readEvents(paths, 'm')).toEqual([]);
+  expect(readEvents(paths, 'm').events).toEqual([]);
   expect(appendEvent(paths, 'm', event(2))).toBe(false);
   expect(readFileSync(victim, 'utf8')).toBe(content);
 });
@@ -71,5 +71,16 @@ test('appendEvent returns false if the file cannot be written', () => {
   const paths = newStatePaths();
   mkdirSync(eventsPath(paths, 'm'));
   expect(appendEvent(paths, 'm', event(1))).toBe(false);
-  expect(readEvents(paths, 'm')).toEqual([]);
+  expect(readEvents(paths, 'm').events).toEqual([]);
+});
+
+test('lines of a later version stay when the file is shortened', () => {
+  const paths = newStatePaths();
+  const later = JSON.stringify({ schema: 'mirrorctl.event/2', text: 'x'.repeat(300_000) });
+  writeFileSync(eventsPath(paths, 'm'), `${later}\n`);
+  appendEvent(paths, 'm', event(1));
+  expect(readEvents(paths, 'm')).toEqual({
+    events: [event(1)],
+    problem: expect.stringContaining('line 1 has the format mirrorctl.event/2 of a later'),
+  });
 });

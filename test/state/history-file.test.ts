@@ -36,7 +36,7 @@ const numbers = () => readHistory(paths, HOME).records.map(({ number }) => numbe
 
 describe('the history of a mirror', () => {
   test('is empty without a file', () => {
-    expect(readHistory(paths, HOME)).toEqual({ records: [], damagedLines: [] });
+    expect(readHistory(paths, HOME)).toEqual({ records: [], skipped: [] });
   });
 
   test('continues with the next number after a restart', () => {
@@ -58,7 +58,7 @@ describe('the history of a mirror', () => {
         { number: 1, ...entry(1) },
         { number: 2, ...entry(2) },
       ],
-      damagedLines: [2],
+      skipped: [expect.objectContaining({ line: 2 })],
     });
   });
 

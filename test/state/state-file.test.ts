@@ -77,7 +77,7 @@ test('the state file of an earlier mirror with the same name is ignored', () => 
 });
 
 test.each<[string, object]>([
-  ['schema', { schema: 'mirrorctl.sidecar/5' }],
+  ['schema', { schema: 'mirrorctl.mirror/1' }],
   ['legs[1].identity', { legs: [STATE.legs[0], { ...STATE.legs[1], identity: 7 }] }],
   ['uuid', { uuid: 'home' }],
   ['session', { session: -1 }],

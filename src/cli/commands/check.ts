@@ -15,7 +15,7 @@ import { EXIT, MirrorError } from '../../errors.ts';
 import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
-import { readCheckReport } from '../../state/check-file.ts';
+import { readCheckFile } from '../../state/check-file.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
@@ -215,9 +215,9 @@ async function list(
   flags: Flags,
   isActive: boolean,
 ): Promise<ExitCode> {
-  const report = isActive
-    ? await reportOf(paths, definition.name)
-    : readCheckReport(paths, definition);
+  const file = readCheckFile(paths, definition);
+  const report = isActive ? await reportOf(paths, definition.name) : file.report;
+  if (report === null && file.error !== null) throw file.error;
   if (report === null) {
     const hint = `start a check: mirrorctl check ${definition.name}`;
     const message = `${definition.name} was never checked`;

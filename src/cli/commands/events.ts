@@ -3,6 +3,7 @@
 import { EXIT } from '../../errors.ts';
 import { printable } from '../../printable.ts';
 import { readDefinition } from '../../state/definition-file.ts';
+import type { EventFile } from '../../state/event-file.ts';
 import { readEvents } from '../../state/event-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { EngineEvent } from '../../state/schema/event.ts';
@@ -40,6 +41,7 @@ export const command: Command = {
     const interruption = environment.interruption();
     // The daemon of another machine may lack the last events of this one.
     const connection = new DaemonConnection(paths, name, ANSWER_MS_MAX, !flags.has('follow'));
+    warn(environment, readEvents(paths, name));
     let since = 0;
     try {
       for (;;) {
@@ -69,12 +71,17 @@ async function printStored(
 ): Promise<void> {
   const definition = readDefinition(paths, name);
   if (!isEngineMissing(error)) throw error;
-  let all: readonly EngineEvent[] | null = null;
+  let all: EventFile | null = null;
   try {
     all = await withOtherMachines(paths, definition, (others) => others.readEvents());
   } finally {
-    print(environment, flags, name, all ?? readEvents(paths, name), 0);
+    print(environment, flags, name, (all ?? readEvents(paths, name)).events, 0);
+    warn(environment, all);
   }
+}
+
+function warn(environment: Environment, read: EventFile | null): void {
+  if (read?.problem) environment.printError(`${printable(read.problem)}\n`);
 }
 
 /** Returns the number of the last printed event. */

@@ -2,6 +2,7 @@
  * `mirrorctl leg serve PATH`: serves a file or disk over NBD, as a leg of a mirror on another host,
  * until a signal.
  */
+
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import type { EtcdAccess } from '../../cluster/etcd/etcd-access.ts';
@@ -11,6 +12,7 @@ import type { ExitCode } from '../../errors.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { NBD_PORT } from '../../nbd/protocol/nbd-uri.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
+import { printable } from '../../printable.ts';
 import { parseSize } from '../../sizes.ts';
 import { lockMirror } from '../../state/mirror-lock.ts';
 import { legPaths, makeRuntimeDirectory, nbdSocketPath } from '../../state/paths.ts';
@@ -137,6 +139,9 @@ async function serveLeg(
   try {
     makeRuntimeDirectory(paths);
     const server = await openServer(request);
+    server.onProblem = (problem) => {
+      environment.printError(`${name}: ${printable(problem ?? 'the server uses etcd again')}\n`);
+    };
     try {
       const exports: string[] = [];
       for (const address of listen) exports.push(await server.listen(address));

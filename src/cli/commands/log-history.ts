@@ -22,9 +22,10 @@ export const command: Command = {
 
   async run(environment, input, flags) {
     const name = input.one('NAME');
-    const { path, records, damagedLines } = historyOf(environment, flags, name);
+    const { path, records, skipped } = historyOf(environment, flags, name);
     if (flags.has('json')) {
       const listed = records.map(({ bits, mirror, ...rest }) => ({ ...rest, kept: bits !== null }));
+      const damagedLines = skipped.map(({ line }) => line);
       const schema = 'mirrorctl.log-history/1';
       environment.print(
         `${JSON.stringify({ schema, mirror: name, path, records: listed, damagedLines })}\n`,

@@ -129,11 +129,13 @@ function keptFiles({ legs, log }: MirrorDefinition, removed: readonly string[]):
 /** Null if the mirror was never active or its legs are equal. */
 function lossOf(facts: OfflineFacts): string | null {
   const { definition, stateFile } = facts;
-  if (definition.log.type !== 'etcd' && stateFile.ok && stateFile.value === null) return null;
+  const isNew = stateFile.ok && stateFile.value === null && definition.hasRun !== true;
+  if (definition.log.type !== 'etcd' && isNew) return null;
   const status = offlineStatus(facts);
   const { inSyncRegions, regionCount } = status;
   if (inSyncRegions === regionCount) return null;
   const source = status.legs.find(({ primary }) => primary)?.path;
+  if (source === undefined) return `it is unknown which leg of ${definition.name} is current`;
   return `the legs of ${definition.name} differ ${extentOf(status)}, and without the mirror nothing records that ${source} is current`;
 }
 

@@ -10,7 +10,6 @@ import { EXIT, MirrorError } from '../../errors.ts';
 import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, parseSize } from '../../sizes.ts';
-import { readCheckReport } from '../../state/check-file.ts';
 import { readEvents } from '../../state/event-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
@@ -118,14 +117,14 @@ async function explainFromFiles(
   region: number,
 ): Promise<Answer> {
   // At the same time, because each of them asks the servers of remote legs.
-  const [status, { runs }, { stateFile, plan }] = await Promise.all([
+  const [status, { runs }, { stateFile, plan, check: file }] = await Promise.all([
     readStatus(paths, definition),
     regionStates(paths, definition),
     offlineFacts(paths, definition),
   ]);
   const { state } = findRun(region, status.regionCount, runs);
   const known = stateFile.ok ? stateFile.value : null;
-  const check = readCheckReport(paths, definition);
+  const check = file.report;
   const explanation = explainInactive(
     {
       state: state === 'clean' ? 'clean' : 'nosync',
@@ -133,7 +132,7 @@ async function explainFromFiles(
       primary: status.legs.findIndex(({ primary }) => primary),
       reason: plan.ok ? plan.value.reason : plan.error.message,
       differs: isDiffering(check, region),
-      lastEvent: readEvents(paths, definition.name).at(-1) ?? null,
+      lastEvent: readEvents(paths, definition.name).events.at(-1) ?? null,
     },
     status,
   );

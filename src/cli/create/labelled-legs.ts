@@ -46,7 +46,7 @@ export function optionsFromLabels(
 function readLabel(leg: LegDefinition): LabelledLeg {
   const [found] = findInactiveLegs({ legs: [leg], sizeBytes: byteCount(0) });
   if (found?.label != null) return { leg, label: found.label };
-  const message = `${leg.path} ${found == null ? 'cannot be opened' : 'has no label of a mirror'}`;
+  const message = `${leg.path} ${found == null ? 'cannot be opened' : (found.labelFault?.text ?? 'has no label of a mirror')}`;
   throw usageError(message, 'for the physical volumes of an LVM mirror, add --lvm');
 }
 

@@ -6,6 +6,8 @@ import { encodeLog } from '../../dirty-log/disk-format.ts';
 import type { HistoryRecord, LogHistory } from '../../dirty-log/inspect/log-history.ts';
 import { recordAt } from '../../dirty-log/inspect/log-history.ts';
 import { MirrorError } from '../../errors.ts';
+import { describeSkipped } from '../../json-lines.ts';
+import { printable } from '../../printable.ts';
 import { readDefinition } from '../../state/definition-file.ts';
 import { decodeBits, readHistory } from '../../state/history-file.ts';
 import { historyPath } from '../../state/paths.ts';
@@ -40,10 +42,8 @@ export function historyOf(
   const definition = readDefinition(paths, name);
   const path = historyPath(paths, name);
   const history = readHistory(paths, definition);
-  if (history.damagedLines.length > 0) {
-    const lines = `line ${history.damagedLines.join(', ')}`;
-    environment.printError(`${path}: skipped unreadable ${lines}\n`);
-  }
+  const problem = describeSkipped(history.skipped);
+  if (problem !== null) environment.printError(`${printable(`${path}: ${problem}`)}\n`);
   return { definition, path, ...history };
 }
 

@@ -20,7 +20,7 @@ import {
 import type { ReadRemoteLeg } from '../../daemon/activate/find-legs.ts';
 import { findInactiveLegs, locateOfflineLegs } from '../../daemon/activate/find-legs.ts';
 import { readLogArea } from '../../daemon/activate/open-devices.ts';
-import { mismatchAttention } from '../../daemon/status/status-report.ts';
+import { attentionTo, mismatchAttention } from '../../daemon/status/status-report.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import { planNextActivation } from '../../engine/activation/activation-plan.ts';
 import type { Result } from '../../errors.ts';
@@ -28,9 +28,9 @@ import { accept, MirrorError, reject } from '../../errors.ts';
 import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
-import { readCheckReport } from '../../state/check-file.ts';
+import type { CheckFile } from '../../state/check-file.ts';
+import { readCheckFile } from '../../state/check-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
-import type { CheckReport } from '../../state/schema/check-report.ts';
 import { checkStatusOf, countMismatches } from '../../state/schema/check-report.ts';
 import type { LegDefinition, MirrorDefinition } from '../../state/schema/definition.ts';
 import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
@@ -52,7 +52,7 @@ export interface OfflineFacts {
   /** The plan of the next activation, or the error with which it would fail. */
   readonly plan: Result<ActivationPlan, MirrorError>;
   /** The last check of the legs. */
-  readonly check: CheckReport | null;
+  readonly check: CheckFile;
   readonly nodes: MirrorStatus['nodes'];
 }
 
@@ -69,10 +69,10 @@ export async function offlineFacts(
   const known = read.ok ? read.value : null;
   const definition = locateOfflineLegs(defined, known, readRemote);
   const faults = definition.legs.map((leg) => legFault(leg, definition.sizeBytes, readRemote));
-  const plan = shared?.plan ?? planOffline(definition, known, readRemote);
+  const plan = shared?.plan ?? (read.ok ? planOffline(definition, known, readRemote) : read);
   // Legs may have exchanged their paths.
   const stateFile = read.ok && plan.ok ? accept(plan.value.stateFile) : read;
-  const check = readCheckReport(paths, definition);
+  const check = readCheckFile(paths, definition);
   return { definition, faults, stateFile, plan, check, nodes: shared?.nodes ?? [] };
 }
 
@@ -120,14 +120,11 @@ function readLog(definition: MirrorDefinition): PlanInput['log'] {
 }
 
 export function offlineStatus(facts: OfflineFacts): MirrorStatus {
-  const { definition, faults, stateFile, plan, check } = facts;
-  const mismatched = check === null ? 0 : countMismatches(check);
+  const { definition, faults, plan, check } = facts;
+  const mismatched = countMismatched(check);
   const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
-  const known = stateFile.ok ? stateFile.value : null;
   const blank = plan.ok ? plan.value.blank : [];
-  // Another leg takes over from a missing primary.
-  const primary = plan.ok ? plan.value.primary : (known?.primary ?? definition.source);
-  const knowsPrimary = plan.ok || definition.log.type !== 'etcd';
+  const primary = findPrimary(facts);
   const inSync =
     definition.log.type === 'core' || !plan.ok ? null : regionCount - plan.value.copyRegions;
   return {
@@ -144,12 +141,7 @@ export function offlineStatus(facts: OfflineFacts): MirrorStatus {
     recoveringRegions: 0,
     recoverableRegions: null,
     legs: definition.legs.map((leg, index) =>
-      legStatus(
-        leg,
-        index,
-        knowsPrimary && index === primary,
-        faults[index] ?? blankCause(leg, index, blank),
-      ),
+      legStatus(leg, index, index === primary, faults[index] ?? blankCause(leg, index, blank)),
     ),
     log: logStatus(definition, plan.ok),
     recovery: {
@@ -161,7 +153,7 @@ export function offlineStatus(facts: OfflineFacts): MirrorStatus {
       etaSeconds: null,
       throttle: null,
     },
-    check: checkStatusOf(check, null),
+    check: checkStatusOf(check.report, null),
     mismatchedRegions: mismatched,
     exports: [],
     clients: [],
@@ -169,6 +161,20 @@ export function offlineStatus(facts: OfflineFacts): MirrorStatus {
     io: NO_IO,
     attention: attentionOf(facts),
   };
+}
+
+/** Null if nothing that can be trusted names it. */
+function findPrimary({ definition, stateFile, plan }: OfflineFacts): number | null {
+  // Another leg takes over from a missing primary.
+  if (plan.ok) return plan.value.primary;
+  const isContradicted = plan.error.code === 'LEG_CHANGED';
+  if (!stateFile.ok || isContradicted || definition.log.type === 'etcd') return null;
+  return stateFile.value?.primary ?? (definition.hasRun ? null : definition.source);
+}
+
+function countMismatched({ report, error }: CheckFile): number | null {
+  if (error !== null) return null;
+  return report === null ? 0 : countMismatches(report);
 }
 
 /** The reason why a leg cannot be used, as far as that shows without opening it; null: none. */
@@ -242,15 +248,17 @@ function logStatus({ log }: MirrorDefinition, isReadable: boolean): LogStatus {
 
 function healthOf(
   faults: readonly (string | null)[],
-  primary: number,
+  primary: number | null,
   inSync: number | null,
   regionCount: number,
-  mismatched: number,
+  mismatched: number | null,
 ): Health {
-  if (faults[primary] !== null) return 'failed';
+  const needed = primary === null ? faults : [faults[primary]];
+  if (needed.every((fault) => fault !== null)) return 'failed';
   if (faults.some((fault) => fault !== null)) return 'degraded';
   if (inSync === null) return 'unknown';
-  return inSync === regionCount && mismatched === 0 ? 'ok' : 'degraded';
+  if (inSync < regionCount || (mismatched ?? 0) > 0) return 'degraded';
+  return mismatched === null ? 'unknown' : 'ok';
 }
 
 function actionForLeg(name: string, { path, offline }: LegDefinition, leg: number): string {
@@ -265,24 +273,19 @@ function attentionOf({
   plan,
   check,
 }: OfflineFacts): MirrorStatus['attention'] {
+  // Nothing can be done about a leg without it.
+  if (!stateFile.ok) return attentionTo(stateFile.error);
   const missing = faults.findIndex((fault) => fault !== null);
   const leg = definition.legs[missing];
   if (leg !== undefined) {
     const action = actionForLeg(definition.name, leg, missing);
     return { status: `leg ${leg.path} ${faults[missing]}`, action };
   }
-  const damaged = [stateFile, plan].find(({ ok }) => !ok);
-  if (damaged !== undefined && !damaged.ok) {
-    return { status: damaged.error.message, action: damaged.error.hint };
-  }
-  const differing = check === null ? 0 : countMismatches(check);
-  if (differing > 0) {
-    const primary = stateFile.ok
-      ? (stateFile.value?.primary ?? definition.source)
-      : definition.source;
-    return mismatchAttention(definition, differing, definition.legs[primary]?.path ?? '');
-  }
-  if (!plan.ok || plan.value.copyRegions === 0) return { status: '', action: '' };
+  if (!plan.ok) return attentionTo(plan.error);
+  const differing = countMismatched(check) ?? 0;
+  if (differing > 0) return mismatchAttention(definition, differing, plan.value.sourcePath);
+  if (check.error !== null) return attentionTo(check.error);
+  if (plan.value.copyRegions === 0) return { status: '', action: '' };
   const { copyRegions, copyBytes, sourcePath, reason } = plan.value;
   const amount = `${formatRegions(copyRegions)} (${formatBytes(copyBytes)})`;
   if (definition.readOnly) {

@@ -2,6 +2,7 @@
  * Observes and controls a mirror whose log is in etcd beyond this machine. Loaded only for such
  * mirrors, because the client of etcd takes long to load.
  */
+
 import { setTimeout } from 'node:timers/promises';
 import type { ControlAnswer, ControlRequest } from '../../control/protocol/messages.ts';
 import { planShared } from '../../daemon/activate/prepare-activation.ts';
@@ -11,9 +12,9 @@ import { readOthersEvents, withOrigin } from '../../daemon/shared/other-nodes.ts
 import { askNode } from '../../daemon/shared/remote-control.ts';
 import { reportNodes } from '../../daemon/shared/shared-report.ts';
 import { StoredMirror } from '../../daemon/shared/stored-mirror.ts';
+import type { EventFile } from '../../state/event-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
-import type { EngineEvent } from '../../state/schema/event.ts';
 import { legIndex } from '../../units.ts';
 
 /** Enough to try each of three members. */
@@ -65,10 +66,11 @@ export class OtherMachines {
   }
 
   /** Those of this machine, and those that the others have stored. */
-  async readEvents(): Promise<readonly EngineEvent[]> {
-    const events = new EventLog(this.#paths, this.#name, true, () => {});
-    events.recordOthers((await readOthersEvents(this.#stored, this.#local)).events);
-    return events.since(0);
+  async readEvents(): Promise<EventFile> {
+    const log = new EventLog(this.#paths, this.#name, true, () => {});
+    const { events, problem } = await readOthersEvents(this.#stored, this.#local);
+    log.recordOthers(events);
+    return { events: log.since(0), problem };
   }
 
   close(): void {

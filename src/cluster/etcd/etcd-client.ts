@@ -8,10 +8,12 @@
  * So a transaction can be processed twice, and after later ones. Its comparisons must exclude that
  * (shared-log/).
  */
+
 import { setTimeout } from 'node:timers/promises';
 import type { ChannelCredentials, ClientOptions } from '@grpc/grpc-js';
 import { Client, credentials, Metadata, status } from '@grpc/grpc-js';
 import { MirrorError } from '../../errors.ts';
+import { checkAnswer } from '../../shared-log/stored-values.ts';
 import type {
   Answer,
   Compare,
@@ -76,7 +78,10 @@ export class EtcdClient {
     this.#clients = members.map((member) => new Client(member, security, CHANNEL_OPTIONS));
   }
 
-  /** `prefix` is put before each key; `lease` is that of the keys with `isLeased`. */
+  /**
+   * `prefix` is put before each key; `lease` is that of the keys with `isLeased`. Throws as `call`
+   * does, and REGISTRY_INVALID for a value that it has read; it may have been committed then.
+   */
   async commit(
     transaction: Transaction,
     prefix: string,
@@ -87,7 +92,9 @@ export class EtcdClient {
     const { header, succeeded, responses } = await this.call('Txn', request, limits);
     const found = responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
     const entries = found.map((entry) => entryOf(entry, prefix));
-    return { isCommitted: succeeded, revision: header.revision, entries };
+    const answer = { isCommitted: succeeded, revision: header.revision, entries };
+    checkAnswer(answer, transaction.reads, prefix);
+    return answer;
   }
 
   /** Removes the history up to this revision. */

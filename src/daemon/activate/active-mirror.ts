@@ -214,6 +214,7 @@ class ActiveMirror {
         faults: this.#request.io.faults.map(({ text }) => text),
         view,
         check: this.#check.reportAt(snapshot),
+        checkError: this.#check.error,
       },
       { ...withMissedWrites(snapshot, view.missing, nodes), recovery: { ...recovery, paused } },
     );
@@ -506,6 +507,8 @@ class ActiveMirror {
     for (const what of startNotices(this.#plan, exports, missing, definition.legs)) {
       this.#events.record(what);
     }
+    const { error } = this.#check;
+    if (error !== null) this.#report(notice('record-unreadable', 'warning', error.message));
     if (!this.#files.isReadOnly) void this.#check.resumeInterrupted();
   }
 

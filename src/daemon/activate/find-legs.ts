@@ -2,14 +2,16 @@
  * Reads the label, the identity and the stamp of legs, by which an activation recognizes them, and
  * what legs hold that would be lost.
  */
+
 import fs from 'node:fs';
 import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
 import { followOfflineLegs, UNRECOGNIZABLE } from '../../engine/activation/recognize-legs.ts';
-import { MirrorError } from '../../errors.ts';
+import { LaterVersion } from '../../formats.ts';
 import type { Reader } from '../../json-reader.ts';
-import { flag, JsonFault, nullable, object, text } from '../../json-reader.ts';
+import { flag, JsonFault, nullable, object, optional, text } from '../../json-reader.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
+import type { LegLabel } from '../../state/schema/leg-label.ts';
 import { decodeLabel, legLabel } from '../../state/schema/leg-label.ts';
 import type { StateFile } from '../../state/schema/state-file.ts';
 import { describeContent, isHole, readContent } from '../../storage/open/device-content.ts';
@@ -19,6 +21,7 @@ import type { LegRange } from '../../storage/open/leg-label.ts';
 import { eraseLabel, readLabel } from '../../storage/open/leg-label.ts';
 import { peekDevice } from '../../storage/open/peek-device.ts';
 import type { RemoteLeg } from '../../storage/remote/remote-leg.ts';
+import { readReportPart } from '../../storage/remote/remote-leg.ts';
 import { waitForRemote } from '../../storage/remote/wait-for-remote.ts';
 import type { LegIndex } from '../../units.ts';
 
@@ -36,7 +39,7 @@ export function findLeg(range: LegRange, readRemote = askAndWait): FoundLeg {
   const stat = fs.fstatSync(range.fd, { bigint: true });
   const label = readLabel(range);
   return {
-    label: label === null ? null : decodeLabel(label),
+    ...describeLabel(label === null ? null : decodeLabel(label)),
     identity: legIdentity(stat),
     stamp: range.offsetBytes === 0 ? legStamp(stat) : null,
     isEmpty: isHole(range.fd, range),
@@ -44,11 +47,19 @@ export function findLeg(range: LegRange, readRemote = askAndWait): FoundLeg {
   };
 }
 
+function describeLabel(label: LegLabel | JsonFault | null): Pick<FoundLeg, 'label' | 'labelFault'> {
+  if (!(label instanceof JsonFault)) return { label };
+  const isLater = label instanceof LaterVersion;
+  const text = `has a label that ${isLater ? label.message : 'is damaged'}`;
+  return { label: null, labelFault: { text, isLater } };
+}
+
 /** As reported by `mirrorctl leg serve`, which calls `findLeg` on the machine of the leg. */
-const foundLeg: Reader<FoundLeg> = object(
+const foundLeg: Reader<FoundLeg> = object<FoundLeg>(
   {
     ...{ label: nullable(legLabel), identity: nullable(text), stamp: nullable(text) },
     ...{ isEmpty: flag, isShort: flag },
+    labelFault: optional(object({ text, isLater: flag }, 'ignore')),
   },
   'ignore',
 );
@@ -58,14 +69,7 @@ function findRemoteLeg(identity: DeviceIdentity, readRemote: ReadRemoteLeg): Fou
   if (report === null) {
     return { ...UNRECOGNIZABLE, identity: foreignIdentity(identity, sizeBytes) };
   }
-  try {
-    return foundLeg(report.found, 'found');
-  } catch (fault) {
-    if (!(fault instanceof JsonFault)) throw fault;
-    const path = identity.id;
-    const message = `leg ${path}: its server sent an invalid report: ${fault.at} ${fault.message}`;
-    throw new MirrorError('LEG_UNUSABLE', message, { path }, 'use the same mirrorctl there');
-  }
+  return readReportPart(identity.id, () => foundLeg(report.found, 'found'));
 }
 
 function isShorter({ fd, offsetBytes, lengthBytes }: LegRange): boolean {
@@ -127,11 +131,13 @@ export function findLosses(
 ): ContentLoss[] {
   return overwritten.flatMap((leg) => {
     const { path, offsetBytes, mayOverwrite } = legs[leg] as LegDefinition;
-    const { identity = null, label = null } = found[leg] ?? {};
+    const { identity = null, label = null, labelFault } = found[leg] ?? {};
     if (identity === null || identity === mayOverwrite) return [];
     const content = readContent(path, { offsetBytes, lengthBytes: sizeBytes });
     if (content.kind === 'empty') return [];
-    const owner = label === null ? '' : ` (a leg of mirror ${label.name})`;
+    const origin =
+      label === null ? labelFault && `it ${labelFault.text}` : `a leg of mirror ${label.name}`;
+    const owner = origin === undefined ? '' : ` (${origin})`;
     const text = `leg ${path} holds ${describeContent(content)}${owner}, which will be overwritten`;
     return [{ place: { path, offsetBytes }, identity, text }];
   });

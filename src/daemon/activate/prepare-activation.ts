@@ -5,6 +5,7 @@
  *
  * `activateMirror` continues from here; `close` cancels the activation.
  */
+
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import { describePlan, planActivation } from '../../engine/activation/activation-plan.ts';
 import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
@@ -14,6 +15,7 @@ import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import type { LogContents } from '../../shared-log/log-client.ts';
 import { readDefinition } from '../../state/definition-file.ts';
+import { isOfLaterVersion } from '../../state/json-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import { lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
@@ -110,6 +112,7 @@ export class PreparedActivation {
       const input: PlanInput = {
         definition: this.definition,
         stateFile,
+        isStateDamaged: !found.ok,
         log: logDevice === undefined ? null : readLogArea(this.definition, logDevice),
         source: request.source,
         found: this.found,
@@ -199,14 +202,15 @@ function refuseWithoutSource(
 
 /**
  * Throws REGISTRY_INVALID or NOT_PERMITTED for an unreadable state file, unless the administrator
- * has named the source.
+ * has named the source. That does not replace a file of a later version.
  */
 function readStateFileFor(
   { paths, source }: ActivationRequest,
   definition: MirrorDefinition,
 ): ReturnType<typeof readStateFile> {
   const stateFile = readStateFile(paths, definition);
-  if (!stateFile.ok && source === null) throw stateFile.error;
+  if (!stateFile.ok && (source === null || isOfLaterVersion(stateFile.error)))
+    throw stateFile.error;
   return stateFile;
 }
 

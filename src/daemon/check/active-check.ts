@@ -12,10 +12,12 @@
  * report is written when its state changes, every `REPORT_EVERY_MS`, and at the end of the session.
  * After a crash, the regions compared since then are compared again.
  */
+
 import type { CheckRequest } from '../../control/protocol/messages.ts';
 import type { CheckEvent, MirrorEvent } from '../../engine/effect.ts';
 import { MirrorError } from '../../errors.ts';
-import { readCheckReport, writeCheckReport } from '../../state/check-file.ts';
+import type { CheckFile } from '../../state/check-file.ts';
+import { readCheckFile, refuseLaterReport, writeCheckReport } from '../../state/check-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -47,6 +49,8 @@ type StartRequest = Extract<CheckRequest, { readonly ask: 'startCheck' }>;
 export class ActiveCheck {
   readonly #host: CheckHost;
   readonly #recorder: CheckRecorder;
+  /** As it was before this table was loaded. */
+  readonly #file: CheckFile;
   /** The state that the report gets when the engine has stopped the check. */
   #stateAfterStop: CheckReport['state'] = 'running';
   #isRunning = false;
@@ -58,7 +62,8 @@ export class ActiveCheck {
   constructor(host: CheckHost) {
     this.#host = host;
     const { paths, definition, differing } = host;
-    const report = readCheckReport(paths, definition);
+    this.#file = readCheckFile(paths, definition);
+    const { report } = this.#file;
     this.#recorder = new CheckRecorder(definition, report, differing, () => new Date());
     if (host.copiesEverything && report !== null && !isUnfinished(report)) {
       this.#recorder.update({ state: 'outdated' });
@@ -67,6 +72,11 @@ export class ActiveCheck {
 
   get report(): CheckReport | null {
     return this.#recorder.report;
+  }
+
+  /** Why the last report is unknown, until a check has replaced it. */
+  get error(): MirrorError | null {
+    return this.report === null ? this.#file.error : null;
   }
 
   /** The report with the position of the engine. */
@@ -165,6 +175,7 @@ export class ActiveCheck {
 
   #refuseStart({ first, end, repairFrom }: StartRequest): void {
     const { name, legs } = this.#host.definition;
+    refuseLaterReport(this.#file);
     if (this.#isRunning) {
       const hint = `to stop it: mirrorctl check ${name} --stop`;
       throw new MirrorError('MIRROR_BUSY', `${name} is being checked`, { mirror: name }, hint);

@@ -6,9 +6,10 @@
  *
  * Mismatches are only reported: repairing needs an active mirror.
  */
+
 import { RecoveryThrottle } from '../../engine/recovery/recovery-throttle.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
-import { readCheckReport, writeCheckReport } from '../../state/check-file.ts';
+import { readCheckFile, refuseLaterReport, writeCheckReport } from '../../state/check-file.ts';
 import { lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { CheckReport, CheckTally } from '../../state/schema/check-report.ts';
@@ -99,12 +100,9 @@ class OfflineRun {
     this.#comparer = comparer;
     this.#geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
     this.#differing = new Uint8Array(this.#geometry.regionCount);
-    this.#recorder = new CheckRecorder(
-      definition,
-      readCheckReport(paths, definition),
-      this.#differing,
-      check.now,
-    );
+    const file = readCheckFile(paths, definition);
+    refuseLaterReport(file);
+    this.#recorder = new CheckRecorder(definition, file.report, this.#differing, check.now);
     const { tally, next, throttle } = this.#recorder.begin(options);
     this.#tally = tally;
     this.#next = next;

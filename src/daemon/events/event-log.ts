@@ -29,7 +29,7 @@ export class EventLog {
     this.#name = name;
     this.#isReadOnly = isReadOnly;
     this.#recorded = recorded;
-    this.#events = readEvents(paths, name);
+    this.#events = [...readEvents(paths, name).events];
   }
 
   record(notice: Notice): void {

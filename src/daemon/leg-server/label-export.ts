@@ -7,25 +7,19 @@
  *
  * The answers come from the functions that a mirror uses for its local legs.
  */
+
 import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
+import { FORMATS } from '../../formats.ts';
+import { JsonFault } from '../../json-reader.ts';
 import type { BlockOutcome, BlockRequest, Extent, NbdExport } from '../../nbd/server/nbd-export.ts';
 import { decodeLabel } from '../../state/schema/leg-label.ts';
 import type { DeviceContent } from '../../storage/open/device-content.ts';
 import type { LegRange } from '../../storage/open/leg-label.ts';
 import { eraseLabel, LABEL_BYTES, writeLabel } from '../../storage/open/leg-label.ts';
+import type { LegReport as ReceivedReport } from '../../storage/remote/remote-leg.ts';
 import { REPORT_BYTES } from '../../storage/remote/remote-leg.ts';
 
-export interface LegReport {
-  /** See state/served-leg-file.ts. */
-  readonly life: string;
-  readonly data: string;
-  /** Null: no client uses the leg. */
-  readonly owner: string | null;
-  /** Its identifier in a shared log; null: the leg was served without `--log`. */
-  readonly id: string | null;
-  /** The mirror in etcd that has used the leg last; null: none. */
-  readonly mirror: string | null;
-  readonly sizeBytes: number;
+export interface LegReport extends ReceivedReport {
   readonly found: FoundLeg;
   /** Undetermined while a client uses the leg. */
   readonly content: DeviceContent;
@@ -77,7 +71,7 @@ export class LabelExport implements NbdExport {
   #read(offset: number, into: Uint8Array): BlockOutcome {
     const text = Buffer.alloc(REPORT_BYTES);
     try {
-      text.write(JSON.stringify(this.#report()));
+      text.write(JSON.stringify({ schema: FORMATS.legReport.schema, ...this.#report() }));
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === undefined) throw error;
       return 'ioError';
@@ -94,7 +88,7 @@ export class LabelExport implements NbdExport {
         eraseLabel(this.#range);
         return 'ok';
       }
-      if (decodeLabel(label) === null) return 'ioError';
+      if (decodeLabel(label) instanceof JsonFault) return 'ioError';
       return (await writeLabel(this.#range, label)) ? 'ok' : 'noSpace';
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === undefined) throw error;

@@ -48,6 +48,8 @@ export interface LegServerOptions {
 
 export class LegServer {
   readonly sizeBytes: number;
+  /** Called when the server cannot use etcd; with null when it can again. */
+  onProblem: (problem: string | null) => void = () => {};
   readonly #options: LegServerOptions;
   readonly #device: OpenDevice;
   readonly #dataPath: DataPath;
@@ -102,7 +104,7 @@ export class LegServer {
         {
           cutOffOthers: (isMember) => this.#exports.cutOffOthers(isMember),
           recordSeen: (log) => this.#record({ ...this.#state, seen: log }),
-          fail: (error) => this.#failure.reject(error),
+          report: (problem) => this.onProblem(problem),
         },
       );
     this.#exports.guard = this.#guard;

@@ -9,12 +9,13 @@ import { setTimeout } from 'node:timers/promises';
 import type { ControlAnswer, ControlRequest } from '../../control/protocol/messages.ts';
 import { decodeRequest, encodeAnswer, encodeError } from '../../control/protocol/messages.ts';
 import { MirrorError } from '../../errors.ts';
-import { JsonFault, readJson } from '../../json-reader.ts';
+import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
 import type { NodeSummary } from '../../shared-log/log-summary.ts';
 import type { Change, Put } from '../../shared-log/transaction.ts';
 import { all } from '../../shared-log/transaction.ts';
+import type { EventFile } from '../../state/event-file.ts';
 import type { EngineEvent } from '../../state/schema/event.ts';
-import { engineEvent } from '../../state/schema/event.ts';
+import { encodeEvent, storedEvent } from '../../state/schema/event.ts';
 import type { Notice } from '../events/event-text.ts';
 import { notice } from '../events/event-text.ts';
 import { hostOf } from './node-name.ts';
@@ -43,6 +44,7 @@ export class OtherNodes {
   #published: Promise<unknown> = Promise.resolve();
   readonly #closed = Promise.withResolvers<void>();
   #isClosed = false;
+  #hasReportedUnreadable = false;
 
   constructor(stored: StoredMirror, node: string) {
     this.#stored = stored;
@@ -58,7 +60,7 @@ export class OtherNodes {
         await setTimeout(WAIT_MS_MAX, null, { ref: false });
         continue;
       }
-      host.recordEvents(read.events);
+      this.#record(read, host);
       const compacted = Promise.withResolvers<void>();
       const watch = this.#stored.watch('nodes/', from ?? read.revision, {
         changed: (changes) => this.#handle(changes, host),
@@ -77,7 +79,7 @@ export class OtherNodes {
 
   publish(event: EngineEvent): void {
     const { node } = this;
-    const value = JSON.stringify(withOrigin(event, node));
+    const value = encodeEvent(withOrigin(event, node));
     const key = `nodes/event/${node}/${event.number % EVENTS_STORED}`;
     this.#published = this.#published.then(() => this.#put({ key, value }));
   }
@@ -103,8 +105,18 @@ export class OtherNodes {
     for (const { key, value } of changes) {
       if (value === null) continue;
       if (key === `request/${this.node}`) void this.#answer(value, host);
-      if (key.startsWith('event/')) host.recordEvents(eventsOfOthers([value], this.node));
+      if (key.startsWith('event/')) {
+        this.#record(eventsOfOthers([{ key: `nodes/${key}`, value }], this.node), host);
+      }
     }
+  }
+
+  /** A later version writes many events, so only the first that cannot be read is reported. */
+  #record({ events, problem }: EventFile, host: OtherNodesHost): void {
+    host.recordEvents(events);
+    if (problem === null || this.#hasReportedUnreadable) return;
+    this.#hasReportedUnreadable = true;
+    host.report(notice('record-unreadable', 'warning', problem));
   }
 
   #reportEnded(sessions: readonly Change[], { report }: OtherNodesHost): void {
@@ -145,25 +157,21 @@ export function withOrigin(event: EngineEvent, node: string): EngineEvent {
 export async function readOthersEvents(stored: StoredMirror, node: string) {
   const { entries, revision } = await stored.commit({ reads: [all('nodes/event/')] });
   const ordered = entries.toSorted((one, other) => one.modRevision - other.modRevision);
-  return {
-    revision,
-    events: eventsOfOthers(
-      ordered.map(({ value }) => value),
-      node,
-    ),
-  };
+  return { revision, ...eventsOfOthers(ordered, node) };
 }
 
-/** Skips events that only a later version of the program knows. */
-function eventsOfOthers(values: readonly string[], node: string): EngineEvent[] {
-  return values.flatMap((value) => {
+function eventsOfOthers(entries: readonly Pick<Put, 'key' | 'value'>[], node: string): EventFile {
+  let problem: string | null = null;
+  const events = entries.flatMap(({ key, value }) => {
     try {
-      const event = readJson(value, engineEvent);
+      const event = readJson(value, storedEvent);
       const { node: origin } = event.fields;
       return origin === node ? [] : [event];
-    } catch (error) {
-      if (error instanceof JsonFault) return [];
-      throw error;
+    } catch (fault) {
+      if (!(fault instanceof JsonFault)) throw fault;
+      problem ??= describeFault(`the key ${key} in etcd`, fault);
+      return [];
     }
   });
+  return { events, problem };
 }

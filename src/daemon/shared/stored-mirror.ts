@@ -2,7 +2,7 @@
  * A mirror in etcd, as a process without a session uses it. The definition is there, too; the state
  * directory has a copy.
  *
- * Each call may throw LOG_UNREACHABLE, LOG_NO_QUORUM, LOG_FULL or NOT_PERMITTED.
+ * Each call may throw LOG_UNREACHABLE, LOG_NO_QUORUM, LOG_FULL, NOT_PERMITTED or REGISTRY_INVALID.
  */
 
 import { findEtcdAccess, prefixOf } from '../../cluster/etcd/etcd-access.ts';
@@ -10,12 +10,14 @@ import { EtcdClient } from '../../cluster/etcd/etcd-client.ts';
 import type { WatchHandlers } from '../../cluster/etcd/etcd-watch.ts';
 import { EtcdWatch } from '../../cluster/etcd/etcd-watch.ts';
 import { MirrorError } from '../../errors.ts';
-import { readJson } from '../../json-reader.ts';
+import { FORMATS } from '../../formats.ts';
+import { JsonFault, readJson } from '../../json-reader.ts';
 import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { LogSummary, SUMMARY_KEYS } from '../../shared-log/log-summary.ts';
 import type { StoredTable } from '../../shared-log/log-view.ts';
 import { createMirror } from '../../shared-log/new-mirror.ts';
+import { invalidValue } from '../../shared-log/stored-values.ts';
 import type { Answer, Transaction } from '../../shared-log/transaction.ts';
 import { all, find, isMissing, isUnchanged, key, NOTHING } from '../../shared-log/transaction.ts';
 import { definitionReader } from '../../state/definition-reader.ts';
@@ -80,7 +82,7 @@ export class StoredMirror {
   /** Throws CLUSTER_FOREIGN. */
   definitionIn(table: StoredTable): MirrorDefinition {
     const { name, uuid, log } = this.#known;
-    const stored = readJson(table.definition, definitionReader(name));
+    const stored = readDefinitionIn(table, name);
     // Each machine may know etcd by other names.
     if (uuid === undefined || stored.uuid === uuid) return { ...stored, log };
     const message = `${name} is mirror ${uuid} here, but ${stored.uuid} in etcd`;
@@ -96,7 +98,8 @@ export class StoredMirror {
       definition.legs.map(({ path }) => this.identifyLeg(path, sizeBytes)),
     );
     refuseTwice(definition, legs);
-    const table = { definition: JSON.stringify(definition), legs, regionCount };
+    const { schema } = FORMATS.sharedLog;
+    const table = { schema, definition: JSON.stringify(definition), legs, regionCount };
     for (const one of createMirror({ ...table, source, isInSync })) await this.commit(one);
     // Also if the last comparison was false, because an earlier attempt was successful.
     await this.refuseExisting(JSON.stringify(table));
@@ -149,5 +152,18 @@ export class StoredMirror {
 
   close(): void {
     this.#client.close();
+  }
+}
+
+/** Throws REGISTRY_INVALID. */
+function readDefinitionIn(table: StoredTable, name: string): MirrorDefinition {
+  try {
+    const definition = readJson(table.definition, definitionReader(name), 'definition');
+    const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
+    const fits = regionCount === table.regionCount && definition.legs.length === table.legs.length;
+    if (!fits) throw new JsonFault('definition', 'has another number of legs or regions');
+    return definition;
+  } catch (fault) {
+    throw fault instanceof JsonFault ? invalidValue(prefixOf(name), 'table', fault) : fault;
   }
 }

@@ -41,6 +41,8 @@ export interface StatusInput {
   readonly targets: readonly PathTarget[];
   readonly view: EngineView;
   readonly check: CheckReport | null;
+  /** Why the last check is unknown. */
+  readonly checkError: MirrorError | null;
 }
 
 export function reportStatus(input: StatusInput, snapshot: EngineSnapshot): MirrorStatus {
@@ -97,6 +99,10 @@ export function reportStatus(input: StatusInput, snapshot: EngineSnapshot): Mirr
 type Attention = MirrorStatus['attention'];
 
 const NO_ATTENTION: Attention = { status: '', action: '' };
+
+export function attentionTo({ message, hint }: MirrorError): Attention {
+  return { status: message, action: hint };
+}
 
 /** Injected faults are always mentioned, because such a mirror must not be used for real data. */
 function withFaults(faults: readonly string[], { status, action }: Attention): Attention {
@@ -172,7 +178,7 @@ const LOG_LOST = 'the open file has no path any more, or another one';
  * primary whose path leads elsewhere still works, so then another good leg is enough.
  */
 function healthOf(
-  { regionCount, stateError }: StatusInput,
+  { regionCount, stateError, checkError }: StatusInput,
   snapshot: EngineSnapshot,
   problems: readonly (LegProblem | null)[],
 ): Health {
@@ -183,7 +189,8 @@ function healthOf(
   const isRecorded = stateError === null && !snapshot.logFailed;
   const hasNoErrors = isRecorded && problems.every((problem) => problem === null);
   const isInSync = snapshot.inSyncRegions === regionCount && snapshot.differingRegions === 0;
-  return hasNoErrors && isInSync ? 'ok' : 'degraded';
+  if (!hasNoErrors || !isInSync) return 'degraded';
+  return checkError === null ? 'ok' : 'unknown';
 }
 
 /** Regions that are out of sync only on offline legs cannot be recovered. */
@@ -229,7 +236,8 @@ function findAttention(
     const primary = definition.legs[snapshot.primary]?.path ?? '';
     return mismatchAttention(definition, snapshot.differingRegions, primary);
   }
-  return outOfSync === 0 ? NO_ATTENTION : recoveryAttention(input, snapshot, amount);
+  if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
+  return input.checkError === null ? NO_ATTENTION : attentionTo(input.checkError);
 }
 
 function logAttention(

@@ -1,14 +1,19 @@
 /**
  * The history of a mirror's log: STATE_DIR/NAME.history, one JSON object per line, oldest first.
  *
- *   {"number":7,"at":"2026-11-22T16:00:00.000Z","moment":"leg-failed","mirror":UUID,"session":3,
- *    "regionCount":128,"regionSizeBytes":524288,"cleanRegions":120,"bits":"…"}
+ *   {"schema":"mirrorctl.history/1","number":7,"at":"2026-11-22T16:00:00.000Z",
+ *    "moment":"leg-failed","mirror":UUID,"session":3,"regionCount":128,"regionSizeBytes":524288,
+ *    "cleanRegions":120,"bits":"…"}
  *
  * Each record is complete, so a damaged or removed line does not affect the others. Numbers ascend
  * and are never reused; gaps are records that were thinned out.
  *
  * The mirror does not depend on this file.
  */
+
+import { FORMATS, versioned } from '../../formats.ts';
+import type { SkippedLine } from '../../json-lines.ts';
+import { readJsonLines } from '../../json-lines.ts';
 import type { Reader } from '../../json-reader.ts';
 import {
   converted,
@@ -18,7 +23,6 @@ import {
   nullable,
   object,
   oneOf,
-  readJson,
   text,
 } from '../../json-reader.ts';
 
@@ -78,31 +82,22 @@ export const historyRecord: Reader<HistoryRecord> = converted(shape, (record, at
 export interface LogHistory {
   /** Ascending by number. */
   readonly records: readonly HistoryRecord[];
-  /** Counted from 1. */
-  readonly damagedLines: readonly number[];
+  readonly skipped: readonly SkippedLine[];
 }
+
+const storedRecord = versioned(FORMATS.historyRecord, historyRecord);
 
 /** Returns the records of `mirror`. A record whose number does not ascend counts as damaged. */
 export function parseHistory(source: string, mirror: string): LogHistory {
-  const records: HistoryRecord[] = [];
-  const damagedLines: number[] = [];
-  for (const [index, line] of source.split('\n').entries()) {
-    if (line === '') continue;
-    const record = recordIn(line);
-    const ascends = record !== null && record.number > (records.at(-1)?.number ?? 0);
-    if (record?.mirror === mirror && ascends) records.push(record);
-    else if (record === null || record.mirror === mirror) damagedLines.push(index + 1);
-  }
-  return { records, damagedLines };
-}
-
-function recordIn(line: string): HistoryRecord | null {
-  try {
-    return readJson(line, historyRecord);
-  } catch (fault) {
-    if (fault instanceof JsonFault) return null;
-    throw fault;
-  }
+  let last = 0;
+  const ascending = converted(storedRecord, (record) => {
+    if (record.mirror !== mirror) return record;
+    if (record.number <= last) throw new JsonFault('number', `is not above ${last}`);
+    last = record.number;
+    return record;
+  });
+  const { values, skipped } = readJsonLines(source, ascending);
+  return { records: values.filter((record) => record.mirror === mirror), skipped };
 }
 
 /** Returns the last record at or before `at`, or null if the history starts later. */

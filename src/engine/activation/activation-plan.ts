@@ -61,6 +61,8 @@ export interface ActivationPlan {
 export interface PlanInput {
   readonly definition: MirrorDefinition;
   readonly stateFile: StateFile | null;
+  /** `stateFile` is null because it cannot be read. */
+  readonly isStateDamaged?: boolean;
   /** Null for a core log. */
   readonly log: LogImage | null;
   /** The leg named by the administrator; null: the current primary. */
@@ -106,7 +108,8 @@ export function planActivation(input: PlanInput): ActivationPlan {
     copyBytes,
     reason:
       formatBlankReason(input, copied) ??
-      formatReason(basis, { isDistrusted, isNamed: source !== null, isStateLost, wasActive }),
+      (isStateLost ? formatStateLost(input) : null) ??
+      formatReason(basis, { isDistrusted, isNamed: source !== null, wasActive }),
     area,
     syncIntent,
     blank,
@@ -169,6 +172,10 @@ function checkStateLost({ definition, stateFile, source }: PlanInput): boolean {
   if (source !== null) return true;
   const message = `the state file of ${definition.name} is missing or belongs to another mirror`;
   throw new MirrorError('REGISTRY_INVALID', message, { mirror: definition.name }, HINT_SOURCE);
+}
+
+function formatStateLost({ isStateDamaged }: PlanInput): string {
+  return `the state file ${isStateDamaged ? 'cannot be read' : 'is missing'}`;
 }
 
 /**
@@ -256,6 +263,8 @@ function formatBlankReason(input: PlanInput, [leg]: readonly LegIndex[]): string
 
 function formatBlank({ definition, found, stateFile }: PlanInput, leg: LegIndex): string {
   if (definition.legs[leg]?.stage === 'joining') return 'is new';
+  const fault = found[leg]?.labelFault;
+  if (fault !== undefined) return fault.text;
   const record = stateFile?.legs[leg];
   if (record?.identity?.startsWith('boot ')) {
     return 'cannot be recognized: it has no serial number and no space for a label';
@@ -339,16 +348,11 @@ interface Circumstances {
   readonly isDistrusted: boolean;
   /** The administrator named the source. */
   readonly isNamed: boolean;
-  readonly isStateLost: boolean;
   /** The last session did not end with a deactivation. */
   readonly wasActive: boolean;
 }
 
-function formatReason(
-  basis: Basis,
-  { isDistrusted, isNamed, isStateLost, wasActive }: Circumstances,
-): string {
-  if (isStateLost) return 'the state file is missing';
+function formatReason(basis: Basis, { isDistrusted, isNamed, wasActive }: Circumstances): string {
   if (isNamed) return 'the source was named';
   if (isDistrusted) return 'the log could not be written in the last session';
   switch (basis) {

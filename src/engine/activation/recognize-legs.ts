@@ -27,6 +27,8 @@ import { legIndex } from '../../units.ts';
 /** What is found at the path of a leg. */
 export interface FoundLeg {
   readonly label: LegLabel | null;
+  /** The leg has a label that cannot be read. `text`: for example `has a label that is damaged`. */
+  readonly labelFault?: { readonly text: string; readonly isLater: boolean } | undefined;
   /** See `LegRecord`. */
   readonly identity: string | null;
   readonly stamp: string | null;
@@ -89,7 +91,9 @@ export function recognizeLegs(
   if (stateFile === null) {
     const blank = indicesOf(legs, ({ stage }) => stage === 'joining');
     const members = indicesOf(generations, (known) => known !== null);
-    const verdicts = generations.map((known) => (known === null ? 'known' : NEWER));
+    const verdicts = generations.map(
+      (known, index) => judgeLaterLabel(found[index]) ?? (known === null ? 'known' : NEWER),
+    );
     return { stateFile, blank, members, ...describeContradictions(legs, generations, verdicts) };
   }
   const recognized = found.map((leg, index) => findRecord(stateFile, leg, index));
@@ -97,8 +101,10 @@ export function recognizeLegs(
   const records = legs.map(({ path, offsetBytes }, index) => {
     return { ...(stateFile.legs[order[index] as number] as LegRecord), path, offsetBytes };
   });
-  const verdicts = records.map((record, index) =>
-    judge(stateFile, record, found[index] ?? null, recognized[index] !== null),
+  const verdicts = records.map(
+    (record, index) =>
+      judgeLaterLabel(found[index]) ??
+      judge(stateFile, record, found[index] ?? null, recognized[index] !== null),
   );
   const primary = legIndex(order.indexOf(stateFile.primary));
   return {
@@ -200,6 +206,11 @@ type Verdict = 'known' | 'blank' | { readonly contradiction: string };
 
 /** The state file is older than the leg, so it says nothing about any leg. */
 const NEWER: Verdict = { contradiction: 'was used after the state file was written' };
+
+/** A later mirrorctl has used the leg, so it may have the newest data. */
+function judgeLaterLabel(leg: FoundLeg | null | undefined): Verdict | null {
+  return leg?.labelFault?.isLater ? { contradiction: leg.labelFault.text } : null;
+}
 
 function judge(
   { uuid, generation }: StateFile,

@@ -11,10 +11,10 @@
 
 import type { Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
-import { object, readJson, text } from '../../json-reader.ts';
+import { JsonFault } from '../../json-reader.ts';
 import type { Done, LogWrite, Operation } from '../../storage/backend.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
-import { readReportText } from '../../storage/remote/remote-leg.ts';
+import { describeReportFault, readReport } from '../../storage/remote/remote-leg.ts';
 import { ioError } from '../../storage/syscalls/io-error.ts';
 import { NbdClient } from '../client/nbd-client.ts';
 import type { OpenStream } from '../client/nbd-connection.ts';
@@ -266,7 +266,11 @@ export class RemoteLeg {
     if (this.#owner === null) return { life: null, data: `${sizeBytes} bytes` };
     const client = await NbdClient.open(this.uri, `${this.uri.exportName}:leg`, signal);
     try {
-      return readJson(await readReportText(client), LEG_DESCRIPTION);
+      const report = await readReport(client);
+      if (report === null) throw clientFailed('the server is not `mirrorctl leg serve` any more');
+      return report;
+    } catch (fault) {
+      throw fault instanceof JsonFault ? clientFailed(describeReportFault(fault)) : fault;
     } finally {
       client.close();
     }
@@ -306,8 +310,6 @@ interface LegContent {
   readonly life: string | null;
   readonly data: string;
 }
-
-const LEG_DESCRIPTION = object({ life: text, data: text }, 'ignore');
 
 /** Throws if the export cannot be a leg. */
 function checkExport({ sizeBytes, flags }: OpenExport, device: OpenDevice): void {

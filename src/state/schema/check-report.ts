@@ -5,6 +5,7 @@
  *   first         next          end
  *   ├── compared ──┤── pending ──┤          finished: next = end
  */
+import { FORMATS } from '../../formats.ts';
 import type { Reader } from '../../json-reader.ts';
 import {
   converted,
@@ -21,7 +22,7 @@ import {
 import type { Throttle } from './throttle.ts';
 import { throttle } from './throttle.ts';
 
-export const CHECK_SCHEMA = 'mirrorctl.check/1';
+export const CHECK_SCHEMA = FORMATS.checkReport.schema;
 
 /** Numbers of regions. */
 export interface CheckTally {

@@ -3,9 +3,10 @@
  * as STATE_DIR/NAME.json in exactly this shape. What the mirror records while it runs is in the
  * state file.
  */
+import { FORMATS } from '../../formats.ts';
 import type { ByteCount, LegIndex } from '../../units.ts';
 
-export const DEFINITION_SCHEMA = 'mirrorctl.mirror/1';
+export const DEFINITION_SCHEMA = FORMATS.definition.schema;
 
 /** A file, block device or remote leg, and the byte at which the leg's data starts. */
 export interface LegDefinition {

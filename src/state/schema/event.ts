@@ -3,8 +3,10 @@
  * format in NAME.events, on the control socket and in `events --json`. The meaning of a name never
  * changes.
  */
+
+import { FORMATS, versioned } from '../../formats.ts';
 import type { Reader } from '../../json-reader.ts';
-import { count, JsonFault, object, oneOf, text } from '../../json-reader.ts';
+import { count, JsonFault, matching, object, oneOf, recordOf, text } from '../../json-reader.ts';
 
 export const EVENT_NAMES = [
   'activated',
@@ -63,6 +65,8 @@ export const EVENT_NAMES = [
   'outlook',
   /** The history of the dirty log could not be written and is not continued. */
   'history-ended',
+  /** The report of a check, or an event of another machine, is damaged or of a later version. */
+  'record-unreadable',
   /** A command of `--on` failed, exceeded its time limit, or was dropped. */
   'hook-failed',
 ] as const;
@@ -92,25 +96,29 @@ export interface EngineEvent {
   readonly fields: EventFields;
 }
 
-const fields: Reader<EventFields> = (value, at) => {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw new JsonFault(at, 'must be an object');
-  }
-  for (const [key, field] of Object.entries(value)) {
-    if (typeof field === 'string' || typeof field === 'number') continue;
-    throw new JsonFault(`${at}.${key}`, 'must be a text or a number');
-  }
-  return value as EventFields;
+const field: Reader<string | number> = (value, at) => {
+  if (typeof value === 'string' || typeof value === 'number') return value;
+  throw new JsonFault(at, 'must be a text or a number');
 };
+
+/** Later versions add names, and their daemons may run beside this one. */
+const eventName = matching(/^[a-z][a-z-]{0,63}$/, 'the name of an event') as Reader<EventName>;
 
 export const engineEvent = object<EngineEvent>(
   {
     number: count,
     at: text,
     kind: oneOf(...EVENT_KINDS),
-    event: oneOf(...EVENT_NAMES),
+    event: eventName,
     text,
-    fields,
+    fields: recordOf(field),
   },
   'ignore',
 );
+
+/** In NAME.events and in etcd. */
+export const storedEvent: Reader<EngineEvent> = versioned(FORMATS.event, engineEvent);
+
+export function encodeEvent(event: EngineEvent): string {
+  return JSON.stringify({ schema: FORMATS.event.schema, ...event });
+}

@@ -10,6 +10,7 @@
  * that a leg misses. It is then written to all legs that are in sync. So of two legs the one with
  * the lower generation has missed writes or is an older copy.
  */
+import { FORMATS, versionOf } from '../../formats.ts';
 import type { Reader } from '../../json-reader.ts';
 import { count, JsonFault, listOf, object, readJson, text } from '../../json-reader.ts';
 
@@ -27,7 +28,7 @@ export interface LegLabel {
   readonly regionSizeBytes: number;
 }
 
-const PATTERN = /^mirrorctl-leg\/1 +(\d+) (\{.*\})$/;
+const PATTERN = /^\S+ +(\d{1,15}) (\{.*\})$/;
 /** The generation has a fixed width, so a new one changes few bytes of a block. */
 const GENERATION_WIDTH = 16;
 
@@ -40,17 +41,18 @@ const details = {
 export const legLabel: Reader<LegLabel> = object({ generation: count, ...details }, 'ignore');
 
 export function encodeLabel({ generation, ...rest }: LegLabel): string {
-  return `mirrorctl-leg/1 ${`${generation}`.padStart(GENERATION_WIDTH)} ${JSON.stringify(rest)}`;
+  return `${FORMATS.label.schema} ${`${generation}`.padStart(GENERATION_WIDTH)} ${JSON.stringify(rest)}`;
 }
 
-/** Null for other and damaged contents. */
-export function decodeLabel(label: string): LegLabel | null {
-  const [, generation, json = ''] = PATTERN.exec(label) ?? [];
-  if (generation === undefined) return null;
+/** Returns the fault of a label that is damaged or of a later version. */
+export function decodeLabel(label: string): LegLabel | JsonFault {
   try {
+    versionOf(FORMATS.label, label.split(' ', 1)[0], '');
+    const [, generation, json = ''] = PATTERN.exec(label) ?? [];
+    if (generation === undefined) return new JsonFault('', 'is damaged');
     return { generation: Number(generation), ...readJson(json, object(details, 'ignore')) };
   } catch (fault) {
-    if (fault instanceof JsonFault) return null;
+    if (fault instanceof JsonFault) return fault;
     throw fault;
   }
 }

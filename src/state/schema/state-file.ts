@@ -21,10 +21,11 @@
  * Without a state file of this mirror, the log is used as the kernel would use it, with the
  * definition's `source` as the primary.
  */
+import { FORMATS } from '../../formats.ts';
 import type { ByteCount, LegIndex, RegionCount } from '../../units.ts';
 import type { LegPlace } from './definition.ts';
 
-export const STATE_FILE_SCHEMA = 'mirrorctl.sidecar/4';
+export const STATE_FILE_SCHEMA = FORMATS.stateFile.schema;
 
 /** `missesSince` of a leg that has not been part of any session. Sessions are counted from 1. */
 export const NEVER_IN_SYNC = 0;

@@ -8,6 +8,7 @@
  * blkid probes the device itself, so its cache does not matter. At most 6 MiB are read as samples,
  * whatever the size of the device; only holes prove that there is no data.
  */
+
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
@@ -17,6 +18,7 @@ import type { Reader } from '../../json-reader.ts';
 import { nullable, object, oneOf, tagged, text } from '../../json-reader.ts';
 import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { holeLength } from '../files/allocation.ts';
+import { readReportPart } from '../remote/remote-leg.ts';
 import { waitForRemote } from '../remote/wait-for-remote.ts';
 import { formatErrno } from '../syscalls/io-error.ts';
 
@@ -73,7 +75,7 @@ const deviceContent: Reader<DeviceContent> = tagged('kind', {
 /** `mirrorctl leg serve` reports the content; of other servers a sparse copy is examined. */
 function readRemoteContent(uri: string, range: ContentRange, blkid: string): DeviceContent {
   const { report } = waitForRemote('readRemoteLeg', uri);
-  if (report !== null) return deviceContent(report.content, 'content');
+  if (report !== null) return readReportPart(uri, () => deviceContent(report.content, 'content'));
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'mirrorctl-'));
   try {
     const copy = path.join(directory, 'samples');

@@ -8,12 +8,15 @@
  * That server examines the leg with the functions for local legs. Of a leg on another server only
  * the size is known.
  */
+
 import { open } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import { MirrorError } from '../../errors.ts';
+import { FORMATS, HINT_UPGRADE, LaterVersion, versioned } from '../../formats.ts';
 import type { Reader } from '../../json-reader.ts';
 import {
   count,
+  describeFault,
   JsonFault,
   nullable,
   object,
@@ -27,6 +30,9 @@ import { parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 /** What `mirrorctl leg serve` reports. */
 export interface LegReport {
   readonly sizeBytes: number;
+  /** See `life` and `id` in state/served-leg-file.ts. */
+  readonly life: string;
+  readonly data: string;
   /** The process that uses the leg; null: none. */
   readonly owner: string | null;
   /** Its identifier in a shared log; null: the leg was served without `--log`. */
@@ -45,19 +51,28 @@ export interface RemoteLeg {
   readonly report: LegReport | null;
 }
 
-/** The size of the export NAME:leg. */
+/** The size of the export NAME:leg, in every version: it tells the export from the data. */
 export const REPORT_BYTES = 64 * 1024;
 const CALL_MS_MAX = 10_000;
 /** The server waits for etcd for 5 seconds before it refuses a node. */
 const ATTACH_MS_MAX = 5_500;
 
 const anything: Reader<unknown> = (value) => value;
-const legReport: Reader<LegReport> = object(
-  {
-    ...{ sizeBytes: count, owner: nullable(text), id: withDefault(nullable(text), null) },
-    ...{ mirror: withDefault(nullable(text), null), found: anything, content: anything },
-  },
-  'ignore',
+const legReport: Reader<LegReport> = versioned(
+  FORMATS.legReport,
+  object(
+    {
+      sizeBytes: count,
+      life: text,
+      data: text,
+      owner: nullable(text),
+      id: withDefault(nullable(text), null),
+      mirror: withDefault(nullable(text), null),
+      found: anything,
+      content: anything,
+    },
+    'ignore',
+  ),
 );
 
 /** Throws LEG_UNREACHABLE, as all functions of this module. */
@@ -164,15 +179,14 @@ async function connect<Value>(
 ): Promise<Value> {
   const uri = parseNbdUri(text);
   const control = await NbdClient.open(uri, `${uri.exportName}:leg`).catch(ignoreUnknownExport);
-  const report = control === null ? null : await readReport(control);
-  if (report === null) control?.close();
-  const client =
-    control === null || report === null ? await NbdClient.open(uri, uri.exportName) : control;
   try {
-    return await use(client, report);
+    const report = control === null ? null : await readReport(control);
+    if (control !== null && report !== null) return await use(control, report);
   } finally {
-    client.close();
+    control?.close();
   }
+  const client = await NbdClient.open(uri, uri.exportName);
+  return await use(client, null).finally(() => client.close());
 }
 
 /** Any other error could make a leg of mirrorctl look like one of another server. */
@@ -181,25 +195,35 @@ function ignoreUnknownExport(error: unknown): null {
   throw error;
 }
 
-/** `client` is connected to NAME:leg. */
-export async function readReportText(client: NbdClient): Promise<string> {
+/**
+ * `client` is connected to NAME:leg. Null: another server, which has an export of every name. Throws
+ * a `JsonFault` for a report that is damaged or of a later version.
+ */
+export async function readReport(client: NbdClient): Promise<LegReport | null> {
+  if (client.sizeBytes !== REPORT_BYTES) return null;
   const bytes = Buffer.from(await client.read(0, REPORT_BYTES));
-  return bytes.toString('utf8').split('\0', 1)[0] ?? '';
+  const [json = ''] = bytes.toString('utf8').split('\0', 1);
+  return json.startsWith('{') ? readJson(json, legReport) : null;
 }
 
-/** Null: another server, which has an export of every name. */
-async function readReport(client: NbdClient): Promise<LegReport | null> {
-  if (client.sizeBytes !== REPORT_BYTES) return null;
-  const json = await readReportText(client);
+/** For `found` and `content`, whose readers belong to other modules. */
+export function readReportPart<Value>(uri: string, read: () => Value): Value {
   try {
-    return readJson(json, legReport);
+    return read();
   } catch (fault) {
-    if (fault instanceof JsonFault) return null;
-    throw fault;
+    throw fault instanceof JsonFault ? unreachable(uri, fault) : fault;
   }
 }
 
+export const describeReportFault = (fault: JsonFault): string =>
+  describeFault('the report of its server', fault);
+
 function unreachable(uri: string, cause: Error): MirrorError {
+  if (cause instanceof JsonFault) {
+    const message = `leg ${uri} cannot be used: ${describeReportFault(cause)}`;
+    const hint = cause instanceof LaterVersion ? HINT_UPGRADE : 'restart its server';
+    return new MirrorError('LEG_UNREACHABLE', message, { path: uri }, hint, cause);
+  }
   const reason = cause.message.replace(/^NBD: /, '');
   const message = `leg ${uri} cannot be reached: ${reason}`;
   const hint = `check the address, and that the server is running: nbdinfo '${uri}'`;

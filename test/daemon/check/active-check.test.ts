@@ -6,7 +6,7 @@ import type { Notice } from '../../../src/daemon/events/event-text.ts';
 import type { EngineCommand, EngineSnapshot } from '../../../src/daemon/worker/worker-messages.ts';
 import type { MirrorEvent } from '../../../src/engine/effect.ts';
 import { RegionGeometry } from '../../../src/region-geometry.ts';
-import { readCheckReport } from '../../../src/state/check-file.ts';
+import { readCheckFile } from '../../../src/state/check-file.ts';
 import type { StatePaths } from '../../../src/state/paths.ts';
 import type { CheckTally } from '../../../src/state/schema/check-report.ts';
 import { EMPTY_TALLY } from '../../../src/state/schema/check-report.ts';
@@ -91,7 +91,7 @@ test('a paused check is resumed at its position, also in the next session', asyn
   expect(next.commands).toMatchObject([{ check: { next: 7, before: { compared: 7 } } }]);
   expect(next.texts).toEqual(['check-resumed: check resumed at region 7']);
   next.checkEvent('checkFinished', regionCount);
-  expect(readCheckReport(next.paths, HOME)?.state).toBe('finished');
+  expect(readCheckFile(next.paths, HOME).report?.state).toBe('finished');
   await expect(next.check.handle({ ask: 'resumeCheck' })).rejects.toMatchObject({
     code: 'CHECK_UNKNOWN',
   });
@@ -164,8 +164,8 @@ test('many mismatches are all in the report, but only the first are events', asy
   }
   expect(session.notices.filter(({ event }) => event === 'mismatch')).toHaveLength(16);
   session.checkEvent('checkFinished', regionCount);
-  expect(readCheckReport(session.paths, HOME)).toMatchObject({ differing: [0, 40] });
-  expect(readCheckReport(session.paths, HOME)?.findings).toHaveLength(40);
+  expect(readCheckFile(session.paths, HOME).report).toMatchObject({ differing: [0, 40] });
+  expect(readCheckFile(session.paths, HOME).report?.findings).toHaveLength(40);
 });
 
 test('only the first of many unreadable regions are events', async () => {

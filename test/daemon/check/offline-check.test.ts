@@ -3,7 +3,7 @@ import path from 'node:path';
 import { expect, test } from 'vitest';
 import type { OfflineCheckOptions } from '../../../src/daemon/check/offline-check.ts';
 import { checkOffline } from '../../../src/daemon/check/offline-check.ts';
-import { readCheckReport } from '../../../src/state/check-file.ts';
+import { readCheckFile } from '../../../src/state/check-file.ts';
 import { lockMirror } from '../../../src/state/mirror-lock.ts';
 import type { CheckReport } from '../../../src/state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../../src/state/schema/definition.ts';
@@ -56,7 +56,7 @@ test('checkOffline finds the mismatches and writes the report', async () => {
   expect(report).toMatchObject({ state: 'finished', next: REGIONS, differing: [2, 1] });
   expect(report.tally).toMatchObject({ compared: 7, skipped: 1, different: 1 });
   expect(report.findings).toMatchObject([{ region: 2, offset: 2 * REGION + 512, length: 512 }]);
-  expect(readCheckReport(check.paths, check.definition)).toEqual(report);
+  expect(readCheckFile(check.paths, check.definition).report).toEqual(report);
 });
 
 test('an interrupted check is paused and can be continued', async () => {
@@ -100,7 +100,7 @@ test('a leg that becomes too short counts as unreadable, not as mismatched', asy
       onProgress: () => truncateSync(check.definition.legs[1]?.path ?? '', 2 * REGION),
     }),
   ).resolves.toMatchObject({ state: 'finished', differing: [] });
-  const report = readCheckReport(check.paths, check.definition);
+  const report = readCheckFile(check.paths, check.definition).report;
   expect(report?.tally.unreadable).toBeGreaterThan(0);
 });
 

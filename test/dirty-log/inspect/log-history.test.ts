@@ -35,14 +35,14 @@ describe('a history', () => {
   test('is read back unchanged', () => {
     expect(parseHistory(lines(record(1), record(5)), MIRROR)).toEqual({
       records: [record(1), record(5)],
-      damagedLines: [],
+      skipped: [],
     });
-    expect(parseHistory('', MIRROR)).toEqual({ records: [], damagedLines: [] });
+    expect(parseHistory('', MIRROR)).toEqual({ records: [], skipped: [] });
   });
 
   test('skips damaged lines and reports their numbers', () => {
     const text = `${lines(record(1))}{"number":2,"at\n\n${lines(record(3), 7, record(3), record(4))}`;
-    expect(parseHistory(text, MIRROR).damagedLines).toEqual([2, 5, 6]);
+    expect(parseHistory(text, MIRROR).skipped.map(({ line }) => line)).toEqual([2, 5, 6]);
     expect(numbersIn(text)).toEqual([1, 3, 4]);
   });
 
@@ -55,13 +55,13 @@ describe('a history', () => {
   ])('skips a record with %j', (change) => {
     expect(parseHistory(lines(record(1, change)), MIRROR)).toEqual({
       records: [],
-      damagedLines: [1],
+      skipped: [expect.objectContaining({ line: 1 })],
     });
   });
 
   test('excludes records of an earlier mirror of the same name', () => {
     const text = lines(record(9, { mirror: 'another' }), record(1));
-    expect(parseHistory(text, MIRROR)).toMatchObject({ damagedLines: [] });
+    expect(parseHistory(text, MIRROR)).toMatchObject({ skipped: [] });
     expect(numbersIn(text)).toEqual([1]);
   });
 
