@@ -71,7 +71,8 @@ test('events of an inactive mirror come from its file', async () => {
   for (const number of [7, 8]) appendEvent(bench.paths, 'home', event(number));
   appendFileSync(eventsPath(bench.paths, 'home'), '{"number":9,"at":"20');
   expect(await bench.run('events', 'home')).toMatchObject({
-    ...{ code: 0, aside: '' },
+    code: 0,
+    aside: expect.stringContaining('home.events: skipped unreadable line 3'),
     out: expect.stringMatching(/^2026.*thing 7.*\n2026.*thing 8.*\n$/),
   });
 });

@@ -119,7 +119,7 @@ test('damaged lines are reported and skipped', async () => {
   const { code, out, aside } = await bench.log('history', 'home');
   expect([code, aside]).toEqual([
     0,
-    `${bench.at('state/home.history')}: skipped unreadable line 2, 3\n`,
+    `${bench.at('state/home.history')}: skipped unreadable line 2, 3; line 2 is not JSON\n`,
   ]);
   expect(out).toContain('stopped');
 });
