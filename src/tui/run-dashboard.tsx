@@ -148,6 +148,8 @@ class InkOutput {
   #wasOverlayOpen = false;
 
   constructor(output: ScreenStream, painter: Painter, ascii: boolean) {
+    // ink starts in the cursor's column, which is not the first if the terminal has echoed keys.
+    output.write('\r');
     const write = (chunk: string, ...rest: never[]) => {
       const isBelowLimit = output.write(ascii ? toAscii(String(chunk)) : chunk, ...rest);
       this.#repaintMap(String(chunk), painter);

@@ -32,8 +32,16 @@ export class DashboardOnTerminal {
   });
   readonly #output: Writable & { columns: number; rows: number };
 
-  constructor(source: Source, columns = 80, rows = 24, options: Partial<RunOptions> = {}) {
+  /** `echoed` is on the terminal before the dashboard starts. */
+  constructor(
+    source: Source,
+    columns = 80,
+    rows = 24,
+    options: Partial<RunOptions> = {},
+    echoed = '',
+  ) {
     const screen = new MemoryTerminal(columns, rows);
+    screen.write(echoed);
     screen.terminal.options.convertEol = true;
     this.screen = screen;
     const write = (chunk: unknown, _: unknown, done: () => void) => {

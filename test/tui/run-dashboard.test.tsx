@@ -20,6 +20,12 @@ test('a mirror in sync is shown as ok, with every region on the map', async () =
   expect(lines.slice(MAP_ROW, MAP_ROW + MAP_ROWS).join('')).toBe('.'.repeat(800));
 });
 
+test('keys that the terminal echoed before the start do not displace the first row', async () => {
+  const dashboard = new DashboardOnTerminal(new ScriptedEngine(800), 80, 24, {}, 'jjlll');
+  const lines = await dashboard.until(/OK/, /clean 800/);
+  expect(lines[0]).toMatch(/^ m0 {2}OK /);
+});
+
 test('a single region out of sync is visible on the map, and n moves the cursor to it', async () => {
   const engine = new ScriptedEngine(80_000, { health: 'degraded' });
   engine.states[44_017] = 2;
