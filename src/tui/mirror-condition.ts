@@ -12,11 +12,13 @@ export interface Condition {
  * A mirror that only recovers is not in sync, but nothing is wrong with it: after its creation, or
  * when a leg has returned.
  */
+export function onlyRecovers(status: MirrorStatus): boolean {
+  return status.health === 'degraded' && status.activity === 'recovering' && !needsAction(status);
+}
+
 export function conditionOf(status: MirrorStatus): Condition {
   const { health, activity } = status;
-  if (health === 'degraded' && activity === 'recovering' && !needsAction(status)) {
-    return { text: 'RECOVERING', meaning: 'accent' };
-  }
+  if (onlyRecovers(status)) return { text: 'RECOVERING', meaning: 'accent' };
   return {
     text: `${health.toUpperCase()}${activity === 'idle' ? '' : `, ${activity}`}`,
     meaning: MEANING_OF[health],

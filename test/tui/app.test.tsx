@@ -208,6 +208,19 @@ test('the list shows all mirrors or those with problems, and enter opens the sel
   await app.until(/mirrorctl +m1 [\s\S]*all 55 regions/);
 });
 
+test('the list agrees with the header: the same numbers, and RECOVERING for a recovery', async () => {
+  const engine = new ScriptedEngine(100);
+  const recovery = { ...engine.status.recovery, doneRegions: 50, totalRegions: 100 };
+  const earlier = { health: 'degraded', activity: 'recovering', recovery } as const;
+  const directory = new ScriptedDirectory([engine], [listed('m0', earlier), listed('m1', earlier)]);
+  const { app } = openApp(engine, directory);
+  await app.until(/OK/);
+  app.press('M');
+  const screen = await app.until(/Mirrors[\s\S]*NAME[\s\S]*m1/);
+  expect.soft(screen).toMatch(/[|] m0 +OK +idle +100 %/);
+  expect.soft(screen).toMatch(/[|] m1 +RECOVERING +recovering +50\.0 %/);
+});
+
 test('another mirror opened from a frozen dashboard is not frozen', async () => {
   const engines = [new ScriptedEngine(100), new ScriptedEngine(55, {}, 'm1')] as const;
   const { app } = openApp(engines[0], new ScriptedDirectory(engines, [listed('m0'), listed('m1')]));

@@ -47,11 +47,13 @@ export function stateItems(status: MirrorStatus, hasHead: boolean, isWide: boole
     colour: REGION_APPEARANCES.indexOf(appearance),
     label: APPEARANCE_LABELS[appearance],
   });
+  // Regions that wait for an offline leg are out of sync too, so "out of sync 0" would be wrong.
+  const isOnlyOffline = counts.nosync === 0 && counts.legOffline !== 0;
   const items: LegendItem[] = [
     { ...item('clean'), count: counts.clean },
     { ...item('dirty'), count: counts.dirty },
     ...(counts.dirty === 0 ? [] : [item('writing')]),
-    { ...item('nosync'), count: counts.nosync },
+    ...(isOnlyOffline ? [] : [{ ...item('nosync'), count: counts.nosync }]),
     ...(status.activity === 'recovering' ? [item('recovering')] : []),
     ...(hasHead ? [{ colour: HEAD_COLOUR, label: 'recovery position' }] : []),
     { ...item('legOffline'), count: counts.legOffline },

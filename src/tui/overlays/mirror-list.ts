@@ -2,14 +2,21 @@
 import { formatBytes } from '../../sizes.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { formatEta, formatPercent, shortenLegPaths, UNKNOWN } from '../format-values.ts';
+import { onlyRecovers } from '../mirror-condition.ts';
 import type { ListedMirror } from './command-runner.ts';
 import type { OverlayLine, OverlayOf } from './overlay.ts';
 
 export function visibleMirrors(
-  { mirrors }: Dashboard,
+  { mirrors, watch }: Dashboard,
   { onlyProblems }: OverlayOf<'mirrors'>,
 ): readonly ListedMirror[] {
-  return onlyProblems ? mirrors.filter(hasProblem) : mirrors;
+  // The list is read less often than the open mirror, whose row must agree with the other panels.
+  const { status, connection } = watch.snapshot;
+  const open = watch.source.kind === 'live' && connection !== 'failed' ? status : null;
+  const current = mirrors.map((one) =>
+    one.name === open?.name ? { name: one.name, status: open } : one,
+  );
+  return onlyProblems ? current.filter(hasProblem) : current;
 }
 
 function hasProblem(mirror: ListedMirror): boolean {
@@ -53,7 +60,7 @@ const HEADINGS = ['NAME', 'HEALTH', 'ACTIVITY', 'IN SYNC', 'LEFT', 'SIZE', 'DETA
 function alignColumns(cells: readonly string[], nameWidth: number): string {
   const [name = '', health = '', activity = '', inSync = '', eta = '', size = '', details = ''] =
     cells;
-  const texts = [name.padEnd(nameWidth), health.padEnd(9), activity.padEnd(10)];
+  const texts = [name.padEnd(nameWidth), health.padEnd(10), activity.padEnd(10)];
   const numbers = [inSync.padStart(7), eta.padStart(8), size.padStart(10)];
   return [...texts, ...numbers, ` ${details}`].join(' ');
 }
@@ -80,7 +87,7 @@ function cellsOf(mirror: ListedMirror): readonly string[] {
   const { doneRegions, totalRegions, etaSeconds } = recovery;
   return [
     name,
-    health.toUpperCase(),
+    onlyRecovers(mirror.status) ? 'RECOVERING' : health.toUpperCase(),
     active ? activity : 'not active',
     doneRegions === null ? UNKNOWN : formatPercent(doneRegions / Math.max(1, totalRegions)),
     active && activity === 'recovering' ? formatEta(etaSeconds) : '',
@@ -95,5 +102,6 @@ function styleOf(mirror: ListedMirror): OverlayLine['style'] {
   if ('fault' in mirror) return 'bad';
   const { active, health } = mirror.status;
   if (!active) return 'faint';
+  if (onlyRecovers(mirror.status)) return 'plain';
   return ({ ok: 'plain', degraded: 'warning', failed: 'bad', unknown: 'plain' } as const)[health];
 }

@@ -38,6 +38,14 @@ test('a wide legend also shows the common states that do not occur', () => {
   );
 });
 
+test('the legend does not say "out of sync 0" while regions wait for an offline leg', () => {
+  const dashboard = dashboardIn({ status: { inSyncRegions: 108, recoverableRegions: 0 } });
+  dashboard.resize(120, 30);
+  expect(textOf(<Legend dashboard={dashboard} />).replaceAll(/\s+/g, ' ')).toBe(
+    ' . clean 108 D dirty 0 O leg offline 20',
+  );
+});
+
 test('in the view of legs, the legend shows how many regions are out of sync on each', () => {
   const legs = RUNNING.legs.map((leg) => ({ ...leg, outOfSyncRegions: 20 * leg.index }));
   const dashboard = dashboardIn({ status: { legs } });
