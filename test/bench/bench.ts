@@ -20,6 +20,10 @@
  * Run it on a machine without other load; otherwise it warns that the figures are not reliable.
  * Requires fio; servers that are not installed are skipped with a message. `--quick` runs one short
  * round.
+ *
+ * To compare two versions, give both the same legs: where legs lie in memory changes a result by up
+ * to a quarter. On a machine whose speed varies, run one fio for each version and let them take
+ * turns every 60 ms (SIGSTOP, SIGCONT); equal servers then differ by about 4 %.
  */
 
 import { cpus, release, tmpdir } from 'node:os';

@@ -32,7 +32,9 @@ const ONE_CONNECTION: readonly Cell[] = [
   {
     name: '64k mixed QD16',
     args: ['--rw=randrw', '--rwmixread=70', '--bs=64k', '--iodepth=16'],
-    // The kernel first fills its lists of free pages; see "Slow start" in docs/performance.md.
+    // The engine's processor allocates the pages of the socket, and the client's processor frees
+    // them into a list of its own. Until that list is full, the engine gets pages that were unused
+    // for long, which are slow to clear in a virtual machine.
     warmUpSeconds: 4,
   },
   { name: '1M sequential read QD4', args: ['--rw=read', '--bs=1m', '--iodepth=4'] },

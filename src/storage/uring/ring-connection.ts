@@ -8,6 +8,9 @@
  * By default Linux buffers 208 KiB per unix socket, so a reply of 1 MiB needs several wake-ups. The
  * first connections whose buffer was full get a larger one.
  *
+ * Cached pages are copied, not sent with splice(2). That would save this thread a copy, but the
+ * client then copies from cold memory, which is faster on some processors and slower on others.
+ *
  * Owns its descriptor. `closed` is the last call, when no operation is in flight.
  */
 import fs from 'node:fs';

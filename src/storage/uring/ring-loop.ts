@@ -16,6 +16,9 @@
  *
  * Each visit runs two iterations of Node's loop, because Node registers new descriptors only when
  * it waits: the first iteration may create one, the second registers it.
+ *
+ * A wait ends with the first completion. Waiting for several would delay the sockets, which share
+ * the ring with the devices.
  */
 import { availableParallelism } from 'node:os';
 import { performance } from 'node:perf_hooks';
