@@ -1,161 +1,195 @@
-/** All commands, in the order of the help. Only the module of the command that runs is loaded. */
+/** All commands by task, in the order of the help. Only the module that runs is loaded. */
 import type { Command, CommandEntry } from './command.ts';
 
 export const COMMANDS: readonly CommandEntry[] = [
   {
     ...entry('overview', 'List mirrors and next steps', () => import('./commands/overview.ts')),
+    task: 'Observe a mirror',
     hidden: true,
   },
-  entry('create', 'Define a mirror', () => import('./commands/create.ts')),
-  entry('scan', 'List disks and images, and legs on them', () => import('./commands/scan.ts')),
-  entry('list', 'List mirrors', () => import('./commands/list.ts')),
-  entry(
-    'show',
-    'Show the status, definition and files of a mirror',
-    () => import('./commands/show.ts'),
-  ),
-  entry('table', 'Print the device-mapper table of a mirror', () => import('./commands/table.ts')),
-  entry('status', 'Show the status of mirrors', () => import('./commands/status.ts')),
-  entry(
-    'activate',
-    'Activate a mirror and serve it over NBD',
-    () => import('./commands/activate.ts'),
-    ['up', 'start'],
-  ),
-  entry('deactivate', 'Deactivate a mirror', () => import('./commands/deactivate.ts'), [
-    'down',
-    'stop',
+  ...task('Define a mirror', [
+    entry('create', 'Define a mirror', () => import('./commands/create.ts')),
+    entry(
+      'import',
+      'Define a mirror from its legs, from etcd, or from LVM',
+      () => import('./commands/import.ts'),
+    ),
+    entry('scan', 'List disks and images, and legs on them', () => import('./commands/scan.ts')),
+    entry('remove', 'Remove a mirror, but not its legs', () => import('./commands/remove.ts'), [
+      'destroy',
+    ]),
   ]),
-  entry(
-    'attach',
-    'Provide a mirror as a block device, and mount it',
-    () => import('./commands/attach.ts'),
-  ),
-  entry('detach', 'Undo attach', () => import('./commands/detach.ts')),
-  entry('wait', 'Wait for a mirror to reach a state', () => import('./commands/wait.ts')),
-  entry('regions', 'List the states of regions', () => import('./commands/regions.ts')),
-  entry('check', 'Compare the legs, and repair differences', () => import('./commands/check.ts'), [
-    'scrub',
+  ...task('Use a mirror', [
+    entry(
+      'activate',
+      'Activate a mirror and serve it over NBD',
+      () => import('./commands/activate.ts'),
+      ['up', 'start'],
+    ),
+    entry('deactivate', 'Deactivate a mirror', () => import('./commands/deactivate.ts'), [
+      'down',
+      'stop',
+    ]),
+    entry(
+      'attach',
+      'Provide a mirror as a block device, and mount it',
+      () => import('./commands/attach.ts'),
+    ),
+    entry('detach', 'Undo attach', () => import('./commands/detach.ts')),
+    entry('wait', 'Wait for a mirror to reach a state', () => import('./commands/wait.ts')),
   ]),
-  entry('why', 'Explain the state of a region', () => import('./commands/why.ts')),
-  entry(
-    'leg fail',
-    'Take a leg offline',
-    leg(({ legFail }) => legFail),
-  ),
-  entry(
-    'leg clear',
-    'Bring a leg back online',
-    leg(({ legClear }) => legClear),
-  ),
-  entry(
-    'leg add',
-    'Add a leg',
-    leg(({ legAdd }) => legAdd),
-  ),
-  entry(
-    'leg remove',
-    'Remove a leg',
-    leg(({ legRemove }) => legRemove),
-  ),
-  entry(
-    'leg replace',
-    'Replace a leg',
-    leg(({ legReplace }) => legReplace),
-  ),
-  entry(
-    'leg set',
-    'Set the primary or the preferred leg',
-    leg(({ legSet }) => legSet),
-  ),
-  entry(
-    'leg serve',
-    'Serve a file or disk as a leg for another host',
-    () => import('./commands/leg-serve.ts'),
-  ),
-  entry('resize', 'Resize a mirror', () => import('./commands/resize.ts')),
-  entry('events', 'Show the event log of a mirror', () => import('./commands/events.ts')),
-  entry(
-    'recovery pause',
-    'Pause recovery',
-    recovery(({ recoveryPause }) => recoveryPause),
-  ),
-  entry(
-    'recovery resume',
-    'Resume recovery',
-    recovery(({ recoveryResume }) => recoveryResume),
-  ),
-  entry(
-    'recovery throttle',
-    'Limit the speed of recovery',
-    recovery(({ recoveryThrottle }) => recoveryThrottle),
-  ),
-  entry('remove', 'Remove a mirror, but not its legs', () => import('./commands/remove.ts'), [
-    'destroy',
+  ...task('Observe a mirror', [
+    entry('status', 'Show the status of mirrors', () => import('./commands/status.ts')),
+    entry('list', 'List mirrors', () => import('./commands/list.ts')),
+    entry(
+      'show',
+      'Show the status, definition and files of a mirror',
+      () => import('./commands/show.ts'),
+    ),
+    entry('tui', 'Open the dashboard', () => import('./commands/tui.ts')),
+    entry('top', 'Show charts of a mirror', () => import('./commands/top.ts')),
+    entry('events', 'Show the event log of a mirror', () => import('./commands/events.ts')),
+    entry('regions', 'List the states of regions', () => import('./commands/regions.ts')),
+    entry('why', 'Explain the state of a region', () => import('./commands/why.ts')),
+    entry(
+      'table',
+      'Print the device-mapper table of a mirror',
+      () => import('./commands/table.ts'),
+    ),
   ]),
-  entry('tui', 'Open the dashboard', () => import('./commands/tui.ts')),
-  entry('top', 'Show charts of a mirror', () => import('./commands/top.ts')),
-  entry('demo', 'Demonstrate a mirror on temporary files', () => import('./commands/demo.ts')),
-  entry('log dump', 'Print the contents of a dirty log', () => import('./commands/log-dump.ts')),
-  entry('log verify', 'Check a dirty log for damage', () => import('./commands/log-verify.ts')),
-  entry('log diff', 'Compare two dirty logs', () => import('./commands/log-diff.ts')),
-  entry(
-    'log history',
-    'List the recorded states of a dirty log',
-    () => import('./commands/log-history.ts'),
-  ),
-  entry(
-    'log explain',
-    'Explain a dirty log byte by byte',
-    () => import('./commands/log-explain.ts'),
-  ),
-  entry(
-    'log restore',
-    'Restore a dirty log from a dump',
-    () => import('./commands/log-restore.ts'),
-  ),
-  entry('log repair', 'Repair a damaged dirty log', () => import('./commands/log-repair.ts')),
-  entry(
-    'log edit',
-    'Mark regions in a dirty log as dirty or clean',
-    () => import('./commands/log-edit.ts'),
-  ),
-  entry(
-    'log rebuild',
-    'Create a dirty log by comparing legs',
-    () => import('./commands/log-rebuild.ts'),
-  ),
-  entry(
-    'log damage',
-    'Create a damaged copy of a dirty log, for training',
-    () => import('./commands/log-damage.ts'),
-  ),
-  entry(
-    'log reattach',
-    'Resume using a dirty log that failed',
-    () => import('./commands/log-reattach.ts'),
-  ),
-  entry('log carve', 'Search a disk image for dirty logs', () => import('./commands/log-carve.ts')),
-  entry(
-    'import',
-    'Define a mirror from its legs, or from an LVM mirror volume',
-    () => import('./commands/import.ts'),
-  ),
-  entry('sim', 'Simulate faults and crashes of a mirror', () => import('./commands/sim.ts')),
-  entry(
-    'completion',
-    'Print a completion script for a shell',
-    () => import('./commands/completion.ts'),
-  ),
-  entry('help', 'Show help for a command', () => import('./commands/help.ts')),
+  ...task('Change the legs or the size', [
+    entry(
+      'leg add',
+      'Add a leg',
+      leg(({ legAdd }) => legAdd),
+    ),
+    entry(
+      'leg remove',
+      'Remove a leg',
+      leg(({ legRemove }) => legRemove),
+    ),
+    entry(
+      'leg replace',
+      'Replace a leg',
+      leg(({ legReplace }) => legReplace),
+    ),
+    entry(
+      'leg fail',
+      'Take a leg offline',
+      leg(({ legFail }) => legFail),
+    ),
+    entry(
+      'leg clear',
+      'Bring a leg back online',
+      leg(({ legClear }) => legClear),
+    ),
+    entry(
+      'leg set',
+      'Set the primary or the preferred leg',
+      leg(({ legSet }) => legSet),
+    ),
+    entry(
+      'leg serve',
+      'Serve a file or disk as a leg for another host',
+      () => import('./commands/leg-serve.ts'),
+    ),
+    entry('resize', 'Resize a mirror', () => import('./commands/resize.ts')),
+  ]),
+  ...task('Check and recover the data', [
+    entry(
+      'check',
+      'Compare the legs, and repair differences',
+      () => import('./commands/check.ts'),
+      ['scrub'],
+    ),
+    entry(
+      'recovery pause',
+      'Pause recovery',
+      recovery(({ recoveryPause }) => recoveryPause),
+    ),
+    entry(
+      'recovery resume',
+      'Resume recovery',
+      recovery(({ recoveryResume }) => recoveryResume),
+    ),
+    entry(
+      'recovery throttle',
+      'Limit the speed of recovery',
+      recovery(({ recoveryThrottle }) => recoveryThrottle),
+    ),
+  ]),
+  ...task('Examine a dirty log', [
+    entry('log dump', 'Print the contents of a dirty log', () => import('./commands/log-dump.ts')),
+    entry('log verify', 'Check a dirty log for damage', () => import('./commands/log-verify.ts')),
+    entry('log diff', 'Compare two dirty logs', () => import('./commands/log-diff.ts')),
+    entry(
+      'log history',
+      'List the recorded states of a dirty log',
+      () => import('./commands/log-history.ts'),
+    ),
+    entry(
+      'log explain',
+      'Explain a dirty log byte by byte',
+      () => import('./commands/log-explain.ts'),
+    ),
+    entry(
+      'log carve',
+      'Search a disk image for dirty logs',
+      () => import('./commands/log-carve.ts'),
+    ),
+  ]),
+  ...task('Repair a dirty log', [
+    entry('log repair', 'Repair a damaged dirty log', () => import('./commands/log-repair.ts')),
+    entry(
+      'log edit',
+      'Mark regions in a dirty log as dirty or clean',
+      () => import('./commands/log-edit.ts'),
+    ),
+    entry(
+      'log rebuild',
+      'Create a dirty log by comparing legs',
+      () => import('./commands/log-rebuild.ts'),
+    ),
+    entry(
+      'log restore',
+      'Restore a dirty log from a dump',
+      () => import('./commands/log-restore.ts'),
+    ),
+    entry(
+      'log reattach',
+      'Resume using a dirty log that failed',
+      () => import('./commands/log-reattach.ts'),
+    ),
+  ]),
+  ...task('Try mirrorctl, and get help', [
+    entry('demo', 'Demonstrate a mirror on temporary files', () => import('./commands/demo.ts')),
+    entry('sim', 'Simulate faults and crashes of a mirror', () => import('./commands/sim.ts')),
+    entry(
+      'log damage',
+      'Create a damaged copy of a dirty log, for training',
+      () => import('./commands/log-damage.ts'),
+    ),
+    entry(
+      'completion',
+      'Print a completion script for a shell',
+      () => import('./commands/completion.ts'),
+    ),
+    entry('help', 'Show help for a command', () => import('./commands/help.ts')),
+  ]),
 ];
+
+type EntryOfTask = Omit<CommandEntry, 'task'>;
+
+function task(title: string, entries: readonly EntryOfTask[]): CommandEntry[] {
+  return entries.map((one) => ({ ...one, task: title }));
+}
 
 function entry(
   name: string,
   summary: string,
   load: CommandEntry['load'],
   aliases: readonly string[] = [],
-): CommandEntry {
+): EntryOfTask {
   return { name, aliases, summary, load };
 }
 

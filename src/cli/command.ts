@@ -1,6 +1,6 @@
 /**
  * The description of a command, from which its parser, help, manual page, completion and line in
- * the README follow, and the function that runs it.
+ * docs/commands.md follow, and the function that runs it.
  *
  *   command-table.ts   CommandEntry   name, aliases, summary, load()      loaded at every start
  *                          │ load()
@@ -82,6 +82,8 @@ export interface CommandEntry {
   readonly aliases: readonly string[];
   /** One line that starts with a verb, no full stop. */
   readonly summary: string;
+  /** The heading under which the help and the manual list the command. */
+  readonly task: string;
   /** Left out of the help, the manual page and the completion. */
   readonly hidden?: boolean;
   readonly load: () => Promise<{ readonly command: Command }>;

@@ -9,6 +9,7 @@ import { commandsOfGroup, findCommand } from './args/find-command.ts';
 import { assignArguments, checkArguments, parseArguments } from './args/parse-arguments.ts';
 import type { CommandEntry } from './command.ts';
 import {
+  FIRST_EXAMPLE,
   formatCommandHelp,
   formatCommandList,
   formatUsage,
@@ -44,8 +45,9 @@ async function dispatch(
   const { flags } = parseArguments(found.rest, GLOBAL_FLAGS);
   if (flags.has('version')) return printVersion(flags.has('json'), environment);
   if (flags.has('help')) {
-    const listed = found.kind === 'group' ? commandsOfGroup(found.name, table) : table;
-    environment.print(formatCommandList(listed, flags.has('json'), environment.columns()));
+    const [listed, example] =
+      found.kind === 'group' ? [commandsOfGroup(found.name, table), []] : [table, FIRST_EXAMPLE];
+    environment.print(formatCommandList(listed, example, flags.has('json'), environment.columns()));
     return EXIT.ok;
   }
   const overview = table.find(({ name }) => name === OVERVIEW);

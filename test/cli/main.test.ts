@@ -30,7 +30,10 @@ function commandNamed(name: string, more: Partial<Command> = {}, aliases: string
     ...more,
   };
   const entry: CommandEntry = {
-    ...{ name, aliases, summary: `Do ${name}` },
+    name,
+    aliases,
+    summary: `Do ${name}`,
+    task: 'Do something',
     load: async () => ({ command }),
   };
   return entry;

@@ -13,29 +13,52 @@ const FLAG_WIDTH_MAX = 26;
 const WIDTH_MIN = 40;
 const WIDTH_MAX = 100;
 
+/** Needs no root. A test runs it. */
+export const FIRST_EXAMPLE: readonly string[] = [
+  'mirrorctl create m0 a.img b.img --size 4G',
+  'mirrorctl activate m0 --detach',
+  'mirrorctl status m0',
+  'mirrorctl deactivate m0',
+];
+
+export interface Task {
+  readonly title: string;
+  readonly entries: readonly CommandEntry[];
+}
+
+/** The commands that are not hidden, by task, in the order of `table`. */
+export function tasksOf(table: readonly CommandEntry[]): Task[] {
+  const shown = table.filter(({ hidden }) => hidden !== true);
+  const titles = [...new Set(shown.map(({ task }) => task))];
+  return titles.map((title) => ({ title, entries: shown.filter(({ task }) => task === title) }));
+}
+
+/** The list is longer than a screen, so `example` follows it, where it remains visible. */
 export function formatCommandList(
   table: readonly CommandEntry[],
+  example: readonly string[],
   asJson: boolean,
   columns: number,
 ): string {
-  const shown = table.filter(({ hidden }) => hidden !== true);
+  const tasks = tasksOf(table);
+  const shown = tasks.flatMap(({ entries }) => entries);
   if (asJson) {
     const commands = shown.map(({ name, aliases, summary }) => ({ name, aliases, summary }));
     return `${JSON.stringify({ commands })}\n`;
   }
   const width = Math.min(Math.max(columns, WIDTH_MIN), WIDTH_MAX);
+  const nameWidth = Math.max(...shown.map(({ name }) => name.length));
+  const row = ({ name, summary }: CommandEntry) => [name.padEnd(nameWidth), summary] as const;
   return lines(
     'Usage: mirrorctl COMMAND [OPTIONS]',
-    '',
-    'Commands:',
-    ...twoColumns(
-      shown.map(({ name, summary }) => [name, summary]),
-      width,
-      '  ',
+    ...tasks.flatMap(({ title, entries }) =>
+      section(`${title}:`, twoColumns(entries.map(row), width, '  ')),
     ),
-    '',
-    'Options of all commands:',
-    ...flagRows(GLOBAL_FLAGS, width),
+    ...section('Options of all commands:', flagRows(GLOBAL_FLAGS, width)),
+    ...section(
+      'A first mirror, on two new image files:',
+      example.map((words) => `  $ ${words}`),
+    ),
     '',
     'See `mirrorctl help COMMAND` for a command and `man mirrorctl` for all of them.',
   );

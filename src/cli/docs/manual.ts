@@ -1,12 +1,12 @@
 /**
  * Formats the manual page mirrorctl(1), in the roff macros of man(7), and the list of commands in
- * README.md. The result depends only on the command table, so a test compares it with the files in
- * the repository.
+ * docs/commands.md. The result depends only on the command table, so a test compares it with the
+ * files in the repository.
  */
-import { invariant } from '../../invariant.ts';
 import { flagsOf, GLOBAL_FLAGS } from '../args/common-arguments.ts';
 import type { Command, CommandEntry, Flag } from '../command.ts';
-import { flagHelp, formatFlag, formatUsage } from './help-text.ts';
+import type { Task } from './help-text.ts';
+import { FIRST_EXAMPLE, flagHelp, formatFlag, formatUsage, tasksOf } from './help-text.ts';
 
 const EXIT_CODES: readonly (readonly [string, string])[] = [
   ['0', 'success'],
@@ -70,10 +70,7 @@ export async function formatManual(
   table: readonly CommandEntry[],
   version: string,
 ): Promise<string> {
-  const shown = table.filter(({ hidden }) => hidden !== true);
-  const commands = await Promise.all(
-    shown.map(async (entry) => commandLines(entry, (await entry.load()).command)),
-  );
+  const tasks = await Promise.all(tasksOf(table).map(taskLines));
   const lines = [
     '.\\" Generated from src/cli/command-table.ts by `npm run docs`; do not edit.',
     `.TH MIRRORCTL 1 "" "mirrorctl ${version}" "User Commands"`,
@@ -90,8 +87,9 @@ export async function formatManual(
     ...paragraph(
       'A mirror is divided into regions. A region is in sync if all legs are equal there. It is clean if, in addition, no write is in flight and the dirty log records it as clean. After a crash, only regions that are not clean are copied. The source of these copies is one of the legs, the primary.',
     ),
-    '.SH COMMANDS',
-    ...commands.flat(),
+    ...paragraph('A first mirror, on two new image files:'),
+    ...literal(FIRST_EXAMPLE),
+    ...tasks.flat(),
     '.SH OPTIONS OF ALL COMMANDS',
     ...flagLines(GLOBAL_FLAGS),
     '.SH VIRTUAL MACHINES',
@@ -114,6 +112,13 @@ export async function formatManual(
     ...paragraph('dmsetup(8), lvmraid(7), nbdinfo(1), nbd-client(8), qemu-nbd(8)'),
   ];
   return `${lines.join('\n')}\n`;
+}
+
+async function taskLines({ title, entries }: Task): Promise<string[]> {
+  const commands = await Promise.all(
+    entries.map(async (entry) => commandLines(entry, (await entry.load()).command)),
+  );
+  return [`.SH COMMANDS: ${roff(title.toUpperCase())}`, ...commands.flat()];
 }
 
 function commandLines(entry: CommandEntry, command: Command): string[] {
@@ -156,27 +161,29 @@ function roff(text: string): string {
   return /^[.']/.test(escaped) ? `\\&${escaped}` : escaped;
 }
 
-const BEGIN = '<!-- commands -->';
-const END = '<!-- /commands -->';
+/** Wrapped as the formatter of the documents wraps it. */
+const PAGE_HEAD = `# Commands
 
-/** Returns `readme` with a new list of commands between its markers. */
-export async function updateCommandList(
-  readme: string,
-  table: readonly CommandEntry[],
-): Promise<string> {
-  const begin = readme.indexOf(BEGIN);
-  const end = readme.indexOf(END);
-  invariant(begin >= 0, `README.md has no ${BEGIN}`);
-  invariant(end > begin, `README.md has no ${END} after it`);
-  const shown = table.filter(({ hidden }) => hidden !== true);
+<!-- Generated from src/cli/command-table.ts by \`npm run docs\`; do not edit. -->
+
+\`mirrorctl help COMMAND\` and \`man mirrorctl\` describe options, examples and exit codes.
+\`source <(mirrorctl completion bash)\` completes commands, flags and names.
+`;
+
+/** Returns docs/commands.md. */
+export async function formatCommandPage(table: readonly CommandEntry[]): Promise<string> {
+  const tasks = await Promise.all(tasksOf(table).map(taskTable));
+  return [PAGE_HEAD, ...tasks].join('\n');
+}
+
+async function taskTable({ title, entries }: Task): Promise<string> {
   const rows = await Promise.all(
-    shown.map(async (entry) => {
+    entries.map(async (entry) => {
       const { command } = await entry.load();
       return `| ${cell(`\`${formatUsage(entry, command)}\``)} | ${cell(entry.summary)} |`;
     }),
   );
-  const list = ['| command | |', '| --- | --- |', ...rows].join('\n');
-  return `${readme.slice(0, begin + BEGIN.length)}\n\n${list}\n\n${readme.slice(end)}`;
+  return [`## ${title}`, '', '| command | purpose |', '| - | - |', ...rows, ''].join('\n');
 }
 
 function cell(text: string): string {

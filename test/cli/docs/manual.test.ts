@@ -1,4 +1,4 @@
-/** Checks that the manual page and the list of commands in the README are up to date. */
+/** Checks that the manual page and docs/commands.md are up to date. */
 
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -6,19 +6,20 @@ import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { flagsOf } from '../../../src/cli/args/common-arguments.ts';
 import { COMMANDS } from '../../../src/cli/command-table.ts';
-import { formatUsage, readVersion } from '../../../src/cli/docs/help-text.ts';
-import { formatManual, updateCommandList } from '../../../src/cli/docs/manual.ts';
+import { FIRST_EXAMPLE, formatUsage, readVersion } from '../../../src/cli/docs/help-text.ts';
+import { formatCommandPage, formatManual } from '../../../src/cli/docs/manual.ts';
+import { Bench } from '../run-command.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../../..');
 const manual = readFileSync(path.join(ROOT, 'man/mirrorctl.1'), 'utf8');
-const readme = readFileSync(path.join(ROOT, 'README.md'), 'utf8');
+const commandPage = readFileSync(path.join(ROOT, 'docs/commands.md'), 'utf8');
 
 test('the manual page is up to date (otherwise: npm run docs)', async () => {
   expect(manual).toBe(await formatManual(COMMANDS, readVersion()));
 });
 
-test('the list of commands in the README is up to date (otherwise: npm run docs)', async () => {
-  expect(readme).toBe(await updateCommandList(readme, COMMANDS));
+test('docs/commands.md is up to date (otherwise: npm run docs)', async () => {
+  expect(commandPage).toBe(await formatCommandPage(COMMANDS));
 });
 
 test('the manual page contains all commands and flags', async () => {
@@ -44,9 +45,28 @@ test('text that looks like a roff request or escape is escaped', async () => {
   expect(page).toContain('\na blank is \\e040, \\-\\-a\\-b\n');
 });
 
-test('a README without markers is an error', async () => {
-  await expect(updateCommandList('# x', COMMANDS)).rejects.toThrow('no <!-- commands -->');
-  await expect(updateCommandList('<!-- commands -->', COMMANDS)).rejects.toThrow('after it');
+test('the help, the manual page and docs/commands.md list each command under its task', async () => {
+  const { out } = await new Bench().run('--help');
+  const partWith = (text: string, separator: string, wanted: string) =>
+    text.split(separator).find((part) => part.includes(wanted)) ?? '';
+  for (const entry of COMMANDS.filter(({ hidden }) => hidden !== true)) {
+    const { name, task } = entry;
+    const usage = formatUsage(entry, (await entry.load()).command).replaceAll('-', '\\-');
+    const headings = [
+      partWith(out, '\n\n', `\n  ${name}  `),
+      partWith(manual, '\n.SH ', `\n.SS ${usage}\n`),
+      partWith(commandPage, '\n## ', `\n| \`mirrorctl ${name}`),
+    ].map((part) => part.split('\n')[0]);
+    expect(headings, name).toEqual([`${task}:`, `COMMANDS: ${task.toUpperCase()}`, task]);
+  }
+});
+
+test('the first example is on the last screen of the help, and no line is too long', async () => {
+  const { out } = await new Bench().run('--help');
+  const lines = out.split('\n');
+  for (const words of FIRST_EXAMPLE) expect(lines.slice(-24)).toContain(`  $ ${words}`);
+  expect(lines.filter((line) => line.length > 80)).toEqual([]);
+  expect((await new Bench().run('leg', '--help')).out).not.toContain('$ mirrorctl');
 });
 
 test('groff formats the manual page without warnings', async ({ skip }) => {
