@@ -1,0 +1,192 @@
+/**
+ * Copies the files that a release has written to fixtures/releases/COMMIT/stored/CASE, and back to
+ * a scratch directory. Legs and logs are compressed; `manifest.json` has what git does not keep.
+ *
+ * Only what names the machine is replaced, on the way there and on the way back:
+ *
+ *   on the machine               in the fixture
+ *   the scratch directory        /SCRATCH
+ *   the address of etcd          etcd://ETCD
+ *   the boot ID                  zeroes
+ *   the host name                host (not replaced on the way back)
+ *   inodes, numbers of devices   as they were; on the way back those of the new files
+ */
+import { execFileSync } from 'node:child_process';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import type { Entry } from '../../src/shared-log/transaction.ts';
+import { libc } from '../../src/storage/syscalls/libc.ts';
+
+export const RELEASES = ['1c6773b', '1320e6c'] as const;
+export type Release = (typeof RELEASES)[number];
+
+export const REGION_BYTES = 64 * 1024;
+export const SIZE_BYTES = 8 * REGION_BYTES;
+/** The data of every mirror before its last write. */
+export const OLD_DATA: Buffer = Buffer.alloc(SIZE_BYTES, 0x11);
+/** The last write changes regions 2 and 3. */
+export const LAST_WRITE = { offset: 2 * REGION_BYTES, data: Buffer.alloc(2 * REGION_BYTES, 0x22) };
+export const NEW_DATA: Buffer = Buffer.from(OLD_DATA);
+NEW_DATA.set(LAST_WRITE.data, LAST_WRITE.offset);
+
+const FIXTURES = path.resolve(import.meta.dirname, '../../fixtures/releases');
+const DIRECTORY = '/SCRATCH';
+const ETCD_URI = 'etcd://ETCD';
+const BOOT_ID = '00000000-0000-0000-0000-000000000000';
+const BINARY = /\.(img|log)$/;
+const ATTRIBUTE_BYTES_MAX = 64 * 1024;
+
+interface StoredLeg {
+  readonly isDisk: boolean;
+  /** `file INODE BIRTH` or `block MAJOR:MINOR`. */
+  readonly identity: string;
+  /** Nanoseconds since 1970. */
+  readonly modifiedNs: string;
+  readonly attributes: Readonly<Record<string, string>>;
+}
+
+export interface StoredKeys {
+  readonly revision: number;
+  readonly entries: readonly Entry[];
+}
+
+interface Manifest {
+  readonly legs: Readonly<Record<string, StoredLeg>>;
+  readonly etcd?: StoredKeys;
+}
+
+/** Copies `directory`, except for sockets and messages. The legs are the files and links `*.img`. */
+export function saveCase(
+  directory: string,
+  target: string,
+  etcd?: { readonly uri: string; readonly keys: StoredKeys },
+): void {
+  const neutral = (text: string): string =>
+    text
+      .replaceAll(directory, DIRECTORY)
+      .replaceAll(bootId(), BOOT_ID)
+      .replaceAll(etcd?.uri ?? ETCD_URI, ETCD_URI)
+      .replaceAll(new RegExp(`\\b${os.hostname()}\\b`, 'g'), 'host');
+  const names = listFiles(directory).filter((name) => !/\/run\/|\.messages$/.test(name));
+  for (const name of names) {
+    const bytes = fs.readFileSync(path.join(directory, name));
+    if (BINARY.test(name)) writeFile(path.join(target, `${name}.gz`), gzipSync(bytes));
+    else writeFile(path.join(target, name), neutral(bytes.toString()));
+  }
+  const legs = names
+    .filter((name) => name.endsWith('.img'))
+    .map((name) => [name, describeLeg(path.join(directory, name))]);
+  const manifest = { legs: Object.fromEntries(legs), etcd: etcd?.keys };
+  writeFile(path.join(target, 'manifest.json'), `${neutral(JSON.stringify(manifest, null, 2))}\n`);
+}
+
+export interface RestoreOptions {
+  readonly etcdUri?: string;
+  /** Attaches a loop device to the file, and returns its path. */
+  readonly attachLoop?: (file: string) => string;
+  /** Changes the data of a leg, in a way that leaves no trace in its time of modification. */
+  readonly changeLeg?: (name: string, bytes: Buffer) => void;
+}
+
+/** Fills `directory`. Returns the keys that belong into etcd. */
+export function restoreCase(
+  release: Release,
+  name: string,
+  directory: string,
+  options: RestoreOptions = {},
+): StoredKeys | undefined {
+  const source = path.join(FIXTURES, release, 'stored', name);
+  const manifestText = fs.readFileSync(path.join(source, 'manifest.json'), 'utf8');
+  const { legs }: Manifest = JSON.parse(manifestText);
+  const local = new Map([
+    [DIRECTORY, directory],
+    [ETCD_URI, options.etcdUri ?? ETCD_URI],
+  ]);
+  // Linux counts the writes to a disk from the start of the system, so that must be another one.
+  if (!Object.values(legs).some(({ isDisk }) => isDisk)) local.set(BOOT_ID, bootId());
+  for (const [leg, stored] of Object.entries(legs)) {
+    const bytes = gunzipSync(fs.readFileSync(path.join(source, `${leg}.gz`)));
+    options.changeLeg?.(leg, bytes);
+    const file = path.join(directory, leg);
+    restoreLeg(file, bytes, stored, options);
+    local.set(stored.identity, describeLeg(file).identity);
+  }
+  const pattern = new RegExp(`(${[...local.keys()].join('|')})\\b`, 'g');
+  const relocate = (text: string): string => text.replace(pattern, (old) => local.get(old) ?? old);
+  for (const file of listFiles(source).filter((one) => !/manifest.json|img.gz/.test(one))) {
+    const bytes = fs.readFileSync(path.join(source, file));
+    const content = file.endsWith('.gz') ? gunzipSync(bytes) : relocate(bytes.toString());
+    writeFile(path.join(directory, file.replace(/\.gz$/, '')), content);
+  }
+  return (JSON.parse(relocate(manifestText)) as Manifest).etcd;
+}
+
+function restoreLeg(file: string, bytes: Buffer, leg: StoredLeg, options: RestoreOptions): void {
+  fs.writeFileSync(file, bytes);
+  if (leg.isDisk) {
+    if (options.attachLoop === undefined) throw new Error(`${file} needs a loop device`);
+    turnIntoDisk(file, options.attachLoop);
+    return;
+  }
+  for (const [name, value] of Object.entries(leg.attributes)) {
+    if (!setAttribute(file, name, value)) throw new Error(`cannot set ${name} of ${file}`);
+  }
+  // Node.js cannot set a time to the nanosecond.
+  execFileSync('touch', ['-m', '-d', `@${leg.modifiedNs.replace(/\d{9}$/, '.$&')}`, file]);
+}
+
+/**
+ * Replaces the file by a link to a loop device with its data. Without a name, the backing file
+ * cannot hold a label, so mirrorctl treats the device like any other disk.
+ */
+export function turnIntoDisk(file: string, attachLoop: (file: string) => string): void {
+  const device = attachLoop(file);
+  fs.rmSync(file);
+  fs.symlinkSync(device, file);
+}
+
+function describeLeg(file: string): StoredLeg {
+  const stat = fs.statSync(file, { bigint: true });
+  const isDisk = stat.isBlockDevice();
+  const identity = isDisk
+    ? `block ${readLine(`/sys/class/block/${path.basename(fs.realpathSync(file))}/dev`)}`
+    : `file ${stat.ino} ${stat.birthtimeNs}`;
+  const attributes = isDisk ? {} : readAttributes(file);
+  return { isDisk, identity, modifiedNs: `${stat.mtimeNs}`, attributes };
+}
+
+function readAttributes(file: string): Record<string, string> {
+  const buffer = Buffer.alloc(ATTRIBUTE_BYTES_MAX);
+  const textOf = (length: number): string => buffer.toString('utf8', 0, Math.max(0, length));
+  const names = textOf(libc().listxattr(file, buffer, buffer.length)).split('\0');
+  return Object.fromEntries(
+    names
+      .filter((name) => name.startsWith('user.'))
+      .map((name) => [name, textOf(libc().getxattr(file, name, buffer, buffer.length))]),
+  );
+}
+
+/** False if the file system has no extended attributes. */
+export function setAttribute(file: string, name: string, value: string): boolean {
+  const bytes = Buffer.from(value);
+  return libc().setxattr(file, name, bytes, bytes.length, 0) === 0;
+}
+
+/** Relative to `directory`. */
+function listFiles(directory: string): string[] {
+  return fs
+    .readdirSync(directory, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() || entry.isSymbolicLink())
+    .map((entry) => path.relative(directory, path.join(entry.parentPath, entry.name)))
+    .sort();
+}
+
+function writeFile(file: string, content: string | Uint8Array): void {
+  fs.mkdirSync(path.dirname(file), { recursive: true });
+  fs.writeFileSync(file, content);
+}
+
+const readLine = (file: string): string => fs.readFileSync(file, 'utf8').trim();
+const bootId = (): string => readLine('/proc/sys/kernel/random/boot_id');

@@ -1,0 +1,307 @@
+/**
+ * Lets a release write the files of fixtures/releases/COMMIT/stored. It needs root, losetup, and for
+ * releases with those features etcd and nbdfuse.
+ *
+ *   node test/releases/write-stored.ts PATH/bin/mirrorctl fixtures/releases/COMMIT/stored [CASE…]
+ */
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
+import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { all, NOTHING } from '../../src/shared-log/transaction.ts';
+import { REPORT_BYTES } from '../../src/storage/remote/remote-leg.ts';
+import { freePorts } from '../cluster/free-ports.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import type { LegServer } from './machine.ts';
+import { Machine, until } from './machine.ts';
+import type { StoredKeys } from './stored-case.ts';
+import {
+  LAST_WRITE,
+  NEW_DATA,
+  OLD_DATA,
+  REGION_BYTES,
+  SIZE_BYTES,
+  saveCase,
+  turnIntoDisk,
+} from './stored-case.ts';
+
+const GEOMETRY = ['--size', `${SIZE_BYTES}`, '--region-size', `${REGION_BYTES}`];
+const LEGS = ['a.img', 'b.img'];
+const LEG_0_FAILS = ['--inject', '0:write:eio'];
+
+/** One case while it is written. */
+class Scene extends Machine {
+  readonly cleanups: (() => unknown)[] = [];
+  etcd: { readonly uri: string; readonly keys: StoredKeys } | undefined;
+
+  file(name: string): string {
+    return path.join(this.directory, name);
+  }
+
+  makeLegs(bytes: number, ...names: string[]): void {
+    for (const name of names) fs.writeFileSync(this.file(name), Buffer.alloc(bytes));
+  }
+
+  /** Leaves an inactive mirror with `OLD_DATA` on all legs. */
+  async create(...words: string[]): Promise<void> {
+    await this.do('create', 'm', ...words, ...GEOMETRY, '--nosync');
+    await this.activate();
+    await this.write(0, OLD_DATA);
+    await this.deactivate();
+  }
+
+  /** Activates the mirror and writes, so that it has `NEW_DATA`. */
+  async update(...flags: string[]): Promise<void> {
+    await this.activate(...flags);
+    await this.inSync();
+    await this.write(LAST_WRITE.offset, LAST_WRITE.data);
+  }
+
+  /** The exit code is 1 if a leg is out of sync. */
+  async deactivate(): Promise<void> {
+    const { exitCode, stderr } = await this.run('deactivate', 'm');
+    if (exitCode !== 0 && exitCode !== 1) throw new Error(stderr);
+  }
+
+  /** Kills the daemon when the last write has reached `leg`, while it hangs on another one. */
+  async killInWrite(leg: string): Promise<void> {
+    const writing = this.write(LAST_WRITE.offset, LAST_WRITE.data).catch(() => {});
+    await until(() => fs.readFileSync(this.file(leg)).equals(NEW_DATA));
+    await this.killDaemon();
+    await writing;
+  }
+
+  async serveLegs(names: readonly string[], ...flags: string[]): Promise<LegServer[]> {
+    this.makeLegs(SIZE_BYTES, ...names);
+    return await Promise.all(names.map((name) => this.serve(name, ...flags)));
+  }
+}
+
+type Case = (scene: Scene) => Promise<void>;
+
+/** Leg 0 fails the last write, so leg 1 becomes the primary. */
+async function leaveStaleLeg(scene: Scene, words: string[]): Promise<void> {
+  await scene.create(...words);
+  await scene.update(...LEG_0_FAILS);
+  await scene.deactivate();
+}
+
+const CASES: Readonly<Record<string, Case>> = {
+  'never-activated': async (scene) => {
+    scene.makeLegs(SIZE_BYTES, 'a.img');
+    fs.writeFileSync(scene.file('b.img'), NEW_DATA);
+    await scene.do('create', 'm', ...LEGS, ...GEOMETRY, '--source', '1');
+  },
+  clean: async (scene) => {
+    await scene.create(...LEGS);
+    await scene.update();
+    await scene.deactivate();
+  },
+  killed: async (scene) => {
+    await scene.create(...LEGS);
+    await scene.activate('--inject', '1:write:hang');
+    await scene.killInWrite('a.img');
+  },
+  'failed-write': (scene) => leaveStaleLeg(scene, LEGS),
+  'failed-write-killed': async (scene) => {
+    await scene.create(...LEGS);
+    await scene.update(...LEG_0_FAILS);
+    await scene.killDaemon();
+  },
+  'leg-fail': async (scene) => {
+    await scene.create(...LEGS);
+    await scene.activate();
+    await scene.do('leg', 'fail', 'm', '0');
+    await scene.write(LAST_WRITE.offset, LAST_WRITE.data);
+    await scene.deactivate();
+  },
+  joining: async (scene) => {
+    await leaveStaleLeg(scene, LEGS);
+    scene.makeLegs(SIZE_BYTES, 'c.img');
+    await scene.do('leg', 'add', 'm', 'c.img');
+  },
+  replacing: async (scene) => {
+    await scene.create(...LEGS);
+    await scene.update();
+    scene.makeLegs(SIZE_BYTES, 'c.img');
+    await scene.do('recovery', 'pause', 'm');
+    await scene.do('leg', 'replace', 'm', '1', 'c.img');
+    await scene.deactivate();
+  },
+  offsets: async (scene) => {
+    scene.makeLegs(2 * SIZE_BYTES, ...LEGS, 'c.img');
+    const policies = ['--read-policy', 'leg:0', '--on-log-failure', 'hold'];
+    await leaveStaleLeg(scene, ['a.img@64K', 'b.img@128K', 'c.img', ...policies]);
+  },
+  'core-log': (scene) => leaveStaleLeg(scene, [...LEGS, '--log', 'core']),
+  'untrusted-log': async (scene) => {
+    await scene.create(...LEGS);
+    // The activation needs the first two writes.
+    await scene.update(
+      '--inject',
+      'log:write:delay=0x2',
+      '--inject',
+      'log:any:eio',
+      ...LEG_0_FAILS,
+    );
+    await scene.killDaemon();
+  },
+  disks: async (scene) => {
+    scene.makeLegs(2 * SIZE_BYTES, ...LEGS);
+    const attachLoop = (file: string): string => {
+      const device = execFileSync('losetup', ['--find', '--show', file]).toString().trim();
+      scene.cleanups.push(() => execFileSync('losetup', ['--detach', device]));
+      return device;
+    };
+    for (const leg of LEGS) turnIntoDisk(scene.file(leg), attachLoop);
+    await leaveStaleLeg(scene, LEGS);
+  },
+  mismatch: writeMismatch,
+  recording: writeRecording,
+};
+
+/** For releases that have the command. */
+const LATER_CASES: Readonly<Record<string, { command: string[]; write: Case }>> = {
+  attached: { command: ['attach'], write: writeAttachment },
+  served: { command: ['leg', 'serve'], write: writeServed },
+  shared: { command: ['leg', 'serve'], write: writeShared },
+};
+
+/** The legs differ in region 5. Also a receipt of that, a dump, and the backup of an edited log. */
+async function writeMismatch(scene: Scene): Promise<void> {
+  await scene.create(...LEGS);
+  await scene.update();
+  const spoiled = Buffer.from(NEW_DATA).fill(0x55, 5 * REGION_BYTES, 5 * REGION_BYTES + 512);
+  fs.writeFileSync(scene.file('b.img'), spoiled, { flag: 'r+' });
+  await scene.run('check', 'm');
+  await scene.deactivate();
+  await scene.run('log', 'verify', 'm', '--legs', '--receipt', 'receipt.json');
+  fs.copyFileSync(scene.file('state/m.log'), scene.file('edited.log'));
+  await scene.do('log', 'edit', 'edited.log', '--set-dirty', '3');
+  fs.writeFileSync(
+    scene.file('dump.json'),
+    `${await scene.do('log', 'dump', 'edited.log', '--json')}\n`,
+  );
+}
+
+/** The dashboard of a mirror whose leg 0 has failed the last write. */
+async function writeRecording(scene: Scene): Promise<void> {
+  await scene.create(...LEGS);
+  await scene.update(...LEG_0_FAILS);
+  const file = scene.file('recording.jsonl');
+  const dashboard = scene.start('tui', 'm', '--screen-reader', '--record', file);
+  const count = (kind: string): number =>
+    fs.existsSync(file) ? fs.readFileSync(file, 'utf8').split(`{\\"${kind}\\":`).length - 1 : 0;
+  await until(() => ['status', 'map', 'events', 'counters'].every((kind) => count(kind) >= 2));
+  dashboard.stdin.end();
+  await dashboard;
+  await scene.deactivate();
+}
+
+/** Only the attachment file is from the time in which the mirror was attached. */
+async function writeAttachment(scene: Scene): Promise<void> {
+  await scene.create(...LEGS);
+  await scene.do('attach', 'm');
+  const file = scene.file('state/m.attached');
+  const attachment = fs.readFileSync(file);
+  await scene.do('detach', 'm');
+  fs.writeFileSync(file, attachment);
+}
+
+/** Served legs, of which leg 0 is stale, and the last report of each server. */
+async function writeServed(scene: Scene): Promise<void> {
+  const servers = await scene.serveLegs(LEGS);
+  await leaveStaleLeg(
+    scene,
+    servers.map(({ uri }) => uri),
+  );
+  for (const name of ['a', 'b']) {
+    const socket = scene.file(`state/run/legs/${name}.nbd`);
+    const client = await NbdClient.connect({ path: socket }, `${name}:leg`);
+    const [report] = Buffer.from(await client.read(0, REPORT_BYTES))
+      .toString()
+      .split('\0');
+    client.close();
+    fs.writeFileSync(scene.file(`${name}.report.json`), `${report}\n`);
+  }
+  for (const server of servers) await server.stop();
+}
+
+/**
+ * A mirror in etcd with three legs. Leg 0 has missed a write to region 3. Then the node died in a
+ * write to regions 2 and 3, which has reached only leg 1.
+ */
+async function writeShared(scene: Scene): Promise<void> {
+  const { uri, readKeys } = await startEtcd(scene);
+  const servers = await scene.serveLegs([...LEGS, 'c.img'], '--log', uri);
+  await scene.create(...servers.map((server) => server.uri), '--log', uri);
+  await scene.activate(...LEG_0_FAILS, '--inject', `2:write:hang@${LAST_WRITE.offset}+4096`);
+  await scene.write(3 * REGION_BYTES, LAST_WRITE.data.subarray(REGION_BYTES));
+  const has = async (prefix: string): Promise<boolean> =>
+    (await readKeys()).entries.some(({ key }) => key.startsWith(`m/${prefix}`));
+  await until(() => has('lacks/'));
+  await scene.killInWrite('b.img');
+  await until(async () => !(await has('sess/')));
+  for (const server of servers) await server.stop();
+  scene.etcd = { uri, keys: await readKeys() };
+}
+
+async function startEtcd(scene: Scene): Promise<{ uri: string; readKeys(): Promise<StoredKeys> }> {
+  const [member, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const data = fs.mkdtempSync(path.join(os.tmpdir(), 'mc-'));
+  const flags = {
+    'data-dir': data,
+    'listen-client-urls': `http://${member}`,
+    'advertise-client-urls': `http://${member}`,
+    'listen-peer-urls': `http://${peer}`,
+  };
+  const words = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
+  const server = spawn('etcd', words, { stdio: 'ignore' });
+  const client = new EtcdClient({ members: [`${member}`], tls: null, user: null });
+  scene.cleanups.push(async () => {
+    client.close();
+    server.kill('SIGKILL');
+    await once(server, 'exit');
+    fs.rmSync(data, { recursive: true });
+  });
+  const readKeys = async (): Promise<StoredKeys> => {
+    const [look, limits] = [{ ...NOTHING, reads: [all('')] }, { timeoutMs: WAIT_LIMIT.timeout }];
+    const { revision, entries } = await client.commit(look, '/mirrorctl/', 0, limits);
+    return { revision, entries };
+  };
+  await readKeys();
+  return { uri: `etcd://${member}`, readKeys };
+}
+
+async function writeCase(program: string, target: string, write: Case): Promise<void> {
+  const scene = new Scene(program, fs.mkdtempSync(path.join(os.tmpdir(), 'mc-')));
+  try {
+    await write(scene);
+    fs.rmSync(target, { recursive: true, force: true });
+    saveCase(scene.directory, target, scene.etcd);
+  } finally {
+    await scene.end();
+    for (const cleanup of scene.cleanups) await cleanup();
+    fs.rmSync(scene.directory, { recursive: true });
+  }
+}
+
+const [word, target, ...wanted] = process.argv.slice(2);
+if (word === undefined || target === undefined) {
+  console.error('usage: write-stored.ts MIRRORCTL DIRECTORY [CASE…]');
+  process.exit(64);
+}
+const program = path.resolve(word);
+const cases = Object.entries(CASES);
+for (const [name, { command, write }] of Object.entries(LATER_CASES)) {
+  const { exitCode } = await new Machine(program, os.tmpdir()).run('help', ...command);
+  if (exitCode === 0) cases.push([name, write]);
+}
+for (const [name, write] of cases) {
+  if (wanted.length > 0 && !wanted.includes(name)) continue;
+  console.log(name);
+  await writeCase(program, path.join(target, name), write);
+}
