@@ -1,0 +1,69 @@
+/** Opens the files of a release with the current build. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import type { Release, RestoreOptions } from './stored-case.ts';
+import { NEW_DATA, restoreCase, SIZE_BYTES, setAttribute } from './stored-case.ts';
+
+/** Why files cannot have labels; null: they can. */
+export const noLabels: string | null = (() => {
+  const file = path.join(scratchDirectory(), 'probe');
+  writeFileSync(file, '');
+  return setAttribute(file, 'user.probe', '') ? null : 'needs extended attributes in TMPDIR';
+})();
+
+/** Why the legs of the release cannot be restored; null: they can. */
+export const cannotRestore = (release: Release): string | null =>
+  release === '1c6773b' ? null : noLabels;
+
+export function openCase(release: Release, name: string, options?: RestoreOptions): ScratchMirror {
+  const directory = scratchDirectory();
+  restoreCase(release, name, directory, options);
+  return new ScratchMirror(directory, []);
+}
+
+/**
+ * A byte in the last region, which is clean in every log. A test changes it on one leg. If it is
+ * still changed afterwards, that region was not copied.
+ */
+const CANARY = { offset: SIZE_BYTES - 1, value: 0x77 };
+
+export function withCanary(leg: string, offsetBytes: number = 0): RestoreOptions {
+  return {
+    changeLeg: (name, bytes) => {
+      if (name === leg) bytes[offsetBytes + CANARY.offset] = CANARY.value;
+    },
+  };
+}
+
+export type Content = 'new data' | 'new data and canary' | 'other data';
+
+export function contentOf(bytes: Uint8Array): Content {
+  if (NEW_DATA.equals(bytes)) return 'new data';
+  const marked = Buffer.from(NEW_DATA).fill(CANARY.value, CANARY.offset);
+  return marked.equals(bytes) ? 'new data and canary' : 'other data';
+}
+
+export function contentOfLeg(file: string, offsetBytes: number = 0): Content {
+  return contentOf(readFileSync(file).subarray(offsetBytes, offsetBytes + SIZE_BYTES));
+}
+
+/** Without the canary, because any leg may be read. */
+export async function servesNewData(mirror: ScratchMirror): Promise<boolean> {
+  const client = await mirror.connect();
+  const bytes = await client.read(0, SIZE_BYTES).finally(() => client.close());
+  return contentOf(bytes) !== 'other data';
+}
+
+export async function primaryOf(mirror: ScratchMirror): Promise<number[]> {
+  const { legs } = await mirror.status();
+  return legs.filter(({ primary }) => primary).map(({ index }) => index);
+}
+
+export function parseLines(text: string): Record<string, unknown>[] {
+  return text
+    .split('\n')
+    .filter((line) => line !== '')
+    .map((line) => JSON.parse(line));
+}
