@@ -1,13 +1,13 @@
 /**
- * Creates the pictures of the README: mirrorctl on a pseudo-terminal, with real mirrors, as PNG.
+ * Creates the pictures of the documents: mirrorctl on a pseudo-terminal, with real mirrors, as PNG.
  *
  *   node test/tui/terminal/make-shots.ts [DIRECTORY]        default: docs/pictures/
  *
  * One mirror recovers slowly while clients write to it; a leg of another one is taken offline. Each
- * picture is taken when the screen matches a pattern.
+ * picture is taken when the screen matches a pattern. The script runs in a mount namespace of its
+ * own, so that the pictures show the usual paths and the files of this machine stay untouched.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { Resvg } from '@resvg/resvg-js';
 import { execa } from 'execa';
@@ -18,6 +18,11 @@ import { PtyScreen } from './pty-screen.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../../..');
 const MIRRORCTL = path.join(ROOT, 'bin/mirrorctl');
+const LEG_DIRECTORY = '/srv';
+const RUNTIME_DIRECTORY = '/run/mirrorctl';
+/** Each is replaced by an empty file system in memory. */
+const PRIVATE_DIRECTORIES = [LEG_DIRECTORY, '/var/lib', '/run'];
+const IN_NAMESPACE = '--in-namespace';
 const WRITE_BYTES = 4096;
 const WRITES_IN_FLIGHT = 24;
 const LOAD_PERIOD_MS = 9000;
@@ -52,7 +57,7 @@ const WHILE_RECOVERING: readonly Session[] = [
     rows: 48,
     shots: [
       { name: 'recovering', wanted: BUSY },
-      { name: 'zoomed', keys: 'g2000\r+++', wanted: /regions 1,9[\s\S]*because:/ },
+      { name: 'zoomed', keys: 'g34000\r+++', wanted: /regions 33,[\s\S]*because:/ },
     ],
   },
   {
@@ -60,7 +65,7 @@ const WHILE_RECOVERING: readonly Session[] = [
     columns: 80,
     rows: 24,
     env: { NO_COLOR: '1' },
-    shots: [{ name: 'no-colour-80x24', keys: 'jjlll', wanted: /[⡀-⣿]{6}/ }],
+    shots: [{ name: 'no-colour-80x24', wanted: /[⡀-⣿]{6}/ }],
   },
   {
     args: ['top', 'm0'],
@@ -84,7 +89,6 @@ const WHILE_DEGRADED: readonly Session[] = [
     shots: [
       { name: 'degraded', wanted: /leg offline \d[\s\S]*[⡀-⣿]{8}/ },
       { name: 'out-of-sync', keys: 'vo', wanted: /legs out of sync[\s\S]*Hilbert/ },
-      { name: 'confirm', keys: 'va\r', wanted: /leg clear db 1[\s\S]*would be/ },
     ],
   },
   {
@@ -95,12 +99,18 @@ const WHILE_DEGRADED: readonly Session[] = [
   },
 ];
 
+/** The dialog has the numbers of two moments, which differ while a client writes. */
+const WITHOUT_CLIENTS: Session = {
+  args: ['tui', 'db'],
+  columns: 130,
+  rows: 40,
+  shots: [{ name: 'confirm', keys: 'a\r', wanted: /leg clear db 1[\s\S]*would be/ }],
+};
+
 async function takePictures(target: string): Promise<void> {
-  const directory = mkdtempSync(path.join(tmpdir(), 'mirrorctl-shots-'));
-  const stateDir = path.join(directory, 'state');
-  const mirrorctl = (...args: string[]) => execa(MIRRORCTL, [...args, '--state-dir', stateDir]);
+  const mirrorctl = (...args: string[]) => execa(MIRRORCTL, args);
   const create = (name: string, size: string, ...more: string[]) => {
-    const legs = ['a', 'b'].map((leg) => path.join(directory, `${name}-${leg}.img`));
+    const legs = ['a', 'b'].map((leg) => path.join(LEG_DIRECTORY, `${name}-${leg}.img`));
     return mirrorctl('create', name, ...legs, '--size', size, ...more);
   };
   mkdirSync(target, { recursive: true });
@@ -111,27 +121,27 @@ async function takePictures(target: string): Promise<void> {
   const load = { isStopped: false };
   const active = ['m0', 'db', 'home'];
   try {
-    const throttled = throttleRecovery(path.join(stateDir, 'run/m0.control'));
+    const throttled = throttleRecovery(path.join(RUNTIME_DIRECTORY, 'm0.control'));
     for (const name of active) await mirrorctl('activate', name, '--detach');
     await throttled;
-    const busy = ['m0', 'db'].map((name) => runLoad(stateDir, name, load));
-    for (const session of WHILE_RECOVERING) await runSession(session, stateDir, target);
+    const busy = ['m0', 'db'].map((name) => runLoad(name, load));
+    for (const session of WHILE_RECOVERING) await runSession(session, target);
     await mirrorctl('leg', 'fail', 'db', '1');
-    for (const session of WHILE_DEGRADED) await runSession(session, stateDir, target);
+    for (const session of WHILE_DEGRADED) await runSession(session, target);
     load.isStopped = true;
     await Promise.all(busy);
+    await runSession(WITHOUT_CLIENTS, target);
   } finally {
     load.isStopped = true;
     for (const name of active) await mirrorctl('deactivate', name);
-    rmSync(directory, { recursive: true });
   }
 }
 
-async function runSession(session: Session, stateDir: string, target: string): Promise<void> {
+async function runSession(session: Session, target: string): Promise<void> {
   const { args, columns, rows, env = {}, shots } = session;
-  const allArgs = [...args, '--state-dir', stateDir];
-  const screen = new PtyScreen(MIRRORCTL, allArgs, { columns, rows, env });
+  const screen = new PtyScreen(MIRRORCTL, args, { columns, rows, env });
   try {
+    await screen.until(/clean \d/);
     for (const { name, keys = '', wanted } of shots) {
       screen.send(keys);
       await screen.until(wanted);
@@ -166,19 +176,18 @@ async function throttleRecovery(socket: string): Promise<void> {
 }
 
 /** Reads and writes at a varying rate, mostly around an offset that moves slowly. */
-async function runLoad(
-  stateDir: string,
-  name: string,
-  load: { isStopped: boolean },
-): Promise<void> {
+async function runLoad(name: string, load: { isStopped: boolean }): Promise<void> {
   const { NbdClient } = await import('../../../src/nbd/client/nbd-client.ts');
-  const client = await NbdClient.connect({ path: path.join(stateDir, `run/${name}.nbd`) }, name);
+  const client = await NbdClient.connect(
+    { path: path.join(RUNTIME_DIRECTORY, `${name}.nbd`) },
+    name,
+  );
   const data = new Uint8Array(WRITE_BYTES).fill(7);
   const blocks = client.sizeBytes / WRITE_BYTES;
   for (let batch = 0; !load.isStopped; batch += 1) {
     const requests = Array.from({ length: WRITES_IN_FLIGHT }, (_, lane) => {
-      const near = (batch / 2000 + Math.random() / 30) % 1;
-      const block = Math.floor((lane % 4 === 0 ? Math.random() : near) * blocks);
+      const near = (0.5 + batch / 100_000 + Math.random() / 30) % 1;
+      const block = Math.floor((lane === 1 && batch % 4 === 0 ? Math.random() : near) * blocks);
       const offset = block * WRITE_BYTES;
       return lane % 3 === 0 ? client.read(offset, WRITE_BYTES) : client.write(offset, data);
     });
@@ -189,4 +198,20 @@ async function runLoad(
   client.close();
 }
 
-await takePictures(path.resolve(process.argv[2] ?? path.join(ROOT, 'docs/pictures')));
+/** Runs this script again, as root of a new user namespace with empty private directories. */
+async function runInNamespace(target: string): Promise<void> {
+  const mounts = PRIVATE_DIRECTORIES.map((directory) => `mount -t tmpfs tmpfs ${directory}`);
+  const shell = ['sh', '-c', [...mounts, 'exec "$@"'].join(' && '), 'sh'];
+  const script = [process.execPath, ...process.execArgv, import.meta.filename];
+  await execa(
+    'unshare',
+    ['--map-root-user', '--mount', ...shell, ...script, target, IN_NAMESPACE],
+    {
+      stdio: 'inherit',
+      env: { MIRRORCTL_STATE_DIR: undefined },
+    },
+  );
+}
+
+const target = path.resolve(process.argv[2] ?? path.join(ROOT, 'docs/pictures'));
+await (process.argv[3] === IN_NAMESPACE ? takePictures(target) : runInNamespace(target));
