@@ -14,7 +14,7 @@ import type { PlantedBug } from './planted-bugs.ts';
 /** Returns what the rules are given instead. */
 type Change = (input: PlanInput & { readonly stateFile: StateFile }) => Partial<PlanInput>;
 
-interface ActivationBug extends Pick<PlantedBug, 'name' | 'seedsMin'> {
+interface ActivationBug extends Pick<PlantedBug, 'name' | 'seedsMin' | 'violations'> {
   /** The only one that occurs. */
   readonly offlineFault: OfflineFault['fault'];
   readonly change: Change;
@@ -80,54 +80,63 @@ const withExchangedGenerations: Change = ({ found, stateFile }) => {
 const BUGS: readonly ActivationBug[] = [
   {
     name: 'legs that exchanged their paths confused',
+    violations: ['wrong primary at activation'],
     offlineFault: 'two legs exchange their paths',
     seedsMin: 12,
     change: missesByPath,
   },
   {
     name: 'leg that was created again taken for the old one',
+    violations: ['legs differ at activation', 'wrong primary at activation'],
     offlineFault: 'a leg is created again',
     seedsMin: 20,
     change: withoutLabels,
   },
   {
     name: 'shortened leg taken for a missing one',
+    violations: ['legs differ at activation'],
     offlineFault: 'a leg is shortened',
     seedsMin: 12,
     change: changedLegs((leg) => (leg.isShort ? null : leg)),
   },
   {
     name: 'older copy of a leg accepted',
+    violations: ['legs differ at activation', 'wrong primary at activation'],
     offlineFault: 'a leg is restored',
     seedsMin: 2,
     change: withCurrentLabels,
   },
   {
     name: 'write of another program to a leg ignored',
+    violations: ['legs differ at activation', 'wrong primary at activation'],
     offlineFault: 'a leg is written',
     seedsMin: 10,
     change: changedLegs((leg) => ({ ...leg, stamp: null })),
   },
   {
     name: 'older log accepted',
+    violations: ['legs differ at activation'],
     offlineFault: 'the log is restored',
     seedsMin: 1,
     change: ({ stateFile }) => ({ stateFile: { ...stateFile, logHash: null } }),
   },
   {
     name: 'older state file accepted',
+    violations: ['legs differ at activation', 'wrong primary at activation'],
     offlineFault: 'the state file is restored',
     seedsMin: 3,
     change: withNewestGeneration,
   },
   {
     name: 'leg with older data proposed as the source',
+    violations: ['wrong source proposed'],
     offlineFault: 'the state file is restored',
     seedsMin: 4,
     change: withExchangedGenerations,
   },
   {
     name: 'older state directory accepted',
+    violations: ['legs differ at activation'],
     offlineFault: 'the state directory is restored',
     seedsMin: 6,
     change: withNewestGeneration,
@@ -135,9 +144,16 @@ const BUGS: readonly ActivationBug[] = [
 ];
 
 export const ACTIVATION_BUGS: readonly PlantedBug[] = BUGS.map((bug) => {
-  const { name, seedsMin, offlineFault } = bug;
+  const { name, seedsMin, violations, offlineFault } = bug;
   const overrides = { offlineFault, legChanges: 0.3, crashes: 0.03, regionsBefore: 0 };
-  return { name, seedsMin, overrides, createEngine: REAL_ENGINE, plant: () => plant(bug) };
+  return {
+    name,
+    seedsMin,
+    violations,
+    overrides,
+    createEngine: REAL_ENGINE,
+    plant: () => plant(bug),
+  };
 });
 
 function plant({ offlineFault, change }: ActivationBug): () => void {

@@ -8,8 +8,10 @@ import type { RegionFact, SharedLog } from '../../src/shared-log/shared-log.ts';
 import type { Answer, Transaction } from '../../src/shared-log/transaction.ts';
 import type { ClusterOptions } from '../../src/simulator/cluster/simulated-cluster.ts';
 import type { SimulatedNode } from '../../src/simulator/cluster/simulated-node.ts';
+import type { RegionIndex } from '../../src/units.ts';
+import type { ExpectsViolation } from './violations.ts';
 
-export interface ClusterBug extends Omit<ClusterOptions, 'seed'> {
+export interface ClusterBug extends Omit<ClusterOptions, 'seed'>, ExpectsViolation {
   readonly name: string;
   /** Too rare for `npm test`: hundreds of seeds may be needed. `npm run planted` runs them. */
   readonly isRare?: boolean;
@@ -84,6 +86,28 @@ function clearWithoutFlush({ regionHash, log, syncMap }: Engine['state']): void 
   };
 }
 
+/** These writes bypass the states of the region, whose assertions would stop the engine first. */
+function writeDuringCopy({ regionHash }: Engine['state']): void {
+  const isCopied = (region: RegionIndex) => regionHash.stateOf(region) === 'recovering';
+  const delaysWrites = regionHash.delaysWrites.bind(regionHash);
+  const beginWrite = regionHash.beginWrite.bind(regionHash);
+  const endWrite = regionHash.endWrite.bind(regionHash);
+  const beginSweep = regionHash.beginSweep.bind(regionHash);
+  const uncounted: RegionIndex[] = [];
+  regionHash.delaysWrites = (region) => !isCopied(region) && delaysWrites(region);
+  regionHash.beginSweep = (idleBefore) => beginSweep(idleBefore).filter((one) => !isCopied(one));
+  regionHash.beginWrite = (region) => {
+    if (!isCopied(region)) return beginWrite(region);
+    uncounted.push(region);
+    return null;
+  };
+  regionHash.endWrite = (region, now) => {
+    if (!uncounted.includes(region)) return endWrite(region, now);
+    uncounted.splice(uncounted.indexOf(region), 1);
+    return false;
+  };
+}
+
 function reportEverything(log: SharedLog, isComplete: boolean): void {
   const change = (facts: readonly RegionFact[]): RegionNews[] =>
     facts.map(({ region, outOfSync }) => ({ region, outOfSync, isComplete }));
@@ -101,6 +125,7 @@ function reportEverything(log: SharedLog, isComplete: boolean): void {
 export const CLUSTER_BUGS: readonly ClusterBug[] = [
   {
     name: 'rule 1 broken: writes to regions out of sync are not marked',
+    violations: ['node writes without a mark'],
     isShared: true,
     ...changedState(({ log, syncMap }) => {
       const mark = log.mark.bind(log);
@@ -109,6 +134,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'rule 2 broken: a region out of sync is cleared',
+    violations: ['clean region differs', 'clean region not flushed'],
     isShared: false,
     ...changedLog((log) => {
       const clear = log.clear.bind(log);
@@ -117,6 +143,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'rule 3 broken: recovery clears a region before the copy is flushed',
+    violations: ['clean region not flushed'],
     isShared: false,
     ...changedLog((log) => {
       const complete = log.complete.bind(log);
@@ -128,11 +155,13 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'regions cleared without a flush of the legs',
+    violations: ['clean region not flushed'],
     isShared: false,
     ...changedState(clearWithoutFlush),
   },
   {
     name: 'region cleared while a write that was given up may still change it',
+    violations: ['node writes without a mark'],
     isRare: true,
     isShared: false,
     ...changedState((state) => {
@@ -141,11 +170,13 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'primary moved to a leg that lacks acknowledged writes',
+    violations: ['region missing on the primary'],
     isShared: true,
     ...withoutCompares('lacks/', 'debt/'),
   },
   {
     name: 'node reported as cut off while its I/O is in flight',
+    violations: ['node writes during a copy', 'node writes without a mark'],
     isRare: true,
     isShared: false,
     changeLeg: (leg) => {
@@ -154,6 +185,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'region written while another node copies it',
+    violations: ['node writes during a copy'],
     isShared: true,
     ...changedLog((log) => {
       log.admits = () => true;
@@ -161,19 +193,20 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'region written while the same node copies it',
+    violations: ['clean region differs', 'check finds a difference'],
     isShared: false,
-    ...changedState(({ regionHash }) => {
-      regionHash.delaysWrites = () => false;
-    }),
+    ...changedState(writeDuringCopy),
   },
   {
     name: 'region claimed although another node has marked it',
+    violations: ['node writes during a copy'],
     isShared: true,
     changeAnswer: (answer, transaction) =>
       isClaim(transaction) ? withoutEntries(answer, 'mark/') : answer,
   },
   {
     name: 'region checked while another node writes to it',
+    violations: ['check finds a difference'],
     isShared: true,
     ...changedState(({ log, syncMap }) => {
       const claim = log.claim.bind(log);
@@ -182,6 +215,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'leg attached while earlier writes of the node are in flight',
+    violations: ['node writes without a mark', 'stale leg is readable'],
     isRare: true,
     isShared: false,
     changeLeg: (leg) => {
@@ -190,11 +224,13 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'write acknowledged before the log knows the new primary',
+    violations: ['region missing on the primary', 'stale leg is readable'],
     isShared: false,
     changeNode: keepPrimary,
   },
   {
     name: 'previous primary still read by other nodes',
+    violations: ['stale leg is readable'],
     isRare: true,
     isShared: true,
     changeLeg: ({ fence }) => {
@@ -203,6 +239,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'missed writes of a dead node forgotten',
+    violations: ['stale leg is readable'],
     isRare: true,
     isShared: false,
     changeTransaction: (transaction) => ({
@@ -212,18 +249,21 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'leg serves after a restart as if its cache had survived',
+    violations: ['stale leg is readable'],
     isShared: false,
     changeAnswer: (answer, _, from) =>
       from.startsWith('leg') ? withoutEntries(withoutEntries(answer, 'mark/'), 'chunk/') : answer,
   },
   {
     name: 'late transaction of a node not recognized',
+    violations: ['node writes without a mark'],
     isRare: true,
     isShared: false,
     ...withoutCompares('seq/'),
   },
   {
     name: 'dead node served by a leg that does not reach etcd',
+    violations: ['dead node admitted'],
     isRare: true,
     isShared: false,
     changeLeg: ({ fence }) => {
@@ -232,6 +272,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'late transaction of a leg not recognized',
+    violations: ['nodes do not settle'],
     isRare: true,
     isShared: false,
     changeTransaction: (transaction, from) => {
@@ -241,21 +282,25 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'added regions count as in sync',
+    violations: ['check finds a difference', 'clean region differs'],
     isShared: true,
     changeAnswer: (answer) => withoutEntries(answer, 'lacks/'),
   },
   {
     name: 'older news of the log replaces the result of a copy',
+    violations: ['clean region differs', 'clean region not flushed'],
     isShared: true,
     ...changedLog((log) => reportEverything(log, false)),
   },
   {
     name: 'news of the log hides a leg that missed a write',
+    violations: ['clean region differs', 'check finds a difference'],
     isShared: true,
     ...changedLog((log) => reportEverything(log, true)),
   },
   {
     name: 'news ignored while a claim waits',
+    violations: ['clean region differs', 'clean region not flushed'],
     isShared: true,
     ...changedLog((log) => {
       const committed = log.committed.bind(log);

@@ -4,20 +4,20 @@
  */
 
 import { describe, expect, test } from 'vitest';
+import type { ClusterOptions } from '../../src/simulator/cluster/simulated-cluster.ts';
 import { SimulatedCluster } from '../../src/simulator/cluster/simulated-cluster.ts';
 import type { SimulatedNode } from '../../src/simulator/cluster/simulated-node.ts';
-import type { ClusterBug } from './cluster-bugs.ts';
 import { CLUSTER_BUGS } from './cluster-bugs.ts';
+import { CLUSTER_LENGTH, detectInCluster } from './detection.ts';
 
 const SEEDS = 20;
 const SEEDS_WITH_BUG = 60;
-const LENGTH = 3_000;
 
-function runSeeds(seeds: number, options: Omit<ClusterBug, 'name'>): Map<string, number> {
+function runSeeds(seeds: number, options: Omit<ClusterOptions, 'seed'>): Map<string, number> {
   const counts = new Map<string, number>();
   for (let seed = 1; seed <= seeds; seed += 1) {
     const cluster = new SimulatedCluster({ ...options, seed });
-    cluster.run(LENGTH);
+    cluster.run(CLUSTER_LENGTH);
     for (const [name, count] of cluster.counts) counts.set(name, (counts.get(name) ?? 0) + count);
   }
   return counts;
@@ -37,7 +37,7 @@ test('legs serve no node after etcd was restored from a snapshot', () => {
   let refusingLegs = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const cluster = new SimulatedCluster({ seed, isShared: seed % 2 === 0 });
-    refusingLegs += cluster.runUntilRestore(LENGTH / 2);
+    refusingLegs += cluster.runUntilRestore(CLUSTER_LENGTH / 2);
   }
   expect(refusingLegs).toBeGreaterThan(SEEDS);
 });
@@ -59,6 +59,6 @@ describe('random runs', () => {
   const frequent = CLUSTER_BUGS.filter(({ isRare }) => isRare !== true);
 
   test.each(frequent)('detect: $name', (bug) => {
-    expect(() => runSeeds(SEEDS_WITH_BUG, bug)).toThrow();
+    expect(detectInCluster(bug, SEEDS_WITH_BUG), `seed with: ${bug.violations}`).not.toBe(null);
   });
 });

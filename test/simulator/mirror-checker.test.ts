@@ -7,6 +7,8 @@ import type { CreateEngine } from '../../src/simulator/simulated-mirror.ts';
 import { simulate } from '../../src/simulator/simulation.ts';
 import type { LegIndex } from '../../src/units.ts';
 import { changedEngine } from './planted-bugs.ts';
+import type { ViolationName } from './violations.ts';
+import { isExpected } from './violations.ts';
 
 const SEEDS = 80;
 const LENGTH = 250;
@@ -16,11 +18,11 @@ const CORRUPTION = {
   ...{ flushErrors: 0, memoryErrors: 0, hangs: 0, losses: 0 },
 };
 
-function violationsWith(createEngine: CreateEngine, limit: number): string[] {
+function violationsWith(createEngine: CreateEngine, name: ViolationName, limit: number): string[] {
   const violations: string[] = [];
   for (let seed = 1; seed <= SEEDS && violations.length < limit; seed += 1) {
     const { failure } = simulate({ seed, length: LENGTH, overrides: CORRUPTION, createEngine });
-    if (failure !== null) violations.push(failure);
+    if (failure !== null && isExpected({ violations: [name] }, failure)) violations.push(failure);
   }
   return violations;
 }
@@ -69,14 +71,22 @@ test('checks find silent corruption, and repairs correct it', () => {
 });
 
 describe('the simulator detects', () => {
-  test.each<[string, (engine: Engine) => void, number, string]>([
-    ['a comparison while writes are in flight', compareDuringWrites, 2, ''],
-    ['a repair from a leg that was not chosen', repairFromAnotherLeg, 3, 'instead of leg'],
-    ['a mismatch that is not recorded', forgetMismatches, 5, 'no longer recorded'],
-    ['a mismatch of equal legs', reportMismatchOfEqualLegs, 5, 'which has no corruption'],
-  ])('%s', (_, bug, count, message) => {
-    const violations = violationsWith(changedEngine(bug), count);
-    expect(violations).toHaveLength(count);
-    expect(violations.some((violation) => violation.includes(message))).toBe(true);
+  test.each<[string, (engine: Engine) => void, number, ViolationName]>([
+    [
+      'a comparison while writes are in flight',
+      compareDuringWrites,
+      2,
+      'write during a comparison',
+    ],
+    [
+      'a repair from a leg that was not chosen',
+      repairFromAnotherLeg,
+      3,
+      'wrong source of a repair',
+    ],
+    ['a mismatch that is not recorded', forgetMismatches, 5, 'mismatch forgotten'],
+    ['a mismatch of equal legs', reportMismatchOfEqualLegs, 5, 'mismatch invented'],
+  ])('%s', (_, bug, count, name) => {
+    expect(violationsWith(changedEngine(bug), name, count)).toHaveLength(count);
   });
 });

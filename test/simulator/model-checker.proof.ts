@@ -1,8 +1,10 @@
 /** Tries every order of events of small mirrors, with a crash after each event. */
 import { describe, expect, test } from 'vitest';
 import { ModelChecker } from '../../src/simulator/model-checker.ts';
+import { whilePlanted } from './detection.ts';
 import { PLANTED_BUGS } from './planted-bugs.ts';
 import { SMALL_MODELS } from './small-models.ts';
+import { isExpected } from './violations.ts';
 
 describe('a small mirror', () => {
   test.each(SMALL_MODELS)('recovers after every order of events: %s', (_, model) => {
@@ -50,12 +52,11 @@ describe('the model checker', () => {
 describe('the model checker detects a planted bug', () => {
   const countDetections = (name: string) => {
     const bug = PLANTED_BUGS.find((one) => one.name === name);
-    const removeBug = bug?.plant?.();
-    const detecting = SMALL_MODELS.filter(
-      ([, model]) =>
-        new ModelChecker({ ...model, crashes: false }, bug?.createEngine).check().failure !== null,
-    );
-    removeBug?.();
+    if (bug === undefined) throw new TypeError(`no planted bug: ${name}`);
+    const detecting = SMALL_MODELS.filter(([, model]) => {
+      const check = () => new ModelChecker({ ...model, crashes: false }, bug.createEngine).check();
+      return isExpected(bug, whilePlanted(bug, check).failure?.message ?? null);
+    });
     return detecting.length;
   };
 

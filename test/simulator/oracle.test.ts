@@ -42,7 +42,7 @@ describe('a read', () => {
     write(oracle, 2, 'failed');
     expect(visible(oracle)).toEqual([1, 2]);
     read(oracle, 2)();
-    expect(read(oracle, 1)).toThrow();
+    expect(read(oracle, 1)).toThrow('was read as 1');
   });
 
   test('may return the content from when it began', () => {
@@ -61,7 +61,7 @@ describe('a read', () => {
   });
 
   test('never returns data that was not written', () => {
-    expect(read(oneSector(), 9)).toThrow();
+    expect(read(oneSector(), 9)).toThrow('was read as 9');
   });
 });
 

@@ -2,35 +2,18 @@
  * Checks that the simulator detects each planted bug, and reports no violation without one. `npm
  * run planted` counts how many seeds detect each of them.
  */
-import { afterEach, describe, expect, test } from 'vitest';
-import { replay, simulate } from '../../src/simulator/simulation.ts';
-import type { PlantedBug } from './planted-bugs.ts';
+import { describe, expect, test } from 'vitest';
+import { simulate } from '../../src/simulator/simulation.ts';
+import { detect, isDetectedByRun, LENGTH } from './detection.ts';
 import { FIRST_SEEDS, PLANTED_BUGS } from './planted-bugs.ts';
 
 const SEEDS_WITHOUT_BUG = 8;
-const LENGTH = 200;
-
-let removeBug = () => {};
-afterEach(() => {
-  removeBug();
-  removeBug = () => {};
-});
-
-/** Returns the first violation, or null if no seed detects the bug. */
-function firstViolation({ overrides = {}, createEngine }: PlantedBug): string | null {
-  for (let seed = 1; seed <= FIRST_SEEDS; seed += 1) {
-    const { failure } = simulate({ seed, length: LENGTH, overrides, createEngine });
-    if (failure !== null) return failure;
-  }
-  return null;
-}
 
 describe('random runs', () => {
   const frequent = PLANTED_BUGS.filter(({ seedsMin }) => seedsMin > 0);
 
   test.each(frequent)('detect: $name', (bug) => {
-    removeBug = bug.plant?.() ?? removeBug;
-    expect(firstViolation(bug)).not.toBe(null);
+    expect(detect(bug, FIRST_SEEDS, 1), `seeds with: ${bug.violations}`).toHaveLength(1);
   });
 
   test('report no violation without a planted bug', () => {
@@ -44,11 +27,7 @@ describe('random runs', () => {
 });
 
 describe('a recorded run', () => {
-  const rare = PLANTED_BUGS.flatMap(({ run, ...bug }) => (run ? [{ ...bug, run }] : []));
-
-  test.each(rare)('detects: $name', ({ run, createEngine, plant }) => {
-    expect(replay(run.scenario, run.events).failure).toBe(null);
-    removeBug = plant?.() ?? removeBug;
-    expect(replay(run.scenario, run.events, createEngine).failure).not.toBe(null);
+  test.each(PLANTED_BUGS.filter(({ run }) => run !== undefined))('detects: $name', (bug) => {
+    expect(isDetectedByRun(bug), `ends with: ${bug.violations}`).toBe(true);
   });
 });

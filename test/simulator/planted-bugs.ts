@@ -16,6 +16,7 @@ import type { EngineOptions } from '../../src/engine/mirror-state.ts';
 import { BlockedWrites } from '../../src/engine/write/blocked-writes.ts';
 import { WriteOrder } from '../../src/engine/write/write-order.ts';
 import type { WritePiece } from '../../src/engine/write/write-request.ts';
+import { InvariantBroken } from '../../src/invariant.ts';
 import type { LegCommand, SessionEffect, SessionInput } from '../../src/nbd/session/leg-session.ts';
 import { LegSession } from '../../src/nbd/session/leg-session.ts';
 import { Fence } from '../../src/simulator/fence.ts';
@@ -30,6 +31,7 @@ import { NOTHING_LOST } from '../../src/simulator/simulation-event.ts';
 import type { RegionIndex } from '../../src/units.ts';
 import { legIndex } from '../../src/units.ts';
 import { ACTIVATION_BUGS } from './activation-bugs.ts';
+import type { ExpectsViolation } from './violations.ts';
 
 /** The number of seeds for which `PlantedBug.seedsMin` is specified. */
 export const FIRST_SEEDS = 60;
@@ -39,7 +41,7 @@ interface RecordedRun {
   readonly events: readonly SimulationEvent[];
 }
 
-export interface PlantedBug {
+export interface PlantedBug extends ExpectsViolation {
   readonly name: string;
   /** At least so many of the first 60 seeds detect the bug; 0 if only `run` does. */
   readonly seedsMin: number;
@@ -365,10 +367,30 @@ function plantChangedLog(change: (header: DataView) => void): () => void {
   return () => Object.assign(DiskLog, { resume });
 }
 
+/**
+ * A late completion ends the operation that now has its number. If there is none, the engine would
+ * stop with an assertion before any data is wrong, so the bug ignores that completion.
+ */
 function plantLateCompletions(): () => void {
   const { lateInput } = Fence.prototype;
-  Fence.prototype.lateInput = (input) => input;
-  return () => Object.assign(Fence.prototype, { lateInput });
+  const { step } = Engine.prototype;
+  let late: Input | null = null;
+  Fence.prototype.lateInput = (input) => {
+    late = input;
+    return input;
+  };
+  Engine.prototype.step = function (input) {
+    try {
+      return step.call(this, input);
+    } catch (error) {
+      if (input === late && error instanceof InvariantBroken) return [];
+      throw error;
+    }
+  };
+  return () => {
+    Object.assign(Fence.prototype, { lateInput });
+    Object.assign(Engine.prototype, { step });
+  };
 }
 
 function plantNoWaitForPreviousProcess(): () => void {
@@ -483,16 +505,19 @@ const FLUSH_FAILS_IN_SWEEP: RecordedRun = {
 const BROKEN_RULES: readonly PlantedBug[] = [
   {
     name: 'rule 1 broken: writes to regions out of sync are not marked',
+    violations: ['change without a durable mark', 'write not counted'],
     seedsMin: 30,
     createEngine: changedState(ignoreWritesOutOfSync),
   },
   {
     name: 'rule 2 broken: a region out of sync is cleared',
+    violations: ['cleared out of sync'],
     seedsMin: 10,
     createEngine: changedState(clearOutOfSync),
   },
   {
     name: 'rule 3 broken: recovery clears a region before it completes it',
+    violations: ['cleared before a flush', 'cleared while dirty'],
     seedsMin: 30,
     createEngine: changedState(clearBeforeComplete),
   },
@@ -501,6 +526,7 @@ const BROKEN_RULES: readonly PlantedBug[] = [
 const REMOTE_LEG_BUGS: readonly PlantedBug[] = [
   {
     name: 'lost cache of a remote leg not reported',
+    violations: ['legs differ in sync', 'acknowledged write lost'],
     seedsMin: 10,
     overrides: REMOTE_LEGS,
     createEngine: REAL_ENGINE,
@@ -508,6 +534,7 @@ const REMOTE_LEG_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'remote leg connected while earlier requests are carried out',
+    violations: ['legs differ in sync'],
     seedsMin: 5,
     overrides: REMOTE_LEGS,
     createEngine: REAL_ENGINE,
@@ -515,6 +542,7 @@ const REMOTE_LEG_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'requests to a remote leg not repeated after an interruption',
+    violations: ['legs differ in sync', 'acknowledged write lost', 'missed write not recorded'],
     seedsMin: 15,
     overrides: REMOTE_LEGS,
     createEngine: REAL_ENGINE,
@@ -522,6 +550,7 @@ const REMOTE_LEG_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'remote leg without FUA not flushed',
+    violations: ['wrong primary at activation', 'acknowledged write lost'],
     seedsMin: 1,
     overrides: REMOTE_LEGS,
     createEngine: REAL_ENGINE,
@@ -532,49 +561,63 @@ const REMOTE_LEG_BUGS: readonly PlantedBug[] = [
 const LOG_BUGS: readonly PlantedBug[] = [
   {
     name: 'log clears regions without checking that they are in sync',
+    violations: ['cleared out of sync'],
     seedsMin: 10,
     createEngine: changedState(clearWithoutCheck),
   },
   {
     name: 'legs written before the mark is durable',
+    violations: ['change without a durable mark'],
     seedsMin: 20,
     createEngine: REAL_ENGINE,
     plant: plantNoWaitForMarks,
   },
   {
     name: 'second mark of a region ignored',
+    violations: ['change without a durable mark', 'cleared while dirty'],
     seedsMin: 10,
     createEngine: changedState(ignoreSecondMark),
   },
   {
     name: 'region cleared although it was written during the sweep',
+    violations: ['cleared during a write', 'cleared before a flush', 'cleared while dirty'],
     seedsMin: 15,
     createEngine: changedState(clearWrittenDuringSweep),
   },
   {
     name: 'regions cleared without a flush of the legs',
+    violations: ['cleared before a flush'],
     seedsMin: 30,
     createEngine: changedState(clearWithoutFlush),
   },
   {
     name: 'mark not cleared after a failed copy',
+    violations: ['recovery does not end'],
     seedsMin: 10,
     createEngine: changedState(skipSweepAfterFailedCopy),
   },
-  { name: 'log written without a flush', seedsMin: 30, createEngine: writesLogWithoutFlush },
+  {
+    name: 'log written without a flush',
+    violations: ['change without a durable mark'],
+    seedsMin: 30,
+    createEngine: writesLogWithoutFlush,
+  },
   {
     name: 'failed log write ignored',
+    violations: ['change without a durable mark'],
     seedsMin: 10,
     overrides: { log: 'disk', logErrors: 0.1 },
     createEngine: ignoresFailures('logWriteEnded'),
   },
   {
     name: 'padding bits counted',
+    violations: ['clean regions miscounted'],
     seedsMin: 40,
     createEngine: changedState(countPaddingBit),
   },
   {
     name: 'padding bits set in the log',
+    violations: ['padding bit set'],
     seedsMin: 40,
     overrides: { log: 'disk' },
     createEngine: changedLogBytes((byte, at) =>
@@ -583,12 +626,14 @@ const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'unused area of the log overwritten',
+    violations: ['unused area changed'],
     seedsMin: 40,
     overrides: RESIZED,
     createEngine: changedLogBytes((byte, at) => (at >= 16 && at < CLEAN_BITS_OFFSET ? 0 : byte)),
   },
   {
     name: 'log resumed without checking nr_regions',
+    violations: ['legs differ at activation'],
     seedsMin: 10,
     overrides: RESIZED,
     createEngine: REAL_ENGINE,
@@ -599,6 +644,7 @@ const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'nr_regions read as 32 bits',
+    violations: ['legs differ at activation'],
     seedsMin: 10,
     overrides: { regionsBefore: IMPOSSIBLE_REGION_COUNT + 4, log: 'disk', ...FOUR_REGIONS },
     createEngine: REAL_ENGINE,
@@ -609,28 +655,33 @@ const LOG_BUGS: readonly PlantedBug[] = [
 const WRITE_BUGS: readonly PlantedBug[] = [
   {
     name: 'write acknowledged before the state file is written',
+    violations: ['acknowledged write lost', 'missed write not recorded'],
     seedsMin: 10,
     overrides: { legErrors: 0.1 },
     createEngine: skipsStateFile,
   },
   {
     name: 'failed write of the state file ignored',
+    violations: ['acknowledged write lost', 'missed write not recorded'],
     seedsMin: 5,
     overrides: { legErrors: 0.1, memoryErrors: 0.5 },
     createEngine: ignoresFailures('stateWritten'),
   },
   {
     name: 'write acknowledged after the first leg',
+    violations: ['acknowledged write lost', 'missed write not recorded', 'write not counted'],
     seedsMin: 40,
     createEngine: acknowledgesAfterFirstLeg,
   },
   {
     name: 'failed write of a leg ignored',
+    violations: ['acknowledged write lost', 'missed write not recorded', 'legs differ in sync'],
     seedsMin: 10,
     createEngine: ignoresFailures('legOperationEnded'),
   },
   {
     name: 'writes to the same block not ordered',
+    violations: ['acknowledged write lost', 'missed write not recorded', 'legs differ in sync'],
     seedsMin: 10,
     overrides: { sectorBytes: 512, sectorsPerRegion: 4, sectorCount: 32, blockSectors: 4 },
     createEngine: REAL_ENGINE,
@@ -638,13 +689,25 @@ const WRITE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'overlapping writes not ordered',
+    violations: ['overlapping writes'],
     seedsMin: 20,
     createEngine: REAL_ENGINE,
     plant: plantNoWriteOrder,
   },
-  { name: 'discards neither marked nor ordered', seedsMin: 30, createEngine: discardsUntracked },
+  {
+    name: 'discards neither marked nor ordered',
+    violations: [
+      'change without a durable mark',
+      'write not counted',
+      'overlapping writes',
+      'write during a copy',
+    ],
+    seedsMin: 30,
+    createEngine: discardsUntracked,
+  },
   {
     name: 'blocked write acknowledged',
+    violations: ['failure not accepted'],
     seedsMin: 10,
     overrides: WRITES_BLOCK,
     createEngine: REAL_ENGINE,
@@ -655,11 +718,13 @@ const WRITE_BUGS: readonly PlantedBug[] = [
 const FLUSH_BUGS: readonly PlantedBug[] = [
   {
     name: 'failed flush of a leg ignored',
+    violations: ['legs differ in sync', 'flush without effect'],
     seedsMin: 10,
     createEngine: ignoresFailures('legFlushEnded'),
   },
   {
     name: 'writes lost in a failed flush count as complete',
+    violations: ['acknowledged write lost', 'legs differ in sync'],
     seedsMin: 4,
     overrides: FLUSHES_FAIL,
     createEngine: changedState(({ legs }) => {
@@ -668,6 +733,7 @@ const FLUSH_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'failed flush not reported to the client',
+    violations: ['flush without effect'],
     seedsMin: 0,
     run: FLUSH_FAILS_IN_SWEEP,
     createEngine: REAL_ENGINE,
@@ -675,6 +741,7 @@ const FLUSH_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'failover to a leg that was not flushed',
+    violations: ['wrong primary at activation'],
     seedsMin: 0,
     run: FAILOVER_WITHOUT_FLUSH,
     createEngine: changedState(({ legs }) => {
@@ -686,47 +753,69 @@ const FLUSH_BUGS: readonly PlantedBug[] = [
 const RECOVERY_BUGS: readonly PlantedBug[] = [
   {
     name: 'region copied from a leg that is out of sync',
+    violations: ['wrong source of a copy'],
     seedsMin: 30,
     createEngine: copiesInReverse,
   },
   {
     name: 'region copied while writes are in flight',
+    violations: ['write during a copy'],
     seedsMin: 20,
     createEngine: changedState(copyDuringWrites),
   },
   {
     name: 'delayed writes not released',
+    violations: ['mirror does not stop'],
     seedsMin: 20,
     createEngine: changedState(dropDelayedWrites),
   },
   {
     name: 'region cleared although its copy failed',
+    violations: ['legs differ in sync'],
     seedsMin: 10,
     overrides: { legErrors: 0.2 },
     createEngine: ignoresFailedTargets,
   },
   {
     name: 'region repaired before its mark is durable',
+    violations: ['change without a durable mark'],
     seedsMin: 2,
     overrides: { log: 'disk', legErrors: 0.2, legsEqual: true, requestsMax: 12 },
     createEngine: changedState((state) => {
       state.hasSafeMark = () => true;
     }),
   },
-  { name: 'inSync reported twice', seedsMin: 20, createEngine: reportsInSyncTwice },
+  {
+    name: 'inSync reported twice',
+    violations: ['inSync twice'],
+    seedsMin: 20,
+    createEngine: reportsInSyncTwice,
+  },
 ];
 
 const LEG_BUGS: readonly PlantedBug[] = [
-  { name: 'read from a leg that is out of sync', seedsMin: 10, createEngine: readsOutOfSyncLeg },
+  {
+    name: 'read from a leg that is out of sync',
+    violations: ['wrong source of a read'],
+    seedsMin: 10,
+    createEngine: readsOutOfSyncLeg,
+  },
   {
     name: 'completion after the time limit accepted',
-    seedsMin: 10,
+    violations: ['acknowledged write lost', 'write not counted', 'second reply'],
+    seedsMin: 4,
     overrides: LEGS_HANG,
     createEngine: REAL_ENGINE,
     plant: plantLateCompletions,
   },
   {
     name: 'leg used while one of its operations hangs',
+    violations: [
+      'legs differ in sync',
+      'acknowledged write lost',
+      'wrong source of a read',
+      'cleared during a write',
+    ],
     seedsMin: 5,
     overrides: LEGS_HANG,
     createEngine: REAL_ENGINE,
@@ -734,6 +823,7 @@ const LEG_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'mirror activated while a write of the previous process is in flight',
+    violations: ['legs differ in sync', 'acknowledged write lost'],
     seedsMin: 2,
     overrides: { ...LEGS_HANG, crashes: 0.03 },
     createEngine: REAL_ENGINE,
@@ -741,12 +831,14 @@ const LEG_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'leg that lost data stays in sync',
+    violations: ['legs differ in sync', 'lost data not recorded'],
     seedsMin: 20,
     overrides: LEGS_LOSE_DATA,
     createEngine: changedState(keepLostLegsInSync),
   },
   {
     name: 'read answered with data that its leg has lost',
+    violations: ['wrong data read'],
     seedsMin: 3,
     overrides: LEGS_LOSE_DATA,
     createEngine: changedState(({ legs }) => {
@@ -755,18 +847,21 @@ const LEG_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'offline leg used',
+    violations: ['offline leg used'],
     seedsMin: 20,
     overrides: LEGS_DISCONNECT,
     createEngine: changedState(writeOfflineLegs),
   },
   {
     name: 'errors of an offline leg counted',
+    violations: ['error of an offline leg'],
     seedsMin: 10,
     overrides: LEGS_DISCONNECT,
     createEngine: changedState(countErrorsOfOfflineLegs),
   },
   {
     name: 'offline leg stays in sync in written regions',
+    violations: ['legs differ in sync', 'missed write not recorded'],
     seedsMin: 20,
     overrides: LEGS_DISCONNECT,
     createEngine: changedState(keepOfflineLegsInSync),

@@ -1,0 +1,68 @@
+/**
+ * Finds the runs that detect a planted bug: those that end with a violation that the bug expects.
+ * Another violation or an assertion of the engine does not count. Any other error, such as the
+ * TypeError of a patch that no longer fits, is thrown.
+ */
+import type { ClusterOptions } from '../../src/simulator/cluster/simulated-cluster.ts';
+import { SimulatedCluster } from '../../src/simulator/cluster/simulated-cluster.ts';
+import { replay, simulate, violationMessage } from '../../src/simulator/simulation.ts';
+import type { ClusterBug } from './cluster-bugs.ts';
+import type { PlantedBug } from './planted-bugs.ts';
+import { isExpected } from './violations.ts';
+
+export const LENGTH = 200;
+export const CLUSTER_LENGTH = 3_000;
+
+export interface Detection {
+  readonly seed: number;
+  /** Engine steps until the violation. */
+  readonly steps: number;
+}
+
+export function whilePlanted<Result>({ plant }: PlantedBug, run: () => Result): Result {
+  const removeBug = plant?.();
+  try {
+    return run();
+  } finally {
+    removeBug?.();
+  }
+}
+
+/** Tries the first `seeds` seeds, until `limit` of them have detected the bug. */
+export function detect(bug: PlantedBug, seeds: number, limit = seeds): Detection[] {
+  const { overrides = {}, createEngine } = bug;
+  return whilePlanted(bug, () => {
+    const detections: Detection[] = [];
+    for (let seed = 1; seed <= seeds && detections.length < limit; seed += 1) {
+      const { failure, steps } = simulate({ seed, length: LENGTH, overrides, createEngine });
+      if (isExpected(bug, failure)) detections.push({ seed, steps });
+    }
+    return detections;
+  });
+}
+
+/** True if the recorded run of the bug has its violation, and none without the bug. */
+export function isDetectedByRun(bug: PlantedBug): boolean {
+  const { run, createEngine } = bug;
+  if (run === undefined || replay(run.scenario, run.events).failure !== null) return false;
+  const { failure } = whilePlanted(bug, () => replay(run.scenario, run.events, createEngine));
+  return isExpected(bug, failure);
+}
+
+/** The first seed that has the violation with the bug, and none without it. */
+export function detectInCluster(bug: ClusterBug, seeds: number): number | null {
+  for (let seed = 1; seed <= seeds; seed += 1) {
+    if (!isExpected(bug, failureOf({ ...bug, seed }))) continue;
+    if (failureOf({ isShared: bug.isShared, seed }) === null) return seed;
+  }
+  return null;
+}
+
+function failureOf(options: ClusterOptions): string | null {
+  try {
+    new SimulatedCluster(options).run(CLUSTER_LENGTH);
+    return null;
+  } catch (error) {
+    return violationMessage(error);
+  }
+}
