@@ -27,7 +27,7 @@ export const command: Command = {
   changes: false,
   examples: [{ words: 'mirrorctl show m0 --json | jq .files', does: 'list the files of m0' }],
   notes: [
-    'With --json it prints the object of `status --json` with the additional keys definition, stateFile (null if there is none) and files.',
+    'With --json it prints the object of `status --json` with the additional keys definition, stateFile (null if there is none) and files. The keys sidecar and files.sidecar are earlier names of stateFile and files.stateFile.',
   ],
 
   async run(environment, input, flags) {
@@ -38,7 +38,9 @@ export const command: Command = {
     const stateFile = read.ok ? read.value : null;
     const files = filesOf(paths, definition.name);
     if (flags.has('json')) {
-      environment.print(`${JSON.stringify({ ...status, definition, stateFile, files })}\n`);
+      // Scripts may still use `sidecar`, the earlier name of the state file.
+      const earlier = { sidecar: stateFile, files: { ...files, sidecar: files.stateFile } };
+      environment.print(`${JSON.stringify({ ...status, definition, stateFile, ...earlier })}\n`);
       return EXIT.ok;
     }
     const known = read.ok ? stateFile : { damaged: read.error.message };

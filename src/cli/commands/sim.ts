@@ -167,6 +167,13 @@ function report(
   environment.print(`${seeds}: ${totals.describe()}\n`);
 }
 
+/** Scripts may still use `sidecar`, the earlier name of the state file. */
+function mishapsOf(conditions: SimulationTotals['conditions']): Record<string, number> {
+  const count = conditions.get('the state file fails');
+  const earlier = count === undefined ? {} : { 'the sidecar fails': count };
+  return { ...Object.fromEntries(conditions), ...earlier };
+}
+
 function documentOf(
   { regionCount, regionBytes, sizeBytes }: RegionGeometry,
   totals: SimulationTotals,
@@ -181,7 +188,7 @@ function documentOf(
     seeds: { first, last },
     ...{ schedules, faultSchedules, crashStates, steps },
     simulatedSeconds: simulatedMs / 1_000,
-    mishaps: Object.fromEntries(conditions),
+    mishaps: mishapsOf(conditions),
     failure: failure && {
       seed: failed?.seed,
       message: failure.shortest.failure,
