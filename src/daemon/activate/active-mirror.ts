@@ -379,6 +379,7 @@ class ActiveMirror {
       load: (load) => this.#load(load),
       serve: () => this.#serveTable(),
       closeWhenUnused: (device, unused) => void this.#retired.set(device.fd, { device, unused }),
+      recordHistory: (event) => this.#history?.handleEvent({ event }),
       report: (what) => this.#report(what),
     };
   }

@@ -9,6 +9,7 @@ import type { MirrorEvent } from '../../engine/effect.ts';
 import type { MirrorError } from '../../errors.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { MirrorChange } from '../../state/schema/change-definition.ts';
+import { findLegIndex } from '../../state/schema/change-definition.ts';
 import type { CheckTally } from '../../state/schema/check-report.ts';
 import { hasPassed } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -225,10 +226,11 @@ export function reconnectedNotice(
 
 type DefinitionChange = Exclude<MirrorChange, { change: 'reattachLog' }>;
 
-export function changeNotice(change: DefinitionChange): Notice {
+/** `before` is the definition that the change applies to. */
+export function changeNotice(change: DefinitionChange, before: MirrorDefinition): Notice {
   if (change.change === 'failLeg') {
-    const { path } = change.leg;
-    return notice('leg-out', 'warning', formatChange(change), { path });
+    const fields = { leg: findLegIndex(before, change.leg), path: change.leg.path };
+    return notice('leg-out', 'warning', formatChange(change), fields);
   }
   return notice('changed', 'plain', formatChange(change), { change: change.change });
 }
@@ -238,7 +240,7 @@ export function replacedNotice(path: string): Notice {
   return notice('changed', 'good', text, { change: 'legReplaced', path });
 }
 
-function formatChange(change: DefinitionChange): string {
+export function formatChange(change: DefinitionChange): string {
   switch (change.change) {
     case 'addLeg':
       return `leg ${change.leg.path}: added`;

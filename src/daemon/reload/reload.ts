@@ -17,7 +17,7 @@ import type { ChangePlan } from '../../control/protocol/change-plan.ts';
 import { counterOf } from '../../control/protocol/engine-counters.ts';
 import { isReturningLeg } from '../../engine/activation/recognize-legs.ts';
 import { applyState, saveStateFile } from '../../engine/activation/session-state.ts';
-import type { PersistentState } from '../../engine/effect.ts';
+import type { MirrorEvent, PersistentState } from '../../engine/effect.ts';
 import { MirrorError } from '../../errors.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
@@ -42,7 +42,7 @@ import type { LegIndex } from '../../units.ts';
 import { eraseLabels, findInactiveLegs } from '../activate/find-legs.ts';
 import type { ActiveTable, SessionFiles } from '../activate/session-files.ts';
 import type { Notice } from '../events/event-text.ts';
-import { changeNotice, notice, replacedNotice } from '../events/event-text.ts';
+import { changeNotice, formatEvent, notice, replacedNotice } from '../events/event-text.ts';
 import type { Resumed } from '../worker/worker-client.ts';
 import type { EngineSnapshot, TableLoad } from '../worker/worker-messages.ts';
 import { growFiles, growLog } from './grow-devices.ts';
@@ -71,6 +71,8 @@ export interface ReloadHost {
    */
   closeWhenUnused(device: OpenDevice, unused: () => void): void;
   report(notice: Notice): void;
+  /** Records the log in its history, as after this event of the engine. */
+  recordHistory(event: MirrorEvent['event']): void;
 }
 
 interface CompletedChange {
@@ -107,13 +109,27 @@ export class Reload {
     this.refuseIfRunning();
     this.#isRunning = true;
     try {
+      const { table, stateFile } = this.#host.files;
       const plan = await this.#change(request, dryRun);
-      const { change } = request;
-      if (!dryRun && change.change !== 'reattachLog') this.#host.report(changeNotice(change));
+      if (!dryRun) this.#reportChange(request.change, table.definition, stateFile.primary);
       return plan;
     } finally {
       this.#isRunning = false;
     }
+  }
+
+  /**
+   * The next engine starts without a leg that `leg fail` took offline, so it emits no events for it.
+   */
+  #reportChange(change: MirrorChange, before: MirrorDefinition, primary: LegIndex): void {
+    const host = this.#host;
+    if (change.change !== 'reattachLog') host.report(changeNotice(change, before));
+    if (change.change !== 'failLeg') return;
+    host.recordHistory('legOffline');
+    const { table, stateFile } = host.files;
+    if (stateFile.primary === primary) return;
+    host.report(formatEvent({ event: 'primaryMoved', leg: stateFile.primary }, table.definition));
+    host.recordHistory('primaryMoved');
   }
 
   /** Removes a leg whose replacement is in sync. After a failure the worker asks for it again. */

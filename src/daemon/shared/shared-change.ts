@@ -28,7 +28,7 @@ import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { readRemoteLeg } from '../../storage/remote/remote-leg.ts';
 import { byteCount, legIndex } from '../../units.ts';
 import { findOfflineLegs } from '../activate/open-devices.ts';
-import { changeNotice } from '../events/event-text.ts';
+import { formatChange } from '../events/event-text.ts';
 import { estimateCopy } from '../reload/next-table.ts';
 import { formatPlan, isCompleteCopy } from '../reload/plan-change.ts';
 import { refuseTwice } from './shared-legs.ts';
@@ -62,7 +62,7 @@ export async function planSharedChange(
   const nodes = log.nodes().filter(({ isAlive }) => isAlive);
   const next = await nextTable(stored, log, before, definition);
   if (next.shrinks) refuseShrinking(log, before);
-  const table = { ...next.table, change: changeNotice(asked).text };
+  const table = { ...next.table, change: formatChange(asked) };
   const copy = estimateCopy({ definition: before, view: { missing: log.outOfSync() } }, definition);
   // Several nodes do not stop writing to a leg at the same moment.
   const isCopy = isCompleteCopy(before, change, syncState) && (nodes.length <= 1 || null);

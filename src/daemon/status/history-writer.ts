@@ -77,7 +77,7 @@ export class HistoryWriter {
     if (this.#last !== null) this.#append('resumed', this.#cleanBits());
   }
 
-  handleEvent({ event }: MirrorEvent): void {
+  handleEvent({ event }: Pick<MirrorEvent, 'event'>): void {
     const moment = MOMENTS[event];
     const last = this.#last;
     if (moment === undefined || last === null) return;
