@@ -28,7 +28,7 @@ test('further changes are refused while a change is in progress', async () => {
     files: new SessionFiles(paths, false, table, {} as StateFile),
     snapshot: () => snapshot.promise,
     ...{ acceptFailure: never, reattachLog: never, suspend: never, load: never },
-    ...{ serve: () => {}, closeWhenUnused: () => {}, report: () => {} },
+    ...{ serve: () => {}, closeWhenUnused: () => {}, report: () => {}, recordHistory: () => {} },
   });
   const leg = { path: '/data/none.img', offsetBytes: HOME.sizeBytes };
   const change = { change: 'removeLeg', leg } as const;
@@ -77,7 +77,7 @@ test.each([
       whileLoaded.push(isTrusted());
       return { kind: 'resumed', state, logWritten };
     },
-    ...{ serve: () => {}, closeWhenUnused: () => {}, report: () => {} },
+    ...{ serve: () => {}, closeWhenUnused: () => {}, report: () => {}, recordHistory: () => {} },
   });
   renameSync(log, path.join(directory, 'old'));
   scratchFile(directory, 'log', 4096);
