@@ -35,7 +35,6 @@ beforeAll(async () => {
   listener = new NbdListener(singleExport(memory), () => {}, openPath('fs').transports);
   uri = await listener.listen({ unix: bench.at('nbd') });
   if (noLoopDevices === null) loopDevice = attachLoop(bench.at('plain.log'), '--read-only');
-  else console.log(`skipped: a block device (${noLoopDevices})`);
   for (const leg of ['c.img', 'd.img']) bench.leg(leg, MIB);
   runMirrorctl('create', 'home', 'c.img', 'd.img', '--nosync');
   runMirrorctl('activate', 'home', '--detach');
@@ -80,7 +79,7 @@ const PLACES: readonly { readonly kind: string; readonly words: () => string[] }
   { kind: 'standard input', words: () => ['-'] },
   { kind: 'a running mirror’s name', words: () => ['home'] },
   { kind: 'a running mirror', words: () => ['--live', 'home'] },
-  ...(noLoopDevices === null ? [{ kind: 'a block device', words: () => [loopDevice] }] : []),
+  { kind: 'a block device', words: () => [loopDevice] },
 ];
 
 const ANY_LOG: readonly (readonly string[])[] = [
@@ -108,7 +107,9 @@ function commandsFor(kind: string): readonly (readonly string[])[] {
 }
 
 describe.each(PLACES)('a log in $kind', ({ kind, words }) => {
-  test.each(commandsFor(kind).map((command) => ({ command })))(
+  const isSkipped = kind === 'a block device' && noLoopDevices !== null;
+  if (isSkipped) console.log(`skipped: a block device (${noLoopDevices})`);
+  test.skipIf(isSkipped).each(commandsFor(kind).map((command) => ({ command })))(
     'is unchanged after log $command',
     async ({ command: [verb = '', ...rest] }) => {
       const before = fingerprints();

@@ -1,8 +1,10 @@
 /** `log dump --format` and `log restore`, checked with the programs that read these formats. */
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { crc32, inflateSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { LogBench } from './log-bench.ts';
 
 /** Of 128 regions these are dirty: 5, 17, 31-32, 63-64, 99, 127. */
@@ -17,18 +19,19 @@ beforeEach(() => {
 afterEach(() => bench.remove());
 
 const dump = (...words: string[]) => bench.log('dump', LOG, '--size', '64m', ...words);
-const isInstalled = (program: string) => spawnSync('which', [program]).status === 0;
 
 describe('formats for other programs', () => {
-  test('ddrescuelog counts the clean and the dirty bytes', async () => {
-    if (!isInstalled('ddrescuelog')) return console.log('skipped: ddrescuelog is not installed');
-    bench.write('m0.map', Buffer.from((await dump('--format', 'ddrescue')).out));
-    const list = execFileSync('ddrescuelog', ['-l?', '-b', String(REGION), bench.at('m0.map')]);
-    expect(list.toString().trim().split('\n').map(Number)).toEqual([
-      5, 17, 31, 32, 63, 64, 99, 127,
-    ]);
-    expect(spawnSync('ddrescuelog', ['-D', bench.at('m0.map')]).status).toBe(1);
-  });
+  testUnless(missing('ddrescuelog'))(
+    'ddrescuelog counts the clean and the dirty bytes',
+    async () => {
+      bench.write('m0.map', Buffer.from((await dump('--format', 'ddrescue')).out));
+      const list = execFileSync('ddrescuelog', ['-l?', '-b', String(REGION), bench.at('m0.map')]);
+      expect(list.toString().trim().split('\n').map(Number)).toEqual([
+        5, 17, 31, 32, 63, 64, 99, 127,
+      ]);
+      expect(spawnSync('ddrescuelog', ['-D', bench.at('m0.map')]).status).toBe(1);
+    },
+  );
 
   test('map and csv have one line for each run of regions', async () => {
     const map = (await dump('--format', 'map')).out.trimEnd().split('\n');
@@ -42,8 +45,7 @@ describe('formats for other programs', () => {
     expect([code, aside]).toEqual([64, expect.stringContaining('names the legs')]);
   });
 
-  test('hexdump -C shows the same bytes', async () => {
-    if (!isInstalled('hexdump')) return console.log('skipped: hexdump is not installed');
+  testUnless(missing('hexdump'))('hexdump -C shows the same bytes', async () => {
     const theirs = execFileSync('hexdump', ['-C', '-s', '1024', '-n', '16', bench.at(LOG)]);
     const [line = ''] = theirs.toString().split('\n');
     expect((await dump('--format', 'hexdump')).out).toContain(line);

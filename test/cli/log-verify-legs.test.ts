@@ -1,9 +1,11 @@
 /** `log verify --legs`: compares the data of the legs with the bits of the log. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { MirrorError } from '../../src/errors.ts';
+import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { LogBench } from './log-bench.ts';
 
 const SIZE = 64 << 20;
@@ -172,7 +174,7 @@ test('the comparison shows its progress on a terminal', async () => {
   expect(aside.endsWith('\r\u001b[K')).toBe(true);
 });
 
-test('locked legs are not compared', async () => {
+testUnless(missing('python3'))('locked legs are not compared', async () => {
   bench.leg('b.img', SIZE);
   const holder = spawn('python3', [
     '-c',

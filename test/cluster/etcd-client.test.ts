@@ -1,7 +1,8 @@
-import { describe, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { EtcdLease } from '../../src/cluster/etcd/etcd-lease.ts';
 import { EtcdWatch } from '../../src/cluster/etcd/etcd-watch.ts';
 import type { Change, Compare, Transaction } from '../../src/shared-log/transaction.ts';
+import { describeUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { EtcdCluster, noEtcd } from './etcd-cluster.ts';
 
@@ -9,8 +10,9 @@ const LIMITS = { timeoutMs: WAIT_LIMIT.timeout };
 const NOTHING: Transaction = { compares: [], puts: [], deletes: [], reads: [] };
 const ALL = [{ key: '', isPrefix: true }];
 
-describe.skipIf(noEtcd !== null)(`etcd client${noEtcd === null ? '' : `: ${noEtcd}`}`, async () => {
-  if (noEtcd !== null) return;
+describeUnless(noEtcd)('etcd client', async () => {
+  // The report must list a skipped test, or .ci/run would not run this file again.
+  if (noEtcd !== null) return test('every test', () => {});
   const cluster = await EtcdCluster.start(3);
   const client = cluster.connect();
   let tests = 0;

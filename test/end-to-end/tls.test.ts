@@ -3,15 +3,14 @@ import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect } from 'vitest';
-import { Authority } from '../nbd/certificates.ts';
+import { Authority, noOpenssl } from '../nbd/certificates.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { byteAt, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 const directory = scratchDirectory();
-const { directory: certificates } = new Authority(path.join(directory, 'pki'))
-  .sign('server')
-  .sign('client');
+const certificates = path.join(directory, 'pki');
+if (noOpenssl === null) new Authority(certificates).sign('server').sign('client');
 const keys = path.join(directory, 'keys.psk');
 writeFileSync(keys, `alice:${'a1'.repeat(32)}\n`);
 // QEMU expects this name.
@@ -32,7 +31,7 @@ const CLIENTS = [
     uriOf: (port: string) => `nbds://alice@localhost:${port}/m?tls-psk-file=${keys}`,
   },
 ];
-const noClients = missing('qemu-io') ?? missing('nbdcopy');
+const noClients = noOpenssl ?? missing('qemu-io') ?? missing('nbdcopy');
 
 for (const { by, flags, credentials, uriOf } of CLIENTS) {
   testUnless(noClients)(`with ${by}, qemu-io writes and libnbd reads`, async () => {

@@ -1,7 +1,12 @@
 /** Certificates and keys for TLS, in the files of nbdkit and libnbd. */
+
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { execaSync } from 'execa';
+import { missing } from '../storage/scratch-devices.ts';
+
+/** Why no `Authority` can be created; null: one can. */
+export const noOpenssl: string | null = missing('openssl');
 
 const EC = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
 

@@ -1,10 +1,12 @@
 /** `log repair`, `edit`, `rebuild` and `damage`: plan, backup, change and undo. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { missing, testUnless } from '../../storage/scratch-devices.ts';
 import { LogBench } from '../log-bench.ts';
 
 const SIZE = 64 << 20;
@@ -114,7 +116,7 @@ describe('repair of the header', () => {
 });
 
 describe('repair at the same time as other programs', () => {
-  test('refuses a locked log', async () => {
+  testUnless(missing('python3'))('refuses a locked log', async () => {
     const script =
       'import fcntl,sys\nf=open(sys.argv[1],"r+b")\nfcntl.lockf(f,fcntl.LOCK_EX)\nprint("held",flush=True)\nsys.stdin.read()';
     const holder = spawn('python3', ['-c', script, bench.at(LOG)]);

@@ -1,4 +1,5 @@
 /** TLS with the clients of libnbd and QEMU, and with our own. Tools that are not installed are skipped. */
+
 import { once } from 'node:events';
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import type { AddressInfo, Socket } from 'node:net';
@@ -13,7 +14,8 @@ import { singleExport } from '../../../src/nbd/server/nbd-export.ts';
 import { NbdListener } from '../../../src/nbd/server/nbd-listener.ts';
 import { acceptTls } from '../../../src/nbd/server/tls-server.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
-import { Authority } from '../certificates.ts';
+import { describeUnless } from '../../storage/scratch-devices.ts';
+import { Authority, noOpenssl } from '../certificates.ts';
 import { option, optionReplies } from '../protocol/client-messages.ts';
 import { DATA_PATHS, openPath } from './data-paths.ts';
 import { MemoryMirror } from './memory-mirror.ts';
@@ -26,12 +28,18 @@ const GREETING_BYTES = 18;
 const directory = scratchDirectory();
 const keys = path.join(directory, 'keys.psk');
 writeFileSync(keys, `# keys\nbob:${'b2'.repeat(32)}\nalice:${KEY}\n`);
-const authority = new Authority(path.join(directory, 'pki')).sign('server').sign('client');
-const stranger = new Authority(path.join(directory, 'other')).sign('client').trust(authority);
-const anonymous = new Authority(path.join(directory, 'anonymous')).trust(authority);
-const expired = new Authority(path.join(directory, 'expired'))
-  .sign('server', 'localhost', true)
-  .sign('client');
+let authority: Authority;
+let stranger: Authority;
+let anonymous: Authority;
+let expired: Authority;
+
+function createAuthorities(): void {
+  const create = (name: string) => new Authority(path.join(directory, name));
+  authority = create('pki').sign('server').sign('client');
+  stranger = create('other').sign('client').trust(authority);
+  anonymous = create('anonymous').trust(authority);
+  expired = create('expired').sign('server', 'localhost', true).sign('client');
+}
 
 const mirror = new MemoryMirror({ sizeBytes: SIZE });
 let dataPath: DataPath;
@@ -57,7 +65,12 @@ async function listen(tls: Parameters<NbdListener['listen']>[0] & { readonly hos
   return Number(/:(\d+)\//.exec(await listener.listen(tls))?.[1]);
 }
 
-describe.each(DATA_PATHS)('with %s', (backend) => {
+describeUnless(noOpenssl)('TLS', () => {
+  beforeAll(createAuthorities);
+  describe.each(DATA_PATHS)('with %s', testDataPath);
+});
+
+function testDataPath(backend: (typeof DATA_PATHS)[number]): void {
   beforeAll(async () => {
     dataPath = openPath(backend);
     listener = new NbdListener(singleExport(mirror), () => {}, dataPath.transports);
@@ -166,11 +179,11 @@ describe.each(DATA_PATHS)('with %s', (backend) => {
     expect(answer?.type).toBe(1);
     await client.closed;
   });
-});
+}
 
 test('a client that does not complete the TLS handshake is disconnected', async () => {
   const accepted = Promise.withResolvers<Socket>();
-  const server = createServer({ allowHalfOpen: true }, accepted.resolve).listen(0);
+  const server = createServer({ allowHalfOpen: true }, accepted.resolve).listen(0, 'localhost');
   await once(server, 'listening');
   const client = connect((server.address() as AddressInfo).port).resume();
   const closed = once(client, 'close');

@@ -15,6 +15,7 @@ import {
   atEnd,
   attachLoop,
   bytesAt,
+  describeUnless,
   dropFromCache,
   mountInside,
   noCacheControl,
@@ -74,12 +75,12 @@ describe('conformance', () => {
   testOn('files on disk', () => image(directory, size, 0xcc), null);
   testOn('files on disk, thread pool only', () => image(directory, size, 0xcc), 'pool');
   if (noTmpfs === null) testOn('files on tmpfs', () => image(memory, size, 0xcc), null);
-  if (noLoopDevices === null) {
+  describeUnless(noLoopDevices)('loop devices', () => {
     const attach = (blockBytes: string) => () =>
       attachLoop(image(directory, size), '--sector-size', blockBytes);
     testOn('block devices with 512-byte blocks', attach('512'), null);
     testOn('block devices with 4096-byte blocks', attach('4096'), null);
-  }
+  });
 });
 
 /** Runs an operation; returns whether it ended before `submit` returned. */

@@ -81,15 +81,18 @@ describe('content that blkid recognizes', () => {
     ]);
   });
 
-  testUnless(noBlkid)('several signatures are all named', () => {
-    const file = formatted('mkfs.xfs', '-q', '-f');
-    const ext4 = formatted('mkfs.ext4', '-q');
-    const superblock = fs.readFileSync(ext4).subarray(1024, 2048);
-    const fd = fs.openSync(file, 'r+');
-    fs.writeSync(fd, superblock, 0, 1024, 1024);
-    fs.closeSync(fd);
-    expect(describeContent(contentOf(file))).toBe('an xfs or ext4 file system');
-  });
+  testUnless(noBlkid ?? missing('mkfs.xfs') ?? missing('mkfs.ext4'))(
+    'several signatures are all named',
+    () => {
+      const file = formatted('mkfs.xfs', '-q', '-f');
+      const ext4 = formatted('mkfs.ext4', '-q');
+      const superblock = fs.readFileSync(ext4).subarray(1024, 2048);
+      const fd = fs.openSync(file, 'r+');
+      fs.writeSync(fd, superblock, 0, 1024, 1024);
+      fs.closeSync(fd);
+      expect(describeContent(contentOf(file))).toBe('an xfs or ext4 file system');
+    },
+  );
 
   testUnless(noBlkid)('only from the offset of the leg on', () => {
     const file = written('offset.img', 32 * MIB, 'LUKS\xba\xbe\x00\x01');

@@ -141,11 +141,11 @@ describeUnless(noRing)('conformance', () => {
       isExpensive: true,
     });
   }
-  if (noLoopDevices === null) {
+  describeUnless(noLoopDevices)('loop devices', () => {
     const attach = () => attachLoop(image(directory, size), '--sector-size', '4096');
     testOn('block devices with 4096-byte blocks', attach, {});
     testOn('block devices with 4096-byte blocks, direct I/O', attach, { direct: true });
-  }
+  });
 });
 
 /** The smallest size that mkfs.xfs accepts. */
