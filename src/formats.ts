@@ -41,6 +41,11 @@ export const FORMATS = {
   legReport: { schema: 'mirrorctl.leg-report/1', mayLackSchema: true },
   /** In the key `table`, for all keys of the mirror in etcd. */
   sharedLog: { schema: 'mirrorctl.shared-log/1', mayLackSchema: true },
+  /** Also the backup of a log. */
+  logDump: { schema: 'mirrorctl.log/1' },
+  receipt: { schema: 'mirrorctl.log-receipt/1' },
+  /** In the key `recording` of the first line. */
+  recording: { schema: 'mirrorctl.recording/1' },
 } as const satisfies Record<string, Format>;
 
 export const HINT_UPGRADE = 'upgrade mirrorctl on this machine';

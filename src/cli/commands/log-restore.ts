@@ -4,7 +4,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { restoredLog } from '../../dirty-log/inspect/log-dump.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
-import { JsonFault, readJson } from '../../json-reader.ts';
+import { HINT_UPGRADE, LaterVersion } from '../../formats.ts';
+import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
 import type { Command } from '../command.ts';
 import { changeLog } from '../log/change-log.ts';
 import { readLogBytes } from '../log/read-log.ts';
@@ -81,6 +82,10 @@ function readDump(file: string): Uint8Array {
     return readJson(source, restoredLog);
   } catch (fault) {
     if (!(fault instanceof JsonFault)) throw fault;
+    if (fault instanceof LaterVersion) {
+      const message = describeFault(file, fault);
+      throw new MirrorError('LOG_READ_FAILED', message, { path: file }, HINT_UPGRADE);
+    }
     const at = fault.at === '' ? '' : `${fault.at} `;
     const hint = 'give a file that log dump --json wrote';
     const message = `${file} is not a log dump: ${at}${fault.message}`;

@@ -134,7 +134,7 @@ async function sourceFor(
   const { recorded, replaySource } = await import('../../tui/watch/recording.ts');
   if (replay !== null) {
     return {
-      source: replaySource(readText(environment, replay).split('\n'), now),
+      source: replaySource(readText(environment, replay).split('\n'), now, replay),
       showMirrors: false,
     };
   }

@@ -14,7 +14,8 @@ import {
 } from '../../dirty-log/inspect/verify-receipt.ts';
 import type { RegionBitset } from '../../dirty-log/region-bitset.ts';
 import { MirrorError } from '../../errors.ts';
-import { JsonFault, readJson } from '../../json-reader.ts';
+import { HINT_UPGRADE, LaterVersion } from '../../formats.ts';
+import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
 import type { RegionGeometry } from '../../region-geometry.ts';
 import type { LegDefinition } from '../../state/schema/definition.ts';
 import { replaceFile } from '../../state/write-file.ts';
@@ -257,9 +258,12 @@ export function findReceipt(file: string): VerifyReceipt | null {
   try {
     return readJson(source, verifyReceipt);
   } catch (fault) {
-    const why = fault instanceof JsonFault || fault instanceof MirrorError ? fault.message : null;
-    if (why === null) throw fault;
+    if (fault instanceof LaterVersion) {
+      throw new MirrorError('USAGE', describeFault(file, fault), { path: file }, HINT_UPGRADE);
+    }
+    if (!(fault instanceof JsonFault || fault instanceof MirrorError)) throw fault;
+    const why = fault instanceof JsonFault ? `${fault.at || 'it'} ${fault.message}` : fault.message;
     const hint = 'give a new file, or a receipt of log verify';
-    throw new MirrorError('USAGE', `${file} is not a receipt: it ${why}`, { path: file }, hint);
+    throw new MirrorError('USAGE', `${file} is not a receipt: ${why}`, { path: file }, hint);
   }
 }

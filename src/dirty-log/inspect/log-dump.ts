@@ -8,6 +8,7 @@
  *   original  =  plain log (header, bits, zeroes everywhere else)  overwritten by  `otherBytes`
  */
 
+import { FORMATS, versioned } from '../../formats.ts';
 import type { Reader } from '../../json-reader.ts';
 import {
   converted,
@@ -31,7 +32,7 @@ import { examine } from './log-excerpt.ts';
 import { predictKernelResume, predictResume } from './predict-resume.ts';
 import type { RegionSpan } from './region-ranges.ts';
 
-export const LOG_DUMP_SCHEMA = 'mirrorctl.log/1';
+export const LOG_DUMP_SCHEMA = FORMATS.logDump.schema;
 
 export interface LogDump {
   readonly schema: typeof LOG_DUMP_SCHEMA;
@@ -319,8 +320,10 @@ const shape = object<Restorable>(
   'ignore',
 );
 
+const anyVersion: Reader<Restorable> = versioned(FORMATS.logDump, shape);
+
 /** Throws JsonFault if the dump contradicts itself. */
-export const restoredLog: Reader<Uint8Array> = converted(shape, (dump) => {
+export const restoredLog: Reader<Uint8Array> = converted(anyVersion, (dump) => {
   const { excerptBytes, headerHex, dirtyRuns, otherBytes } = dump;
   const shown = (dump.cleanRegions ?? 0) + (dump.dirtyRegions ?? 0);
   if (excerptBytes > EXCERPT_BYTES_MAX)

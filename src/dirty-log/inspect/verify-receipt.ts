@@ -6,6 +6,7 @@
  * the legs by path, size and modification time.
  */
 
+import { FORMATS, versioned } from '../../formats.ts';
 import type { Reader } from '../../json-reader.ts';
 import {
   amount,
@@ -24,7 +25,7 @@ import { byteCount } from '../../units.ts';
 import type { LegDifference, VerdictRun } from './leg-comparison.ts';
 import { VERDICTS } from './leg-comparison.ts';
 
-export const VERIFY_RECEIPT_SCHEMA = 'mirrorctl.log-receipt/1';
+export const VERIFY_RECEIPT_SCHEMA = FORMATS.receipt.schema;
 
 export interface ReceiptLeg {
   readonly path: string;
@@ -87,7 +88,9 @@ const shape = object<VerifyReceipt>(
   'refuse',
 );
 
-export const verifyReceipt: Reader<VerifyReceipt> = converted(shape, (receipt) => {
+const anyVersion: Reader<VerifyReceipt> = versioned(FORMATS.receipt, shape);
+
+export const verifyReceipt: Reader<VerifyReceipt> = converted(anyVersion, (receipt) => {
   const { subject, comparedBytes, complete, runs } = receipt;
   const size = byteCount(subject.sizeBytes);
   const geometry = RegionGeometry.of(size, byteCount(subject.regionSizeBytes));

@@ -12,11 +12,21 @@
 import type { ControlAnswer, ControlRequest } from '../../control/protocol/messages.ts';
 import { decodeAnswer, encodeAnswer } from '../../control/protocol/messages.ts';
 import { MirrorError } from '../../errors.ts';
-import { amount, JsonFault, object, oneOf, readJson, text } from '../../json-reader.ts';
+import { FORMATS, HINT_UPGRADE, LaterVersion, versionOf } from '../../formats.ts';
+import type { Reader } from '../../json-reader.ts';
+import { amount, describeFault, JsonFault, object, readJson, text } from '../../json-reader.ts';
+import { REGION_COUNT_MAX } from '../../units.ts';
 import type { EngineConnection, Source } from './mirror-watch.ts';
 
-const SCHEMA = 'mirrorctl.recording/1';
-const header = object({ recording: oneOf(SCHEMA), name: text }, 'ignore');
+const SCHEMA = FORMATS.recording.schema;
+/** More than 100 days. A recording of that length would be too large to be read. */
+const SECONDS_MAX = 10_000_000;
+
+const header: Reader<{ readonly name: string }> = (value, at) => {
+  const { recording } = object({ recording: text }, 'ignore')(value, at);
+  versionOf(FORMATS.recording, recording, at);
+  return object({ name: text }, 'ignore')(value, at);
+};
 const entry = object({ at: amount, line: text }, 'ignore');
 
 /** Returns `source` with every answer also written to the recording. */
@@ -45,18 +55,32 @@ interface RecordedAnswer {
   readonly answer: ControlAnswer;
 }
 
-/** Throws ENGINE_REPLY_MALFORMED with the number of the invalid line. */
-export function replaySource(lines: readonly string[], now: () => number): Source {
+/** `file`: for messages. Throws ENGINE_REPLY_MALFORMED with the number of the invalid line. */
+export function replaySource(
+  lines: readonly string[],
+  now: () => number,
+  file: string = 'the recording',
+): Source {
   const [first = '', ...rest] = lines.filter((line) => line !== '');
-  const { name } = parseLine(first, 1, (line) => readJson(line, header));
-  const answers = rest.map((line, index) =>
-    parseLine(line, index + 2, (source): RecordedAnswer => {
-      const { at, line: answer } = readJson(source, entry);
-      return { at, answer: decodeAnswer(answer) };
-    }),
-  );
+  const { name } = parseLine(file, 1, () => readJson(first, header));
+  const answers: RecordedAnswer[] = [];
+  for (const [index, line] of rest.entries()) {
+    answers.push(parseLine(file, index + 2, () => readAnswer(line, answers.at(-1)?.at ?? 0)));
+  }
   const seconds = answers.at(-1)?.at ?? 0;
   return { name, kind: 'replay', seconds, open: () => new Replay(answers, now) };
+}
+
+/** Also checks the numbers that decide how much time and memory a replay takes. */
+function readAnswer(source: string, earliest: number): RecordedAnswer {
+  const { at, line } = readJson(source, entry);
+  if (at < earliest) throw new JsonFault('at', `is ${at}, before the time of the previous line`);
+  if (at > SECONDS_MAX) throw new JsonFault('at', `is more than ${SECONDS_MAX}`);
+  const answer = decodeAnswer(line);
+  if ('map' in answer && answer.map.regionCount > REGION_COUNT_MAX) {
+    throw new JsonFault('map.regionCount', `is more than ${REGION_COUNT_MAX}`);
+  }
+  return { at, answer };
 }
 
 class Replay implements EngineConnection {
@@ -113,13 +137,16 @@ class Replay implements EngineConnection {
   }
 }
 
-function parseLine<Value>(line: string, number: number, parse: (line: string) => Value): Value {
+function parseLine<Value>(file: string, line: number, parse: () => Value): Value {
   try {
-    return parse(line);
+    return parse();
   } catch (cause) {
     if (!(cause instanceof JsonFault || cause instanceof MirrorError)) throw cause;
-    const message = `invalid recording, line ${number}: ${cause.message}`;
-    const hint = 'record it again: mirrorctl tui --record FILE';
-    throw new MirrorError('ENGINE_REPLY_MALFORMED', message, { line: number }, hint, cause);
+    const place = `line ${line} of ${file}`;
+    const message =
+      cause instanceof JsonFault ? describeFault(place, cause) : `${place}: ${cause.message}`;
+    const hint =
+      cause instanceof LaterVersion ? HINT_UPGRADE : 'record it again: mirrorctl tui --record FILE';
+    throw new MirrorError('ENGINE_REPLY_MALFORMED', message, { line }, hint, cause);
   }
 }

@@ -265,7 +265,7 @@ test('any contents are restored from their dump', () => {
 describe('a dump is refused with an invalid', () => {
   const dump = dumpLog(excerptOf(logBytes(10, [0xf0, 0x01], { around: 7 })), NO_FACTS);
   test.each([
-    { change: { schema: 'mirrorctl.log/2' }, at: 'schema' },
+    { change: { schema: 'mirrorctl.status/1' }, at: 'schema' },
     { change: { excerptBytes: 2 ** 40 }, at: 'excerptBytes' },
     { change: { excerptBytes: undefined }, at: 'excerptBytes' },
     { change: { headerHex: '7' }, at: 'headerHex' },
