@@ -15,7 +15,12 @@ import { WAIT_LIMIT } from '../wait-limit.ts';
 
 const POLL_MS = 20;
 
-type Child = ResultPromise<{ reject: false; env: Record<string, string>; cwd: string }>;
+interface ChildOptions {
+  readonly reject: false;
+  readonly env: Record<string, string>;
+  readonly cwd: string;
+}
+type Child = ResultPromise<ChildOptions>;
 
 export interface LegServer {
   readonly uri: string;
@@ -43,11 +48,12 @@ export class Machine {
 
   /** Starts a command, which `end` kills if it is still running. */
   start(...words: string[]): Child {
-    const env: Record<string, string> = {
+    const env = {
       MIRRORCTL_STATE_DIR: this.stateDir,
       MIRRORCTL_NODE: process.execPath,
     };
-    const child = execa(this.program, words, { reject: false, env, cwd: this.directory });
+    const options: ChildOptions = { reject: false, env, cwd: this.directory };
+    const child = execa(this.program, words, options);
     this.#children.push(child);
     return child;
   }

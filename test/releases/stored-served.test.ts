@@ -1,0 +1,104 @@
+/**
+ * Served legs and a mirror in etcd as release 1320e6c has left them (write-stored.ts), opened by leg
+ * servers and a daemon of the current build.
+ */
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
+import { expect, onTestFinished } from 'vitest';
+import type { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
+import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import type { Put } from '../../src/shared-log/transaction.ts';
+import { NOTHING } from '../../src/shared-log/transaction.ts';
+import { REPORT_BYTES } from '../../src/storage/remote/remote-leg.ts';
+import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { MIRRORCTL, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { testUnless } from '../storage/scratch-devices.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import { Machine } from './machine.ts';
+import type { StoredKeys } from './stored-case.ts';
+import { restoreCase } from './stored-case.ts';
+import {
+  contentOfLeg,
+  noLabels,
+  openCase,
+  parseLines,
+  primaryOf,
+  servesNewData,
+  withCanary,
+} from './stored-mirror.ts';
+
+const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
+
+async function serve(mirror: ScratchMirror, legs: string[], ...flags: string[]): Promise<void> {
+  const machine = new Machine(MIRRORCTL, mirror.directory);
+  onTestFinished(() => machine.end());
+  await Promise.all(legs.map((leg) => machine.serve(`${leg}.img`, ...flags)));
+}
+
+const contentsOf = ({ directory }: ScratchMirror, legs: string[]): string[] =>
+  legs.map((leg) => contentOfLeg(path.join(directory, `${leg}.img`)));
+
+testUnless(noLabels)(
+  'a served leg is reported as before, and a stale one is recovered',
+  async () => {
+    const mirror = openCase('1320e6c', 'served', withCanary('a.img'));
+    await serve(mirror, ['a', 'b']);
+    for (const leg of ['a', 'b']) {
+      const socket = path.join(mirror.stateDir, `run/legs/${leg}.nbd`);
+      const client = await NbdClient.connect({ path: socket }, `${leg}:leg`);
+      const bytes = await client.read(0, REPORT_BYTES).finally(() => client.close());
+      const [report = ''] = Buffer.from(bytes).toString().split('\0');
+      const stored = readFileSync(path.join(mirror.directory, `${leg}.report.json`), 'utf8');
+      expect(JSON.parse(report)).toMatchObject(JSON.parse(stored));
+    }
+    expect(await primaryOf(mirror)).toEqual([1]);
+    await mirror.activate();
+    await mirror.inSync();
+    expect(await servesNewData(mirror)).toBe(true);
+    expect(contentsOf(mirror, ['a', 'b'])).toEqual(['new data and canary', 'new data']);
+  },
+);
+
+/** Values and keys contain revisions, so each key is written at those that it had. */
+async function restoreKeys(client: EtcdClient, { revision, entries }: StoredKeys): Promise<void> {
+  const firstRevisionOfEtcd = 2;
+  for (let next = firstRevisionOfEtcd; next <= revision; next += 1) {
+    const puts: Put[] = entries
+      .filter(({ createRevision, modRevision }) => createRevision === next || modRevision === next)
+      .map(({ key, value }) => ({ key: `/mirrorctl/${key}`, value }));
+    const transaction = { ...NOTHING, puts: [...puts, { key: '/other', value: '' }] };
+    const answer = await client.commit(transaction, '', 0, { timeoutMs: WAIT_LIMIT.timeout });
+    expect(answer.revision).toBe(next);
+  }
+}
+
+testUnless(noEtcd)(
+  'in etcd, the regions of a stale leg and those of a dead node are recovered, and no others',
+  async () => {
+    const [directory, legs] = [scratchDirectory(), ['a', 'b', 'c']];
+    const etcdUri = etcd?.uri ?? '';
+    const keys = restoreCase('1320e6c', 'shared', directory, { ...withCanary('a.img'), etcdUri });
+    if (etcd === null || keys === undefined) throw new Error('no keys to restore');
+    await restoreKeys(etcd.connect(), keys);
+    await serve(new ScratchMirror(directory, []), legs, '--log', etcdUri);
+
+    // Another machine than the one that died, so all that it knows is from etcd.
+    const mirror = new ScratchMirror(directory, [], path.join(directory, 'other'));
+    await mirror.do('import', 'm', etcdUri);
+    expect(await primaryOf(mirror)).toEqual([1]);
+    const promotion = await mirror.run('leg', 'set', 'm', '0', '--primary');
+    expect(promotion.stderr).toContain('[LEG_NEEDED]');
+    await mirror.activate();
+    await mirror.inSync();
+    expect(await servesNewData(mirror)).toBe(true);
+    expect(contentsOf(mirror, legs)).toEqual(['new data and canary', 'new data', 'new data']);
+
+    const stored = keys.entries
+      .filter(({ key }) => key.startsWith('m/nodes/event/'))
+      .map(({ value }) => JSON.parse(value).text);
+    const listed = parseLines(await mirror.do('events', 'm', '--json')).map(({ text }) => text);
+    expect(stored).not.toEqual([]);
+    expect(listed).toEqual(expect.arrayContaining(stored));
+  },
+);
