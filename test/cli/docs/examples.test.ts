@@ -3,7 +3,7 @@
  * shell, and the names, flags, values and number of arguments of each mirrorctl command. Also checks
  * that the files and headings that the documents refer to exist.
  */
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
@@ -107,4 +107,28 @@ test.each(DOCUMENTS)('$name names only files that exist', ({ text }) => {
     (name) => !placeholder.test(name) && !files.some((file) => file.endsWith(`/${name}`)),
   );
   expect(missing).toEqual([]);
+});
+
+function anchorsOf(text: string): string[] {
+  return [...text.matchAll(/^#+ (.*)$/gm)].map(([, title = '']) =>
+    title
+      .toLowerCase()
+      .replaceAll(/[^\w -]/g, '')
+      .replaceAll(' ', '-'),
+  );
+}
+
+test.each(DOCUMENTS)('$name links only to files and headings that exist', ({ name, text }) => {
+  const links = [...text.matchAll(/\]\((?!https?:)([^)#]*)(?:#([^)]*))?\)/g)];
+  const broken = links.filter(([, file, anchor]) => {
+    const target = file ? path.join(path.dirname(name), file) : name;
+    if (!existsSync(path.join(ROOT, target))) return true;
+    return anchor !== undefined && !anchorsOf(readDocument(target)).includes(anchor);
+  });
+  expect(broken.map(([link]) => link)).toEqual([]);
+});
+
+test('the README links to each page under docs/', () => {
+  const readme = readDocument('README.md');
+  expect(PAGES.filter((page) => !readme.includes(`](${page})`))).toEqual([]);
 });
