@@ -128,11 +128,12 @@ test('makeRuntimeDirectory restricts an existing directory to the current user',
   expect(statSync(runtimeDir).mode & 0o777).toBe(0o700);
 });
 
-test("makeRuntimeDirectory refuses another user's directory", () => {
+test("makeRuntimeDirectory refuses another user's directory", ({ skip }) => {
   const scratch = scratchDirectory();
   const isRoot = process.geteuid?.() === 0;
   if (isRoot) chownSync(scratch, 65_534, 65_534);
   const runtimeDir = isRoot ? scratch : '/';
+  if (statSync(runtimeDir).uid === process.geteuid?.()) skip('needs a directory of another user');
   expect(() => makeRuntimeDirectory({ stateDir: '/s', runtimeDir })).toThrow(
     expect.objectContaining({
       code: 'NOT_PERMITTED',

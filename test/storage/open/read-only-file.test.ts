@@ -99,15 +99,16 @@ describe('openReadOnly fails for', () => {
     expect(() => openReadOnly(below)).toThrow(expect.objectContaining({ code: 'LOG_NOT_FOUND' }));
   });
 
-  test('a file without read permission', () => {
+  test('a file without read permission', ({ skip }) => {
+    if (process.geteuid?.() === 0) skip('root may read everything');
     const name = fileOf(Uint8Array.of(1), 0o000);
-    if (process.geteuid?.() === 0) {
-      console.log('root may read everything, so a device file without a driver is used');
-      const device = path.join(folder, 'device');
-      execFileSync('mknod', [device, 'b', '4095', '4095']);
-      expect(() => openReadOnly(device)).toThrow(/cannot read|not permitted/);
-      return;
-    }
     expect(() => openReadOnly(name)).toThrow(expect.objectContaining({ code: 'NOT_PERMITTED' }));
+  });
+
+  test('a device file without a driver', ({ skip }) => {
+    if (process.geteuid?.() !== 0) skip('needs root');
+    const device = path.join(folder, 'device');
+    execFileSync('mknod', [device, 'b', '4095', '4095']);
+    expect(() => openReadOnly(device)).toThrow(/cannot read|not permitted/);
   });
 });
