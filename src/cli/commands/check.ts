@@ -374,7 +374,8 @@ function printResult(
   print(environment, name, report, flags);
   const badLegs = legs.filter(({ letter }) => letter === 'D');
   for (const { path, cause } of badLegs) {
-    const line = printable(`${name}: leg ${path} ${cause}, so it is no good copy`);
+    // Daemons of the first release name no cause.
+    const line = printable(`${name}: leg ${path} ${cause ?? 'has failed'}, so it is no good copy`);
     environment.printError(`${line}\n`);
   }
   return hasPassed(report.tally) && badLegs.length === 0 ? EXIT.ok : EXIT.findings;
