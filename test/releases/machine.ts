@@ -33,7 +33,7 @@ export class Machine {
   readonly program: string;
   readonly directory: string;
   readonly stateDir: string;
-  readonly #children: Child[] = [];
+  #children: Child[] = [];
 
   constructor(program: string, directory: string, stateDir: string = 'state') {
     this.program = program;
@@ -43,7 +43,9 @@ export class Machine {
 
   /** The same machine with another version installed. */
   with(program: string): Machine {
-    return new Machine(program, this.directory, this.stateDir);
+    const machine = new Machine(program, this.directory, this.stateDir);
+    machine.#children = this.#children;
+    return machine;
   }
 
   /** Starts a command, which `end` kills if it is still running. */
