@@ -1,0 +1,77 @@
+/** Defines a test for each scene: a build still has all that each release had in it. */
+import { expect, test } from 'vitest';
+import { noEtcd } from '../cluster/etcd-cluster.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { findLost } from './contract-facts.ts';
+import type { Release, Scene } from './contract-scenes.ts';
+import { canPlay, play, RELEASES, readRecorded } from './contract-scenes.ts';
+import type { Build } from './contract-session.ts';
+
+/** A scene starts up to fifty processes. */
+const SCENE_MS_MAX = 600_000;
+
+interface Contradiction {
+  readonly release: Release;
+  /** Matches `SUBJECT: FACT`. */
+  readonly lost: RegExp;
+  readonly reason: string;
+}
+
+/** Where two releases contradict each other, the later one stands. See docs/upgrading.md. */
+export const CONTRADICTIONS: readonly Contradiction[] = [
+  {
+    release: '1c6773b',
+    lost: /: JSON of [a-z ]+: \.change\./,
+    reason: '.change in mirrorctl.change/1 was an object, and is its name now',
+  },
+  {
+    release: '1c6773b',
+    lost: /^(questions: (create|leg|deactivate) |next activation, another file).*: exit=0$/,
+    reason: 'a command asks before it overwrites data or disconnects clients',
+  },
+  {
+    release: '1c6773b',
+    lost: /^next activation: status --check: exit=0$/,
+    reason: 'a leg stays offline until leg clear, also in the next activation',
+  },
+  {
+    release: '1c6773b',
+    lost: /^errors: leg (fail|clear) m 1: /,
+    reason: 'leg fail and leg clear also change an inactive mirror',
+  },
+  {
+    release: '1c6773b',
+    lost: /^first copy, new legs: .*(in-sync|recovery-started)/,
+    reason: 'empty legs are equal, so their first activation copies nothing',
+  },
+  {
+    release: '1c6773b',
+    lost: /: event deactivated: \.kind=good$/,
+    reason: 'a deactivation with a missing or failed leg is a bad event',
+  },
+  {
+    release: '1c6773b',
+    lost: /: \.sidecar\.schema=/,
+    reason: 'the state file has a later version, with all keys of the earlier one',
+  },
+];
+
+export function testScenes(build: Build, scenes: readonly Scene[]): void {
+  for (const scene of scenes) {
+    const name = `scripts of earlier releases keep working: ${scene.name}`;
+    test(name, { timeout: SCENE_MS_MAX }, async ({ skip }) => {
+      if (scene.needsEtcd === true && noEtcd !== null) skip(noEtcd);
+      const current = await play(scene, build, scratchDirectory());
+      for (const release of RELEASES.filter((one) => canPlay(one, scene))) {
+        const recorded = readRecorded(release, scene);
+        expect(recorded.size, `subjects recorded of ${release}`).toBeGreaterThan(0);
+        const lost = findLost(recorded, current).filter((fact) => !isContradicted(release, fact));
+        expect.soft(lost, `lost since ${release}`).toEqual([]);
+      }
+    });
+  }
+}
+
+function isContradicted(release: Release, fact: string): boolean {
+  return CONTRADICTIONS.some((one) => one.release === release && one.lost.test(fact));
+}
