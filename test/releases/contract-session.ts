@@ -234,7 +234,9 @@ export class Session {
 
   /** Changes one byte of a leg, in region 2. */
   corrupt(name: string): void {
-    fs.writeFileSync(this.at(name), fs.readFileSync(this.at(name)).fill(0xee, MIB, MIB + 1));
+    const fd = fs.openSync(this.at(name), 'r+');
+    fs.writeSync(fd, Buffer.of(0xee), 0, 1, MIB);
+    fs.closeSync(fd);
   }
 
   /** Unpacks a file of fixtures/. */
