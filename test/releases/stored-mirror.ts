@@ -1,6 +1,7 @@
 /** Opens the files of a release with the current build. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { expect } from 'vitest';
 import { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import type { Release, RestoreOptions } from './stored-case.ts';
@@ -66,4 +67,28 @@ export function parseLines(text: string): Record<string, unknown>[] {
     .split('\n')
     .filter((line) => line !== '')
     .map((line) => JSON.parse(line));
+}
+
+export const fileOf = (mirror: ScratchMirror, name: string): string =>
+  path.join(mirror.directory, name);
+
+export async function expectStaleLeg0(mirror: ScratchMirror): Promise<void> {
+  expect(await primaryOf(mirror)).toEqual([1]);
+  const promotion = await mirror.run('leg', 'set', 'm', '0', '--primary');
+  expect(promotion.stderr).toContain('[LEG_NEEDED]');
+}
+
+/** Activates the mirror and waits for its recovery. Returns the number of regions to copy. */
+export async function recover(mirror: ScratchMirror): Promise<unknown> {
+  await mirror.activate();
+  await mirror.inSync();
+  expect(await servesNewData(mirror)).toBe(true);
+  const events = parseLines(await mirror.do('events', 'm', '--json'));
+  const { fields } = events.findLast(({ event }) => event === 'activated') ?? {};
+  return (fields as { copyRegions?: number }).copyRegions;
+}
+
+export function expectLegs(mirror: ScratchMirror, legs: Readonly<Record<string, Content>>): void {
+  const found = Object.keys(legs).map((leg) => [leg, contentOfLeg(fileOf(mirror, leg))]);
+  expect(Object.fromEntries(found)).toEqual(legs);
 }

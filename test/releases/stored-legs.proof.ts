@@ -1,0 +1,143 @@
+/**
+ * The less common mirrors of each release (write-stored.ts): with legs that are new, have offsets,
+ * are disks, or have moved since. stored-mirrors.test.ts has the others.
+ */
+import { renameSync, rmSync } from 'node:fs';
+import path from 'node:path';
+import { describe, expect } from 'vitest';
+import type { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { attachLoop, noLoopDevices, testUnless } from '../storage/scratch-devices.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import type { Release } from './stored-case.ts';
+import { REGION_BYTES, RELEASES } from './stored-case.ts';
+import {
+  cannotRestore,
+  contentOfLeg,
+  expectLegs,
+  expectStaleLeg0,
+  fileOf,
+  openCase,
+  primaryOf,
+  recover,
+  withCanary,
+} from './stored-mirror.ts';
+
+const KEPT = 'new data and canary';
+const NEW = 'new data';
+const PARTLY_COPIED = { 'a.img': KEPT, 'b.img': NEW } as const;
+const FULLY_COPIED = { 'a.img': NEW, 'b.img': NEW } as const;
+
+describe.each(RELEASES)('a mirror of release %s', (release: Release) => {
+  const test = testUnless(cannotRestore(release));
+
+  test('never-activated: everything is copied from its source', async () => {
+    const mirror = openCase(release, 'never-activated');
+    expect(await primaryOf(mirror)).toEqual([1]);
+    await recover(mirror);
+    expectLegs(mirror, FULLY_COPIED);
+  });
+
+  test('joining: the stale leg and the added leg are recovered', async () => {
+    const mirror = openCase(release, 'joining');
+    await expectStaleLeg0(mirror);
+    await recover(mirror);
+    expectLegs(mirror, { 'a.img': NEW, 'b.img': NEW, 'c.img': NEW });
+  });
+
+  test('replacing: the replacement is completed, and the old leg is removed', async () => {
+    const mirror = openCase(release, 'replacing');
+    const legs = async (): Promise<string[]> =>
+      (await mirror.status()).legs.map((leg) => path.basename(leg.path));
+    expect(await legs()).toEqual(['a.img', 'b.img', 'c.img']);
+    await recover(mirror);
+    await expect.poll(legs, WAIT_LIMIT).toEqual(['a.img', 'c.img']);
+    expectLegs(mirror, { 'a.img': NEW, 'c.img': NEW });
+  });
+
+  test('offsets: the legs keep their offsets, and the mirror its policies', async () => {
+    const mirror = openCase(release, 'offsets', withCanary('a.img', REGION_BYTES));
+    await expectStaleLeg0(mirror);
+    expect(await recover(mirror)).toBe(2);
+    expect([
+      contentOfLeg(fileOf(mirror, 'a.img'), REGION_BYTES),
+      contentOfLeg(fileOf(mirror, 'b.img'), 2 * REGION_BYTES),
+      contentOfLeg(fileOf(mirror, 'c.img')),
+    ]).toEqual([KEPT, NEW, NEW]);
+    expect(await mirror.do('show', 'm', '--json')).toMatch(
+      /"onLogFailure":"hold","readPolicy":"leg:0"/,
+    );
+  });
+});
+
+describe.each(RELEASES)('a stale leg of release %s', (release: Release) => {
+  const test = testUnless(cannotRestore(release));
+
+  test('without its primary, the stale leg is not served', async () => {
+    const mirror = openCase(release, 'failed-write');
+    rmSync(fileOf(mirror, 'b.img'));
+    await expect(mirror.activate()).rejects.toThrow('[LEG_NOT_FOUND]');
+  });
+
+  test('if its files have swapped their names, the stale one is not the source', async () => {
+    const mirror = openCase(release, 'failed-write');
+    swapLegs(mirror);
+    await recover(mirror);
+    expectLegs(mirror, FULLY_COPIED);
+  });
+
+  test('a change before the first activation leaves the stale leg stale', async () => {
+    const mirror = openCase(release, 'failed-write', withCanary('a.img'));
+    await mirror.do('leg', 'fail', 'm', '0');
+    await mirror.do('leg', 'clear', 'm', '0');
+    await expectStaleLeg0(mirror);
+    expect(await recover(mirror)).toBe(2);
+    expectLegs(mirror, PARTLY_COPIED);
+  });
+
+  testUnless(noLoopDevices)('disks: only the two regions that leg 0 lacks are copied', async () => {
+    const mirror = openCase(release, 'disks', { ...withCanary('a.img'), attachLoop });
+    await expectStaleLeg0(mirror);
+    expect(await recover(mirror)).toBe(2);
+    await mirror.do('deactivate', 'm');
+    expectLegs(mirror, PARTLY_COPIED);
+    expect((await mirror.run('activate', 'm', '--dry-run')).stderr).toContain('nothing to copy');
+  });
+});
+
+function swapLegs(mirror: ScratchMirror): void {
+  const [a, b, aside] = [fileOf(mirror, 'a.img'), fileOf(mirror, 'b.img'), fileOf(mirror, 'aside')];
+  renameSync(a, aside);
+  renameSync(b, a);
+  renameSync(aside, b);
+}
+
+describe('disks that have swapped their names', () => {
+  const test = testUnless(noLoopDevices);
+
+  test('are refused if release 1c6773b has used them, because they have no labels', async () => {
+    const mirror = openCase('1c6773b', 'disks', { attachLoop });
+    swapLegs(mirror);
+    await expect(mirror.activate()).rejects.toThrow(/another file or device.*CONFIRMATION_NEEDED/);
+  });
+
+  test('are recognized by the labels of release 1320e6c', async () => {
+    const mirror = openCase('1320e6c', 'disks', { attachLoop });
+    swapLegs(mirror);
+    await recover(mirror);
+    expectLegs(mirror, FULLY_COPIED);
+  });
+});
+
+describe.each([
+  ['an extended attribute', 'failed-write', cannotRestore('1320e6c')],
+  ['the end of a disk', 'disks', noLoopDevices],
+])('labels of release 1320e6c in %s', (_, name, reason) => {
+  testUnless(reason)('suffice to import the mirror with its stale leg', async () => {
+    const mirror = openCase('1320e6c', name, { attachLoop });
+    rmSync(mirror.stateDir, { recursive: true });
+    await mirror.do('import', 'm', 'a.img', 'b.img');
+    expect(await primaryOf(mirror)).toEqual([1]);
+    await recover(mirror);
+    expectLegs(mirror, FULLY_COPIED);
+  });
+});
