@@ -36,9 +36,13 @@ export function checkNewFiles(files: readonly NewFile[], stateDir: string): void
 /** Resolves symbolic links in the directory of a new file. */
 function realPathOf(file: string, directory: string): string {
   let real: string;
+  let isDeviceDirectory: boolean;
   try {
     real = realpathSync(directory);
-    accessSync(real, constants.W_OK | constants.X_OK);
+    // File systems mounted below /dev, such as /dev/shm, are allowed.
+    const isBelow = `${real}/`.startsWith(`${DEVICES}/`);
+    isDeviceDirectory = isBelow && statSync(real).dev === statSync(DEVICES).dev;
+    if (!isDeviceDirectory) accessSync(real, constants.W_OK | constants.X_OK);
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
     const facts = { path: file };
@@ -49,9 +53,7 @@ function realPathOf(file: string, directory: string): string {
     const hint = 'use a directory with write permission';
     throw new MirrorError('NOT_PERMITTED', `not permitted to create ${file}`, facts, hint, cause);
   }
-  // File systems mounted below /dev, such as /dev/shm, are allowed.
-  const isBelow = `${real}/`.startsWith(`${DEVICES}/`);
-  if (isBelow && statSync(real).dev === statSync(DEVICES).dev) {
+  if (isDeviceDirectory) {
     const hint = 'check the name of the device; image files are not created in /dev';
     throw new MirrorError('LEG_NOT_FOUND', `no such device: ${file}`, { path: file }, hint);
   }
