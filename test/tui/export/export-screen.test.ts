@@ -74,12 +74,13 @@ test.each([
   expect(readdirSync(directory)).toEqual([]);
 });
 
-test('the size of a PNG follows from the size of the screen', async () => {
+test('the size of a PNG follows from the size of the screen', async ({ skip }) => {
   const file = path.join(scratchDirectory(), 'view.png');
   const screen = new DashboardOnTerminal(degraded(), 80, 24);
   await screen.until(/DEGRADED/, /out of sync 10 /);
   screen.press(`:export ${file}\r`);
-  await screen.until(/written: /);
+  const lines = await screen.until(/written: |no font found/);
+  if (!existsSync('/usr/share/fonts') && lines.join().includes('no font')) skip('needs a font');
   const png = readFileSync(file);
   expect(png.subarray(1, 4).toString()).toBe('PNG');
   // 80 and 24 cells of 8.4 × 18, and the frame.
