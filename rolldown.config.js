@@ -93,8 +93,7 @@ export default defineConfig({
     'cli/start': 'src/cli/start.ts',
     'cli/chunks/engine-worker': 'src/daemon/worker/engine-worker.ts',
     'cli/chunks/copy-worker': 'src/storage/copy/copy-worker.ts',
-    'cli/chunks/remote-worker': 'src/storage/remote/remote-worker.ts',
-    'cli/chunks/session-worker': 'src/cluster/session-worker.ts',
+    'cli/chunks/lease-worker': 'src/cluster/lease-worker.ts',
   },
   platform: 'node',
   external: ['koffi', '@resvg/resvg-js', 'react-devtools-core', 'pty.js', 'term.js'],
@@ -118,7 +117,7 @@ export default defineConfig({
     codeSplitting: {
       groups: [
         { name: 'common', test: /\/src\/cli\/(main|commands\/status)\.ts$/ },
-        { name: 'offline', test: /\/src\/cli\/status\/offline-status\.ts$/ },
+        { name: 'offline', test: /\/src\/store\/files\/file-store\.ts$/ },
       ],
     },
   },

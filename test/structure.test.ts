@@ -5,6 +5,11 @@ import { expect, test } from 'vitest';
 
 const SRC = path.resolve(import.meta.dirname, '../src');
 
+const CLUSTER = ['cluster', 'cluster/rules'];
+const CONTROL = ['control', 'control/protocol'];
+const NBD = ['nbd', 'nbd/client', 'nbd/protocol'];
+const STATE = ['state', 'state/schema'];
+
 /**
  * The folders from which a folder may import; all may import the modules directly in src/. There
  * are no cycles: each folder imports only from folders above it in this list.
@@ -14,35 +19,37 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   'dirty-log': [],
   'nbd/protocol': [],
   engine: ['dirty-log', 'nbd/protocol', 'state/schema'],
-  'shared-log': ['dirty-log', 'engine'],
+  'cluster/rules': ['dirty-log', 'engine'],
   'control/protocol': ['engine', 'state/schema'],
-  'nbd/session': [],
+  'nbd/reconnect': [],
   'nbd/client': ['nbd/protocol'],
-  simulator: ['dirty-log', 'engine', 'nbd/session', 'shared-log', 'state/schema'],
-  cluster: ['engine', 'shared-log', 'state/schema'],
+  simulator: ['cluster/rules', 'dirty-log', 'engine', 'nbd/reconnect', 'state/schema'],
+  cluster: ['cluster/rules', 'engine', 'state/schema'],
   sockets: [],
-  storage: ['nbd/client', 'nbd/protocol'],
+  storage: ['nbd/protocol'],
   control: ['control/protocol', 'sockets', 'state/schema'],
-  nbd: ['nbd/client', 'nbd/protocol', 'nbd/session', 'sockets', 'storage'],
+  nbd: ['nbd/client', 'nbd/protocol', 'sockets', 'storage'],
   state: ['dirty-log', 'nbd/protocol', 'state/schema', 'storage'],
-  daemon: [
-    'cluster',
-    ...['control', 'control/protocol', 'dirty-log', 'engine', 'nbd', 'nbd/client'],
-    ...['nbd/protocol', 'shared-log', 'state', 'state/schema', 'storage'],
+  legs: ['control/protocol', 'dirty-log', 'engine', ...NBD, 'nbd/reconnect', ...STATE, 'storage'],
+  'leg-server': [...CLUSTER, 'engine', 'legs', ...NBD, ...STATE, 'storage'],
+  daemon: [...CLUSTER, ...CONTROL, 'dirty-log', 'engine', 'legs', ...NBD, ...STATE, 'storage'],
+  store: [...CLUSTER, ...CONTROL, 'daemon', 'dirty-log', 'engine', 'legs', ...STATE, 'storage'],
+  attach: ['daemon', ...NBD, ...STATE, 'storage'],
+  mirror: [
+    ...CONTROL,
+    'attach',
+    'daemon',
+    'dirty-log',
+    'engine',
+    'legs',
+    ...STATE,
+    'storage',
+    'store',
   ],
-  tui: ['control', 'control/protocol', 'dirty-log', 'engine', 'state/schema'],
+  tui: [...CONTROL, 'dirty-log', 'engine', 'state/schema'],
   cli: [
-    ...[
-      'cluster',
-      'control',
-      'control/protocol',
-      'daemon',
-      'dirty-log',
-      'engine',
-      'nbd',
-      'nbd/client',
-    ],
-    ...['nbd/protocol', 'simulator', 'state', 'state/schema', 'storage', 'tui'],
+    ...[...CONTROL, ...NBD, ...STATE, 'attach', 'cluster', 'daemon', 'dirty-log', 'engine'],
+    ...['leg-server', 'legs', 'mirror', 'simulator', 'storage', 'tui'],
   ],
 };
 
@@ -88,6 +95,22 @@ test('the dependencies between folders have no cycle', () => {
       .map((target) => `${folder} → ${target}`),
   );
   expect(upward).toEqual([]);
+});
+
+test('outside cli/, tui/ and simulator/ no files import each other in a circle, not even types', () => {
+  const imports = new Map(
+    files.map((file) => [file.name, importsOf(file).map(({ target }) => target)]),
+  );
+  const circles: string[] = [];
+  const finished = new Set<string>();
+  const visit = (name: string, way: readonly string[]) => {
+    if (way.includes(name)) circles.push([...way.slice(way.indexOf(name)), name].join(' → '));
+    if (way.includes(name) || finished.has(name)) return;
+    for (const target of new Set(imports.get(name))) visit(target, [...way, name]);
+    finished.add(name);
+  };
+  for (const name of imports.keys()) visit(name, []);
+  expect(circles.filter((circle) => !/^(cli|tui|simulator)\//.test(circle))).toEqual([]);
 });
 
 test('modules without I/O do not read the clock, random numbers or the process', () => {

@@ -39,6 +39,24 @@ export async function askDaemon(
   }
 }
 
+export type AnswerKey = KeyOfUnion<ControlAnswer>;
+export type AnswerWith<Key extends AnswerKey> = Extract<
+  ControlAnswer,
+  Readonly<Record<Key, unknown>>
+>;
+type KeyOfUnion<Union> = Union extends unknown ? keyof Union : never;
+
+/** Throws ENGINE_REPLY_MALFORMED unless the answer has the key `key`. */
+export function requireAnswer<Key extends AnswerKey>(
+  mirror: string,
+  answer: ControlAnswer,
+  key: Key,
+): AnswerWith<Key> {
+  if (key in answer) return answer as AnswerWith<Key>;
+  const message = `unexpected answer of the daemon of ${mirror}: no ${key}`;
+  throw new MirrorError('ENGINE_REPLY_MALFORMED', message, { mirror });
+}
+
 export class ControlClient {
   readonly #socketPath: string;
   readonly #timeoutMs: number;

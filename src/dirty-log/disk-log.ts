@@ -125,7 +125,9 @@ export class DiskLog implements DirtyLog {
   }
 
   clear(region: RegionIndex, outOfSync: number): void {
-    if (outOfSync !== 0 || this.#cleanBits.has(region)) return;
+    // A region that is out of sync is never cleared: its bit is what makes the next activation copy it.
+    if (outOfSync !== 0) return;
+    if (this.#cleanBits.has(region)) return;
     this.#cleanBits.set(region);
     this.#marksWaiting.delete(region);
     this.#changedBlocks.add(this.#blockOf(region));

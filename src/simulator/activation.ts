@@ -7,7 +7,7 @@ import { planActivation } from '../engine/activation/activation-plan.ts';
 import { optionsOfActivation } from '../engine/activation/engine-options.ts';
 import type { FoundLeg } from '../engine/activation/recognize-legs.ts';
 import { isMissing, recordLostData } from '../engine/activation/recognize-legs.ts';
-import { createStateFile } from '../engine/activation/session-state.ts';
+import { createStateFile } from '../engine/activation/record-order.ts';
 import type { LegMask } from '../engine/leg-mask.ts';
 import { has, maskOfLegs, NO_LEGS } from '../engine/leg-mask.ts';
 import type { EngineOptions } from '../engine/mirror-state.ts';

@@ -9,12 +9,12 @@
  */
 
 import type { LogWrite } from '../dirty-log/dirty-log.ts';
-import { applyState, saveStateFile } from '../engine/activation/session-state.ts';
+import { applyState, saveStateFile } from '../engine/activation/record-order.ts';
 import type { Effect } from '../engine/effect.ts';
 import type { Input, IoOutcome, RegionDifference } from '../engine/input.ts';
 import type { LegMask } from '../engine/leg-mask.ts';
 import { has, maskOf, maskOfLegs, NO_LEGS, union } from '../engine/leg-mask.ts';
-import type { LegCommand, LegRequest } from '../nbd/session/leg-session.ts';
+import type { LegCommand, LegRequest } from '../nbd/reconnect/reconnect-rules.ts';
 import type { LegIndex } from '../units.ts';
 import { SECTOR_BYTES } from '../units.ts';
 import { SeededRandom } from './seeded-random.ts';

@@ -1,6 +1,6 @@
 /**
  * Simulates the connection to a leg on another machine, and its server. The rules are the real ones
- * (nbd/session/leg-session.ts).
+ * (nbd/reconnect/reconnect-rules.ts).
  *
  *   operation ─▶ LegSession ─▶ command at the server ──reply──▶ next command, or the operation ends
  *                                   └──the connection ends──▶ LegSession repeats the command;
@@ -9,8 +9,8 @@
  * The server grants the next attachment only after the commands of earlier ones have ended.
  */
 import { invariant } from '../invariant.ts';
-import type { LegCommand, LegServer, SessionEffect } from '../nbd/session/leg-session.ts';
-import { LegSession } from '../nbd/session/leg-session.ts';
+import type { LegCommand, LegServer, SessionEffect } from '../nbd/reconnect/reconnect-rules.ts';
+import { LegSession } from '../nbd/reconnect/reconnect-rules.ts';
 import type { RemoteOperation } from './operations.ts';
 import { sectorFilter } from './operations.ts';
 

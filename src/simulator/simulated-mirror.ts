@@ -8,7 +8,7 @@
  * An activation has the same order as in the daemon: resume the log, write it back, write the state
  * file, then serve clients and start recovery.
  */
-import { beginSession, endSession, openSession } from '../engine/activation/session-state.ts';
+import { beginSession, endSession, openSession } from '../engine/activation/record-order.ts';
 import type { Effect } from '../engine/effect.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { Input, IoOutcome } from '../engine/input.ts';

@@ -1,12 +1,12 @@
 /**
  * Simulates what a session records besides data and log: the state file, the definition and the
  * labels of the legs. The rules of the engine determine the writes and their order
- * (engine/activation/session-state.ts).
+ * (engine/activation/record-order.ts).
  *
  * A file is replaced atomically. A replacement that failed or was interrupted may have taken effect
  * or not, so `SimulatedStorage.records` lists what the next process may find.
  */
-import type { SessionWrite, SessionWrites } from '../engine/activation/session-state.ts';
+import type { SessionWrite, SessionWrites } from '../engine/activation/record-order.ts';
 import type { Input, IoOutcome } from '../engine/input.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { LegLabel } from '../state/schema/leg-label.ts';

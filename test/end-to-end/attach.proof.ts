@@ -7,7 +7,7 @@ import { existsSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import path from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
-import { checkDriver } from '../../src/nbd/kernel/kernel-device.ts';
+import { checkDriver } from '../../src/attach/kernel-device.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { describeUnless } from '../storage/scratch-devices.ts';
 import { byteAt, KIB, MIB, ScratchMirror } from './scratch-mirror.ts';

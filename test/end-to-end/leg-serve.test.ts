@@ -1,4 +1,4 @@
-/** The command `leg serve`; what it serves is tested in test/daemon/leg-server/. */
+/** The command `leg serve`; what it serves is tested in test/leg-server/. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';

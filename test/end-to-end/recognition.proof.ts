@@ -14,7 +14,7 @@ import {
 } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { findInactiveLegs } from '../../src/daemon/activate/find-legs.ts';
+import { findOnlineLegs } from '../../src/legs/examine-legs.ts';
 import { readDefinition } from '../../src/state/definition-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { attachLoop, noLoopDevices, testUnless } from '../storage/scratch-devices.ts';
@@ -143,8 +143,9 @@ test('remove erases the labels, so the files can be legs of another mirror', asy
     { stateDir: mirror.stateDir, runtimeDir: path.join(mirror.stateDir, 'run') },
     'm',
   );
-  const labels = () => findInactiveLegs(definition).map((leg) => leg?.label?.mirror ?? null);
-  expect(labels()).toEqual([definition.uuid, definition.uuid]);
+  const labels = async () =>
+    (await findOnlineLegs(definition)).map((leg) => leg?.label?.mirror ?? null);
+  expect(await labels()).toEqual([definition.uuid, definition.uuid]);
   await mirror.do('remove', 'm');
-  expect(labels()).toEqual([null, null]);
+  expect(await labels()).toEqual([null, null]);
 });

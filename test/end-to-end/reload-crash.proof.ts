@@ -22,7 +22,7 @@ const STRACE = ['-f', '-o', '/dev/null', '-e', 'trace=fsync'];
 const WRITES_MAX = 24;
 /**
  * Before it serves, the first activation replaces the state file and the definition, then twice the
- * state file and once the definition (engine/activation/session-state.ts).
+ * state file and once the definition (engine/activation/record-order.ts).
  */
 const FIRST_WRITE = 6;
 

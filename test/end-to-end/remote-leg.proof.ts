@@ -16,10 +16,7 @@ import { WriteLoad } from './write-load.ts';
 
 const SIZE = 8 * MIB;
 const REGION = 64 * KIB;
-const VOLATILE_SERVER = path.join(
-  import.meta.dirname,
-  '../daemon/leg-server/serve-volatile-leg.ts',
-);
+const VOLATILE_SERVER = path.join(import.meta.dirname, '../leg-server/serve-volatile-leg.ts');
 
 let mirror: ScratchMirror;
 let remote: ServedLeg;

@@ -2,8 +2,8 @@
 import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, vi } from 'vitest';
+import { all, NOTHING } from '../../src/cluster/rules/transaction.ts';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
-import { all, NOTHING } from '../../src/shared-log/transaction.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';

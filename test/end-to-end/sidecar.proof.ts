@@ -38,7 +38,7 @@ test.each<[string, () => void]>([
   ['missing', () => unlinkSync(file())],
   ['empty', () => writeFileSync(file(), '')],
   ['torn', () => writeFileSync(file(), readFileSync(file()).subarray(0, 100))],
-  ['of a later version', () => edit((known) => ({ ...known, schema: 'mirrorctl.sidecar/99' }))],
+  ['of another format', () => edit((known) => ({ ...known, schema: 'mirrorctl.check/1' }))],
   [
     'of another mirror',
     () => edit((known) => ({ ...known, uuid: '01234567-89ab-cdef-0123-456789abcdef' })),

@@ -16,7 +16,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import type { Entry } from '../../src/shared-log/transaction.ts';
+import type { Entry } from '../../src/cluster/rules/transaction.ts';
 import { libc } from '../../src/storage/syscalls/libc.ts';
 
 export const RELEASES = ['1c6773b', '1320e6c'] as const;

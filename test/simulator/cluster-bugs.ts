@@ -2,10 +2,11 @@
  * Defines bugs of nodes that share a log, to prove that the simulator detects them. They change what
  * nodes and legs exchange with etcd, or replace a method of one object.
  */
+
+import type { RegionFact, SharedLog } from '../../src/cluster/rules/shared-log.ts';
+import type { Answer, Transaction } from '../../src/cluster/rules/transaction.ts';
 import type { RegionNews } from '../../src/dirty-log/dirty-log.ts';
 import type { Engine } from '../../src/engine/engine.ts';
-import type { RegionFact, SharedLog } from '../../src/shared-log/shared-log.ts';
-import type { Answer, Transaction } from '../../src/shared-log/transaction.ts';
 import type { ClusterOptions } from '../../src/simulator/cluster/simulated-cluster.ts';
 import type { SimulatedNode } from '../../src/simulator/cluster/simulated-node.ts';
 import type { RegionIndex } from '../../src/units.ts';

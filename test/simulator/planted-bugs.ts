@@ -17,8 +17,12 @@ import { BlockedWrites } from '../../src/engine/write/blocked-writes.ts';
 import { WriteOrder } from '../../src/engine/write/write-order.ts';
 import type { WritePiece } from '../../src/engine/write/write-request.ts';
 import { InvariantBroken } from '../../src/invariant.ts';
-import type { LegCommand, SessionEffect, SessionInput } from '../../src/nbd/session/leg-session.ts';
-import { LegSession } from '../../src/nbd/session/leg-session.ts';
+import type {
+  LegCommand,
+  SessionEffect,
+  SessionInput,
+} from '../../src/nbd/reconnect/reconnect-rules.ts';
+import { LegSession } from '../../src/nbd/reconnect/reconnect-rules.ts';
 import { Fence } from '../../src/simulator/fence.ts';
 import { WriteOperation } from '../../src/simulator/operations.ts';
 import type { Scenario } from '../../src/simulator/scenario.ts';

@@ -3,10 +3,10 @@
  * with `--detach`, and to systemd if the service has `Type=notify` (sd_notify(3)).
  */
 import { closeSync } from 'node:fs';
+import type { DaemonParent, Serving } from '../../daemon/process/background-process.ts';
 import { libc } from '../../storage/syscalls/libc.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
-import type { DaemonParent, Serving } from './detach.ts';
 
 export function announceServing(
   environment: Environment,

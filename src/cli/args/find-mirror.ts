@@ -1,15 +1,29 @@
 /** Finds the state directory and the mirror that a command line refers to. */
+
 import { MirrorError } from '../../errors.ts';
+import { Mirror } from '../../mirror/mirror.ts';
 import { listMirrors } from '../../state/definition-file.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { findStatePaths } from '../../state/paths.ts';
+import type { Source } from '../../tui/watch/mirror-watch.ts';
 import type { Environment } from '../environment.ts';
 import type { Flags } from './parse-arguments.ts';
 import { usageError } from './usage-errors.ts';
 
 export function statePathsFor({ env, cwd, uid }: Environment, flags: Flags): StatePaths {
   return findStatePaths({ stateDir: flags.value('state-dir'), env, cwd, uid });
+}
+
+export function mirrorFor(environment: Environment, flags: Flags, name: string): Mirror {
+  return new Mirror(statePathsFor(environment, flags), name, environment);
+}
+
+const SCREEN_MS_MAX = 5_000;
+
+/** For the dashboard and the charts. */
+export function daemonSource(mirror: Mirror): Source {
+  return { name: mirror.name, kind: 'live', open: () => mirror.connect(SCREEN_MS_MAX) };
 }
 
 /** Without a name: the only active mirror, else the only mirror. Throws USAGE, MIRROR_UNKNOWN. */

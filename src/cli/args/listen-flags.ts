@@ -7,10 +7,11 @@
  *   tcp:, other hosts   TLS with nbdkit's default certificates,             TLS
  *                       plain with --plain, otherwise refused
  */
+
 import { existsSync } from 'node:fs';
-import { isIP } from 'node:net';
 import path from 'node:path';
 import { MirrorError } from '../../errors.ts';
+import { isLoopback } from '../../legs/leg-address.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import type { TlsSource } from '../../nbd/server/tls-server.ts';
 import type { Flag } from '../command.ts';
@@ -86,10 +87,6 @@ function parseListen(text: string, cwd: string): ListenAddress {
     throw invalidFlag('listen', text, hint);
   }
   return { host, port, tls: null };
-}
-
-export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
 }
 
 function needsTls(text: string): MirrorError {

@@ -1,78 +1,19 @@
-/** Parsers for the values of arguments and flags: legs, times, limits, hooks. */
-import { existsSync } from 'node:fs';
-import path from 'node:path';
+/** Parsers for the values of arguments and flags: times, limits, hooks. */
+
 import type { Hook } from '../../daemon/events/event-hooks.ts';
-import { MirrorError } from '../../errors.ts';
-import { isNbdUri, parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
+import type { MirrorError } from '../../errors.ts';
 import { parseSize } from '../../sizes.ts';
-import type { LegDefinition, LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { HOOK_EVENTS } from '../../state/schema/event.ts';
 import type { Throttle } from '../../state/schema/throttle.ts';
-import { byteCount, SECTOR_BYTES } from '../../units.ts';
 import type { Flag } from '../command.ts';
-import { isLoopback } from './listen-flags.ts';
 import { nearestWord } from './nearest-word.ts';
-import type { Flags } from './parse-arguments.ts';
 import { usageError } from './usage-errors.ts';
-
-/**
- * Parses a new leg: PATH, PATH@OFFSET or an NBD URI. Throws SIZE_MALFORMED or USAGE.
- *
- *   a.img        /dev/sdb@1MiB        odd@name         odd@5
- *   a file       from 1 MiB on        no size after    a file, if one of that name exists;
- *                                     the @: a file    otherwise `odd` from byte 5 on
- */
-export function parseLeg(word: string, cwd: string): LegDefinition {
-  const whole = resolvePlace(cwd, word);
-  if (isNbdUri(word)) return { path: whole, offsetBytes: byteCount(0) };
-  const [, file, offset] = /^(.+)@(\d[^/@]*)$/.exec(word) ?? [];
-  if (file === undefined || offset === undefined || existsSync(whole)) {
-    return { path: whole, offsetBytes: byteCount(0) };
-  }
-  const offsetBytes = parseSize(offset, `the offset of ${file}`);
-  if (offsetBytes % SECTOR_BYTES !== 0) {
-    const hint = `use a multiple of ${SECTOR_BYTES} bytes`;
-    throw usageError(`invalid offset of leg ${file}: ${offset}`, hint);
-  }
-  return { path: path.resolve(cwd, file), offsetBytes };
-}
-
-/** The absolute path, or the normalized NBD URI. Throws USAGE. */
-export function resolvePlace(cwd: string, word: string): string {
-  return isNbdUri(word) ? parseNbdUri(word).text : path.resolve(cwd, word);
-}
 
 /** For the commands that add legs to a mirror. */
 export const PLAIN_FLAG: Flag = {
   value: 'none',
   help: 'permit legs on other hosts without encryption (nbd:// instead of nbds://)',
 };
-
-/** Throws NOT_PERMITTED. */
-export function refusePlainLegs(legs: readonly LegPlace[], flags: Flags): void {
-  if (flags.has('plain')) return;
-  for (const { path: uri } of legs.filter((leg) => isNbdUri(leg.path))) {
-    const { address, tls } = parseNbdUri(uri);
-    if (tls !== null || 'path' in address || isLoopback(address.host)) continue;
-    const message = `leg ${uri}: others in the network could read and change the data, because there is no TLS`;
-    const hint = 'use nbds:// instead of nbd://; in a trusted network --plain permits it';
-    throw new MirrorError('NOT_PERMITTED', message, { path: uri }, hint);
-  }
-}
-
-/** Finds the leg with this path, URI or index. Throws LEG_NOT_FOUND. */
-export function findLeg(
-  { name, legs }: Pick<MirrorDefinition, 'name' | 'legs'>,
-  word: string,
-  cwd: string,
-): number {
-  const index = legs.findIndex(({ path: known }, at) => {
-    return word === String(at) || known === resolvePlace(cwd, word);
-  });
-  if (index >= 0) return index;
-  const hint = `its legs: ${legs.map((leg, at) => `${at} ${leg.path}`).join(', ')}`;
-  throw new MirrorError('LEG_NOT_FOUND', `${name} has no leg ${word}`, { leg: word }, hint);
-}
 
 const UNIT_MS: Readonly<Record<string, number>> = {
   s: 1_000,

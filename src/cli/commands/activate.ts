@@ -3,39 +3,34 @@
  *
  *   plan on stderr ─▶ activation ─▶ "serving URI" on stdout ─▶ … ─▶ SIGTERM, SIGINT or deactivate ─▶ 0
  *
- * With `--detach` the same command runs in a child process; see activate/detach.ts.
+ * With `--detach` the same command runs in a child process; see daemon/process/.
  */
 
 import type { ControlServer } from '../../control/server.ts';
-import type {
-  ActivationRequest,
-  DegradedMode,
-  PreparedActivation,
-} from '../../daemon/activate/prepare-activation.ts';
-import type { IoOptions } from '../../daemon/worker/data-path.ts';
+import type { ActivationRequest, DegradedMode } from '../../daemon/activation-request.ts';
+import type { DaemonParent } from '../../daemon/process/background-process.ts';
+import { findParent } from '../../daemon/process/background-process.ts';
+import type { Tenure } from '../../daemon/tenure.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
+import type { IoOptions } from '../../legs/data-path.ts';
+import { findLeg, resolveLeg } from '../../legs/leg-address.ts';
+import type { Mirror } from '../../mirror/mirror.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import { tryAddresses } from '../../nbd/server/nbd-listener.ts';
 import { printable } from '../../printable.ts';
-import { readDefinition } from '../../state/definition-file.ts';
-import type { StatePaths } from '../../state/paths.ts';
 import { controlSocketPath, makeRuntimeDirectory, nbdSocketPath } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
-import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
 import { HOOK_EVENTS } from '../../state/schema/event.ts';
 import { parseInjectedFault } from '../../storage/faults/injected-fault.ts';
 import { lockCode, restartAsIoFlusher } from '../../storage/syscalls/io-flusher.ts';
 import { legIndex } from '../../units.ts';
 import { announceServing, printExports } from '../activate/announce-serving.ts';
-import { beginSession, JOIN_FLAGS } from '../activate/begin-session.ts';
-import type { DaemonParent } from '../activate/detach.ts';
-import { findParent, startDaemon } from '../activate/detach.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
 import { listenAddresses, TLS_FLAGS } from '../args/listen-flags.ts';
-import type { Flags, Input } from '../args/parse-arguments.ts';
-import { findLeg, parseHook } from '../args/parse-values.ts';
+import type { Flags } from '../args/parse-arguments.ts';
+import { parseHook } from '../args/parse-values.ts';
 import { conflict, invalidFlag } from '../args/usage-errors.ts';
 import type { Command, CommandEntry } from '../command.ts';
 import type { Environment } from '../environment.ts';
@@ -45,6 +40,22 @@ import { Foreground, TUI_FLAGS, wantsDashboard } from '../screen/foreground.ts';
 import { formatDeactivated } from './deactivate.ts';
 
 const IO_TIMEOUT_MS = 30_000;
+
+/** At most one of them may be given. */
+const JOIN_FLAGS: Command['flags'] = {
+  'take-over': {
+    value: 'none',
+    help: 'with a log in etcd: cut off the machine that uses the mirror, even if it is alive',
+  },
+  standby: {
+    value: 'none',
+    help: 'with a log in etcd: wait while another machine uses the mirror, and activate it when that one ends or dies; --detach returns only then',
+  },
+  shared: {
+    value: 'none',
+    help: 'with a log in etcd: use the mirror together with other machines, for a cluster file system or live migration',
+  },
+};
 
 export const command: Command = {
   args: [MIRROR],
@@ -160,20 +171,18 @@ export const command: Command = {
     const [mode, otherMode] = Object.keys(JOIN_FLAGS).filter((flag) => flags.has(flag));
     if (otherMode !== undefined) throw conflict(`--${mode}`, `--${otherMode}`);
     const withDashboard = wantsDashboard(environment, flags);
-    const parent = findParent(statePathsFor(environment, flags), input.one('NAME'), 'activate');
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const parent = findParent(mirror.paths, mirror.name, 'activate');
     try {
-      const request = requestFrom(environment, input, flags);
-      if (flags.has('standby')) {
-        environment.printError(`${request.name}: waiting until no other machine uses it\n`);
-      }
+      const request = await requestFrom(environment, mirror, flags);
       if (flags.has('detach') && !flags.has('dry-run')) {
-        return await detach(environment, request, flags);
+        return await detach(environment, mirror, request, flags);
       }
       if (environment.uid === 0) {
         restartAsIoFlusher();
         lockCode();
       }
-      return await activate(environment, request, flags, { table, withDashboard, parent });
+      return await activate(environment, mirror, request, flags, { table, withDashboard, parent });
     } catch (error) {
       parent?.reportFailure(error);
       throw error;
@@ -181,44 +190,38 @@ export const command: Command = {
   },
 };
 
+/** Asks here before data is lost, because the daemon has no terminal. */
 async function detach(
   environment: Environment,
+  mirror: Mirror,
   request: ActivationRequest,
   flags: Flags,
 ): Promise<ExitCode> {
-  const { paths, name } = request;
-  // An unknown mirror must not leave files behind.
-  readDefinition(paths, name);
-  const isConfirmed = flags.has('yes') || (await confirmHere(environment, flags, request));
-  const words = childArguments(name, flags, isConfirmed);
-  const { notes, exports } = await startDaemon(environment, paths, name, 'activate', words);
-  for (const note of notes) environment.printError(`${note}\n`);
+  let isConfirmed = flags.has('yes');
+  if (!isConfirmed && environment.canAsk) {
+    const { notes, loss, close } = await mirror.prepareActivation(request);
+    close();
+    if (loss !== null) printNotes(environment, notes);
+    await confirmLoss(environment, flags, loss);
+    isConfirmed = loss !== null;
+  }
+  announceStandby(environment, request);
+  const { notes, exports } = await mirror.activate(childArguments(flags, isConfirmed));
+  printNotes(environment, notes);
   printExports(environment, flags, exports);
   return EXIT.ok;
 }
 
-/**
- * Asks here before data is lost, because the daemon has no terminal. Returns true if the
- * administrator agreed.
- */
-async function confirmHere(
-  environment: Environment,
-  flags: Flags,
-  request: ActivationRequest,
-): Promise<boolean> {
-  const definition = readDefinition(request.paths, request.name);
-  // What is on this machine may be out of date if the log is in etcd.
-  if (!environment.canAsk || etcdUriOf(definition) !== null) return false;
-  const { PreparedActivation } = await import('../../daemon/activate/prepare-activation.ts');
-  const prepared = new PreparedActivation(request);
-  prepared.close();
-  if (prepared.loss === null) return false;
-  environment.printError(`${prepared.description}\n`);
-  await confirmLoss(environment, flags, prepared.loss);
-  return true;
+function printNotes(environment: Environment, notes: readonly string[]): void {
+  for (const note of notes) environment.printError(`${printable(note)}\n`);
 }
 
-interface Surroundings {
+function announceStandby(environment: Environment, { name, mode }: ActivationRequest): void {
+  if (mode === 'standby')
+    printNotes(environment, [`${name}: waiting until no other machine uses it`]);
+}
+
+interface Circumstances {
   readonly table: readonly CommandEntry[];
   readonly withDashboard: boolean;
   /** Null without `--detach`. */
@@ -227,62 +230,66 @@ interface Surroundings {
 
 async function activate(
   environment: Environment,
+  mirror: Mirror,
   request: ActivationRequest,
   flags: Flags,
-  surroundings: Surroundings,
+  circumstances: Circumstances,
 ): Promise<ExitCode> {
-  const { PreparedActivation } = await import('../../daemon/activate/prepare-activation.ts');
-  const { lock, shared } = await beginSession(
-    environment,
-    request,
-    flags,
-    surroundings.parent?.lock,
-  );
-  const prepared = new PreparedActivation(request, lock, shared);
+  const { name, io, dryRun } = request;
+  const prepared = await mirror.prepareActivation(request, circumstances.parent?.lock);
   const notes = [
-    prepared.description,
-    ...[...prepared.missing.values()].map(({ message }) => `${request.name}: degraded: ${message}`),
-    ...request.io.faults.map(({ text }) => `${request.name}: injecting fault: ${text}`),
-  ].map(printable);
-  for (const note of notes) environment.printError(`${note}\n`);
-  if (flags.has('dry-run')) {
-    if (prepared.loss !== null) environment.printError(`${request.name}: ${prepared.loss}\n`);
+    ...prepared.notes,
+    ...io.faults.map(({ text }) => `${name}: injecting fault: ${text}`),
+  ];
+  printNotes(environment, notes);
+  if (dryRun) {
+    if (prepared.loss !== null) printNotes(environment, [`${name}: ${prepared.loss}`]);
     prepared.close();
     return EXIT.ok;
   }
+  let tenure: Tenure;
   try {
     await confirmLoss(environment, flags, prepared.loss);
     makeRuntimeDirectory(request.paths);
     // Before the activation uses up options that hold once, such as `create --nosync`.
     await tryAddresses(request.listen);
+    announceStandby(environment, request);
+    tenure = await prepared.acquire();
   } catch (error) {
     prepared.close();
     throw error;
   }
-  return serve(environment, prepared, flags, notes, surroundings);
+  printNotes(environment, tenure.notes);
+  return serve(
+    environment,
+    tenure,
+    flags,
+    [...tenure.notes, ...notes].map(printable),
+    circumstances,
+  );
 }
 
 /** Returns when the mirror is deactivated, also after an error. */
 async function serve(
   environment: Environment,
-  prepared: PreparedActivation,
+  tenure: Tenure,
   flags: Flags,
   notes: readonly string[],
-  { table, withDashboard, parent }: Surroundings,
+  { table, withDashboard, parent }: Circumstances,
 ): Promise<ExitCode> {
   const { serveControl } = await import('../../control/server.ts');
-  const { activateMirror } = await import('../../daemon/activate/active-mirror.ts');
-  const { name } = prepared.definition;
+  const { activateMirror } = await import('../../daemon/active-mirror.ts');
+  const { paths, name } = tenure.request;
   const interruption = environment.interruption();
   const foreground = new Foreground(environment, flags, table, name);
-  const mirror = await activateMirror(prepared, ({ text }) =>
+  const mirror = await activateMirror(tenure, ({ text }) =>
     foreground.say(`${name}: ${printable(text)}\n`),
   );
   const stop = () => void mirror.stop();
   interruption.addEventListener('abort', stop, { once: true });
   let control: ControlServer | null = null;
   try {
-    const socketPath = controlSocketPath(prepared.request.paths, name);
+    const socketPath = controlSocketPath(paths, name);
     control = await serveControl(socketPath, (request) => mirror.answer(request));
     if (interruption.aborted) {
       stop();
@@ -300,12 +307,15 @@ async function serve(
   }
   const result = await mirror.stopped;
   environment.printError(`${name}: ${formatDeactivated(result)}\n`);
-  return result.logClean || prepared.isReadOnly ? EXIT.ok : EXIT.ioFailed;
+  return result.logClean || tenure.isReadOnly ? EXIT.ok : EXIT.ioFailed;
 }
 
-function requestFrom(environment: Environment, input: Input, flags: Flags) {
-  const paths = statePathsFor(environment, flags);
-  const name = input.one('NAME');
+async function requestFrom(
+  environment: Environment,
+  mirror: Mirror,
+  flags: Flags,
+): Promise<ActivationRequest> {
+  const { paths, name } = mirror;
   const given = listenAddresses(environment, flags);
   const standard: ListenAddress = { unix: nbdSocketPath(paths, name) };
   const source = flags.value('source');
@@ -313,18 +323,22 @@ function requestFrom(environment: Environment, input: Input, flags: Flags) {
     paths,
     name,
     listen: given.length > 0 ? given : [standard],
+    mode: joinModeFrom(flags),
     readOnly: readOnlyFrom(flags),
     degraded: degradedModeFrom(flags),
-    io: ioOptionsFrom(environment, paths, name, flags),
-    source:
-      source === null
-        ? null
-        : legIndex(findLeg(readDefinition(paths, name), source, environment.cwd)),
+    io: await ioOptionsFrom(environment, mirror, flags),
+    source: source === null ? null : resolveLeg(await mirror.definition(), source, environment.cwd),
     logIntent: logIntentFrom(flags),
     confirmed: flags.has('yes'),
     hooks: flags.values('on').map(parseHook),
     dryRun: flags.has('dry-run'),
   };
+}
+
+function joinModeFrom(flags: Flags): ActivationRequest['mode'] {
+  if (flags.has('take-over')) return 'takeOver';
+  if (flags.has('standby')) return 'standby';
+  return flags.has('shared') ? 'shared' : 'exclusive';
 }
 
 function degradedModeFrom(flags: Flags): DegradedMode {
@@ -338,12 +352,11 @@ function readOnlyFrom(flags: Flags): boolean | null {
   return flags.has('read-write') ? false : null;
 }
 
-function ioOptionsFrom(
+async function ioOptionsFrom(
   environment: Environment,
-  paths: StatePaths,
-  name: string,
+  mirror: Mirror,
   flags: Flags,
-): IoOptions {
+): Promise<IoOptions> {
   const io = flags.value('io');
   const backend = io === 'uring' || io === 'fs' ? io : 'auto';
   if (backend === 'fs' && flags.has('direct')) throw conflict('--direct', '--io fs');
@@ -352,7 +365,7 @@ function ioOptionsFrom(
   const comparesCopies = flags.has('compare');
   const injected = flags.values('inject');
   if (injected.length === 0) return { backend, direct, timeoutMs, comparesCopies, faults: [] };
-  const definition = readDefinition(paths, name);
+  const definition = await mirror.definition();
   const legOf = (word: string) => legIndex(findLeg(definition, word, environment.cwd));
   const faults = injected.map((words) => parseInjectedFault(words, legOf));
   return { backend, direct, timeoutMs, comparesCopies, faults };
@@ -371,7 +384,7 @@ function logIntentFrom(flags: Flags): MirrorDefinition['logIntent'] {
 }
 
 /** The command line of the child: all flags but those about the dashboard and `--detach`. */
-function childArguments(name: string, flags: Flags, isConfirmed: boolean): string[] {
+function childArguments(flags: Flags, isConfirmed: boolean): string[] {
   const plain = [
     ...[
       ...Object.keys(JOIN_FLAGS),
@@ -390,7 +403,6 @@ function childArguments(name: string, flags: Flags, isConfirmed: boolean): strin
     ...['tls-certificates', 'tls-psk'],
   ];
   return [
-    ...['activate', name],
     ...['listen', 'inject', 'on'].flatMap((flag) =>
       flags.values(flag).flatMap((value) => [`--${flag}`, value]),
     ),

@@ -7,9 +7,12 @@
  */
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
+import { devicePath, keepAttached, kernelName } from '../../attach/attacher.ts';
+import { checkDriver, findKernelDevice } from '../../attach/kernel-device.ts';
+import type { DaemonParent } from '../../daemon/process/background-process.ts';
+import { findParent, startDaemon } from '../../daemon/process/background-process.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
-import { checkDriver, findKernelDevice } from '../../nbd/kernel/kernel-device.ts';
 import { printable } from '../../printable.ts';
 import { readAttachment, removeAttachment, writeAttachment } from '../../state/attachment-file.ts';
 import { readDefinition } from '../../state/definition-file.ts';
@@ -17,12 +20,9 @@ import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { fuseDiskPath } from '../../state/paths.ts';
 import { findMountPoint } from '../../storage/open/device-holders.ts';
-import type { DaemonParent } from '../activate/detach.ts';
-import { findParent, startDaemon } from '../activate/detach.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
-import { devicePath, keepAttached, kernelName } from '../attach/attacher.ts';
 import { commonWords, runCommand, runMount } from '../attach/run-step.ts';
 import type { Command, CommandEntry } from '../command.ts';
 import type { Environment } from '../environment.ts';

@@ -1,44 +1,27 @@
-/**
- * `mirrorctl check NAME`: compares the legs region by region.
- *
- *   active mirror      the daemon compares; this process shows its progress and prints the result
- *   inactive mirror    this process locks the mirror and compares
- *
- * An interruption pauses the check in both cases.
- */
+/** `mirrorctl check NAME`: compares the legs region by region, and shows progress and result. */
 
-import type { CheckRequest } from '../../control/protocol/messages.ts';
 import type { LegStatus } from '../../control/protocol/mirror-status.ts';
 import { parseRanges } from '../../dirty-log/inspect/region-ranges.ts';
 import type { ExitCode } from '../../errors.ts';
-import { EXIT, MirrorError } from '../../errors.ts';
+import { EXIT } from '../../errors.ts';
+import { findLeg } from '../../legs/leg-address.ts';
+import type { CheckProgress, MirrorCheck, StartCheck } from '../../mirror/check-legs.ts';
 import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
-import { readCheckFile } from '../../state/check-file.ts';
-import { findDaemon } from '../../state/mirror-lock.ts';
-import type { StatePaths } from '../../state/paths.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
 import { hasPassed } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
-import { findLeg, parseThrottle } from '../args/parse-values.ts';
+import { parseThrottle } from '../args/parse-values.ts';
 import { conflict, invalidFlag, usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 import { formatCheck } from '../output/format-check.ts';
 import { ByteRate, PROGRESS_FLAG, Progress } from '../output/progress.ts';
-import { readCurrentDefinition } from '../status/daemon-connection.ts';
-import { ask } from '../status/observe-mirror.ts';
-import { offlineFacts } from '../status/offline-status.ts';
-import { regionStates } from '../status/region-states.ts';
-
-const POLL_EVERY_MS = 200;
-
-type StartCheck = Extract<CheckRequest, { readonly ask: 'startCheck' }>;
 
 export const command: Command = {
   args: [MIRROR],
@@ -92,31 +75,27 @@ export const command: Command = {
   },
 
   async run(environment, input, flags): Promise<ExitCode> {
-    const paths = statePathsFor(environment, flags);
-    const definition = await readCurrentDefinition(paths, input.one('NAME'));
-    // The legs of a log in etcd can be read only by a daemon, which may be that of another machine.
-    const isActive = definition.log.type === 'etcd' || findDaemon(paths, definition.name) !== null;
+    const check = await mirrorFor(environment, flags, input.one('NAME')).check();
+    const { definition, isActive } = check;
     const action = actionFrom(flags);
-    if (action !== null) return control(environment, paths, definition.name, flags, action);
-    if (flags.has('list')) return list(environment, paths, definition, flags, isActive);
+    if (action !== null) return control(environment, check, flags, action);
+    if (flags.has('list')) {
+      const report = await check.lastReport();
+      print(environment, definition.name, report, flags);
+      return report.differing.length > 0 ? EXIT.findings : EXIT.ok;
+    }
     const request = requestFrom(environment, definition, flags);
-    if (request.repairFrom !== null && !isActive) throw needsEngine(definition.name);
+    if (request.repairFrom !== null) check.requireActive(`cannot repair ${definition.name}: it`);
+    if (flags.has('no-wait')) check.requireActive(`--no-wait: ${definition.name}`);
     if (flags.has('dry-run')) {
       environment.print(`${planOf(definition, request, isActive)}\n`);
       return EXIT.ok;
     }
-    if (request.repairFrom !== null)
+    if (request.repairFrom !== null) {
       await confirmLoss(environment, flags, lossOf(definition, request));
-    if (!isActive) {
-      return printResult(
-        environment,
-        definition.name,
-        await checkFiles(environment, paths, definition, request, flags),
-        flags,
-      );
     }
-    await startOrJoin(paths, definition.name, request);
-    return follow(environment, paths, definition.name, flags);
+    await check.start(request);
+    return follow(environment, check, flags);
   },
 };
 
@@ -138,16 +117,16 @@ function actionFrom(flags: Flags): Action | null {
 
 async function control(
   environment: Environment,
-  paths: StatePaths,
-  name: string,
+  check: MirrorCheck,
   flags: Flags,
   action: Action,
 ): Promise<ExitCode> {
+  const { name } = check.definition;
   const { request, does } = ACTIONS[action];
   const dryRun = flags.has('dry-run');
-  if (!dryRun) await ask(paths, name, request, 'done');
-  const report = await reportOf(paths, name);
-  if (action === 'resume' && !dryRun) return follow(environment, paths, name, flags);
+  if (!dryRun) await check.control(request);
+  const report = await check.currentReport();
+  if (action === 'resume' && !dryRun) return follow(environment, check, flags);
   const where = report === null ? '' : ` at region ${report.next} of ${report.end}`;
   if (flags.has('json')) environment.print(`${JSON.stringify({ name, dryRun, ...report })}\n`);
   else environment.print(`check of ${name} ${dryRun ? 'would be' : 'is'} ${does}${where}\n`);
@@ -181,16 +160,6 @@ function requestFrom(
   };
 }
 
-function needsEngine(name: string): MirrorError {
-  const hint = `activate it first: mirrorctl activate ${name}`;
-  return new MirrorError(
-    'ENGINE_UNREACHABLE',
-    `cannot repair ${name}: it is not active`,
-    { mirror: name },
-    hint,
-  );
-}
-
 function planOf(definition: MirrorDefinition, request: StartCheck, isActive: boolean): string {
   const { first, end, repairFrom } = request;
   const amount = `${formatRegions(end - first)} (${formatBytes((end - first) * definition.regionSizeBytes)})`;
@@ -208,155 +177,38 @@ function lossOf(definition: MirrorDefinition, { repairFrom, first, end }: StartC
   return `where the legs differ in regions ${first} to ${end - 1}, the data of ${others.join(', ')} is overwritten with that of ${source}`;
 }
 
-async function list(
-  environment: Environment,
-  paths: StatePaths,
-  definition: MirrorDefinition,
-  flags: Flags,
-  isActive: boolean,
-): Promise<ExitCode> {
-  const file = readCheckFile(paths, definition);
-  const report = isActive ? await reportOf(paths, definition.name) : file.report;
-  if (report === null && file.error !== null) throw file.error;
-  if (report === null) {
-    const hint = `start a check: mirrorctl check ${definition.name}`;
-    const message = `${definition.name} was never checked`;
-    throw new MirrorError('CHECK_UNKNOWN', message, { mirror: definition.name }, hint);
-  }
-  print(environment, definition.name, report, flags);
-  return report.differing.length > 0 ? EXIT.findings : EXIT.ok;
-}
-
-async function reportOf(paths: StatePaths, name: string): Promise<CheckReport | null> {
-  return (await ask(paths, name, { ask: 'check' }, 'check')).check;
-}
-
 /** Shows the check until its end, unless `--no-wait` is given. */
 async function follow(
   environment: Environment,
-  paths: StatePaths,
-  name: string,
+  check: MirrorCheck,
   flags: Flags,
 ): Promise<ExitCode> {
+  const { name } = check.definition;
   if (flags.has('no-wait')) {
-    const report = await reportOf(paths, name);
-    if (flags.has('json')) environment.print(`${JSON.stringify({ name, ...report })}\n`);
-    else
-      environment.print(
-        `check of ${name} is running; to see its progress: mirrorctl status ${name}\n`,
-      );
+    const text = flags.has('json')
+      ? JSON.stringify({ name, ...(await check.currentReport()) })
+      : `check of ${name} is running; to see its progress: mirrorctl status ${name}`;
+    environment.print(`${text}\n`);
     return EXIT.ok;
   }
-  const interruption = environment.interruption();
   const progress = new Progress(environment, flags, jobOf(name));
-  try {
-    for (;;) {
-      const report = await reportOf(paths, name);
-      if (report?.state !== 'running') {
-        progress.end();
-        const { status } = await ask(paths, name, { ask: 'status' }, 'status');
-        return printResult(environment, name, requireFinished(name, report), flags, status.legs);
-      }
-      progress.show(await readingOf(paths, name, report));
-      await environment.sleep(POLL_EVERY_MS);
-      if (interruption.aborted) await ask(paths, name, { ask: 'pauseCheck' }, 'done');
-      interruption.throwIfAborted();
-    }
-  } finally {
-    progress.end();
-  }
-}
-
-/** Joins a running check with the same regions and repair; the daemon refuses a different one. */
-async function startOrJoin(paths: StatePaths, name: string, request: StartCheck): Promise<void> {
-  const running = await reportOf(paths, name);
-  const { first, end, repairFrom, throttle, anew } = request;
-  const isSame =
-    running?.first === first && running.end === end && running.repairFrom === repairFrom;
-  if (running?.state !== 'running' || !isSame || anew) {
-    await ask(paths, name, request, 'done');
-  } else if (throttle !== null) {
-    await ask(paths, name, { ask: 'throttleCheck', throttle }, 'done');
-  }
-}
-
-function requireFinished(name: string, report: CheckReport | null): CheckReport {
-  if (report?.state === 'finished') return report;
-  const where = report === null ? 'stopped' : `${report.state} at region ${report.next}`;
-  const hint = `to resume a paused check: mirrorctl check ${name} --resume`;
-  throw new MirrorError('CHECK_UNFINISHED', `the check of ${name} was ${where}`, {}, hint);
-}
-
-async function readingOf(paths: StatePaths, name: string, report: CheckReport) {
-  const { status } = await ask(paths, name, { ask: 'status' }, 'status');
-  const { bytesPerSecond = null, etaSeconds = null } = status.check ?? {};
-  return { ...bytesOf(report), bytesPerSecond, etaSeconds };
-}
-
-function bytesOf({ first, next, end, regionSizeBytes }: CheckReport) {
-  const bytes = (regions: number) => regions * regionSizeBytes;
-  return { doneBytes: bytes(next - first), totalBytes: bytes(end - first) };
-}
-
-async function checkFiles(
-  environment: Environment,
-  paths: StatePaths,
-  definition: MirrorDefinition,
-  request: StartCheck,
-  flags: Flags,
-): Promise<CheckReport> {
-  if (flags.has('no-wait')) {
-    const hint = `activate it first: mirrorctl activate ${definition.name}`;
-    const message = `--no-wait: ${definition.name} is not active`;
-    throw new MirrorError('ENGINE_UNREACHABLE', message, {}, hint);
-  }
-  const { checkOffline } = await import('../../daemon/check/offline-check.ts');
-  const interruption = environment.interruption();
-  const isSkipped = await findSkipped(paths, definition);
-  const progress = new Progress(environment, flags, jobOf(definition.name));
   let rate: ByteRate | null = null;
   let shown = 0;
-  const onProgress = (report: CheckReport) => {
+  const show: CheckProgress = (report, speed) => {
     const { doneBytes, totalBytes } = bytesOf(report);
+    if (speed !== null) return progress.show({ doneBytes, totalBytes, ...speed });
     const now = environment.now().getTime();
     rate ??= new ByteRate(totalBytes, doneBytes, now);
     progress.show(rate.advance(Math.max(0, doneBytes - (shown || doneBytes)), now));
     shown = doneBytes;
   };
-  const { now, sleep } = environment;
-  const check = {
-    paths,
-    definition,
-    options: request,
-    isSkipped,
-    now,
-    sleep,
-    interruption,
-    onProgress,
-  };
-  const report = await checkOffline(check).finally(() => progress.end());
-  interruption.throwIfAborted();
-  return report;
+  const { report, legs } = await check.finish(show).finally(() => progress.end());
+  return printResult(environment, name, report, flags, legs);
 }
 
-/**
- * Skips regions that the next activation copies. None is skipped with a core log, because that is
- * every region, and none if it is unknown which leg is right, because the check helps to find out.
- */
-async function findSkipped(
-  paths: StatePaths,
-  definition: MirrorDefinition,
-): Promise<(region: number) => boolean> {
-  if (definition.log.type !== 'disk') return () => false;
-  const { plan } = await offlineFacts(paths, definition);
-  if (!plan.ok && plan.error.code === 'LEG_CHANGED') return () => false;
-  const { runs } = await regionStates(paths, definition);
-  const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
-  const waits = new Uint8Array(regionCount);
-  for (const { first, count, state } of runs) {
-    if (state !== 'clean') waits.fill(1, first, first + count);
-  }
-  return (region) => waits[region] === 1;
+function bytesOf({ first, next, end, regionSizeBytes }: CheckReport) {
+  const bytes = (regions: number) => regions * regionSizeBytes;
+  return { doneBytes: bytes(next - first), totalBytes: bytes(end - first) };
 }
 
 function jobOf(subject: string) {
@@ -369,7 +221,7 @@ function printResult(
   name: string,
   report: CheckReport,
   flags: Flags,
-  legs: readonly LegStatus[] = [],
+  legs: readonly LegStatus[],
 ): ExitCode {
   print(environment, name, report, flags);
   const badLegs = legs.filter(({ letter }) => letter === 'D');

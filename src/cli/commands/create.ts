@@ -3,22 +3,19 @@
  * come first; after a failure no new file remains.
  */
 
-import { agreeToLose, formatLosses } from '../../daemon/activate/find-legs.ts';
 import { EXIT } from '../../errors.ts';
+import { formatLosses } from '../../legs/examine-legs.ts';
+import { prepareCreation, refuseExisting } from '../../mirror/create/create-mirror.ts';
 import { printable } from '../../printable.ts';
 import type { StatePaths } from '../../state/paths.ts';
-import { checkMirrorName } from '../../state/paths.ts';
 import { LOG_FAILURE_POLICIES } from '../../state/schema/definition.ts';
-import { etcdUriOf, parseEtcdUri } from '../../state/schema/etcd-uri.ts';
 import { LEG_COUNT_MAX } from '../../units.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import { PLAIN_FLAG } from '../args/parse-values.ts';
 import type { Command } from '../command.ts';
-import { createMirror, documentOf, formatMirror, refuseExisting } from '../create/create-mirror.ts';
 import { readCreateOptions, wrongLegCount } from '../create/create-options.ts';
-import type { NewMirror } from '../create/create-plan.ts';
-import { planMirror } from '../create/create-plan.ts';
+import { documentOf, formatMirror } from '../create/describe-mirror.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 
@@ -135,17 +132,15 @@ export const command: Command = {
   async run(environment, input, flags) {
     const paths = statePathsFor(environment, flags);
     const name = input.one('NAME');
-    checkMirrorName(name);
     refuseExisting(paths, name);
     const legs = await legsFrom(environment, paths, name, input, flags);
     const options = readCreateOptions(name, legs, flags, environment.cwd);
     const dryRun = flags.has('dry-run');
-    const mirror = planMirror(paths, options);
-    await refuseStored(mirror);
+    const mirror = await prepareCreation(paths, options);
     if (!dryRun) {
       await confirmLoss(environment, flags, formatLosses(mirror.losses));
-      await storeShared(environment, mirror);
-      createMirror(paths, mirror);
+      for (const warning of mirror.warnings) environment.printError(`${name}: ${warning}\n`);
+      await mirror.apply();
     }
     const text = flags.has('json')
       ? JSON.stringify({ dryRun, schema: 'mirrorctl.create/1', ...documentOf(mirror) })
@@ -154,31 +149,6 @@ export const command: Command = {
     return EXIT.ok;
   },
 };
-
-/** Before the question whether the legs of that mirror may be overwritten. */
-async function refuseStored({ definition }: NewMirror): Promise<void> {
-  if (definition.log.type !== 'etcd') return;
-  const { StoredMirror } = await import('../../daemon/shared/stored-mirror.ts');
-  await StoredMirror.with(definition, (stored) => stored.refuseExisting());
-}
-
-/** With `--log etcd://…`, the definition is there first, so that no other machine creates it, too. */
-async function storeShared(
-  environment: Environment,
-  { definition, losses, firstActivation }: NewMirror,
-): Promise<void> {
-  const uri = etcdUriOf(definition);
-  if (uri === null) return;
-  if (parseEtcdUri(uri).length === 2) {
-    const warning =
-      'if etcd has only two members, the mirror stands still when either fails; use three';
-    environment.printError(`${definition.name}: ${warning}\n`);
-  }
-  const { StoredMirror } = await import('../../daemon/shared/stored-mirror.ts');
-  const agreed = agreeToLose(definition, losses);
-  const isInSync = firstActivation.copyRegions === 0;
-  await StoredMirror.with(agreed, (stored) => stored.create(agreed, isInSync));
-}
 
 /** On a terminal the legs may be chosen from a list. */
 async function legsFrom(

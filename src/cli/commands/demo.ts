@@ -21,11 +21,14 @@ import { askDaemon } from '../../control/client.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
+import { isEngineMissing } from '../../mirror/daemon-connection.ts';
+import { Mirror } from '../../mirror/mirror.ts';
 import type { NbdAddress } from '../../nbd/protocol/nbd-uri.ts';
 import { formatBytes } from '../../sizes.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { controlSocketPath, nbdSocketPath } from '../../state/paths.ts';
 import { byteCount } from '../../units.ts';
+import { daemonSource } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { conflict } from '../args/usage-errors.ts';
 import type { Command, CommandEntry } from '../command.ts';
@@ -36,8 +39,6 @@ import { requireTerminal } from '../environment.ts';
 import { main } from '../main.ts';
 import { PROGRESS_FLAG, Progress, recoveryJob, showRecovery } from '../output/progress.ts';
 import { openScreen } from '../screen/open-screen.ts';
-import { daemonSource, isEngineMissing } from '../status/daemon-connection.ts';
-import { ask } from '../status/observe-mirror.ts';
 
 const NAME = 'demo';
 const MIB = 1024 * 1024;
@@ -97,6 +98,7 @@ class Demo {
   readonly #directory: string;
   readonly #flags: Flags;
   readonly #paths: StatePaths;
+  readonly #mirror: Mirror;
   readonly #table: readonly CommandEntry[];
   readonly #legs: readonly [string, string];
   #mayBeActive = false;
@@ -113,6 +115,7 @@ class Demo {
     this.#flags = flags;
     this.#table = table;
     this.#paths = { stateDir, runtimeDir: path.join(stateDir, 'run') };
+    this.#mirror = new Mirror(this.#paths, NAME, environment);
     this.#legs = [path.join(directory, 'a.img'), path.join(directory, 'b.img')];
   }
 
@@ -208,7 +211,7 @@ class Demo {
       this.#writeUntil(closed.signal, workload),
       this.#failLegAfterRecovery(closed.signal),
     ]);
-    const source = daemonSource(this.#paths, NAME);
+    const source = daemonSource(this.#mirror);
     const { stateDir } = this.#paths;
     await openScreen(this.#environment, this.#flags, source, { table: this.#table, stateDir });
     closed.abort();
@@ -254,7 +257,7 @@ class Demo {
     const at = this.#environment.now().toISOString();
     const change = { change: 'failLeg', leg, at, uuid: null } as const;
     const request = { ask: 'change', change, growLegs: false, dryRun: false } as const;
-    await ask(this.#paths, NAME, request, 'plan');
+    await this.#mirror.ask(request, 'plan');
   }
 
   /** Activates the mirror again if the user has deactivated it. */
@@ -278,7 +281,7 @@ class Demo {
   }
 
   async #status(): Promise<MirrorStatus> {
-    return (await ask(this.#paths, NAME, { ask: 'status' }, 'status')).status;
+    return await this.#mirror.activeStatus();
   }
 
   #conclude({ count, blockCount }: Workload, readBack: number, difference: number | null) {

@@ -6,11 +6,15 @@
  * Programs cannot be stopped while they wait for a mirror that is not active. So then the device is
  * disconnected first, which lets their requests fail.
  */
+
 import { rmSync } from 'node:fs';
+import { kernelName } from '../../attach/attacher.ts';
+import { disconnectKernelDevice, findKernelDevice } from '../../attach/kernel-device.ts';
 import { formatClients } from '../../control/format-clients.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
-import { disconnectKernelDevice, findKernelDevice } from '../../nbd/kernel/kernel-device.ts';
+import { ANSWER_MS_MAX } from '../../mirror/daemon-connection.ts';
+import { Mirror } from '../../mirror/mirror.ts';
 import type { Attachment } from '../../state/attachment-file.ts';
 import { readAttachment, removeAttachment } from '../../state/attachment-file.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
@@ -21,12 +25,10 @@ import { identityOf, statOf } from '../../storage/open/device-identity.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
-import { kernelName } from '../attach/attacher.ts';
 import { commonWords, runCommand, runMount } from '../attach/run-step.ts';
 import type { Command, CommandEntry } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
-import { ANSWER_MS_MAX, ask } from '../status/observe-mirror.ts';
 
 /** The attacher checks every second whether its device is still connected. */
 const ATTACHER_MS_MAX = 10_000;
@@ -138,7 +140,12 @@ async function deactivate(
   table: readonly CommandEntry[],
 ): Promise<ExitCode> {
   for (let waited = 0; ; waited += CHECK_EVERY_MS) {
-    const { status } = await ask(paths, name, { ask: 'status' }, 'status', ANSWER_MS_MAX, 'here');
+    const { status } = await new Mirror(paths, name, environment).ask(
+      { ask: 'status' },
+      'status',
+      ANSWER_MS_MAX,
+      'here',
+    );
     const clients = status.clients ?? [];
     if (clients.length === 0) break;
     if (waited >= CLIENTS_MS_MAX) {

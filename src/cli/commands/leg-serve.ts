@@ -7,9 +7,12 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 import type { EtcdAccess } from '../../cluster/etcd/etcd-access.ts';
 import { findEtcdAccess } from '../../cluster/etcd/etcd-access.ts';
-import type { LegServer, LegServerOptions } from '../../daemon/leg-server/leg-server.ts';
+import type { DaemonParent } from '../../daemon/process/background-process.ts';
+import { findParent, startDaemon } from '../../daemon/process/background-process.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
+import type { LegServer, LegServerOptions } from '../../leg-server/leg-server.ts';
+import { checkNewFiles, createFiles } from '../../mirror/create/new-files.ts';
 import { NBD_PORT } from '../../nbd/protocol/nbd-uri.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import { printable } from '../../printable.ts';
@@ -18,13 +21,10 @@ import { lockMirror } from '../../state/mirror-lock.ts';
 import { legPaths, makeRuntimeDirectory, nbdSocketPath } from '../../state/paths.ts';
 import { MIRROR_NAME_PATTERN } from '../../state/schema/definition.ts';
 import { announceServing, printExports } from '../activate/announce-serving.ts';
-import type { DaemonParent } from '../activate/detach.ts';
-import { findParent, startDaemon } from '../activate/detach.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import { findCertificates, listenAddresses, TLS_FLAGS, tlsFrom } from '../args/listen-flags.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
-import { checkNewFiles, createFiles } from '../create/new-files.ts';
 import type { Environment } from '../environment.ts';
 
 export const command: Command = {
@@ -159,7 +159,7 @@ async function serveLeg(
 /** A new file is removed again if it cannot be served. */
 async function openServer(request: ServeRequest): Promise<LegServer> {
   const { path: file, sizeBytes, log } = request;
-  const { LegServer } = await import('../../daemon/leg-server/leg-server.ts');
+  const { LegServer } = await import('../../leg-server/leg-server.ts');
   const options = { ...request, etcd: log === null ? null : await openEtcd(log) };
   if (sizeBytes === null || existsSync(file)) return new LegServer(options);
   const files = [{ path: file, sizeBytes }];

@@ -2,20 +2,21 @@
  * The `mirrorctl leg` commands. `fail` and `clear` take a leg of an active mirror offline and back
  * online; the others change the definition, of active and inactive mirrors.
  */
+
 import type { ExitCode } from '../../errors.ts';
 import { MirrorError } from '../../errors.ts';
+import { parseLeg, refusePlainLegs, resolveLeg } from '../../legs/leg-address.ts';
 import type { MirrorChange } from '../../state/schema/change-definition.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor, statePathsFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
-import { findLeg, PLAIN_FLAG, parseLeg, refusePlainLegs } from '../args/parse-values.ts';
+import { PLAIN_FLAG } from '../args/parse-values.ts';
 import { usageError } from '../args/usage-errors.ts';
 import { changeMirror } from '../change/change-mirror.ts';
 import type { Argument, Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
-import { readCurrentDefinition } from '../status/daemon-connection.ts';
 
 const LEG: Argument = {
   name: 'LEG',
@@ -165,10 +166,9 @@ async function changeLegs(
   flags: Flags,
   changeOf: (definition: MirrorDefinition) => MirrorChange | Promise<MirrorChange>,
 ): Promise<ExitCode> {
-  const paths = statePathsFor(environment, flags);
-  const definition = await readCurrentDefinition(paths, input.one('NAME'));
-  const change = await changeOf(definition);
-  return changeMirror(environment, flags, paths, definition, { change, growLegs: false });
+  const mirror = mirrorFor(environment, flags, input.one('NAME'));
+  const change = await changeOf(await mirror.definition());
+  return changeMirror(environment, flags, mirror, { change, growLegs: false });
 }
 
 /** On a terminal the leg may be chosen from a list. */
@@ -181,7 +181,7 @@ async function newLeg(
   const given = input.optional('NEW');
   if (given !== null) {
     const leg = parseLeg(given, environment.cwd);
-    refusePlainLegs([leg], flags);
+    refusePlainLegs([leg], flags.has('plain'));
     return leg;
   }
   const { chooseLegs } = await import('../scan/choose-legs.ts');
@@ -191,15 +191,6 @@ async function newLeg(
   const [word = '', ...others] = await chooseLegs(environment, paths, question, missing, sizeBytes);
   if (others.length > 0) throw usageError(`unexpected: ${others.join(' ')}`, 'choose one leg');
   return parseLeg(word, environment.cwd);
-}
-
-/** `word` is an index or a path, with an offset if several legs are on one device. */
-function resolveLeg(definition: MirrorDefinition, word: string, cwd: string): LegPlace {
-  const place = parseLeg(word, cwd);
-  const exact = definition.legs.find((leg) => isSameLeg(leg, place));
-  const { path, offsetBytes } =
-    exact ?? (definition.legs[findLeg(definition, word, cwd)] as LegPlace);
-  return { path, offsetBytes };
 }
 
 function roleChange(flags: Flags, definition: MirrorDefinition, leg: LegPlace): MirrorChange {

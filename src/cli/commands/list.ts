@@ -1,14 +1,14 @@
 /** `mirrorctl list`: prints one line for each mirror. */
 
 import { EXIT } from '../../errors.ts';
+import type { Listed } from '../../mirror/mirror.ts';
+import { listStatuses } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
 import { formatBytes } from '../../sizes.ts';
 import { listMirrors } from '../../state/definition-file.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { tableLines } from '../output/text-layout.ts';
-import type { Listed } from '../status/observe-mirror.ts';
-import { listStatuses } from '../status/observe-mirror.ts';
 
 const LIST_SCHEMA = 'mirrorctl.list/1';
 
@@ -33,7 +33,7 @@ export const command: Command = {
       );
       return EXIT.ok;
     }
-    const listed = await listStatuses(paths);
+    const listed = await listStatuses(paths, environment);
     if (asJson) environment.print(`${JSON.stringify(documentOf(listed))}\n`);
     else environment.print(`${formatList(listed).join('\n')}\n`);
     return EXIT.ok;

@@ -2,16 +2,17 @@
 
 import { mkdirSync } from 'node:fs';
 import path from 'node:path';
+import { readLvm } from '../../dirty-log/foreign/lvm-volume.ts';
 import type { FoundLog } from '../../dirty-log/inspect/log-carve.ts';
 import { carveReport, describeCarving, foundLog } from '../../dirty-log/inspect/log-carve.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { openReadOnly } from '../../storage/open/read-only-file.ts';
+import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import type { CarvedPlace } from '../log/carve-image.ts';
-import { carve, readLvm } from '../log/carve-image.ts';
+import { carve } from '../log/carve-image.ts';
 import { PROGRESS_FLAG, Progress } from '../output/progress.ts';
-import { writeNewFile } from '../output/write-new-file.ts';
 
 export const command: Command = {
   args: [

@@ -7,11 +7,11 @@ import { DAMAGE_KINDS, damageLog } from '../../dirty-log/inspect/log-damage.ts';
 import { examine } from '../../dirty-log/inspect/log-excerpt.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { quoted } from '../../printable.ts';
+import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
 import { LOG_ARGUMENT, readLogInput } from '../log/read-log.ts';
-import { writeNewFile } from '../output/write-new-file.ts';
 
 export const command: Command = {
   args: [LOG_ARGUMENT],

@@ -6,6 +6,7 @@ import { dumpLog } from '../../dirty-log/inspect/log-dump.ts';
 import { examine } from '../../dirty-log/inspect/log-excerpt.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { printable, quoted } from '../../printable.ts';
+import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
@@ -14,7 +15,6 @@ import { AT_FLAG, readThen } from '../log/log-at-time.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
 import type { LogInput } from '../log/read-log.ts';
 import { LIVE_FLAG, LOG_UNLESS_LIVE, readLogOrLive } from '../log/read-log.ts';
-import { writeNewFile } from '../output/write-new-file.ts';
 
 export const command: Command = {
   args: [LOG_UNLESS_LIVE],

@@ -2,9 +2,8 @@
  * `mirrorctl log reattach NAME`: puts the log of a running mirror back into use after a failure.
  */
 
-import { readDefinition } from '../../state/definition-file.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
 import { changeMirror } from '../change/change-mirror.ts';
 import type { Command } from '../command.ts';
 
@@ -18,9 +17,8 @@ export const command: Command = {
   ],
 
   run(environment, input, flags) {
-    const paths = statePathsFor(environment, flags);
-    const definition = readDefinition(paths, input.one('NAME'));
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const change = { change: 'reattachLog' } as const;
-    return changeMirror(environment, flags, paths, definition, { change, growLegs: false });
+    return changeMirror(environment, flags, mirror, { change, growLegs: false });
   },
 };

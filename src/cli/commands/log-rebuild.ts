@@ -6,12 +6,12 @@ import { examine } from '../../dirty-log/inspect/log-excerpt.ts';
 import { RegionBitset } from '../../dirty-log/region-bitset.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { formatCount, formatRegions } from '../../sizes.ts';
+import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import { byteCount } from '../../units.ts';
 import type { Command } from '../command.ts';
 import { compareWithLog, LEGS_ARGUMENT } from '../log/compare-with-log.ts';
 import { MIRROR_FACT_FLAGS, mirrorFacts } from '../log/mirror-facts.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
-import { writeNewFile } from '../output/write-new-file.ts';
 
 export const command: Command = {
   args: [

@@ -6,10 +6,10 @@ import { restoredLog } from '../../dirty-log/inspect/log-dump.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { HINT_UPGRADE, LaterVersion } from '../../formats.ts';
 import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
+import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import type { Command } from '../command.ts';
 import { changeLog } from '../log/change-log.ts';
 import { readLogBytes } from '../log/read-log.ts';
-import { writeNewFile } from '../output/write-new-file.ts';
 
 export const command: Command = {
   args: [

@@ -1,11 +1,11 @@
 /** `mirrorctl` without a command: lists the mirrors and suggests next steps. */
 
 import { EXIT } from '../../errors.ts';
+import type { Listed } from '../../mirror/mirror.ts';
+import { listStatuses } from '../../mirror/mirror.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { twoColumns } from '../output/text-layout.ts';
-import type { Listed } from '../status/observe-mirror.ts';
-import { listStatuses } from '../status/observe-mirror.ts';
 import { documentOf, formatList } from './list.ts';
 
 export const command: Command = {
@@ -16,7 +16,7 @@ export const command: Command = {
   notes: [],
 
   async run(environment, _input, flags) {
-    const listed = await listStatuses(statePathsFor(environment, flags));
+    const listed = await listStatuses(statePathsFor(environment, flags), environment);
     const steps = nextSteps(listed);
     if (flags.has('json')) {
       const next = steps.map(([words]) => words);

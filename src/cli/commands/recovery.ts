@@ -1,15 +1,15 @@
 /** The `mirrorctl recovery` commands, which control the recovery of an active mirror. */
+
 import type { ControlRequest } from '../../control/protocol/messages.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import { parseThrottle } from '../args/parse-values.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { formatThrottle } from '../output/format-status.ts';
-import { ask, askAll } from '../status/observe-mirror.ts';
 
 export const recoveryPause: Command = {
   args: [MIRROR],
@@ -72,12 +72,12 @@ async function control(
   request: ControlRequest,
   result: string,
 ): Promise<ExitCode> {
-  const paths = statePathsFor(environment, flags);
   const name = input.one('NAME');
+  const mirror = mirrorFor(environment, flags, name);
   const dryRun = flags.has('dry-run');
   // A dry run asks for the status, so it fails if the mirror is not active.
-  if (dryRun) await ask(paths, name, { ask: 'status' }, 'status');
-  else await askAll(paths, name, request);
+  if (dryRun) await mirror.activeStatus();
+  else await mirror.askAll(request);
   if (flags.has('json')) {
     environment.print(`${JSON.stringify({ mirror: name, request, dryRun })}\n`);
   } else environment.print(`recovery of ${name} ${dryRun ? 'would be' : 'is'} ${result}\n`);

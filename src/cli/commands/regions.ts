@@ -9,13 +9,11 @@ import { REGION_STATES } from '../../engine/region/region-state.ts';
 import { EXIT } from '../../errors.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { invalidFlag } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import { tableLines } from '../output/text-layout.ts';
-import { readCurrentDefinition } from '../status/daemon-connection.ts';
-import { regionStates } from '../status/region-states.ts';
 
 export const command: Command = {
   args: [MIRROR],
@@ -35,10 +33,10 @@ export const command: Command = {
   ],
 
   async run(environment, input, flags) {
-    const paths = statePathsFor(environment, flags);
     const wanted = statesFrom(flags);
-    const definition = await readCurrentDefinition(paths, input.one('NAME'));
-    const { from, runs } = await regionStates(paths, definition);
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const definition = await mirror.definition();
+    const { from, runs } = await mirror.regions();
     const shown = runs.filter(({ state }) => wanted.includes(state));
     if (flags.has('json')) {
       const regions = shown.map((run) => ({ ...run, ...extentOf(run, definition) }));

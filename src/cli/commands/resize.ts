@@ -2,10 +2,9 @@
 
 import { parseSize } from '../../sizes.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
 import { changeMirror } from '../change/change-mirror.ts';
 import type { Command } from '../command.ts';
-import { readCurrentDefinition } from '../status/daemon-connection.ts';
 
 export const command: Command = {
   args: [
@@ -36,12 +35,11 @@ export const command: Command = {
     'The region size does not change. A log in a file grows if necessary; a log on a device must be large enough.',
   ],
 
-  async run(environment, input, flags) {
-    const paths = statePathsFor(environment, flags);
-    const definition = await readCurrentDefinition(paths, input.one('NAME'));
+  run(environment, input, flags) {
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const sizeBytes = parseSize(input.one('SIZE'), 'the size');
     const change = { change: 'resize', sizeBytes } as const;
     const growLegs = flags.has('grow-legs');
-    return changeMirror(environment, flags, paths, definition, { change, growLegs });
+    return changeMirror(environment, flags, mirror, { change, growLegs });
   },
 };

@@ -1,7 +1,8 @@
 /** `mirrorctl scan [PATH…]`: lists disks, partitions and image files, and what is free to use. */
+
 import { EXIT } from '../../errors.ts';
+import { resolvePlace } from '../../legs/leg-address.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
-import { resolvePlace } from '../args/parse-values.ts';
 import type { Command } from '../command.ts';
 
 export const command: Command = {
@@ -27,11 +28,11 @@ export const command: Command = {
   ],
 
   async run(environment, input, flags) {
-    const { findUnknownMirrors, isFree, scanStorage } = await import('../scan/scan-storage.ts');
+    const { findUnknownMirrors, isFree, scanStorage } = await import('../../legs/scan-storage.ts');
     const { formatDevices, formatUnknownMirror } = await import('../scan/format-devices.ts');
     const paths = statePathsFor(environment, flags);
     const files = input.all('PATH').map((word) => resolvePlace(environment.cwd, word));
-    const scanned = scanStorage(paths, files, environment.cwd);
+    const scanned = await scanStorage(paths, files, environment.cwd);
     const devices = flags.has('free') ? scanned.filter(isFree) : scanned;
     const mirrors = findUnknownMirrors(scanned);
     if (flags.has('json')) {

@@ -14,12 +14,10 @@ import {
 } from '../../state/paths.ts';
 import { readStateFile } from '../../state/state-file.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { formatStatus } from '../output/format-status.ts';
 import { twoColumns } from '../output/text-layout.ts';
-import { readCurrentDefinition } from '../status/daemon-connection.ts';
-import { readStatus } from '../status/observe-mirror.ts';
 
 export const command: Command = {
   args: [MIRROR],
@@ -31,9 +29,10 @@ export const command: Command = {
   ],
 
   async run(environment, input, flags) {
-    const paths = statePathsFor(environment, flags);
-    const definition = await readCurrentDefinition(paths, input.one('NAME'));
-    const status = await readStatus(paths, definition);
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const { paths } = mirror;
+    const definition = await mirror.definition();
+    const status = await mirror.status();
     const read = readStateFile(paths, definition);
     const stateFile = read.ok ? read.value : null;
     const files = filesOf(paths, definition.name);

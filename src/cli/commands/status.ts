@@ -6,7 +6,8 @@ import type { StatusDocument } from '../../control/protocol/mirror-status.ts';
 import { STATUS_SCHEMA } from '../../control/protocol/mirror-status.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
-import { readDefinition } from '../../state/definition-file.ts';
+import type { Listed } from '../../mirror/mirror.ts';
+import { listStatuses, Mirror } from '../../mirror/mirror.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
@@ -19,8 +20,6 @@ import { formatMetrics } from '../output/format-metrics.ts';
 import { formatListed, formatMdstat } from '../output/format-status.ts';
 import { RefreshedText } from '../output/refreshed-text.ts';
 import { errorLine } from '../output/report-error.ts';
-import type { Listed } from '../status/observe-mirror.ts';
-import { listStatuses, readStatus } from '../status/observe-mirror.ts';
 
 const FORMATS = ['text', 'json', 'dm', 'mdstat', 'openmetrics'] as const;
 type Format = (typeof FORMATS)[number];
@@ -79,7 +78,7 @@ export const command: Command = {
     const names = input.all('NAME');
     const seconds = watchSecondsFrom(flags);
     if (seconds !== null) return watch(environment, paths, names, format, seconds);
-    const listed = await readStatuses(paths, names);
+    const listed = await readStatuses(environment, paths, names);
     environment.print(render(listed, format, environment.now()));
     const { mirrors, faults } = split(listed);
     if (format !== 'text' && format !== 'json') {
@@ -94,15 +93,14 @@ export const command: Command = {
 };
 
 /** A damaged definition fails the command only if the mirror is named. */
-async function readStatuses(paths: StatePaths, names: readonly string[]): Promise<Listed[]> {
-  if (names.length === 0) return listStatuses(paths);
-  const specs = [...new Set(names)].map((name) => readDefinition(paths, name));
-  return Promise.all(
-    specs.map(async (definition) => ({
-      name: definition.name,
-      status: await readStatus(paths, definition),
-    })),
-  );
+function readStatuses(
+  environment: Environment,
+  paths: StatePaths,
+  names: readonly string[],
+): Promise<Listed[]> {
+  if (names.length === 0) return listStatuses(paths, environment);
+  const mirrors = [...new Set(names)].map((name) => new Mirror(paths, name, environment));
+  return Promise.all(mirrors.map(async (one) => ({ name: one.name, status: await one.status() })));
 }
 
 function split(listed: readonly Listed[]) {
@@ -151,7 +149,7 @@ async function watch(
   const show = (text: string) =>
     format === 'json' ? environment.print(text) : refreshed.show(text);
   while (!interruption.aborted) {
-    show(render(await readStatuses(paths, names), format, environment.now()));
+    show(render(await readStatuses(environment, paths, names), format, environment.now()));
     await environment.sleep(seconds * 1000);
   }
   throw interruption.reason;

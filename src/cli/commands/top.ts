@@ -1,10 +1,10 @@
 /** `mirrorctl top [NAME]`: shows charts of a mirror. */
 
+import { Mirror } from '../../mirror/mirror.ts';
 import { readDefinition } from '../../state/definition-file.ts';
-import { chooseMirror, statePathsFor } from '../args/find-mirror.ts';
+import { chooseMirror, daemonSource, statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { requireTerminal } from '../environment.ts';
-import { daemonSource } from '../status/daemon-connection.ts';
 
 export const command: Command = {
   args: [
@@ -31,6 +31,6 @@ export const command: Command = {
     const { runWallboard } = await import('../../tui/wallboard/run-wallboard.ts');
     const { NO_COLOR = '' } = environment.env;
     const colors = NO_COLOR === '' && !flags.has('no-color');
-    return await runWallboard(daemonSource(paths, name), colors);
+    return await runWallboard(daemonSource(new Mirror(paths, name, environment)), colors);
   },
 };

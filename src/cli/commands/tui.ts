@@ -3,11 +3,12 @@
 import { openSync, readFileSync, writeSync } from 'node:fs';
 import path from 'node:path';
 import { EXIT, MirrorError } from '../../errors.ts';
+import { Mirror } from '../../mirror/mirror.ts';
 import { listMirrors, readDefinition } from '../../state/definition-file.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
-import { chooseMirror, statePathsFor } from '../args/find-mirror.ts';
+import { chooseMirror, daemonSource, statePathsFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
@@ -17,7 +18,6 @@ import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
 import { readLogInput } from '../log/read-log.ts';
 import { exportPicture, PICTURE_FLAGS, refusePictureFlags } from '../screen/export-picture.ts';
 import { openScreen } from '../screen/open-screen.ts';
-import { daemonSource } from '../status/daemon-connection.ts';
 
 const THEME_NAMES = ['dark', 'light', 'safe'] as const;
 
@@ -143,7 +143,7 @@ async function sourceFor(
   const showMirrors = named === null && names.length > 1;
   const name = showMirrors ? firstActive(paths, names) : chooseMirror(paths, named);
   readDefinition(paths, name);
-  const live = daemonSource(paths, name);
+  const live = daemonSource(new Mirror(paths, name, environment));
   const record = flags.value('record');
   if (record === null) return { source: live, showMirrors };
   const file = openNew(environment, record);

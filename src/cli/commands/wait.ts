@@ -5,10 +5,10 @@
 
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
+import type { Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
-import type { StatePaths } from '../../state/paths.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { invalidFlag, usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
@@ -16,7 +16,6 @@ import type { Environment } from '../environment.ts';
 import { formatCheckStatus } from '../output/format-check.ts';
 import { formatRecovery } from '../output/format-status.ts';
 import { PROGRESS_FLAG, Progress, recoveryJob, showRecovery } from '../output/progress.ts';
-import { ask } from '../status/observe-mirror.ts';
 
 const CONDITIONS: Readonly<Record<string, (status: MirrorStatus) => boolean>> = {
   'in-sync': ({ inSyncRegions, regionCount }) => inSyncRegions === regionCount,
@@ -50,11 +49,10 @@ export const command: Command = {
   exitCodes: { [EXIT.ok]: 'the mirror has reached the state', [EXIT.tryAgain]: 'timeout' },
 
   async run(environment, input, flags) {
-    const paths = statePathsFor(environment, flags);
     const name = input.one('NAME');
     const progress = new Progress(environment, flags, recoveryJob(name));
     try {
-      await waitUntil(environment, paths, name, flags, progress);
+      await waitUntil(environment, mirrorFor(environment, flags, name), flags, progress);
     } finally {
       progress.end();
     }
@@ -66,11 +64,11 @@ export const command: Command = {
 
 async function waitUntil(
   environment: Environment,
-  paths: StatePaths,
-  name: string,
+  mirror: Mirror,
   flags: Flags,
   progress: Progress,
 ): Promise<void> {
+  const { name } = mirror;
   const { until, isReached } = conditionFrom(flags);
   const timeoutMs = timeoutFrom(flags);
   const interruption = environment.interruption();
@@ -78,7 +76,7 @@ async function waitUntil(
   // On a terminal, a bar shows the recovery that needs no command.
   let explained = environment.stderrIsTerminal ? '' : null;
   for (;;) {
-    const { status } = await ask(paths, name, { ask: 'status' }, 'status');
+    const status = await mirror.activeStatus();
     if (isReached(status)) return;
     const { reason, action } = findObstacle(status, until);
     if (action !== explained) progress.explain(`${name}: not ${until} yet; ${printable(reason)}\n`);

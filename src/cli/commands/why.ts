@@ -4,38 +4,19 @@
  */
 
 import { formatConnection } from '../../control/format-connection.ts';
-import type { LegConnection } from '../../control/protocol/mirror-status.ts';
 import { CLEAN_BITS_OFFSET } from '../../dirty-log/disk-format.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
+import type { RegionAnswer } from '../../mirror/why-region.ts';
 import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, parseSize } from '../../sizes.ts';
-import { readEvents } from '../../state/event-file.ts';
-import type { StatePaths } from '../../state/paths.ts';
-import type { CheckReport } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { byteOffset } from '../../units.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import { twoColumns } from '../output/text-layout.ts';
-import { isEngineMissing, readCurrentDefinition } from '../status/daemon-connection.ts';
-import type { Explanation } from '../status/explain-region.ts';
-import { explainActive, explainInactive, formatRegionCheck } from '../status/explain-region.ts';
-import { ask, readStatus } from '../status/observe-mirror.ts';
-import { offlineFacts } from '../status/offline-status.ts';
-import { findRun, regionStates } from '../status/region-states.ts';
-
-interface Answer extends Explanation {
-  readonly from: 'engine' | 'log';
-  readonly legs: readonly string[];
-  /** The region's bit in the log; null: unknown. */
-  readonly clean: boolean | null;
-  readonly check: string;
-  /** One for each remote leg; null: the mirror is not active. */
-  readonly connections: readonly (LegConnection & { readonly leg: number })[] | null;
-}
 
 export const command: Command = {
   args: [
@@ -63,13 +44,11 @@ export const command: Command = {
   ],
 
   async run(environment, input, flags) {
-    const paths = statePathsFor(environment, flags);
-    const definition = await readCurrentDefinition(paths, input.one('NAME'));
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const definition = await mirror.definition();
     const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
     const region = parseRegion(input.one('REGION'), geometry);
-    const answer =
-      (await explainFromDaemon(paths, definition, region)) ??
-      (await explainFromFiles(paths, definition, region));
+    const answer = await mirror.why(region);
     const first = region * geometry.regionBytes;
     const bytes = [first, Math.min(first + geometry.regionBytes, geometry.sizeBytes)] as const;
     if (flags.has('json')) {
@@ -82,88 +61,6 @@ export const command: Command = {
   },
 };
 
-/** Null if the mirror is not active. Throws REGION_UNKNOWN. */
-async function explainFromDaemon(
-  paths: StatePaths,
-  definition: MirrorDefinition,
-  region: number,
-): Promise<Answer | null> {
-  const { name } = definition;
-  refusePastEnd(definition, region);
-  try {
-    const { why } = await ask(paths, name, { ask: 'why', region }, 'why');
-    const { status } = await ask(paths, name, { ask: 'status' }, 'status');
-    const { check } = await ask(paths, name, { ask: 'check' }, 'check');
-    const explanation = explainActive(why, status);
-    return {
-      ...explanation,
-      from: 'engine',
-      clean: why.logClean,
-      connections: status.legs.flatMap(({ index, connection }) =>
-        connection === null ? [] : [{ leg: index, ...connection }],
-      ),
-      ...shared(definition, check, region),
-    };
-  } catch (error) {
-    if (isEngineMissing(error)) return null;
-    throw error;
-  }
-}
-
-/** Throws ENGINE_UNREACHABLE for a mirror with a core log. */
-async function explainFromFiles(
-  paths: StatePaths,
-  definition: MirrorDefinition,
-  region: number,
-): Promise<Answer> {
-  // At the same time, because each of them asks the servers of remote legs.
-  const [status, { runs }, { stateFile, plan, check: file }] = await Promise.all([
-    readStatus(paths, definition),
-    regionStates(paths, definition),
-    offlineFacts(paths, definition),
-  ]);
-  const { state } = findRun(region, status.regionCount, runs);
-  const known = stateFile.ok ? stateFile.value : null;
-  const check = file.report;
-  const explanation = explainInactive(
-    {
-      state: state === 'clean' ? 'clean' : 'nosync',
-      missesSince: known?.legs.map(({ missesSince }) => missesSince) ?? [],
-      primary: status.legs.findIndex(({ primary }) => primary),
-      reason: plan.ok ? plan.value.reason : plan.error.message,
-      differs: isDiffering(check, region),
-      lastEvent: readEvents(paths, definition.name).events.at(-1) ?? null,
-    },
-    status,
-  );
-  return {
-    ...explanation,
-    from: 'log',
-    clean: state === 'clean',
-    connections: null,
-    ...shared(definition, check, region),
-  };
-}
-
-function shared({ legs }: MirrorDefinition, check: CheckReport | null, region: number) {
-  return { legs: legs.map(({ path }) => path), check: formatRegionCheck(check, region) };
-}
-
-function isDiffering(check: CheckReport | null, region: number): boolean {
-  const runs = check?.differing ?? [];
-  for (let place = 0; place < runs.length; place += 2) {
-    const first = runs[place] ?? 0;
-    if (region >= first && region < first + (runs[place + 1] ?? 0)) return true;
-  }
-  return false;
-}
-
-function refusePastEnd({ sizeBytes, regionSizeBytes }: MirrorDefinition, region: number): void {
-  findRun(region, RegionGeometry.of(sizeBytes, regionSizeBytes).regionCount, [
-    { first: 0, count: region + 1, state: 'clean' },
-  ]);
-}
-
 /** The position of the region's bit in the log. */
 function bitPosition(region: number): { readonly byte: number; readonly mask: number } {
   return { byte: CLEAN_BITS_OFFSET + Math.floor(region / 8), mask: 1 << (region % 8) };
@@ -173,7 +70,7 @@ function documentOf(
   definition: MirrorDefinition,
   region: number,
   bytes: readonly [number, number],
-  answer: Answer,
+  answer: RegionAnswer,
 ) {
   const { legs, clean, check, ...explanation } = answer;
   const log = definition.log.type !== 'disk' ? null : { ...bitPosition(region), clean };
@@ -188,7 +85,7 @@ function documentOf(
   };
 }
 
-function linesOf(definition: MirrorDefinition, region: number, answer: Answer): string[] {
+function linesOf(definition: MirrorDefinition, region: number, answer: RegionAnswer): string[] {
   const { state, since, holders, missing, writes, legs, because, check, next } = answer;
   const names = (indices: readonly number[]) => indices.map((leg) => legs[leg]).join(', ');
   const rows: (readonly [string, string])[] = [
@@ -215,7 +112,7 @@ function linesOf(definition: MirrorDefinition, region: number, answer: Answer): 
 function logBitOf(
   { log }: MirrorDefinition,
   region: number,
-  { clean, state, from }: Answer,
+  { clean, state, from }: RegionAnswer,
 ): string {
   const bit = clean === true ? 'clean' : 'dirty';
   if (log.type !== 'disk') return `${bit} (${log.type} log)`;

@@ -1,13 +1,14 @@
 /**
  * Parses the arguments of `create`: either legs and flags, or a device-mapper table. Sizes that are
- * not given are null; create-plan.ts determines them from the legs.
+ * not given are null; plan-mirror.ts determines them from the legs.
  */
+
 import path from 'node:path';
 import type { MirrorError } from '../../errors.ts';
+import { findLeg, parseLeg, refusePlainLegs } from '../../legs/leg-address.ts';
+import type { CreateOptions } from '../../mirror/create/plan-mirror.ts';
 import { parseSize } from '../../sizes.ts';
 import type {
-  LegDefinition,
-  LogDefinition,
   LogFailurePolicy,
   LogIntent,
   ReadPolicy,
@@ -15,40 +16,12 @@ import type {
 } from '../../state/schema/definition.ts';
 import { LOG_FAILURE_POLICIES } from '../../state/schema/definition.ts';
 import { isEtcdUri } from '../../state/schema/etcd-uri.ts';
-import type { LegLabel } from '../../state/schema/leg-label.ts';
 import type { ByteCount } from '../../units.ts';
 import { LEG_COUNT_MAX, LEG_COUNT_MIN } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
-import { findLeg, parseLeg, refusePlainLegs } from '../args/parse-values.ts';
 import { conflict, invalidFlag, usageError } from '../args/usage-errors.ts';
 import { parseTableLine } from '../dm/table-line.ts';
 import { deviceOfNumber } from '../output/device-names.ts';
-
-export interface CreateOptions {
-  readonly name: string;
-  readonly legs: readonly LegDefinition[];
-  /** Of a mirror that existed before: the labels of the legs. Null: a new mirror. */
-  readonly labels: readonly LegLabel[] | null;
-  /** Null: the size of the smallest leg. Otherwise missing image files are created. */
-  readonly sizeBytes: ByteCount | null;
-  /** From a table: smaller regions are allowed, and no files are created. */
-  readonly isTable: boolean;
-  /** Null: depends on the size. */
-  readonly regionSizeBytes: ByteCount | null;
-  /** Null: a file in the state directory. */
-  readonly log:
-    | Exclude<LogDefinition, { readonly type: 'disk' }>
-    | { readonly type: 'disk'; readonly path: string | null };
-  readonly syncIntent: SyncIntent;
-  readonly logIntent: LogIntent;
-  readonly handleErrors: boolean;
-  readonly holdOnFailure: boolean;
-  readonly onLogFailure: LogFailurePolicy;
-  /** Null: the first leg. */
-  readonly source: number | null;
-  readonly readPolicy: ReadPolicy;
-  readonly readOnly: boolean;
-}
 
 /** Flags that conflict with `--from-table`. */
 const TABLE_FLAGS = [
@@ -76,7 +49,7 @@ export function readCreateOptions(
       ? optionsFromFlags(words, flags, cwd)
       : optionsFromTable(table, words, flags, cwd);
   const { legs, log } = options;
-  refusePlainLegs(legs, flags);
+  refusePlainLegs(legs, flags.has('plain'));
   const source = flags.value('source');
   const logIntent = logIntentOf(flags);
   if (log.type !== 'disk' && logIntent !== null) {

@@ -14,15 +14,15 @@ import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:net';
 import path from 'node:path';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import { startFile } from '../../daemon/process/background-process.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
+import { Mirror } from '../../mirror/mirror.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import { nbdSocketPath } from '../../state/paths.ts';
-import { startFile } from '../activate/detach.ts';
 import type { CommandEntry } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { main } from '../main.ts';
-import { ask } from '../status/observe-mirror.ts';
 import { firstDifference, isDisconnected, Workload } from './workload.ts';
 
 const NAME = 'demo';
@@ -170,7 +170,7 @@ export class ClusterDemo {
   }
 
   async #statusOf(host: Host): Promise<MirrorStatus> {
-    return (await ask(this.#pathsOf(host), NAME, { ask: 'status' }, 'status')).status;
+    return await new Mirror(this.#pathsOf(host), NAME, this.#environment).activeStatus();
   }
 
   /** Prints a command line and runs it. */

@@ -1,14 +1,7 @@
 /** Searches an image for dirty logs, and finds their mirrors in LVM's metadata. */
 
-import type { MetadataCopy } from '../../dirty-log/foreign/lvm-label.ts';
-import { findLvmLabel, LABEL_BYTES, metadataCopiesIn } from '../../dirty-log/foreign/lvm-label.ts';
-import type { LvmPhysicalVolume, LvmVolumeGroup } from '../../dirty-log/foreign/lvm-metadata.ts';
-import {
-  LvmMetadataFault,
-  LvmTextFault,
-  volumeGroupIn,
-} from '../../dirty-log/foreign/lvm-metadata.ts';
 import { mirrorOfLog, ownerOf } from '../../dirty-log/foreign/lvm-mirrors.ts';
+import type { LvmEvidence } from '../../dirty-log/foreign/lvm-volume.ts';
 import type { CarvedLog, CarvedOwner } from '../../dirty-log/inspect/log-carve.ts';
 import { SCORE_MIN, scoreLog, signaturesIn } from '../../dirty-log/inspect/log-carve.ts';
 import type { MirrorFacts } from '../../dirty-log/inspect/log-excerpt.ts';
@@ -18,50 +11,6 @@ import { byteCount } from '../../units.ts';
 import type { Environment } from '../environment.ts';
 import type { Progress } from '../output/progress.ts';
 import { ByteRate } from '../output/progress.ts';
-
-export interface LvmEvidence {
-  readonly pvId: string;
-  readonly copies: readonly MetadataCopy[];
-  /** Null if no version is readable. */
-  readonly group: LvmVolumeGroup | null;
-  /** False if the version that LVM uses is unreadable or unknown. */
-  readonly isCurrent: boolean;
-  /** The physical volume in this image. */
-  readonly pv: LvmPhysicalVolume | null;
-}
-
-/** Limits damaged labels; metadata areas normally have 1 MiB. */
-const AREA_BYTES_MAX = 256 * 1024 * 1024;
-
-/** Returns null if the image is not a physical volume. */
-export function readLvm(file: ReadOnlyFile): LvmEvidence | null {
-  const label = findLvmLabel(file.read(0, LABEL_BYTES));
-  if (label === null) return null;
-  const copies = label.metadataAreas.flatMap(({ offset, length }) =>
-    offset >= file.sizeBytes
-      ? []
-      : metadataCopiesIn(file.read(offset, Math.min(length, AREA_BYTES_MAX)), offset),
-  );
-  const { group, isCurrent } = newestGroup(copies);
-  const pv = group?.physicalVolumes.find(({ id }) => id === label.pvId) ?? null;
-  return { pvId: label.pvId, copies, group, isCurrent, pv };
-}
-
-/** Returns the current version or, if that is damaged, the newest readable one. */
-function newestGroup(copies: readonly MetadataCopy[]): Pick<LvmEvidence, 'group' | 'isCurrent'> {
-  const byTrust = [...copies].sort(
-    (one, other) => Number(other.current) - Number(one.current) || other.seqno - one.seqno,
-  );
-  for (const { text, current } of byTrust) {
-    try {
-      return { group: volumeGroupIn(text), isCurrent: current };
-    } catch (error) {
-      // Try the next version.
-      if (!(error instanceof LvmTextFault || error instanceof LvmMetadataFault)) throw error;
-    }
-  }
-  return { group: null, isCurrent: false };
-}
 
 export interface CarvedPlace extends CarvedLog {
   readonly offsetBytes: number;

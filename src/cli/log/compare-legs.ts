@@ -2,9 +2,9 @@
  * Compares the data of the legs with the bits of a log. Opens the legs read-only under a lock that
  * excludes active mirrors, shows the progress, and optionally writes a receipt.
  */
+
 import { createHash } from 'node:crypto';
 import { fstatSync, readFileSync } from 'node:fs';
-import { openInactiveLegs } from '../../daemon/check/inactive-legs.ts';
 import { LegComparison, sampledRegions } from '../../dirty-log/inspect/leg-comparison.ts';
 import type { ReceiptSubject, VerifyReceipt } from '../../dirty-log/inspect/verify-receipt.ts';
 import {
@@ -16,16 +16,17 @@ import type { RegionBitset } from '../../dirty-log/region-bitset.ts';
 import { MirrorError } from '../../errors.ts';
 import { HINT_UPGRADE, LaterVersion } from '../../formats.ts';
 import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
+import { openInactiveLegs, scannedLegs } from '../../legs/inactive-legs.ts';
+import { openLegs } from '../../legs/open-legs.ts';
 import type { RegionGeometry } from '../../region-geometry.ts';
 import type { LegDefinition } from '../../state/schema/definition.ts';
 import { replaceFile } from '../../state/write-file.ts';
-import type { Backend } from '../../storage/backend.ts';
 import type { Stretch } from '../../storage/copy/leg-scan.ts';
 import { scanLegs } from '../../storage/copy/leg-scan.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
-import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
-import type { ByteCount, LegIndex } from '../../units.ts';
-import { byteCount, byteOffset, legIndex } from '../../units.ts';
+import { closeDevices } from '../../storage/open/open-device.ts';
+import type { ByteCount } from '../../units.ts';
+import { byteCount } from '../../units.ts';
 import type { Environment } from '../environment.ts';
 import type { Progress } from '../output/progress.ts';
 import { ByteRate } from '../output/progress.ts';
@@ -64,7 +65,7 @@ export async function compareLegs(
     ({ path, offsetBytes }) =>
       ({ role: 'leg', path, access: 'read', offsetBytes, lengthBytes }) as const,
   );
-  const devices = openDevices(requests);
+  const devices = await openLegs(requests);
   const places = devices.map((device, leg) => ({ device, offsetBytes: offsetOf(plan, leg) }));
   const inactive = openInactiveLegs(places);
   try {
@@ -75,11 +76,7 @@ export async function compareLegs(
       plan.receiptPath === null ? null : readReceipt(plan.receiptPath, subject, environment);
     const comparison = new LegComparison(geometry, plan.cleanBits, before?.runs);
     const start = before?.comparedBytes ?? 0;
-    const legs = places.map(({ device, offsetBytes }, leg) => {
-      const local = { fd: device.fd, offsetBytes };
-      if (device.kind !== 'remote') return local;
-      return { ...local, read: readerOf(inactive.backend, legIndex(leg)) };
-    });
+    const legs = scannedLegs(places, inactive.backend);
     const ranges = [...rangesOf(geometry, plan.sampleShare, start)];
     const bytesToCompare = ranges.reduce((sum, range) => sum + range.end - range.start, start);
     const watch = new ComparisonProgress(
@@ -101,16 +98,6 @@ export async function compareLegs(
     inactive.close();
     closeDevices(devices);
   }
-}
-
-/** For a remote leg. */
-function readerOf(backend: Backend, leg: LegIndex) {
-  return (offset: number, into: Buffer) =>
-    new Promise<string | null>((resolve) => {
-      backend.submit({ kind: 'read', leg, offset: byteOffset(offset), into }, (error) =>
-        resolve(error?.message ?? null),
-      );
-    });
 }
 
 /** The time stamp of a block device is that of its node in /dev, not of its data. */

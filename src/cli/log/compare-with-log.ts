@@ -2,6 +2,7 @@
  * Compares the legs for a `log` command, or reads the result from the receipt of a complete
  * comparison.
  */
+
 import { statSync } from 'node:fs';
 import { inferGeometry } from '../../dirty-log/inspect/infer-geometry.ts';
 import type { VerdictRun } from '../../dirty-log/inspect/leg-comparison.ts';
@@ -9,10 +10,10 @@ import type { ExaminedLog } from '../../dirty-log/inspect/log-excerpt.ts';
 import type { ReceiptSubject } from '../../dirty-log/inspect/verify-receipt.ts';
 import { subjectChange } from '../../dirty-log/inspect/verify-receipt.ts';
 import { MirrorError } from '../../errors.ts';
+import { parseLeg } from '../../legs/leg-address.ts';
 import type { LegDefinition, MirrorDefinition } from '../../state/schema/definition.ts';
 import { LEG_COUNT_MAX } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
-import { parseLeg } from '../args/parse-values.ts';
 import type { Argument } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { Progress } from '../output/progress.ts';

@@ -36,11 +36,10 @@ import type { ReadOnlyFile } from '../../storage/open/read-only-file.ts';
 import { openReadOnly, readConsistent, standardInput } from '../../storage/open/read-only-file.ts';
 import type { ByteCount } from '../../units.ts';
 import { byteCount, SECTOR_BYTES } from '../../units.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor, statePathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Argument, Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
-import { ask } from '../status/observe-mirror.ts';
 import { factsOfMirror, mirrorFacts } from './mirror-facts.ts';
 import { readNbdLog } from './nbd-log.ts';
 
@@ -267,7 +266,7 @@ async function readLiveLog(
 ): Promise<LogInput> {
   const paths = statePathsFor(environment, flags);
   const definition = readDefinition(paths, name);
-  const { log } = await ask(paths, name, { ask: 'log' }, 'log');
+  const { log } = await mirrorFor(environment, flags, name).ask({ ask: 'log' }, 'log');
   const bytes = new Uint8Array(Buffer.from(log.image, 'base64'));
   const path = `the running log of ${name}`;
   const blockBytes = byteCount(SECTOR_BYTES);

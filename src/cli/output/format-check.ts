@@ -8,8 +8,7 @@
  * The columns of the legs show the first digits of the SHA-256 of these bytes.
  */
 
-import path from 'node:path';
-import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
+import { shortName } from '../../legs/leg-address.ts';
 import { printable } from '../../printable.ts';
 import { formatBytes, formatDuration, formatRate, formatRegions } from '../../sizes.ts';
 import type { CheckFinding, CheckReport, CheckStatus } from '../../state/schema/check-report.ts';
@@ -99,11 +98,4 @@ function remarkLines(name: string, report: CheckReport): string[] {
       ? [`nothing was changed; to repair: mirrorctl check ${name} --repair --from LEG`]
       : []),
   ];
-}
-
-/** `b.img`, or `host2/b` for a URI. */
-function shortName(leg: string): string {
-  if (!isNbdUri(leg)) return path.basename(leg);
-  const { host, pathname } = new URL(leg);
-  return `${host}${pathname}`;
 }

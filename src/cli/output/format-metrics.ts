@@ -10,9 +10,10 @@
  *   mirrorctl_leg_errors_total{mirror="m0",leg="/srv/a.img",operation="read"} 0
  *   # EOF
  */
+
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { Listed } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
-import type { Listed } from '../status/observe-mirror.ts';
 
 type Labels = Readonly<Record<string, string>>;
 /** Null: unknown, and left out. */

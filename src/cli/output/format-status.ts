@@ -24,6 +24,7 @@ import type {
   ObservedStatus,
 } from '../../control/protocol/mirror-status.ts';
 import { EXIT } from '../../errors.ts';
+import type { Listed } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
 import {
   formatBytes,
@@ -32,7 +33,6 @@ import {
   formatRate,
   formatRegions,
 } from '../../sizes.ts';
-import type { Listed } from '../status/observe-mirror.ts';
 import { formatCheckStatus } from './format-check.ts';
 import { formatShare } from './progress.ts';
 import { tableLines } from './text-layout.ts';

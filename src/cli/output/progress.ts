@@ -13,6 +13,7 @@
  */
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { RecoveryProgress } from '../../engine/recovery/recovery-progress.ts';
+import { isEngineMissing } from '../../mirror/daemon-connection.ts';
 import { printable } from '../../printable.ts';
 import { formatBytes, formatDuration, formatRate } from '../../sizes.ts';
 import { terminalTraits } from '../../tui/terminal/terminal-traits.ts';
@@ -20,7 +21,6 @@ import type { Flags } from '../args/parse-arguments.ts';
 import type { Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { hasScreenReader } from '../environment.ts';
-import { isEngineMissing } from '../status/daemon-connection.ts';
 
 export const PROGRESS_FLAG = {
   progress: {

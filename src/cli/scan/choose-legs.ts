@@ -1,9 +1,10 @@
 /** Offers disks and images on a terminal, if the command line names no leg. */
+
+import { scanStorage, usableAsLegs } from '../../legs/scan-storage.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Environment } from '../environment.ts';
 import { formatDevices } from './format-devices.ts';
-import { scanStorage, usableAsLegs } from './scan-storage.ts';
 
 /**
  * Returns the legs as words of a command line. Without a terminal, throws `missing`. `sizeBytes`: of
@@ -17,7 +18,7 @@ export async function chooseLegs(
   sizeBytes?: number,
 ): Promise<readonly string[]> {
   if (!environment.canAsk) throw missing;
-  const devices = usableAsLegs(scanStorage(paths, [], environment.cwd), sizeBytes);
+  const devices = usableAsLegs(await scanStorage(paths, [], environment.cwd), sizeBytes);
   if (devices.length > 0) environment.printError(`${formatDevices(devices, true).join('\n')}\n`);
   const answer = await environment.prompt(`${question}: `);
   const words = answer.split(/\s+/).filter(Boolean);

@@ -1,12 +1,13 @@
 /** Describes scanned devices in columns, and the mirrors whose legs were found on them. */
+
+import type { FoundLabel, ScannedDevice, UnknownMirror } from '../../legs/scan-storage.ts';
+import { isFree } from '../../legs/scan-storage.ts';
 import { printable, quoted } from '../../printable.ts';
 import { formatBytes } from '../../sizes.ts';
 import { describeContent } from '../../storage/open/device-content.ts';
 import { LEG_COUNT_MIN } from '../../units.ts';
 import type { Alignment } from '../output/text-layout.ts';
 import { tableLines } from '../output/text-layout.ts';
-import type { FoundLabel, ScannedDevice, UnknownMirror } from './scan-storage.ts';
-import { isFree } from './scan-storage.ts';
 
 const HEADINGS = ['PATH', 'SIZE', 'DISK', 'CONTENT', 'USE'];
 const ALIGNMENTS: readonly Alignment[] = ['left', 'right', 'left', 'left', 'left'];

@@ -1,16 +1,15 @@
 /** `mirrorctl tui --export FILE`: writes a picture of the dashboard without a terminal. */
+
 import path from 'node:path';
-import { readDefinition } from '../../state/definition-file.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { TerminalTraits } from '../../tui/terminal/terminal-traits.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { mirrorFor, statePathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { invalidFlag, usageError } from '../args/usage-errors.ts';
 import type { Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { readLogInput } from '../log/read-log.ts';
-import { offlineFacts, offlineStatus } from '../status/offline-status.ts';
 
 export const PICTURE_FLAGS = {
   export: {
@@ -89,9 +88,8 @@ function isInactive(environment: Environment, flags: Flags, { kind, name }: Sour
 async function logSourceOf(environment: Environment, flags: Flags, name: string): Promise<Source> {
   const { dumpLog } = await import('../../dirty-log/inspect/log-dump.ts');
   const { logSource } = await import('../../tui/watch/log-source.ts');
-  const paths = statePathsFor(environment, flags);
   const { excerpt, facts } = await readLogInput(environment, name, flags);
-  const status = offlineStatus(await offlineFacts(paths, readDefinition(paths, name)));
+  const status = await mirrorFor(environment, flags, name).status();
   return logSource(dumpLog(excerpt, facts), status);
 }
 

@@ -6,18 +6,18 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { EXIT } from '../../errors.ts';
+import { listStatuses, Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
 import { findStatePaths } from '../../state/paths.ts';
 import type { DeviceList, StateDirectory } from '../../tui/overlays/command-runner.ts';
 import type { Host } from '../../tui/overlays/overlay.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
+import { daemonSource } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { CommandEntry } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { hasScreenReader } from '../environment.ts';
 import { main } from '../main.ts';
-import { daemonSource } from '../status/daemon-connection.ts';
-import { listStatuses } from '../status/observe-mirror.ts';
 
 export interface ScreenOptions {
   /** The commands that can be run from the dashboard. */
@@ -90,9 +90,9 @@ function openStateDirectory(
   const { env, cwd, uid } = environment;
   const paths = findStatePaths({ stateDir, env, cwd, uid });
   return {
-    mirrors: () => listStatuses(paths),
+    mirrors: () => listStatuses(paths, environment),
     devices: (sizeBytes) => listDevices(stateDirArguments(stateDir), sizeBytes),
-    source: (name) => daemonSource(paths, name),
+    source: (name) => daemonSource(new Mirror(paths, name, environment)),
     knows: (command) => table.some(({ name }) => name === command),
     run: async (words, ask) => {
       let output = '';
@@ -119,7 +119,7 @@ function openStateDirectory(
 async function listDevices(words: readonly string[], sizeBytes: number): Promise<DeviceList> {
   const [, script = ''] = process.argv;
   const { formatDevices } = await import('../scan/format-devices.ts');
-  const { usableAsLegs } = await import('../scan/scan-storage.ts');
+  const { usableAsLegs } = await import('../../legs/scan-storage.ts');
   try {
     const command = [script, 'scan', '--json', ...words];
     const { stdout } = await promisify(execFile)(process.execPath, command);

@@ -6,21 +6,15 @@
  *                 └─ may still process the transaction, later
  *
  * So a transaction can be processed twice, and after later ones. Its comparisons must exclude that
- * (shared-log/).
+ * (../rules/).
  */
 
 import { setTimeout } from 'node:timers/promises';
 import type { ChannelCredentials, ClientOptions } from '@grpc/grpc-js';
 import { Client, credentials, Metadata, status } from '@grpc/grpc-js';
 import { MirrorError } from '../../errors.ts';
-import { checkAnswer } from '../../shared-log/stored-values.ts';
-import type {
-  Answer,
-  Compare,
-  Entry,
-  KeyRange,
-  Transaction,
-} from '../../shared-log/transaction.ts';
+import { checkAnswer } from '../rules/stored-values.ts';
+import type { Answer, Compare, Entry, KeyRange, Transaction } from '../rules/transaction.ts';
 import type { EtcdAccess } from './etcd-access.ts';
 import type { Answers, Call, KeyValue } from './etcd-messages.ts';
 import { EQUAL, methodOf, TARGETS } from './etcd-messages.ts';

@@ -4,7 +4,7 @@
  * keys again.
  */
 import { setTimeout } from 'node:timers/promises';
-import type { Change } from '../../shared-log/transaction.ts';
+import type { Change } from '../rules/transaction.ts';
 import type { EtcdClient } from './etcd-client.ts';
 import { rangeOf } from './etcd-client.ts';
 import type { Answers } from './etcd-messages.ts';

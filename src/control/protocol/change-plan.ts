@@ -38,6 +38,12 @@ export const mirrorChange: Reader<MirrorChange> = tagged('change', {
   reattachLog: object({ change: oneOf('reattachLog') }, 'ignore'),
 });
 
+export interface ChangeRequest {
+  readonly change: MirrorChange;
+  /** Image files that are too short for the new size may be extended. */
+  readonly growLegs: boolean;
+}
+
 const plannedLeg = object(
   {
     path: text,

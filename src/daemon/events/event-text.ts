@@ -15,10 +15,9 @@ import { hasPassed } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { EngineEvent, EventFields, EventName } from '../../state/schema/event.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
-import type { DeactivationReport } from '../activate/active-mirror.ts';
 import { actionAfterFailure } from '../status/leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from '../status/log-problem.ts';
-import type { FromWorker } from '../worker/worker-messages.ts';
+import type { DeactivationReport, FromWorker } from '../worker/worker-messages.ts';
 
 /** An event without number and time, which the event log adds. */
 export type Notice = Omit<EngineEvent, 'number' | 'at'>;

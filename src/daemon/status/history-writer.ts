@@ -17,9 +17,10 @@ import type { MirrorEvent } from '../../engine/effect.ts';
 import { REGION_STATES } from '../../engine/region/region-state.ts';
 import { MirrorError } from '../../errors.ts';
 import { encodeBits, HistoryFile } from '../../state/history-file.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { RegionIndex } from '../../units.ts';
 import { regionCount } from '../../units.ts';
-import type { PreparedActivation } from '../activate/prepare-activation.ts';
 
 const RUNNING_EVERY_MS = 5 * 60_000;
 /** A failing leg can fail with every write. Equal events within this time are recorded once. */
@@ -34,6 +35,12 @@ const MOMENTS: Partial<Record<MirrorEvent['event'], HistoryMoment>> = {
   logFailed: 'log-failed',
 };
 
+interface Activation {
+  readonly request: { readonly paths: StatePaths };
+  readonly definition: MirrorDefinition;
+  readonly plan: ActivationPlan;
+}
+
 interface LastRecord {
   readonly moment: HistoryMoment;
   readonly atMs: number;
@@ -41,7 +48,7 @@ interface LastRecord {
 }
 
 export class HistoryWriter {
-  readonly #prepared: Pick<PreparedActivation, 'request' | 'definition' | 'plan'>;
+  readonly #activation: Activation;
   /** The index in `REGION_STATES` of each region's state. */
   #states: Uint8Array;
   readonly #warn: (text: string) => void;
@@ -49,19 +56,15 @@ export class HistoryWriter {
   #last: LastRecord | null = null;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(
-    prepared: Pick<PreparedActivation, 'request' | 'definition' | 'plan'>,
-    states: Uint8Array,
-    warn: (text: string) => void,
-  ) {
-    this.#prepared = prepared;
+  constructor(activation: Activation, states: Uint8Array, warn: (text: string) => void) {
+    this.#activation = activation;
     this.#states = states;
     this.#warn = warn;
   }
 
   /** Called when the log is resumed. */
   begin(): void {
-    const { request, definition, plan } = this.#prepared;
+    const { request, definition, plan } = this.#activation;
     this.#endOnError(() => {
       this.#file = new HistoryFile(request.paths, definition);
     });
@@ -100,7 +103,7 @@ export class HistoryWriter {
   }
 
   #append(moment: HistoryMoment, cleanBits: RegionBitset): void {
-    const { definition, plan } = this.#prepared;
+    const { definition, plan } = this.#activation;
     const now = new Date();
     const bits = encodeBits(cleanBits);
     this.#last = { moment, atMs: now.getTime(), bits };

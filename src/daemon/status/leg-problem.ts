@@ -8,8 +8,8 @@
 import type { LegLetter, LegStatus } from '../../control/protocol/mirror-status.ts';
 import { LEG_STATE_OF_LETTER } from '../../control/protocol/mirror-status.ts';
 import type { MirrorError } from '../../errors.ts';
+import type { PathTarget } from '../../legs/path-target.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
-import type { PathTarget } from '../../storage/open/path-target.ts';
 import { formatErrno, isNoSpace } from '../../storage/syscalls/io-error.ts';
 import { ABANDONED } from '../../storage/timed-backend.ts';
 import type { EngineSnapshot } from '../worker/worker-messages.ts';

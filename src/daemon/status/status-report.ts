@@ -5,25 +5,26 @@
 
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import { counterOf } from '../../control/protocol/engine-counters.ts';
+import { judgeHealth } from '../../control/protocol/health.ts';
 import type {
   Activity,
-  Health,
   LegStatus,
   LogStatus,
   MirrorStatus,
 } from '../../control/protocol/mirror-status.ts';
 import type { MirrorError } from '../../errors.ts';
+import type { PathTarget } from '../../legs/path-target.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
 import { checkStatusOf } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
-import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
-import type { PathTarget } from '../../storage/open/path-target.ts';
+import { logPlaceOf } from '../../state/schema/definition.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import type { EngineSnapshot } from '../worker/worker-messages.ts';
 import type { LegProblem } from './leg-problem.ts';
 import { findLegProblem } from './leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
+import type { StoreStatus } from './store-status.ts';
 
 export interface StatusInput {
   readonly definition: MirrorDefinition;
@@ -35,8 +36,7 @@ export interface StatusInput {
   readonly faults: readonly string[];
   /** The errors of missing legs, by leg index. */
   readonly missing: ReadonlyMap<number, MirrorError>;
-  /** Why the state file cannot be written; null: it can. */
-  readonly stateError: MirrorError | null;
+  readonly store: StoreStatus;
   /** Where the paths of the legs lead now, then that of the log if it is on disk. */
   readonly targets: readonly PathTarget[];
   readonly view: EngineView;
@@ -45,10 +45,19 @@ export interface StatusInput {
   readonly checkError: MirrorError | null;
 }
 
-export function reportStatus(input: StatusInput, snapshot: EngineSnapshot): MirrorStatus {
-  const { definition, regionCount, view } = input;
+export function reportStatus(input: StatusInput, ofEngine: EngineSnapshot): MirrorStatus {
+  const { definition, regionCount, view, store } = input;
+  const snapshot = withMissedWrites(ofEngine, input);
   const problems = findProblems(input, snapshot);
-  const health = healthOf(input, snapshot, problems);
+  const { isWaiting, ...counts } = countRegions(input, snapshot);
+  const health = judgeHealth({
+    isStopped: store.obstacle !== null || (!isWaiting && hasNoPrimary(snapshot, problems)),
+    hasProblem:
+      !isWaiting &&
+      (store.stateError !== null || snapshot.logFailed || problems.some((one) => one !== null)),
+    outOfSyncRegions: counts.inSyncRegions === null ? null : regionCount - counts.inSyncRegions,
+    mismatchedRegions: input.checkError === null ? snapshot.differingRegions : null,
+  });
   const activity = activityOf(snapshot);
   const { recovery } = snapshot;
   return {
@@ -60,8 +69,7 @@ export function reportStatus(input: StatusInput, snapshot: EngineSnapshot): Mirr
     sizeBytes: definition.sizeBytes,
     regionSizeBytes: definition.regionSizeBytes,
     regionCount,
-    inSyncRegions: snapshot.inSyncRegions,
-    dirtyRegions: snapshot.dirtyRegions,
+    ...counts,
     recoveringRegions: snapshot.recoveringRegions,
     recoverableRegions: snapshot.recovery.regionsLeft,
     legs: legsOf(input, snapshot, problems),
@@ -79,21 +87,52 @@ export function reportStatus(input: StatusInput, snapshot: EngineSnapshot): Mirr
     mismatchedRegions: snapshot.differingRegions,
     exports: input.exports,
     clients: snapshot.clients,
-    nodes: [],
-    io: {
-      backend: snapshot.backend,
-      backendReason: snapshot.backendReason,
-      reads: counterOf(view, 'reads'),
-      writes: counterOf(view, 'writes'),
-      readBytes: counterOf(view, 'readBytes'),
-      writeBytes: counterOf(view, 'writeBytes'),
-      flushes: counterOf(view, 'flushes'),
-      logFlushes: counterOf(view, 'logFlushes'),
-      logWriteBytes: counterOf(view, 'logWriteBytes'),
-      connections: counterOf(view, 'connections'),
-    },
+    nodes: store.nodes,
+    io: ioOf(view, snapshot),
     attention: withFaults(input.faults, findAttention(input, snapshot, problems)),
   };
+}
+
+function ioOf(view: EngineView, snapshot: EngineSnapshot): MirrorStatus['io'] {
+  return {
+    backend: snapshot.backend,
+    backendReason: snapshot.backendReason,
+    reads: counterOf(view, 'reads'),
+    writes: counterOf(view, 'writes'),
+    readBytes: counterOf(view, 'readBytes'),
+    writeBytes: counterOf(view, 'writeBytes'),
+    flushes: counterOf(view, 'flushes'),
+    logFlushes: counterOf(view, 'logFlushes'),
+    logWriteBytes: counterOf(view, 'logWriteBytes'),
+    connections: counterOf(view, 'connections'),
+  };
+}
+
+/** Counts regions that other machines have written as out of sync on offline legs. */
+function withMissedWrites(snapshot: EngineSnapshot, { store, view }: StatusInput): EngineSnapshot {
+  if (!snapshot.legs.some(({ isOffline }) => isOffline)) return snapshot;
+  const known = [...store.indebted].map((region) => view.missing[region] ?? 0);
+  const legs = snapshot.legs.map((leg, index) => {
+    const missed = known.filter((mask) => leg.isOffline && (mask & (2 ** index)) === 0);
+    return { ...leg, missedRegions: leg.missedRegions + missed.length };
+  });
+  const missed = known.filter((mask) => mask === 0);
+  return { ...snapshot, legs, inSyncRegions: Math.max(0, snapshot.inSyncRegions - missed.length) };
+}
+
+/** While requests wait for the store, the engine does not know what is in sync. */
+function countRegions(
+  { store, regionCount }: StatusInput,
+  { inSyncRegions, dirtyRegions }: EngineSnapshot,
+): Pick<MirrorStatus, 'inSyncRegions' | 'dirtyRegions'> & { readonly isWaiting: boolean } {
+  const isWaiting = store.obstacle !== null || store.isReloading;
+  if (isWaiting) return { isWaiting, inSyncRegions: null, dirtyRegions };
+  if (store.markedRegions === null || inSyncRegions < regionCount) {
+    return { isWaiting, inSyncRegions, dirtyRegions };
+  }
+  const { regions } = store.unconfirmed;
+  const inSync = Math.max(0, regionCount - regions);
+  return { isWaiting, inSyncRegions: inSync, dirtyRegions: store.markedRegions - regions };
 }
 
 type Attention = MirrorStatus['attention'];
@@ -130,13 +169,14 @@ function findProblems(
 }
 
 function legsOf(
-  { definition }: StatusInput,
+  { definition, store }: StatusInput,
   { legs, primary }: EngineSnapshot,
   problems: readonly (LegProblem | null)[],
 ): LegStatus[] {
   return definition.legs.map(({ path, offsetBytes }, index) => {
     const { errors } = legs[index] ?? { errors: null };
-    const { state, letter, cause } = problems[index] ?? GOOD;
+    const { state, letter, cause } =
+      path === store.obstacle?.leg ? AWAITED : (problems[index] ?? GOOD);
     return {
       index,
       path,
@@ -155,6 +195,7 @@ function legsOf(
   });
 }
 
+const AWAITED = { state: 'out', letter: 'D', cause: 'is offline' } as const;
 const GOOD = { state: 'alive', letter: 'A', cause: null } as const;
 
 function logOf(
@@ -162,7 +203,7 @@ function logOf(
   { logFailed, logFailure }: EngineSnapshot,
 ): LogStatus {
   const { log, legs } = definition;
-  const path = log.type === 'disk' ? log.path : etcdUriOf({ log });
+  const path = logPlaceOf(log);
   if (logFailed) {
     const cause = formatErrno(logFailure ?? undefined);
     return { type: log.type, path, state: 'write-failed', letter: 'D', cause };
@@ -177,20 +218,13 @@ const LOG_LOST = 'the open file has no path any more, or another one';
  * Without its primary the mirror has failed, because only the primary is sure to be in sync. A
  * primary whose path leads elsewhere still works, so then another good leg is enough.
  */
-function healthOf(
-  { regionCount, stateError, checkError }: StatusInput,
-  snapshot: EngineSnapshot,
+function hasNoPrimary(
+  { primary, legs, inSync }: EngineSnapshot,
   problems: readonly (LegProblem | null)[],
-): Health {
-  const { primary, legs, inSync } = snapshot;
+): boolean {
   const { isOffline = true, letter = 'U' } = legs[primary] ?? {};
   const hasGoodCopy = inSync.some((leg) => problems[leg]?.letter !== 'D');
-  if (isOffline || letter === 'D' || letter === 'F' || !hasGoodCopy) return 'failed';
-  const isRecorded = stateError === null && !snapshot.logFailed;
-  const hasNoErrors = isRecorded && problems.every((problem) => problem === null);
-  const isInSync = snapshot.inSyncRegions === regionCount && snapshot.differingRegions === 0;
-  if (!hasNoErrors || !isInSync) return 'degraded';
-  return checkError === null ? 'ok' : 'unknown';
+  return isOffline || letter === 'D' || letter === 'F' || !hasGoodCopy;
 }
 
 /** Regions that are out of sync only on offline legs cannot be recovered. */
@@ -212,10 +246,8 @@ function findAttention(
     outOfSync === 0
       ? 'no region'
       : `${formatRegions(outOfSync)} (${formatBytes(outOfSync * definition.regionSizeBytes)})`;
-  if (input.stateError !== null) {
-    const { message, hint } = input.stateError;
-    return { status: `${message}; writes that a leg misses fail`, action: hint };
-  }
+  const ofStore = storeAttention(input.store);
+  if (ofStore !== null) return ofStore;
   if (snapshot.logFailed) return logAttention(definition, snapshot);
   if (snapshot.blockedWrites > 0) return blockedWritesAttention(definition, snapshot, amount);
   // A leg that works until its replacement is in sync needs no action.
@@ -237,7 +269,32 @@ function findAttention(
     return mismatchAttention(definition, snapshot.differingRegions, primary);
   }
   if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
-  return input.checkError === null ? NO_ATTENTION : attentionTo(input.checkError);
+  return recordAttention(input);
+}
+
+function storeAttention({ obstacle, isReloading, stateError }: StoreStatus): Attention | null {
+  const waiting = obstacle ?? (isReloading ? RELOADING : null);
+  if (waiting !== null) {
+    return { status: `${waiting.message}; requests wait meanwhile`, action: waiting.hint };
+  }
+  if (stateError === null) return null;
+  return {
+    status: `${stateError.message}; writes that a leg misses fail`,
+    action: stateError.hint,
+  };
+}
+
+const RELOADING = {
+  message: 'the definition or the primary has changed, and the log is loaded again',
+  hint: '',
+};
+
+/** The engine knows of no problem. */
+function recordAttention({ store, checkError }: StatusInput): Attention {
+  const { regions, hosts } = store.unconfirmed;
+  if (regions === 0) return checkError === null ? NO_ATTENTION : attentionTo(checkError);
+  const status = `not all legs have confirmed the latest writes of ${hosts.join(', ')}`;
+  return { status, action: '' };
 }
 
 function logAttention(

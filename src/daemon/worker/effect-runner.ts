@@ -13,7 +13,7 @@
  */
 
 import { performance } from 'node:perf_hooks';
-import type { SharedNode } from '../../cluster/shared-node.ts';
+import type { SharedNode } from '../../cluster/run-log-client.ts';
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import {
   addLatency,

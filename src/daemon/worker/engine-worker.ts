@@ -18,9 +18,10 @@
 import { performance } from 'node:perf_hooks';
 import type { MessagePort } from 'node:worker_threads';
 import { parentPort, workerData } from 'node:worker_threads';
-import { SessionPort } from '../../cluster/session-client.ts';
-import type { LoadedSession } from '../../cluster/shared-node.ts';
-import { SharedNode } from '../../cluster/shared-node.ts';
+import { SessionPort } from '../../cluster/lease-client.ts';
+import type { EndReason } from '../../cluster/rules/join-and-commit.ts';
+import type { LoadedSession } from '../../cluster/run-log-client.ts';
+import { SharedNode } from '../../cluster/run-log-client.ts';
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import { carryOver, setConnections, viewOf } from '../../control/protocol/engine-counters.ts';
 import { optionsOfActivation } from '../../engine/activation/engine-options.ts';
@@ -29,12 +30,13 @@ import { has, legsOf, NO_LEGS, union, without } from '../../engine/leg-mask.ts';
 import { describeRegion } from '../../engine/region/region-details.ts';
 import { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
-import { RemoteLegs } from '../../nbd/remote/remote-legs.ts';
+import type { DataPath } from '../../legs/data-path.ts';
+import { openDataPath } from '../../legs/data-path.ts';
+import { RemoteLegs } from '../../legs/remote/interruptions.ts';
 import type { BlockRequest } from '../../nbd/server/nbd-export.ts';
 import { REQUEST_DEFAULTS, singleExport } from '../../nbd/server/nbd-export.ts';
 import { NbdListener } from '../../nbd/server/nbd-listener.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
-import type { EndReason } from '../../shared-log/node-session.ts';
 import type { LegSyncState } from '../../state/schema/change-definition.ts';
 import { findReplacedLeg } from '../../state/schema/change-definition.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -45,8 +47,6 @@ import { formatErrno, ioError } from '../../storage/syscalls/io-error.ts';
 import { TimedBackend } from '../../storage/timed-backend.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import { legIndex } from '../../units.ts';
-import type { DataPath } from './data-path.ts';
-import { openDataPath } from './data-path.ts';
 import type { UnansweredRequest } from './effect-runner.ts';
 import { FailureCauses } from './failure-causes.ts';
 import type { SessionContext, TableOptions } from './live-table.ts';
@@ -143,7 +143,7 @@ class EngineWorker {
     const known = definition.legs.map(() => null);
     const table = { definition, legs, log, known, isOtherLog: false, engine, view, shared };
     this.#table = this.#openTable(table);
-    for (const leg of start.missing) this.#setMissing(leg);
+    for (const leg of start.missing) this.#remoteLegs.setMissing(leg);
     this.#export = new SuspendableExport(this.#table.runner);
     const countConnections = (count: number) => setConnections(this.#table.view, count);
     this.#listener = new NbdListener(
@@ -175,11 +175,6 @@ class EngineWorker {
   #continueSession(loaded: LoadedSession | undefined): SharedNode | null {
     if (this.#session === null || loaded === undefined) return null;
     return new SharedNode(this.#session, loaded.options, loaded.snapshot);
-  }
-
-  #setMissing(leg: LegIndex): void {
-    if (this.#table.legs[leg]?.kind === 'remote') this.#remoteLegs.fenceUntilAttached(leg);
-    else this.#timed.setOffline(leg);
   }
 
   #tick(now: number): void {
@@ -432,7 +427,7 @@ class EngineWorker {
     this.#table = this.#openTable(options);
     if (shared !== null) this.#continueAbandoned(before, known);
     for (const leg of definition.legs.keys()) {
-      if (missing.includes(legIndex(leg))) this.#setMissing(legIndex(leg));
+      if (missing.includes(legIndex(leg))) this.#remoteLegs.setMissing(legIndex(leg));
       else this.#timed.setOnline(legIndex(leg));
     }
     for (const leg of missing) this.#table.runner.feed({ kind: 'acceptLegFailure', leg });

@@ -7,13 +7,14 @@
  *        └────────▶ GuardedCopier ─▶ CopyPool ────────────────▶ legs
  */
 import { availableParallelism } from 'node:os';
-import type { SharedNode } from '../../cluster/shared-node.ts';
+import type { SharedNode } from '../../cluster/run-log-client.ts';
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { invariant } from '../../invariant.ts';
-import { RemoteBackend } from '../../nbd/remote/remote-backend.ts';
-import type { RemoteLeg } from '../../nbd/remote/remote-leg.ts';
-import type { RemoteLegs } from '../../nbd/remote/remote-legs.ts';
+import type { DataPath } from '../../legs/data-path.ts';
+import type { RemoteLegs } from '../../legs/remote/interruptions.ts';
+import type { LegConnections } from '../../legs/remote/leg-connections.ts';
+import { RemoteBackend } from '../../legs/remote/remote-backend.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { Backend } from '../../storage/backend.ts';
 import { BackendCopier } from '../../storage/copy/backend-copier.ts';
@@ -26,7 +27,6 @@ import { enableDirectIo } from '../../storage/open/direct-io.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import type { TimedBackend } from '../../storage/timed-backend.ts';
 import type { LegIndex } from '../../units.ts';
-import type { DataPath } from './data-path.ts';
 import type { EngineHost } from './effect-runner.ts';
 import { EffectRunner } from './effect-runner.ts';
 import type { FailureCauses } from './failure-causes.ts';
@@ -125,7 +125,7 @@ export class LiveTable {
 
   /** Copy workers access only local legs. */
   #chooseCopier(
-    remoteLegs: readonly (RemoteLeg | null)[],
+    remoteLegs: readonly (LegConnections | null)[],
     { timed, path }: SessionContext,
   ): Copier {
     if (remoteLegs.every((leg) => leg === null)) return this.#copyPool;

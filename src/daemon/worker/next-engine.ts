@@ -1,5 +1,6 @@
 /** Creates the engine of the next table, from the previous engine or from the shared log. */
 
+import type { LogContents } from '../../cluster/rules/log-client.ts';
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import { CoreLog } from '../../dirty-log/core-log.ts';
 import type { DirtyLog } from '../../dirty-log/dirty-log.ts';
@@ -12,7 +13,6 @@ import { legsOf, maskOf, maskOfLegs, NO_LEGS, union, without } from '../../engin
 import { SyncMap } from '../../engine/region/sync-map.ts';
 import { invariant } from '../../invariant.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
-import type { LogContents } from '../../shared-log/log-client.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import type { TableLoad } from './worker-messages.ts';
 

@@ -23,7 +23,8 @@
  * `id` pairs an answer with its message.
  */
 import type { MessagePort } from 'node:worker_threads';
-import type { LoadedSession } from '../../cluster/shared-node.ts';
+import type { EndReason } from '../../cluster/rules/join-and-commit.ts';
+import type { LoadedSession } from '../../cluster/run-log-client.ts';
 import type {
   ConnectedClient,
   IoName,
@@ -36,15 +37,14 @@ import type { CheckRequest } from '../../engine/input.ts';
 import type { FaultLetter, LegFault } from '../../engine/leg-set.ts';
 import type { RegionDetails } from '../../engine/region/region-details.ts';
 import type { MirrorErrorCode } from '../../errors.ts';
+import type { IoOptions } from '../../legs/data-path.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
-import type { EndReason } from '../../shared-log/node-session.ts';
 import type { LegSyncState } from '../../state/schema/change-definition.ts';
 import type { CheckTally } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { Throttle } from '../../state/schema/throttle.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import type { LegIndex } from '../../units.ts';
-import type { IoOptions } from './data-path.ts';
 
 export interface EngineStart extends ActivationStart {
   /** Those of missing legs are stand-ins. */
@@ -160,6 +160,11 @@ export type ToWorker =
 export interface StopReport {
   readonly logClean: boolean;
   readonly outOfSync: number;
+}
+
+export interface DeactivationReport extends StopReport {
+  /** Legs that are not good copies, and why, such as `leg /srv/b.img was deleted or renamed`. */
+  readonly badLegs: readonly string[];
 }
 
 /** The answer to a message with an `id`. */

@@ -147,7 +147,7 @@ function findOverwritten(
 
 /** One line: how much will be copied, from which leg, and why. */
 export function describePlan(
-  { definition }: PlanInput,
+  { definition }: Pick<PlanInput, 'definition'>,
   plan: ActivationPlan,
   readOnly = definition.readOnly,
 ): string {
@@ -319,9 +319,9 @@ function planLog(
   const isNew = stateFile === null && ['core', 'empty', 'init', 'nosync'].includes(plan.basis);
   const isEmpty = isNew && found.every((leg) => leg?.isEmpty);
   if (isEmpty) return { ...planWith('nosync'), basis: 'no-data' };
-  return plan.basis === 'core' && definition.log.type === 'etcd'
-    ? { ...plan, basis: 'empty' }
-    : plan;
+  // A log that is neither on disk nor in memory is planned only when it is created.
+  const isNewLog = plan.basis === 'core' && definition.log.type !== 'core';
+  return isNewLog ? { ...plan, basis: 'empty' } : plan;
 }
 
 function estimateCopy(

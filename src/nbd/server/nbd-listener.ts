@@ -7,6 +7,7 @@
  * All sessions share one memory budget. `close` lets them complete their requests in flight, and
  * disconnects clients that are still connected after `graceMs`.
  */
+
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { createServer } from 'node:net';
 import { hostname } from 'node:os';
@@ -18,13 +19,12 @@ import { formatNbdUri } from '../protocol/nbd-uri.ts';
 import type { MemoryLimits } from './memory-budget.ts';
 import { MEMORY_LIMITS, MemoryBudget } from './memory-budget.ts';
 import type { ExportSet } from './nbd-export.ts';
-import type { NbdSession } from './nbd-session.ts';
+import type { NbdSession, TransportFactory } from './nbd-session.ts';
 import type { Peer } from './peer.ts';
 import { identifyPeer, limitSilence } from './peer.ts';
 import { socketTransports } from './socket-transport.ts';
 import type { TlsSource } from './tls-server.ts';
 import { checkTls, readKeys } from './tls-server.ts';
-import type { TransportFactory } from './transport.ts';
 
 /** Connections waiting to be accepted: clients open several at the same time. */
 const BACKLOG = 1024;

@@ -17,6 +17,8 @@
  * stream stays synchronized. Buffers in use by the mirror count as used until their request ends,
  * even if the connection is closed earlier.
  */
+
+import type { Socket } from 'node:net';
 import type { MetaContext } from '../protocol/constants.ts';
 import { COMMAND, COMMAND_FLAG, NBD_ERROR } from '../protocol/constants.ts';
 import type { Admission, ExportChoice } from '../protocol/handshake.ts';
@@ -39,6 +41,7 @@ import type { PayloadPool } from './payload-buffers.ts';
 import type { Peer } from './peer.ts';
 import { ReceiveWindow } from './receive-buffer.ts';
 import { ReplyQueue } from './reply-queue.ts';
+import type { TlsSource } from './tls-server.ts';
 import type { Transport } from './transport.ts';
 
 /** Extents in one block status reply; the client repeats the request for the rest. */
@@ -468,3 +471,13 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     return this.#stage === 'closed' ? 0 : this.#transport.unsentBytes;
   }
 }
+
+/**
+ * Takes over `socket` and returns its session; null: the process has no free file descriptor, and
+ * the socket is closed. `tls` null: the connection is not encrypted.
+ */
+export type TransportFactory = (
+  socket: Socket,
+  tls: TlsSource | null,
+  parts: SessionParts,
+) => NbdSession | null;

@@ -5,14 +5,15 @@
  * socket, so that Node's event loop does not poll it. Encrypted connections stay with Node.js
  * (socket-transport.ts).
  */
+
 import type { ConnectionParts, SendBatch } from '../../storage/uring/ring-connection.ts';
 import { RingConnection } from '../../storage/uring/ring-connection.ts';
 import type { RingLoop } from '../../storage/uring/ring-loop.ts';
-import type { SessionParts } from './nbd-session.ts';
+import type { SessionParts, TransportFactory } from './nbd-session.ts';
 import { NbdSession } from './nbd-session.ts';
 import { descriptorOf } from './peer.ts';
 import { socketTransports } from './socket-transport.ts';
-import type { Transport, TransportFactory } from './transport.ts';
+import type { Transport } from './transport.ts';
 
 export function ringTransports(ring: ConnectionParts): TransportFactory {
   const openEncrypted = socketTransports(ring.memory, () => ring.loop.visitNow());

@@ -4,15 +4,16 @@
  *   plain     socket ⇄ session
  *   TLS       socket ⇄ session, until the client has sent STARTTLS ─▶ socket ⇄ TLS socket ⇄ session
  */
+
 import type { Socket } from 'node:net';
 import type { SendBatch } from '../../storage/uring/ring-connection.ts';
-import type { SessionParts } from './nbd-session.ts';
+import type { SessionParts, TransportFactory } from './nbd-session.ts';
 import { NbdSession } from './nbd-session.ts';
 import type { PayloadPool } from './payload-buffers.ts';
 import { HeapPayloadPool } from './payload-buffers.ts';
 import type { TlsSource } from './tls-server.ts';
 import { acceptTls, certificateFault } from './tls-server.ts';
-import type { Transport, TransportFactory } from './transport.ts';
+import type { Transport } from './transport.ts';
 
 /** `visitNow` makes Node's event loop run soon, if the thread waits elsewhere. */
 export function socketTransports(

@@ -6,10 +6,7 @@
  * the session scheduled it or when all replies were sent, `inputEnded`, and `connectionClosed`
  * last; never during a call by the session.
  */
-import type { Socket } from 'node:net';
 import type { SendBatch } from '../../storage/uring/ring-connection.ts';
-import type { NbdSession, SessionParts } from './nbd-session.ts';
-import type { TlsSource } from './tls-server.ts';
 
 export interface Transport {
   /** Bytes passed to `send` that the socket has not accepted yet. */
@@ -28,13 +25,3 @@ export interface Transport {
   /** Closes the connection immediately. */
   destroy(): void;
 }
-
-/**
- * Takes over `socket` and returns its session; null: the process has no free file descriptor, and
- * the socket is closed. `tls` null: the connection is not encrypted.
- */
-export type TransportFactory = (
-  socket: Socket,
-  tls: TlsSource | null,
-  parts: SessionParts,
-) => NbdSession | null;

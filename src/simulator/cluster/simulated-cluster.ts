@@ -17,18 +17,18 @@
  * request is answered.
  */
 
+import type { JoinMode, StoredPrimary } from '../../cluster/rules/join-and-commit.ts';
+import { mayRejoin } from '../../cluster/rules/join-and-commit.ts';
+import { Chunk, parseRegions } from '../../cluster/rules/keys-and-chunks.ts';
+import { isWatched } from '../../cluster/rules/log-client.ts';
+import type { StoredTable } from '../../cluster/rules/log-view.ts';
+import { createMirror } from '../../cluster/rules/new-mirror.ts';
+import { changeTable } from '../../cluster/rules/table-change.ts';
+import type { Answer, Transaction } from '../../cluster/rules/transaction.ts';
+import { all, ownerOfSession } from '../../cluster/rules/transaction.ts';
 import type { Effect } from '../../engine/effect.ts';
 import type { Input } from '../../engine/input.ts';
 import { has, maskOfLegs } from '../../engine/leg-mask.ts';
-import { Chunk, parseRegions } from '../../shared-log/chunk.ts';
-import { isWatched } from '../../shared-log/log-client.ts';
-import type { StoredTable } from '../../shared-log/log-view.ts';
-import { createMirror } from '../../shared-log/new-mirror.ts';
-import type { JoinMode, StoredPrimary } from '../../shared-log/node-session.ts';
-import { mayRejoin } from '../../shared-log/node-session.ts';
-import { changeTable } from '../../shared-log/table-change.ts';
-import type { Answer, Transaction } from '../../shared-log/transaction.ts';
-import { all, ownerOfSession } from '../../shared-log/transaction.ts';
 import { EMPTY_TALLY } from '../../state/schema/check-report.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import { byteCount, byteOffset, regionIndex } from '../../units.ts';

@@ -1,5 +1,5 @@
 /** Simulates etcd for one mirror: transactions, leases and the history for watches. */
-import { LogSummary, SUMMARY_KEYS } from '../../shared-log/log-summary.ts';
+import { LogSummary, SUMMARY_KEYS } from '../../cluster/rules/log-summary.ts';
 import type {
   Answer,
   Change,
@@ -8,8 +8,8 @@ import type {
   KeyRange,
   Put,
   Transaction,
-} from '../../shared-log/transaction.ts';
-import { OPERATIONS_MAX } from '../../shared-log/transaction.ts';
+} from '../../cluster/rules/transaction.ts';
+import { OPERATIONS_MAX } from '../../cluster/rules/transaction.ts';
 import { violate } from '../violation.ts';
 
 interface Stored extends Entry {

@@ -1,13 +1,13 @@
 /**
  * Simulates a leg on another machine: a device with a cache, the real rules of its server
- * (shared-log/leg-fence.ts), and the operations of all nodes that have reached it.
+ * (cluster/rules/leg-admission.ts), and the operations of all nodes that have reached it.
  *
  *   sent ──admitted──▶ started ──▶ performed ──▶ answered
  *
  * An operation that its node has given up may still be performed, until the leg cuts the node off or
  * the node attaches again.
  */
-import { LegFence } from '../../shared-log/leg-fence.ts';
+import { LegFence } from '../../cluster/rules/leg-admission.ts';
 import { SimulatedDevice } from '../simulated-device.ts';
 
 export interface LegOperation {

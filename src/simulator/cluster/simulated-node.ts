@@ -3,13 +3,13 @@
  * the legs, and the requests of its clients.
  */
 
+import type { SessionOptions } from '../../cluster/rules/join-and-commit.ts';
+import { LogClient } from '../../cluster/rules/log-client.ts';
 import type { Effect } from '../../engine/effect.ts';
 import { Engine } from '../../engine/engine.ts';
 import type { Input } from '../../engine/input.ts';
 import { maskOf, union } from '../../engine/leg-mask.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
-import { LogClient } from '../../shared-log/log-client.ts';
-import type { SessionOptions } from '../../shared-log/node-session.ts';
 import type { ByteCount, LegIndex } from '../../units.ts';
 import { byteCount } from '../../units.ts';
 import type { LegOperation } from './simulated-leg.ts';

@@ -66,6 +66,12 @@ export type LogDefinition =
   /** Several machines can use the mirror; the URI of the etcd cluster with log and definition. */
   | { readonly type: 'etcd'; readonly uri: string };
 
+/** The path or URI of the log; null: it is in memory. */
+export function logPlaceOf(log: LogDefinition): string | null {
+  if (log.type === 'core') return null;
+  return log.type === 'disk' ? log.path : log.uri;
+}
+
 /** Overrides the log at the next activation: copy everything, or treat the legs as equal. */
 export type SyncIntent = 'sync' | 'nosync' | null;
 

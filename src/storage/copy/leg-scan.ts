@@ -14,7 +14,7 @@ import { holeLength } from '../files/allocation.ts';
 
 export const STRETCH_BYTES = 1024 * 1024;
 
-interface ScannedLeg {
+export interface ScannedLeg {
   readonly fd: number;
   readonly offsetBytes: number;
   /** For a remote leg, instead of `fd`. Returns null, or an error message. */

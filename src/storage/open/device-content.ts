@@ -11,15 +11,9 @@
 
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
-import { MirrorError } from '../../errors.ts';
 import type { Reader } from '../../json-reader.ts';
 import { nullable, object, oneOf, tagged, text } from '../../json-reader.ts';
-import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { holeLength } from '../files/allocation.ts';
-import { readReportPart } from '../remote/remote-leg.ts';
-import { waitForRemote } from '../remote/wait-for-remote.ts';
 import { formatErrno } from '../syscalls/io-error.ts';
 
 export type DeviceContent =
@@ -43,23 +37,22 @@ export interface ContentRange {
   readonly lengthBytes: number;
 }
 
-/** `place`: a path or a URI. `blkid` is the program to run. Throws LEG_UNREACHABLE. */
+/** `blkid` is the program to run. */
 export function readContent(place: string, range: ContentRange, blkid = 'blkid'): DeviceContent {
   try {
-    if (isNbdUri(place)) return readRemoteContent(place, range, blkid);
     return withFile(place, (fd) => {
       if (isHole(fd, range)) return { kind: 'empty' };
       const known = probe(blkid, place, range.offsetBytes);
       return known ?? { kind: hasData(fd, range) ? 'data' : 'empty' };
     });
   } catch (cause) {
-    if (cause instanceof MirrorError) throw cause;
     const { code } = cause as NodeJS.ErrnoException;
     return { kind: 'undetermined', reason: `cannot be read: ${formatErrno(code)}` };
   }
 }
 
-const deviceContent: Reader<DeviceContent> = tagged('kind', {
+/** As `mirrorctl leg serve` reports it. */
+export const deviceContent: Reader<DeviceContent> = tagged('kind', {
   empty: object({ kind: oneOf('empty') }, 'ignore'),
   known: object(
     {
@@ -71,20 +64,6 @@ const deviceContent: Reader<DeviceContent> = tagged('kind', {
   data: object({ kind: oneOf('data') }, 'ignore'),
   undetermined: object({ kind: oneOf('undetermined'), reason: text }, 'ignore'),
 });
-
-/** `mirrorctl leg serve` reports the content; of other servers a sparse copy is examined. */
-function readRemoteContent(uri: string, range: ContentRange, blkid: string): DeviceContent {
-  const { report } = waitForRemote('readRemoteLeg', uri);
-  if (report !== null) return readReportPart(uri, () => deviceContent(report.content, 'content'));
-  const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'mirrorctl-'));
-  try {
-    const copy = path.join(directory, 'samples');
-    waitForRemote('copySamples', uri, copy);
-    return readContent(copy, range, blkid);
-  } finally {
-    fs.rmSync(directory, { recursive: true });
-  }
-}
 
 /** True only if the range certainly reads as zeroes. Block devices do not report holes. */
 export function isHole(fd: number, { offsetBytes, lengthBytes }: ContentRange): boolean {

@@ -5,7 +5,6 @@
  *   a.img ─ symlink, hard link ─▶ inode          identified by device and inode number
  *   /dev/loop0 ─ backing file ──▶ inode + offset
  *   /dev/sda1 ─ partition ──────▶ /dev/sda + start
- *   nbd://host/b ───────────────▶ the URI, without the options of TLS
  *
  * Loop devices and partitions are resolved to the storage below them, using sysfs. Stacked devices
  * (dm, md) are not resolved, because the kernel already claims the devices below them exclusively.
@@ -13,7 +12,6 @@
 
 import fs from 'node:fs';
 import path from 'node:path';
-import { formatNbdUri, isNbdUri, parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 
 export interface DeviceIdentity {
   readonly kind: 'file' | 'block' | 'remote';
@@ -51,12 +49,8 @@ export function identityOf(stat: fs.BigIntStats): DeviceIdentity | null {
   return { kind: 'block', id: `block ${number}`, ...storageOfBlockDevice(number) };
 }
 
-/** Null: there is no file or block device at `place`, a path or a URI. Servers are not asked. */
+/** Null: there is no file or block device at the path. */
 export function identityAt(place: string): DeviceIdentity | null {
-  if (isNbdUri(place)) {
-    const storage = formatNbdUri({ ...parseNbdUri(place), tls: null });
-    return { kind: 'remote', id: place, storage, storageOffset: 0 };
-  }
   const stat = statOf(place);
   return stat === null ? null : identityOf(stat);
 }

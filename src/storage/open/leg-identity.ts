@@ -8,15 +8,12 @@
  *   dm, md    uuid                                         likewise
  *   disk      WWID or serial number                        likewise
  *   others    number of the disk since the system started  likewise
- *   remote    as its server says, else URI and size        as its server says, else none
  *
  * A stamp is `SCOPE VALUE`; only those of one scope can be compared.
  */
 import type { BigIntStats } from 'node:fs';
 import fs from 'node:fs';
-import type { DeviceIdentity } from './device-identity.ts';
 import { backingFileOf, deviceNumber, readSysfs, statOf } from './device-identity.ts';
-import type { OpenDevice } from './open-device.ts';
 
 /** Names in sysfs, below the directory of the device, of numbers that no other disk has. */
 const UNIQUE = ['dm/uuid', 'md/uuid', 'wwid', 'device/wwid', 'serial', 'device/serial'];
@@ -29,17 +26,6 @@ export function legIdentity(stat: BigIntStats): string | null {
   // Not the device number of the file system: it may change when the system starts.
   if (stat.isFile()) return `file ${stat.ino} ${stat.birthtimeNs}`;
   return stat.isBlockDevice() ? diskIdentity(`/sys/dev/block/${deviceNumber(stat.rdev)}`) : null;
-}
-
-/** Null for a remote leg with a label, which suffices to recognize it. */
-export function openLegIdentity({ fd, identity, sizeBytes }: OpenDevice): string | null {
-  if (identity.kind !== 'remote') return legIdentity(fs.fstatSync(fd, { bigint: true }));
-  return identity.owner === null ? foreignIdentity(identity, sizeBytes) : null;
-}
-
-/** Of a leg on a server that reports nothing but the size. */
-export function foreignIdentity({ storage }: DeviceIdentity, sizeBytes: number): string {
-  return `${storage} ${sizeBytes}`;
 }
 
 function diskIdentity(directory: string): string {

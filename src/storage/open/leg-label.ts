@@ -4,7 +4,6 @@
  *   file            extended attribute user.mirrorctl; for a leg that starts later, with its offset
  *   loop device     the same attribute of the backing file
  *   other devices   the last 4 KiB, if they lie after the mirror and nothing uses them
- *   remote legs     the same places on the machine of the leg, if `mirrorctl leg serve` runs there
  *
  * A leg without such a place has no label. The content is described in state/schema/leg-label.ts.
  *
@@ -12,8 +11,6 @@
  */
 import fs from 'node:fs';
 import { promisify } from 'node:util';
-import { writeRemoteLabel } from '../remote/remote-leg.ts';
-import { waitForRemote } from '../remote/wait-for-remote.ts';
 import { pageAlignedBuffer, withErrno } from '../syscalls/file-calls.ts';
 import { libc } from '../syscalls/libc.ts';
 import type { DeviceIdentity } from './device-identity.ts';
@@ -70,8 +67,6 @@ const ATTRIBUTE_NAMES_BYTES = 64 * 1024;
 
 /** Durable when it resolves. False: the leg has no place for a label. */
 export async function writeLabel(range: LegRange, label: string): Promise<boolean> {
-  const { kind, id, owner } = range.identity;
-  if (kind === 'remote') return owner !== null && writeRemoteLabel(id, label);
   const place = placeOf(range);
   const text = Buffer.from(label);
   if (place === null || text.length > LABEL_BYTES) return false;
@@ -115,8 +110,6 @@ export function labelPosition(sizeBytes: number): number {
 
 /** Removes the label, if there is one. */
 export function eraseLabel(range: LegRange): void {
-  const { kind, id } = range.identity;
-  if (kind === 'remote') waitForRemote('writeRemoteLabel', id, '');
   const place = readLabel(range) === null ? null : placeOf(range);
   if (place === null) return;
   if ('fd' in place)
@@ -127,7 +120,6 @@ export function eraseLabel(range: LegRange): void {
 function placeOf({ fd, identity, offsetBytes, lengthBytes }: LegRange): LabelPlace | null {
   const { kind, id, storage, storageOffset } = identity;
   const attribute = attributeAt(storageOffset + offsetBytes);
-  if (kind === 'remote') return null;
   if (kind === 'file') return { file: `/proc/self/fd/${fd}`, attribute };
   const file = backingFileOf(id.slice('block '.length));
   const stat = file === null ? null : statOf(file);

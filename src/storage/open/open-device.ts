@@ -1,15 +1,11 @@
 /**
  * Opens the legs and the log of a mirror and locks them against other writers: files and block
- * devices, whole or from an offset on (`PATH@OFFSET`), and legs on other machines. Either all are
- * opened or none.
+ * devices, whole or from an offset on (`PATH@OFFSET`). Either all are opened or none.
  *
  *   access   opened      locked                                       for
  *   write    read-write  exclusive lock; O_EXCL for block devices     activation, repairing a log
  *   read     read-only   shared lock                                  comparing inactive legs
  *   peek     read-only   no lock                                      reading a log at any time
- *
- * The server of a remote leg locks it when the engine worker connects. Here only its size and user
- * are read.
  *
  * Invariants:
  * - A device is opened once, even for several ranges, because its lock also excludes this process.
@@ -21,19 +17,16 @@
  * not check mirrorctl's lock.
  */
 
-import { randomBytes } from 'node:crypto';
 import type { BigIntStats } from 'node:fs';
 import fs from 'node:fs';
 import os from 'node:os';
-import { getSystemErrorName, promisify } from 'node:util';
+import { getSystemErrorName } from 'node:util';
 import { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
 import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { quoted } from '../../printable.ts';
 import type { ByteCount } from '../../units.ts';
 import { byteCount } from '../../units.ts';
-import { flushRemoteLeg } from '../remote/remote-leg.ts';
-import { waitForRemote } from '../remote/wait-for-remote.ts';
 import { ENOSYS, EOPNOTSUPP, preadNowait } from '../syscalls/file-calls.ts';
 import { errnoText } from '../syscalls/io-error.ts';
 import { describeHolder, loopDevicesOver, THIS_PROCESS } from './device-holders.ts';
@@ -83,7 +76,7 @@ const { EAGAIN } = os.constants.errno;
 
 /**
  * Returns the device of each request. Requests for the same device get the same object. Throws
- * LEG_UNREACHABLE, LEG_NOT_FOUND, LEG_UNUSABLE, LEG_GIVEN_TWICE, LEG_LOCKED, LEG_TOO_SMALL,
+ * LEG_NOT_FOUND, LEG_UNUSABLE, LEG_GIVEN_TWICE, LEG_LOCKED, LEG_TOO_SMALL,
  * NOT_PERMITTED or the corresponding errors of the log.
  */
 export function openDevices(requests: readonly DeviceRequest[]): OpenDevice[] {
@@ -105,11 +98,6 @@ export function openDevices(requests: readonly DeviceRequest[]): OpenDevice[] {
     closeDevices([...opened.values()]);
     throw error;
   }
-}
-
-/** Makes all writes that have ended durable. */
-export function flushDevice({ fd, identity }: OpenDevice): Promise<void> {
-  return identity.kind === 'remote' ? flushRemoteLeg(identity.id) : promisify(fs.fsync)(fd);
 }
 
 /** Closes each device once, even if it is listed for several legs. Releases the locks. */
@@ -136,7 +124,6 @@ function missingIdentity(request: DeviceRequest): never {
  * requests of a killed process shortly after the process.
  */
 function openDevice(request: DeviceRequest, identity: DeviceIdentity): OpenDevice {
-  if (identity.kind === 'remote') return openRemote(request, identity);
   for (let waitedMs = 0; ; waitedMs += PAUSE_MS) {
     try {
       return openLocal(request, identity);
@@ -250,28 +237,6 @@ function convertErrors<Value>(
 }
 
 /**
- * By this name the servers of remote legs know this process. It is random, so that a connection of
- * an earlier process does not count as one of this process.
- */
-const owner = `${os.hostname()}.${process.pid}.${randomBytes(4).toString('hex')}`;
-
-/** Throws LEG_UNREACHABLE or LEG_LOCKED. */
-function openRemote(request: DeviceRequest, identity: DeviceIdentity): OpenDevice {
-  const { path, access } = request;
-  const { sizeBytes, report } = waitForRemote('readRemoteLeg', path);
-  // With a shared log, the server admits the machines that have a session.
-  const user = report?.id == null ? (report?.owner ?? owner) : owner;
-  if (access !== 'peek' && user !== owner) throw lockedError(request, user);
-  return {
-    ...missingDevice(path),
-    kind: 'remote',
-    isWritable: access === 'write',
-    sizeBytes: byteCount(sizeBytes),
-    identity: { ...identity, owner: report === null ? null : owner },
-  };
-}
-
-/**
  * Returns a placeholder for a leg that cannot be opened, so that the other legs keep their indices.
  * The leg is offline, so nothing is read from it or written to it (timed-backend.ts).
  */
@@ -350,7 +315,7 @@ function openError(request: DeviceRequest, cause: NodeJS.ErrnoException): Mirror
  * `user`: as returned by `describeHolder`. A request in flight keeps the device locked after its
  * process has ended, or has removed the leg from its mirror.
  */
-function lockedError(request: DeviceRequest, user: string | null): MirrorError {
+export function lockedError(request: DeviceRequest, user: string | null): MirrorError {
   const { path, role } = request;
   const { locked } = ERROR_CODES[role];
   const facts = { path, ...(user === null ? {} : { holder: user }) };

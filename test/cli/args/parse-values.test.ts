@@ -1,11 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Flags } from '../../../src/cli/args/parse-arguments.ts';
-import {
-  findLeg,
-  parseLeg,
-  parseTime,
-  refusePlainLegs,
-} from '../../../src/cli/args/parse-values.ts';
+import { parseTime } from '../../../src/cli/args/parse-values.ts';
+import { findLeg, parseLeg, refusePlainLegs } from '../../../src/legs/leg-address.ts';
 import { Bench } from '../run-command.ts';
 
 test.each([
@@ -43,7 +39,7 @@ test.each([
   ['nbd+unix:///b?socket=/s', '', null],
 ])('a leg at %s with the flag %j: error %s', (uri, flag, code) => {
   const flags = { has: (name: string) => name === flag } as Flags;
-  const check = () => refusePlainLegs([parseLeg(uri, '/here')], flags);
+  const check = () => refusePlainLegs([parseLeg(uri, '/here')], flags.has('plain'));
   if (code === null) check();
   else expect(check).toThrow(expect.objectContaining({ code }));
 });

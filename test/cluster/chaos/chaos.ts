@@ -36,7 +36,7 @@ const WITHOUT_FENCING = path.join(import.meta.dirname, 'without-fencing.ts');
 const OBSERVE_LOG = path.join(import.meta.dirname, 'observe-log.ts');
 const SERVE_VOLATILE_LEG = path.resolve(
   import.meta.dirname,
-  '../../daemon/leg-server/serve-volatile-leg.ts',
+  '../../leg-server/serve-volatile-leg.ts',
 );
 const START = path.resolve(import.meta.dirname, '../../../src/cli/start.ts');
 const SIZE_BYTES = 16 * 1024 * 1024;

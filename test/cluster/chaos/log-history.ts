@@ -1,6 +1,6 @@
 /** Replays the revisions of a shared log, and checks each one against the rules of the protocol. */
-import { parseRegions } from '../../../src/shared-log/chunk.ts';
-import type { Change } from '../../../src/shared-log/transaction.ts';
+import { parseRegions } from '../../../src/cluster/rules/keys-and-chunks.ts';
+import type { Change } from '../../../src/cluster/rules/transaction.ts';
 
 type Keys = ReadonlyMap<string, Change>;
 

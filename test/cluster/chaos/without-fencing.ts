@@ -1,6 +1,6 @@
 /** Preloaded into a leg server: it serves every machine, also those that were cut off. */
-import { LegGuard } from '../../../src/cluster/leg-guard.ts';
-import { LegExports } from '../../../src/daemon/leg-server/leg-exports.ts';
+import { LegGuard } from '../../../src/leg-server/etcd-guard.ts';
+import { LegExports } from '../../../src/leg-server/leg-owners.ts';
 
 LegGuard.prototype.admits = () => true;
 LegGuard.prototype.admitsRead = () => true;

@@ -2,12 +2,12 @@ import { randomUUID } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { planActivation } from '../../../src/engine/activation/activation-plan.ts';
 import { UNRECOGNIZABLE } from '../../../src/engine/activation/recognize-legs.ts';
-import { restoreStateFile } from '../../../src/engine/activation/restore-state.ts';
 import {
   applyState,
   createStateFile,
   saveStateFile,
-} from '../../../src/engine/activation/session-state.ts';
+} from '../../../src/engine/activation/record-order.ts';
+import { restoreStateFile } from '../../../src/engine/activation/restore-state.ts';
 import { maskOfLegs } from '../../../src/engine/leg-mask.ts';
 import type { LegLabel } from '../../../src/state/schema/leg-label.ts';
 import type { StateFile } from '../../../src/state/schema/state-file.ts';

@@ -3,9 +3,9 @@
  * reason is printed.
  */
 
-import type { DataPath } from '../../../src/daemon/worker/data-path.ts';
-import { openDataPath } from '../../../src/daemon/worker/data-path.ts';
 import { MirrorError } from '../../../src/errors.ts';
+import type { DataPath } from '../../../src/legs/data-path.ts';
+import { openDataPath } from '../../../src/legs/data-path.ts';
 
 export function openPath(backend: 'fs' | 'uring'): DataPath {
   return openDataPath({ backend, direct: false });

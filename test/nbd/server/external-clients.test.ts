@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { DataPath } from '../../../src/daemon/worker/data-path.ts';
+import type { DataPath } from '../../../src/legs/data-path.ts';
 import { singleExport } from '../../../src/nbd/server/nbd-export.ts';
 import { NbdListener } from '../../../src/nbd/server/nbd-listener.ts';
 import { DATA_PATHS, openPath } from './data-paths.ts';

@@ -7,7 +7,7 @@ import { connect, createServer } from 'node:net';
 import path from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { DataPath } from '../../../src/daemon/worker/data-path.ts';
+import type { DataPath } from '../../../src/legs/data-path.ts';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
 import { parseNbdUri } from '../../../src/nbd/protocol/nbd-uri.ts';
 import { singleExport } from '../../../src/nbd/server/nbd-export.ts';

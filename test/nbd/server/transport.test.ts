@@ -3,7 +3,7 @@
  * are either not reached or zero.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import type { DataPath } from '../../../src/daemon/worker/data-path.ts';
+import type { DataPath } from '../../../src/legs/data-path.ts';
 import { MEMORY_LIMITS } from '../../../src/nbd/server/memory-budget.ts';
 import { replies, request } from '../protocol/client-messages.ts';
 import { DATA_PATHS, openPath } from './data-paths.ts';

@@ -1,0 +1,39 @@
+/** Describes a new mirror, for `create` and `import`. */
+
+import { describePlan } from '../../engine/activation/activation-plan.ts';
+import type { NewMirror } from '../../mirror/create/plan-mirror.ts';
+import { formatBytes, formatRegions } from '../../sizes.ts';
+import { logPlaceOf } from '../../state/schema/definition.ts';
+
+/** For `--json`. */
+export function documentOf({ definition, makes, firstActivation }: NewMirror) {
+  const { copyRegions, copyBytes, sourcePath, reason } = firstActivation;
+  return {
+    ...{ definition, makes },
+    firstActivation: { copyRegions, copyBytes, source: sourcePath, reason },
+  };
+}
+
+/** Lines: the legs, the log, and what the first activation does. */
+export function formatMirror(
+  { definition, makes, input, firstActivation, losses }: NewMirror,
+  dryRun: boolean,
+): string[] {
+  const { name, legs, log, sizeBytes, regionSizeBytes, source } = definition;
+  const isNew = (path: string) => makes.some((file) => file.path === path);
+  const made = (path: string) => (isNew(path) ? (dryRun ? ', to be created' : ', created') : '');
+  const regions = `${formatRegions(firstActivation.geometry.regionCount)} of ${formatBytes(regionSizeBytes)}`;
+  return [
+    `${name}: ${formatBytes(sizeBytes)}, ${regions}${dryRun ? ' (dry run: nothing is created)' : ''}`,
+    ...legs.map(({ path, offsetBytes }, index) => {
+      const from = offsetBytes === 0 ? '' : ` from byte ${offsetBytes}`;
+      const isStale = input.stateFile?.legs[index]?.missesSince != null;
+      const role = index === source ? ', primary' : isStale ? ', has missed writes' : '';
+      return `  leg ${index}: ${path}${from}${role}${made(path)}`;
+    }),
+    `  log: ${log.type === 'disk' ? `disk ${log.path}${made(log.path)}` : (logPlaceOf(log) ?? 'core')}`,
+    describePlan(input, firstActivation),
+    ...losses.map(({ text }) => text),
+    ...(dryRun ? [] : [`next: mirrorctl activate ${name}`]),
+  ];
+}

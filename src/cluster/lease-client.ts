@@ -1,0 +1,94 @@
+/** Opens the session of a mirror in a thread of its own, and uses the shared log through it. */
+import { once } from 'node:events';
+import path from 'node:path';
+import type { MessagePort } from 'node:worker_threads';
+import { MessageChannel, Worker } from 'node:worker_threads';
+import type { FromSession, PlainError, SessionStart, ToSession } from './lease-messages.ts';
+import { restoreError } from './lease-messages.ts';
+import type { Answer, Change, Transaction } from './rules/transaction.ts';
+
+/** The worker is started from the sources or from the compiled files, like this module. */
+const ENTRY = new URL(`./lease-worker${path.extname(import.meta.url)}`, import.meta.url);
+
+/** One thread's connection to the session. */
+export class SessionPort {
+  /** Why nothing can be written to etcd; null: it can. */
+  problem: PlainError | null = null;
+  /** Called when a problem begins or ends. */
+  onProblem: (problem: PlainError | null) => void = () => {};
+  readonly #port: Worker | MessagePort;
+  readonly #pending = new Map<number, (answer: Answer | null) => void>();
+  #changed: (changes: readonly Change[] | null) => void = () => {};
+  #nextId = 0;
+  #watchFrom = 0;
+
+  constructor(port: Worker | MessagePort) {
+    this.#port = port;
+    port.on('message', (message: FromSession) => {
+      if (message.kind === 'problem') this.#setProblem(message.error);
+      if (message.kind === 'changed' && message.from === this.#watchFrom)
+        this.#changed(message.changes);
+      if (message.kind !== 'committed') return;
+      const ended = this.#pending.get(message.id);
+      this.#pending.delete(message.id);
+      ended?.(message.answer);
+    });
+  }
+
+  #setProblem(problem: PlainError | null): void {
+    const isChanged = problem?.code !== this.problem?.code;
+    this.problem = problem;
+    if (isChanged) this.onProblem(problem);
+  }
+
+  /** Waits while etcd does not answer. `ended` receives null if the lease has ended. */
+  commit(transaction: Transaction, ended: (answer: Answer | null) => void): void {
+    const id = this.#nextId;
+    this.#nextId += 1;
+    this.#pending.set(id, ended);
+    this.#port.postMessage({ kind: 'commit', id, transaction } satisfies ToSession);
+  }
+
+  /**
+   * Reports all changes from the revision `from` on; null if etcd has removed the history.
+   */
+  watch(from: number, changed: (changes: readonly Change[] | null) => void): void {
+    this.#changed = changed;
+    this.#watchFrom = from;
+    this.#port.postMessage({ kind: 'watch', from } satisfies ToSession);
+  }
+}
+
+export class SessionClient {
+  readonly port: SessionPort;
+  readonly #worker: Worker;
+
+  /** Throws LOG_UNREACHABLE, LOG_NO_QUORUM or NOT_PERMITTED. */
+  static async open(start: SessionStart): Promise<SessionClient> {
+    const worker = new Worker(ENTRY, { workerData: start, name: 'mirrorctl-session' });
+    const [message] = (await once(worker, 'message')) as [FromSession];
+    if (message.kind === 'opened') return new SessionClient(worker);
+    await worker.terminate();
+    if (message.kind === 'failed') throw restoreError(message.error);
+    throw new TypeError(`unexpected message ${message.kind}`);
+  }
+
+  private constructor(worker: Worker) {
+    this.port = new SessionPort(worker);
+    this.#worker = worker;
+  }
+
+  /** For the `SessionPort` of another thread. */
+  openPort(): MessagePort {
+    const { port1, port2 } = new MessageChannel();
+    this.#worker.postMessage({ kind: 'connect', port: port1 } satisfies ToSession, [port1]);
+    return port2;
+  }
+
+  /** Ends the session. */
+  async close(): Promise<void> {
+    const exited = once(this.#worker, 'exit');
+    this.#worker.postMessage({ kind: 'close' } satisfies ToSession);
+    await exited;
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * The thread that has the session of a mirror. It renews the lease, whatever delays the other
+ * threads, and commits their transactions.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { MessagePort } from 'node:worker_threads';
+import { parentPort, workerData } from 'node:worker_threads';
+import { status } from '@grpc/grpc-js';
+import { MirrorError } from '../errors.ts';
+import { invariant } from '../invariant.ts';
+import { prefixOf } from './etcd/etcd-access.ts';
+import type { EtcdError } from './etcd/etcd-client.ts';
+import { EtcdClient } from './etcd/etcd-client.ts';
+import { EtcdLease } from './etcd/etcd-lease.ts';
+import { EtcdWatch } from './etcd/etcd-watch.ts';
+import type { FromSession, SessionStart, ToSession } from './lease-messages.ts';
+import { plainError } from './lease-messages.ts';
+import { isWatched } from './rules/log-client.ts';
+import { isValidChange } from './rules/stored-values.ts';
+import type { Answer, Transaction } from './rules/transaction.ts';
+import { NOTHING } from './rules/transaction.ts';
+
+const CALL = { timeoutMs: 10_000 };
+const PROBE_MS = 2_000;
+const RETRY_MS = 500;
+/** Its comparison is never true. */
+const PROBE: Transaction = {
+  ...NOTHING,
+  compares: [{ key: 'probe', target: 'value', equals: 'true' }],
+  puts: [{ key: 'probe', value: '' }],
+};
+const SILENT = new MirrorError(
+  'LOG_UNREACHABLE',
+  'no answer from etcd',
+  {},
+  'etcdctl endpoint health',
+);
+
+async function run(port: MessagePort, { access, name }: SessionStart): Promise<void> {
+  const post = (message: FromSession) => port.postMessage(message);
+  try {
+    const client = new EtcdClient(access);
+    const lease = await EtcdLease.grant(client, CALL);
+    new Session(client, lease, prefixOf(name)).serve(port);
+    post({ kind: 'opened' });
+  } catch (error) {
+    if (!(error instanceof MirrorError)) throw error;
+    post({ kind: 'failed', error: plainError(error) });
+  }
+}
+
+class Session {
+  readonly #client: EtcdClient;
+  readonly #lease: EtcdLease;
+  readonly #prefix: string;
+  readonly #ports: MessagePort[] = [];
+  /** Why transactions are being repeated, although etcd answers. */
+  readonly #refusals = new Map<Transaction, MirrorError>();
+
+  constructor(client: EtcdClient, lease: EtcdLease, prefix: string) {
+    this.#client = client;
+    this.#lease = lease;
+    this.#prefix = prefix;
+    void this.#probe();
+  }
+
+  serve(port: MessagePort): void {
+    const post = (message: FromSession) => port.postMessage(message);
+    this.#ports.push(port);
+    let watch: EtcdWatch | null = null;
+    port.on('message', async (message: ToSession) => {
+      switch (message.kind) {
+        case 'commit': {
+          const answer = await this.#commit(message.transaction);
+          post({ kind: 'committed', id: message.id, answer });
+          break;
+        }
+        case 'watch':
+          watch?.close();
+          watch = this.#watch(message.from, post);
+          break;
+        case 'connect':
+          this.serve(message.port);
+          break;
+        case 'close':
+          // If etcd does not answer, the lease ends some seconds later.
+          await Promise.race([this.#lease.revoke(CALL).catch(() => {}), sleep(PROBE_MS)]);
+          process.exit();
+      }
+    });
+  }
+
+  #watch(from: number, post: (message: FromSession) => void): EtcdWatch {
+    return new EtcdWatch(this.#client, this.#prefix, from - 1, {
+      changed: (all) => {
+        const changes = all.filter(isWatched);
+        // The keys are read again, which reports the value.
+        if (!changes.every(isValidChange)) post({ kind: 'changed', from, changes: null });
+        else if (changes.length > 0) post({ kind: 'changed', from, changes });
+      },
+      compacted: () => post({ kind: 'changed', from, changes: null }),
+    });
+  }
+
+  /** Reports whether etcd accepts writes. It also renews leases while its database is full. */
+  async #probe(): Promise<never> {
+    let problem: MirrorError | null = null;
+    for (;;) {
+      await sleep(PROBE_MS);
+      const silence = setTimeout(() => this.#report(problem ?? SILENT), PROBE_MS);
+      problem = await this.#client.commit(PROBE, this.#prefix, 0, { timeoutMs: PROBE_MS }).then(
+        () => null,
+        (error: unknown) => (error instanceof MirrorError ? error : SILENT),
+      );
+      clearTimeout(silence);
+      const [refusal = null] = this.#refusals.values();
+      this.#report(problem ?? refusal);
+    }
+  }
+
+  #report(problem: MirrorError | null): void {
+    const message: FromSession = { kind: 'problem', error: problem && plainError(problem) };
+    for (const port of this.#ports) port.postMessage(message);
+  }
+
+  /** Repeated until it is answered with values that can be read. */
+  async #commit(transaction: Transaction): Promise<Answer | null> {
+    const limits = { timeoutMs: Infinity };
+    for (;;) {
+      try {
+        const answer = await this.#client.commit(transaction, this.#prefix, this.#lease.id, limits);
+        this.#refusals.delete(transaction);
+        return answer;
+      } catch (error) {
+        this.#refusals.delete(transaction);
+        if ((error as EtcdError).code === status.NOT_FOUND) return null;
+        if (!(error instanceof MirrorError)) throw error;
+        this.#refusals.set(transaction, error);
+        this.#report(error);
+      }
+      await sleep(RETRY_MS);
+    }
+  }
+}
+
+invariant(parentPort !== null, 'lease-worker.ts runs in a worker thread');
+void run(parentPort, workerData as SessionStart);

@@ -1,0 +1,114 @@
+/**
+ * Ends the marks and claims of dead nodes, once no leg serves them any more:
+ *
+ *   the session has ended ─▶ every leg has written `seen` since, or was silent for 5.5 s
+ *                            ─▶ marked regions are torn ─▶ claims, debts and `seq` are deleted
+ *
+ * Several nodes may do this at the same time.
+ */
+import type { LegMask } from '../../engine/leg-mask.ts';
+import { maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
+import type { LegIndex } from '../../units.ts';
+import type { NodeSession } from './join-and-commit.ts';
+import { parseRegions } from './keys-and-chunks.ts';
+import type { Answer, Progress } from './transaction.ts';
+import { all, ask, find, findAll, key, ownerOfSession, partOf } from './transaction.ts';
+
+/** A leg that writes no `seen` for so long serves no node whose session has ended (leg-admission.ts). */
+export const SILENCE = 5_500;
+
+interface Death {
+  /** A revision at which the session had ended. */
+  readonly revision: number;
+  readonly noticedAt: number;
+}
+
+export class DeadNodes {
+  readonly #session: NodeSession;
+  readonly #deaths = new Map<string, Death>();
+
+  constructor(session: NodeSession) {
+    this.#session = session;
+  }
+
+  /** Removes all dead nodes. */
+  *removeAll(): Progress<void> {
+    for (;;) {
+      const left = yield* this.removeCutOff();
+      const [next] = left;
+      if (next === undefined) return;
+      yield* this.#session.waitFor(next);
+    }
+  }
+
+  /** Removes the dead nodes that all legs have cut off, and returns the others. */
+  *removeCutOff(): Progress<string[]> {
+    const look = yield* ask({ reads: [all('seq/'), all('sess/'), all('seen/')] });
+    const dead = deadOwners(look);
+    if (dead.includes(this.#session.owner)) yield* this.#session.stop('sessionLost');
+    for (const owner of this.#deaths.keys()) if (!dead.includes(owner)) this.#deaths.delete(owner);
+    const left: string[] = [];
+    for (const owner of dead) {
+      if (this.#isCutOff(owner, look)) yield* this.#remove(owner);
+      else left.push(owner);
+    }
+    return left;
+  }
+
+  #isCutOff(owner: string, look: Answer): boolean {
+    const { now, legs } = this.#session;
+    const death = this.#deaths.get(owner) ?? { revision: look.revision, noticedAt: now };
+    this.#deaths.set(owner, death);
+    if (now - death.noticedAt >= SILENCE) return true;
+    const seenBy = (leg: string) => Number(find(look, `seen/${leg}`)?.value ?? 0);
+    return legs.every((leg) => seenBy(leg) >= death.revision);
+  }
+
+  *#remove(owner: string): Progress<void> {
+    const { legs, view } = this.#session;
+    const look = yield* ask({ reads: [all('mark/'), all('debt/'), all('chunk/')] });
+    view.learn(look, [all('chunk/')]);
+    const isIndebted = (leg: string) => find(look, `debt/${leg}/${owner}`) !== undefined;
+    const indebted = legs.reduce<LegMask>(
+      (mask, leg, index) => (isIndebted(leg) ? union(mask, maskOf(index as LegIndex)) : mask),
+      NO_LEGS,
+    );
+    const marked = look.entries
+      .filter((entry) => entry.key.startsWith('mark/') && entry.key.endsWith(`/${owner}`))
+      .map((entry) => Number(partOf(entry)));
+    for (const number of new Set([...marked, ...view.chunksClaimedBy(owner)])) {
+      yield* this.#removeFromChunk(number, owner, indebted);
+    }
+    const debts = legs.map((leg) => key(`debt/${leg}/${owner}`));
+    yield* this.#session.commitSurely(() => ({ deletes: [key(`seq/${owner}`), ...debts] }));
+  }
+
+  /** `indebted`: legs on which acknowledged writes of the node may be missing. */
+  *#removeFromChunk(number: number, owner: string, indebted: LegMask): Progress<void> {
+    const { view } = this.#session;
+    const mark = key(`mark/${number}/${owner}`);
+    const reads = [mark, key(`chunk/${number}`)];
+    for (;;) {
+      // Another node may have done it meanwhile.
+      const found = yield* ask({ reads });
+      view.learn(found, reads);
+      const chunk = view.chunk(number).copy();
+      for (const region of parseRegions(find(found, mark.key)?.value ?? '')) {
+        chunk.addTorn(region);
+        chunk.addMissing(region, indebted);
+      }
+      chunk.releaseAll(owner, indebted);
+      const writes = view.writesOf(number, chunk);
+      const deletes = [...writes.deletes, mark];
+      if ((yield* this.#session.commit({ ...writes, deletes })).isCommitted) return;
+    }
+  }
+}
+
+/** Nodes whose session has ended, and whose marks have not. `look` has read `sess/` and `seq/`. */
+export function deadOwners(look: Answer): string[] {
+  const alive = findAll(look, 'sess/').map(ownerOfSession);
+  return findAll(look, 'seq/')
+    .map(partOf)
+    .filter((owner) => !alive.includes(owner));
+}

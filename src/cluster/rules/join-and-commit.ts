@@ -1,0 +1,289 @@
+/**
+ * The session of a node in the shared log. Opens it, and commits the transactions of the node:
+ *
+ *   compares   the session, the node's `seq`, the table and the primary are as the node knows them
+ *   writes     the next `seq`
+ *
+ * So a transaction that etcd processes twice, or late, has no effect. After a failed comparison the
+ * session determines if an earlier attempt was committed, if the transaction must be composed again, or
+ * if the session has ended.
+ */
+import { invariant } from '../../invariant.ts';
+import type { LegIndex } from '../../units.ts';
+import type { StoredTable } from './log-view.ts';
+import { LogView } from './log-view.ts';
+import type {
+  Answer,
+  Change,
+  Compare,
+  Entry,
+  KeyRange,
+  Progress,
+  Transaction,
+} from './transaction.ts';
+import { all, ask, find, findAll, isMissing, isUnchanged, key, partOf } from './transaction.ts';
+
+/**
+ * `exclusive`: fails if another node uses the mirror. `takeOver`: ends its session. `standby`: waits
+ * until it has ended. `shared`: uses the mirror together with other nodes.
+ */
+export type JoinMode = 'exclusive' | 'takeOver' | 'standby' | 'shared';
+
+export interface SessionOptions {
+  /** Without `/`. Only one process of a node uses the mirror; an earlier one has ended. */
+  readonly node: string;
+  /** Different for each session. */
+  readonly id: string;
+  /**
+   * The `id` of a session of this process that the new one replaces in one transaction, so that no
+   * other node takes over in between. Joining fails if that session has ended.
+   */
+  readonly replaces?: string | undefined;
+  readonly mode: JoinMode;
+}
+
+export type EndReason =
+  | 'noMirror'
+  | 'isActive'
+  | 'sessionLost'
+  | 'tableChanged'
+  | 'primaryMoved'
+  | 'primaryFailed'
+  | 'historyLost'
+  | 'left';
+
+/** True if the node may continue with another session and engine, and repeat its requests there. */
+export function mayRejoin(reason: EndReason | null): boolean {
+  return ['tableChanged', 'primaryMoved', 'primaryFailed', 'historyLost'].includes(reason ?? '');
+}
+
+/** The value of the key `primary`. */
+export interface StoredPrimary {
+  readonly leg: string;
+  /** Acknowledged writes are lost: no other leg had them. */
+  readonly hasLostData?: boolean;
+}
+
+const POLL_INTERVAL = 200;
+const CONTENTS = [all('chunk/'), all('life/')];
+
+export class NodeSession {
+  readonly view = new LogView();
+  readonly mode: JoinMode;
+  /** In milliseconds; set by the log client. */
+  now = 0;
+  primary = 0 as LegIndex;
+  hasLostPrimary = false;
+  primaryRevision = 0;
+  endReason: EndReason | null = null;
+  /** The node or leg for which this node waits. */
+  waitsFor: string | null = null;
+  readonly #options: SessionOptions;
+  /** The revision of the session's key. */
+  #token = 0;
+  /** The value of `seq` after the last committed transaction, and of the latest one. */
+  #committed = 0;
+  #latest = 0;
+  #tableRevision = 0;
+
+  constructor(options: SessionOptions) {
+    this.#options = options;
+    this.mode = options.mode;
+  }
+
+  get owner(): string {
+    return `${this.#options.node}.${this.#token}`;
+  }
+
+  get isJoined(): boolean {
+    return this.#token !== 0;
+  }
+
+  get legs(): readonly string[] {
+    return this.view.table.legs;
+  }
+
+  end(reason: EndReason): void {
+    this.endReason ??= reason;
+  }
+
+  /** Ends the session; the generator never continues. */
+  *stop(reason: EndReason): Progress<never> {
+    this.end(reason);
+    for (;;) yield null;
+  }
+
+  *pause(): Progress<void> {
+    const until = this.now + POLL_INTERVAL;
+    do yield null;
+    while (this.now < until);
+  }
+
+  *waitFor(name: string): Progress<void> {
+    this.waitsFor = name;
+    yield* this.pause();
+    this.waitsFor = null;
+  }
+
+  *join(): Progress<void> {
+    while (this.#token === 0) yield* this.#tryToJoin();
+    const seq = key(`seq/${this.owner}`);
+    const compares = [this.#isOpen, isMissing(seq)];
+    const opened = yield* ask({ compares, puts: [{ ...seq, value: '0' }], reads: [seq] });
+    if (opened.entries.length === 0) yield* this.stop('sessionLost');
+  }
+
+  *#tryToJoin(): Progress<void> {
+    const { node, id, replaces } = this.#options;
+    const look = yield* ask({ reads: [key('table'), key('primary'), all('sess/'), key('alone')] });
+    if (find(look, 'table') === undefined) return yield* this.stop('noMirror');
+    this.#learnTable(look);
+    const own = find(look, `sess/${node}`);
+    if (own?.value === id) this.#token = own.modRevision;
+    else if (replaces === undefined) yield* this.#tryToOpen(look, own);
+    else if (own?.value !== replaces) yield* this.stop('sessionLost');
+    else {
+      const session = { key: own.key, value: id, isLeased: true };
+      yield* ask({ compares: [isUnchanged(own)], puts: [session] });
+    }
+  }
+
+  /** `own`: the session of an earlier process of this node. */
+  *#tryToOpen(look: Answer, own: Entry | undefined): Progress<void> {
+    const { mode } = this;
+    const sessions = findAll(look, 'sess/');
+    const [other] = sessions;
+    const ended = sessions.filter((session) => mode === 'takeOver' || session === own);
+    const isShared = mode === 'shared' && find(look, 'alone') === undefined;
+    if (ended.length > 0) yield* ask(endSessions(ended));
+    else if (isShared || other === undefined) yield* ask(this.#openSession());
+    else if (mode === 'standby') yield* this.waitFor(partOf(other));
+    else {
+      this.waitsFor = partOf(other);
+      yield* this.stop('isActive');
+    }
+  }
+
+  #openSession(): Partial<Transaction> {
+    const { node, mode, id } = this.#options;
+    const session = { key: `sess/${node}`, value: id, isLeased: true };
+    const alone = { key: 'alone', value: id, isLeased: true };
+    return mode === 'shared'
+      ? { compares: [isMissing(key('alone')), isMissing(key(session.key))], puts: [session] }
+      : { compares: [isMissing(all('sess/')), isMissing(key('alone'))], puts: [session, alone] };
+  }
+
+  get #isOpen(): Compare {
+    const { node } = this.#options;
+    return { key: `sess/${node}`, target: 'modRevision', equals: this.#token };
+  }
+
+  /** `hasMarks`: the marks stay, as those of a dead node. */
+  *leave(hasMarks: boolean): Progress<never> {
+    const session = [key(`sess/${this.#options.node}`)];
+    const alone = this.mode === 'shared' ? [] : [key('alone')];
+    const debts = this.legs.map((leg) => key(`debt/${leg}/${this.owner}`));
+    const rest = hasMarks ? [] : [key(`seq/${this.owner}`), ...debts];
+    yield* ask({ compares: [this.#isOpen], deletes: [...session, ...alone, ...rest] });
+    return yield* this.stop('left');
+  }
+
+  /** Reads all that `continueFrom` needs. No earlier transaction takes effect afterwards. */
+  *readLog(): Progress<Answer> {
+    const reads = [...this.#identity, ...CONTENTS, all('former/'), key('loss')];
+    return yield* this.commitSurely(() => ({ reads }));
+  }
+
+  /** `log`: the result of `readLog` of this session, possibly from another thread. */
+  continueFrom(log: Answer): void {
+    this.#token = find(log, `sess/${this.#options.node}`)?.modRevision ?? 0;
+    this.#committed = Number(find(log, `seq/${this.owner}`)?.value);
+    this.#latest = this.#committed;
+    this.#learnTable(log);
+    this.view.learn(log, CONTENTS);
+    this.view.isLoaded = true;
+  }
+
+  get #identity(): KeyRange[] {
+    return [`seq/${this.owner}`, `sess/${this.#options.node}`, 'table', 'primary'].map(key);
+  }
+
+  #learnTable(look: Answer): void {
+    const [table, primary] = [find(look, 'table'), find(look, 'primary')];
+    invariant(table !== undefined && primary !== undefined, 'a mirror has a table and a primary');
+    const { leg, hasLostData = false }: StoredPrimary = JSON.parse(primary.value);
+    const stored: StoredTable = JSON.parse(table.value);
+    this.view.table = stored;
+    this.#tableRevision = table.modRevision;
+    this.primary = stored.legs.indexOf(leg) as LegIndex;
+    this.primaryRevision = primary.modRevision;
+    this.hasLostPrimary = hasLostData;
+  }
+
+  /**
+   * Commits a transaction of this session. If `isCommitted` is false, one of its own comparisons was
+   * false; what it reads is known then, so that it can be composed again.
+   */
+  *commit(transaction: Partial<Transaction>): Progress<Answer> {
+    const seq = key(`seq/${this.owner}`);
+    const { reads = [], compares = [], puts = [] } = transaction;
+    this.#latest += 1;
+    const number = String(this.#latest);
+    let answer = yield* ask({
+      ...transaction,
+      compares: [
+        this.#isOpen,
+        { ...seq, target: 'value', equals: String(this.#committed) },
+        { key: 'table', target: 'modRevision', equals: this.#tableRevision },
+        { key: 'primary', target: 'modRevision', equals: this.primaryRevision },
+        ...compares,
+      ],
+      puts: [{ ...seq, value: number }, ...puts],
+    });
+    if (!answer.isCommitted) {
+      // An earlier attempt may have been committed, although its answer was lost.
+      const look = yield* ask({ reads: [...this.#identity, ...reads] });
+      answer = { ...look, isCommitted: find(look, seq.key)?.value === number };
+      const reason = this.#reasonToEnd(answer);
+      if (reason !== null) yield* this.stop(reason);
+      if (!this.view.isLoaded) this.#learnTable(look);
+    }
+    this.view.learn(answer, reads);
+    if (answer.isCommitted) this.#committed = this.#latest;
+    return answer;
+  }
+
+  /** Commits what `compose` returns, and composes it again if other nodes were faster. */
+  *commitSurely(compose: () => Partial<Transaction>): Progress<Answer> {
+    for (;;) {
+      const answer = yield* this.commit(compose());
+      if (answer.isCommitted) return answer;
+    }
+  }
+
+  #reasonToEnd(answer: Answer): EndReason | null {
+    const { isCommitted } = answer;
+    const seq = find(answer, `seq/${this.owner}`);
+    const session = find(answer, `sess/${this.#options.node}`);
+    const isKnown = isCommitted || seq?.value === String(this.#committed);
+    if (!isKnown || session?.modRevision !== this.#token) return 'sessionLost';
+    if (find(answer, 'table')?.modRevision !== this.#tableRevision) return 'tableChanged';
+    const isMoved = find(answer, 'primary')?.modRevision !== this.primaryRevision;
+    return isMoved && !isCommitted && this.view.isLoaded ? 'primaryMoved' : null;
+  }
+
+  /** `isMoving`: this node may have moved the primary itself. */
+  changed({ key: name, value, revision }: Change, isMoving: boolean): void {
+    if (name === `sess/${this.#options.node}` && revision > this.#token) this.end('sessionLost');
+    if (name === 'table' && revision > this.#tableRevision) this.end('tableChanged');
+    if (name !== 'primary' || value === null || isMoving) return;
+    if (revision > this.primaryRevision) this.end('primaryMoved');
+  }
+}
+
+function endSessions(sessions: readonly Entry[]): Partial<Transaction> {
+  return {
+    compares: sessions.map(isUnchanged),
+    deletes: [...sessions.map(({ key: name }) => key(name)), key('alone')],
+  };
+}

@@ -1,0 +1,218 @@
+/**
+ * Keys and values of the shared log. Regions are stored in chunks, so that one transaction can
+ * change thousands of them. Values are text, to be read with `etcdctl get --prefix`.
+ *
+ *   table               the definition of the mirror, its legs and the number of regions
+ *   primary             the leg that is read, and from which recovery copies
+ *   sess/NODE           a node that uses the mirror; leased. Its revision is the token T
+ *   alone               exists while a node uses the mirror exclusively; leased
+ *   seq/NODE.T          number of transactions of the node, compared and written by each of them
+ *   mark/CHUNK/NODE.T   regions that the node may be writing
+ *   debt/LEG/NODE.T     the leg may lack acknowledged writes where the node has marks
+ *   chunk/CHUNK         claims; for each leg the regions that are missing there; torn regions
+ *   lacks/LEG/CHUNK     exists if regions of the chunk are missing on the leg
+ *   lacks/LEG/from      all regions from this one on are missing on the leg (table-change.ts)
+ *   former/LEG          the leg was the primary, and nodes may still read it
+ *   loss                written when the primary has lost writes that no other leg had
+ *   life/LEG            changes when unflushed writes of the leg may have been lost
+ *   seen/LEG            the leg has cut off all nodes whose session had ended at this revision
+ *
+ * A region is torn if a node died while it had marked it: the legs may differ, but each one on which
+ * the region is not missing has all acknowledged writes.
+ */
+import type { RegionIndex } from '../../units.ts';
+
+export const CHUNK_REGIONS = 4096;
+
+export const chunkOf = (region: RegionIndex): number => Math.floor(region / CHUNK_REGIONS);
+
+interface ChunkTable {
+  /** The identifiers of the legs. */
+  readonly legs: readonly string[];
+  readonly regionCount: number;
+}
+
+/** In `Chunk.flags`; the other bits are the legs on which the region is missing. */
+const TORN = 2 ** 15;
+
+export class Chunk {
+  readonly #first: number;
+  /** For each region: a bit for each leg on which it is missing, and `TORN`. */
+  readonly #flags: Uint16Array;
+  /** The nodes that copy regions. */
+  readonly claims: Map<RegionIndex, string>;
+
+  private constructor(first: number, flags: Uint16Array, claims: Map<RegionIndex, string>) {
+    this.#first = first;
+    this.#flags = flags;
+    this.claims = claims;
+  }
+
+  /** `value` is null if the key does not exist: all regions are equal on all legs. */
+  static parse(number: number, value: string | null, { legs, regionCount }: ChunkTable): Chunk {
+    const first = number * CHUNK_REGIONS;
+    // A mirror that was shrunk may have chunks beyond its end.
+    const flags = new Uint16Array(Math.max(0, Math.min(CHUNK_REGIONS, regionCount - first)));
+    const stored: StoredChunk = value === null ? {} : JSON.parse(value);
+    const setFlag = (list: string | undefined, flag: number) => {
+      for (const region of parseRegions(list ?? '')) {
+        flags[region - first] = (flags[region - first] ?? 0) | flag;
+      }
+    };
+    for (const [leg, id] of legs.entries()) setFlag(stored.missing?.[id], 2 ** leg);
+    setFlag(stored.torn, TORN);
+    return new Chunk(first, flags, new Map(claimsOf(stored)));
+  }
+
+  /** The claims alone, which takes no time for each region. */
+  static claimsIn(value: string): [RegionIndex, string][] {
+    return claimsOf(JSON.parse(value));
+  }
+
+  copy(): Chunk {
+    return new Chunk(this.#first, this.#flags.slice(), new Map(this.claims));
+  }
+
+  format(legs: readonly string[]): string {
+    const select = (flag: number) =>
+      formatRegions(this.#regions((flags) => (flags & flag) !== 0)) || undefined;
+    const claims = Map.groupBy(this.claims, ([, owner]) => owner);
+    const stored: StoredChunk = {
+      claims: textOf(
+        [...claims].map(([owner, list]) => [owner, formatRegions(list.map(regionOf))]),
+      ),
+      missing: textOf(legs.map((id, leg) => [id, select(2 ** leg)])),
+      torn: select(TORN),
+    };
+    return JSON.stringify(stored);
+  }
+
+  isTorn(region: RegionIndex): boolean {
+    return (this.#flagsOf(region) & TORN) !== 0;
+  }
+
+  /** The legs on which the region is missing. */
+  missing(region: RegionIndex): number {
+    return this.#flagsOf(region) & ~TORN;
+  }
+
+  /** The legs to which the region must be copied. `others`: all legs but the primary. */
+  outOfSync(region: RegionIndex, others: number): number {
+    return this.missing(region) | (this.isTorn(region) ? others : 0);
+  }
+
+  /** True if regions are missing on `leg`. */
+  lacks(leg: number): boolean {
+    return this.#flags.some((flags) => (flags & (2 ** leg)) !== 0);
+  }
+
+  /** Claims the region for `owner`, unless another node copies it. */
+  claim(region: RegionIndex, owner: string): void {
+    if (!this.claims.has(region)) this.claims.set(region, owner);
+  }
+
+  release(region: RegionIndex, owner: string): void {
+    if (this.claims.get(region) === owner) this.claims.delete(region);
+  }
+
+  /** `owner` is dead. It may have written to the regions that it had claimed, except on `indebted`. */
+  releaseAll(owner: string, indebted: number): void {
+    for (const [region, claimer] of this.claims) {
+      if (claimer !== owner) continue;
+      this.claims.delete(region);
+      this.addTorn(region);
+      this.addMissing(region, indebted);
+    }
+  }
+
+  addMissing(region: RegionIndex, legs: number): void {
+    this.#flags[region - this.#first] = this.#flagsOf(region) | legs;
+  }
+
+  /** All regions of the chunk from `first` on are missing on `legs`. */
+  addMissingFrom(first: number, legs: number): void {
+    for (const region of this.#regions((_, one) => one >= first)) this.addMissing(region, legs);
+  }
+
+  addTorn(region: RegionIndex): void {
+    this.addMissing(region, TORN);
+  }
+
+  /** The region was copied; it is still missing on `legs`. */
+  recover(region: RegionIndex, legs: number): void {
+    this.#flags[region - this.#first] = legs;
+  }
+
+  /**
+   * Regions that are torn or claimed. A node may write to a region that it has copied before the log
+   * knows of the copy.
+   */
+  openRegions(): RegionIndex[] {
+    return this.#regions((flags, region) => (flags & TORN) !== 0 || this.claims.has(region));
+  }
+
+  /** The regions that differ from `other` in any way. */
+  changesFrom(other: Chunk): RegionIndex[] {
+    const claims = new Set([...this.claims.keys(), ...other.claims.keys()]);
+    const isChanged = (region: RegionIndex) =>
+      claims.has(region) && this.claims.get(region) !== other.claims.get(region);
+    return this.#regions((flags, region) => flags !== other.#flagsOf(region) || isChanged(region));
+  }
+
+  #flagsOf(region: RegionIndex): number {
+    return this.#flags[region - this.#first] ?? 0;
+  }
+
+  #regions(isSelected: (flags: number, region: RegionIndex) => boolean): RegionIndex[] {
+    const regions: RegionIndex[] = [];
+    for (let index = 0; index < this.#flags.length; index += 1) {
+      const region = (this.#first + index) as RegionIndex;
+      if (isSelected(this.#flags[index] ?? 0, region)) regions.push(region);
+    }
+    return regions;
+  }
+}
+
+interface StoredChunk {
+  readonly claims?: Readonly<Record<string, string>> | undefined;
+  readonly missing?: Readonly<Record<string, string>> | undefined;
+  readonly torn?: string | undefined;
+}
+
+function claimsOf({ claims = {} }: StoredChunk): [RegionIndex, string][] {
+  return Object.entries(claims).flatMap(([owner, list]) =>
+    parseRegions(list).map((region): [RegionIndex, string] => [region, owner]),
+  );
+}
+
+const regionOf = ([region]: [RegionIndex, string]): RegionIndex => region;
+
+function textOf(
+  entries: readonly (readonly [string, string | undefined])[],
+): Record<string, string> | undefined {
+  const filled = entries.filter((entry): entry is [string, string] => entry[1] !== undefined);
+  return filled.length === 0 ? undefined : Object.fromEntries(filled);
+}
+
+/** Formats regions as Linux does CPU lists: `0-3,7`. */
+export function formatRegions(regions: Iterable<RegionIndex>): string {
+  const sorted = [...regions].sort((one, other) => one - other);
+  const runs: string[] = [];
+  for (let from = 0; from < sorted.length; ) {
+    let to = from;
+    while (sorted[to + 1] === (sorted[to] ?? 0) + 1) to += 1;
+    runs.push(from === to ? `${sorted[from]}` : `${sorted[from]}-${sorted[to]}`);
+    from = to + 1;
+  }
+  return runs.join(',');
+}
+
+export function parseRegions(list: string): RegionIndex[] {
+  const regions: RegionIndex[] = [];
+  for (const run of list === '' ? [] : list.split(',')) {
+    const first = Number.parseInt(run, 10);
+    const last = Number(run.slice(run.indexOf('-') + 1));
+    for (let region = first; region <= last; region += 1) regions.push(region as RegionIndex);
+  }
+  return regions;
+}

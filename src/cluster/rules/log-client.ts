@@ -1,0 +1,327 @@
+/**
+ * A node's part in the shared log: joins the nodes of a mirror, ends the marks of dead ones, loads the
+ * log, and writes what the engine decides. It performs no I/O: the caller commits the transactions from
+ * `take` and passes the answers to `ended`. It may commit them twice, and late (join-and-commit.ts).
+ *
+ *   join ─▶ remove dead nodes ─▶ load ─▶ ready: write log and state ─▶ ended
+ *            wait until all legs have cut them off
+ *
+ * An engine is a cache of the log. When the log contradicts it (the session has ended, the table or
+ * the primary was changed by others), the client ends, and the caller creates a new client and engine.
+ *
+ * Reads come from the primary alone, because another leg may lack writes of other nodes. So a node that
+ * shares the mirror does not move the primary while its engine runs: when an operation fails on the
+ * primary, the engine does not learn of that, and the next client replaces the primary.
+ */
+
+import type { LogWrite, RegionNews } from '../../dirty-log/dirty-log.ts';
+import type { Effect, PersistentState } from '../../engine/effect.ts';
+import type { Engine } from '../../engine/engine.ts';
+import type { Input } from '../../engine/input.ts';
+import type { LegMask } from '../../engine/leg-mask.ts';
+import { has, NO_LEGS } from '../../engine/leg-mask.ts';
+import { SyncMap } from '../../engine/region/sync-map.ts';
+import { invariant } from '../../invariant.ts';
+import type { LegIndex, RegionCount, RegionIndex } from '../../units.ts';
+import { DeadNodes } from './dead-nodes.ts';
+import type { EndReason, SessionOptions } from './join-and-commit.ts';
+import { NodeSession } from './join-and-commit.ts';
+import { chunkOf } from './keys-and-chunks.ts';
+import type { StoredTable } from './log-view.ts';
+import { LogWriter, regionsOf } from './marks-and-claims.ts';
+import { StateRecord } from './primary-and-debts.ts';
+import type { RegionFact } from './shared-log.ts';
+import { SharedLog } from './shared-log.ts';
+import { recordAddedRegions } from './table-change.ts';
+import type { Answer, Change, Progress, Transaction } from './transaction.ts';
+import { find, findAll, TransactionSequence } from './transaction.ts';
+
+export interface LogContents {
+  /** From it, a client in another thread continues the session with the same contents. */
+  readonly snapshot: Answer;
+  readonly primary: LegIndex;
+  /** The primary has lost data, and no other leg was complete. */
+  readonly hasLostPrimary: boolean;
+  /** The revision at which that happened last; 0: never. */
+  readonly lossRevision: number;
+  readonly log: SharedLog;
+  /** `memory`: as for `SyncMap`. */
+  readonly createSyncMap: (memory?: Uint16Array) => SyncMap;
+}
+
+/** True for the keys that the caller watches, from `LogClient.watchFrom` on. */
+export const isWatched = ({ key }: Change): boolean => /^(chunk\/|sess\/|table|primary)/.test(key);
+
+/** How often a node looks for others that have died. */
+const DEAD_NODES_INTERVAL = 1_000;
+
+export class LogClient {
+  readonly #session: NodeSession;
+  readonly #deadNodes: DeadNodes;
+  readonly #writer: LogWriter;
+  readonly #state: StateRecord;
+  readonly #sequence = new TransactionSequence(this.#run());
+  #contents: LogContents | null = null;
+  /** The engine regards its first state as durable, so that is written before its first change. */
+  #firstDebts = NO_LEGS;
+  #engine: Pick<Engine, 'persistentState'> | null = null;
+  #inputs: Input[] = [];
+  /** Effects of the engine that have not ended. */
+  #logWrite: LogWrite | null = null;
+  #stateWrite: PersistentState | null = null;
+  #unusableLegs: readonly string[] = [];
+  #isLeaving = false;
+  #deadNodesAt = 0;
+
+  /** `snapshot`: of a client of the same session that has not started an engine. */
+  constructor(options: SessionOptions, snapshot?: Answer) {
+    this.#session = new NodeSession(options);
+    this.#deadNodes = new DeadNodes(this.#session);
+    this.#writer = new LogWriter(this.#session);
+    this.#state = new StateRecord(this.#session);
+    if (snapshot !== undefined) this.#continueFrom(snapshot);
+  }
+
+  get phase(): 'joining' | 'ready' | 'ended' {
+    if (this.#session.endReason !== null) return 'ended';
+    return this.#contents === null ? 'joining' : 'ready';
+  }
+
+  get endReason(): EndReason | null {
+    return this.#session.endReason;
+  }
+
+  /** While joining: the node that is active, or that not every leg has cut off; or null. */
+  get waitsFor(): string | null {
+    return this.#session.waitsFor;
+  }
+
+  /** Names this session towards the legs. */
+  get owner(): string {
+    return this.#session.owner;
+  }
+
+  /** Null until the session is open. */
+  get table(): StoredTable | null {
+    return this.#session.isJoined ? this.#session.view.table : null;
+  }
+
+  /** Available once ready. */
+  get contents(): LogContents {
+    invariant(this.#contents !== null, 'the shared log is not loaded');
+    return this.#contents;
+  }
+
+  get watchFrom(): number {
+    return this.contents.snapshot.revision + 1;
+  }
+
+  /** Returns the next transaction; null if there is none or one is in flight. */
+  take(now: number): Transaction | null {
+    this.#session.now = now;
+    return this.phase === 'ended' ? null : this.#sequence.take();
+  }
+
+  /** The transaction in flight was answered. Returns inputs for the engine. */
+  ended(answer: Answer, now: number): Input[] {
+    this.#session.now = now;
+    this.#sequence.ended(answer);
+    return this.#takeInputs();
+  }
+
+  /** Processes the events of the watch. Returns inputs for the engine. */
+  changed(changes: readonly Change[]): Input[] {
+    for (const change of changes) {
+      this.#session.changed(change, this.#isMovingPrimary);
+      const [kind, number] = change.key.split('/');
+      if (kind !== 'chunk') continue;
+      const { value, revision } = change;
+      this.#session.view.learnChunk(Number(number), value, value === null ? 0 : revision, revision);
+    }
+    return this.#takeInputs();
+  }
+
+  /** The watch may report a move of this node before the transaction is answered. */
+  get #isMovingPrimary(): boolean {
+    const primary = this.#engine?.persistentState.primary ?? this.#session.primary;
+    return this.#stateWrite !== null || primary !== this.#session.primary;
+  }
+
+  /** The caller has noticed that the session cannot continue. */
+  end(reason: EndReason): void {
+    this.#session.end(reason);
+  }
+
+  /** `engine` was created from the contents. Returns inputs for it, with the changes since then. */
+  start(engine: Pick<Engine, 'persistentState'>): Input[] {
+    this.#engine = engine;
+    this.#firstDebts = engine.persistentState.missing;
+    return this.#takeInputs();
+  }
+
+  /** Carries out an effect of the engine. */
+  begin(effect: Extract<Effect, { kind: 'writeLog' | 'writeState' }>): void {
+    if (effect.kind === 'writeLog') this.#logWrite = effect.write;
+    else this.#stateWrite = effect.state;
+  }
+
+  /**
+   * An operation failed on the primary, or it is not connected. Returns true if the engine must not
+   * learn of that, because the client has ended.
+   */
+  endsWithPrimary(): boolean {
+    if (this.#session.mode !== 'shared') return false;
+    this.#session.end('primaryFailed');
+    return true;
+  }
+
+  /**
+   * The leg has lost its cache. Returns true if the client has ended, because the engine would go on
+   * reading it: the engine may have made it the primary without the log, which knows a better leg.
+   */
+  endsWithLostCache(leg: LegIndex): boolean {
+    if (leg !== this.#engine?.persistentState.primary) return false;
+    this.#session.end('primaryMoved');
+    return true;
+  }
+
+  /**
+   * Loads the contents again, before an engine uses them. If the primary is in `unusable`, another
+   * leg that has all acknowledged writes replaces it first.
+   */
+  loadAgain(unusable: readonly string[]): void {
+    this.#session.view.isLoaded = false;
+    this.#contents = null;
+    this.#unusableLegs = unusable;
+  }
+
+  /** The engine has stopped: ends the session. */
+  leave(): void {
+    this.#isLeaving = true;
+  }
+
+  *#run(): Progress<never> {
+    if (!this.#session.isJoined) {
+      yield* this.#session.join();
+      yield* this.#deadNodes.removeAll();
+      yield* recordAddedRegions(this.#session);
+    }
+    for (;;) {
+      if (this.#contents === null) yield* this.#load();
+      else if (this.#stateWrite !== null || this.#logWrite !== null) yield* this.#write();
+      else if (this.#isLeaving) yield* this.#session.leave(this.#writer.hasMarks);
+      else yield* this.#removeDeadNodes();
+    }
+  }
+
+  *#write(): Progress<void> {
+    if (this.#firstDebts !== NO_LEGS) yield* this.#state.writeDebts(this.#firstDebts);
+    this.#firstDebts = NO_LEGS;
+    if (this.#stateWrite !== null && (yield* this.#writeState(this.#stateWrite))) return;
+    if (this.#logWrite !== null) yield* this.#writeLog(this.#logWrite);
+  }
+
+  *#removeDeadNodes(): Progress<void> {
+    const { mode, now } = this.#session;
+    if (mode !== 'shared' || this.#engine === null || now < this.#deadNodesAt) {
+      yield null;
+      return;
+    }
+    this.#deadNodesAt = now + DEAD_NODES_INTERVAL;
+    yield* this.#deadNodes.removeCutOff();
+  }
+
+  *#load(): Progress<void> {
+    // The debts of a node that has died meanwhile would keep legs from becoming the primary.
+    if (this.#unusableLegs.length > 0) yield* this.#deadNodes.removeCutOff();
+    yield* this.#state.replacePrimary(this.#unusableLegs);
+    this.#unusableLegs = [];
+    const snapshot = yield* this.#session.readLog();
+    const [former] = this.#session.mode === 'shared' ? findAll(snapshot, 'former/') : [];
+    if (former === undefined) this.#continueFrom(snapshot);
+    else yield* this.#state.awaitFormerPrimary(former);
+  }
+
+  #continueFrom(snapshot: Answer): void {
+    const session = this.#session;
+    session.continueFrom(snapshot);
+    const { legs, regionCount } = session.view.table;
+    const outOfSync = new Uint16Array(regionCount);
+    for (
+      let region = 0 as RegionIndex;
+      region < regionCount;
+      region = (region + 1) as RegionIndex
+    ) {
+      if (!session.view.hasChunk(chunkOf(region))) continue;
+      outOfSync[region] = this.#factOf(region).outOfSync;
+    }
+    const { primary, hasLostPrimary } = session;
+    this.#contents = {
+      ...{ snapshot, primary, hasLostPrimary },
+      lossRevision: find(snapshot, 'loss')?.modRevision ?? 0,
+      log: new SharedLog(outOfSync.slice()),
+      createSyncMap: (memory) => createSyncMap(outOfSync, legs.length, memory),
+    };
+  }
+
+  /** Returns false if the primary cannot be moved yet; then the log is written first. */
+  *#writeState(state: PersistentState): Progress<boolean> {
+    if (!(yield* this.#state.write(state))) return false;
+    this.#stateWrite = null;
+    this.#inputs.push({ kind: 'stateWritten', outcome: 'ok' });
+    return true;
+  }
+
+  /** The log must know the primary of the engine before it learns what was copied from there. */
+  *#writeLog({ changes }: LogWrite): Progress<void> {
+    const state = this.#engine?.persistentState;
+    if (state !== undefined && state.primary !== this.#session.primary) {
+      if (!(yield* this.#state.write(state))) return;
+    }
+    if (changes === undefined) {
+      yield* this.#session.commitSurely(() => ({}));
+    } else {
+      const granted = yield* this.#writer.write(changes);
+      const facts = this.#takeFacts(regionsOf(changes));
+      this.#addNews(this.contents.log.committed(facts, granted));
+    }
+    this.#logWrite = null;
+    this.#inputs.push({ kind: 'logWriteEnded', outcome: 'ok' });
+  }
+
+  #takeInputs(): Input[] {
+    if (this.#engine !== null && this.#session.view.hasChanged) {
+      this.#addNews(this.contents.log.changed(this.#takeFacts([])));
+    }
+    const inputs = this.#inputs;
+    this.#inputs = [];
+    return this.phase === 'ended' ? [] : inputs;
+  }
+
+  #addNews(news: readonly RegionNews[]): void {
+    if (news.length > 0) this.#inputs.push({ kind: 'logNews', news });
+  }
+
+  #factOf(region: RegionIndex): RegionFact {
+    const { view, primary, owner } = this.#session;
+    return view.factOf(region, primary, owner);
+  }
+
+  /** The facts about `regions` and about those that others have changed. */
+  #takeFacts(regions: readonly RegionIndex[]): RegionFact[] {
+    const changed = new Set([...regions, ...this.#session.view.takeChanged()]);
+    const facts = [...changed].map((region) => this.#factOf(region));
+    const primary = this.#engine?.persistentState.primary ?? this.#session.primary;
+    const isRejected = facts.some(({ outOfSync }) => has(outOfSync as LegMask, primary));
+    if (isRejected) this.#session.end('primaryMoved');
+    return facts;
+  }
+}
+
+function createSyncMap(outOfSync: Uint16Array, legs: number, memory?: Uint16Array): SyncMap {
+  const syncMap = new SyncMap(outOfSync.length as RegionCount, legs, memory);
+  for (const [region, mask] of outOfSync.entries()) {
+    if (mask !== 0) syncMap.setOutOfSync(region as RegionIndex, mask as LegMask);
+  }
+  return syncMap;
+}

@@ -1,0 +1,97 @@
+/** The shared log at one revision, for commands that show or change a mirror without a session. */
+import { invariant } from '../../invariant.ts';
+import type { RegionIndex } from '../../units.ts';
+import type { StoredPrimary } from './join-and-commit.ts';
+import { CHUNK_REGIONS, Chunk, parseRegions } from './keys-and-chunks.ts';
+import type { StoredTable } from './log-view.ts';
+import type { Answer, Compare, KeyRange } from './transaction.ts';
+import {
+  all,
+  find,
+  findAll,
+  isComplete,
+  isUnchanged,
+  key,
+  ownerOfSession,
+  partOf,
+} from './transaction.ts';
+
+export const SUMMARY_KEYS: readonly KeyRange[] = [
+  ...['table', 'primary', 'alone'].map(key),
+  ...['sess/', 'seq/', 'mark/', 'chunk/', 'lacks/', 'debt/', 'seen/'].map(all),
+];
+
+export interface NodeSummary {
+  readonly node: string;
+  /** False: its session has ended, and its marks have not. */
+  readonly isAlive: boolean;
+  /** A leg may lack its writes or copies in the regions that it has marked. */
+  readonly hasDebts: boolean;
+  readonly marks: readonly RegionIndex[];
+  /** The regions that it copies or compares. */
+  readonly claims: readonly RegionIndex[];
+}
+
+export class LogSummary {
+  readonly look: Answer;
+  readonly table: StoredTable;
+  readonly primary: string;
+  /** True while table and primary are as here. */
+  readonly isUnchanged: readonly Compare[];
+
+  /** `look` has read `SUMMARY_KEYS` of a mirror that exists. */
+  constructor(look: Answer) {
+    const [table, primary] = [find(look, 'table'), find(look, 'primary')];
+    invariant(table !== undefined && primary !== undefined, 'a mirror has a table and a primary');
+    this.look = look;
+    this.table = JSON.parse(table.value);
+    this.primary = (JSON.parse(primary.value) as StoredPrimary).leg;
+    this.isUnchanged = [table, primary].map(isUnchanged);
+  }
+
+  /** True if the leg has all acknowledged writes. */
+  isComplete(leg: string): boolean {
+    return isComplete(leg).every((missing) => findAll(this.look, missing.key).length === 0);
+  }
+
+  /** Those that are alive come first, in the order of their activation. */
+  nodes(): NodeSummary[] {
+    const alive = findAll(this.look, 'sess/')
+      .sort((one, other) => one.createRevision - other.createRevision)
+      .map(ownerOfSession);
+    const owners = new Set([...alive, ...findAll(this.look, 'seq/').map(partOf)]);
+    const claims = findAll(this.look, 'chunk/').flatMap(({ value }) => Chunk.claimsIn(value));
+    return [...owners].map((owner) => ({
+      node: owner.slice(0, owner.lastIndexOf('.')),
+      isAlive: alive.includes(owner),
+      hasDebts: findAll(this.look, 'debt/').some((debt) => debt.key.endsWith(`/${owner}`)),
+      marks: findAll(this.look, 'mark/')
+        .filter((mark) => mark.key.endsWith(`/${owner}`))
+        .flatMap(({ value }) => parseRegions(value)),
+      claims: claims.filter(([, claimer]) => claimer === owner).map(([region]) => region),
+    }));
+  }
+
+  /** For each region: the legs to which it must be copied if all sessions end now. */
+  outOfSync(): Uint16Array {
+    const { legs, regionCount } = this.table;
+    const others = 2 ** legs.length - 1 - 2 ** legs.indexOf(this.primary);
+    const masks = new Uint16Array(regionCount);
+    const values = new Map(this.look.entries.map((entry) => [entry.key, entry.value]));
+    for (let first = 0; first < regionCount; first += CHUNK_REGIONS) {
+      const number = first / CHUNK_REGIONS;
+      const chunk = Chunk.parse(number, values.get(`chunk/${number}`) ?? null, this.table);
+      for (const [index, leg] of legs.entries()) {
+        chunk.addMissingFrom(Number(values.get(`lacks/${leg}/from`) ?? regionCount), 2 ** index);
+      }
+      const end = Math.min(first + CHUNK_REGIONS, regionCount);
+      for (let region = first as RegionIndex; region < end; region = (region + 1) as RegionIndex) {
+        masks[region] = chunk.outOfSync(region, others);
+      }
+    }
+    for (const { marks, claims } of this.nodes()) {
+      for (const region of [...marks, ...claims]) masks[region] = (masks[region] ?? 0) | others;
+    }
+    return masks;
+  }
+}

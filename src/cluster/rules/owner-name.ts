@@ -1,0 +1,15 @@
+/** How nodes name themselves to the servers of legs, and how they recognize one of their refusals. */
+import type { StoredTable } from './log-view.ts';
+
+/** `MIRROR:UUID`; another one after the log was reset. */
+export function mirrorOf({ definition, generation }: StoredTable): string {
+  const { name, uuid } = JSON.parse(definition);
+  return `${name}:${generation ?? uuid}`;
+}
+
+/** The name of a session on the servers of the legs. */
+export const ownerOf = (table: StoredTable, session: string) => `${mirrorOf(table)}:${session}`;
+
+/** Matches the refusal of a server that has seen more than etcd has: the revision, and its primary. */
+export const SET_BACK =
+  /etcd was set back: this leg has seen revision (\d+) with the primary ([\w-]*)/;

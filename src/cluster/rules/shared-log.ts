@@ -1,0 +1,217 @@
+/**
+ * The dirty log that several nodes share, as the engine of one node sees it. It knows regions, not
+ * keys: the log client (log-client.ts) turns its changes into transactions and reports what other
+ * nodes have written.
+ *
+ *   engine ──mark, clear, claim, complete──▶ SharedLog ──changes──▶ LogClient ──▶ etcd
+ *   engine ◀────────────news──────────────── SharedLog ◀──facts──── LogClient ◀──
+ *
+ * A region is clean if no node has marked it, no leg is out of sync there, and no node died while it
+ * had marked the region. There is no clean bit that could be set by mistake.
+ *
+ * Invariants:
+ * - a region that this node has marked is not recovered by another one, so facts about it can only
+ *   add legs that are out of sync;
+ * - while this node copies a region, and until the log knows of it, other facts about the region are
+ *   out of date and ignored.
+ */
+import type {
+  DirtyLog,
+  LogEpoch,
+  LogWrite,
+  RegionLegs,
+  RegionNews,
+  SharedChanges,
+} from '../../dirty-log/dirty-log.ts';
+import { encodeLog } from '../../dirty-log/disk-format.ts';
+import { RegionBitset } from '../../dirty-log/region-bitset.ts';
+import { invariant } from '../../invariant.ts';
+import type { RegionCount, RegionIndex } from '../../units.ts';
+import { byteCount, regionCount, SECTOR_BYTES } from '../../units.ts';
+
+/** What the log says about a region. */
+export interface RegionFact extends RegionLegs {
+  /** Another node is copying the region. */
+  readonly isClaimed: boolean;
+}
+
+interface Clear {
+  readonly outOfSync: number;
+  /** The epoch of the mark. */
+  readonly epoch: LogEpoch;
+}
+
+export class SharedLog implements DirtyLog {
+  readonly type = 'shared';
+  readonly regionCount: RegionCount;
+  durableEpoch: LogEpoch = 0;
+  /** For each region: the legs that are out of sync according to the log. */
+  readonly #outOfSync: Uint16Array;
+  /** Regions that another node is copying. */
+  readonly #claimedByOthers = new Set<RegionIndex>();
+  /** Regions that this node has marked, with the epoch of the mark. */
+  readonly #marks = new Map<RegionIndex, LogEpoch>();
+  readonly #claims = new Map<RegionIndex, 'asked' | 'granted' | 'refused'>();
+  /** Regions that this node copies, from the grant until the log knows the result. */
+  readonly #copying = new Set<RegionIndex>();
+  /** Changes for the next write. */
+  #newMarks = new Set<RegionIndex>();
+  #clears = new Map<RegionIndex, Clear>();
+  #newClaims = new Set<RegionIndex>();
+  #releases = new Set<RegionIndex>();
+  #completes = new Map<RegionIndex, number>();
+  #inFlight: SharedChanges | null = null;
+  /** The regions of `#inFlight.clears`. */
+  #clearsInFlight = new Set<RegionIndex>();
+  #nextEpoch: LogEpoch = 1;
+
+  constructor(outOfSync: Uint16Array) {
+    this.#outOfSync = outOfSync;
+    this.regionCount = regionCount(outOfSync.length);
+  }
+
+  isClean(region: RegionIndex): boolean {
+    return this.#outOfSync[region] === 0 && !this.#marks.has(region);
+  }
+
+  cleanCount(): RegionCount {
+    let count = 0;
+    for (let region = 0; region < this.regionCount; region += 1) {
+      if (this.isClean(region as RegionIndex)) count += 1;
+    }
+    return regionCount(count);
+  }
+
+  mark(region: RegionIndex): LogEpoch {
+    const marked = this.#marks.get(region);
+    if (marked !== undefined) return marked;
+    const clear = this.#clears.get(region);
+    this.#clears.delete(region);
+    if (clear === undefined) this.#newMarks.add(region);
+    const epoch = clear?.epoch ?? this.#nextEpoch;
+    this.#marks.set(region, epoch);
+    return epoch;
+  }
+
+  clear(region: RegionIndex, outOfSync: number): void {
+    const epoch = this.#marks.get(region);
+    if (epoch === undefined) return;
+    this.#marks.delete(region);
+    this.#outOfSync[region] = (this.#outOfSync[region] ?? 0) | outOfSync;
+    if (!this.#newMarks.delete(region)) this.#clears.set(region, { outOfSync, epoch });
+  }
+
+  admits(region: RegionIndex): boolean {
+    return !this.#claimedByOthers.has(region);
+  }
+
+  claim(region: RegionIndex): 'yes' | 'no' | 'later' {
+    const claim = this.#claims.get(region);
+    if (claim === undefined) {
+      this.#claims.set(region, 'asked');
+      this.#newClaims.add(region);
+    }
+    if (claim === 'refused') this.#claims.delete(region);
+    return claim === 'granted' ? 'yes' : claim === 'refused' ? 'no' : 'later';
+  }
+
+  /** A region that was copied counts as written by this node, until the legs have been flushed. */
+  complete(region: RegionIndex, outOfSync: number): void {
+    if (this.#claims.get(region) !== 'granted') return;
+    this.#claims.delete(region);
+    const isCopied = ((this.#outOfSync[region] ?? 0) & ~outOfSync) !== 0;
+    if (!isCopied) {
+      this.#release(region);
+      return;
+    }
+    this.#completes.set(region, outOfSync);
+    this.#outOfSync[region] = outOfSync;
+    this.#clears.delete(region);
+    this.#newMarks.delete(region);
+    this.#marks.set(region, 0);
+  }
+
+  owes(): 'nothing' | 'clears' | 'marks' {
+    const urgent = [this.#newMarks, this.#newClaims, this.#releases, this.#completes];
+    if (urgent.some(({ size }) => size > 0)) return 'marks';
+    return this.#clears.size > 0 ? 'clears' : 'nothing';
+  }
+
+  takeWrite(): LogWrite | null {
+    const owed = this.owes();
+    if (this.#inFlight !== null || owed === 'nothing') return null;
+    const changes: SharedChanges = {
+      marks: [...this.#newMarks],
+      clears: [...this.#clears].map(([region, { outOfSync }]) => ({ region, outOfSync })),
+      claims: [...this.#newClaims],
+      releases: [...this.#releases],
+      completes: [...this.#completes].map(([region, outOfSync]) => ({ region, outOfSync })),
+    };
+    this.#inFlight = changes;
+    this.#clearsInFlight = new Set(this.#clears.keys());
+    this.#newMarks = new Set();
+    this.#clears = new Map();
+    this.#newClaims = new Set();
+    this.#releases = new Set();
+    this.#completes = new Map();
+    const epoch = this.#nextEpoch;
+    this.#nextEpoch += 1;
+    return { epoch, parts: [], durable: owed === 'marks', changes };
+  }
+
+  /** The log client repeats a transaction until it is committed. */
+  writeEnded(ok: boolean): void {
+    invariant(ok && this.#inFlight !== null, 'a write of a shared log ends when it is committed');
+    this.#inFlight = null;
+    this.durableEpoch = this.#nextEpoch - 1;
+  }
+
+  /**
+   * The write in flight was committed, and `facts` are the facts about its regions since then. Call
+   * it, and pass the news to the engine, before the engine learns that the write has ended.
+   */
+  committed(facts: readonly RegionFact[], granted: ReadonlySet<RegionIndex>): RegionNews[] {
+    const { claims = [], completes = [] } = this.#inFlight ?? {};
+    this.#clearsInFlight = new Set();
+    for (const { region } of completes) this.#copying.delete(region);
+    const news = this.changed(facts);
+    for (const region of claims) {
+      const isGranted = granted.has(region);
+      this.#claims.set(region, isGranted ? 'granted' : 'refused');
+      if (isGranted) this.#copying.add(region);
+      else this.#release(region);
+    }
+    return news;
+  }
+
+  /** Other nodes may have changed these regions. */
+  changed(facts: readonly RegionFact[]): RegionNews[] {
+    const news: RegionNews[] = [];
+    for (const { region, outOfSync, isClaimed } of facts) {
+      if (isClaimed) this.#claimedByOthers.add(region);
+      else this.#claimedByOthers.delete(region);
+      if (this.#copying.has(region)) continue;
+      this.#outOfSync[region] = outOfSync;
+      const isMarked =
+        this.#marks.has(region) || this.#clears.has(region) || this.#clearsInFlight.has(region);
+      news.push({ region, outOfSync, isComplete: !isMarked });
+    }
+    return news;
+  }
+
+  /** Has no effect: the log is never written to another device. */
+  rewrite(): void {}
+
+  copy(): Uint8Array {
+    const cleanBits = new RegionBitset(this.regionCount);
+    for (let region = 0; region < this.regionCount; region += 1) {
+      if (this.isClean(region as RegionIndex)) cleanBits.set(region as RegionIndex);
+    }
+    return encodeLog(cleanBits, byteCount(SECTOR_BYTES));
+  }
+
+  #release(region: RegionIndex): void {
+    this.#copying.delete(region);
+    this.#releases.add(region);
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * Changes the legs, the primary or the size of a mirror in the shared log. That needs no session, and
+ * is one transaction:
+ *
+ *   new `table`, `lacks/LEG/from` ─▶ each node joins again ─▶ the first one writes the chunks
+ *
+ * A node with the previous table commits nothing any more. It may still write to the regions that it
+ * has marked, which are not copied until its session has ended.
+ */
+
+import type { NodeSession, StoredPrimary } from './join-and-commit.ts';
+import { CHUNK_REGIONS } from './keys-and-chunks.ts';
+import type { LogSummary } from './log-summary.ts';
+import type { StoredTable } from './log-view.ts';
+import type { Entry, Progress, Put, Transaction } from './transaction.ts';
+import { all, ask, find, isComplete, isMissing, isUnchanged, key, partOf } from './transaction.ts';
+
+export interface TableChange {
+  readonly table: StoredTable;
+  readonly primary: string;
+  /** Legs that the administrator has taken offline. */
+  readonly offline: readonly string[];
+  /** If the mirror grows: the first region with additional bytes. */
+  readonly growsFrom: number | null;
+  readonly shrinks: boolean;
+}
+
+const lacksFrom = (leg: string): string => `lacks/${leg}/from`;
+/** A leg with a debt does not become the primary. */
+const offlineDebt = (leg: string): Put => ({ key: `debt/${leg}/offline`, value: '' });
+const putTable = (table: StoredTable): Put => ({ key: 'table', value: JSON.stringify(table) });
+const putPrimary = (stored: StoredPrimary): Put => ({
+  key: 'primary',
+  value: JSON.stringify(stored),
+});
+
+/**
+ * The transaction fails if table or primary have changed since `before`, if the new primary lacks
+ * writes, or if a mirror that shrinks is in use or not in sync.
+ */
+export function changeTable(before: LogSummary, change: TableChange): Transaction {
+  const { table, primary, offline, growsFrom, shrinks } = change;
+  const isMoved = primary !== before.primary;
+  const lacking = table.legs.flatMap((leg): Put[] => {
+    const from = before.table.legs.includes(leg) ? growsFrom : 0;
+    if (from === null || leg === primary) return [];
+    const earlier = Number(find(before.look, lacksFrom(leg))?.value ?? from);
+    return [{ key: lacksFrom(leg), value: String(Math.min(from, earlier)) }];
+  });
+  const removed = before.table.legs.filter((leg) => !table.legs.includes(leg));
+  const online = table.legs.filter((leg) => !offline.includes(leg));
+  const move = [putPrimary({ leg: primary }), { key: `former/${before.primary}`, value: '' }];
+  return {
+    compares: [
+      ...before.isUnchanged,
+      ...(isMoved ? isComplete(primary) : []),
+      ...(shrinks ? ['sess/', 'seq/', 'lacks/'].map(all).map(isMissing) : []),
+    ],
+    puts: [putTable(table), ...(isMoved ? move : []), ...lacking, ...offline.map(offlineDebt)],
+    deletes: [
+      ...removed.flatMap((leg) => [all(`lacks/${leg}/`), all(`debt/${leg}/`)]),
+      ...online.map((leg) => key(offlineDebt(leg).key)),
+    ],
+    reads: [key('table')],
+  };
+}
+
+/**
+ * Discards what the log says about the legs: only `source` is in sync. The transaction fails while a
+ * node has a session. `table` has a new generation.
+ */
+export function resetLog(before: LogSummary, table: StoredTable, source: string): Transaction {
+  const others = table.legs.filter((leg) => leg !== source);
+  return {
+    compares: [...before.isUnchanged, isMissing(all('sess/'))],
+    puts: [
+      putTable(table),
+      putPrimary({ leg: source }),
+      ...others.map((leg) => ({ key: lacksFrom(leg), value: '0' })),
+    ],
+    deletes: ['chunk/', 'mark/', `lacks/${source}/`, `debt/${source}/`].map(all),
+    reads: [],
+  };
+}
+
+/** Writes what the keys `lacks/LEG/from` say to the chunks. Several nodes may do this together. */
+export function* recordAddedRegions(session: NodeSession): Progress<void> {
+  const { entries } = yield* ask({ reads: session.legs.map(lacksFrom).map(key) });
+  for (const from of entries) yield* recordMissing(session, from);
+}
+
+function* recordMissing(session: NodeSession, from: Entry): Progress<void> {
+  const { view, legs } = session;
+  const [leg, first] = [partOf(from), Number(from.value)];
+  let number = Math.floor(first / CHUNK_REGIONS);
+  while (number * CHUNK_REGIONS < view.table.regionCount) {
+    const reads = [key(`chunk/${number}`), key(from.key)];
+    const look = yield* ask({ reads });
+    // Another node has finished, and may have copied regions since.
+    if (find(look, from.key) === undefined) return;
+    view.learn(look, reads);
+    const chunk = view.chunk(number).copy();
+    chunk.addMissingFrom(first, 2 ** legs.indexOf(leg));
+    const { compares, puts } = view.writesOf(number, chunk);
+    // The chunk may still name a leg that was removed and is added again.
+    const lacks = { key: `lacks/${leg}/${number}`, value: '' };
+    const { isCommitted } = yield* session.commit({
+      compares: [...compares, isUnchanged(from)],
+      puts: [...puts.filter((put) => put.key !== lacks.key), lacks],
+    });
+    if (isCommitted) number += 1;
+  }
+  yield* session.commitSurely(() => ({ deletes: [key(from.key)] }));
+}

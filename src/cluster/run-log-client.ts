@@ -1,0 +1,79 @@
+/**
+ * Runs a `LogClient`: commits its transactions through the session, tells it what other nodes have
+ * changed, and passes its inputs to the engine.
+ *
+ * Two of them use one session, one after the other: the main thread joins and loads the log, then
+ * the engine worker continues from its snapshot.
+ */
+import { setTimeout } from 'node:timers/promises';
+import type { Engine } from '../engine/engine.ts';
+import type { Input } from '../engine/input.ts';
+import type { SessionPort } from './lease-client.ts';
+import type { SessionOptions } from './rules/join-and-commit.ts';
+import { LogClient } from './rules/log-client.ts';
+import type { Answer } from './rules/transaction.ts';
+
+/** Plain data, which can be sent to other threads. */
+export interface LoadedSession {
+  readonly options: SessionOptions;
+  readonly snapshot: Answer;
+}
+
+const POLL_MS = 10;
+
+export class SharedNode {
+  readonly client: LogClient;
+  readonly #session: SessionPort;
+  #feed: (input: Input) => void = () => {};
+
+  constructor(session: SessionPort, options: SessionOptions, snapshot?: Answer) {
+    this.#session = session;
+    this.client = new LogClient(options, snapshot);
+  }
+
+  /** Resolves with false if the client ends before. */
+  async runUntil(isReached: () => boolean): Promise<boolean> {
+    while (this.client.endReason === null && !isReached()) {
+      this.run();
+      // The port of the session keeps the thread alive, but not after it was closed.
+      await setTimeout(POLL_MS, null, { ref: false });
+    }
+    return this.client.endReason === null;
+  }
+
+  start(engine: Engine, feed: (input: Input) => void): void {
+    this.#feed = feed;
+    this.#session.watch(this.client.watchFrom, (changes) => {
+      if (changes === null) this.client.end('historyLost');
+      else this.#give(this.client.changed(changes));
+    });
+    this.#give(this.client.start(engine));
+  }
+
+  /** Carries out an effect of the engine. */
+  begin(effect: Parameters<LogClient['begin']>[0]): void {
+    this.client.begin(effect);
+    this.run();
+  }
+
+  /** To be called several times a second. */
+  run(): void {
+    const transaction = this.client.take(performance.now());
+    if (transaction === null) return;
+    this.#session.commit(transaction, (answer) => {
+      if (answer === null) this.client.end('sessionLost');
+      else this.#give(this.client.ended(answer, performance.now()));
+      this.run();
+    });
+  }
+
+  /** The engine has stopped: resolves when the client has ended. */
+  async leave(): Promise<void> {
+    this.client.leave();
+    await this.runUntil(() => false);
+  }
+
+  #give(inputs: readonly Input[]): void {
+    for (const input of inputs) this.#feed(input);
+  }
+}

@@ -1,0 +1,33 @@
+/** What the administrator asks of an activation. */
+import type { JoinMode } from '../cluster/rules/join-and-commit.ts';
+import type { IoOptions } from '../legs/data-path.ts';
+import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
+import type { StatePaths } from '../state/paths.ts';
+import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
+import type { Hook } from './events/event-hooks.ts';
+
+/**
+ * Which legs may be missing: `no`, none; `auto`, those without which another leg can be the source;
+ * `yes`, any. Without a source, regions that are out of sync cannot be read, and writes need a leg
+ * that is in sync.
+ */
+export type DegradedMode = 'no' | 'auto' | 'yes';
+
+export interface ActivationRequest {
+  readonly paths: StatePaths;
+  readonly name: string;
+  readonly listen: readonly ListenAddress[];
+  readonly mode: JoinMode;
+  /** Null: as in the definition. */
+  readonly readOnly: boolean | null;
+  readonly io: IoOptions;
+  readonly degraded: DegradedMode;
+  /** The leg to copy from; null: the current primary. No index, because indices can change. */
+  readonly source: LegPlace | null;
+  /** Null: as in the definition. */
+  readonly logIntent: MirrorDefinition['logIntent'];
+  /** `--yes`: also copy from a leg that is out of sync. */
+  readonly confirmed: boolean;
+  readonly hooks: readonly Hook[];
+  readonly dryRun: boolean;
+}

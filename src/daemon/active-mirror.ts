@@ -1,0 +1,289 @@
+/**
+ * An active mirror, as the main thread of its daemon sees it: runs the engine worker, records events,
+ * and lets its tenure record what must be durable.
+ *
+ *   activate    tenure ─▶ worker writes the log ─▶ tenure begins ─▶ listen ─▶ control socket
+ *   change      reload.ts
+ *   deactivate  worker finishes requests, flushes, cleans the log ─▶ tenure ends ─▶ close, unlock
+ *
+ * The order at the activation makes a crash harmless: the store says that the mirror is active before
+ * the legs can differ, and a one-time `nosync` is reset before the first request, so it can never
+ * make later writes count as equal.
+ */
+import { setTimeout } from 'node:timers/promises';
+import type { EndReason } from '../cluster/rules/join-and-commit.ts';
+import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
+import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import type { MirrorEvent } from '../engine/effect.ts';
+import { MirrorError } from '../errors.ts';
+import { InvariantBroken } from '../invariant.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import { workerPartOf } from './active-table.ts';
+import { RequestHandler } from './answer-requests.ts';
+import { EventHooks } from './events/event-hooks.ts';
+import { EventLog } from './events/event-log.ts';
+import type { Notice } from './events/event-text.ts';
+import { notice, reconnectedNotice, startNotices, stopNotice } from './events/event-text.ts';
+import { Reload } from './reload.ts';
+import { HistoryWriter } from './status/history-writer.ts';
+import { NOTHING_TO_ADD } from './status/store-status.ts';
+import type { Tenure, TenureHost } from './tenure.ts';
+import { WorkerClient } from './worker/worker-client.ts';
+import type {
+  DeactivationReport,
+  EngineStart,
+  FromWorker,
+  StopReport,
+  WorkerAnswer,
+} from './worker/worker-messages.ts';
+
+/** The engine reports no result if the log is reattached while no write needs it. */
+const REATTACH_MS_MAX = 60_000;
+
+/** Resolves when clients are served. After an error, the tenure is released. */
+export async function activateMirror(
+  tenure: Tenure,
+  onEvent: (notice: Notice) => void,
+): Promise<ActiveMirror> {
+  const mirror = new ActiveMirror(tenure, onEvent);
+  await mirror.serving;
+  return mirror;
+}
+
+class ActiveMirror {
+  readonly #serving = Promise.withResolvers<void>();
+  readonly #stopped = Promise.withResolvers<DeactivationReport>();
+  /** Resolves when clients are served. */
+  readonly serving = this.#serving.promise;
+  /** Resolves when the mirror is deactivated; rejects after an unexpected error. */
+  readonly stopped = this.#stopped.promise;
+  exports: readonly string[] = [];
+  readonly #tenure: Tenure;
+  readonly #onEvent: (notice: Notice) => void;
+  readonly #hooks: EventHooks;
+  readonly #events: EventLog;
+  /** Null for a read-only mirror. */
+  readonly #history: HistoryWriter | null;
+  readonly #worker: WorkerClient;
+  readonly #reload: Reload;
+  readonly #requests: RequestHandler;
+  readonly #logResults = new LogResults();
+  #stopReport: StopReport | null = null;
+  /** What `stop` found out before it stopped the worker; null: not called yet. */
+  #badLegs: Promise<readonly string[]> | null = null;
+
+  constructor(tenure: Tenure, onEvent: (notice: Notice) => void) {
+    const { request, plan, isReadOnly } = tenure;
+    const { definition, view } = tenure.table;
+    const report = (what: Notice): void => this.#report(what);
+    this.#tenure = tenure;
+    this.#onEvent = onEvent;
+    this.stopped.catch(() => {}); // `serving` also rejects, and callers may wait only for that
+    this.#hooks = new EventHooks(definition.name, request.hooks, process.env, (message) =>
+      report(notice('hook-failed', 'warning', message)),
+    );
+    this.#events = new EventLog(request.paths, definition.name, isReadOnly, (event) => {
+      this.#hooks.run(event);
+      tenure.recorded(event);
+    });
+    const warn = (text: string) => this.#events.record(notice('history-ended', 'warning', text));
+    const history = isReadOnly
+      ? null
+      : new HistoryWriter({ request, definition, plan }, view.states, warn);
+    this.#history = history;
+    const worker = new WorkerClient(engineStart(tenure, tenure.start(this.#createHost())), {
+      message: (message) => this.#failOn(this.#handleMessage(message)),
+      error: (error) => this.#fail(error),
+      exit: () => this.#failOn(this.#handleExit()),
+    });
+    this.#worker = worker;
+    this.#reload = new Reload({ tenure, worker, history, report });
+    this.#requests = new RequestHandler(this, tenure, worker, this.#events, this.#reload);
+  }
+
+  get definition(): MirrorDefinition {
+    return this.#tenure.table.definition;
+  }
+
+  get isStopping(): boolean {
+    return this.#badLegs !== null;
+  }
+
+  status(): Promise<MirrorStatus> {
+    return this.#requests.status();
+  }
+
+  answer(request: ControlRequest): Promise<ControlAnswer> {
+    return this.#requests.answer(request);
+  }
+
+  /** Deactivates the mirror. Further calls wait for the same deactivation. */
+  stop(): Promise<DeactivationReport> {
+    this.#failOn(this.#tenure.stopWaiting());
+    this.#badLegs ??= this.#findBadLegs().finally(() => this.#worker.post({ kind: 'stop' }));
+    return this.stopped;
+  }
+
+  async #findBadLegs(): Promise<readonly string[]> {
+    try {
+      const { legs } = await this.#requests.status(NOTHING_TO_ADD);
+      return legs
+        .filter(({ letter }) => letter === 'D')
+        .map(({ path, cause }) => `leg ${path} ${cause}`);
+    } catch (error) {
+      if (error instanceof MirrorError) return []; // The worker has already ended.
+      throw error;
+    }
+  }
+
+  #createHost(): TenureHost {
+    return {
+      serving: this.serving,
+      snapshot: () => this.#worker.run({ command: 'snapshot' }),
+      acceptFailure: (leg) => this.#worker.run({ command: 'acceptFailure', leg }),
+      reattachLog: () => this.#reattachLog(),
+      drain: () => this.#reload.drain(),
+      reload: (load, loaded) => this.#reload.load(load, loaded),
+      closeWhenUnused: (device, unused) => this.#reload.closeWhenUnused(device, unused),
+      answer: (request) => this.serving.then(() => this.answer(request)),
+      recordEvents: (events) => this.#events.recordOthers(events),
+      report: (what) => this.#report(what),
+      recordHistory: (event) => this.#history?.handleEvent({ event }),
+      fail: (error) => this.#fail(error),
+    };
+  }
+
+  async #reattachLog(): Promise<boolean> {
+    const result = this.#logResults.next();
+    const { logFailed } = await this.#worker.run({ command: 'reattachLog' });
+    return !logFailed || (await result) === 'logReattached';
+  }
+
+  /** An error ends the mirror. */
+  async #handleMessage(message: Exclude<FromWorker, WorkerAnswer>): Promise<void> {
+    switch (message.kind) {
+      case 'resumed':
+        await this.#tenure.begin(message.state);
+        this.#history?.begin();
+        return this.#worker.post({ kind: 'serve' });
+      case 'sessionEnded':
+        return await this.#rejoin(message.reason);
+      case 'legReplaced':
+        return await this.#tenure.finishReplacement();
+      case 'serving':
+        return await this.#handleServing(message.exports);
+      case 'failed':
+        throw new MirrorError(message.code, message.message, {}, message.hint);
+      case 'writeState': {
+        const ok = await this.#tenure.writeState(message.state);
+        return this.#worker.post({ kind: 'stateWritten', ok });
+      }
+      case 'event':
+        return this.#handleEvent(message.event, message.failure);
+      case 'reconnected':
+        return this.#events.record(reconnectedNotice(message, this.definition));
+      case 'deviceUnused':
+        return await this.#reload.handleUnused(message.fd);
+      case 'stopped':
+        this.#stopReport = message;
+    }
+  }
+
+  async #rejoin(reason: EndReason): Promise<void> {
+    this.#reload.check.abandon();
+    try {
+      await this.#tenure.rejoin(reason);
+    } catch (error) {
+      if (error instanceof MirrorError) {
+        this.#events.record(notice('cut-off', 'bad', error.message));
+      }
+      throw error;
+    }
+  }
+
+  #handleEvent(event: MirrorEvent, failure: string | null): void {
+    this.#logResults.handle(event);
+    const what = this.#reload.check.handleEvent(event, failure);
+    if (what !== null) this.#report(what);
+    this.#history?.handleEvent(event);
+  }
+
+  async #handleServing(exports: readonly string[]): Promise<void> {
+    this.exports = exports;
+    const { plan, missingAtStart } = this.#tenure;
+    for (const what of startNotices(plan, exports, missingAtStart, this.definition.legs)) {
+      this.#events.record(what);
+    }
+    const { error } = this.#reload.check;
+    if (error !== null) this.#report(notice('record-unreadable', 'warning', error.message));
+    this.#serving.resolve();
+    await this.#reload.resumeCheck();
+  }
+
+  /** Records an event and shows it on the terminal. */
+  #report(what: Notice): void {
+    this.#events.record(what);
+    this.#onEvent(what);
+  }
+
+  #failOn(step: Promise<void>): void {
+    step.catch((error: unknown) => this.#fail(error));
+  }
+
+  /** Stops the worker; `#handleExit` does the rest. */
+  #fail(error: unknown): void {
+    this.#serving.reject(error);
+    this.#stopped.reject(error);
+    this.#worker.terminate();
+  }
+
+  /** Releases everything, after a deactivation or an error, and then settles the promises. */
+  async #handleExit(): Promise<void> {
+    const badLegs = (await this.#badLegs) ?? [];
+    const report = this.#stopReport === null ? null : { ...this.#stopReport, badLegs };
+    try {
+      if (report?.logClean) await this.#tenure.recordEnd();
+    } catch (error) {
+      this.#stopped.reject(error);
+    } finally {
+      const closed = this.#reload.close();
+      if (report !== null) this.#events.record(stopNotice(report));
+      this.#history?.end();
+      await closed;
+      await this.#tenure.release();
+    }
+    await this.#hooks.close();
+    if (report === null) throw new InvariantBroken('the engine worker exited unexpectedly');
+    this.#stopped.resolve(report);
+  }
+}
+
+function engineStart(tenure: Tenure, shared: EngineStart['shared']): EngineStart {
+  const { request, table, missingAtStart: missing, isReadOnly: readOnly } = tenure;
+  const { primary, area, syncIntent, blank } = tenure.plan;
+  const { listen, io } = request;
+  const devices = workerPartOf({ ...table, missing });
+  return { ...devices, primary, area, syncIntent, blank, shared, listen, readOnly, io };
+}
+
+type LogResult = 'logReattached' | 'logFailed';
+
+/** Waits for the event that tells whether the log could be reattached. */
+class LogResults {
+  #pending: ((result: LogResult) => void)[] = [];
+
+  /** `logFailed` after `REATTACH_MS_MAX` without an event. */
+  next(): Promise<LogResult> {
+    const { promise, resolve } = Promise.withResolvers<LogResult>();
+    this.#pending.push(resolve);
+    return Promise.race([
+      promise,
+      setTimeout(REATTACH_MS_MAX, 'logFailed' as const, { ref: false }),
+    ]);
+  }
+
+  handle({ event }: MirrorEvent): void {
+    if (event !== 'logReattached' && event !== 'logFailed') return;
+    for (const settle of this.#pending.splice(0)) settle(event);
+  }
+}

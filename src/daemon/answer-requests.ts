@@ -1,0 +1,197 @@
+/** Answers the requests of the control socket, and those of other machines, for an active mirror. */
+import { setTimeout } from 'node:timers/promises';
+import { formatClients } from '../control/format-clients.ts';
+import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
+import type { ConnectedClient, MirrorStatus } from '../control/protocol/mirror-status.ts';
+import type { RegionFacts } from '../control/protocol/region-facts.ts';
+import { stateRuns } from '../engine/region/region-state.ts';
+import { MirrorError } from '../errors.ts';
+import { PathWatch } from '../legs/path-target.ts';
+import { quoted } from '../printable.ts';
+import { regionCount } from '../units.ts';
+import type { EventLog } from './events/event-log.ts';
+import { RECOVERY_NOTICES } from './events/event-text.ts';
+import type { Reload } from './reload.ts';
+import { reportRegion } from './status/region-report.ts';
+import { reportStatus } from './status/status-report.ts';
+import type { StoreStatus } from './status/store-status.ts';
+import type { Tenure } from './tenure.ts';
+import type { WorkerClient } from './worker/worker-client.ts';
+import type { DeactivationReport } from './worker/worker-messages.ts';
+
+/** The server notices a moment later that a client has closed its connection. */
+const DISCONNECT_MS_MAX = 500;
+const DISCONNECT_POLL_MS = 10;
+
+interface ServedMirror {
+  readonly exports: readonly string[];
+  readonly isStopping: boolean;
+  stop(): Promise<DeactivationReport>;
+}
+
+export class RequestHandler {
+  readonly #mirror: ServedMirror;
+  readonly #tenure: Tenure;
+  readonly #worker: WorkerClient;
+  readonly #events: EventLog;
+  readonly #reload: Reload;
+  readonly #pathWatch = new PathWatch();
+
+  constructor(
+    mirror: ServedMirror,
+    tenure: Tenure,
+    worker: WorkerClient,
+    events: EventLog,
+    reload: Reload,
+  ) {
+    this.#mirror = mirror;
+    this.#tenure = tenure;
+    this.#worker = worker;
+    this.#events = events;
+    this.#reload = reload;
+  }
+
+  /** `known`: replaces what the store would say. */
+  async status(known?: StoreStatus): Promise<MirrorStatus> {
+    const store = known ?? (await this.#tenure.readStatus());
+    const snapshot = await this.#worker.run({ command: 'snapshot' });
+    const { table, request, isReadOnly } = this.#tenure;
+    const { check } = this.#reload;
+    // A deactivation also pauses recovery, but then no command should resume it.
+    const paused = snapshot.recovery.paused && !this.#mirror.isStopping;
+    return reportStatus(
+      {
+        ...table,
+        regionCount: regionCount(table.view.states.length),
+        pid: process.pid,
+        exports: this.#mirror.exports,
+        readOnly: isReadOnly,
+        store,
+        targets: await this.#pathWatch.targets(table.devices),
+        faults: request.io.faults.map(({ text }) => text),
+        check: check.reportAt(snapshot),
+        checkError: check.error,
+      },
+      { ...snapshot, recovery: { ...snapshot.recovery, paused } },
+    );
+  }
+
+  /**
+   * Answers a request of the control socket. `deactivate` is answered when the mirror is inactive.
+   */
+  async answer(request: ControlRequest): Promise<ControlAnswer> {
+    switch (request.ask) {
+      case 'status':
+        return { status: await this.status() };
+      case 'regions':
+        return this.#regions(request.states);
+      case 'map':
+        return this.#reload.map.map(request.since, this.#tenure.markedByOthers);
+      case 'counters':
+        return this.#reload.map.counters();
+      case 'events':
+        return { events: this.#events.since(request.since) };
+      case 'log':
+        return this.#copyLog();
+      case 'pauseRecovery':
+      case 'resumeRecovery':
+        this.#refuseIfReadOnly();
+        await this.#worker.run({ command: request.ask });
+        this.#events.record(RECOVERY_NOTICES[request.ask]);
+        return { done: true };
+      case 'throttleRecovery':
+        this.#events.record(RECOVERY_NOTICES[request.ask]);
+        await this.#worker.run({ command: request.ask, throttle: request.throttle });
+        return { done: true };
+      case 'why':
+        return { why: await this.#explainRegion(request.region) };
+      case 'check':
+        return {
+          check: this.#reload.check.reportAt(await this.#worker.run({ command: 'snapshot' })),
+        };
+      case 'startCheck':
+      case 'pauseCheck':
+      case 'resumeCheck':
+      case 'throttleCheck':
+      case 'stopCheck':
+        this.#refuseIfReadOnly();
+        this.#tenure.refuseWhileChanging();
+        await this.#reload.check.handle(request);
+        return { done: true };
+      case 'change': {
+        this.#refuseIfReadOnly();
+        const { change, growLegs, dryRun } = request;
+        return { plan: await this.#tenure.change({ change, growLegs }, dryRun) };
+      }
+      case 'deactivate': {
+        if (!request.confirmed) await this.#refuseLoss();
+        const { outOfSync, logClean, badLegs } = await this.#mirror.stop();
+        return { deactivated: true, outOfSyncRegions: outOfSync, logClean, badLegs };
+      }
+    }
+  }
+
+  async #explainRegion(region: number): Promise<RegionFacts> {
+    const { definition, view } = this.#tenure.table;
+    if (region >= view.states.length) {
+      const message = `${definition.name} has no region ${region}`;
+      throw new MirrorError('REGION_UNKNOWN', message, { region });
+    }
+    const reading = await this.#worker.readRegion(region);
+    const facts = reportRegion(reading, {
+      region,
+      events: this.#events.since(0),
+      plan: this.#tenure.plan,
+      regionBytes: definition.regionSizeBytes,
+      nowMs: Date.now(),
+    });
+    return await this.#tenure.explainRegion(facts, region);
+  }
+
+  async #regions(states: readonly string[] | null): Promise<ControlAnswer> {
+    await this.#tenure.readStatus();
+    const runs = [...stateRuns(this.#reload.map.states(this.#tenure.markedByOthers))];
+    const regions = states === null ? runs : runs.filter(({ state }) => states.includes(state));
+    const { sizeBytes, regionSizeBytes } = this.#tenure.table.definition;
+    return { regions, regionSizeBytes, sizeBytes };
+  }
+
+  /** Throws CONFIRMATION_NEEDED if the deactivation would disconnect clients or lose data. */
+  async #refuseLoss(): Promise<void> {
+    const { name } = this.#tenure.table.definition;
+    const clients = await this.#findClients();
+    if (clients.length > 0) {
+      const message = `${name} is in use; this would disconnect ${formatClients(clients)}`;
+      const hint = 'stop these clients; to disconnect them, add --yes';
+      throw new MirrorError('CONFIRMATION_NEEDED', message, { mirror: name }, hint);
+    }
+    const { inSync } = await this.#worker.run({ command: 'snapshot' });
+    const targets = await this.#pathWatch.targets(this.#tenure.table.devices);
+    if (inSync.length === 0 || inSync.some((leg) => targets[leg]?.isDeleted !== true)) return;
+    const message = `the legs of ${name} that are in sync were deleted; their data would be lost`;
+    const hint = `copy it first: nbdcopy ${quoted(this.#mirror.exports[0] ?? '')} FILE; to delete it, add --yes`;
+    throw new MirrorError('CONFIRMATION_NEEDED', message, { mirror: name }, hint);
+  }
+
+  /** Waits a moment for clients that are just disconnecting. */
+  async #findClients(): Promise<readonly ConnectedClient[]> {
+    for (let waited = 0; ; waited += DISCONNECT_POLL_MS) {
+      const { clients } = await this.#worker.run({ command: 'snapshot' });
+      if (clients.length === 0 || waited >= DISCONNECT_MS_MAX) return clients;
+      await setTimeout(DISCONNECT_POLL_MS);
+    }
+  }
+
+  #refuseIfReadOnly(): void {
+    if (!this.#tenure.isReadOnly) return;
+    const { name } = this.#tenure.table.definition;
+    const hint = `mirrorctl deactivate ${name} && mirrorctl activate ${name} --read-write`;
+    throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, {}, hint);
+  }
+
+  async #copyLog(): Promise<ControlAnswer> {
+    const { buffer, byteOffset, length } = await this.#worker.copyLog();
+    const image = Buffer.from(buffer, byteOffset, length).toString('base64');
+    return { log: { image, at: new Date().toISOString() } };
+  }
+}

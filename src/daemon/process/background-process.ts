@@ -1,0 +1,192 @@
+/**
+ * Runs a command in a child process that outlives this one: `activate --detach` and `leg serve
+ * --detach` a daemon, `attach` the process that keeps a block device connected.
+ *
+ *   parent: lock the mirror ─▶ open NAME.messages ─▶ spawn the child with lock, messages and a pipe
+ *     ▲                                                 │
+ *     ├── {"exports":[…],"notes":[…]} ── serving ───────┤    the parent prints them and returns
+ *     └── {"error":{…}} or {"bug":{…}} ─ failed ────────┘    the parent throws the error
+ *
+ * The parent locks the mirror, so an activation that is refused does not touch the messages of the
+ * daemon that has the lock. Errors are reported through the pipe because NAME.messages may be on a
+ * full disk.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, existsSync, writeSync } from 'node:fs';
+import path from 'node:path';
+import type { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import type { MirrorErrorCode } from '../../errors.ts';
+import { MirrorError } from '../../errors.ts';
+import type { LockPurpose, MirrorLock } from '../../state/mirror-lock.ts';
+import { inheritLock, lockMirror } from '../../state/mirror-lock.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import { messagesPath } from '../../state/paths.ts';
+import { openOutput } from '../../state/write-file.ts';
+import { becomeIoFlusher } from '../../storage/syscalls/io-flusher.ts';
+
+/** Descriptors of the child. */
+const REPORT_FD = 3;
+const LOCK_FD = 4;
+
+/** The mirror is served, or attached. */
+export interface Serving {
+  /** NBD URIs, or the path of the device. */
+  readonly exports: readonly string[];
+  /** Lines for the administrator: what will be copied, and warnings. */
+  readonly notes: readonly string[];
+}
+
+type StartReport =
+  | Serving
+  | {
+      readonly error: {
+        readonly code: MirrorErrorCode;
+        readonly message: string;
+        readonly hint: string;
+      };
+    }
+  | { readonly bug: { readonly message: string; readonly stack: string } };
+
+interface Caller {
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly cwd: string;
+  readonly interruption: () => AbortSignal;
+}
+
+type Purpose = Exclude<LockPurpose, 'change'>;
+
+/**
+ * Runs the command line `words` in the background, with the lock of the mirror or leg `name`.
+ * Resolves when it is served or attached. Throws
+ * MIRROR_ACTIVE, MIRROR_BUSY, STATE_WRITE_FAILED, INTERRUPTED, or the error of the child.
+ */
+export async function startDaemon(
+  environment: Caller,
+  paths: StatePaths,
+  name: string,
+  purpose: Purpose,
+  words: readonly string[],
+): Promise<Serving> {
+  const interruption = environment.interruption();
+  const child = spawnDaemon(environment, paths, name, purpose, words);
+  const exited = once(child, 'exit') as Promise<[number | null, NodeJS.Signals | null]>;
+  const stop = () => void child.kill('SIGTERM');
+  if (interruption.aborted) stop();
+  interruption.addEventListener('abort', stop);
+  const [report] = await Promise.all([
+    text(child.stdio[REPORT_FD] as Readable),
+    // Rejects if the process cannot be started.
+    Promise.race([exited, once(child, 'spawn')]),
+  ]).catch((cause: unknown) => {
+    throw endedEarly(paths, name, cause instanceof Error ? cause.message : String(cause));
+  });
+  interruption.removeEventListener('abort', stop);
+  const result: StartReport | null = report === '' ? null : JSON.parse(report);
+  if (result !== null && 'exports' in result && !interruption.aborted) {
+    child.unref();
+    return result;
+  }
+  const [code, signal] = await exited;
+  interruption.throwIfAborted();
+  if (result === null || 'exports' in result) {
+    throw endedEarly(paths, name, signal ?? `exit code ${code}`);
+  }
+  throw errorFrom(result);
+}
+
+function spawnDaemon(
+  environment: Caller,
+  paths: StatePaths,
+  name: string,
+  purpose: Purpose,
+  words: readonly string[],
+) {
+  const lock = lockMirror(paths, name, purpose);
+  let messages: number;
+  try {
+    // The messages of an active mirror are kept when it is attached.
+    messages = openOutput(messagesPath(paths, name), purpose === 'activate');
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
+  // Inherited by the child.
+  becomeIoFlusher();
+  const child = spawn(process.execPath, [startFile(), ...words], {
+    // A directory that was removed cannot be entered.
+    ...(existsSync(environment.cwd) ? { cwd: environment.cwd } : {}),
+    detached: true,
+    env: environment.env,
+    stdio: ['ignore', 'ignore', messages, 'pipe', lock.fd],
+  });
+  closeSync(messages);
+  if (child.pid === undefined) lock.release();
+  else lock.handOver();
+  return child;
+}
+
+export function startFile(): string {
+  return fileURLToPath(new URL(`../../cli/start${path.extname(import.meta.url)}`, import.meta.url));
+}
+
+function endedEarly(paths: StatePaths, name: string, reason: string): MirrorError {
+  const message = `the daemon of ${name} ended before it served clients: ${reason}`;
+  const hint = `read ${messagesPath(paths, name)}, or run the command without --detach`;
+  return new MirrorError('ENGINE_UNREACHABLE', message, { mirror: name }, hint);
+}
+
+function errorFrom(report: Exclude<StartReport, Serving>): Error {
+  if ('error' in report) {
+    const { code, message, hint } = report.error;
+    return new MirrorError(code, message, {}, hint);
+  }
+  const error = new Error(report.bug.message);
+  error.stack = report.bug.stack;
+  return error;
+}
+
+/** In the child: the process that waits until the mirror is served or attached. */
+export interface DaemonParent {
+  readonly lock: MirrorLock;
+  /** Only the first report is sent. */
+  reportServing(serving: Serving): void;
+  reportFailure(error: unknown): void;
+}
+
+/** Null if this process was not started by `startDaemon`. */
+export function findParent(paths: StatePaths, name: string, purpose: Purpose): DaemonParent | null {
+  const lock = inheritLock(paths, name, LOCK_FD, purpose);
+  if (lock === null) return null;
+  let isWaiting = true;
+  const send = (report: StartReport) => {
+    if (isWaiting) sendToParent(JSON.stringify(report));
+    isWaiting = false;
+  };
+  return {
+    lock,
+    reportServing: send,
+    reportFailure: (error) => {
+      if (error instanceof MirrorError) {
+        const { code, message, hint } = error;
+        send({ error: { code, message, hint } });
+      } else {
+        const { message, stack = message } = error as Error;
+        send({ bug: { message, stack } });
+      }
+    },
+  };
+}
+
+/** The parent may have been killed. The mirror stays active then; `status` shows it. */
+function sendToParent(report: string): void {
+  try {
+    writeSync(REPORT_FD, report);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EPIPE') throw error;
+  } finally {
+    closeSync(REPORT_FD);
+  }
+}

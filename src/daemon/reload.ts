@@ -1,0 +1,108 @@
+/**
+ * Replaces the table of an active mirror, as dm does. Clients stay connected, and their requests
+ * wait:
+ *
+ *   quiesce ─▶ commit ─▶ load ─▶ serve
+ *
+ * The engine is drained for a change of this machine, and abandoned if a shared log contradicts it.
+ * The tenure commits. The check, the region map and the history continue with the new table.
+ */
+import type { LegSyncState } from '../state/schema/change-definition.ts';
+import type { OpenDevice } from '../storage/open/open-device.ts';
+import { closeDevices } from '../storage/open/open-device.ts';
+import { ActiveCheck } from './check/active-check.ts';
+import type { Notice } from './events/event-text.ts';
+import type { HistoryWriter } from './status/history-writer.ts';
+import { MapReader } from './status/map-reader.ts';
+import type { Tenure } from './tenure.ts';
+import type { Resumed, WorkerClient } from './worker/worker-client.ts';
+import type { TableLoad } from './worker/worker-messages.ts';
+
+interface ReloadParts {
+  readonly tenure: Tenure;
+  readonly worker: WorkerClient;
+  /** Null for a read-only mirror. */
+  readonly history: HistoryWriter | null;
+  report(notice: Notice): void;
+}
+
+export class Reload {
+  /** Of the current table. */
+  check: ActiveCheck;
+  map: MapReader;
+  readonly #parts: ReloadParts;
+  /** Devices of previous tables that operations still use, by their descriptors. */
+  readonly #retired = new Map<number, { device: OpenDevice; unused: () => Promise<void> }>();
+  #closing: Promise<unknown> = Promise.resolve();
+
+  constructor(parts: ReloadParts) {
+    this.#parts = parts;
+    const { plan, table } = parts.tenure;
+    this.check = this.#createCheck(plan.copyRegions === plan.geometry.regionCount);
+    this.map = new MapReader(table.view, table.definition.legs.length);
+  }
+
+  /** Null if requests take too long; then the mirror continues to serve. */
+  async drain(): Promise<LegSyncState | null> {
+    await this.check.interrupt();
+    const state = await this.#parts.worker.suspend();
+    if (state === null) await this.resumeCheck();
+    return state;
+  }
+
+  /** The tenure has the next table already. Clients are served again after `loaded`. */
+  async load(load: TableLoad, loaded: (resumed: Resumed) => Promise<void>): Promise<Resumed> {
+    const { tenure, worker, history } = this.#parts;
+    this.check.close();
+    this.check = this.#createCheck(load.known.includes(null));
+    const resumed = await worker.load(load);
+    await loaded(resumed);
+    const { view, definition } = tenure.table;
+    this.map = this.map.continueWith(view, definition.legs.length);
+    history?.continueWith(view.states);
+    worker.post({ kind: 'serve' });
+    await this.resumeCheck();
+    return resumed;
+  }
+
+  /** Continues a check that the last deactivation or reload has interrupted. */
+  async resumeCheck(): Promise<void> {
+    if (!this.#parts.tenure.isReadOnly) await this.check.resumeInterrupted();
+  }
+
+  /** Calls `unused` and closes a device of the previous table, after its last operation has ended. */
+  closeWhenUnused(device: OpenDevice, unused: () => Promise<void>): void {
+    this.#retired.set(device.fd, { device, unused });
+  }
+
+  async handleUnused(fd: number): Promise<void> {
+    const retired = this.#retired.get(fd);
+    if (retired === undefined) return;
+    this.#retired.delete(fd);
+    const closed = retired.unused().finally(() => closeDevices([retired.device]));
+    this.#closing = Promise.allSettled([this.#closing, closed]);
+    await closed;
+  }
+
+  /** The worker has ended. */
+  async close(): Promise<void> {
+    this.check.close();
+    if (!this.#parts.tenure.isReadOnly) this.check.writeReport();
+    closeDevices([...this.#retired.values()].map(({ device }) => device));
+    await this.#closing;
+  }
+
+  #createCheck(copiesEverything: boolean): ActiveCheck {
+    const { tenure, worker, report } = this.#parts;
+    const { definition, view } = tenure.table;
+    return new ActiveCheck({
+      paths: tenure.request.paths,
+      definition,
+      copiesEverything,
+      differing: view.differing,
+      fixedSource: tenure.fixedSource,
+      run: (command) => worker.run(command),
+      report,
+    });
+  }
+}

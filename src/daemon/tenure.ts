@@ -1,0 +1,95 @@
+/**
+ * A tenure is the right of one process to run the engine of a mirror, from the activation to its
+ * end. Through it the daemon records durable facts and changes the mirror, without knowing where
+ * they are stored: in files (store/files/file-tenure.ts) or in etcd (store/etcd/etcd-tenure.ts).
+ *
+ *   start ─▶ begin ─▶ writeState, change, rejoin … ─▶ stopWaiting ─▶ recordEnd ─▶ release
+ */
+import type { EndReason } from '../cluster/rules/join-and-commit.ts';
+import type { ChangePlan, ChangeRequest } from '../control/protocol/change-plan.ts';
+import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
+import type { RegionFacts } from '../control/protocol/region-facts.ts';
+import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
+import type { MirrorEvent, PersistentState } from '../engine/effect.ts';
+import type { MirrorError } from '../errors.ts';
+import type { LegSyncState } from '../state/schema/change-definition.ts';
+import type { EngineEvent } from '../state/schema/event.ts';
+import type { OpenDevice } from '../storage/open/open-device.ts';
+import type { LegIndex } from '../units.ts';
+import type { ActivationRequest } from './activation-request.ts';
+import type { ActiveTable } from './active-table.ts';
+import type { Notice } from './events/event-text.ts';
+import type { StoreStatus } from './status/store-status.ts';
+import type { Resumed } from './worker/worker-client.ts';
+import type { EngineSnapshot, EngineStart, TableLoad } from './worker/worker-messages.ts';
+
+export interface Tenure {
+  readonly request: ActivationRequest;
+  readonly plan: ActivationPlan;
+  /** For the administrator: what became known only when the tenure was acquired. */
+  readonly notes: readonly string[];
+  /** Neither legs and log nor the files in the state directory are written. */
+  readonly isReadOnly: boolean;
+  readonly table: ActiveTable;
+  /** The legs without which the engine starts. Some may return by themselves. */
+  readonly missingAtStart: ReadonlyMap<number, MirrorError>;
+  /** The only leg that a repair may copy from, while other machines read it; null: any leg. */
+  readonly fixedSource: LegIndex | null;
+  /** The regions that other machines had marked at the last `readStatus`; null: there are none. */
+  readonly markedByOthers: readonly number[] | null;
+
+  /** Called once. Returns what the engine worker needs for a log that is not on this machine. */
+  start(host: TenureHost): EngineStart['shared'];
+  /** The log agrees with the engine. Clients are served when this has resolved. */
+  begin(state: PersistentState): Promise<void>;
+  /** False if the state could not be written; then the engine must not acknowledge the write. */
+  writeState(state: PersistentState): Promise<boolean>;
+  /** An event of this machine was recorded. */
+  recorded(event: EngineEvent): void;
+  /** Resolves within seconds, also if the store does not answer. */
+  readStatus(): Promise<StoreStatus>;
+  /** Adds what other machines do in the region. */
+  explainRegion(facts: RegionFacts, region: number): Promise<RegionFacts>;
+
+  /** Resolves when the changed mirror serves; with `dryRun`, once the plan is known. */
+  change(request: ChangeRequest, dryRun: boolean): Promise<ChangePlan>;
+  /** A change renumbers the legs, so requests that name a leg by its index are refused meanwhile. */
+  refuseWhileChanging(): void;
+  /** Removes a leg whose replacement is in sync. After a failure the worker asks for it again. */
+  finishReplacement(): Promise<void>;
+  /** The worker has abandoned its engine. Loads another table; after an error the mirror must end. */
+  rejoin(reason: EndReason): Promise<void>;
+
+  /** The mirror is being deactivated. Rejects if the store keeps that from ending. */
+  stopWaiting(): Promise<void>;
+  /** The engine has stopped, and the log is clean. */
+  recordEnd(): Promise<void>;
+  /** Closes the devices of `table`, and unlocks the mirror. */
+  release(): Promise<void>;
+}
+
+/** The active mirror, as its tenure uses it. */
+export interface TenureHost {
+  /** Resolves when clients are served. */
+  readonly serving: Promise<void>;
+  snapshot(): Promise<EngineSnapshot>;
+  /**
+   * The administrator knows that the leg failed: writes are no longer blocked because of it, and
+   * recovery tries again.
+   */
+  acceptFailure(leg: LegIndex): Promise<EngineSnapshot>;
+  /** Writes the log again on its current device. False if that fails. */
+  reattachLog(): Promise<boolean>;
+  /** See reload.ts. */
+  drain(): Promise<LegSyncState | null>;
+  reload(load: TableLoad, loaded: (resumed: Resumed) => Promise<void>): Promise<Resumed>;
+  closeWhenUnused(device: OpenDevice, unused: () => Promise<void>): void;
+  /** For requests and events of other machines. Events are ordered by time; some may be known. */
+  answer(request: ControlRequest): Promise<ControlAnswer>;
+  recordEvents(events: readonly EngineEvent[]): void;
+  report(notice: Notice): void;
+  /** Records the log in its history, as after this event of the engine. */
+  recordHistory(event: MirrorEvent['event']): void;
+  /** Ends the mirror with this error. */
+  fail(error: unknown): void;
+}

@@ -1,0 +1,90 @@
+/**
+ * The export `NAME:leg`, through which a mirror on another host recognizes the leg:
+ *
+ *   read    JSON text, then zeroes (`LegReport`)
+ *   write   at offset 0: the label of the leg; an empty text removes it
+ *   flush   makes the data of the leg durable
+ *
+ * The answers come from the functions that a mirror uses for its local legs.
+ */
+
+import { FORMATS } from '../formats.ts';
+import { JsonFault } from '../json-reader.ts';
+import type { LegReport } from '../legs/remote/ask-server.ts';
+import { REPORT_BYTES } from '../legs/remote/ask-server.ts';
+import type { BlockOutcome, BlockRequest, Extent, NbdExport } from '../nbd/server/nbd-export.ts';
+import { decodeLabel } from '../state/schema/leg-label.ts';
+import type { LegRange } from '../storage/open/leg-label.ts';
+import { eraseLabel, LABEL_BYTES, writeLabel } from '../storage/open/leg-label.ts';
+
+export class LabelExport implements NbdExport {
+  readonly exportName: string;
+  readonly sizeBytes = REPORT_BYTES;
+  readonly readOnly = false;
+  readonly #range: LegRange;
+  readonly #data: NbdExport;
+  readonly #report: () => LegReport;
+
+  constructor(data: NbdExport, range: LegRange, report: () => LegReport) {
+    this.exportName = `${data.exportName}:leg`;
+    this.#data = data;
+    this.#range = range;
+    this.#report = report;
+  }
+
+  submit(request: BlockRequest): void {
+    switch (request.verb) {
+      case 'read':
+        request.done(this.#read(request.offset, request.into as Uint8Array));
+        break;
+      case 'write':
+        void this.#write(request).then((outcome) => request.done(outcome));
+        break;
+      case 'flush':
+        this.#data.submit(request);
+        break;
+      case 'cache':
+        request.done('ok');
+        break;
+      default:
+        request.done('notSupported');
+    }
+  }
+
+  allocation(_offset: number, length: number): Extent[] {
+    return [{ length, flags: 0 }];
+  }
+
+  /** Never called: the export does not offer that context. */
+  regionStates(): Extent[] {
+    return [];
+  }
+
+  #read(offset: number, into: Uint8Array): BlockOutcome {
+    const text = Buffer.alloc(REPORT_BYTES);
+    try {
+      text.write(JSON.stringify({ schema: FORMATS.legReport.schema, ...this.#report() }));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === undefined) throw error;
+      return 'ioError';
+    }
+    into.set(text.subarray(offset, offset + into.length));
+    return 'ok';
+  }
+
+  async #write({ offset, length, payload }: BlockRequest): Promise<BlockOutcome> {
+    const [label = ''] = Buffer.from(payload).toString('utf8').split('\0');
+    if (offset !== 0 || length > LABEL_BYTES) return 'ioError';
+    try {
+      if (label === '') {
+        eraseLabel(this.#range);
+        return 'ok';
+      }
+      if (decodeLabel(label) instanceof JsonFault) return 'ioError';
+      return (await writeLabel(this.#range, label)) ? 'ok' : 'noSpace';
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === undefined) throw error;
+      return 'ioError';
+    }
+  }
+}

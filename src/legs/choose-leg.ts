@@ -1,0 +1,17 @@
+/** Decides whether a leg is local or remote. */
+import { isNbdUri } from '../nbd/protocol/nbd-uri.ts';
+import type { OpenDevice } from '../storage/open/open-device.ts';
+import type { HeldLeg, Leg, LegExtent } from './leg.ts';
+import { HeldLocalLeg, LocalLeg } from './local-leg.ts';
+import { HeldRemoteLeg, RemoteLeg } from './remote/remote-leg.ts';
+
+export function openLeg(extent: LegExtent): Leg {
+  return isNbdUri(extent.path) ? new RemoteLeg(extent) : new LocalLeg(extent);
+}
+
+export function heldLeg(device: OpenDevice, range: Omit<LegExtent, 'path'>): HeldLeg {
+  const { offsetBytes, lengthBytes } = range;
+  return device.kind === 'remote'
+    ? new HeldRemoteLeg(device)
+    : new HeldLocalLeg(device, { offsetBytes, lengthBytes });
+}

@@ -1,0 +1,125 @@
+/**
+ * Chooses how the worker accesses sockets, legs and log, once per activation:
+ *
+ *   uring   io_uring for all of them                              Linux 6.1 or later, if permitted
+ *   fs      Node's sockets, synchronous system calls, libuv's thread pool   everywhere else
+ *
+ * Both implement the same interfaces with the same order of results and the same errors.
+ */
+
+import { getSystemErrorName } from 'node:util';
+import type { IoName } from '../control/protocol/mirror-status.ts';
+import { MirrorError } from '../errors.ts';
+import { socketStream } from '../nbd/client/socket-stream.ts';
+import type { TransportFactory } from '../nbd/server/nbd-session.ts';
+import type { PayloadPool } from '../nbd/server/payload-buffers.ts';
+import { HeapPayloadPool } from '../nbd/server/payload-buffers.ts';
+import { ringTransports } from '../nbd/server/ring-transport.ts';
+import { socketTransports } from '../nbd/server/socket-transport.ts';
+import type { Backend } from '../storage/backend.ts';
+import type { InjectedFault } from '../storage/faults/injected-fault.ts';
+import { FsBackend } from '../storage/files/fs-backend.ts';
+import type { OpenDevice } from '../storage/open/open-device.ts';
+import type { RingCalls } from '../storage/syscalls/io-uring-calls.ts';
+import { ringCalls } from '../storage/syscalls/io-uring-calls.ts';
+import { NativeMemory } from '../storage/syscalls/native-memory.ts';
+import { IoUring } from '../storage/uring/io-uring.ts';
+import type { RingLeg } from '../storage/uring/ring-backend.ts';
+import { RingBackend } from '../storage/uring/ring-backend.ts';
+import type { ConnectionParts } from '../storage/uring/ring-connection.ts';
+import { SendMessage } from '../storage/uring/ring-connection.ts';
+import { RingLoop } from '../storage/uring/ring-loop.ts';
+import type { RemoteIo } from './remote/leg-connections.ts';
+import { ringStream } from './remote/ring-stream.ts';
+
+/** The I/O options of `activate`. */
+export interface IoOptions {
+  readonly backend: 'auto' | IoName;
+  /** Bypass the page cache of the legs (O_DIRECT) where possible. */
+  readonly direct: boolean;
+  /** The time limit for an operation on a leg or the log. */
+  readonly timeoutMs: number;
+  /** Recovery also reads the targets and writes only what differs. */
+  readonly comparesCopies: boolean;
+  readonly faults: readonly InjectedFault[];
+}
+
+export interface DataPath extends RemoteIo {
+  readonly name: IoName;
+  /** Why this data path was chosen. */
+  readonly reason: string;
+  /** Called for each table. */
+  openBackend(legs: readonly RingLeg[], log: OpenDevice | null): Backend;
+  /** Memory that the backend can read into and write from. */
+  readonly payloadPool: PayloadPool;
+  readonly transports: TransportFactory;
+  /** Called when no requests are in flight. */
+  close(): void;
+}
+
+/** Entries of the submission queue. More requests are submitted in several calls. */
+const RING_ENTRIES = 1024;
+
+/** Throws IO_UNAVAILABLE if the options require io_uring and it cannot be used. */
+export function openDataPath(
+  { backend, direct }: Pick<IoOptions, 'backend' | 'direct'>,
+  calls: RingCalls | null = ringCalls(),
+): DataPath {
+  if (backend === 'fs') return createFsPath('--io fs');
+  const ring = openRingPath(calls, direct);
+  if (typeof ring !== 'string') return ring;
+  if (backend === 'auto' && !direct) return createFsPath(ring);
+  throw new MirrorError(
+    'IO_UNAVAILABLE',
+    `io_uring cannot be used: ${ring}`,
+    {},
+    'omit --io and --direct, or use Linux 6.1 or later with io_uring permitted',
+  );
+}
+
+function createFsPath(reason: string): DataPath {
+  const payloadPool = new HeapPayloadPool();
+  return {
+    name: 'fs',
+    reason,
+    openBackend: (legs, log) => new FsBackend(legs, log),
+    payloadPool,
+    transports: socketTransports(payloadPool),
+    openStream: socketStream,
+    wakeWithin: () => {},
+    close: () => {},
+  };
+}
+
+/** Returns the reason as a string if io_uring cannot be used. */
+function openRingPath(calls: RingCalls | null, direct: boolean): DataPath | string {
+  if (calls === null) return 'koffi does not support this machine';
+  const ring = IoUring.open(calls, RING_ENTRIES);
+  if (typeof ring === 'number') return explainErrno(ring);
+  const memory = new NativeMemory(calls);
+  const loop = new RingLoop(ring, calls, memory);
+  loop.start();
+  const message = new SendMessage(calls, memory);
+  const parts: ConnectionParts = { loop, calls, memory, message, withLargeBuffer: new Set() };
+  return {
+    name: 'uring',
+    reason: direct ? 'io_uring, bypassing the page cache' : 'io_uring',
+    openBackend: (legs, log) => new RingBackend({ ring, calls, memory }, legs, log),
+    payloadPool: memory,
+    transports: ringTransports(parts),
+    openStream: (socket) =>
+      'encrypted' in socket ? socketStream(socket) : ringStream(parts, socket),
+    wakeWithin: (delayMs) => loop.visitWithin(delayMs),
+    close: () => {
+      loop.stop();
+      ring.close();
+    },
+  };
+}
+
+function explainErrno(errno: number): string {
+  const name = getSystemErrorName(errno);
+  if (name === 'EINVAL') return 'this kernel is older than Linux 6.1';
+  if (name === 'EPERM') return 'not permitted (kernel.io_uring_disabled, or a sandbox)';
+  return name === 'ENOSYS' ? 'not supported by this kernel' : `error ${name}`;
+}

@@ -1,0 +1,121 @@
+/**
+ * Examines all legs of a mirror without locking them: what an activation would recognize, and what
+ * they hold that would be lost.
+ */
+
+import type { FoundLeg } from '../engine/activation/recognize-legs.ts';
+import { followOfflineLegs } from '../engine/activation/recognize-legs.ts';
+import { MirrorError } from '../errors.ts';
+import type { LegDefinition, LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
+import { isSameLeg } from '../state/schema/definition.ts';
+import type { StateFile } from '../state/schema/state-file.ts';
+import { describeContent } from '../storage/open/device-content.ts';
+import type { LegIndex } from '../units.ts';
+import { openLeg } from './choose-leg.ts';
+import type { LegFacts } from './leg.ts';
+
+type Legs = Pick<MirrorDefinition, 'legs' | 'sizeBytes'>;
+
+/** For each leg: the facts, or why it is missing. */
+export type ExaminedLegs = readonly (LegFacts | MirrorError)[];
+
+/** At the same time, because a server that does not answer takes seconds. */
+export function examineLegs({ legs, sizeBytes }: Legs): Promise<ExaminedLegs> {
+  const examined = legs.map(async (leg) => {
+    try {
+      return await openLeg({ ...leg, lengthBytes: sizeBytes }).examine();
+    } catch (error) {
+      if (error instanceof MirrorError) return error;
+      throw error;
+    }
+  });
+  return Promise.all(examined);
+}
+
+const foundIn = (leg: ExaminedLegs[number]): FoundLeg | null =>
+  leg instanceof MirrorError ? null : leg.found;
+
+/** Null for legs that cannot be opened or are offline. */
+export function onlineLegsIn({ legs }: Legs, examined: ExaminedLegs): (FoundLeg | null)[] {
+  return examined.map((leg, index) => (legs[index]?.offline === undefined ? foundIn(leg) : null));
+}
+
+export async function findOnlineLegs(definition: Legs): Promise<(FoundLeg | null)[]> {
+  return onlineLegsIn(definition, await examineLegs(definition));
+}
+
+/** For each leg the reason why it cannot be used, such as `does not exist`; null: none. */
+export function faultsIn({ legs, sizeBytes }: Legs, examined: ExaminedLegs): (string | null)[] {
+  return examined.map((leg, index) => {
+    const { path, offsetBytes, offline } = legs[index] as LegDefinition;
+    if (offline !== undefined) return `was taken offline by the administrator at ${offline.since}`;
+    if (leg instanceof MirrorError) return leg.message.replace(`leg ${path} `, '');
+    const end = offsetBytes + sizeBytes;
+    return leg.sizeBytes < end ? `is too small: ${leg.sizeBytes} bytes, ${end} required` : null;
+  });
+}
+
+/** Legs that are offline are not opened, so first it must be known which paths they have now. */
+export async function locateOfflineLegs(
+  definition: MirrorDefinition,
+  stateFile: StateFile | null,
+  examined?: ExaminedLegs,
+): Promise<MirrorDefinition> {
+  if (definition.legs.every(({ offline }) => offline === undefined)) return definition;
+  const found = (examined ?? (await examineLegs(definition))).map(foundIn);
+  return followOfflineLegs(definition, stateFile, found);
+}
+
+/** Removes the labels of legs that the mirror `uuid` no longer uses, as far as they can be written. */
+export async function eraseLabels(mirror: Legs & Pick<MirrorDefinition, 'uuid'>): Promise<void> {
+  const found = (await examineLegs(mirror)).map(foundIn);
+  const labelled = mirror.legs.filter((_, leg) => found[leg]?.label?.mirror === mirror.uuid);
+  const lengthBytes = mirror.sizeBytes;
+  await Promise.all(labelled.map((leg) => openLeg({ ...leg, lengthBytes }).eraseLabel()));
+}
+
+/** The content of a leg that the first recovery destroys. */
+export interface ContentLoss {
+  readonly place: LegPlace;
+  readonly identity: string;
+  /** A sentence without full stop. */
+  readonly text: string;
+}
+
+/** Only what the administrator has not yet agreed to lose. */
+export async function findLosses(
+  { legs, sizeBytes }: Legs,
+  overwritten: readonly LegIndex[],
+  found: readonly (FoundLeg | null)[],
+): Promise<ContentLoss[]> {
+  const losses = overwritten.map(async (leg) => {
+    const { path, offsetBytes, mayOverwrite } = legs[leg] as LegDefinition;
+    const { identity = null, label = null, labelFault } = found[leg] ?? {};
+    if (identity === null || identity === mayOverwrite) return [];
+    const content = await openLeg({ path, offsetBytes, lengthBytes: sizeBytes }).readContent();
+    if (content.kind === 'empty') return [];
+    const origin =
+      label === null ? labelFault && `it ${labelFault.text}` : `a leg of mirror ${label.name}`;
+    const owner = origin === undefined ? '' : ` (${origin})`;
+    const text = `leg ${path} holds ${describeContent(content)}${owner}, which will be overwritten`;
+    return [{ place: { path, offsetBytes }, identity, text }];
+  });
+  return (await Promise.all(losses)).flat();
+}
+
+/** Null without losses. */
+export function formatLosses(losses: readonly ContentLoss[]): string | null {
+  return losses.length === 0 ? null : losses.map(({ text }) => text).join('; ');
+}
+
+/** Records the answer, so that the activation need not ask again. */
+export function agreeToLose(
+  definition: MirrorDefinition,
+  losses: readonly ContentLoss[],
+): MirrorDefinition {
+  const legs = definition.legs.map((leg) => {
+    const loss = losses.find(({ place }) => isSameLeg(leg, place));
+    return loss === undefined ? leg : { ...leg, mayOverwrite: loss.identity };
+  });
+  return { ...definition, legs };
+}

@@ -1,0 +1,83 @@
+/** How users name legs: by path, PATH@OFFSET, NBD URI or index. */
+import { existsSync } from 'node:fs';
+import { isIP } from 'node:net';
+import path from 'node:path';
+import { MirrorError } from '../errors.ts';
+import { isNbdUri, parseNbdUri } from '../nbd/protocol/nbd-uri.ts';
+import { parseSize } from '../sizes.ts';
+import type { LegDefinition, LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
+import { isSameLeg } from '../state/schema/definition.ts';
+import { byteCount, SECTOR_BYTES } from '../units.ts';
+
+/**
+ * Parses a new leg: PATH, PATH@OFFSET or an NBD URI. Throws SIZE_MALFORMED or USAGE.
+ *
+ *   a.img        /dev/sdb@1MiB        odd@name         odd@5
+ *   a file       from 1 MiB on        no size after    a file, if one of that name exists;
+ *                                     the @: a file    otherwise `odd` from byte 5 on
+ */
+export function parseLeg(word: string, cwd: string): LegDefinition {
+  const whole = resolvePlace(cwd, word);
+  if (isNbdUri(word)) return { path: whole, offsetBytes: byteCount(0) };
+  const [, file, offset] = /^(.+)@(\d[^/@]*)$/.exec(word) ?? [];
+  if (file === undefined || offset === undefined || existsSync(whole)) {
+    return { path: whole, offsetBytes: byteCount(0) };
+  }
+  const offsetBytes = parseSize(offset, `the offset of ${file}`);
+  if (offsetBytes % SECTOR_BYTES !== 0) {
+    const hint = `use a multiple of ${SECTOR_BYTES} bytes`;
+    throw new MirrorError('USAGE', `invalid offset of leg ${file}: ${offset}`, {}, hint);
+  }
+  return { path: path.resolve(cwd, file), offsetBytes };
+}
+
+/** The absolute path, or the normalized NBD URI. Throws USAGE. */
+export function resolvePlace(cwd: string, word: string): string {
+  return isNbdUri(word) ? parseNbdUri(word).text : path.resolve(cwd, word);
+}
+
+/** Throws NOT_PERMITTED. */
+export function refusePlainLegs(legs: readonly LegPlace[], isAllowed: boolean): void {
+  if (isAllowed) return;
+  for (const { path: uri } of legs.filter((leg) => isNbdUri(leg.path))) {
+    const { address, tls } = parseNbdUri(uri);
+    if (tls !== null || 'path' in address || isLoopback(address.host)) continue;
+    const message = `leg ${uri}: others in the network could read and change the data, because there is no TLS`;
+    const hint = 'use nbds:// instead of nbd://; in a trusted network --plain permits it';
+    throw new MirrorError('NOT_PERMITTED', message, { path: uri }, hint);
+  }
+}
+
+/** Finds the leg with this path, URI or index. Throws LEG_NOT_FOUND. */
+export function findLeg(
+  { name, legs }: Pick<MirrorDefinition, 'name' | 'legs'>,
+  word: string,
+  cwd: string,
+): number {
+  const index = legs.findIndex(({ path: known }, at) => {
+    return word === String(at) || known === resolvePlace(cwd, word);
+  });
+  if (index >= 0) return index;
+  const hint = `its legs: ${legs.map((leg, at) => `${at} ${leg.path}`).join(', ')}`;
+  throw new MirrorError('LEG_NOT_FOUND', `${name} has no leg ${word}`, { leg: word }, hint);
+}
+
+/** `word` is an index or a path, with an offset if several legs are on one device. */
+export function resolveLeg(definition: MirrorDefinition, word: string, cwd: string): LegPlace {
+  const place = parseLeg(word, cwd);
+  const exact = definition.legs.find((leg) => isSameLeg(leg, place));
+  const { path, offsetBytes } =
+    exact ?? (definition.legs[findLeg(definition, word, cwd)] as LegPlace);
+  return { path, offsetBytes };
+}
+
+/** `b.img`, or `host2/b` for a URI. */
+export function shortName(leg: string): string {
+  if (!isNbdUri(leg)) return path.basename(leg);
+  const { host, pathname } = new URL(leg);
+  return `${host}${pathname}`;
+}
+
+export function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
+}

@@ -1,0 +1,61 @@
+/**
+ * What mirrors and commands do with a leg, besides reading and writing its data. A leg is a file or
+ * disk of this machine (local-leg.ts), or an export of a server (remote/remote-leg.ts); choose-leg.ts
+ * decides that, once.
+ */
+import type { FoundLeg } from '../engine/activation/recognize-legs.ts';
+import type { DeviceContent } from '../storage/open/device-content.ts';
+import type { DeviceIdentity } from '../storage/open/device-identity.ts';
+
+/** The bytes of a file, disk or export that a leg uses. */
+export interface LegExtent {
+  /** An absolute path, or a normalized NBD URI. */
+  readonly path: string;
+  readonly offsetBytes: number;
+  readonly lengthBytes: number;
+}
+
+export interface LegFacts {
+  /** Of the whole file, disk or export. */
+  readonly sizeBytes: number;
+  /** Null: it exists, but this user cannot read it. */
+  readonly found: FoundLeg | null;
+  /** The client that its server admits at present; null: none. */
+  readonly client: string | null;
+  /** Null unless its server asks etcd who may use it. `mirror`: the last one that did. */
+  readonly guard: { readonly id: string; readonly mirror: string | null } | null;
+}
+
+/** A leg that is not locked, so other programs may use it. No call waits longer than seconds. */
+export interface Leg {
+  /** Null: there is no file or disk. Servers are not asked. */
+  identify(): DeviceIdentity | null;
+  /** True for an image file that does not exist yet. */
+  isToBeCreated(): boolean;
+  /** Throws LEG_NOT_FOUND, LEG_UNUSABLE or LEG_UNREACHABLE: `leg PATH does not exist`. */
+  examine(): Promise<LegFacts>;
+  /** Throws LEG_UNREACHABLE. */
+  readContent(): Promise<DeviceContent>;
+  /** Does nothing if the leg cannot be written. */
+  eraseLabel(): Promise<void>;
+}
+
+/** A leg that this process has opened (open-legs.ts). */
+export interface HeldLeg {
+  /** Throws LEG_UNREACHABLE. */
+  recognize(): Promise<FoundLeg>;
+  /** See `LegRecord.identity`; null if the label suffices. */
+  identity(): string | null;
+  /** Changes with every write; null: that cannot be known. */
+  contentMark(): string | null;
+  /** Its size now: it may have grown since it was opened. */
+  measure(): Promise<number>;
+  /** The bytes at its end that a new mirror leaves free for the label. */
+  labelReserve(): number;
+  /** Durable when it resolves. False: the leg has no place for a label. */
+  writeLabel(label: string): Promise<boolean>;
+  /** Makes all writes that have ended durable. */
+  flush(): Promise<void>;
+  /** False: the leg has no stamp, and its server may accept one connection only. */
+  readonly hasStamp: boolean;
+}

@@ -1,0 +1,81 @@
+/**
+ * Refuses legs and logs that another mirror uses. Device locks prevent that both mirrors are active
+ * at the same time, but the log of each would not contain the writes of the other.
+ */
+
+import { MirrorError } from '../errors.ts';
+import { findValidDefinition, listMirrors } from '../state/definition-file.ts';
+import type { StatePaths } from '../state/paths.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import { findOverlap } from '../storage/open/device-identity.ts';
+import { openLeg } from './choose-leg.ts';
+
+/** A range of a file or device: a leg or the log. */
+interface UsedRange {
+  readonly role: 'leg' | 'log';
+  readonly path: string;
+  readonly offsetBytes: number;
+  readonly lengthBytes: number;
+}
+
+/** The legs and log of an existing or planned mirror. */
+interface Devices extends Pick<MirrorDefinition, 'name' | 'log'> {
+  readonly sizeBytes: number;
+  readonly legs: readonly { readonly path: string; readonly offsetBytes: number }[];
+}
+
+/** A leg or log of `mirror`. */
+export interface RangeInUse extends UsedRange {
+  readonly mirror: MirrorDefinition;
+}
+
+/** Throws LEG_GIVEN_TWICE and names the other mirror. */
+export function refuseLegsInUse(paths: StatePaths, definition: Devices): void {
+  const inUse = rangesInUse(paths).filter(({ mirror }) => mirror.name !== definition.name);
+  for (const { role, path, ...range } of usedRanges(definition)) {
+    const shared = inUse.find((used) => overlaps({ role, path, ...range }, used));
+    if (shared === undefined) continue;
+    const mirror = shared.mirror.name;
+    const message = `${role} ${path} is in use: it is ${shared.role} ${shared.path} of mirror ${mirror}`;
+    const hint = `choose another ${role}; to free it: mirrorctl remove ${mirror}`;
+    throw new MirrorError('LEG_GIVEN_TWICE', message, { path, mirror }, hint);
+  }
+}
+
+/** The legs and logs of all mirrors. */
+export function rangesInUse(paths: StatePaths): RangeInUse[] {
+  return listMirrors(paths).flatMap((name) => {
+    const mirror = findValidDefinition(paths, name);
+    return mirror === null ? [] : usedRanges(mirror).map((range) => ({ mirror, ...range }));
+  });
+}
+
+function usedRanges({ legs, log, sizeBytes }: Devices): UsedRange[] {
+  return [
+    ...legs.map(
+      ({ path, offsetBytes }) =>
+        ({ role: 'leg', path, offsetBytes, lengthBytes: sizeBytes }) as const,
+    ),
+    ...(log.type === 'disk'
+      ? [{ role: 'log', path: log.path, offsetBytes: 0, lengthBytes: Infinity } as const]
+      : []),
+  ];
+}
+
+/** True if the ranges share a byte, also under different paths. */
+export function overlaps(one: UsedRange, other: UsedRange): boolean {
+  if (one.path === other.path && !bytesOverlap(one, other)) return false;
+  const ranges = [one, other].flatMap((range) => {
+    const identity = openLeg(range).identify();
+    return identity === null ? [] : [{ ...range, identity }];
+  });
+  // Files that do not exist yet can only be compared by path.
+  return ranges.length < 2 ? one.path === other.path : findOverlap(ranges) !== null;
+}
+
+function bytesOverlap(one: UsedRange, other: UsedRange): boolean {
+  return (
+    one.offsetBytes < other.offsetBytes + other.lengthBytes &&
+    other.offsetBytes < one.offsetBytes + one.lengthBytes
+  );
+}

@@ -1,0 +1,143 @@
+/** A leg that is a file or disk of this machine. */
+import fs from 'node:fs';
+import { promisify } from 'node:util';
+import type { FoundLeg } from '../engine/activation/recognize-legs.ts';
+import { MirrorError } from '../errors.ts';
+import { LaterVersion } from '../formats.ts';
+import { JsonFault } from '../json-reader.ts';
+import type { LegLabel } from '../state/schema/leg-label.ts';
+import { decodeLabel } from '../state/schema/leg-label.ts';
+import type { ContentRange, DeviceContent } from '../storage/open/device-content.ts';
+import { isHole, readContent } from '../storage/open/device-content.ts';
+import type { DeviceIdentity } from '../storage/open/device-identity.ts';
+import { deviceNumber, identityAt, readSysfs } from '../storage/open/device-identity.ts';
+import { blockDeviceSize } from '../storage/open/device-properties.ts';
+import { legIdentity, legStamp } from '../storage/open/leg-identity.ts';
+import type { LegRange } from '../storage/open/leg-label.ts';
+import { eraseLabel, labelReserve, readLabel, writeLabel } from '../storage/open/leg-label.ts';
+import type { OpenDevice } from '../storage/open/open-device.ts';
+import { peekDevice } from '../storage/open/peek-device.ts';
+import { formatErrno } from '../storage/syscalls/io-error.ts';
+import { SECTOR_BYTES } from '../units.ts';
+import type { HeldLeg, Leg, LegExtent, LegFacts } from './leg.ts';
+
+export class LocalLeg implements Leg {
+  readonly #extent: LegExtent;
+
+  constructor(extent: LegExtent) {
+    this.#extent = extent;
+  }
+
+  identify(): DeviceIdentity | null {
+    return identityAt(this.#extent.path);
+  }
+
+  isToBeCreated(): boolean {
+    return !fs.existsSync(this.#extent.path);
+  }
+
+  async examine(): Promise<LegFacts> {
+    const { path, offsetBytes, lengthBytes } = this.#extent;
+    const sizeBytes = findSize(path);
+    const found = peekDevice(path, 'r', (device) => ({
+      ...recognizeDevice({ ...device, offsetBytes, lengthBytes }),
+      isShort: device.identity.kind === 'file' && sizeBytes < offsetBytes + lengthBytes,
+    }));
+    return { sizeBytes, found, client: null, guard: null };
+  }
+
+  async readContent(): Promise<DeviceContent> {
+    return readContent(this.#extent.path, this.#extent);
+  }
+
+  async eraseLabel(): Promise<void> {
+    peekDevice(this.#extent.path, 'r+', (device) => eraseLabel({ ...this.#extent, ...device }));
+  }
+}
+
+export class HeldLocalLeg implements HeldLeg {
+  readonly hasStamp = true;
+  readonly #device: OpenDevice;
+  readonly #range: LegRange;
+
+  constructor(device: OpenDevice, range: ContentRange) {
+    this.#device = device;
+    this.#range = { fd: device.fd, identity: device.identity, ...range };
+  }
+
+  async recognize(): Promise<FoundLeg> {
+    return recognizeDevice(this.#range);
+  }
+
+  identity(): string | null {
+    return legIdentity(this.#stat());
+  }
+
+  contentMark(): string {
+    return `${this.identity()} ${legStamp(this.#stat())}`;
+  }
+
+  async measure(): Promise<number> {
+    const { kind, fd, sizeBytes } = this.#device;
+    if (kind === 'file') return Number(this.#stat().size);
+    const size = blockDeviceSize(fd);
+    return typeof size === 'number' ? sizeBytes : size.sizeBytes;
+  }
+
+  labelReserve(): number {
+    return labelReserve(this.#range, this.#device.sizeBytes);
+  }
+
+  writeLabel(label: string): Promise<boolean> {
+    return writeLabel(this.#range, label);
+  }
+
+  flush(): Promise<void> {
+    return promisify(fs.fsync)(this.#device.fd);
+  }
+
+  #stat(): fs.BigIntStats {
+    return fs.fstatSync(this.#device.fd, { bigint: true });
+  }
+}
+
+/**
+ * The size is not checked. The file or device may have other users, so its stamp says nothing about
+ * a part of it.
+ */
+export function recognizeDevice(range: LegRange): FoundLeg {
+  const stat = fs.fstatSync(range.fd, { bigint: true });
+  const label = readLabel(range);
+  return {
+    ...describeLabel(label === null ? null : decodeLabel(label)),
+    identity: legIdentity(stat),
+    stamp: range.offsetBytes === 0 ? legStamp(stat) : null,
+    isEmpty: isHole(range.fd, range),
+    isShort: false,
+  };
+}
+
+function describeLabel(label: LegLabel | JsonFault | null): Pick<FoundLeg, 'label' | 'labelFault'> {
+  if (!(label instanceof JsonFault)) return { label };
+  const isLater = label instanceof LaterVersion;
+  const text = `has a label that ${isLater ? label.message : 'is damaged'}`;
+  return { label: null, labelFault: { text, isLater } };
+}
+
+/** Without opening the file or disk. */
+function findSize(path: string): number {
+  let stat: fs.BigIntStats;
+  try {
+    stat = fs.statSync(path, { bigint: true });
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException;
+    const fault = code === 'ENOENT' ? 'does not exist' : `is not accessible: ${formatErrno(code)}`;
+    throw new MirrorError('LEG_NOT_FOUND', `leg ${path} ${fault}`, { path }, '', cause);
+  }
+  if (stat.isFile()) return Number(stat.size);
+  if (!stat.isBlockDevice()) {
+    throw new MirrorError('LEG_UNUSABLE', `leg ${path} is neither a file nor a block device`);
+  }
+  const sectors = readSysfs(`/sys/dev/block/${deviceNumber(stat.rdev)}/size`);
+  return sectors === null ? Infinity : Number(sectors) * SECTOR_BYTES;
+}

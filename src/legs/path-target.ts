@@ -1,0 +1,68 @@
+/**
+ * Compares open devices with what their paths lead to now. A file may be deleted, renamed or
+ * replaced while it is open, a disk pulled and another one inserted under the same name; the open
+ * descriptor still refers to the old one.
+ */
+import type { Stats } from 'node:fs';
+import { fstat } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { setTimeout } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import type { OpenDevice } from '../storage/open/open-device.ts';
+
+export interface PathTarget {
+  /** `gone`: to nothing, because the file was deleted or renamed, or the device was removed. */
+  readonly leadsTo: 'same' | 'other' | 'gone';
+  /** The open file has no name any more, so its data is lost when it is closed. */
+  readonly isDeleted: boolean;
+}
+
+const UNCHANGED: PathTarget = { leadsTo: 'same', isDeleted: false };
+
+/** A file system that hangs must not delay the status of the mirror. */
+const ANSWER_MS_MAX = 500;
+
+export class PathWatch {
+  /** The last result for each device; null: none yet. */
+  readonly #known = new WeakMap<OpenDevice, PathTarget | null>();
+  readonly #pending = new Set<OpenDevice>();
+
+  /** For a device whose file system does not answer, the last known result. */
+  async targets(devices: readonly OpenDevice[]): Promise<readonly PathTarget[]> {
+    const started = [...new Set(devices)].filter((device) => !this.#pending.has(device));
+    const limit = new AbortController();
+    await Promise.race([
+      Promise.all(started.map((device) => this.#update(device))),
+      setTimeout(ANSWER_MS_MAX, null, { signal: limit.signal }).catch(() => {}),
+    ]);
+    limit.abort();
+    return devices.map((device) => this.#known.get(device) ?? UNCHANGED);
+  }
+
+  async #update(device: OpenDevice): Promise<void> {
+    this.#pending.add(device);
+    this.#known.set(device, await findPathTarget(device));
+    this.#pending.delete(device);
+  }
+}
+
+/** Waits for the file system. */
+export async function findPathTarget({ path, fd, kind }: OpenDevice): Promise<PathTarget> {
+  // The engine worker notices if a server serves another leg.
+  if (kind === 'remote') return UNCHANGED;
+  let isDeleted = false;
+  try {
+    const opened = await promisify(fstat)(fd);
+    isDeleted = kind === 'file' && opened.nlink === 0;
+    return { leadsTo: isSameDevice(await stat(path), opened) ? 'same' : 'other', isDeleted };
+  } catch {
+    // Also without permission or with a broken file system, the path does not lead to the device.
+    return { leadsTo: 'gone', isDeleted };
+  }
+}
+
+function isSameDevice(one: Stats, other: Stats): boolean {
+  return other.isBlockDevice()
+    ? one.isBlockDevice() && one.rdev === other.rdev
+    : one.ino === other.ino && one.dev === other.dev;
+}

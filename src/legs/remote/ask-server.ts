@@ -1,0 +1,218 @@
+/**
+ * Asks the server of a remote leg what the leg holds, flushes the leg, and writes its label. Each
+ * call uses a connection of its own, which its time limit closes. The data is read and written in
+ * leg-connections.ts.
+ *
+ *   export NAME       the data                              every NBD server
+ *   export NAME:leg   JSON: label, identity, content, …     only `mirrorctl leg serve`
+ */
+
+import { open } from 'node:fs/promises';
+import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
+import { MirrorError } from '../../errors.ts';
+import { FORMATS, HINT_UPGRADE, LaterVersion, versioned } from '../../formats.ts';
+import type { Reader } from '../../json-reader.ts';
+import {
+  count,
+  describeFault,
+  flag,
+  JsonFault,
+  nullable,
+  object,
+  optional,
+  readJson,
+  text,
+  withDefault,
+} from '../../json-reader.ts';
+import { NbdClient } from '../../nbd/client/nbd-client.ts';
+import { parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
+import { legLabel } from '../../state/schema/leg-label.ts';
+import type { DeviceContent } from '../../storage/open/device-content.ts';
+import { deviceContent } from '../../storage/open/device-content.ts';
+
+/** What `mirrorctl leg serve` reports. */
+export interface LegReport {
+  readonly sizeBytes: number;
+  /** See `life` and `id` in state/served-leg-file.ts. */
+  readonly life: string;
+  readonly data: string;
+  /** The process that uses the leg; null: none. */
+  readonly owner: string | null;
+  /** Its identifier in a shared log; null: the leg was served without `--log`. */
+  readonly id: string | null;
+  /** The mirror in etcd that has used the leg last; null: none. */
+  readonly mirror: string | null;
+  readonly found: FoundLeg;
+  /** Undetermined while a client uses the leg. */
+  readonly content: DeviceContent;
+}
+
+export interface ServerAnswer {
+  readonly sizeBytes: number;
+  /** Null: from another server. */
+  readonly report: LegReport | null;
+}
+
+/** The size of the export NAME:leg, in every version: it tells the export from the data. */
+export const REPORT_BYTES = 64 * 1024;
+const CALL_MS_MAX = 10_000;
+/** The server waits for etcd for 5 seconds before it refuses a node. */
+const ATTACH_MS_MAX = 5_500;
+
+const foundLeg = object<FoundLeg>(
+  {
+    label: nullable(legLabel),
+    labelFault: optional(object({ text, isLater: flag }, 'ignore')),
+    identity: nullable(text),
+    stamp: nullable(text),
+    isEmpty: flag,
+    isShort: flag,
+  },
+  'ignore',
+);
+
+const legReport: Reader<LegReport> = versioned(
+  FORMATS.legReport,
+  object(
+    {
+      sizeBytes: count,
+      life: text,
+      data: text,
+      owner: nullable(text),
+      id: withDefault(nullable(text), null),
+      mirror: withDefault(nullable(text), null),
+      found: foundLeg,
+      content: deviceContent,
+    },
+    'ignore',
+  ),
+);
+
+/** Throws LEG_UNREACHABLE, as all functions of this module. */
+export function readRemoteLeg(uri: string): Promise<ServerAnswer> {
+  return withLeg(uri, async ({ sizeBytes }, report) => ({
+    sizeBytes: report?.sizeBytes ?? sizeBytes,
+    report,
+  }));
+}
+
+/** An empty label erases it. False: the server stores no labels. */
+export function writeRemoteLabel(uri: string, label: string): Promise<boolean> {
+  return withLeg(uri, async (client, report) => {
+    if (report === null) return false;
+    await client.write(0, Buffer.from(`${label}\0`));
+    return true;
+  });
+}
+
+/** Resolves with the size of the leg when the server admits `owner` to its data. */
+export async function attachRemoteLeg(text: string, owner: string): Promise<number> {
+  const uri = parseNbdUri(text);
+  const limit = AbortSignal.timeout(ATTACH_MS_MAX);
+  try {
+    const client = await NbdClient.open(uri, `${uri.exportName}/${owner}/0`, limit);
+    client.close();
+    return client.sizeBytes;
+  } catch (cause) {
+    throw unreachable(text, cause as Error);
+  }
+}
+
+export function flushRemoteLeg(uri: string): Promise<void> {
+  return withLeg(uri, (client) => client.flush());
+}
+
+/** The parts of a device that a file system, volume manager or partition table identifies itself in. */
+const HEAD_BYTES = 2 * 1024 * 1024;
+const TAIL_BYTES = 1024 * 1024;
+const SAMPLES = 64;
+const SAMPLE_BYTES = 64 * 1024;
+
+/** Creates a sparse file of the size of the leg with its head, its end and samples between them. */
+export function copySamples(uri: string, file: string): Promise<void> {
+  return withLeg(uri, async (client) => {
+    const { sizeBytes } = client;
+    const tail = Math.max(HEAD_BYTES, sizeBytes - TAIL_BYTES);
+    const starts = [
+      ...range(0, HEAD_BYTES, SAMPLE_BYTES),
+      ...range(HEAD_BYTES, tail, Math.max(SAMPLE_BYTES, Math.ceil(sizeBytes / SAMPLES))),
+      ...range(tail, sizeBytes, SAMPLE_BYTES),
+    ].filter((start) => start < sizeBytes);
+    const handle = await open(file, 'wx', 0o600);
+    try {
+      await handle.truncate(sizeBytes);
+      const copies = starts.map(async (start) => {
+        const bytes = await client.read(start, Math.min(SAMPLE_BYTES, sizeBytes - start));
+        if (bytes.some((byte) => byte !== 0)) await handle.write(bytes, 0, bytes.length, start);
+      });
+      await Promise.all(copies);
+    } finally {
+      await handle.close();
+    }
+  });
+}
+
+function range(start: number, end: number, step: number): number[] {
+  const count = Math.max(0, Math.ceil((end - start) / step));
+  return Array.from({ length: count }, (_, index) => start + index * step);
+}
+
+/** `client` is connected to NAME:leg, or to the data if `report` is null. */
+async function withLeg<Value>(
+  uri: string,
+  use: (client: NbdClient, report: LegReport | null) => Promise<Value>,
+): Promise<Value> {
+  const limit = new AbortController();
+  const timer = setTimeout(() => limit.abort(), CALL_MS_MAX);
+  const connect = async (suffix: string): Promise<NbdClient> => {
+    const parsed = parseNbdUri(uri);
+    const client = await NbdClient.open(parsed, parsed.exportName + suffix, limit.signal);
+    limit.signal.addEventListener('abort', () => client.close());
+    return client;
+  };
+  try {
+    const control = await connect(':leg').catch(ignoreUnknownExport);
+    const report = control === null ? null : await readReport(control);
+    if (control !== null && report !== null) return await use(control, report);
+    control?.close();
+    return await use(await connect(''), null);
+  } catch (cause) {
+    const silence = new Error(`no answer for ${CALL_MS_MAX / 1000} seconds`);
+    throw unreachable(uri, limit.signal.aborted ? silence : (cause as Error));
+  } finally {
+    clearTimeout(timer);
+    limit.abort();
+  }
+}
+
+/** Any other error could make a leg of mirrorctl look like one of another server. */
+function ignoreUnknownExport(error: unknown): null {
+  if (error instanceof MirrorError && 'exportName' in error.facts) return null;
+  throw error;
+}
+
+/**
+ * `client` is connected to NAME:leg. Null: another server, which has an export of every name. Throws
+ * a `JsonFault` for a report that is damaged or of a later version.
+ */
+export async function readReport(client: NbdClient): Promise<LegReport | null> {
+  if (client.sizeBytes !== REPORT_BYTES) return null;
+  const bytes = Buffer.from(await client.read(0, REPORT_BYTES));
+  const [json = ''] = bytes.toString('utf8').split('\0', 1);
+  return json.startsWith('{') ? readJson(json, legReport) : null;
+}
+
+export const describeReportFault = (fault: JsonFault): string =>
+  describeFault('the report of its server', fault);
+
+function unreachable(uri: string, cause: Error): MirrorError {
+  if (cause instanceof JsonFault) {
+    const message = `leg ${uri} cannot be used: ${describeReportFault(cause)}`;
+    const hint = cause instanceof LaterVersion ? HINT_UPGRADE : 'restart its server';
+    return new MirrorError('LEG_UNREACHABLE', message, { path: uri }, hint, cause);
+  }
+  const reason = cause.message.replace(/^NBD: /, '');
+  const message = `leg ${uri} cannot be reached: ${reason}`;
+  const hint = `check the address, and that the server is running: nbdinfo '${uri}'`;
+  return new MirrorError('LEG_UNREACHABLE', message, { path: uri }, hint, cause);
+}

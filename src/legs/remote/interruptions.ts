@@ -1,0 +1,139 @@
+/**
+ * The connections to the remote legs of a mirror, which outlive its tables. Tells the engine when a
+ * leg may have lost writes, and when it cannot be reached for longer than the time limit:
+ *
+ *   attached ─▶ detached: requests wait ──time limit──▶ fenced: the other legs continue ─▶ attached
+ *
+ * Requests that wait have the same time limit (timed-backend.ts); this one is for a mirror that is
+ * not used meanwhile.
+ */
+import type { OpenDevice } from '../../storage/open/open-device.ts';
+import type { TimedBackend } from '../../storage/timed-backend.ts';
+import type { LegIndex } from '../../units.ts';
+import type { RemoteIo, RemoteLegStatus } from './leg-connections.ts';
+import { LegConnections } from './leg-connections.ts';
+
+interface Entry {
+  readonly leg: LegConnections;
+  /** Its index in the current table; null: it was removed. */
+  index: LegIndex | null;
+  detachedSince: number | null;
+  unfence: (() => void) | null;
+}
+
+/** Shorter interruptions are counted, but not reported. */
+const REPORTED_MS_MIN = 1_000;
+
+interface RemoteLegsHost {
+  /** Called before requests are repeated: the leg has lost writes, or may have (see `LegSession`). */
+  cacheLost(leg: LegIndex, isCertain: boolean): void;
+  /** Not called for a leg that was offline. */
+  reconnected(leg: LegIndex, afterMs: number, connection: RemoteLegStatus): void;
+}
+
+export class RemoteLegs {
+  readonly #timed: TimedBackend;
+  readonly #io: RemoteIo;
+  readonly #host: RemoteLegsHost;
+  /** By the descriptor of their device. */
+  readonly #entries = new Map<number, Entry>();
+
+  #lastAttachment = 0;
+
+  constructor(timed: TimedBackend, io: RemoteIo, host: RemoteLegsHost) {
+    this.#timed = timed;
+    this.#io = io;
+    this.#host = host;
+  }
+
+  /** Connects the remote legs among `devices`, the legs of the next table. Null: a local leg. */
+  use(devices: readonly OpenDevice[]): (LegConnections | null)[] {
+    for (const entry of this.#entries.values()) entry.index = null;
+    const legs = devices.map((device, index) => {
+      if (device.kind !== 'remote') return null;
+      const entry = this.#entries.get(device.fd) ?? this.#open(device);
+      entry.index = index as LegIndex;
+      return entry.leg;
+    });
+    this.#closeLostLegs();
+    return legs;
+  }
+
+  /** Their operations would never end, and they would compete with a new connection to the leg. */
+  #closeLostLegs(): void {
+    for (const { index, leg } of this.#entries.values()) {
+      if (index === null && !leg.isAttached) void leg.close();
+    }
+  }
+
+  /** `elapsed`: milliseconds of any monotonic clock. */
+  tick(elapsed: number): void {
+    this.#closeLostLegs();
+    for (const entry of this.#entries.values()) {
+      if (entry.leg.isAttached) {
+        this.#endInterruption(entry, elapsed);
+      } else {
+        entry.detachedSince ??= elapsed;
+        const isLate = elapsed - entry.detachedSince >= this.#timed.limitMs;
+        if (isLate && entry.index !== null) entry.unfence ??= this.#timed.fence(entry.index);
+      }
+    }
+  }
+
+  #endInterruption(entry: Entry, elapsed: number): void {
+    const { index, detachedSince, unfence } = entry;
+    if (detachedSince === null) return;
+    entry.detachedSince = null;
+    entry.unfence = null;
+    const afterMs = elapsed - detachedSince;
+    const isReported = afterMs >= REPORTED_MS_MIN && entry.leg.status.reconnects > 0;
+    if (unfence !== null) unfence();
+    else if (index !== null && isReported) this.#host.reconnected(index, afterMs, entry.leg.status);
+  }
+
+  /** Null: a local leg. */
+  statusOf(leg: LegIndex): RemoteLegStatus | null {
+    const entry = [...this.#entries.values()].find(({ index }) => index === leg);
+    return entry?.leg.status ?? null;
+  }
+
+  /**
+   * The leg is missing. A local one stays offline; requests need not wait for the time limit of a
+   * remote one, which returns when it is attached.
+   */
+  setMissing(leg: LegIndex): void {
+    const entry = [...this.#entries.values()].find(({ index }) => index === leg);
+    if (entry === undefined) {
+      this.#timed.setOffline(leg);
+      return;
+    }
+    entry.detachedSince = this.#timed.elapsed;
+    entry.unfence = this.#timed.fence(leg);
+  }
+
+  /** Resolves when the operations in flight have failed. */
+  async close(fd: number): Promise<void> {
+    const leg = this.#entries.get(fd)?.leg;
+    this.#lastAttachment = Math.max(this.#lastAttachment, leg?.attachment ?? 0);
+    this.#entries.delete(fd);
+    await leg?.close();
+  }
+
+  async closeAll(): Promise<void> {
+    await Promise.all([...this.#entries.keys()].map((fd) => this.close(fd)));
+  }
+
+  #open(device: OpenDevice): Entry {
+    // The server knows this process from a leg that was removed and is added again.
+    const attachments = [...this.#entries.values()].map((entry) => entry.leg.attachment);
+    this.#lastAttachment = Math.max(this.#lastAttachment, ...attachments);
+    const leg = new LegConnections(device, this.#lastAttachment + 1, this.#io, {
+      cacheLost: (isCertain) => {
+        if (entry.index !== null) this.#host.cacheLost(entry.index, isCertain);
+      },
+    });
+    const entry: Entry = { leg, index: null, detachedSince: null, unfence: null };
+    this.#entries.set(device.fd, entry);
+    return entry;
+  }
+}

@@ -1,0 +1,356 @@
+/**
+ * A leg on another machine: carries out the effects of its `LegSession`.
+ *
+ *   submit ─▶ request ─▶ LegSession.step ─▶ send ─▶ NbdConnection ─▶ server
+ *                              ▲                         │
+ *                              └── replied, disconnected ┘
+ *
+ * `leg serve` offers the data of leg `NAME` to one owner as the export `NAME/OWNER/n`, where n is
+ * the number of the attachment, and describes the leg in the export `NAME:leg`.
+ */
+
+import type { Socket } from 'node:net';
+import { performance } from 'node:perf_hooks';
+import { JsonFault } from '../../json-reader.ts';
+import { NbdClient } from '../../nbd/client/nbd-client.ts';
+import type { OpenStream } from '../../nbd/client/nbd-connection.ts';
+import { NbdConnection } from '../../nbd/client/nbd-connection.ts';
+import type { OpenExport } from '../../nbd/client/open-export.ts';
+import { clientFailed, openExport } from '../../nbd/client/open-export.ts';
+import {
+  COMMAND,
+  COMMAND_FLAG,
+  NBD_ERROR,
+  TRANSMISSION_FLAG,
+} from '../../nbd/protocol/constants.ts';
+import type { NbdUri } from '../../nbd/protocol/nbd-uri.ts';
+import { parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
+import type {
+  ConnectionPlace,
+  LegCommand,
+  LegRequest,
+  LegServer,
+  SessionEffect,
+  SessionInput,
+} from '../../nbd/reconnect/reconnect-rules.ts';
+import { CONNECTIONS_MAX, LegSession } from '../../nbd/reconnect/reconnect-rules.ts';
+import { limitSilence } from '../../nbd/server/peer.ts';
+import type { Done, LogWrite, Operation } from '../../storage/backend.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
+import { ioError } from '../../storage/syscalls/io-error.ts';
+import { describeReportFault, readReport } from './ask-server.ts';
+
+export type LegOperation = Exclude<Operation, LogWrite>;
+
+export interface RemoteIo {
+  openStream(socket: Socket): OpenStream;
+  /** A timer was set: a thread may wait outside Node's event loop. */
+  wakeWithin(delayMs: number): void;
+}
+
+interface RemoteLegHost {
+  /** Called before requests are repeated: writes that were not flushed are lost, or may be. */
+  cacheLost(isCertain: boolean): void;
+}
+
+/** What the status of a mirror shows. */
+export interface RemoteLegStatus {
+  /** HOST:PORT, or the path of a unix socket. */
+  readonly server: string;
+  readonly connected: boolean;
+  /** Why it is not connected; null: it is, or that is not known yet. */
+  readonly problem: string | null;
+  /** The average time from a request to its reply; null: no reply yet. */
+  readonly roundTripMs: number | null;
+  readonly reconnects: number;
+  /** Requests without a reply. */
+  readonly unanswered: number;
+  /** The server is `mirrorctl leg serve`, which tells whether it has lost writes. */
+  readonly trusted: boolean;
+}
+
+interface Pending {
+  readonly operation: LegOperation;
+  readonly done: Done;
+}
+
+/** A server that does not answer the handshake in this time is tried again. */
+const CONNECT_MS_MAX = 5_000;
+/** When the network is lost, the leg is connected again after this time. */
+const SILENCE_MS_MAX = 5_000;
+const ZEROES = Buffer.alloc(1024 * 1024);
+
+const COMMANDS: Readonly<Record<LegCommand['kind'], number>> = {
+  read: COMMAND.READ,
+  write: COMMAND.WRITE,
+  zero: COMMAND.WRITE_ZEROES,
+  writeZeroes: COMMAND.WRITE,
+  flush: COMMAND.FLUSH,
+};
+
+export class LegConnections {
+  readonly uri: NbdUri;
+  readonly #device: OpenDevice;
+  /** Null: the server is not `leg serve`. */
+  readonly #owner: string | null;
+  readonly #io: RemoteIo;
+  readonly #host: RemoteLegHost;
+  readonly #session: LegSession;
+  readonly #pending = new Map<number, Pending>();
+  #nextId = 0;
+  readonly #connections: (NbdConnection | null)[] = Array.from(
+    { length: CONNECTIONS_MAX },
+    () => null,
+  );
+  #attempt = new AbortController();
+  /**
+   * Resolves when all earlier connections are closed. Before that, data could still be received into
+   * the buffers of requests that are repeated.
+   */
+  #previous: Promise<unknown> = Promise.resolve();
+  #closing: Promise<void>[] = [];
+  #isClosed = false;
+  /** Identifies the data that the server has; null before the first attachment. */
+  #data: string | null;
+  #problem: string | null = null;
+  #attachments = 0;
+  #roundTripMs: number | null = null;
+
+  /** `attachment`: higher than all numbers that this process has used for the leg. */
+  constructor(device: OpenDevice, attachment: number, io: RemoteIo, host: RemoteLegHost) {
+    this.#session = new LegSession(attachment);
+    this.uri = parseNbdUri(device.path);
+    this.#device = device;
+    this.#owner = device.identity.owner ?? null;
+    this.#data = device.identity.data ?? null;
+    this.#io = io;
+    this.#host = host;
+    this.#carryOut(this.#session.start());
+  }
+
+  /** The number of the current or next attachment. */
+  get attachment(): number {
+    return this.#session.attachment;
+  }
+
+  get isAttached(): boolean {
+    return this.#session.isAttached;
+  }
+
+  get status(): RemoteLegStatus {
+    const { address } = this.uri;
+    return {
+      server: 'path' in address ? address.path : `${address.host}:${address.port}`,
+      connected: this.isAttached,
+      problem: this.#problem,
+      roundTripMs: this.#roundTripMs,
+      reconnects: Math.max(0, this.#attachments - 1),
+      unanswered: this.#pending.size,
+      trusted: this.#owner !== null,
+    };
+  }
+
+  submit(operation: LegOperation, done: Done): void {
+    const id = this.#nextId;
+    this.#nextId += 1;
+    this.#pending.set(id, { operation, done });
+    this.#feed({ kind: 'request', id, request: requestOf(operation) });
+  }
+
+  /** Operations in flight fail, when the server can no longer access their buffers. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    const earlier = this.#previous;
+    this.#disconnect();
+    await Promise.all([earlier, this.#previous]);
+    for (const { operation, done } of this.#pending.values()) {
+      done(ioError('EIO', `${this.uri.text}: ${operation.kind}: the leg is no longer used`));
+    }
+    this.#pending.clear();
+  }
+
+  #feed(input: SessionInput): void {
+    if (!this.#isClosed) this.#carryOut(this.#session.step(input));
+  }
+
+  #carryOut(effects: readonly SessionEffect[]): void {
+    for (const effect of effects) {
+      switch (effect.kind) {
+        case 'send':
+          this.#send(effect.connection, effect.id, effect.command);
+          break;
+        case 'ended':
+          this.#end(effect.id, effect.error);
+          break;
+        case 'connect':
+          setTimeout(() => void this.#connect(effect.place), effect.delayMs).unref();
+          this.#io.wakeWithin(effect.delayMs);
+          break;
+        case 'disconnect':
+          this.#disconnect();
+          break;
+        case 'cacheLost':
+          this.#host.cacheLost(effect.isCertain);
+          break;
+      }
+    }
+  }
+
+  #send(connection: number, id: number, { kind, start, length, fua }: LegCommand): void {
+    const { operation } = this.#pending.get(id) as Pending;
+    const offset = operation.kind === 'flush' ? 0 : operation.offset + start;
+    const mayPunch = operation.kind !== 'zero' || operation.mayPunch;
+    const sentAt = performance.now();
+    const noHole = kind === 'zero' && !mayPunch ? COMMAND_FLAG.NO_HOLE : 0;
+    this.#connections[connection]?.send({
+      command: COMMANDS[kind],
+      flags: (fua ? COMMAND_FLAG.FUA : 0) | noHole,
+      offset,
+      length,
+      from: kind === 'writeZeroes' ? ZEROES.subarray(0, length) : dataOf(operation),
+      into: operation.kind === 'read' ? operation.into : null,
+      ended: (error) => {
+        this.#addRoundTrip(performance.now() - sentAt);
+        this.#feed({ kind: 'replied', id, error });
+      },
+    });
+  }
+
+  /** Smoothed like the round-trip time of TCP (RFC 6298). */
+  #addRoundTrip(milliseconds: number): void {
+    const average = this.#roundTripMs ?? milliseconds;
+    this.#roundTripMs = average + (milliseconds - average) / 8;
+  }
+
+  #end(id: number, error: number): void {
+    const { operation, done } = this.#pending.get(id) as Pending;
+    this.#pending.delete(id);
+    if (error === 0) {
+      done(null);
+      return;
+    }
+    const code = ERROR_NAMES.get(error) ?? 'EIO';
+    const message = `${this.uri.text}: ${operation.kind}: the server replied with ${code}`;
+    done(ioError(code, message));
+  }
+
+  async #connect(place: ConnectionPlace): Promise<void> {
+    if (this.#isClosed) return;
+    const attempt = this.#attempt;
+    const timer = setTimeout(() => attempt.abort(), CONNECT_MS_MAX);
+    this.#io.wakeWithin(CONNECT_MS_MAX);
+    let opened: OpenExport | null = null;
+    try {
+      await this.#previous;
+      opened = await openExport(this.uri, this.#exportName(place), attempt.signal);
+      if (place.connection === 0) checkExport(opened, this.#device);
+      // Read after the leg was attached, because another owner could change it before.
+      const content = place.connection === 0 ? await this.#describe(opened, attempt.signal) : null;
+      // Requests would be repeated there, and reads answered with data of another mirror.
+      if (this.#data !== null && content !== null && content.data !== this.#data) {
+        throw clientFailed('the server has another file, or its data was changed by others');
+      }
+      attempt.signal.throwIfAborted();
+      this.#connected(place, opened, content);
+    } catch (error) {
+      this.#problem = (error as Error).message.replace(/^NBD: /, '');
+      opened?.socket.destroy();
+      this.#feed({ kind: 'disconnected', place });
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  #exportName({ attachment }: ConnectionPlace): string {
+    const { exportName } = this.uri;
+    return this.#owner === null ? exportName : `${exportName}/${this.#owner}/${attachment}`;
+  }
+
+  async #describe({ sizeBytes }: OpenExport, signal: AbortSignal): Promise<LegContent> {
+    if (this.#owner === null) return { life: null, data: `${sizeBytes} bytes` };
+    const client = await NbdClient.open(this.uri, `${this.uri.exportName}:leg`, signal);
+    try {
+      const report = await readReport(client);
+      if (report === null) throw clientFailed('the server is not `mirrorctl leg serve` any more');
+      return report;
+    } catch (fault) {
+      throw fault instanceof JsonFault ? clientFailed(describeReportFault(fault)) : fault;
+    } finally {
+      client.close();
+    }
+  }
+
+  /** `content` null: not the first connection of the attachment. */
+  #connected(place: ConnectionPlace, opened: OpenExport, content: LegContent | null): void {
+    limitSilence(opened.socket, SILENCE_MS_MAX);
+    const stream = this.#io.openStream(opened.socket);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#closing.push(promise);
+    this.#connections[place.connection] = new NbdConnection(stream, () => {
+      resolve();
+      this.#feed({ kind: 'disconnected', place });
+    });
+    if (content !== null) {
+      this.#attachments += 1;
+      this.#data = content.data;
+      this.#problem = null;
+    }
+    const life = content?.life ?? null;
+    this.#feed({ kind: 'connected', place, server: serverOf(opened.flags, life) });
+  }
+
+  #disconnect(): void {
+    this.#attempt.abort();
+    this.#attempt = new AbortController();
+    for (const connection of this.#connections) connection?.close();
+    this.#connections.fill(null);
+    this.#previous = Promise.all(this.#closing);
+    this.#closing = [];
+  }
+}
+
+/** What `leg serve` says of a leg. */
+interface LegContent {
+  readonly life: string | null;
+  readonly data: string;
+}
+
+/** Throws if the export cannot be a leg. */
+function checkExport({ sizeBytes, flags }: OpenExport, device: OpenDevice): void {
+  if (sizeBytes < device.sizeBytes) throw clientFailed('the leg has become shorter');
+  if ((flags & TRANSMISSION_FLAG.SEND_FLUSH) === 0) throw clientFailed('the server cannot flush');
+}
+
+const ERROR_NAMES = new Map<number, string>(
+  Object.entries(NBD_ERROR).map(([name, number]) => [
+    number,
+    name === 'ENOTSUP' ? 'EOPNOTSUPP' : name,
+  ]),
+);
+
+function serverOf(flags: number, life: string | null): LegServer {
+  return {
+    life,
+    hasMultiConn: (flags & TRANSMISSION_FLAG.CAN_MULTI_CONN) !== 0,
+    hasFua: (flags & TRANSMISSION_FLAG.SEND_FUA) !== 0,
+    hasWriteZeroes: (flags & TRANSMISSION_FLAG.SEND_WRITE_ZEROES) !== 0,
+  };
+}
+
+function requestOf(operation: LegOperation): LegRequest {
+  switch (operation.kind) {
+    case 'read':
+      return { kind: 'read', length: operation.into.length, fua: false };
+    case 'write':
+      return { kind: 'write', length: operation.from.length, fua: operation.fua };
+    case 'zero':
+      return { kind: 'zero', length: operation.length, fua: operation.fua };
+    case 'flush':
+      return { kind: 'flush', length: 0, fua: false };
+  }
+}
+
+function dataOf(operation: LegOperation): Uint8Array | null {
+  return operation.kind === 'write' ? operation.from : null;
+}

@@ -1,0 +1,151 @@
+/**
+ * A leg that is an export of an NBD server. `mirrorctl leg serve` examines it with the functions for
+ * local legs; of a leg on another server only the size is known.
+ */
+import { randomBytes } from 'node:crypto';
+import { mkdtemp, rm } from 'node:fs/promises';
+import os from 'node:os';
+import path from 'node:path';
+import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
+import { UNRECOGNIZABLE } from '../../engine/activation/recognize-legs.ts';
+import { MirrorError } from '../../errors.ts';
+import { formatNbdUri, parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
+import type { DeviceContent } from '../../storage/open/device-content.ts';
+import { readContent } from '../../storage/open/device-content.ts';
+import type { DeviceIdentity } from '../../storage/open/device-identity.ts';
+import type { DeviceRequest, OpenDevice } from '../../storage/open/open-device.ts';
+import { lockedError, missingDevice, tooSmallError } from '../../storage/open/open-device.ts';
+import { byteCount } from '../../units.ts';
+import type { HeldLeg, Leg, LegExtent, LegFacts } from '../leg.ts';
+import { copySamples, flushRemoteLeg, readRemoteLeg, writeRemoteLabel } from './ask-server.ts';
+
+export class RemoteLeg implements Leg {
+  readonly #extent: LegExtent;
+
+  constructor(extent: LegExtent) {
+    this.#extent = extent;
+  }
+
+  identify(): DeviceIdentity {
+    return remoteIdentity(this.#extent.path);
+  }
+
+  isToBeCreated(): boolean {
+    return false;
+  }
+
+  examine(): Promise<LegFacts> {
+    return examine(this.#extent.path);
+  }
+
+  /** Of other servers a sparse copy is examined. */
+  async readContent(): Promise<DeviceContent> {
+    const { report } = await readRemoteLeg(this.#extent.path);
+    if (report !== null) return report.content;
+    const directory = await mkdtemp(path.join(os.tmpdir(), 'mirrorctl-'));
+    try {
+      const copy = path.join(directory, 'samples');
+      await copySamples(this.#extent.path, copy);
+      return readContent(copy, this.#extent);
+    } finally {
+      await rm(directory, { recursive: true });
+    }
+  }
+
+  async eraseLabel(): Promise<void> {
+    await writeRemoteLabel(this.#extent.path, '').catch((error: unknown) => {
+      if (!(error instanceof MirrorError)) throw error;
+    });
+  }
+}
+
+export class HeldRemoteLeg implements HeldLeg {
+  readonly hasStamp: boolean;
+  readonly #device: OpenDevice;
+
+  constructor(device: OpenDevice) {
+    this.#device = device;
+    this.hasStamp = device.identity.owner !== null;
+  }
+
+  async recognize(): Promise<FoundLeg> {
+    return (await examine(this.#device.path)).found;
+  }
+
+  identity(): string | null {
+    const { path: uri, sizeBytes } = this.#device;
+    return this.hasStamp ? null : foreignIdentity(uri, sizeBytes);
+  }
+
+  contentMark(): null {
+    return null;
+  }
+
+  async measure(): Promise<number> {
+    return (await readRemoteLeg(this.#device.path)).sizeBytes;
+  }
+
+  /** The server has left the space. */
+  labelReserve(): number {
+    return 0;
+  }
+
+  async writeLabel(label: string): Promise<boolean> {
+    return this.hasStamp && (await writeRemoteLabel(this.#device.path, label));
+  }
+
+  flush(): Promise<void> {
+    return flushRemoteLeg(this.#device.path);
+  }
+}
+
+async function examine(uri: string): Promise<LegFacts & { readonly found: FoundLeg }> {
+  const { sizeBytes, report } = await readRemoteLeg(uri);
+  return {
+    sizeBytes,
+    found: report?.found ?? { ...UNRECOGNIZABLE, identity: foreignIdentity(uri, sizeBytes) },
+    client: report?.owner ?? null,
+    guard: report?.id ? { id: report.id, mirror: report.mirror } : null,
+  };
+}
+
+/** The options of TLS are no part of `storage`. */
+function remoteIdentity(uri: string): DeviceIdentity {
+  const storage = formatNbdUri({ ...parseNbdUri(uri), tls: null });
+  return { kind: 'remote', id: uri, storage, storageOffset: 0 };
+}
+
+function foreignIdentity(uri: string, sizeBytes: number): string {
+  return `${remoteIdentity(uri).storage} ${sizeBytes}`;
+}
+
+/**
+ * By this name the servers of remote legs know this process. It is random, so that a connection of
+ * an earlier process does not count as one of this process.
+ */
+const OWNER = `${os.hostname()}.${process.pid}.${randomBytes(4).toString('hex')}`;
+
+/** What the engine worker needs to connect a leg; see `DeviceIdentity`. */
+export interface Admission extends Pick<DeviceIdentity, 'owner' | 'data'> {
+  readonly sizeBytes: number;
+}
+
+/**
+ * The server locks the leg only when the engine worker connects. Throws LEG_UNREACHABLE, LEG_LOCKED
+ * or LEG_TOO_SMALL.
+ */
+export async function askForAdmission(request: DeviceRequest): Promise<Admission> {
+  const { sizeBytes, report } = await readRemoteLeg(request.path);
+  // With a shared log, the server admits the machines that have a session.
+  const user = report?.id == null ? (report?.owner ?? OWNER) : OWNER;
+  if (request.access !== 'peek' && user !== OWNER) throw lockedError(request, user);
+  if (request.offsetBytes + (request.lengthBytes ?? 1) > sizeBytes) {
+    throw tooSmallError(request, sizeBytes);
+  }
+  return { sizeBytes, owner: report === null ? null : OWNER };
+}
+
+export function remoteDevice(uri: string, { sizeBytes, ...names }: Admission): OpenDevice {
+  const identity = { ...remoteIdentity(uri), ...names };
+  return { ...missingDevice(uri), kind: 'remote', sizeBytes: byteCount(sizeBytes), identity };
+}

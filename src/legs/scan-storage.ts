@@ -1,0 +1,223 @@
+/**
+ * Lists disks, partitions and image files, with what they hold and what uses them, for `scan` and
+ * for commands that offer them as legs.
+ *
+ *   lsblk, files ─▶ content, labels of legs ─▶ legs and logs of known mirrors, other users
+ */
+
+import fs from 'node:fs';
+import path from 'node:path';
+import { MirrorError } from '../errors.ts';
+import { isNbdUri } from '../nbd/protocol/nbd-uri.ts';
+import { reasonOf } from '../state/file-errors.ts';
+import type { StatePaths } from '../state/paths.ts';
+import type { LegLabel } from '../state/schema/leg-label.ts';
+import type { DeviceContent } from '../storage/open/device-content.ts';
+import { describeHolder, loopDevicesOver } from '../storage/open/device-holders.ts';
+import { statOf } from '../storage/open/device-identity.ts';
+import { isLockedElsewhere } from '../storage/open/file-locks.ts';
+import { labelledOffsets } from '../storage/open/leg-label.ts';
+import type { Disk } from '../storage/open/list-disks.ts';
+import { listDisks } from '../storage/open/list-disks.ts';
+import type { PeekedDevice } from '../storage/open/peek-device.ts';
+import { peekDevice } from '../storage/open/peek-device.ts';
+import { openLeg } from './choose-leg.ts';
+import type { Leg } from './leg.ts';
+import type { RangeInUse } from './legs-in-use.ts';
+import { overlaps, rangesInUse } from './legs-in-use.ts';
+import { recognizeDevice } from './local-leg.ts';
+
+export interface ScannedDevice extends Omit<Disk, 'holder' | 'content'> {
+  readonly content: DeviceContent;
+  /** Of mirrors that the state directory knows, and of others. */
+  readonly labels: readonly FoundLabel[];
+  /** Why it cannot become a leg, such as "mounted at /" or "leg of m0"; null: it can. */
+  readonly usedBy: string | null;
+}
+
+export interface FoundLabel {
+  /** Where the leg starts. */
+  readonly offsetBytes: number;
+  readonly label: LegLabel;
+  /** The state directory has this mirror. */
+  readonly isKnown: boolean;
+}
+
+/** Holds no data, and nothing uses it. */
+export function isFree({ usedBy, content, labels }: ScannedDevice): boolean {
+  return usedBy === null && content.kind === 'empty' && labels.length === 0;
+}
+
+/** Those that can become legs of at least `sizeBytes`, without data first. */
+export function usableAsLegs(
+  devices: readonly ScannedDevice[],
+  sizeBytes = 1,
+): readonly ScannedDevice[] {
+  const usable = devices.filter((device) => {
+    return device.usedBy === null && device.sizeBytes >= sizeBytes;
+  });
+  return [...usable.filter(isFree), ...usable.filter((device) => !isFree(device))];
+}
+
+/**
+ * `files`: absolute paths of files, devices and directories; without any, all block devices and the
+ * images in `cwd`. Throws LEG_NOT_FOUND, LEG_UNUSABLE or IO_UNAVAILABLE.
+ */
+export async function scanStorage(
+  paths: StatePaths,
+  files: readonly string[],
+  cwd: string,
+): Promise<readonly ScannedDevice[]> {
+  const found =
+    files.length > 0
+      ? (await Promise.all(files.map(disksAt))).flat()
+      : [...listDisks(), ...imagesIn(cwd).map(imageFile)];
+  const inUse = rangesInUse(paths);
+  return await Promise.all(found.map((disk) => examine(disk, inUse)));
+}
+
+async function disksAt(file: string): Promise<readonly Disk[]> {
+  if (isNbdUri(file)) return [await remoteDisk(file)];
+  const stat = permitted(file, () => fs.statSync(file, { throwIfNoEntry: false }));
+  if (stat?.isDirectory()) return imagesIn(file).map(imageFile);
+  if (stat?.isFile()) return [imageFile(file)];
+  if (stat?.isBlockDevice()) return listDisks([file]);
+  const hint = 'name a file, a block device or a directory';
+  throw stat === undefined
+    ? new MirrorError('LEG_NOT_FOUND', `${file} does not exist`, { path: file }, hint)
+    : new MirrorError('LEG_UNUSABLE', `${file} cannot become a leg`, { path: file }, hint);
+}
+
+const UNKNOWN = { model: null, serial: null, holder: null, content: null };
+
+function imageFile(file: string): Disk {
+  return { path: file, type: 'file', sizeBytes: fs.statSync(file).size, ...UNKNOWN };
+}
+
+/** Throws LEG_UNREACHABLE. */
+async function remoteDisk(uri: string): Promise<Disk> {
+  const { sizeBytes, client } = await wholeLeg(uri, 0).examine();
+  const holder = client === null ? null : `in use by ${client}`;
+  return { path: uri, type: 'remote', sizeBytes, ...UNKNOWN, holder };
+}
+
+const wholeLeg = (place: string, lengthBytes: number): Leg =>
+  openLeg({ path: place, offsetBytes: 0, lengthBytes });
+
+const IMAGE_NAME = /\.(img|image|raw|disk)$/i;
+
+/** Files with the name of a disk image, and all legs that have labels. */
+function imagesIn(directory: string): string[] {
+  const names = permitted(directory, () => fs.readdirSync(directory).sort());
+  const files = names.map((name) => path.join(directory, name));
+  return files.filter((file) => {
+    const stat = statOf(file);
+    if (stat === null || !stat.isFile() || stat.size === 0n) return false;
+    return IMAGE_NAME.test(file) || (peekDevice(file, 'r', labelsOf) ?? []).length > 0;
+  });
+}
+
+/** Throws NOT_PERMITTED. */
+function permitted<Value>(file: string, read: () => Value): Value {
+  try {
+    return read();
+  } catch (cause) {
+    const message = `cannot read ${file}: ${reasonOf(cause)}`;
+    const hint = 'run as a user who is allowed to read it';
+    throw new MirrorError('NOT_PERMITTED', message, { path: file }, hint, cause);
+  }
+}
+
+async function examine(
+  { holder, content, ...disk }: Disk,
+  inUse: readonly RangeInUse[],
+): Promise<ScannedDevice> {
+  const { path: file } = disk;
+  const range = { offsetBytes: 0, lengthBytes: disk.sizeBytes };
+  const leg = wholeLeg(file, disk.sizeBytes);
+  const found = await leg.readContent();
+  const labels =
+    disk.type === 'remote' ? await labelOf(leg) : (peekDevice(file, 'r', labelsOf) ?? []);
+  const used = inUse.find((other) => overlaps({ role: 'leg', path: file, ...range }, other));
+  const user = used === undefined ? null : `${used.role} of ${used.mirror.name}`;
+  return {
+    ...disk,
+    content: found.kind === 'undetermined' ? (content ?? found) : found,
+    labels: labels.map(({ label, ...leg }) => {
+      const isKnown = inUse.some(({ mirror }) => mirror.uuid === label.mirror);
+      return { ...leg, label, isKnown };
+    }),
+    usedBy: user ?? holder ?? (disk.type === 'remote' ? null : describeUse(file)),
+  };
+}
+
+async function labelOf(leg: Leg): Promise<Omit<FoundLabel, 'isKnown'>[]> {
+  const label = (await leg.examine()).found?.label;
+  return label ? [{ offsetBytes: 0, label }] : [];
+}
+
+function labelsOf(device: PeekedDevice): Omit<FoundLabel, 'isKnown'>[] {
+  return labelledOffsets(device).flatMap((offsetBytes) => {
+    const { label } = recognizeDevice({ ...device, offsetBytes, lengthBytes: 0 });
+    return label === null ? [] : [{ offsetBytes, label }];
+  });
+}
+
+function describeUse(file: string): string | null {
+  return peekDevice(file, 'r', describeUser) ?? describeRefusal(file);
+}
+
+function describeUser({ fd, identity }: PeekedDevice): string | null {
+  const [loopDevice] = identity.kind === 'file' ? loopDevicesOver(identity) : [];
+  if (loopDevice !== undefined) return `backing file of ${loopDevice}`;
+  if (!isLockedElsewhere(fd, 'write')) return null;
+  return `in use by ${describeHolder(identity) ?? 'another process'}`;
+}
+
+function describeRefusal(file: string): string | null {
+  try {
+    fs.accessSync(file, fs.constants.R_OK | fs.constants.W_OK);
+    return null;
+  } catch {
+    return 'no permission to write';
+  }
+}
+
+/** A mirror that the state directory does not know, as the labels of its legs describe it. */
+export interface UnknownMirror extends Pick<LegLabel, 'name' | 'sizeBytes'> {
+  readonly uuid: string;
+  /** The number of legs that it had. */
+  readonly legCount: number;
+  /** Those that were found, the newest first. */
+  readonly legs: readonly UnknownLeg[];
+}
+
+interface UnknownLeg {
+  readonly path: string;
+  readonly offsetBytes: number;
+  readonly generation: number;
+}
+
+export function findUnknownMirrors(devices: readonly ScannedDevice[]): readonly UnknownMirror[] {
+  const found = devices
+    // A file is found again as its loop device.
+    .filter(({ usedBy }) => usedBy === null)
+    .flatMap(({ path: file, labels }) => labels.map((leg) => ({ path: file, ...leg })))
+    .filter(({ isKnown }) => !isKnown)
+    .sort((one, other) => other.label.generation - one.label.generation);
+  return [...Map.groupBy(found, ({ label }) => label.mirror)].map(([uuid, legs]) => {
+    const [newest] = legs as [(typeof legs)[0]];
+    const { name, sizeBytes, legs: uuids } = newest.label;
+    // Of several copies of a leg, the newest counts.
+    const isCopy = (index: number) =>
+      legs.findIndex(({ label }) => label.leg === legs[index]?.label.leg) < index;
+    return {
+      ...{ name, sizeBytes, uuid, legCount: uuids.length },
+      legs: legs
+        .filter((_, index) => !isCopy(index))
+        .map(({ path: file, offsetBytes, label }) => {
+          return { path: file, offsetBytes, generation: label.generation };
+        }),
+    };
+  });
+}

@@ -1,0 +1,177 @@
+/**
+ * Checks a mirror that is not active. The mirror and its legs are locked, and one region after the
+ * other is compared.
+ *
+ *   lock mirror ─▶ open legs ─▶ compare … ─▶ write report ─▶ close
+ *
+ * Mismatches are only reported: repairing needs an active mirror.
+ */
+
+import type { CheckOptions } from '../daemon/check/check-recorder.ts';
+import { CheckRecorder, REPORT_EVERY_MS } from '../daemon/check/check-recorder.ts';
+import { RecoveryThrottle } from '../engine/recovery/recovery-throttle.ts';
+import type { Comparer } from '../legs/inactive-legs.ts';
+import { openComparer } from '../legs/inactive-legs.ts';
+import { openLegs } from '../legs/open-legs.ts';
+import { RegionGeometry } from '../region-geometry.ts';
+import { readCheckFile, refuseLaterReport, writeCheckReport } from '../state/check-file.ts';
+import { lockMirror } from '../state/mirror-lock.ts';
+import type { StatePaths } from '../state/paths.ts';
+import type { CheckReport, CheckTally } from '../state/schema/check-report.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { CompareOutcome } from '../storage/copy/copy-messages.ts';
+import { closeDevices } from '../storage/open/open-device.ts';
+import type { RegionIndex } from '../units.ts';
+import { legIndex } from '../units.ts';
+
+/** One region is compared while the next one is queued. */
+const IN_FLIGHT_MAX = 2;
+const THROTTLE_SLEEP_MS = 10;
+
+export interface OfflineCheckOptions {
+  readonly paths: StatePaths;
+  readonly definition: MirrorDefinition;
+  readonly options: CheckOptions;
+  /** True for regions that are out of sync: the next activation copies them anyway. */
+  isSkipped(region: number): boolean;
+  now(): Date;
+  sleep(milliseconds: number): Promise<void>;
+  /** Pauses the check. */
+  readonly interruption: AbortSignal;
+  /** Called after each region. */
+  onProgress(report: CheckReport): void;
+}
+
+/** Throws MIRROR_ACTIVE, MIRROR_BUSY, STATE_WRITE_FAILED, or the error of opening a leg. */
+export async function checkOffline(check: OfflineCheckOptions): Promise<CheckReport> {
+  const { paths, definition } = check;
+  const lock = lockMirror(paths, definition.name, 'change');
+  try {
+    const devices = await openLegs(
+      definition.legs.map(({ path, offsetBytes }) => {
+        const lengthBytes = definition.sizeBytes;
+        return { role: 'leg', path, access: 'read', offsetBytes, lengthBytes } as const;
+      }),
+    );
+    const legs = definition.legs.map(({ offsetBytes }, leg) => {
+      const device = devices[leg];
+      return device === undefined ? [] : [{ device, offsetBytes, direct: null, end: null }];
+    });
+    const comparer = openComparer(legs.flat());
+    try {
+      return await new OfflineRun(check, comparer).run();
+    } finally {
+      await comparer.close();
+      closeDevices(devices);
+    }
+  } finally {
+    lock.release();
+  }
+}
+
+class OfflineRun {
+  readonly #check: OfflineCheckOptions;
+  readonly #comparer: Comparer;
+  readonly #geometry: RegionGeometry;
+  readonly #differing: Uint8Array;
+  readonly #recorder: CheckRecorder;
+  readonly #throttle = new RecoveryThrottle();
+  readonly #inFlight = new Map<number, Promise<void>>();
+  #tally: CheckTally;
+  #next: number;
+  #reportedAtMs = 0;
+
+  constructor(check: OfflineCheckOptions, comparer: Comparer) {
+    const { paths, definition, options } = check;
+    this.#check = check;
+    this.#comparer = comparer;
+    this.#geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
+    this.#differing = new Uint8Array(this.#geometry.regionCount);
+    const file = readCheckFile(paths, definition);
+    refuseLaterReport(file);
+    this.#recorder = new CheckRecorder(definition, file.report, this.#differing, check.now);
+    const { tally, next, throttle } = this.#recorder.begin(options);
+    this.#tally = tally;
+    this.#next = next;
+    this.#throttle.setLimit(throttle, this.#nowMs);
+  }
+
+  async run(): Promise<CheckReport> {
+    const { interruption, options } = this.#check;
+    this.#writeReport();
+    while (this.#next < options.end && !interruption.aborted) {
+      const region = this.#next as RegionIndex;
+      this.#next += 1;
+      if (this.#check.isSkipped(region)) {
+        this.#count('skipped');
+        continue;
+      }
+      await this.#waitForThrottle();
+      this.#throttle.recordStart(this.#geometry.lengthOf(region), this.#nowMs);
+      this.#inFlight.set(region, this.#compare(region));
+      if (this.#inFlight.size >= IN_FLIGHT_MAX) await [...this.#inFlight.values()][0];
+      this.#progress('running');
+    }
+    await Promise.all(this.#inFlight.values());
+    return this.#progress(this.#next === options.end ? 'finished' : 'paused');
+  }
+
+  async #waitForThrottle(): Promise<void> {
+    while (!this.#throttle.allows(this.#nowMs, this.#inFlight.size)) {
+      await Promise.all(this.#inFlight.values());
+      await this.#check.sleep(THROTTLE_SLEEP_MS);
+      if (this.#check.interruption.aborted) return;
+    }
+  }
+
+  async #compare(region: RegionIndex): Promise<void> {
+    const job = {
+      legs: this.#check.definition.legs.map((_, leg) => legIndex(leg)),
+      offset: this.#geometry.startOf(region),
+      length: this.#geometry.lengthOf(region),
+    };
+    const outcome = await new Promise<CompareOutcome>((resolve) =>
+      this.#comparer.compare(job, resolve),
+    );
+    this.#inFlight.delete(region);
+    if (this.#inFlight.size === 0) this.#throttle.recordIdle(this.#nowMs);
+    this.#record(region, outcome);
+  }
+
+  #record(region: RegionIndex, { unreadable, difference }: CompareOutcome): void {
+    const readable = this.#check.definition.legs.length - unreadable.length;
+    if (unreadable.length > 0) this.#count('unreadable');
+    this.#count(readable < 2 ? 'skipped' : 'compared');
+    if (difference !== null) {
+      this.#count('different');
+      this.#differing[region] = 1;
+      this.#recorder.add({ region, repaired: false, ...difference });
+    } else if (unreadable.length === 0) {
+      this.#differing[region] = 0;
+    }
+  }
+
+  #count(what: keyof CheckTally): void {
+    this.#tally = { ...this.#tally, [what]: this.#tally[what] + 1 };
+  }
+
+  #progress(state: CheckReport['state']): CheckReport {
+    const next = Math.min(this.#next, ...this.#inFlight.keys());
+    this.#recorder.update({ state, next, tally: this.#tally });
+    if (state !== 'running' || this.#nowMs - this.#reportedAtMs >= REPORT_EVERY_MS)
+      this.#writeReport();
+    const report = this.#recorder.report as CheckReport;
+    this.#check.onProgress(report);
+    return report;
+  }
+
+  #writeReport(): void {
+    this.#reportedAtMs = this.#nowMs;
+    const { report } = this.#recorder;
+    if (report !== null) writeCheckReport(this.#check.paths, this.#check.definition.name, report);
+  }
+
+  get #nowMs(): number {
+    return this.#check.now().getTime();
+  }
+}

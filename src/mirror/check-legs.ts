@@ -1,0 +1,148 @@
+/**
+ * Compares the legs of a mirror region by region:
+ *
+ *   active mirror      the daemon compares; this process follows it
+ *   inactive mirror    this process locks the mirror and compares (check-inactive.ts)
+ *
+ * An interruption pauses the check in both cases.
+ */
+import type { CheckRequest } from '../control/protocol/messages.ts';
+import type { LegStatus } from '../control/protocol/mirror-status.ts';
+import { MirrorError } from '../errors.ts';
+import { readCheckFile } from '../state/check-file.ts';
+import type { CheckReport, CheckStatus } from '../state/schema/check-report.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+
+const POLL_EVERY_MS = 200;
+
+export type StartCheck = Extract<CheckRequest, { readonly ask: 'startCheck' }>;
+
+/** `speed`: null unless a daemon compares. */
+export type CheckProgress = (
+  report: CheckReport,
+  speed: Pick<CheckStatus, 'bytesPerSecond' | 'etaSeconds'> | null,
+) => void;
+
+export interface FinishedCheck {
+  readonly report: CheckReport;
+  /** Those of an active mirror, of which some may be missing or offline. */
+  readonly legs: readonly LegStatus[];
+}
+
+export async function openCheck(mirror: MirrorAccess): Promise<MirrorCheck> {
+  const store = await mirror.store();
+  const isActive = !store.admitsInactiveReaders || mirror.isActiveHere();
+  return new MirrorCheck(mirror, await store.readDefinition(), isActive);
+}
+
+export class MirrorCheck {
+  readonly definition: MirrorDefinition;
+  /** A daemon compares, which may be that of another machine. */
+  readonly isActive: boolean;
+  readonly #mirror: MirrorAccess;
+  /** The check of an inactive mirror, which `finish` carries out. */
+  #request: StartCheck | null = null;
+
+  constructor(mirror: MirrorAccess, definition: MirrorDefinition, isActive: boolean) {
+    this.#mirror = mirror;
+    this.definition = definition;
+    this.isActive = isActive;
+  }
+
+  /** Throws ENGINE_UNREACHABLE: `SUBJECT is not active`. */
+  requireActive(subject: string): void {
+    if (this.isActive) return;
+    const { name: mirror } = this.definition;
+    const hint = `activate it first: mirrorctl activate ${mirror}`;
+    throw new MirrorError('ENGINE_UNREACHABLE', `${subject} is not active`, { mirror }, hint);
+  }
+
+  /** As the daemon has it. */
+  async currentReport(): Promise<CheckReport | null> {
+    return (await this.#mirror.ask({ ask: 'check' }, 'check')).check;
+  }
+
+  /** Throws CHECK_UNKNOWN, or the error of a report that cannot be read. */
+  async lastReport(): Promise<CheckReport> {
+    const { paths, name } = this.#mirror;
+    const file = readCheckFile(paths, this.definition);
+    const report = this.isActive ? await this.currentReport() : file.report;
+    if (report !== null) return report;
+    const [message, hint] = [`${name} was never checked`, `start a check: mirrorctl check ${name}`];
+    throw file.error ?? new MirrorError('CHECK_UNKNOWN', message, { mirror: name }, hint);
+  }
+
+  async control(request: CheckRequest): Promise<void> {
+    await this.#mirror.ask(request, 'done');
+  }
+
+  /** Joins a running check with the same regions and repair; the daemon refuses a different one. */
+  async start(request: StartCheck): Promise<void> {
+    const { first, end, repairFrom, throttle, anew } = request;
+    if (repairFrom !== null) this.requireActive(`cannot repair ${this.definition.name}: it`);
+    if (!this.isActive) {
+      this.#request = request;
+      return;
+    }
+    const running = await this.currentReport();
+    const isSame =
+      running?.first === first && running.end === end && running.repairFrom === repairFrom;
+    if (running?.state !== 'running' || !isSame || anew) await this.control(request);
+    else if (throttle !== null) await this.control({ ask: 'throttleCheck', throttle });
+  }
+
+  /** Resolves at the end of the check. Throws CHECK_UNFINISHED if it is paused or stopped before. */
+  async finish(onProgress: CheckProgress): Promise<FinishedCheck> {
+    const { name, surroundings } = this.#mirror;
+    const interruption = surroundings.interruption();
+    if (this.#request !== null) return await this.#compareHere(this.#request, onProgress);
+    for (;;) {
+      const report = await this.currentReport();
+      const { legs, check } = await this.#mirror.activeStatus();
+      if (report?.state !== 'running') return { report: requireFinished(name, report), legs };
+      const { bytesPerSecond = null, etaSeconds = null } = check ?? {};
+      onProgress(report, { bytesPerSecond, etaSeconds });
+      await surroundings.sleep(POLL_EVERY_MS);
+      if (interruption.aborted) await this.control({ ask: 'pauseCheck' });
+      interruption.throwIfAborted();
+    }
+  }
+
+  async #compareHere(options: StartCheck, onProgress: CheckProgress): Promise<FinishedCheck> {
+    const { checkOffline } = await import('./check-inactive.ts');
+    const { paths, surroundings } = this.#mirror;
+    const interruption = surroundings.interruption();
+    const report = await checkOffline({
+      paths,
+      definition: this.definition,
+      options,
+      isSkipped: await this.#findSkipped(),
+      now: surroundings.now,
+      sleep: surroundings.sleep,
+      interruption,
+      onProgress: (sofar) => onProgress(sofar, null),
+    });
+    interruption.throwIfAborted();
+    return { report, legs: [] };
+  }
+
+  /**
+   * Skips regions that the next activation copies. None is skipped with a core log, because that is
+   * every region, and none if it is unknown which leg is right, because the check helps to find out.
+   */
+  async #findSkipped(): Promise<(region: number) => boolean> {
+    if (this.definition.log.type === 'core') return () => false;
+    const { plan, readCleanRegions } = await (await this.#mirror.store()).read();
+    if (!plan.ok && plan.error.code === 'LEG_CHANGED') return () => false;
+    const isClean = readCleanRegions();
+    return (region) => !isClean(region);
+  }
+}
+
+function requireFinished(name: string, report: CheckReport | null): CheckReport {
+  if (report?.state === 'finished') return report;
+  const where = report === null ? 'stopped' : `${report.state} at region ${report.next}`;
+  const hint = `to resume a paused check: mirrorctl check ${name} --resume`;
+  throw new MirrorError('CHECK_UNFINISHED', `the check of ${name} was ${where}`, {}, hint);
+}

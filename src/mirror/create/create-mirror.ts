@@ -1,0 +1,82 @@
+/** Creates a mirror, or defines one on this machine that another machine has created. */
+import { MirrorError } from '../../errors.ts';
+import { agreeToLose } from '../../legs/examine-legs.ts';
+import { findDefinition, writeDefinition } from '../../state/definition-file.ts';
+import { lockMirror } from '../../state/mirror-lock.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import { checkMirrorName, definitionPath } from '../../state/paths.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { writeStateFile } from '../../state/state-file.ts';
+import { fetchDefinition, openStore } from '../../store/open-store.ts';
+import { createFiles } from './new-files.ts';
+import type { CreateOptions, NewMirror } from './plan-mirror.ts';
+import { planMirror } from './plan-mirror.ts';
+
+export interface PlannedCreation extends NewMirror {
+  readonly warnings: readonly string[];
+  /**
+   * After an error no new file remains. The caller has accepted `losses`, so the first activation does
+   * not ask again.
+   */
+  apply(): Promise<void>;
+}
+
+/** Changes nothing. */
+export async function prepareCreation(
+  paths: StatePaths,
+  options: CreateOptions,
+): Promise<PlannedCreation> {
+  refuseExisting(paths, options.name);
+  const mirror = await planMirror(paths, options);
+  const { makes, input, losses, firstActivation } = mirror;
+  const definition = agreeToLose(mirror.definition, losses);
+  const store = await openStore(paths, definition);
+  const apply = async (): Promise<void> => {
+    // First, so that no other machine creates it, too.
+    await store.create(definition, firstActivation.copyRegions === 0);
+    await whileNew(paths, definition.name, () =>
+      createFiles(makes, () => {
+        if (input.stateFile !== null) writeStateFile(paths, definition.name, input.stateFile);
+        writeDefinition(paths, definition);
+      }),
+    );
+  };
+  return { ...mirror, warnings: await store.prepareCreation(), apply };
+}
+
+/** Copies the definition of a mirror from the etcd at `uri`. */
+export async function importMirror(
+  paths: StatePaths,
+  name: string,
+  uri: string,
+  dryRun: boolean,
+): Promise<MirrorDefinition> {
+  refuseExisting(paths, name);
+  const definition = await fetchDefinition(name, uri);
+  if (!dryRun) await whileNew(paths, name, () => writeDefinition(paths, definition));
+  return definition;
+}
+
+/** Locks the name, and checks again: another process may have created the mirror meanwhile. */
+export async function whileNew<Value>(
+  paths: StatePaths,
+  name: string,
+  create: () => Value | Promise<Value>,
+): Promise<Value> {
+  const lock = lockMirror(paths, name, 'change');
+  try {
+    refuseExisting(paths, name);
+    return await create();
+  } finally {
+    lock.release();
+  }
+}
+
+/** Throws MIRROR_EXISTS or NAME_MALFORMED. */
+export function refuseExisting(paths: StatePaths, name: string): void {
+  checkMirrorName(name);
+  if (findDefinition(paths, name) === null) return;
+  const facts = { mirror: name, path: definitionPath(paths, name) };
+  const hint = `use another name; to remove it: mirrorctl remove ${name}`;
+  throw new MirrorError('MIRROR_EXISTS', `mirror ${name} already exists`, facts, hint);
+}

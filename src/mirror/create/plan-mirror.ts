@@ -1,0 +1,241 @@
+/**
+ * Plans a new mirror and checks it before anything is created: legs and log exist or can be
+ * created, are large enough, do not overlap with each other or with other mirrors, and the log is
+ * usable.
+ *
+ *   options ─▶ sizes of the legs ─▶ geometry ─▶ log ─▶ definition ─▶ plan of the first activation
+ *
+ * The devices are not locked, so a mirror can be defined while other programs still use its legs.
+ * Every activation locks them.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { logImageBytes } from '../../dirty-log/disk-format.ts';
+import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
+import { planActivation } from '../../engine/activation/activation-plan.ts';
+import { UNRECOGNIZABLE } from '../../engine/activation/recognize-legs.ts';
+import { restoreStateFile } from '../../engine/activation/restore-state.ts';
+import { MirrorError } from '../../errors.ts';
+import { invariant } from '../../invariant.ts';
+import { heldLeg, openLeg } from '../../legs/choose-leg.ts';
+import type { ContentLoss } from '../../legs/examine-legs.ts';
+import { findLosses, findOnlineLegs } from '../../legs/examine-legs.ts';
+import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
+import { openLegs } from '../../legs/open-legs.ts';
+import { quoted } from '../../printable.ts';
+import { defaultRegionBytes, RegionGeometry } from '../../region-geometry.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import { defaultLogPath } from '../../state/paths.ts';
+import type {
+  LegDefinition,
+  LogDefinition,
+  LogFailurePolicy,
+  LogIntent,
+  MirrorDefinition,
+  ReadPolicy,
+  SyncIntent,
+} from '../../state/schema/definition.ts';
+import { DEFINITION_SCHEMA } from '../../state/schema/definition.ts';
+import type { LegLabel } from '../../state/schema/leg-label.ts';
+import { describeContent } from '../../storage/open/device-content.ts';
+import type { DeviceRequest, OpenDevice } from '../../storage/open/open-device.ts';
+import { closeDevices } from '../../storage/open/open-device.ts';
+import { logImage, readLogArea } from '../../store/files/read-log.ts';
+import type { ByteCount } from '../../units.ts';
+import { byteCount, legIndex, SECTOR_BYTES } from '../../units.ts';
+import type { NewFile } from './new-files.ts';
+import { checkNewFiles } from './new-files.ts';
+
+/** Applies to `--region-size`; a table may have smaller regions. */
+const REGION_BYTES_MIN = 4096;
+const FILE_BLOCK_BYTES = byteCount(512);
+
+export interface CreateOptions {
+  readonly name: string;
+  readonly legs: readonly LegDefinition[];
+  /** Of a mirror that existed before: the labels of the legs. Null: a new mirror. */
+  readonly labels: readonly LegLabel[] | null;
+  /** Null: the size of the smallest leg. Otherwise missing image files are created. */
+  readonly sizeBytes: ByteCount | null;
+  /** From a table: smaller regions are allowed, and no files are created. */
+  readonly isTable: boolean;
+  /** Null: depends on the size. */
+  readonly regionSizeBytes: ByteCount | null;
+  /** Null: a file in the state directory. */
+  readonly log:
+    | Exclude<LogDefinition, { readonly type: 'disk' }>
+    | { readonly type: 'disk'; readonly path: string | null };
+  readonly syncIntent: SyncIntent;
+  readonly logIntent: LogIntent;
+  readonly handleErrors: boolean;
+  readonly holdOnFailure: boolean;
+  readonly onLogFailure: LogFailurePolicy;
+  /** Null: the first leg. */
+  readonly source: number | null;
+  readonly readPolicy: ReadPolicy;
+  readonly readOnly: boolean;
+}
+
+export interface NewMirror {
+  readonly definition: MirrorDefinition;
+  /** Files to create, in this order. */
+  readonly makes: readonly NewFile[];
+  readonly input: PlanInput;
+  readonly firstActivation: ActivationPlan;
+  /** The data that the first activation overwrites. */
+  readonly losses: readonly ContentLoss[];
+}
+
+export async function planMirror(paths: StatePaths, options: CreateOptions): Promise<NewMirror> {
+  const sizeBytes = options.sizeBytes ?? (await smallestLegSize(options.legs));
+  const isMissing = (leg: LegDefinition) =>
+    openLeg({ ...leg, lengthBytes: sizeBytes }).isToBeCreated();
+  const missing = options.isTable ? [] : options.legs.filter(isMissing);
+  const regionSizeBytes = options.regionSizeBytes ?? defaultRegionBytes(sizeBytes);
+  const geometry = RegionGeometry.of(sizeBytes, regionSizeBytes);
+  if (regionSizeBytes < REGION_BYTES_MIN && !options.isTable) throw regionTooSmall(regionSizeBytes);
+
+  if (options.source === null) await refuseMissingSource(options.legs, missing, sizeBytes);
+  const log = logDefinitionOf(paths, options);
+  const definition = definitionOf(options, missing, { sizeBytes, regionSizeBytes, log });
+  const images = missing.map(({ path, offsetBytes }) => ({
+    path,
+    sizeBytes: byteCount(offsetBytes + sizeBytes),
+  }));
+  const newLog = { path: '', sizeBytes: logImageBytes(geometry.regionCount, FILE_BLOCK_BYTES) };
+  const makesLog = log.type === 'disk' && !existsSync(log.path);
+  const makes = [...images, ...(makesLog ? [{ ...newLog, path: log.path }] : [])];
+  checkNewFiles(makes, paths.stateDir);
+  refuseLegsInUse(paths, definition);
+  const logContent = await readDevices(definition, makes, geometry);
+  const found = (await findOnlineLegs(definition)).map((leg, index) => {
+    return missing.includes(options.legs[index] as LegDefinition) ? MADE_BY_CREATE : leg;
+  });
+  const { labels } = options;
+  const input = {
+    stateFile: labels === null ? null : restoreStateFile(definition, labels),
+    ...{ definition, source: null, confirmed: false, found, log: logContent },
+  };
+  const firstActivation = planActivation(input);
+  const overwritten = options.readOnly ? [] : firstActivation.overwritten;
+  const losses = await findLosses(definition, overwritten, found);
+  return { definition, makes, input, firstActivation, losses };
+}
+
+const MADE_BY_CREATE = { ...UNRECOGNIZABLE, isEmpty: true };
+
+/** A mistyped path must not become the source, or its zeroes would overwrite the other legs. */
+async function refuseMissingSource(
+  legs: readonly LegDefinition[],
+  missing: readonly LegDefinition[],
+  sizeBytes: ByteCount,
+): Promise<void> {
+  const [source, ...others] = legs;
+  if (source === undefined || !missing.includes(source)) return;
+  for (const leg of others.filter((leg) => !missing.includes(leg))) {
+    const { path } = leg;
+    const content = await openLeg({ ...leg, lengthBytes: sizeBytes }).readContent();
+    if (content.kind === 'empty') continue;
+    const message = `leg ${source.path} does not exist, but ${path} holds ${describeContent(content)}`;
+    const hint = `check the first path; to copy from the other leg, add --source ${quoted(path)}`;
+    throw new MirrorError('LEG_NOT_FOUND', message, { path: source.path, otherPath: path }, hint);
+  }
+}
+
+/** The default of `--size`. */
+function smallestLegSize(legs: readonly LegDefinition[]): Promise<ByteCount> {
+  const requests = legs.map((leg) => peek('leg', leg, null));
+  return withDevices(requests, (devices) => {
+    const sizes = devices.map((device, index) => {
+      const { offsetBytes = 0 } = legs[index] ?? {};
+      return (
+        device.sizeBytes -
+        offsetBytes -
+        heldLeg(device, { offsetBytes, lengthBytes: 0 }).labelReserve()
+      );
+    });
+    const smallest = Math.min(...sizes);
+    return byteCount(smallest - (smallest % SECTOR_BYTES));
+  });
+}
+
+function logDefinitionOf(paths: StatePaths, { name, log }: CreateOptions): LogDefinition {
+  if (log.type !== 'disk') return log;
+  const defaultPath = defaultLogPath(paths, name);
+  const path = log.path ?? defaultPath;
+  return { type: 'disk', path, ours: path === defaultPath || !existsSync(path) };
+}
+
+function definitionOf(
+  options: CreateOptions,
+  missing: readonly LegDefinition[],
+  settled: Pick<MirrorDefinition, 'sizeBytes' | 'regionSizeBytes' | 'log'>,
+): MirrorDefinition {
+  const source = legIndex(options.source ?? 0);
+  // A file that `create` makes has no data, whatever an existing log says.
+  const legs = options.legs.map((leg, index): LegDefinition => {
+    return index !== source && missing.includes(leg) ? { ...leg, stage: 'joining' } : leg;
+  });
+  const { name, syncIntent, logIntent, readPolicy, readOnly } = options;
+  const { handleErrors, holdOnFailure, onLogFailure } = options;
+  return {
+    schema: DEFINITION_SCHEMA,
+    ...{ name, uuid: options.labels?.[0]?.mirror ?? randomUUID(), ...settled, legs, source },
+    ...{ syncIntent, logIntent, handleErrors, holdOnFailure, onLogFailure, readPolicy, readOnly },
+  };
+}
+
+/**
+ * Opens all existing legs and the log together, which checks that they do not overlap. Returns the
+ * log.
+ */
+function readDevices(
+  definition: MirrorDefinition,
+  makes: readonly NewFile[],
+  { regionCount }: RegionGeometry,
+): Promise<PlanInput['log']> {
+  const { legs, log, sizeBytes } = definition;
+  const isNew = (path: string) => makes.some((file) => file.path === path);
+  const legRequests = legs
+    .filter(({ path }) => !isNew(path))
+    .map((leg) => peek('leg', leg, sizeBytes));
+  const logBytes = logImageBytes(regionCount, FILE_BLOCK_BYTES);
+  const logRequests =
+    log.type === 'disk' && !isNew(log.path)
+      ? [peek('log', { ...log, offsetBytes: byteCount(0) }, logBytes)]
+      : [];
+  return withDevices([...legRequests, ...logRequests], (devices) => {
+    if (log.type !== 'disk') return null;
+    const device = devices[legRequests.length];
+    if (device !== undefined) return readLogArea(definition, device);
+    return logImage(log.path, new Uint8Array(logBytes), FILE_BLOCK_BYTES);
+  });
+}
+
+function peek(
+  role: DeviceRequest['role'],
+  { path, offsetBytes }: LegDefinition,
+  lengthBytes: ByteCount | null,
+): DeviceRequest {
+  return { role, path, access: 'peek', offsetBytes, lengthBytes };
+}
+
+async function withDevices<Value>(
+  requests: readonly DeviceRequest[],
+  use: (devices: readonly OpenDevice[]) => Value,
+): Promise<Value> {
+  const devices = await openLegs(requests);
+  invariant(devices.length === requests.length, 'one device for each request');
+  try {
+    return use(devices);
+  } finally {
+    closeDevices(devices);
+  }
+}
+
+function regionTooSmall(regionSizeBytes: ByteCount): MirrorError {
+  const message = `region size too small: ${regionSizeBytes} bytes`;
+  const hint = `use --region-size ${REGION_BYTES_MIN} or larger; the mirror must have at least this size`;
+  return new MirrorError('GEOMETRY_INVALID', message, { regionSizeBytes }, hint);
+}

@@ -1,0 +1,79 @@
+/**
+ * Connects to the daemon of a mirror: that of this machine, or, if there is none, that of another
+ * machine that uses it.
+ */
+
+import { ControlClient } from '../control/client.ts';
+import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
+import { MirrorError } from '../errors.ts';
+import { readDefinition } from '../state/definition-file.ts';
+import type { StatePaths } from '../state/paths.ts';
+import { checkMirrorName, controlSocketPath } from '../state/paths.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { OtherMachines } from '../store/mirror-store.ts';
+import { openStore } from '../store/open-store.ts';
+
+/** The daemon needs no I/O to answer. */
+export const ANSWER_MS_MAX = 10_000;
+
+export class DaemonConnection {
+  readonly #paths: StatePaths;
+  readonly #name: string;
+  readonly #timeoutMs: number;
+  readonly #local: ControlClient;
+  /** All answers come from one daemon, because each one numbers its maps and events. */
+  #mayAskOthers: boolean;
+  #other: Promise<{ readonly machines: OtherMachines; readonly node: string }> | null = null;
+
+  constructor(paths: StatePaths, name: string, timeoutMs: number, isLocalOnly = false) {
+    checkMirrorName(name);
+    this.#paths = paths;
+    this.#name = name;
+    this.#timeoutMs = timeoutMs;
+    this.#mayAskOthers = !isLocalOnly;
+    this.#local = new ControlClient(controlSocketPath(paths, name), timeoutMs);
+  }
+
+  /** The definition may be damaged or missing; only if there is no daemon, its error is thrown. */
+  async ask(request: ControlRequest): Promise<ControlAnswer> {
+    try {
+      const answer = await this.#local.ask(request);
+      this.#mayAskOthers = false;
+      return answer;
+    } catch (error) {
+      if (!isEngineMissing(error)) throw error;
+      const definition = readDefinition(this.#paths, this.#name);
+      // Without a cause the daemon has accepted the connection, and may have received the request.
+      const isAbsent = (error as MirrorError).cause !== undefined;
+      if (!isAbsent || !this.#mayAskOthers) throw error;
+      this.#other ??= this.#findOther(definition, error);
+      const { machines, node } = await this.#other;
+      return await machines.ask(node, request, this.#timeoutMs);
+    }
+  }
+
+  close(): void {
+    this.#local.close();
+    this.#other?.then(
+      ({ machines }) => machines.close(),
+      () => {},
+    );
+  }
+
+  async #findOther(definition: MirrorDefinition, notActive: unknown) {
+    const machines = (await openStore(this.#paths, definition)).otherMachines();
+    try {
+      const [node] = await machines.findNodes();
+      if (node === undefined) throw notActive;
+      return { machines, node };
+    } catch (error) {
+      machines.close();
+      throw error;
+    }
+  }
+}
+
+/** The mirror is not active. */
+export function isEngineMissing(error: unknown): boolean {
+  return error instanceof MirrorError && error.code === 'ENGINE_UNREACHABLE';
+}

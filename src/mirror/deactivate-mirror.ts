@@ -1,0 +1,54 @@
+/**
+ * Stops the daemon of this machine:
+ *
+ *   request ─▶ the daemon flushes legs, cleans the log, answers ─▶ it releases its locks
+ */
+import type { DeactivationReport } from '../daemon/worker/worker-messages.ts';
+import { MirrorError } from '../errors.ts';
+import { findDaemon } from '../state/mirror-lock.ts';
+import type { StatePaths } from '../state/paths.ts';
+import { isEngineMissing } from './daemon-connection.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+
+/** The last flush may wait for the timeout of a device that hangs. */
+const DEACTIVATE_MS_MAX = 10 * 60 * 1000;
+/** After its answer the daemon only closes files. */
+const RELEASE_MS_MAX = 10_000;
+const CHECK_EVERY_MS = 20;
+
+export async function deactivate(
+  mirror: MirrorAccess,
+  confirmed: boolean,
+): Promise<DeactivationReport> {
+  const { outOfSyncRegions, logClean, badLegs } = await mirror
+    .ask({ ask: 'deactivate', confirmed }, 'deactivated', DEACTIVATE_MS_MAX, 'here')
+    .catch((error: unknown) => {
+      if (isEngineMissing(error)) refuseMissing(mirror.paths, mirror.name);
+      throw error;
+    });
+  await waitForRelease(mirror);
+  return { outOfSync: outOfSyncRegions, logClean, badLegs };
+}
+
+/** Throws MIRROR_BUSY if there is a daemon, which has no control socket at its start and end. */
+function refuseMissing(paths: StatePaths, name: string): never {
+  const daemon = findDaemon(paths, name);
+  if (daemon === null) {
+    throw new MirrorError('ENGINE_UNREACHABLE', `${name} is not active`, { mirror: name });
+  }
+  const message = `${name} is being activated or deactivated by process ${daemon.pid ?? 'unknown'}`;
+  throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, 'try again');
+}
+
+/** Waits until the daemon has released its lock, so that the next activation does not fail. */
+async function waitForRelease({ paths, name, surroundings }: MirrorAccess): Promise<void> {
+  for (let waited = 0; waited < RELEASE_MS_MAX; waited += CHECK_EVERY_MS) {
+    if (findDaemon(paths, name) === null) return;
+    await surroundings.sleep(CHECK_EVERY_MS);
+  }
+  const holder = findDaemon(paths, name);
+  if (holder === null) return;
+  const message = `${name} is deactivated, but its daemon still runs as process ${holder.pid}`;
+  const hint = `examine process ${holder.pid}`;
+  throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
+}

@@ -1,0 +1,198 @@
+/** Explains in sentences why a region is in its state, and what happens to it next. Pure. */
+
+import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import type { RegionFacts } from '../control/protocol/region-facts.ts';
+import type { RegionState } from '../engine/region/region-state.ts';
+import { formatDuration, formatRegions } from '../sizes.ts';
+import type { CheckReport } from '../state/schema/check-report.ts';
+
+export interface Explanation {
+  readonly state: RegionState;
+  /** What the state means for the data. */
+  readonly because: readonly string[];
+  /** When and by which write or error the region got into its state; null: unknown. */
+  readonly since: string | null;
+  /** The legs that have the current data, and those that do not, by index; null: unknown. */
+  readonly holders: readonly number[] | null;
+  readonly missing: readonly number[] | null;
+  readonly writes: { readonly inFlight: number; readonly delayed: number } | null;
+  readonly next: string;
+}
+
+const MEANINGS: Readonly<Record<RegionState, readonly string[]>> = {
+  clean: [
+    'all legs are equal, and no write is in flight',
+    'the log records it as clean, so it is not copied after a crash',
+  ],
+  dirty: [
+    'the region is in sync, but a write or copy is or recently was in flight',
+    'the log records it as dirty, so it is copied after a crash, when a write may have reached only one leg',
+  ],
+  nosync: [
+    'at least one leg missed a write',
+    'reads use a leg that is in sync; writes are sent to all available legs',
+    'the log records it as dirty until it is copied',
+  ],
+  quiescing: ['recovery waits for its writes in flight before it copies the region'],
+  recovering: ['recovery is copying the region; writes to it wait for the end of the copy'],
+};
+
+const pathOf = (status: MirrorStatus, leg: number) => status.legs[leg]?.path ?? `leg ${leg}`;
+const pathsOf = (status: MirrorStatus, legs: readonly number[]) =>
+  legs.map((leg) => pathOf(status, leg)).join(', ');
+
+export function explainActive(local: RegionFacts, status: MirrorStatus): Explanation {
+  const { markedBy, claimedBy } = local;
+  const facts = { ...local, state: stateOnAllMachines(local) };
+  const { state, holders, missing, writesInFlight, delayedWrites } = facts;
+  const primary = status.legs.find((leg) => leg.primary)?.path ?? '';
+  return {
+    state,
+    because: [
+      ...MEANINGS[state],
+      ...(missing.length > 0
+        ? [`in sync: ${pathsOf(status, holders)}; out of sync: ${pathsOf(status, missing)}`]
+        : []),
+      ...(facts.differs
+        ? [`a check found a mismatch, so the region is read only from ${primary}`]
+        : []),
+      ...(facts.markDurable ? [] : ['writes wait until the log on disk records it as dirty']),
+      ...(markedBy.length === 0 ? [] : [`marked by ${markedBy.join(', ')}`]),
+      ...claimedBy.map((host) => `${host} ${missing.length > 0 ? 'copies' : 'compares'} it`),
+    ],
+    since: sinceActive(local, status),
+    holders,
+    missing,
+    writes: { inFlight: writesInFlight, delayed: delayedWrites },
+    next: nextActive(facts, status),
+  };
+}
+
+function stateOnAllMachines({ state, markedBy, claimedBy }: RegionFacts): RegionState {
+  if (state === 'clean' && markedBy.length > 0) return 'dirty';
+  return state === 'nosync' && claimedBy.length > 0 ? 'recovering' : state;
+}
+
+function sinceActive(facts: RegionFacts, status: MirrorStatus): string | null {
+  const { lost, missing, writesInFlight, writtenAt, activatedAt, state } = facts;
+  if (missing.length > 0 && lost !== null) {
+    const who = pathsOf(status, lost.legs);
+    return `${lost.at}, when ${who} missed a write${lost.because === null ? '' : `: ${lost.because}`}`;
+  }
+  // With a log in etcd, it may have been a write of another machine.
+  if (missing.length > 0 && status.nodes.length > 0) return null;
+  if (missing.length > 0) return `the activation at ${activatedAt}: ${facts.activationReason}`;
+  if (state !== 'dirty') return null;
+  if (writesInFlight > 0) return 'now: a write is in flight';
+  return writtenAt === null ? 'the end of its copy' : `${writtenAt}, when its last write ended`;
+}
+
+function nextActive(facts: RegionFacts, status: MirrorStatus): string {
+  const { state, missing, holders, outOfService, isWork, writesInFlight } = facts;
+  if (facts.beingCompared) return 'a check is comparing the legs; writes wait for its end';
+  if (state === 'recovering') return 'after the copy it is in sync, and waiting writes continue';
+  if (state === 'quiescing')
+    return `the copy starts when ${countOf(writesInFlight, 'write')} completed`;
+  if (missing.length === 0) return nextInSync(facts);
+  const outHolders = holders.filter((leg) => outOfService.includes(leg));
+  if (!isWork && outHolders.length === holders.length) {
+    return `recovery needs ${pathsOf(status, holders)}, the only leg in sync; to bring it online: mirrorctl leg clear ${status.name} ${holders[0]}`;
+  }
+  const outTargets = missing.filter((leg) => outOfService.includes(leg));
+  if (!isWork)
+    return `recovery waits until ${pathsOf(status, outTargets)} is online: mirrorctl leg clear ${status.name} ${outTargets[0]}`;
+  if (status.recovery.paused) {
+    return `recovery is paused: mirrorctl recovery resume ${status.name}`;
+  }
+  return nextWork(facts);
+}
+
+function nextInSync({ state, differs, writesInFlight }: RegionFacts): string {
+  if (differs)
+    return 'nothing until you choose the correct leg: mirrorctl check --repair --from LEG';
+  if (state === 'clean') return 'nothing until the next write';
+  if (writesInFlight > 0) return 'some seconds after its last write it becomes clean';
+  return 'after some seconds without writes the legs are flushed, and it becomes clean';
+}
+
+function nextWork({ workBefore, secondsBefore, retryInSeconds }: RegionFacts): string {
+  if (retryInSeconds !== null && retryInSeconds > 0) {
+    return `the copy failed; retry in ${formatDuration(retryInSeconds)}`;
+  }
+  if (workBefore === null || workBefore === 0) return 'recovery copies it next';
+  const time = secondsBefore === null ? '' : `, about ${formatDuration(secondsBefore)}`;
+  return `waits for recovery; ${formatRegions(workBefore)} before it${time}`;
+}
+
+function countOf(count: number, what: string): string {
+  return count === 1 ? `1 ${what} has` : `${count} ${what}s have`;
+}
+
+/** What the files of an inactive mirror say about a region. */
+export interface FileFacts {
+  readonly state: 'clean' | 'nosync';
+  /**
+   * For each leg the session since which it is out of sync; null: in sync. Empty: no state file.
+   */
+  readonly missesSince: readonly (number | null)[];
+  readonly primary: number;
+  /** Why the next activation copies regions. */
+  readonly reason: string;
+  readonly differs: boolean;
+  /** The last event of the mirror. */
+  readonly lastEvent: { readonly at: string; readonly text: string } | null;
+}
+
+export function explainInactive(facts: FileFacts, status: MirrorStatus): Explanation {
+  const { state, missesSince, primary, reason, differs, lastEvent } = facts;
+  const source = pathOf(status, primary);
+  const behind = missesSince.flatMap((since, leg) => (since === null ? [] : [{ leg, since }]));
+  const since =
+    lastEvent === null ? null : `unknown; last event: ${lastEvent.at}, ${lastEvent.text}`;
+  if (state === 'clean') {
+    const differ =
+      'a check found a mismatch, but the log records the region as clean, so it is not copied';
+    return {
+      ...{ state, since, holders: null, missing: null, writes: null },
+      because: differs ? [differ] : ['the log records it as clean, so it is not copied'],
+      next: 'nothing at the next activation',
+    };
+  }
+  return {
+    ...{ state, since, holders: null, missing: null, writes: null },
+    because: [
+      'the log does not record it as clean, so the next activation copies it',
+      `${source} is in sync`,
+      ...behind.map(({ leg, since: session }) => {
+        return `${pathOf(status, leg)} missed writes, here or in other regions, since session ${session}`;
+      }),
+    ],
+    next: nextOffline(status, primary, reason),
+  };
+}
+
+function nextOffline(status: MirrorStatus, primary: number, reason: string): string {
+  const gone = status.legs.filter(({ letter }) => letter === 'U');
+  if (gone.some(({ index }) => index === primary)) {
+    return `recovery needs ${pathOf(status, primary)}, the only leg known to be in sync`;
+  }
+  const others = status.legs.filter(({ index }) => index !== primary);
+  if (gone.length > 0 && gone.length === others.length) {
+    return `recovery waits until ${gone.map(({ path }) => path).join(', ')} is available`;
+  }
+  return `the next activation copies it from ${pathOf(status, primary)}: ${reason}`;
+}
+
+/** Formats what the last check found in `region`. */
+export function formatRegionCheck(report: CheckReport | null, region: number): string {
+  if (report === null) return 'never checked';
+  const finding = report.findings.find((one) => one.region === region);
+  const when = report.updatedAt.replace(/\.\d+Z$/, 'Z');
+  if (finding !== undefined) {
+    const { offset, length, repaired } = finding;
+    const where = `${length} bytes differed at byte ${offset}`;
+    return repaired ? `${when}: ${where}; repaired by recovery` : `${when}: ${where}`;
+  }
+  if (region < report.first || region >= report.end) return 'not part of the last check';
+  return region < report.next ? `${when}: no differences` : 'not reached by the last check';
+}

@@ -1,0 +1,157 @@
+/**
+ * Turns what the store knows of an inactive mirror into its status.
+ *
+ * A region counts as in sync if the next activation would not copy it.
+ */
+
+import { judgeHealth } from '../control/protocol/health.ts';
+import type { LegStatus, LogStatus, MirrorStatus } from '../control/protocol/mirror-status.ts';
+import {
+  LEG_STATE_OF_LETTER,
+  LOG_STATE_OF_LETTER,
+  NO_IO,
+} from '../control/protocol/mirror-status.ts';
+import { attentionTo, mismatchAttention } from '../daemon/status/status-report.ts';
+import { RegionGeometry } from '../region-geometry.ts';
+import { formatBytes, formatRegions } from '../sizes.ts';
+import type { CheckFile } from '../state/check-file.ts';
+import { readCheckFile } from '../state/check-file.ts';
+import type { StatePaths } from '../state/paths.ts';
+import { checkStatusOf, countMismatches } from '../state/schema/check-report.ts';
+import type { LegDefinition, MirrorDefinition } from '../state/schema/definition.ts';
+import { logPlaceOf } from '../state/schema/definition.ts';
+import type { MirrorFacts } from '../store/mirror-store.ts';
+
+export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorStatus {
+  const { definition, faults, plan, primary } = facts;
+  const check = readCheckFile(paths, definition);
+  const mismatched = countMismatched(check);
+  const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
+  const blank = plan.ok ? plan.value.blank : [];
+  const inSync =
+    definition.log.type === 'core' || !plan.ok ? null : regionCount - plan.value.copyRegions;
+  return {
+    name: definition.name,
+    active: false,
+    pid: null,
+    health: judgeHealth({
+      isStopped: (primary === null ? faults : [faults[primary]]).every((fault) => fault !== null),
+      hasProblem: faults.some((fault) => fault !== null),
+      outOfSyncRegions: inSync === null ? null : regionCount - inSync,
+      mismatchedRegions: mismatched,
+    }),
+    activity: 'idle',
+    sizeBytes: definition.sizeBytes,
+    regionSizeBytes: definition.regionSizeBytes,
+    regionCount,
+    inSyncRegions: inSync,
+    dirtyRegions: null,
+    recoveringRegions: 0,
+    recoverableRegions: null,
+    legs: definition.legs.map((leg, index) =>
+      legStatus(leg, index, index === primary, faults[index] ?? blankCause(leg, index, blank)),
+    ),
+    log: logStatus(definition, plan.ok),
+    recovery: {
+      active: false,
+      paused: false,
+      doneRegions: inSync,
+      totalRegions: regionCount,
+      bytesPerSecond: null,
+      etaSeconds: null,
+      throttle: null,
+    },
+    check: checkStatusOf(check.report, null),
+    mismatchedRegions: mismatched,
+    exports: [],
+    clients: [],
+    nodes: facts.nodes,
+    io: NO_IO,
+    attention: attentionOf(facts, check),
+  };
+}
+
+function countMismatched({ report, error }: CheckFile): number | null {
+  if (error !== null) return null;
+  return report === null ? 0 : countMismatches(report);
+}
+
+/** A leg without its data exists, but is no good copy. */
+function blankCause(
+  { stage }: LegDefinition,
+  index: number,
+  blank: readonly number[],
+): string | null {
+  if (stage === 'joining' || !blank.includes(index)) return null;
+  return 'is another file or device than before, or was changed';
+}
+
+function legStatus(
+  { path, offsetBytes, offline }: LegDefinition,
+  index: number,
+  primary: boolean,
+  cause: string | null,
+): LegStatus {
+  const isOffline = offline !== undefined;
+  const letter = isOffline ? 'D' : cause === null ? 'A' : 'U';
+  const errors = { readErrors: null, writeErrors: null, syncErrors: null, flushErrors: null };
+  return {
+    index,
+    path,
+    offsetBytes,
+    primary,
+    state: isOffline ? 'out' : LEG_STATE_OF_LETTER[letter],
+    letter,
+    ...errors,
+    outOfSyncRegions: null,
+    cause,
+    connection: null,
+  };
+}
+
+function logStatus({ log }: MirrorDefinition, isReadable: boolean): LogStatus {
+  const letter = isReadable ? 'A' : 'U';
+  return {
+    type: log.type,
+    path: logPlaceOf(log),
+    state: LOG_STATE_OF_LETTER[letter],
+    letter,
+    cause: null,
+  };
+}
+
+function actionForLeg(name: string, { path, offline }: LegDefinition, leg: number): string {
+  if (offline !== undefined) return `mirrorctl leg clear ${name} ${leg}`;
+  return `restore ${path}; to replace it: mirrorctl leg replace ${name} ${leg} NEW`;
+}
+
+function attentionOf(
+  { definition, faults, stateFile, plan }: MirrorFacts,
+  check: CheckFile,
+): MirrorStatus['attention'] {
+  // Nothing can be done about a leg without it.
+  if (!stateFile.ok) return attentionTo(stateFile.error);
+  const missing = faults.findIndex((fault) => fault !== null);
+  const leg = definition.legs[missing];
+  if (leg !== undefined) {
+    const action = actionForLeg(definition.name, leg, missing);
+    return { status: `leg ${leg.path} ${faults[missing]}`, action };
+  }
+  if (!plan.ok) return attentionTo(plan.error);
+  const differing = countMismatched(check) ?? 0;
+  if (differing > 0) return mismatchAttention(definition, differing, plan.value.sourcePath);
+  if (check.error !== null) return attentionTo(check.error);
+  if (plan.value.copyRegions === 0) return { status: '', action: '' };
+  const { copyRegions, copyBytes, sourcePath, reason } = plan.value;
+  const amount = `${formatRegions(copyRegions)} (${formatBytes(copyBytes)})`;
+  if (definition.readOnly) {
+    return {
+      status: `read-only: ${amount} are out of sync and read from ${sourcePath} only: ${reason}`,
+      action: `to copy them: mirrorctl activate ${definition.name} --read-write`,
+    };
+  }
+  return {
+    status: `the next activation copies ${amount} from ${sourcePath}: ${reason}`,
+    action: `mirrorctl activate ${definition.name}`,
+  };
+}

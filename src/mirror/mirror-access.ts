@@ -1,0 +1,31 @@
+/** What the operations in this folder use of their `Mirror`: its store and its daemons. */
+import type { AnswerKey, AnswerWith } from '../control/client.ts';
+import type { ControlRequest } from '../control/protocol/messages.ts';
+import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import type { StatePaths } from '../state/paths.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { MirrorStore } from '../store/mirror-store.ts';
+import type { DaemonConnection } from './daemon-connection.ts';
+import type { Surroundings } from './surroundings.ts';
+
+/** The machines whose daemon may answer. */
+type Where = 'here' | 'anywhere';
+
+export interface MirrorAccess {
+  readonly paths: StatePaths;
+  readonly name: string;
+  readonly surroundings: Surroundings;
+  store(): Promise<MirrorStore>;
+  definition(): Promise<MirrorDefinition>;
+  isActiveHere(): boolean;
+  activeStatus(): Promise<MirrorStatus>;
+  /** Sends one request to a daemon. Its answer must have the key `key`. */
+  ask<Key extends AnswerKey>(
+    request: ControlRequest,
+    key: Key,
+    timeoutMs?: number,
+    where?: Where,
+  ): Promise<AnswerWith<Key>>;
+  /** For several requests that the same daemon must answer. */
+  connect(timeoutMs: number, where?: Where): DaemonConnection;
+}

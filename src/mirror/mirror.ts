@@ -1,0 +1,178 @@
+/**
+ * A mirror, as commands, the dashboard and other programs use it: whether it is active or not, and
+ * wherever its facts are stored. Each call asks the daemon or the store anew.
+ *
+ * What can lose data takes two steps: `prepare…` plans and changes nothing, `apply` carries it out.
+ * Only `status` is loaded in advance, because most commands need nothing else.
+ */
+import type { AnswerKey, AnswerWith } from '../control/client.ts';
+import { requireAnswer } from '../control/client.ts';
+import type { ChangeRequest } from '../control/protocol/change-plan.ts';
+import type { ControlRequest } from '../control/protocol/messages.ts';
+import type { MirrorStatus, ObservedStatus } from '../control/protocol/mirror-status.ts';
+import type { ActivationRequest } from '../daemon/activation-request.ts';
+import type { Serving } from '../daemon/process/background-process.ts';
+import type { DeactivationReport } from '../daemon/worker/worker-messages.ts';
+import { MirrorError } from '../errors.ts';
+import { findValidDefinition, listMirrors, readDefinition } from '../state/definition-file.ts';
+import type { MirrorLock } from '../state/mirror-lock.ts';
+import { findDaemon, lockMirror } from '../state/mirror-lock.ts';
+import type { StatePaths } from '../state/paths.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { EngineEvent } from '../state/schema/event.ts';
+import type { MirrorStore, PreparedActivation } from '../store/mirror-store.ts';
+import { openStore } from '../store/open-store.ts';
+import type { PlannedMirrorChange } from './change-mirror.ts';
+import type { MirrorCheck } from './check-legs.ts';
+import { ANSWER_MS_MAX, DaemonConnection } from './daemon-connection.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+import type { EventOptions } from './read-events.ts';
+import { readStatus } from './read-status.ts';
+import type { RegionStates } from './region-states.ts';
+import type { PlannedRemoval } from './remove-mirror.ts';
+import type { Surroundings } from './surroundings.ts';
+import type { RegionAnswer } from './why-region.ts';
+
+export class Mirror implements MirrorAccess {
+  readonly paths: StatePaths;
+  readonly name: string;
+  readonly surroundings: Surroundings;
+
+  /** Reads nothing, because a daemon can be controlled without a valid definition. */
+  constructor(paths: StatePaths, name: string, surroundings: Surroundings) {
+    this.paths = paths;
+    this.name = name;
+    this.surroundings = surroundings;
+  }
+
+  /** Another machine may have changed it. Throws MIRROR_UNKNOWN or REGISTRY_INVALID. */
+  async definition(): Promise<MirrorDefinition> {
+    return await (await this.store()).readDefinition();
+  }
+
+  status(): Promise<ObservedStatus> {
+    return readStatus(this);
+  }
+
+  /** Throws ENGINE_UNREACHABLE unless a machine has activated the mirror. */
+  async activeStatus(): Promise<MirrorStatus> {
+    return (await this.ask({ ask: 'status' }, 'status')).status;
+  }
+
+  /** Throws ENGINE_UNREACHABLE for an inactive mirror with a core log. */
+  async regions(): Promise<RegionStates> {
+    return await (await import('./region-states.ts')).readRegionStates(this);
+  }
+
+  /** Throws REGION_UNKNOWN. */
+  async why(region: number): Promise<RegionAnswer> {
+    return await (await import('./why-region.ts')).whyRegion(this, region);
+  }
+
+  async *events(options: EventOptions = {}): AsyncGenerator<EngineEvent> {
+    yield* (await import('./read-events.ts')).readMirrorEvents(this, options);
+  }
+
+  async prepareChange(request: ChangeRequest): Promise<PlannedMirrorChange> {
+    return await (await import('./change-mirror.ts')).prepareChange(this, request);
+  }
+
+  async check(): Promise<MirrorCheck> {
+    return await (await import('./check-legs.ts')).openCheck(this);
+  }
+
+  /**
+   * For the process that will be the daemon, and for dry runs. `inherited`: the lock, if the parent
+   * process has taken it.
+   */
+  async prepareActivation(
+    request: ActivationRequest,
+    inherited?: MirrorLock,
+  ): Promise<PreparedActivation> {
+    const store = await this.store();
+    const lock = inherited ?? lockMirror(this.paths, this.name, 'activate');
+    try {
+      return await store.prepareActivation(request, lock);
+    } catch (error) {
+      lock.release();
+      throw error;
+    }
+  }
+
+  /** Starts a daemon in the background. `flags`: those of `mirrorctl activate`. */
+  async activate(flags: readonly string[] = []): Promise<Serving> {
+    const { paths, name } = this;
+    // An unknown mirror must not leave files behind.
+    readDefinition(paths, name);
+    const { startDaemon } = await import('../daemon/process/background-process.ts');
+    const words = ['activate', name, ...flags];
+    return await startDaemon(this.surroundings, paths, name, 'activate', words);
+  }
+
+  /** Throws CONFIRMATION_NEEDED if clients would be disconnected or data lost, unless `confirmed`. */
+  async deactivate(confirmed: boolean): Promise<DeactivationReport> {
+    return await (await import('./deactivate-mirror.ts')).deactivate(this, confirmed);
+  }
+
+  async prepareRemoval(keepsLog: boolean): Promise<PlannedRemoval> {
+    return await (await import('./remove-mirror.ts')).prepareRemoval(this, keepsLog);
+  }
+
+  /** Sends a request that can be repeated to the daemons of all machines that use the mirror. */
+  async askAll(request: ControlRequest): Promise<void> {
+    const definition = findValidDefinition(this.paths, this.name);
+    const others = definition && (await openStore(this.paths, definition)).otherMachines();
+    try {
+      const isHere = this.isActiveHere();
+      if (isHere) await this.ask(request, 'done', ANSWER_MS_MAX, 'here');
+      const nodes = (await others?.findNodes()) ?? [];
+      for (const node of nodes) await others?.ask(node, request, ANSWER_MS_MAX);
+      // Throws that the mirror is not active, unless its lock is not visible.
+      if (!isHere && nodes.length === 0) await this.ask(request, 'done', ANSWER_MS_MAX, 'here');
+    } finally {
+      others?.close();
+    }
+  }
+
+  async ask<Key extends AnswerKey>(
+    request: ControlRequest,
+    key: Key,
+    timeoutMs = ANSWER_MS_MAX,
+    where: 'here' | 'anywhere' = 'anywhere',
+  ): Promise<AnswerWith<Key>> {
+    const connection = this.connect(timeoutMs, where);
+    const answer = await connection.ask(request).finally(() => connection.close());
+    return requireAnswer(this.name, answer, key);
+  }
+
+  connect(timeoutMs: number, where: 'here' | 'anywhere' = 'anywhere'): DaemonConnection {
+    return new DaemonConnection(this.paths, this.name, timeoutMs, where === 'here');
+  }
+
+  isActiveHere(): boolean {
+    return findDaemon(this.paths, this.name) !== null;
+  }
+
+  async store(): Promise<MirrorStore> {
+    return await openStore(this.paths, readDefinition(this.paths, this.name));
+  }
+}
+
+/** The status of a mirror, or the error that prevents reading it. */
+export type Listed =
+  | { readonly name: string; readonly status: ObservedStatus }
+  | { readonly name: string; readonly fault: MirrorError };
+
+/** Lists all mirrors, also if some definitions are damaged. */
+export function listStatuses(paths: StatePaths, surroundings: Surroundings): Promise<Listed[]> {
+  return Promise.all(
+    listMirrors(paths).map(async (name) => {
+      try {
+        return { name, status: await new Mirror(paths, name, surroundings).status() };
+      } catch (fault) {
+        if (fault instanceof MirrorError) return { name, fault };
+        throw fault;
+      }
+    }),
+  );
+}

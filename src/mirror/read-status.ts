@@ -1,0 +1,62 @@
+/**
+ * Reads the status of a mirror: from a daemon if it is active, otherwise from its store. Both have
+ * the same form.
+ */
+import type { MirrorStatus, ObservedStatus } from '../control/protocol/mirror-status.ts';
+import { MirrorError } from '../errors.ts';
+import { readAttachment } from '../state/attachment-file.ts';
+import { readDefinition } from '../state/definition-file.ts';
+import { findDaemon } from '../state/mirror-lock.ts';
+import { findMountPoint } from '../storage/open/device-holders.ts';
+import { isEngineMissing } from './daemon-connection.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+
+export async function readStatus(mirror: MirrorAccess): Promise<ObservedStatus> {
+  const { paths, name } = mirror;
+  // A damaged definition is an error, also while a daemon answers.
+  readDefinition(paths, name);
+  const status = await readMirrorStatus(mirror);
+  const attachment = readAttachment(paths, name);
+  if (attachment === null) return { ...status, attached: null };
+  const { device } = attachment;
+  return { ...status, attached: { device, mountPoint: findMountPoint(device) } };
+}
+
+async function readMirrorStatus(mirror: MirrorAccess): Promise<MirrorStatus> {
+  try {
+    return await mirror.activeStatus();
+  } catch (error) {
+    if (!(error instanceof MirrorError)) throw error;
+    const daemon = findDaemon(mirror.paths, mirror.name);
+    const { inactiveStatus } = await import('./inactive-status.ts');
+    const facts = await (await mirror.store()).read();
+    // The status names the errors of the store.
+    const isOfStore = !facts.plan.ok && facts.plan.error.code === error.code;
+    const isElsewhere = facts.nodes.some(({ alive, local }) => alive && !local);
+    if (!isEngineMissing(error) && !isOfStore && !isElsewhere) throw error;
+    const inactive = inactiveStatus(mirror.paths, facts);
+    if (daemon !== null) return unresponsiveStatus(inactive, daemon.pid);
+    if (!isElsewhere) return inactive;
+    const attention = { status: error.message, action: error.hint };
+    return { ...unresponsiveStatus(inactive, null), attention };
+  }
+}
+
+/** The mirror is locked by a daemon that does not answer: it is starting, stopping or hanging. */
+function unresponsiveStatus(inactive: MirrorStatus, pid: number | null): MirrorStatus {
+  const daemon = pid === null ? 'the daemon' : `process ${pid}`;
+  return {
+    ...inactive,
+    active: true,
+    pid,
+    health: 'unknown',
+    inSyncRegions: null,
+    dirtyRegions: null,
+    recoveringRegions: null,
+    recovery: { ...inactive.recovery, doneRegions: null },
+    attention: {
+      status: `${daemon} has activated ${inactive.name}, but does not answer`,
+      action: `wait until it has started or stopped; if that takes long, examine ${daemon}`,
+    },
+  };
+}

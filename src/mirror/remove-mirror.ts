@@ -1,0 +1,103 @@
+/**
+ * Removes a mirror: its definition, its state and the log that `create` made. The data on the legs is
+ * not changed.
+ */
+import { existsSync } from 'node:fs';
+import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import { MirrorError } from '../errors.ts';
+import { formatBytes, formatRegions } from '../sizes.ts';
+import { readAttachment } from '../state/attachment-file.ts';
+import { lockMirror } from '../state/mirror-lock.ts';
+import type { StatePaths } from '../state/paths.ts';
+import {
+  checkPath,
+  definitionPath,
+  eventsPath,
+  historyPath,
+  messagesPath,
+  stateFilePath,
+} from '../state/paths.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import { removeFile } from '../state/write-file.ts';
+import { inactiveStatus } from './inactive-status.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+
+/** The mirror stays locked until `close`. */
+export interface PlannedRemoval {
+  /** Paths and URIs. */
+  readonly removed: readonly string[];
+  readonly kept: readonly string[];
+  /** If the legs differ, only what is removed says which one is current. */
+  readonly loss: string | null;
+  apply(): Promise<void>;
+  close(): void;
+}
+
+/** Throws MIRROR_ACTIVE or MIRROR_BUSY. */
+export async function prepareRemoval(
+  mirror: MirrorAccess,
+  keepsLog: boolean,
+): Promise<PlannedRemoval> {
+  const { paths, name } = mirror;
+  const store = await mirror.store();
+  const lock = lockMirror(paths, name, 'change');
+  try {
+    refuseAttached(paths, name);
+    const facts = await store.read();
+    const stored = store.prepareRemoval(facts, keepsLog);
+    const files = filesOf(paths, facts.definition, keepsLog);
+    return {
+      removed: [...stored.removed, ...files],
+      kept: keptFiles(facts.definition, files),
+      loss: stored.forgetsPrimary ? lossOf(inactiveStatus(paths, facts)) : null,
+      apply: async () => {
+        await stored.apply();
+        for (const file of files) removeFile(file);
+      },
+      close: () => lock.release(),
+    };
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
+}
+
+/** Programs that use the block device would wait for a mirror that cannot be activated. */
+function refuseAttached(paths: StatePaths, name: string): void {
+  if (readAttachment(paths, name) === null) return;
+  const hint = `mirrorctl detach ${name}`;
+  throw new MirrorError('MIRROR_BUSY', `${name} is attached`, { mirror: name }, hint);
+}
+
+/** The definition is last, so that an interrupted removal can be repeated. */
+function filesOf(paths: StatePaths, { name, log }: MirrorDefinition, keepLog: boolean): string[] {
+  return [
+    ...(log.type === 'disk' && log.ours && !keepLog ? [log.path] : []),
+    messagesPath(paths, name),
+    historyPath(paths, name),
+    eventsPath(paths, name),
+    checkPath(paths, name),
+    stateFilePath(paths, name),
+    definitionPath(paths, name),
+  ].filter((file) => existsSync(file));
+}
+
+function keptFiles({ legs, log }: MirrorDefinition, removed: readonly string[]): string[] {
+  const logs = log.type === 'disk' && !removed.includes(log.path) ? [log.path] : [];
+  return [...legs.map(({ path }) => path), ...logs];
+}
+
+/** Null if the legs are equal. */
+function lossOf(status: MirrorStatus): string | null {
+  const { name, inSyncRegions, regionCount } = status;
+  if (inSyncRegions === regionCount) return null;
+  const source = status.legs.find(({ primary }) => primary)?.path;
+  if (source === undefined) return `it is unknown which leg of ${name} is current`;
+  return `the legs of ${name} differ ${extentOf(status)}, and without the mirror nothing records that ${source} is current`;
+}
+
+function extentOf({ inSyncRegions, regionCount, regionSizeBytes }: MirrorStatus): string {
+  if (inSyncRegions === null) return 'in unknown regions';
+  const count = regionCount - inSyncRegions;
+  return `in up to ${formatRegions(count)} (${formatBytes(count * regionSizeBytes)})`;
+}

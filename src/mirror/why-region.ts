@@ -1,0 +1,88 @@
+/** Collects the facts about one region, from a daemon or from the store, and explains them. */
+import type { LegConnection } from '../control/protocol/mirror-status.ts';
+import { MirrorError } from '../errors.ts';
+import { RegionGeometry } from '../region-geometry.ts';
+import { readCheckFile } from '../state/check-file.ts';
+import { readEvents } from '../state/event-file.ts';
+import type { CheckReport } from '../state/schema/check-report.ts';
+import { isEngineMissing } from './daemon-connection.ts';
+import type { Explanation } from './explain-region.ts';
+import { explainActive, explainInactive, formatRegionCheck } from './explain-region.ts';
+import { inactiveStatus } from './inactive-status.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+
+export interface RegionAnswer extends Explanation {
+  readonly from: 'engine' | 'log';
+  readonly legs: readonly string[];
+  /** The region's bit in the log; null: unknown. */
+  readonly clean: boolean | null;
+  readonly check: string;
+  /** One for each remote leg; null: the mirror is not active. */
+  readonly connections: readonly (LegConnection & { readonly leg: number })[] | null;
+}
+
+/** Throws REGION_UNKNOWN, and ENGINE_UNREACHABLE for an inactive mirror with a core log. */
+export async function whyRegion(mirror: MirrorAccess, region: number): Promise<RegionAnswer> {
+  const { sizeBytes, regionSizeBytes, log, legs } = await mirror.definition();
+  const paths = legs.map(({ path }) => path);
+  const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
+  if (!Number.isInteger(region) || region < 0 || region >= regionCount) {
+    const hint = `regions are numbered 0 to ${regionCount - 1}`;
+    throw new MirrorError('REGION_UNKNOWN', `no region ${region}`, { region }, hint);
+  }
+  try {
+    return { ...(await askDaemon(mirror, region)), legs: paths };
+  } catch (error) {
+    if (!isEngineMissing(error) || log.type === 'core') throw error;
+    return { ...(await askStore(mirror, region)), legs: paths };
+  }
+}
+
+async function askDaemon(
+  mirror: MirrorAccess,
+  region: number,
+): Promise<Omit<RegionAnswer, 'legs'>> {
+  const { why } = await mirror.ask({ ask: 'why', region }, 'why');
+  const status = await mirror.activeStatus();
+  const { check } = await mirror.ask({ ask: 'check' }, 'check');
+  return {
+    ...explainActive(why, status),
+    from: 'engine',
+    clean: why.logClean,
+    connections: status.legs.flatMap(({ index, connection }) =>
+      connection === null ? [] : [{ leg: index, ...connection }],
+    ),
+    check: formatRegionCheck(check, region),
+  };
+}
+
+async function askStore(mirror: MirrorAccess, region: number): Promise<Omit<RegionAnswer, 'legs'>> {
+  const { paths, name } = mirror;
+  const facts = await (await mirror.store()).read();
+  const { definition, stateFile, plan, primary } = facts;
+  const clean = facts.readCleanRegions()(region);
+  const known = stateFile.ok ? stateFile.value : null;
+  const check = readCheckFile(paths, definition).report;
+  const explanation = explainInactive(
+    {
+      state: clean ? 'clean' : 'nosync',
+      missesSince: known?.legs.map(({ missesSince }) => missesSince) ?? [],
+      primary: primary ?? -1,
+      reason: plan.ok ? plan.value.reason : plan.error.message,
+      differs: isDiffering(check, region),
+      lastEvent: readEvents(paths, name).events.at(-1) ?? null,
+    },
+    inactiveStatus(paths, facts),
+  );
+  const checked = formatRegionCheck(check, region);
+  return { ...explanation, from: 'log', clean, connections: null, check: checked };
+}
+
+function isDiffering(check: CheckReport | null, region: number): boolean {
+  const runs = check?.differing ?? [];
+  for (let place = 0; place < runs.length; place += 2) {
+    const first = runs[place] ?? 0;
+    if (region >= first && region < first + (runs[place + 1] ?? 0)) return true;
+  }
+  return false;
+}

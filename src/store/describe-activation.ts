@@ -1,0 +1,22 @@
+/** Tells the administrator what an activation copies, and without which legs it starts. */
+import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
+import { describePlan } from '../engine/activation/activation-plan.ts';
+import type { MirrorError } from '../errors.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+
+/** Lines. */
+export function describeActivation(
+  definition: MirrorDefinition,
+  plan: ActivationPlan,
+  isReadOnly: boolean,
+  missing: ReadonlyMap<number, MirrorError>,
+): string[] {
+  const suffix =
+    definition.readOnly && !isReadOnly
+      ? '; no longer read-only: this and later activations write to legs and log'
+      : '';
+  return [
+    `${describePlan({ definition }, plan, isReadOnly)}${suffix}`,
+    ...[...missing.values()].map(({ message }) => `${definition.name}: degraded: ${message}`),
+  ];
+}

@@ -1,0 +1,207 @@
+/**
+ * Changes a mirror whose log is in etcd, from any machine and whether it is active or not:
+ *
+ *   read the log, ask the servers of the legs ─▶ plan ─▶ one transaction ─▶ wait for all nodes
+ */
+
+import { randomUUID } from 'node:crypto';
+import { setTimeout } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { LEASE_MS_MAX } from '../../cluster/etcd/etcd-access.ts';
+import { deadOwners } from '../../cluster/rules/dead-nodes.ts';
+import type { LogSummary } from '../../cluster/rules/log-summary.ts';
+import type { TableChange } from '../../cluster/rules/table-change.ts';
+import { changeTable, resetLog } from '../../cluster/rules/table-change.ts';
+import { find, findAll } from '../../cluster/rules/transaction.ts';
+import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
+import { formatChange } from '../../daemon/events/event-text.ts';
+import { MirrorError } from '../../errors.ts';
+import { examineLegs } from '../../legs/examine-legs.ts';
+import { findOfflineLegs } from '../../legs/open-legs.ts';
+import { RegionGeometry } from '../../region-geometry.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import type { LegSyncState, MirrorChange } from '../../state/schema/change-definition.ts';
+import {
+  clearJoining,
+  findLegIndex,
+  findReplacedLeg,
+  previousLegs,
+} from '../../state/schema/change-definition.ts';
+import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import { legIndex } from '../../units.ts';
+import { estimateFromMap, planChange } from '../plan-change.ts';
+import { refuseTwice } from './attach-legs.ts';
+import type { StoredMirror } from './stored-mirror.ts';
+
+const POLL_MS = 100;
+
+export interface PreparedTableChange {
+  readonly plan: ChangePlan;
+  /** A machine uses the mirror. */
+  readonly isActive: boolean;
+  /** Returns the new definition. Throws MIRROR_BUSY if the plan is out of date. */
+  apply(): Promise<MirrorDefinition>;
+}
+
+/** What a change is planned from. */
+interface Before {
+  readonly log: LogSummary;
+  readonly definition: MirrorDefinition;
+  readonly syncState: LegSyncState;
+}
+
+/** Changes nothing. Throws the errors of `planChange` and of `StoredMirror`. */
+export async function prepareTableChange(
+  paths: StatePaths,
+  stored: StoredMirror,
+  request: ChangeRequest,
+): Promise<PreparedTableChange> {
+  const { log, definition } = await stored.read();
+  const { change } = request;
+  if (change.change === 'reattachLog' || change.change === 'setReads') {
+    const effect =
+      change.change === 'setReads' ? 'only the primary is read' : 'it reconnects by itself';
+    const message = `the log of ${definition.name} is in etcd, so ${effect}`;
+    throw new MirrorError('USAGE', message, {}, `mirrorctl status ${definition.name}`);
+  }
+  const syncState = await findSyncState(log, definition);
+  return await prepareFrom(paths, stored, { log, definition, syncState }, change);
+}
+
+/** Removes a leg whose replacement is in sync, if there is one. */
+export async function finishReplacement(paths: StatePaths, stored: StoredMirror): Promise<void> {
+  const { log, definition } = await stored.read();
+  const syncState = await findSyncState(log, definition);
+  const leg = findReplacedLeg(definition, syncState.inSync);
+  if (leg === null) return;
+  const change = { change: 'removeLeg', leg } as const;
+  await (await prepareFrom(paths, stored, { log, definition, syncState }, change)).apply();
+}
+
+async function prepareFrom(
+  paths: StatePaths,
+  stored: StoredMirror,
+  { log, definition: before, syncState }: Before,
+  change: Exclude<MirrorChange, { readonly change: 'reattachLog' }>,
+): Promise<PreparedTableChange> {
+  const { definition, plan } = await planChange(
+    {
+      paths,
+      definition: before,
+      stateFile: null,
+      syncState,
+      // A server that reports another identifier has other data.
+      isBlank: async (leg) => {
+        const id = await stored.identifyLeg(before.legs[leg]?.path ?? '', before.sizeBytes);
+        return id !== log.table.legs[leg];
+      },
+      // Each node attaches the legs when it has loaded the table.
+      openDevices: async () => [],
+      estimateCopy: (next) => estimateFromMap(before, log.outOfSync(), next.definition),
+    },
+    // No leg is a file of this machine.
+    { change, growLegs: false },
+  );
+  const next = await nextTable(stored, log, before, definition);
+  if (next.shrinks) refuseShrinking(log, before);
+  const table = { ...next.table, change: formatChange(change) };
+  const nodes = log.nodes().filter(({ isAlive }) => isAlive);
+  // Several nodes do not stop writing to a leg at the same moment.
+  const isCompleteCopy = plan.isCompleteCopy && (nodes.length <= 1 || null);
+  return {
+    plan: { ...plan, readPolicy: 'primary', isCompleteCopy },
+    isActive: nodes.length > 0,
+    apply: async () => {
+      const isSame = isDeepStrictEqual(definition, { ...before, source: syncState.primary });
+      if (!isSame) await commit(stored, log, { ...next, table });
+      return clearJoining(definition);
+    },
+  };
+}
+
+/** Everything will be copied from `source`. Throws MIRROR_ACTIVE, or an error of that leg. */
+export async function resetSharedLog(stored: StoredMirror, source: LegPlace): Promise<void> {
+  const generation = randomUUID();
+  // A restored etcd has the sessions of its snapshot, until their leases end.
+  for (const end = performance.now() + LEASE_MS_MAX; performance.now() < end; ) {
+    const { log, definition } = await stored.read();
+    if (log.table.generation === generation) return;
+    const leg = findLegIndex(definition, source);
+    const offline = findOfflineLegs(definition).get(leg);
+    if (offline !== undefined) throw offline;
+    const id = await stored.identifyLeg(source.path, definition.sizeBytes);
+    const legs = log.table.legs.with(leg, id);
+    refuseTwice(definition, legs);
+    if ((await stored.commit(resetLog(log, { ...log.table, legs, generation }, id))).isCommitted)
+      return;
+    await setTimeout(POLL_MS);
+  }
+  const message = 'the source cannot be named while another machine uses the mirror';
+  throw new MirrorError('MIRROR_ACTIVE', message, {}, 'deactivate it on all machines');
+}
+
+async function findSyncState(log: LogSummary, definition: MirrorDefinition): Promise<LegSyncState> {
+  const ids = log.table.legs;
+  const legs = definition.legs.filter(({ offline }) => offline === undefined);
+  const served = (await examineLegs({ ...definition, legs })).map((facts) =>
+    facts instanceof MirrorError ? null : facts.guard?.id,
+  );
+  const online = definition.legs.flatMap((leg, index) =>
+    served[legs.indexOf(leg)] === ids[index] ? [legIndex(index)] : [],
+  );
+  const primary = legIndex(ids.indexOf(log.primary));
+  const inSync = online.filter((leg) => leg === primary || log.isComplete(ids[leg] ?? ''));
+  return { primary, online, inSync };
+}
+
+async function nextTable(
+  stored: StoredMirror,
+  log: LogSummary,
+  before: MirrorDefinition,
+  next: MirrorDefinition,
+): Promise<TableChange> {
+  const { sizeBytes, regionSizeBytes } = next;
+  const grows = sizeBytes > before.sizeBytes;
+  const previous = previousLegs(before, next);
+  const ids = next.legs.map(async ({ path }, leg) => {
+    const known = log.table.legs[previous[leg] ?? -1];
+    if (known === undefined) return await stored.identifyLeg(path, sizeBytes);
+    if (grows) await stored.identifyLeg(path, sizeBytes);
+    return known;
+  });
+  const legs = await Promise.all(ids);
+  refuseTwice(next, legs);
+  const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
+  return {
+    table: { ...log.table, definition: JSON.stringify(clearJoining(next)), legs, regionCount },
+    primary: legs[next.source] ?? '',
+    offline: legs.filter((_, leg) => next.legs[leg]?.offline !== undefined),
+    growsFrom: grows ? Math.floor(before.sizeBytes / regionSizeBytes) : null,
+    shrinks: sizeBytes < before.sizeBytes,
+  };
+}
+
+/** Clients on other machines know the current size. */
+function refuseShrinking(log: LogSummary, { name }: MirrorDefinition): void {
+  if (log.nodes().length === 0 && findAll(log.look, 'lacks/').length === 0) return;
+  const message = `${name} can shrink only when it is in sync and deactivated on all machines`;
+  const hint = `mirrorctl wait ${name} --until in-sync, then on each machine: mirrorctl deactivate ${name}`;
+  throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
+}
+
+async function commit(stored: StoredMirror, before: LogSummary, next: TableChange): Promise<void> {
+  const table = find(await stored.commit(changeTable(before, next)), 'table');
+  const revision = table?.modRevision ?? 0;
+  // The comparisons are false, too, if an earlier attempt was successful.
+  if (table?.value !== JSON.stringify(next.table) || revision <= before.look.revision) {
+    const message = 'the mirror or the state of its legs has changed meanwhile';
+    throw new MirrorError('MIRROR_BUSY', message, {}, 'try again');
+  }
+  for (const end = performance.now() + 2 * LEASE_MS_MAX; performance.now() < end; ) {
+    const { look } = (await stored.read()).log;
+    const sessions = findAll(look, 'sess/');
+    const haveJoined = sessions.every(({ modRevision }) => modRevision > revision);
+    if (sessions.length === 0 || (haveJoined && deadOwners(look).length === 0)) return;
+    await setTimeout(POLL_MS);
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * The store of a mirror that several machines can use: all facts are in etcd, and the state directory
+ * has a copy of the definition. Each call opens connections of its own.
+ */
+import type { ChangeRequest } from '../../control/protocol/change-plan.ts';
+import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import { accept, MirrorError, reject } from '../../errors.ts';
+import { examineLegs, faultsIn } from '../../legs/examine-legs.ts';
+import { writeDefinition } from '../../state/definition-file.ts';
+import type { MirrorLock } from '../../state/mirror-lock.ts';
+import { findDaemon } from '../../state/mirror-lock.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { etcdUriOf, parseEtcdUri } from '../../state/schema/etcd-uri.ts';
+import { legIndex } from '../../units.ts';
+import type {
+  MirrorFacts,
+  MirrorStore,
+  OtherMachines,
+  PreparedActivation,
+  PreparedChange,
+  PreparedRemoval,
+} from '../mirror-store.ts';
+import { prepareTableChange } from './change-table.ts';
+import { nodeName } from './node-name.ts';
+import { NodesInEtcd } from './other-machines.ts';
+import { planFromLog } from './plan-from-log.ts';
+import { reportNodes } from './report-nodes.ts';
+import { StoredMirror } from './stored-mirror.ts';
+
+/** For commands that only look. Enough to try each of three members. */
+const LOOK_MS_MAX = 3_000;
+
+export class EtcdStore implements MirrorStore {
+  readonly admitsInactiveReaders = false;
+  readonly #paths: StatePaths;
+  readonly #known: MirrorDefinition;
+  readonly #uri: string;
+
+  constructor(paths: StatePaths, known: MirrorDefinition) {
+    this.#paths = paths;
+    this.#known = known;
+    this.#uri = etcdUriOf(known) ?? '';
+  }
+
+  async readDefinition(): Promise<MirrorDefinition> {
+    return (await this.#look()).definition;
+  }
+
+  async read(): Promise<MirrorFacts> {
+    const facts = await this.#readLog().catch((error: unknown) => {
+      if (!(error instanceof MirrorError)) throw error;
+      const readCleanRegions = (): never => {
+        throw error;
+      };
+      const definition = this.#known;
+      return { definition, plan: reject(error), primary: null, nodes: [], readCleanRegions };
+    });
+    const faults = faultsIn(facts.definition, await examineLegs(facts.definition));
+    return { ...facts, faults, stateFile: accept(null) };
+  }
+
+  async #readLog(): Promise<Omit<MirrorFacts, 'faults' | 'stateFile'>> {
+    const { log, definition } = await this.#look();
+    const copied = log.outOfSync();
+    const primary = legIndex(log.table.legs.indexOf(log.primary));
+    return {
+      definition,
+      plan: accept(planFromLog(definition, primary, copied.filter((legs) => legs !== 0).length)),
+      primary,
+      nodes: reportNodes(log.nodes(), nodeName(this.#paths)),
+      readCleanRegions: () => (region) => copied[region] === 0,
+    };
+  }
+
+  #look(): ReturnType<StoredMirror['read']> {
+    return StoredMirror.with(this.#known, (stored) => stored.read(), LOOK_MS_MAX);
+  }
+
+  otherMachines(): OtherMachines {
+    const stored = new StoredMirror(this.#known, LOOK_MS_MAX);
+    return new NodesInEtcd(this.#paths, this.#known.name, stored);
+  }
+
+  async prepareCreation(): Promise<readonly string[]> {
+    await StoredMirror.with(this.#known, (stored) => stored.refuseExisting());
+    const warning =
+      'if etcd has only two members, the mirror stands still when either fails; use three';
+    return parseEtcdUri(this.#uri).length === 2 ? [warning] : [];
+  }
+
+  create(definition: MirrorDefinition, isInSync: boolean): Promise<void> {
+    return StoredMirror.with(definition, (stored) => stored.create(definition, isInSync));
+  }
+
+  async prepareActivation(
+    request: ActivationRequest,
+    lock: MirrorLock,
+  ): Promise<PreparedActivation> {
+    const { prepareJoin } = await import('./prepare-join.ts');
+    return await prepareJoin(this.#known, request, lock);
+  }
+
+  /** Any machine can commit a change; the daemons load it from etcd. */
+  async prepareChange(request: ChangeRequest): Promise<PreparedChange> {
+    const paths = this.#paths;
+    const stored = new StoredMirror(this.#known);
+    try {
+      const { plan, isActive, apply } = await prepareTableChange(paths, stored, request);
+      return {
+        plan,
+        isActive,
+        throttledSeconds: null,
+        apply: async () => {
+          const next = await apply();
+          if (findDaemon(paths, next.name) === null) writeDefinition(paths, next);
+          return plan;
+        },
+        close: () => stored.close(),
+      };
+    } catch (error) {
+      stored.close();
+      throw error;
+    }
+  }
+
+  /** Without the log, other machines cannot use the mirror any more. */
+  prepareRemoval({ plan }: MirrorFacts, keepsLog: boolean): PreparedRemoval {
+    const isGone = !plan.ok && ['MIRROR_UNKNOWN', 'CLUSTER_FOREIGN'].includes(plan.error.code);
+    if (keepsLog || isGone) return { removed: [], forgetsPrimary: false, apply: async () => {} };
+    if (!plan.ok) throw plan.error;
+    const apply = () => StoredMirror.with(this.#known, (stored) => stored.remove());
+    return { removed: [this.#uri], forgetsPrimary: true, apply };
+  }
+}

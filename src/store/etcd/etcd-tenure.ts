@@ -1,0 +1,195 @@
+/**
+ * The tenure of a mirror whose log is in etcd: a session there (join-mirror.ts). The engine worker
+ * writes the log and the state itself. A change from any machine, and a failure of the primary, take
+ * the same way:
+ *
+ *   the engine's session ends ─▶ join again ─▶ load ─▶ serve
+ */
+import { setTimeout } from 'node:timers/promises';
+import type { EndReason } from '../../cluster/rules/join-and-commit.ts';
+import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
+import type { RegionFacts } from '../../control/protocol/region-facts.ts';
+import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import type { ActiveTable } from '../../daemon/active-table.ts';
+import { createNextTable, createTable, loadOf } from '../../daemon/active-table.ts';
+import type { Notice } from '../../daemon/events/event-text.ts';
+import { notice } from '../../daemon/events/event-text.ts';
+import type { Obstacle, StoreStatus } from '../../daemon/status/store-status.ts';
+import type { Tenure, TenureHost } from '../../daemon/tenure.ts';
+import type { EngineStart } from '../../daemon/worker/worker-messages.ts';
+import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
+import { MirrorError } from '../../errors.ts';
+import { findOfflineLegs } from '../../legs/open-legs.ts';
+import { writeDefinition } from '../../state/definition-file.ts';
+import type { MirrorLock } from '../../state/mirror-lock.ts';
+import type { EngineEvent } from '../../state/schema/event.ts';
+import { closeDevices } from '../../storage/open/open-device.ts';
+import type { LegIndex } from '../../units.ts';
+import { describeActivation } from '../describe-activation.ts';
+import { finishReplacement, prepareTableChange } from './change-table.ts';
+import type { SharedSession } from './join-mirror.ts';
+import { planFromLog } from './plan-from-log.ts';
+import {
+  problemNotice,
+  rejoinNotices,
+  reportMarks,
+  reportNodes,
+  withUsers,
+} from './report-nodes.ts';
+
+/** Most tables are replaced within this time, so `status` rather waits than reports the old one. */
+const STATUS_WAIT_MS = 1_000;
+
+export class EtcdTenure implements Tenure {
+  readonly request: ActivationRequest;
+  readonly plan: ActivationPlan;
+  readonly notes: readonly string[];
+  readonly isReadOnly: boolean;
+  readonly missingAtStart: ActiveTable['missing'];
+  table: ActiveTable;
+  readonly #session: SharedSession;
+  readonly #lock: MirrorLock;
+  /** Set by `start`. */
+  #host!: TenureHost;
+  #rejoining: Promise<void> | null = null;
+
+  constructor(request: ActivationRequest, session: SharedSession, lock: MirrorLock) {
+    const { definition, devices, missing, contents } = session.table;
+    const { log, primary, hasLostPrimary } = contents;
+    const plan = planFromLog(definition, primary, log.regionCount - log.cleanCount());
+    const reason = 'the primary has lost writes that no other leg had';
+    this.request = request;
+    this.plan = hasLostPrimary ? { ...plan, reason } : plan;
+    this.isReadOnly = request.readOnly ?? definition.readOnly;
+    this.notes = describeActivation(definition, this.plan, this.isReadOnly, missing);
+    this.missingAtStart = missing;
+    // Legs that cannot be reached are offline only until they are connected.
+    this.table = createTable({ definition, devices, missing: findOfflineLegs(definition) });
+    this.#session = session;
+    this.#lock = lock;
+  }
+
+  get fixedSource(): LegIndex | null {
+    return this.request.mode === 'shared' ? this.#session.table.contents.primary : null;
+  }
+
+  get markedByOthers(): readonly number[] {
+    return this.#session.others.marked;
+  }
+
+  start(host: TenureHost): EngineStart['shared'] {
+    const { client, others, openedAt, table } = this.#session;
+    this.#host = host;
+    client.port.onProblem = (problem) => host.report(problemNotice(problem));
+    others.serve(host, openedAt).catch(host.fail);
+    return { port: client.openPort(), session: table.session };
+  }
+
+  /** The log has all facts. */
+  async begin(): Promise<void> {}
+
+  async writeState(): Promise<boolean> {
+    return true;
+  }
+
+  recorded(event: EngineEvent): void {
+    this.#session.others.publish(event);
+  }
+
+  async readStatus(): Promise<StoreStatus> {
+    await Promise.race([this.#rejoining, setTimeout(STATUS_WAIT_MS, null, { ref: false })]);
+    const wasRejoining = this.#rejoining !== null;
+    const { client, others } = this.#session;
+    const nodes = client.port.problem === null ? await others.read() : [];
+    return {
+      stateError: null,
+      obstacle: this.#findObstacle(),
+      isReloading: wasRejoining || this.#rejoining !== null,
+      nodes: reportNodes(nodes, others.node),
+      ...reportMarks(nodes),
+    };
+  }
+
+  #findObstacle(): Obstacle | null {
+    const { client, obstacle } = this.#session;
+    const cause = client.port.problem ?? obstacle;
+    const { path } = obstacle?.facts ?? {};
+    const leg = path === undefined ? null : String(path);
+    return cause && { message: cause.message, hint: cause.hint, leg };
+  }
+
+  async explainRegion(facts: RegionFacts, region: number): Promise<RegionFacts> {
+    return withUsers(facts, await this.#session.others.read(), region);
+  }
+
+  async change(request: ChangeRequest, dryRun: boolean): Promise<ChangePlan> {
+    const { plan, apply } = await prepareTableChange(
+      this.request.paths,
+      this.#session.stored,
+      request,
+    );
+    if (!dryRun) await apply();
+    return plan;
+  }
+
+  refuseWhileChanging(): void {
+    if (this.#rejoining === null) return;
+    const mirror = this.request.name;
+    throw new MirrorError('MIRROR_BUSY', `${mirror} loads its log again`, { mirror }, 'try again');
+  }
+
+  async finishReplacement(): Promise<void> {
+    try {
+      await finishReplacement(this.request.paths, this.#session.stored);
+    } catch (error) {
+      if (!(error instanceof MirrorError)) throw error;
+    }
+  }
+
+  async rejoin(reason: EndReason): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#rejoining = promise;
+    const host = this.#host;
+    const previous = this.#session.table;
+    const endings: Notice[] = [];
+    this.#session.onObstacle = (message, leg) => {
+      host.report(notice('leg-out', 'bad', `${message}; requests wait`, leg));
+      endings.push(notice('leg-in', 'good', 'a leg with all data answers; requests continue', leg));
+    };
+    const joined = await this.#session.rejoin(reason);
+    const { definition, devices, missing, session } = joined;
+    const before = this.table;
+    this.table = createNextTable(before, definition, devices);
+    await host.reload({ ...loadOf(before, { ...this.table, missing }), session }, async () => {
+      closeDevices(before.devices);
+      for (const what of [...endings, ...rejoinNotices(previous, joined)]) host.report(what);
+      // The next session may end as soon as this one serves.
+      this.#rejoining = null;
+      resolve();
+    });
+    if (joined.stored.definition !== previous.stored.definition) this.#copyDefinition();
+  }
+
+  /** The file is only a copy, so the mirror continues without it. */
+  #copyDefinition(): void {
+    try {
+      writeDefinition(this.request.paths, this.table.definition);
+    } catch (error) {
+      if (!(error instanceof MirrorError)) throw error;
+      this.#host.report(notice('changed', 'warning', error.message));
+    }
+  }
+
+  stopWaiting(): Promise<void> {
+    return this.#session.stopWaiting();
+  }
+
+  /** The engine worker has ended the session. */
+  async recordEnd(): Promise<void> {}
+
+  async release(): Promise<void> {
+    closeDevices(this.table.devices);
+    await this.#session.close();
+    this.#lock.release();
+  }
+}

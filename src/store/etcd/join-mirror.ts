@@ -1,0 +1,244 @@
+/**
+ * The main thread's part of a machine's session in the shared log. It prepares each table of the
+ * engine worker, at the activation and whenever the log contradicts the engine:
+ *
+ *   join ─┬─▶ remove dead nodes ────────┬─▶ replace an unusable primary ─▶ load ─▶ engine worker
+ *         └─▶ each leg admits this node ┘
+ */
+
+import { randomUUID } from 'node:crypto';
+import { setTimeout } from 'node:timers/promises';
+import { findEtcdAccess, LEASE_MS_MAX } from '../../cluster/etcd/etcd-access.ts';
+import { SessionClient } from '../../cluster/lease-client.ts';
+import { restoreError } from '../../cluster/lease-messages.ts';
+import type { EndReason, JoinMode, SessionOptions } from '../../cluster/rules/join-and-commit.ts';
+import { mayRejoin } from '../../cluster/rules/join-and-commit.ts';
+import type { LogContents } from '../../cluster/rules/log-client.ts';
+import type { StoredTable } from '../../cluster/rules/log-view.ts';
+import { ownerOf } from '../../cluster/rules/owner-name.ts';
+import { all, find, partOf } from '../../cluster/rules/transaction.ts';
+import type { LoadedSession } from '../../cluster/run-log-client.ts';
+import { SharedNode } from '../../cluster/run-log-client.ts';
+import { MirrorError } from '../../errors.ts';
+import type { AvailableDevices } from '../../legs/open-legs.ts';
+import { writeDefinition } from '../../state/definition-file.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
+import type { EventFields } from '../../state/schema/event.ts';
+import { attachLegs, devicesOf, refuseSetBack } from './attach-legs.ts';
+import { hostOf, nodeName } from './node-name.ts';
+import { OtherNodes } from './serve-other-nodes.ts';
+import { StoredMirror } from './stored-mirror.ts';
+
+const POLL_MS = 250;
+const EXPLAIN_MS = 1_000;
+
+/** Legs that cannot be reached are `missing`; the engine worker keeps trying to connect them. */
+export interface SharedTable extends AvailableDevices {
+  readonly stored: StoredTable;
+  readonly definition: MirrorDefinition;
+  readonly contents: LogContents;
+  readonly session: LoadedSession;
+}
+
+export class SharedSession {
+  readonly mode: JoinMode;
+  readonly stored: StoredMirror;
+  readonly others: OtherNodes;
+  readonly client: SessionClient;
+  /** The latest table; set by `open`. */
+  table!: SharedTable;
+  /** Why the next table cannot be used yet: the error of its primary. */
+  obstacle: MirrorError | null = null;
+  /** Called when the first `obstacle` of a new session appears. */
+  onObstacle: (message: string, leg: EventFields) => void = () => {};
+  /** False: `obstacle` is thrown instead. */
+  #waitsForPrimary: boolean;
+  readonly #paths: StatePaths;
+  readonly #name: string;
+  /** The `id` of the current session. */
+  #id: string | undefined;
+  #isClosed = false;
+
+  /**
+   * Begins to use the mirror, which the caller has locked. Throws MIRROR_ACTIVE, LOG_WENT_BACK, the
+   * errors of `StoredMirror`, and that of a primary that cannot be replaced.
+   */
+  static async open(
+    paths: StatePaths,
+    known: MirrorDefinition,
+    mode: JoinMode,
+  ): Promise<SharedSession> {
+    const access = findEtcdAccess(etcdUriOf(known) ?? '', process.env);
+    const client = await SessionClient.open({ access, name: known.name });
+    const session = new SharedSession(paths, known, mode, client);
+    try {
+      // Before a machine of another mirror with this name is cut off.
+      await session.stored.read();
+      session.table = await session.#join([]);
+      writeDefinition(paths, session.table.definition);
+    } catch (error) {
+      await session.close();
+      // Its lease may have ended while it waited. It has served no client, so it can begin again.
+      const isCutOff = error instanceof MirrorError && error.code === 'NODE_FENCED';
+      if (isCutOff && mode === 'standby') return await SharedSession.open(paths, known, mode);
+      throw error;
+    }
+    session.#waitsForPrimary = true;
+    return session;
+  }
+
+  private constructor(
+    paths: StatePaths,
+    known: MirrorDefinition,
+    mode: JoinMode,
+    client: SessionClient,
+  ) {
+    this.mode = mode;
+    this.stored = new StoredMirror(known);
+    this.others = new OtherNodes(this.stored, nodeName(paths));
+    this.client = client;
+    this.#waitsForPrimary = mode === 'standby';
+    this.#paths = paths;
+    this.#name = known.name;
+  }
+
+  /** The revision from which other machines see this one. */
+  get openedAt(): number {
+    return find(this.table.session.snapshot, `sess/${this.others.node}`)?.createRevision ?? 0;
+  }
+
+  /** The session of the engine worker has ended. Throws NODE_FENCED, and the errors of `open`. */
+  async rejoin(reason: EndReason): Promise<SharedTable> {
+    if (!mayRejoin(reason)) throw await this.#fencedError();
+    const { stored, contents } = this.table;
+    const failed = reason === 'primaryFailed' ? [stored.legs[contents.primary] ?? ''] : [];
+    this.table = await this.#join(failed);
+    return this.table;
+  }
+
+  /**
+   * The mirror is being deactivated. Rejects if that is impossible for as long as a lease lasts,
+   * because etcd cannot be written; the marks then stay, as those of a dead node.
+   */
+  async stopWaiting(): Promise<void> {
+    this.#waitsForPrimary = false;
+    for (let failsForMs = 0; !this.#isClosed; failsForMs += POLL_MS) {
+      const { problem } = this.client.port;
+      if (problem === null) failsForMs = 0;
+      else if (failsForMs >= LEASE_MS_MAX) {
+        const message = `${this.#name} has ended without cleaning its log: ${problem.message}`;
+        throw restoreError({ ...problem, message });
+      }
+      await setTimeout(POLL_MS, null, { ref: false });
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.others.close();
+    this.stored.close();
+    await this.client.close();
+  }
+
+  /** `failed`: legs that should not stay the primary, even if they can be reached. */
+  async #join(failed: readonly string[]): Promise<SharedTable> {
+    const end = performance.now() + LEASE_MS_MAX;
+    for (;;) {
+      const ids = { id: randomUUID(), replaces: this.#id };
+      const options = { node: nodeName(this.#paths), mode: this.mode, ...ids };
+      const node = new SharedNode(this.client.port, options);
+      await node.runUntil(() => node.client.table !== null);
+      const table = await this.#load(node, options, failed);
+      if (table !== null) return table;
+      const { endReason, waitsFor } = node.client;
+      if (endReason === 'noMirror') throw this.stored.unknownError();
+      if (endReason === 'sessionLost') throw await this.#fencedError();
+      // A machine that has died counts as active until its lease ends.
+      if (endReason === 'isActive' && performance.now() >= end) {
+        throw activeError(this.#name, waitsFor ?? '');
+      }
+      await setTimeout(POLL_MS);
+    }
+  }
+
+  /** Null if the session has not begun, or has ended. */
+  async #load(
+    node: SharedNode,
+    options: SessionOptions,
+    failed: readonly string[],
+  ): Promise<SharedTable | null> {
+    const { client } = node;
+    const stored = client.table;
+    if (stored === null) return null;
+    this.#id = options.id;
+    const definition = this.stored.definitionIn(stored);
+    const owner = ownerOf(stored, client.owner);
+    const load = () => node.runUntil(() => client.phase === 'ready');
+    for (;;) {
+      const [missing] = await Promise.all([attachLegs(definition, owner), load()]);
+      refuseSetBack(definition, stored, missing);
+      // The servers of the legs may have changed the log before they admitted this node.
+      client.loadAgain([...failed, ...stored.legs.filter((_, leg) => missing.has(leg))]);
+      if (!(await load())) return null;
+      const { contents } = client;
+      const error = missing.get(contents.primary);
+      if (error === undefined) {
+        this.obstacle = null;
+        const devices = devicesOf(definition, stored, owner);
+        const session = { options, snapshot: contents.snapshot };
+        return { stored, definition, contents, session, devices, missing };
+      }
+      const path = definition.legs[contents.primary]?.path ?? '';
+      await this.#awaitPrimary(error, { leg: contents.primary, path });
+    }
+  }
+
+  /** Waits before the next attempt, or throws if this node does not wait. */
+  async #awaitPrimary(cause: MirrorError, leg: EventFields): Promise<void> {
+    const obstacle = noPrimaryError(this.#name, cause, leg);
+    const { code, message, hint } = obstacle;
+    if (!this.#waitsForPrimary) {
+      throw new MirrorError(code, `${this.#name} is not active now: ${message}`, leg, hint);
+    }
+    if (this.obstacle === null) this.onObstacle(message, leg);
+    this.obstacle = obstacle;
+    await setTimeout(POLL_MS);
+  }
+
+  async #fencedError(): Promise<MirrorError> {
+    const mirror = this.#name;
+    // A machine that takes over ends this session before it begins its own.
+    await setTimeout(EXPLAIN_MS);
+    const read = this.stored.commit({ reads: [all('alone'), all('sess/')] }).catch(() => null);
+    const [alone, other] =
+      (await Promise.race([read, setTimeout(EXPLAIN_MS, null)]))?.entries ?? [];
+    const node = nodeName(this.#paths);
+    const cause =
+      alone?.key === 'alone' && other !== undefined && partOf(other) !== node
+        ? `taken over by ${hostOf(partOf(other))}`
+        : 'this machine did not answer etcd for 10 seconds, or etcd was restored';
+    const message = `${hostOf(node)} was cut off from ${mirror}: ${cause}`;
+    const flag = this.mode === 'shared' ? ' --shared' : '';
+    const hint = `to use it here again: mirrorctl activate ${mirror}${flag}`;
+    return new MirrorError('NODE_FENCED', message, { mirror }, hint);
+  }
+}
+
+/** `cause`: the error of the primary. */
+export function noPrimaryError(name: string, cause: MirrorError, leg: EventFields): MirrorError {
+  const hint = `bring it back; if it is lost, continue with older data: deactivate on all machines, then mirrorctl activate ${name} --source LEG`;
+  return new MirrorError(
+    cause.code,
+    `${cause.message}; no other usable leg has all data`,
+    leg,
+    hint,
+  );
+}
+
+export function activeError(mirror: string, node: string): MirrorError {
+  const host = hostOf(node);
+  const hint = `deactivate it there, or use --shared on all machines; to cut ${host} off: mirrorctl activate ${mirror} --take-over`;
+  return new MirrorError('MIRROR_ACTIVE', `${mirror} is active on ${host}`, { mirror, host }, hint);
+}

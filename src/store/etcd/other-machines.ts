@@ -1,0 +1,57 @@
+/**
+ * Reaches the daemons and events of the other machines of a mirror, through etcd.
+ */
+
+import { setTimeout } from 'node:timers/promises';
+import type { ControlAnswer, ControlRequest } from '../../control/protocol/messages.ts';
+import { EventLog } from '../../daemon/events/event-log.ts';
+import type { EventFile } from '../../state/event-file.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import type { OtherMachines } from '../mirror-store.ts';
+import { nodeName } from './node-name.ts';
+import { askNode } from './remote-control.ts';
+import { readOthersEvents, withOrigin } from './serve-other-nodes.ts';
+import type { StoredMirror } from './stored-mirror.ts';
+
+/** Each request is written to etcd, so the dashboard gets fewer maps than from a local daemon. */
+const MAP_DELAY_MS = 500;
+
+export class NodesInEtcd implements OtherMachines {
+  readonly #paths: StatePaths;
+  readonly #name: string;
+  readonly #local: string;
+  readonly #stored: StoredMirror;
+
+  constructor(paths: StatePaths, name: string, stored: StoredMirror) {
+    this.#paths = paths;
+    this.#name = name;
+    this.#local = nodeName(paths);
+    this.#stored = stored;
+  }
+
+  async findNodes(): Promise<string[]> {
+    const nodes = (await this.#stored.read()).log.nodes().filter(({ isAlive }) => isAlive);
+    return nodes.map(({ node }) => node).filter((node) => node !== this.#local);
+  }
+
+  async ask(node: string, request: ControlRequest, timeoutMs: number): Promise<ControlAnswer> {
+    if (request.ask === 'map' && request.since > 0) await setTimeout(MAP_DELAY_MS);
+    const answer = await askNode(this.#stored, node, request, timeoutMs);
+    if ('events' in answer)
+      return { events: answer.events.map((event) => withOrigin(event, node)) };
+    if (!('status' in answer)) return answer;
+    const nodes = answer.status.nodes.map((one) => ({ ...one, local: one.node === this.#local }));
+    return { status: { ...answer.status, pid: null, exports: [], clients: null, nodes } };
+  }
+
+  async readEvents(): Promise<EventFile> {
+    const log = new EventLog(this.#paths, this.#name, true, () => {});
+    const { events, problem } = await readOthersEvents(this.#stored, this.#local);
+    log.recordOthers(events);
+    return { events: log.since(0), problem };
+  }
+
+  close(): void {
+    this.#stored.close();
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Prepares the activation of a mirror whose log is in etcd. That only reads: the session begins with
+ * `acquire`, which may cut off other machines and replace the primary.
+ */
+import type { LogSummary } from '../../cluster/rules/log-summary.ts';
+import { find } from '../../cluster/rules/transaction.ts';
+import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import type { Tenure } from '../../daemon/tenure.ts';
+import { MirrorError } from '../../errors.ts';
+import { examineLegs } from '../../legs/examine-legs.ts';
+import { findOfflineLegs } from '../../legs/open-legs.ts';
+import type { MirrorLock } from '../../state/mirror-lock.ts';
+import { findLegIndex } from '../../state/schema/change-definition.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { closeDevices } from '../../storage/open/open-device.ts';
+import { legIndex } from '../../units.ts';
+import { describeActivation } from '../describe-activation.ts';
+import type { PreparedActivation } from '../mirror-store.ts';
+import { resetSharedLog } from './change-table.ts';
+import { EtcdTenure } from './etcd-tenure.ts';
+import { activeError, noPrimaryError, SharedSession } from './join-mirror.ts';
+import { nodeName } from './node-name.ts';
+import { planFromLog } from './plan-from-log.ts';
+import { StoredMirror } from './stored-mirror.ts';
+
+export async function prepareJoin(
+  known: MirrorDefinition,
+  request: ActivationRequest,
+  lock: MirrorLock,
+): Promise<PreparedActivation> {
+  const { log, definition } = await StoredMirror.with(known, (stored) => stored.read());
+  const { source, readOnly, dryRun } = request;
+  const loss =
+    source &&
+    `all other legs will be overwritten with ${source.path}, whatever the log in etcd says`;
+  if (loss !== null && readOnly === true) {
+    throw new MirrorError('USAGE', `with --source, ${loss}`, {}, 'omit --read-only or --source');
+  }
+  return {
+    // Otherwise the tenure says what it has found, and the servers are asked only once.
+    notes: dryRun ? await predict(request, log, definition) : [],
+    loss,
+    acquire: () => acquire(known, request, lock),
+    close: () => lock.release(),
+  };
+}
+
+async function acquire(
+  known: MirrorDefinition,
+  request: ActivationRequest,
+  lock: MirrorLock,
+): Promise<Tenure> {
+  const { paths, source, mode, degraded } = request;
+  if (source !== null) await StoredMirror.with(known, (stored) => resetSharedLog(stored, source));
+  const session = await SharedSession.open(paths, known, mode);
+  const [missingLeg] = session.table.missing.values();
+  if (degraded !== 'no' || missingLeg === undefined) return new EtcdTenure(request, session, lock);
+  closeDevices(session.table.devices);
+  await session.close();
+  throw missingLeg;
+}
+
+/** What `acquire` would find, or throw, if nothing changes until then. */
+async function predict(
+  request: ActivationRequest,
+  log: LogSummary,
+  definition: MirrorDefinition,
+): Promise<string[]> {
+  refuseOtherNodes(request, log);
+  const missing = findOfflineLegs(definition);
+  for (const [leg, facts] of (await examineLegs(definition)).entries()) {
+    if (facts instanceof MirrorError && !missing.has(leg)) missing.set(leg, facts);
+  }
+  const [missingLeg] = missing.values();
+  if (request.degraded === 'no' && missingLeg !== undefined) throw missingLeg;
+  const { legs, regionCount } = log.table;
+  const named = request.source && findLegIndex(definition, request.source);
+  const complete = legs.flatMap((id, leg) => (log.isComplete(id) ? [leg] : []));
+  const [wanted = 0, ...others] =
+    named === null ? [legs.indexOf(log.primary), ...complete] : [named];
+  const primary = [wanted, ...others].find((leg) => !missing.has(leg));
+  if (primary === undefined) {
+    const { code, message, facts, hint } = noPrimaryError(
+      request.name,
+      missing.get(wanted) as MirrorError,
+      {},
+    );
+    throw new MirrorError(code, `${request.name} cannot be activated: ${message}`, facts, hint);
+  }
+  const copied = named === null ? log.outOfSync().filter((mask) => mask !== 0).length : regionCount;
+  const plan = planFromLog(definition, legIndex(primary), copied);
+  const reason = named === null ? plan.reason : 'the source was named';
+  const isReadOnly = request.readOnly ?? definition.readOnly;
+  return describeActivation(definition, { ...plan, reason }, isReadOnly, missing);
+}
+
+function refuseOtherNodes({ paths, name, mode, source }: ActivationRequest, log: LogSummary): void {
+  const other = log.nodes().find(({ node, isAlive }) => isAlive && node !== nodeName(paths));
+  const isExclusive = find(log.look, 'alone') !== undefined;
+  const isRefused = source !== null || mode === 'exclusive' || (mode === 'shared' && isExclusive);
+  if (other !== undefined && isRefused) throw activeError(name, other.node);
+}

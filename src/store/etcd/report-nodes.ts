@@ -1,0 +1,92 @@
+/** Adds what etcd knows about all machines to the status and the events of one. */
+
+import type { NodeSummary } from '../../cluster/rules/log-summary.ts';
+import type { NodeStatus } from '../../control/protocol/mirror-status.ts';
+import type { RegionFacts } from '../../control/protocol/region-facts.ts';
+import type { Notice } from '../../daemon/events/event-text.ts';
+import { notice } from '../../daemon/events/event-text.ts';
+import type { StoreStatus } from '../../daemon/status/store-status.ts';
+import type { MirrorError } from '../../errors.ts';
+import type { RegionIndex } from '../../units.ts';
+import type { SharedTable } from './join-mirror.ts';
+import { hostOf } from './node-name.ts';
+
+/** `local`: the node of this machine. */
+export function reportNodes(nodes: readonly NodeSummary[], local: string): NodeStatus[] {
+  return nodes.map(({ node, isAlive, marks, claims }) => ({
+    ...{ node, host: hostOf(node), alive: isAlive, local: node === local },
+    ...{ markedRegions: marks.length, claimedRegions: claims.length },
+  }));
+}
+
+/** What the marks of all nodes say about the legs. */
+export function reportMarks(
+  nodes: readonly NodeSummary[],
+): Pick<StoreStatus, 'markedRegions' | 'indebted' | 'unconfirmed'> {
+  const countMarks = (some: readonly NodeSummary[]): number =>
+    new Set(some.flatMap(({ marks }) => marks)).size;
+  const doubtful = nodes.filter(
+    ({ hasDebts, isAlive, marks }) => marks.length > 0 && (hasDebts || !isAlive),
+  );
+  return {
+    markedRegions: countMarks(nodes),
+    indebted: findIndebtedRegions(nodes),
+    unconfirmed: { regions: countMarks(doubtful), hosts: doubtful.map(({ node }) => hostOf(node)) },
+  };
+}
+
+/** The engine learns that a leg has missed a write of another node only when that node clears it. */
+function findIndebtedRegions(nodes: readonly NodeSummary[]): Set<number> {
+  return new Set(nodes.flatMap(({ hasDebts, marks }) => (hasDebts ? marks : [])));
+}
+
+export function withUsers(
+  facts: RegionFacts,
+  nodes: readonly NodeSummary[],
+  region: number,
+): RegionFacts {
+  const hostsWith = (list: 'marks' | 'claims') =>
+    nodes
+      .filter((one) => one[list].includes(region as RegionIndex))
+      .map(({ node }) => hostOf(node));
+  const markedBy = hostsWith('marks');
+  const offline = findIndebtedRegions(nodes).has(region) ? facts.outOfService : [];
+  const missed = facts.holders.filter((leg) => offline.includes(leg));
+  return {
+    ...{ ...facts, markedBy, claimedBy: hostsWith('claims') },
+    logClean: facts.logClean && markedBy.length === 0,
+    state: missed.length > 0 ? 'nosync' : facts.state,
+    holders: facts.holders.filter((leg) => !missed.includes(leg)),
+    missing: [...facts.missing, ...missed],
+  };
+}
+
+export function problemNotice(problem: Pick<MirrorError, 'message'> | null): Notice {
+  return problem === null
+    ? notice('log-reattached', 'good', 'dirty log: etcd can be written again')
+    : notice('log-failed', 'bad', `dirty log: ${problem.message}`);
+}
+
+/** What distinguishes the table of a new session from that of the previous one. */
+export function rejoinNotices(before: SharedTable, next: SharedTable): Notice[] {
+  const { stored, definition, contents, missing } = next;
+  const fieldsOf = (leg: number) => ({ leg, path: definition.legs[leg]?.path ?? '' });
+  const primary = fieldsOf(contents.primary);
+  const notices: Notice[] = [];
+  if (stored.definition !== before.stored.definition) {
+    notices.push(notice('changed', 'plain', stored.change ?? 'definition changed'));
+  }
+  for (const [leg, { code, message }] of missing) {
+    if (code !== 'LEG_OFFLINE') notices.push(notice('leg-out', 'bad', message, fieldsOf(leg)));
+  }
+  if (stored.legs[contents.primary] !== before.stored.legs[before.contents.primary]) {
+    notices.push(
+      notice('primary-moved', 'warning', `leg ${primary.path}: now the primary`, primary),
+    );
+  }
+  if (contents.lossRevision !== before.contents.lossRevision) {
+    const text = `leg ${primary.path}: has lost unflushed writes that no other leg had`;
+    notices.push(notice('leg-lost-cache', 'bad', text, primary));
+  }
+  return notices;
+}

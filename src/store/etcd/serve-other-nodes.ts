@@ -1,0 +1,171 @@
+/**
+ * What a daemon exchanges with other machines besides the log, in the keys under `nodes/`: it answers
+ * their requests (remote-control.ts), stores its latest events in `event/NODE/N`, and records theirs.
+ *
+ * The mirror never waits for any of this.
+ */
+
+import { setTimeout } from 'node:timers/promises';
+import type { NodeSummary } from '../../cluster/rules/log-summary.ts';
+import type { Change, Put } from '../../cluster/rules/transaction.ts';
+import { all } from '../../cluster/rules/transaction.ts';
+import { decodeRequest, encodeAnswer, encodeError } from '../../control/protocol/messages.ts';
+import { notice } from '../../daemon/events/event-text.ts';
+import type { TenureHost } from '../../daemon/tenure.ts';
+import { MirrorError } from '../../errors.ts';
+import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
+import type { EventFile } from '../../state/event-file.ts';
+import type { EngineEvent } from '../../state/schema/event.ts';
+import { encodeEvent, storedEvent } from '../../state/schema/event.ts';
+import { hostOf } from './node-name.ts';
+import { ANSWER_KEY, packMessage, unpackMessage } from './remote-control.ts';
+import type { StoredMirror } from './stored-mirror.ts';
+
+const EVENTS_STORED = 128;
+const IDS_KEPT = 64;
+/** `status` and a deactivation must not wait long for etcd. */
+const WAIT_MS_MAX = 2_000;
+
+type OtherNodesHost = Pick<TenureHost, 'answer' | 'recordEvents' | 'report'>;
+
+export class OtherNodes {
+  readonly node: string;
+  /** The regions that other nodes had marked at the latest `read`. */
+  marked: readonly number[] = [];
+  readonly #stored: StoredMirror;
+  /** Of the latest requests, because etcd may process a transaction twice. */
+  #answeredIds: readonly string[] = [];
+  #published: Promise<unknown> = Promise.resolve();
+  readonly #closed = Promise.withResolvers<void>();
+  #isClosed = false;
+  #hasReportedUnreadable = false;
+
+  constructor(stored: StoredMirror, node: string) {
+    this.#stored = stored;
+    this.node = node;
+  }
+
+  /** Runs until `close`. Requests after `revision` are answered. */
+  async serve(host: OtherNodesHost, revision: number): Promise<void> {
+    let from: number | null = revision;
+    while (!this.#isClosed) {
+      const read = await readOthersEvents(this.#stored, this.node).catch(() => null);
+      if (read === null || this.#isClosed) {
+        await setTimeout(WAIT_MS_MAX, null, { ref: false });
+        continue;
+      }
+      this.#record(read, host);
+      const compacted = Promise.withResolvers<void>();
+      const watch = this.#stored.watch('nodes/', from ?? read.revision, {
+        changed: (changes) => this.#handle(changes, host),
+        compacted: compacted.resolve,
+      });
+      const sessions = this.#stored.watch('sess/', read.revision, {
+        changed: (changes) => this.#reportEnded(changes, host),
+        compacted: compacted.resolve,
+      });
+      await Promise.race([compacted.promise, this.#closed.promise]);
+      watch.close();
+      sessions.close();
+      from = null;
+    }
+  }
+
+  publish(event: EngineEvent): void {
+    const { node } = this;
+    const value = encodeEvent(withOrigin(event, node));
+    const key = `nodes/event/${node}/${event.number % EVENTS_STORED}`;
+    this.#published = this.#published.then(() => this.#put({ key, value }));
+  }
+
+  /** All nodes, with this one; none if etcd does not answer in time. */
+  async read(): Promise<readonly NodeSummary[]> {
+    const nodes = this.#stored.read().then(
+      ({ log }) => log.nodes(),
+      () => [],
+    );
+    const found = await Promise.race([nodes, setTimeout(WAIT_MS_MAX, [], { ref: false })]);
+    this.marked = found.flatMap(({ node, marks }) => (node === this.node ? [] : marks));
+    return found;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#closed.resolve();
+    await Promise.race([this.#published, setTimeout(WAIT_MS_MAX, null, { ref: false })]);
+  }
+
+  #handle(changes: readonly Change[], host: OtherNodesHost): void {
+    for (const { key, value } of changes) {
+      if (value === null) continue;
+      if (key === `request/${this.node}`) void this.#answer(value, host);
+      if (key.startsWith('event/')) {
+        this.#record(eventsOfOthers([{ key: `nodes/${key}`, value }], this.node), host);
+      }
+    }
+  }
+
+  /** A later version writes many events, so only the first that cannot be read is reported. */
+  #record({ events, problem }: EventFile, host: OtherNodesHost): void {
+    host.recordEvents(events);
+    if (problem === null || this.#hasReportedUnreadable) return;
+    this.#hasReportedUnreadable = true;
+    host.report(notice('record-unreadable', 'warning', problem));
+  }
+
+  #reportEnded(sessions: readonly Change[], { report }: OtherNodesHost): void {
+    for (const { key: node, value } of sessions) {
+      if (value !== null || node === this.node) continue;
+      const host = hostOf(node);
+      report(notice('node-left', 'warning', `${host} no longer uses the mirror`, { host }));
+    }
+  }
+
+  async #answer(value: string, host: OtherNodesHost): Promise<void> {
+    const [id = ''] = value.split(' ');
+    if (this.#answeredIds.includes(id)) return;
+    this.#answeredIds = [id, ...this.#answeredIds.slice(0, IDS_KEPT)];
+    let line: string;
+    try {
+      line = encodeAnswer(await host.answer(decodeRequest(unpackMessage(value))));
+    } catch (error) {
+      const malformed = new MirrorError('CONTROL_REQUEST_MALFORMED', String(error));
+      line = encodeError(error instanceof MirrorError ? error : malformed);
+    }
+    await this.#put({ key: ANSWER_KEY, value: packMessage(id, line) });
+  }
+
+  /** `status` shows why etcd cannot be written, so the error is not reported here. */
+  async #put(put: Put): Promise<void> {
+    await this.#stored.commit({ puts: [put] }).catch(() => {});
+  }
+}
+
+/** An event in the log of `node`, as other machines show it. */
+export function withOrigin(event: EngineEvent, node: string): EngineEvent {
+  if ('node' in event.fields) return event;
+  return { ...event, text: `${hostOf(node)}: ${event.text}`, fields: { ...event.fields, node } };
+}
+
+/** The stored events of all nodes but `node`, ordered by time. */
+export async function readOthersEvents(stored: StoredMirror, node: string) {
+  const { entries, revision } = await stored.commit({ reads: [all('nodes/event/')] });
+  const ordered = entries.toSorted((one, other) => one.modRevision - other.modRevision);
+  return { revision, ...eventsOfOthers(ordered, node) };
+}
+
+function eventsOfOthers(entries: readonly Pick<Put, 'key' | 'value'>[], node: string): EventFile {
+  let problem: string | null = null;
+  const events = entries.flatMap(({ key, value }) => {
+    try {
+      const event = readJson(value, storedEvent);
+      const { node: origin } = event.fields;
+      return origin === node ? [] : [event];
+    } catch (fault) {
+      if (!(fault instanceof JsonFault)) throw fault;
+      problem ??= describeFault(`the key ${key} in etcd`, fault);
+      return [];
+    }
+  });
+  return { events, problem };
+}

@@ -1,0 +1,176 @@
+/**
+ * A mirror in etcd, as a process without a session uses it. The definition is there, too; the state
+ * directory has a copy.
+ *
+ * Each call may throw LOG_UNREACHABLE, LOG_NO_QUORUM, LOG_FULL, NOT_PERMITTED or REGISTRY_INVALID.
+ */
+
+import { findEtcdAccess, prefixOf } from '../../cluster/etcd/etcd-access.ts';
+import { EtcdClient } from '../../cluster/etcd/etcd-client.ts';
+import type { WatchHandlers } from '../../cluster/etcd/etcd-watch.ts';
+import { EtcdWatch } from '../../cluster/etcd/etcd-watch.ts';
+import { LogSummary, SUMMARY_KEYS } from '../../cluster/rules/log-summary.ts';
+import type { StoredTable } from '../../cluster/rules/log-view.ts';
+import { createMirror } from '../../cluster/rules/new-mirror.ts';
+import { invalidValue } from '../../cluster/rules/stored-values.ts';
+import type { Answer, Transaction } from '../../cluster/rules/transaction.ts';
+import {
+  all,
+  find,
+  isMissing,
+  isUnchanged,
+  key,
+  NOTHING,
+} from '../../cluster/rules/transaction.ts';
+import { MirrorError } from '../../errors.ts';
+import { FORMATS } from '../../formats.ts';
+import { JsonFault, readJson } from '../../json-reader.ts';
+import { openLeg } from '../../legs/choose-leg.ts';
+import { RegionGeometry } from '../../region-geometry.ts';
+import { definitionReader } from '../../state/definition-reader.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
+import { refuseShortLeg, refuseTwice } from './attach-legs.ts';
+
+const CALL_MS_MAX = 10_000;
+
+/** Without `uuid`, any mirror of this name is accepted. */
+type KnownMirror = Pick<MirrorDefinition, 'name' | 'log'> & { readonly uuid?: string };
+
+export class StoredMirror {
+  readonly #known: KnownMirror;
+  readonly #uri: string;
+  readonly #client: EtcdClient;
+  readonly #timeoutMs: number;
+
+  /** Closes the connections when `use` has ended. */
+  static async with<Value>(
+    known: KnownMirror,
+    use: (stored: StoredMirror) => Promise<Value>,
+    timeoutMs?: number,
+  ): Promise<Value> {
+    const stored = new StoredMirror(known, timeoutMs);
+    return await use(stored).finally(() => stored.close());
+  }
+
+  constructor(known: KnownMirror, timeoutMs = CALL_MS_MAX) {
+    this.#known = known;
+    this.#uri = etcdUriOf(known) ?? '';
+    this.#client = new EtcdClient(findEtcdAccess(this.#uri, process.env));
+    this.#timeoutMs = timeoutMs;
+  }
+
+  commit(transaction: Partial<Transaction>, name = this.#known.name): Promise<Answer> {
+    const limits = { timeoutMs: this.#timeoutMs };
+    return this.#client.commit({ ...NOTHING, ...transaction }, prefixOf(name), 0, limits);
+  }
+
+  /** Reports changes after `revision`, with keys relative to `prefix`. */
+  watch(prefix: string, revision: number, handlers: WatchHandlers): EtcdWatch {
+    return new EtcdWatch(this.#client, prefixOf(this.#known.name) + prefix, revision, handlers);
+  }
+
+  /** Throws MIRROR_UNKNOWN or CLUSTER_FOREIGN. */
+  async read(): Promise<{ readonly log: LogSummary; readonly definition: MirrorDefinition }> {
+    const look = await this.commit({ reads: SUMMARY_KEYS });
+    if (find(look, 'table') === undefined) throw this.unknownError();
+    const log = new LogSummary(look);
+    return { log, definition: this.definitionIn(log.table) };
+  }
+
+  unknownError(): MirrorError {
+    const { name, uuid } = this.#known;
+    const hint = uuid ? `it was removed; here, too: mirrorctl remove ${name}` : 'create it first';
+    const message = `no mirror ${name} in ${this.#uri}`;
+    return new MirrorError('MIRROR_UNKNOWN', message, { mirror: name }, hint);
+  }
+
+  /** Throws CLUSTER_FOREIGN. */
+  definitionIn(table: StoredTable): MirrorDefinition {
+    const { name, uuid, log } = this.#known;
+    const stored = readDefinitionIn(table, name);
+    // Each machine may know etcd by other names.
+    if (uuid === undefined || stored.uuid === uuid) return { ...stored, log };
+    const message = `${name} is mirror ${uuid} here, but ${stored.uuid} in etcd`;
+    const hint = `mirrorctl remove ${name} --keep-log, then mirrorctl import ${name} ${this.#uri}`;
+    throw new MirrorError('CLUSTER_FOREIGN', message, { mirror: name }, hint);
+  }
+
+  /** Throws MIRROR_EXISTS, and the errors of `identifyLeg`. */
+  async create(definition: MirrorDefinition, isInSync: boolean): Promise<void> {
+    const { source, sizeBytes, regionSizeBytes } = definition;
+    const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
+    const legs = await Promise.all(
+      definition.legs.map(({ path }) => this.identifyLeg(path, sizeBytes)),
+    );
+    refuseTwice(definition, legs);
+    const { schema } = FORMATS.sharedLog;
+    const table = { schema, definition: JSON.stringify(definition), legs, regionCount };
+    for (const one of createMirror({ ...table, source, isInSync })) await this.commit(one);
+    // Also if the last comparison was false, because an earlier attempt was successful.
+    await this.refuseExisting(JSON.stringify(table));
+  }
+
+  /** Throws MIRROR_EXISTS if there is a table other than `own`. */
+  async refuseExisting(own?: string): Promise<void> {
+    const { name } = this.#known;
+    const [stored] = (await this.commit({ reads: [key('table')] })).entries;
+    if (stored?.value === own) return;
+    const message = `mirror ${name} already exists in etcd`;
+    const hint = `use another name, or mirrorctl import ${name} ${this.#uri}`;
+    throw new MirrorError('MIRROR_EXISTS', message, { mirror: name }, hint);
+  }
+
+  /**
+   * Asks the server of a leg for its identifier. Throws LEG_UNREACHABLE, LEG_UNGUARDED, LEG_TOO_SMALL
+   * or LEG_FOREIGN.
+   */
+  async identifyLeg(path: string, sizeBytes: number): Promise<string> {
+    const leg = openLeg({ path, offsetBytes: 0, lengthBytes: sizeBytes });
+    const facts = leg.isToBeCreated() ? null : await leg.examine();
+    if (!facts?.guard) {
+      const message = `leg ${path} cannot be shared: no server cuts off machines that must not write it`;
+      const hint = `serve it on its machine: mirrorctl leg serve PATH --log ${this.#uri}`;
+      throw new MirrorError('LEG_UNGUARDED', message, { path }, hint);
+    }
+    refuseShortLeg(path, facts.sizeBytes, sizeBytes);
+    const { id, mirror } = facts.guard;
+    if (mirror === null || mirror === this.#known.name) return id;
+    const [entry] = (await this.commit({ reads: [key('table')] }, mirror)).entries;
+    const table: StoredTable | null = JSON.parse(entry?.value ?? 'null');
+    if (!table?.legs.includes(id)) return id;
+    const hint = `use another leg, or free it: mirrorctl leg remove ${mirror} ${table.legs.indexOf(id)}`;
+    throw new MirrorError('LEG_FOREIGN', `leg ${path} belongs to mirror ${mirror}`, { path }, hint);
+  }
+
+  /** Throws MIRROR_ACTIVE if a machine uses the mirror. */
+  async remove(): Promise<void> {
+    const { name, uuid } = this.#known;
+    const reads = [key('table')];
+    const [table] = (await this.commit({ reads })).entries;
+    // Another machine has removed it, and may have created another one.
+    if (table === undefined || JSON.parse(JSON.parse(table.value).definition).uuid !== uuid) return;
+    const compares = [isUnchanged(table), isMissing(all('sess/'))];
+    if ((await this.commit({ compares, deletes: [all('')], reads })).entries.length === 0) return;
+    const message = `${name} is active on another machine`;
+    const hint = `deactivate it there; or remove it only here: mirrorctl remove ${name} --keep-log`;
+    throw new MirrorError('MIRROR_ACTIVE', message, { mirror: name }, hint);
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+}
+
+/** Throws REGISTRY_INVALID. */
+function readDefinitionIn(table: StoredTable, name: string): MirrorDefinition {
+  try {
+    const definition = readJson(table.definition, definitionReader(name), 'definition');
+    const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
+    const fits = regionCount === table.regionCount && definition.legs.length === table.legs.length;
+    if (!fits) throw new JsonFault('definition', 'has another number of legs or regions');
+    return definition;
+  } catch (fault) {
+    throw fault instanceof JsonFault ? invalidValue(prefixOf(name), 'table', fault) : fault;
+  }
+}

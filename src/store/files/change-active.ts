@@ -1,0 +1,261 @@
+/**
+ * Changes an active mirror whose facts are in files, one change at a time: those of the
+ * administrator, the end of a replacement, and the return of a remote leg. Most of them load another
+ * table (commit-change.ts).
+ */
+
+import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
+import { counterOf } from '../../control/protocol/engine-counters.ts';
+import type { ActiveTable } from '../../daemon/active-table.ts';
+import { changeNotice, formatEvent, replacedNotice } from '../../daemon/events/event-text.ts';
+import type { TenureHost } from '../../daemon/tenure.ts';
+import { isReturningLeg } from '../../engine/activation/recognize-legs.ts';
+import { MirrorError } from '../../errors.ts';
+import { findOnlineLegs } from '../../legs/examine-legs.ts';
+import { findPathTarget } from '../../legs/path-target.ts';
+import type { LegSyncState, MirrorChange } from '../../state/schema/change-definition.ts';
+import {
+  changeDefinition,
+  findLegIndex,
+  findReplacedLeg,
+} from '../../state/schema/change-definition.ts';
+import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
+import { closeDevices } from '../../storage/open/open-device.ts';
+import type { LegIndex } from '../../units.ts';
+import { growFiles } from '../grow-devices.ts';
+import type { PlannedChange } from '../plan-change.ts';
+import { estimateFromMap, isCompleteCopy, planChange } from '../plan-change.ts';
+import { ChangeCommitter } from './commit-change.ts';
+import { openNextDevices } from './next-devices.ts';
+import type { StateAndLabels } from './state-and-labels.ts';
+
+/** The leg of `clearLeg`, if its file or device must be opened because it is not in use. */
+interface ReturningLeg {
+  readonly leg: LegPlace;
+  /** Null: it cannot be examined. */
+  readonly isBlank: boolean | null;
+}
+
+export class ActiveChanges {
+  readonly #files: StateAndLabels;
+  readonly #host: TenureHost;
+  readonly #committer: ChangeCommitter;
+  #isRunning = false;
+
+  constructor(files: StateAndLabels, host: TenureHost) {
+    this.#files = files;
+    this.#host = host;
+    this.#committer = new ChangeCommitter(files, host);
+  }
+
+  refuseIfRunning(): void {
+    if (!this.#isRunning) return;
+    const { name } = this.#files.table.definition;
+    const message = `another change of ${name} is in progress`;
+    throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, 'try again');
+  }
+
+  async change(request: ChangeRequest, dryRun: boolean): Promise<ChangePlan> {
+    const { change } = request;
+    return await this.#alone(async () => {
+      const returning = change.change === 'clearLeg' ? await this.#findReturning(change.leg) : null;
+      const { table, stateFile } = this.#files;
+      const plan = await this.#carryOut(request, returning, dryRun);
+      if (!dryRun) this.#reportChange(change, table.definition, stateFile.primary);
+      return plan;
+    });
+  }
+
+  /**
+   * The next engine starts without a leg that `leg fail` took offline, so it emits no events for it.
+   */
+  #reportChange(change: MirrorChange, before: MirrorDefinition, primary: LegIndex): void {
+    const host = this.#host;
+    if (change.change !== 'reattachLog') host.report(changeNotice(change, before));
+    if (change.change !== 'failLeg') return;
+    host.recordHistory('legOffline');
+    const { table, stateFile } = this.#files;
+    if (stateFile.primary === primary) return;
+    host.report(formatEvent({ event: 'primaryMoved', leg: stateFile.primary }, table.definition));
+    host.recordHistory('primaryMoved');
+  }
+
+  finishReplacement(): Promise<void> {
+    return this.#attempt(async () => {
+      const { inSync } = await this.#host.snapshot();
+      const leg = findReplacedLeg(this.#files.table.definition, inSync);
+      if (leg === null) return;
+      const { path, offsetBytes } = leg;
+      const change = { change: 'removeLeg', leg: { path, offsetBytes } } as const;
+      await this.#carryOut({ change, growLegs: false }, null, false);
+      this.#host.report(replacedNotice(path));
+    });
+  }
+
+  /**
+   * Takes back legs whose servers could not be reached at the activation. Those with other data stay
+   * offline until `leg clear`, which asks first.
+   */
+  async returnUnreachableLegs(): Promise<void> {
+    const { definition, missing } = this.#files.table;
+    const isLost = (_: unknown, leg: number) => missing.get(leg)?.code === 'LEG_UNREACHABLE';
+    for (const { path, offsetBytes } of definition.legs.filter(isLost)) {
+      const leg = { path, offsetBytes };
+      // Not within the attempt, which would keep other changes from running meanwhile.
+      const [found] = await findOnlineLegs({ legs: [leg], sizeBytes: definition.sizeBytes });
+      if (!found) continue;
+      await this.#attempt(async () => {
+        const returning = await this.#findReturning(leg);
+        if (returning?.isBlank !== false) return;
+        const change = { change: 'clearLeg', leg, isBlank: false } as const;
+        await this.#carryOut({ change, growLegs: false }, returning, false);
+      });
+    }
+  }
+
+  /** Makes a change without a request of the administrator, unless another one is in progress. */
+  async #attempt(change: () => Promise<void>): Promise<void> {
+    try {
+      await this.#alone(change);
+    } catch (error) {
+      if (!(error instanceof MirrorError)) throw error;
+    }
+  }
+
+  async #alone<Value>(change: () => Promise<Value>): Promise<Value> {
+    this.refuseIfRunning();
+    this.#isRunning = true;
+    try {
+      // Otherwise a leg that is added again could lose its new label.
+      await this.#committer.erased;
+      return await change();
+    } finally {
+      this.#isRunning = false;
+    }
+  }
+
+  async #carryOut(
+    request: ChangeRequest,
+    returning: ReturningLeg | null,
+    dryRun: boolean,
+  ): Promise<ChangePlan> {
+    const { paths, table, stateFile } = this.#files;
+    const { change } = request;
+    const adjust = await this.#acceptFailures(change, dryRun);
+    const oldLog = table.devices[table.definition.legs.length];
+    const replacesLog = change.change === 'reattachLog' && (await isOtherFile(oldLog));
+    let devices: readonly OpenDevice[] = [];
+    try {
+      const planned = await planChange(
+        {
+          paths,
+          definition: table.definition,
+          stateFile,
+          syncState: adjust(await this.#host.snapshot()),
+          isBlank: async () => returning?.isBlank === true,
+          openDevices: async (next) => {
+            refuseChange(table, change, next);
+            devices = await openNextDevices(table, next, replacesLog, returning?.leg ?? null);
+            return devices;
+          },
+          estimateCopy: (next) =>
+            estimateFromMap(table.definition, table.view.missing, next.definition),
+        },
+        request,
+      );
+      // Throws if the mirror was deactivated, and has closed its devices, while servers were asked.
+      await this.#host.snapshot();
+      const added = devices.filter((device) => !table.devices.includes(device));
+      const isFormerLeg = added.some((device) => this.#committer.isFormerLeg(device));
+      if (dryRun) return { ...planned.plan, isFormerLeg };
+      return await this.#apply(planned, returning !== null || replacesLog, adjust);
+    } finally {
+      const inUse = [...table.devices, ...this.#files.table.devices];
+      closeDevices(devices.filter((device) => !inUse.includes(device)));
+    }
+  }
+
+  /** A leg or log that keeps its device needs no other table. */
+  async #apply(
+    planned: PlannedChange,
+    hasOtherDevice: boolean,
+    adjust: (syncState: LegSyncState) => LegSyncState,
+  ): Promise<ChangePlan> {
+    const { change, plan } = planned;
+    const { definition } = this.#files.table;
+    growFiles(planned.devices, planned.fileGrowth);
+    if (change.change === 'clearLeg' && !hasOtherDevice) {
+      await this.#host.acceptFailure(findLegIndex(definition, change.leg));
+    } else if (change.change === 'reattachLog' && !hasOtherDevice) {
+      if (!(await this.#host.reattachLog())) throw await this.#committer.logNotWritten();
+    } else {
+      const suspended = await this.#committer.exchange(planned, adjust);
+      return { ...plan, isCompleteCopy: isCompleteCopy(definition, change, suspended) };
+    }
+    return plan;
+  }
+
+  /** Null: the leg is in use. */
+  async #findReturning(place: LegPlace): Promise<ReturningLeg | null> {
+    const { definition, devices, missing } = this.#files.table;
+    const leg = findLegIndex(definition, place);
+    const device = devices[leg] as OpenDevice;
+    const { connection } = (await this.#host.snapshot()).legs[leg] ?? {};
+    const isOpen = !missing.has(leg);
+    const isConnected = connection?.connected !== false;
+    if (isOpen && isConnected && (await findPathTarget(device)).leadsTo === 'same') return null;
+    const [found = null] = await findOnlineLegs({ legs: [place], sizeBytes: definition.sizeBytes });
+    // A copy of the open file has its label, too, but not what was written since.
+    const isCopy = isOpen && device.kind !== 'block';
+    const isBlank = found && (isCopy || !isReturningLeg(this.#files.stateFile, leg, found));
+    return { leg: place, isBlank };
+  }
+
+  /**
+   * If writes are blocked, taking away a leg also accepts its failure, so that they are
+   * acknowledged. The leg then counts as offline, which the returned function adds.
+   */
+  async #acceptFailures(
+    change: MirrorChange,
+    dryRun: boolean,
+  ): Promise<(syncState: LegSyncState) => LegSyncState> {
+    const snapshot = await this.#host.snapshot();
+    const takesLeg = ['removeLeg', 'replaceLeg', 'failLeg'].includes(change.change);
+    if (dryRun || !takesLeg || !('leg' in change) || snapshot.blockedWrites === 0) {
+      return (syncState) => syncState;
+    }
+    const { definition } = this.#files.table;
+    changeDefinition(definition, change, snapshot);
+    const failed = findLegIndex(definition, change.leg);
+    await this.#host.acceptFailure(failed);
+    return ({ primary, online, inSync }) => ({
+      primary,
+      online: online.filter((leg) => leg !== failed),
+      inSync: inSync.filter((leg) => leg !== failed),
+    });
+  }
+}
+
+/** True if the path of an open device leads to another file, for example after a remount. */
+async function isOtherFile(device: OpenDevice | undefined): Promise<boolean> {
+  return device !== undefined && (await findPathTarget(device)).leadsTo === 'other';
+}
+
+function refuseChange(
+  { definition, missing, view }: ActiveTable,
+  { change }: MirrorChange,
+  next: MirrorDefinition,
+): void {
+  const { name } = definition;
+  const [missingLeg] = missing.values();
+  if (next.sizeBytes > definition.sizeBytes && missingLeg !== undefined) throw missingLeg;
+  const connections = counterOf(view, 'connections');
+  if (next.sizeBytes < definition.sizeBytes && connections > 0) {
+    const message = `${connections} connected ${connections === 1 ? 'client knows' : 'clients know'} the current size of ${name}`;
+    throw new MirrorError('MIRROR_BUSY', message, { connections }, 'disconnect them first');
+  }
+  if (change === 'reattachLog' && definition.log.type === 'core') {
+    throw new MirrorError('USAGE', `${name} has a core log`, { mirror: name });
+  }
+}

@@ -1,0 +1,220 @@
+/**
+ * Changes a mirror that is not active: legs, primary, read policy, size.
+ *
+ *   lock ─▶ read definition and state file ─▶ open legs and log ─▶ plan ─▶ … ─▶ apply
+ *
+ *   apply:  extend files ─▶ grow log ─▶ state file ─▶ definition
+ *
+ * Writing the definition commits the change. Everything written before it is also valid for the
+ * previous definition: a longer file, one more dirty region, or another primary that is in sync.
+ */
+import type {
+  ChangePlan,
+  ChangeRequest,
+  LengthenedFile,
+} from '../../control/protocol/change-plan.ts';
+import { planNextActivation } from '../../engine/activation/activation-plan.ts';
+import type { FoundLeg, RecognizedLegs } from '../../engine/activation/recognize-legs.ts';
+import {
+  isMissing,
+  isReturningLeg,
+  recognizeLegs,
+} from '../../engine/activation/recognize-legs.ts';
+import { MirrorError } from '../../errors.ts';
+import type { ContentLoss } from '../../legs/examine-legs.ts';
+import {
+  agreeToLose,
+  eraseLabels,
+  examineLegs,
+  findOnlineLegs,
+  locateOfflineLegs,
+  onlineLegsIn,
+} from '../../legs/examine-legs.ts';
+import { deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
+import { readDefinition, writeDefinition } from '../../state/definition-file.ts';
+import { lockMirror } from '../../state/mirror-lock.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import type { LegSyncState, MirrorChange } from '../../state/schema/change-definition.ts';
+import { previousLegs } from '../../state/schema/change-definition.ts';
+import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import { isSameLeg } from '../../state/schema/definition.ts';
+import type { StateFile } from '../../state/schema/state-file.ts';
+import { matchLegs, readStateFile, writeStateFile } from '../../state/state-file.ts';
+import { statOf } from '../../storage/open/device-identity.ts';
+import { legStamp } from '../../storage/open/leg-identity.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
+import { closeDevices } from '../../storage/open/open-device.ts';
+import type { ByteCount } from '../../units.ts';
+import { legIndex } from '../../units.ts';
+import { growFiles, growLog, growLogImage } from '../grow-devices.ts';
+import type { PreparedChange } from '../mirror-store.ts';
+import type { ChangeableMirror, CopyEstimate, NextMirror, PlannedChange } from '../plan-change.ts';
+import { planChange } from '../plan-change.ts';
+import { readLogArea } from './read-log.ts';
+
+/** Locks the mirror and its devices until `close`. */
+export async function prepareInactiveChange(
+  paths: StatePaths,
+  name: string,
+  request: ChangeRequest,
+): Promise<PreparedChange> {
+  const lock = lockMirror(paths, name, 'change');
+  let devices: readonly OpenDevice[] = [];
+  const close = (): void => {
+    closeDevices(devices);
+    lock.release();
+  };
+  try {
+    const mirror = await readMirror(paths, name, request.change);
+    const { definition } = mirror;
+    const openDevices: ChangeableMirror['openDevices'] = async (next, fileGrowth) => {
+      devices = await openNextDevices(definition, next, fileGrowth);
+      return devices;
+    };
+    const planned = await planChange({ ...mirror, openDevices }, request);
+    const apply: PreparedChange['apply'] = (losses) => commit(paths, definition, planned, losses);
+    return { plan: planned.plan, isActive: false, throttledSeconds: null, apply, close };
+  } catch (error) {
+    close();
+    throw error;
+  }
+}
+
+async function readMirror(
+  paths: StatePaths,
+  name: string,
+  change: MirrorChange,
+): Promise<Omit<ChangeableMirror, 'openDevices'>> {
+  const defined = readDefinition(paths, name);
+  refuseChange(defined, change);
+  const read = readStateFile(paths, defined);
+  if (!read.ok) throw read.error;
+  const examined = await examineLegs(defined);
+  const definition = await locateOfflineLegs(defined, read.value, examined);
+  const seen = withClearedLeg(definition, change);
+  const found = onlineLegsIn(seen, examined);
+  const legs = recognizeLegs(seen, read.value, found);
+  const { stateFile } = legs;
+  return {
+    paths,
+    definition,
+    stateFile,
+    syncState: findSyncState(definition, legs, found),
+    // What was written to a leg while it was offline is unknown, so it then gets a complete copy.
+    isBlank: async (leg) => {
+      const returned = found[leg] ?? null;
+      return stateFile !== null && returned !== null && !isReturningLeg(stateFile, leg, returned);
+    },
+    estimateCopy: (next) => estimateCopy(next, definition.sizeBytes),
+  };
+}
+
+async function commit(
+  paths: StatePaths,
+  before: MirrorDefinition,
+  planned: PlannedChange,
+  losses: readonly ContentLoss[],
+): Promise<ChangePlan> {
+  const { definition, stateFile, devices, fileGrowth, logGrowth } = planned;
+  growFiles(devices, fileGrowth);
+  const log = devices[definition.legs.length];
+  if (log !== undefined && logGrowth !== null) growLog(log, logGrowth);
+  if (stateFile !== null) writeStateFile(paths, definition.name, sealAgain(stateFile, planned));
+  writeDefinition(paths, agreeToLose(definition, losses));
+  const isRemoved = (leg: LegPlace) => !definition.legs.some((one) => isSameLeg(one, leg));
+  await eraseLabels({ ...definition, legs: before.legs.filter(isRemoved) });
+  return planned.plan;
+}
+
+function refuseChange({ name, readOnly }: MirrorDefinition, { change }: MirrorChange): void {
+  if (readOnly) {
+    const hint = `to make it writable: mirrorctl activate ${name} --read-write`;
+    throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, { mirror: name }, hint);
+  }
+  if (change !== 'reattachLog') return;
+  const hint = `to write its log again: mirrorctl activate ${name}`;
+  throw new MirrorError('ENGINE_UNREACHABLE', `${name} is not active`, { mirror: name }, hint);
+}
+
+/** The leg of `clearLeg` can be examined again. */
+function withClearedLeg(definition: MirrorDefinition, change: MirrorChange): MirrorDefinition {
+  if (change.change !== 'clearLeg') return definition;
+  const cleared = definition.legs.map((leg) => {
+    const { offline: _, ...rest } = leg;
+    return isSameLeg(leg, change.leg) ? rest : leg;
+  });
+  return { ...definition, legs: cleared };
+}
+
+/** The change itself must not look like one by somebody else. */
+function sealAgain(
+  stateFile: StateFile,
+  { definition, devices, fileGrowth }: PlannedChange,
+): StateFile {
+  const isLonger = (path: string) => fileGrowth.some((file) => file.path === path);
+  const log = devices[definition.legs.length];
+  const hasHash = stateFile.logHash !== null && log !== undefined;
+  return {
+    ...stateFile,
+    logHash: hasHash ? readLogArea(definition, log).hash : null,
+    legs: stateFile.legs.map((record) => {
+      const stat = isLonger(record.path) && record.stamp !== null ? statOf(record.path) : null;
+      return stat === null ? record : { ...record, stamp: legStamp(stat) };
+    }),
+  };
+}
+
+/** Before the first activation only the source is in sync, unless the legs were declared equal. */
+function findSyncState(
+  definition: MirrorDefinition,
+  { stateFile, blank }: RecognizedLegs,
+  found: readonly (FoundLeg | null)[],
+): LegSyncState {
+  const primary = stateFile?.primary ?? definition.source;
+  const online = found.flatMap((leg, index) => (isMissing(leg) ? [] : [legIndex(index)]));
+  const inSync = online.filter((leg) => {
+    if (blank.includes(leg)) return false;
+    if (stateFile === null) return leg === primary || definition.syncIntent === 'nosync';
+    return stateFile.legs[leg]?.missesSince === null;
+  });
+  return { primary, online, inSync };
+}
+
+/** As at an activation, existing legs may be missing, unless the mirror grows. */
+async function openNextDevices(
+  before: MirrorDefinition,
+  next: MirrorDefinition,
+  fileGrowth: readonly LengthenedFile[],
+): Promise<readonly OpenDevice[]> {
+  const isLarger = next.sizeBytes > before.sizeBytes;
+  const previous = previousLegs(before, next);
+  // The log and files that will be extended may still be too short.
+  const mayBeShort = (path: string) => fileGrowth.some((file) => file.path === path);
+  const requests = deviceRequests(next, 'write').map((request) => {
+    const isShort = request.role === 'log' || mayBeShort(request.path);
+    return isShort ? { ...request, lengthBytes: null } : request;
+  });
+  const mayBeMissing = (place: number) => !isLarger && (previous[place] ?? null) !== null;
+  return (await openAvailable(requests, mayBeMissing, findOfflineLegs(next))).devices;
+}
+
+/** What the next activation will copy. `sizeBytes`: before the change, as files are extended later. */
+async function estimateCopy(
+  { definition, stateFile, devices, logGrowth }: NextMirror,
+  sizeBytes: ByteCount,
+): Promise<CopyEstimate> {
+  const nextStateFile = stateFile === null ? null : matchLegs(definition, stateFile);
+  const device = devices[definition.legs.length];
+  const area = device === undefined ? null : readLogArea(definition, device);
+  const log =
+    area === null || logGrowth === null
+      ? area
+      : { ...area, bytes: growLogImage(area.bytes, logGrowth) };
+  const { copyRegions, copyBytes, sourcePath, reason } = planNextActivation({
+    definition,
+    stateFile: nextStateFile,
+    log,
+    found: await findOnlineLegs({ ...definition, sizeBytes }),
+  });
+  return { copyRegions, copyBytes, sourcePath, reason };
+}

@@ -1,0 +1,205 @@
+/**
+ * Commits a planned change of an active mirror whose facts are in files:
+ *
+ *   drain ─▶ state file ─▶ definition ─▶ load ─▶ state file, labels ─▶ serve
+ *     │          └────────────┴ write failed: load the previous table again
+ *     └ takes too long: continue with the previous table
+ *
+ * Writing the definition commits the change. The state file written before it is valid for both
+ * definitions. An added leg is `joining` in the definition until the log on disk records that it is
+ * out of sync, so a crash between any two of these writes cannot make it count as in sync. A
+ * removed leg keeps its data.
+ */
+
+import type { ActiveTable } from '../../daemon/active-table.ts';
+import { createNextTable, loadOf } from '../../daemon/active-table.ts';
+import { notice } from '../../daemon/events/event-text.ts';
+import type { TenureHost } from '../../daemon/tenure.ts';
+import type { Resumed } from '../../daemon/worker/worker-client.ts';
+import { applyState, saveStateFile } from '../../engine/activation/record-order.ts';
+import { MirrorError } from '../../errors.ts';
+import { heldLeg } from '../../legs/choose-leg.ts';
+import { eraseLabels } from '../../legs/examine-legs.ts';
+import { RegionGeometry } from '../../region-geometry.ts';
+import { writeDefinition } from '../../state/definition-file.ts';
+import type { LegSyncState } from '../../state/schema/change-definition.ts';
+import {
+  changeDefinition,
+  clearJoining,
+  previousLegs,
+} from '../../state/schema/change-definition.ts';
+import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import { isSameLeg } from '../../state/schema/definition.ts';
+import { matchLegs } from '../../state/state-file.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
+import { formatErrno } from '../../storage/syscalls/io-error.ts';
+import { growLog } from '../grow-devices.ts';
+import type { PlannedChange } from '../plan-change.ts';
+import { withNextPrimary } from '../plan-change.ts';
+import type { StateAndLabels } from './state-and-labels.ts';
+
+export class ChangeCommitter {
+  /** Resolves when the labels of removed legs are erased, as far as these legs are unused. */
+  erased: Promise<unknown> = Promise.resolve();
+  readonly #files: StateAndLabels;
+  readonly #host: TenureHost;
+  /** The content marks of the removed legs. */
+  readonly #removedLegs = new Set<string>();
+
+  constructor(files: StateAndLabels, host: TenureHost) {
+    this.#files = files;
+    this.#host = host;
+  }
+
+  /** True if the device was removed from this mirror, and was not written since. */
+  isFormerLeg(device: OpenDevice): boolean {
+    return this.#removedLegs.has(contentMarkOf(device) ?? '');
+  }
+
+  /** Returns the state of the legs when no request was in flight and all had been flushed. */
+  async exchange(
+    planned: PlannedChange,
+    adjust: (syncState: LegSyncState) => LegSyncState,
+  ): Promise<LegSyncState> {
+    const { change } = planned;
+    const host = this.#host;
+    const before = this.#files.table;
+    const { name } = before.definition;
+    const suspended = await host.drain();
+    if (suspended === null) {
+      const message = `${name} cannot be changed now: requests in flight take too long`;
+      const hint = 'try again when the legs respond; a leg that does not goes offline by itself';
+      throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
+    }
+    let next: ActiveTable;
+    try {
+      // The primary may have changed since the plan.
+      const definition = changeDefinition(before.definition, change, adjust(suspended));
+      next = createNextTable(before, definition, planned.devices);
+      await this.#stampOfflineLegs(before, next);
+      this.#commit(before, next, planned);
+    } catch (error) {
+      const definition = { ...before.definition, source: suspended.primary };
+      await this.#resume(before, createNextTable(before, definition, before.devices));
+      throw error;
+    }
+    const isLogWritten = await this.#resume(before, next);
+    if (change.change === 'reattachLog') {
+      if (!isLogWritten) throw await this.logNotWritten();
+      const text = 'dirty log: replaced by another file and written';
+      host.report(notice('log-reattached', 'good', text));
+    }
+    return suspended;
+  }
+
+  /** So that a later change of a leg that goes offline is noticed when it returns. */
+  async #stampOfflineLegs(before: ActiveTable, next: ActiveTable): Promise<void> {
+    const files = this.#files;
+    const previous = previousLegs(before.definition, next.definition);
+    for (const leg of next.missing.keys()) {
+      const index = previous[leg] ?? null;
+      if (index === null || before.missing.has(index)) continue;
+      const stamp = (await files.findStamp(index)) ?? null;
+      const legs = files.stateFile.legs.map((record, at) =>
+        at === index ? { ...record, stamp } : record,
+      );
+      files.stateFile = { ...files.stateFile, legs };
+    }
+  }
+
+  /** The engine is stopped, and its state is durable. */
+  #commit(before: ActiveTable, next: ActiveTable, { logGrowth }: PlannedChange): void {
+    const files = this.#files;
+    const log = before.devices[before.definition.legs.length];
+    files.isLogWritten &&= next.devices[next.definition.legs.length] === log;
+    if (log !== undefined && logGrowth !== null) growLog(log, logGrowth);
+    files.writeStateFile(withNextPrimary(files.stateFile, before.definition, next.definition));
+    writeDefinition(files.paths, this.#withAgreement(next));
+  }
+
+  /** False if the log could not be written; the state file then says so. */
+  async #resume(before: ActiveTable, next: ActiveTable): Promise<boolean> {
+    const host = this.#host;
+    this.#retireDevices(before, next);
+    this.#files.table = next;
+    this.#files.stateFile = matchLegs(next.definition, this.#files.stateFile);
+    const { logWritten } = await host.reload(loadOf(before, next), async (resumed) => {
+      try {
+        await this.#recordResumed(next, resumed);
+      } catch (error) {
+        if (!(error instanceof MirrorError)) throw error;
+        // The files on disk are still valid: they claim more regions out of sync than there are.
+        host.report(notice('changed', 'bad', error.message));
+      }
+    });
+    return logWritten;
+  }
+
+  async #recordResumed(
+    table: ActiveTable,
+    { state, logWritten: isLogWritten }: Resumed,
+  ): Promise<void> {
+    const files = this.#files;
+    const { sizeBytes, regionSizeBytes } = table.definition;
+    const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
+    files.isLogWritten ||= isLogWritten;
+    const size = isLogWritten ? { sizeBytes, regionSizeBytes, regionCount } : {};
+    await files.carryOut(() => {
+      const legs = files.stateFile.legs.map((leg, index) => ({
+        ...leg,
+        missesSince: leg.missesSince || null,
+        identity: this.#identityOf(table, index) ?? leg.identity,
+        stamp: table.missing.has(index) ? leg.stamp : null,
+      }));
+      // The labels of all legs name the legs and the size, so all are written again.
+      const generation = files.stateFile.generation + 1;
+      const stateFile = applyState({ ...files.stateFile, legs, generation }, state);
+      return saveStateFile(table.definition, { ...stateFile, ...size });
+    });
+    if (isLogWritten) files.writeDefinition(clearJoining(table.definition));
+  }
+
+  async logNotWritten(): Promise<MirrorError> {
+    const { name } = this.#files.table.definition;
+    const { logFailure } = await this.#host.snapshot();
+    const message = `the log of ${name} cannot be written: ${formatErrno(logFailure ?? undefined)}`;
+    const hint = `make it writable, then: mirrorctl log reattach ${name}`;
+    return new MirrorError('LOG_WRITE_FAILED', message, { mirror: name }, hint);
+  }
+
+  #retireDevices({ definition, devices }: ActiveTable, next: ActiveTable): void {
+    for (const device of new Set(devices)) {
+      if (next.devices.includes(device)) continue;
+      const isRemoved = (leg: LegPlace) => !next.definition.legs.some((one) => isSameLeg(one, leg));
+      const legs = definition.legs.filter((leg, at) => devices[at] === device && isRemoved(leg));
+      this.#host.closeWhenUnused(device, async () => {
+        const erased = eraseLabels({ ...definition, legs });
+        this.erased = Promise.allSettled([this.erased, erased]);
+        await erased;
+        const mark = contentMarkOf(device);
+        if (mark !== null) this.#removedLegs.add(mark);
+      });
+    }
+  }
+
+  /**
+   * The administrator has agreed to lose what new legs contain. If the engine dies before it
+   * overwrites them, the next activation need not ask again.
+   */
+  #withAgreement(table: ActiveTable): MirrorDefinition {
+    const legs = table.definition.legs.map((leg, index) => {
+      const identity = leg.stage === 'joining' ? this.#identityOf(table, index) : null;
+      return identity === null ? leg : { ...leg, mayOverwrite: identity };
+    });
+    return { ...table.definition, legs };
+  }
+
+  /** Null for a missing leg. */
+  #identityOf(table: ActiveTable, leg: number): string | null {
+    return table.missing.has(leg) ? null : this.#files.heldLeg(leg, table).identity();
+  }
+}
+
+function contentMarkOf(device: OpenDevice): string | null {
+  return heldLeg(device, { offsetBytes: 0, lengthBytes: device.sizeBytes }).contentMark();
+}

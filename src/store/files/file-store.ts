@@ -1,0 +1,107 @@
+/**
+ * The store of a mirror that only this machine uses: its definition and state file in the state
+ * directory, a log on disk or in memory, and the labels of its legs.
+ */
+import { askDaemon, requireAnswer } from '../../control/client.ts';
+import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
+import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import { MirrorError } from '../../errors.ts';
+import { InvariantBroken } from '../../invariant.ts';
+import { eraseLabels } from '../../legs/examine-legs.ts';
+import { readEvents } from '../../state/event-file.ts';
+import type { MirrorLock } from '../../state/mirror-lock.ts';
+import { findDaemon } from '../../state/mirror-lock.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import { controlSocketPath } from '../../state/paths.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type {
+  MirrorFacts,
+  MirrorStore,
+  OtherMachines,
+  PreparedActivation,
+  PreparedChange,
+  PreparedRemoval,
+} from '../mirror-store.ts';
+import { readFacts } from './read-facts.ts';
+
+/** The daemon finishes requests in flight and flushes the legs before it changes the mirror. */
+const CHANGE_MS_MAX = 600_000;
+
+const MODE_FLAGS = { takeOver: 'take-over', standby: 'standby', shared: 'shared' } as const;
+
+export class FileStore implements MirrorStore {
+  readonly admitsInactiveReaders = true;
+  readonly #paths: StatePaths;
+  readonly #definition: MirrorDefinition;
+
+  constructor(paths: StatePaths, definition: MirrorDefinition) {
+    this.#paths = paths;
+    this.#definition = definition;
+  }
+
+  async readDefinition(): Promise<MirrorDefinition> {
+    return this.#definition;
+  }
+
+  read(): Promise<MirrorFacts> {
+    return readFacts(this.#paths, this.#definition);
+  }
+
+  otherMachines(): OtherMachines {
+    return {
+      findNodes: async () => [],
+      ask: () => Promise.reject(new InvariantBroken('no other machine uses the mirror')),
+      readEvents: async () => ({
+        ...readEvents(this.#paths, this.#definition.name),
+        problem: null,
+      }),
+      close: () => {},
+    };
+  }
+
+  async prepareCreation(): Promise<readonly string[]> {
+    return [];
+  }
+
+  /** The files of this machine are all that there is. */
+  async create(): Promise<void> {}
+
+  async prepareActivation(
+    request: ActivationRequest,
+    lock: MirrorLock,
+  ): Promise<PreparedActivation> {
+    if (request.mode !== 'exclusive') {
+      const message = `--${MODE_FLAGS[request.mode]} requires a log in etcd, which ${request.name} does not have`;
+      const hint = 'omit it, or create the mirror with --log etcd://HOST,HOST,HOST';
+      throw new MirrorError('USAGE', message, {}, hint);
+    }
+    const { prepareActivation } = await import('./prepare-activation.ts');
+    return await prepareActivation(request, lock);
+  }
+
+  /** An active mirror is changed by its daemon, an inactive one by this process. */
+  async prepareChange(request: ChangeRequest): Promise<PreparedChange> {
+    const { name } = this.#definition;
+    if (findDaemon(this.#paths, name) === null) {
+      const { prepareInactiveChange } = await import('./change-inactive.ts');
+      return await prepareInactiveChange(this.#paths, name, request);
+    }
+    const socket = controlSocketPath(this.#paths, name);
+    const change = async (dryRun: boolean): Promise<ChangePlan> => {
+      const answer = await askDaemon(socket, { ask: 'change', ...request, dryRun }, CHANGE_MS_MAX);
+      return requireAnswer(name, answer, 'plan').plan;
+    };
+    const plan = await change(true);
+    const answer = await askDaemon(socket, { ask: 'status' }, CHANGE_MS_MAX);
+    const { throttle } = requireAnswer(name, answer, 'status').status.recovery;
+    const limit =
+      throttle !== null && 'bytesPerSecond' in throttle ? throttle.bytesPerSecond : null;
+    const throttledSeconds = limit === null ? null : plan.copyBytes / limit;
+    return { plan, isActive: true, throttledSeconds, apply: () => change(false), close: () => {} };
+  }
+
+  prepareRemoval({ definition, stateFile }: MirrorFacts): PreparedRemoval {
+    const isNew = stateFile.ok && stateFile.value === null && definition.hasRun !== true;
+    return { removed: [], forgetsPrimary: !isNew, apply: () => eraseLabels(definition) };
+  }
+}

@@ -1,0 +1,144 @@
+/** The tenure of a mirror whose facts are in files: the locks of the mirror and of its devices. */
+import { setTimeout } from 'node:timers/promises';
+import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
+import type { RegionFacts } from '../../control/protocol/region-facts.ts';
+import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import type { ActiveTable } from '../../daemon/active-table.ts';
+import { STATE_WRITTEN, stateFailedNotice } from '../../daemon/events/event-text.ts';
+import type { StoreStatus } from '../../daemon/status/store-status.ts';
+import { NOTHING_TO_ADD } from '../../daemon/status/store-status.ts';
+import type { Tenure, TenureHost } from '../../daemon/tenure.ts';
+import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
+import type { PersistentState } from '../../engine/effect.ts';
+import { MirrorError } from '../../errors.ts';
+import { InvariantBroken } from '../../invariant.ts';
+import type { MirrorLock } from '../../state/mirror-lock.ts';
+import type { EngineEvent } from '../../state/schema/event.ts';
+import { closeDevices } from '../../storage/open/open-device.ts';
+import { ActiveChanges } from './change-active.ts';
+import type { StateAndLabels } from './state-and-labels.ts';
+
+/** The pause between attempts to reach the server of a missing leg. */
+const RETURN_MS = 5_000;
+
+export class FileTenure implements Tenure {
+  readonly request: ActivationRequest;
+  readonly plan: ActivationPlan;
+  readonly notes = [];
+  readonly isReadOnly: boolean;
+  readonly missingAtStart: ActiveTable['missing'];
+  readonly fixedSource = null;
+  readonly markedByOthers = null;
+  readonly #files: StateAndLabels;
+  readonly #lock: MirrorLock;
+  /** Set by `start`. */
+  #host!: TenureHost;
+  #changes!: ActiveChanges;
+  #isStopping = false;
+  /** The last event about the state file says that it cannot be written. */
+  #hasReportedError = false;
+
+  constructor(
+    request: ActivationRequest,
+    plan: ActivationPlan,
+    files: StateAndLabels,
+    lock: MirrorLock,
+  ) {
+    this.request = request;
+    this.plan = plan;
+    this.isReadOnly = files.isReadOnly;
+    this.missingAtStart = files.table.missing;
+    this.#files = files;
+    this.#lock = lock;
+  }
+
+  get table(): ActiveTable {
+    return this.#files.table;
+  }
+
+  start(host: TenureHost): null {
+    this.#host = host;
+    this.#changes = new ActiveChanges(this.#files, host);
+    host.serving.then(() => this.#returnLegs()).catch(host.fail);
+    return null;
+  }
+
+  async #returnLegs(): Promise<void> {
+    while (!this.isReadOnly) {
+      await setTimeout(RETURN_MS, null, { ref: false });
+      if (this.#isStopping) return;
+      await this.#changes.returnUnreachableLegs();
+    }
+  }
+
+  begin(state: PersistentState): Promise<void> {
+    return this.#files.begin(state);
+  }
+
+  async writeState(state: PersistentState): Promise<boolean> {
+    const isWritten = await this.#files.writeState(state);
+    this.#reportWriteError();
+    return isWritten;
+  }
+
+  recorded({ event }: EngineEvent): void {
+    if (event === 'log-reattached') this.#files.isLogWritten = true;
+  }
+
+  async readStatus(): Promise<StoreStatus> {
+    this.#files.retryWrite();
+    this.#reportWriteError();
+    return { ...NOTHING_TO_ADD, stateError: this.#files.writeError };
+  }
+
+  /** Reports the first of several failures, and the first success after them. */
+  #reportWriteError(): void {
+    const { writeError } = this.#files;
+    if ((writeError !== null) === this.#hasReportedError) return;
+    this.#hasReportedError = writeError !== null;
+    this.#host.report(writeError === null ? STATE_WRITTEN : stateFailedNotice(writeError));
+  }
+
+  async explainRegion(facts: RegionFacts): Promise<RegionFacts> {
+    return facts;
+  }
+
+  change(request: ChangeRequest, dryRun: boolean): Promise<ChangePlan> {
+    return this.#changes.change(request, dryRun);
+  }
+
+  refuseWhileChanging(): void {
+    this.#changes.refuseIfRunning();
+  }
+
+  finishReplacement(): Promise<void> {
+    return this.#changes.finishReplacement();
+  }
+
+  rejoin(): Promise<void> {
+    return Promise.reject(new InvariantBroken('only a shared log contradicts its engine'));
+  }
+
+  async stopWaiting(): Promise<void> {
+    this.#isStopping = true;
+  }
+
+  /** The mirror is inactive although its end could not be recorded, so a retry would fail. */
+  async recordEnd(): Promise<void> {
+    try {
+      await this.#files.close();
+    } catch (error) {
+      if (!(error instanceof MirrorError)) throw error;
+      const { name, paths } = this.request;
+      const message = `${name} is deactivated, but ${error.message}`;
+      const hint = `free space in ${paths.stateDir}, or make it writable, before the next activation`;
+      throw new MirrorError(error.code, message, error.facts, hint, error);
+    }
+  }
+
+  async release(): Promise<void> {
+    this.#isStopping = true;
+    closeDevices(this.table.devices);
+    this.#lock.release();
+  }
+}

@@ -1,0 +1,143 @@
+/**
+ * Prepares the activation of a mirror whose facts are in files. Writes nothing, except to the state
+ * file if a leg has lost data:
+ *
+ *   read definition and state file ─▶ open legs and log ─▶ recognize the legs ─▶ plan
+ */
+
+import { randomUUID } from 'node:crypto';
+import type { ActivationRequest, DegradedMode } from '../../daemon/activation-request.ts';
+import { createTable } from '../../daemon/active-table.ts';
+import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
+import { planActivation } from '../../engine/activation/activation-plan.ts';
+import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
+import { recordLostData } from '../../engine/activation/recognize-legs.ts';
+import { createStateFile } from '../../engine/activation/record-order.ts';
+import type { MirrorError } from '../../errors.ts';
+import { heldLeg } from '../../legs/choose-leg.ts';
+import {
+  findLosses,
+  findOnlineLegs,
+  formatLosses,
+  locateOfflineLegs,
+} from '../../legs/examine-legs.ts';
+import type { AvailableDevices } from '../../legs/open-legs.ts';
+import { deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
+import { readDefinition } from '../../state/definition-file.ts';
+import { isOfLaterVersion } from '../../state/json-file.ts';
+import type { MirrorLock } from '../../state/mirror-lock.ts';
+import { findLegIndex } from '../../state/schema/change-definition.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { readStateFile, writeStateFile } from '../../state/state-file.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
+import { closeDevices } from '../../storage/open/open-device.ts';
+import { describeActivation } from '../describe-activation.ts';
+import type { PreparedActivation } from '../mirror-store.ts';
+import { FileTenure } from './file-tenure.ts';
+import { readLogArea } from './read-log.ts';
+import { StateAndLabels } from './state-and-labels.ts';
+
+type StoredInput = Pick<PlanInput, 'definition' | 'stateFile' | 'isStateDamaged' | 'source'>;
+
+/** After an error, the caller releases `lock`. */
+export async function prepareActivation(
+  request: ActivationRequest,
+  lock: MirrorLock,
+): Promise<PreparedActivation> {
+  const stored = await readStored(request);
+  const { definition } = stored;
+  const isReadOnly = request.readOnly ?? definition.readOnly;
+  const requests = deviceRequests(definition, isReadOnly ? 'read' : 'write');
+  const available = await openAvailable(requests, () => true, findOfflineLegs(definition));
+  const { devices, missing } = available;
+  try {
+    const input = await completeInput(request, stored, available, !isReadOnly && !request.dryRun);
+    const plan = planActivation(input);
+    refuseWithoutSource(plan, missing, request.degraded);
+    const losses = await findLosses(definition, isReadOnly ? [] : plan.overwritten, input.found);
+    return {
+      notes: describeActivation(definition, plan, isReadOnly, missing),
+      loss: formatLosses(losses),
+      acquire: async () => {
+        const table = createTable({ definition, devices, missing });
+        const stateFile = createStateFile(definition, plan, input.found, randomUUID);
+        const files = new StateAndLabels(request.paths, isReadOnly, table, stateFile);
+        await files.open(plan);
+        return new FileTenure(request, plan, files, lock);
+      },
+      close: () => {
+        closeDevices(devices);
+        lock.release();
+      },
+    };
+  } catch (error) {
+    closeDevices(devices);
+    throw error;
+  }
+}
+
+/**
+ * Throws REGISTRY_INVALID or NOT_PERMITTED for an unreadable state file, unless the administrator
+ * has named the source. That does not replace a file of a later version.
+ */
+async function readStored(request: ActivationRequest): Promise<StoredInput> {
+  const { paths, name, source, logIntent } = request;
+  const defined = readDefinition(paths, name);
+  const read = readStateFile(paths, defined);
+  if (!read.ok && (source === null || isOfLaterVersion(read.error))) throw read.error;
+  const stateFile = read.ok ? read.value : null;
+  const definition: MirrorDefinition = {
+    ...(await locateOfflineLegs(defined, stateFile)),
+    logIntent: logIntent ?? defined.logIntent,
+    // An unreadable state file may have said that the log is not trusted.
+    syncIntent: read.ok ? defined.syncIntent : 'sync',
+  };
+  const isStateDamaged = !read.ok;
+  return { definition, stateFile, isStateDamaged, source: source && findLegIndex(defined, source) };
+}
+
+/** Adds what the legs and the log say. */
+async function completeInput(
+  { paths, name, degraded, confirmed }: ActivationRequest,
+  stored: StoredInput,
+  available: AvailableDevices,
+  mayWrite: boolean,
+): Promise<PlanInput> {
+  const { definition } = stored;
+  const found = await recognizeOpenLegs(definition, available);
+  const stateFile = stored.stateFile && recordLostData(stored.stateFile, found);
+  if (mayWrite && stateFile !== null && stateFile !== stored.stateFile) {
+    writeStateFile(paths, name, stateFile);
+  }
+  const [missingLeg] = available.missing.values();
+  if (degraded === 'no' && missingLeg !== undefined) throw missingLeg;
+  const logDevice = available.devices[definition.legs.length];
+  const log = logDevice === undefined ? null : readLogArea(definition, logDevice);
+  return { ...stored, stateFile, log, found, confirmed };
+}
+
+function recognizeOpenLegs(
+  { legs, sizeBytes }: MirrorDefinition,
+  { devices, missing }: AvailableDevices,
+): Promise<(FoundLeg | null)[]> {
+  const found = legs.map(async (place, leg) => {
+    const error = missing.get(leg);
+    const range = { ...place, lengthBytes: sizeBytes };
+    if (error === undefined) return await heldLeg(devices[leg] as OpenDevice, range).recognize();
+    if (error.code !== 'LEG_TOO_SMALL') return null;
+    const [short = null] = await findOnlineLegs({ legs: [place], sizeBytes });
+    return short && { ...short, isShort: true };
+  });
+  return Promise.all(found);
+}
+
+/** Without the source, only regions that are clean in the log can be read. */
+function refuseWithoutSource(
+  { primary, copyRegions, geometry }: ActivationPlan,
+  missing: ReadonlyMap<number, MirrorError>,
+  degraded: DegradedMode,
+): void {
+  const error = missing.get(primary);
+  if (error === undefined) return;
+  if (degraded !== 'yes' || copyRegions === geometry.regionCount) throw error;
+}

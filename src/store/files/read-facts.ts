@@ -1,0 +1,82 @@
+/**
+ * Reads what the next activation will find in the state file, the log and the legs, without locks
+ * and without writing.
+ */
+import { DiskLog } from '../../dirty-log/disk-log.ts';
+import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
+import { planNextActivation } from '../../engine/activation/activation-plan.ts';
+import type { Result } from '../../errors.ts';
+import { accept, MirrorError, reject } from '../../errors.ts';
+import { examineLegs, faultsIn, locateOfflineLegs, onlineLegsIn } from '../../legs/examine-legs.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { readStateFile } from '../../state/state-file.ts';
+import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
+import { byteCount, regionIndex } from '../../units.ts';
+import type { MirrorFacts } from '../mirror-store.ts';
+import { readLogArea } from './read-log.ts';
+
+export async function readFacts(
+  paths: StatePaths,
+  defined: MirrorDefinition,
+): Promise<MirrorFacts> {
+  const examined = await examineLegs(defined);
+  const read = readStateFile(paths, defined);
+  const definition = await locateOfflineLegs(defined, read.ok ? read.value : null, examined);
+  const found = onlineLegsIn(definition, examined);
+  const plan = read.ok ? planFrom({ definition, stateFile: read.value, found }) : read;
+  // Legs may have exchanged their paths.
+  const stateFile = plan.ok ? accept(plan.value.stateFile) : read;
+  return {
+    definition,
+    faults: faultsIn(definition, examined),
+    stateFile,
+    plan,
+    primary: findPrimary({ definition, stateFile, plan }),
+    nodes: [],
+    readCleanRegions: () => cleanRegionsOf(plan),
+  };
+}
+
+function planFrom(
+  input: Pick<PlanInput, 'definition' | 'stateFile' | 'found'>,
+): Result<ActivationPlan, MirrorError> {
+  try {
+    return accept(planNextActivation({ ...input, log: readLog(input.definition) }));
+  } catch (error) {
+    if (error instanceof MirrorError) return reject(error);
+    throw error;
+  }
+}
+
+/** Works also while the log is in use. */
+function readLog(definition: MirrorDefinition): PlanInput['log'] {
+  if (definition.log.type !== 'disk') return null;
+  const { path } = definition.log;
+  const whole = { offsetBytes: byteCount(0), lengthBytes: null };
+  const devices = openDevices([{ role: 'log', path, access: 'peek', ...whole }]);
+  try {
+    const [device] = devices;
+    return device === undefined ? null : readLogArea(definition, device);
+  } finally {
+    closeDevices(devices);
+  }
+}
+
+function findPrimary(facts: Pick<MirrorFacts, 'definition' | 'stateFile' | 'plan'>): number | null {
+  const { definition, stateFile, plan } = facts;
+  // Another leg takes over from a missing primary.
+  if (plan.ok) return plan.value.primary;
+  if (!stateFile.ok || plan.error.code === 'LEG_CHANGED') return null;
+  return stateFile.value?.primary ?? (definition.hasRun ? null : definition.source);
+}
+
+function cleanRegionsOf(plan: MirrorFacts['plan']): (region: number) => boolean {
+  if (!plan.ok) throw plan.error;
+  const { area, geometry, copyRegions } = plan.value;
+  if (area === null) return () => copyRegions === 0;
+  const resumed = DiskLog.resume({ ...area, geometry });
+  if (!resumed.ok) throw resumed.error;
+  const { log } = resumed.value;
+  return (region) => log.isClean(regionIndex(region));
+}

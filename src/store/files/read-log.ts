@@ -1,0 +1,40 @@
+/** Reads the dirty log of a mirror from its file or device. */
+import { createHash } from 'node:crypto';
+import { readSync } from 'node:fs';
+import { logImageBytes } from '../../dirty-log/disk-format.ts';
+import type { LogImage } from '../../engine/activation/activation-plan.ts';
+import { MirrorError } from '../../errors.ts';
+import { RegionGeometry } from '../../region-geometry.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
+import { formatErrno } from '../../storage/syscalls/io-error.ts';
+
+/** Throws LOG_READ_FAILED. */
+export function readLogArea(
+  { sizeBytes, regionSizeBytes }: MirrorDefinition,
+  { path, fd, blockBytes }: OpenDevice,
+): LogImage {
+  const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
+  const bytes = new Uint8Array(logImageBytes(regionCount, blockBytes));
+  let filled = 0;
+  try {
+    for (let count = -1; count !== 0 && filled < bytes.length; filled += count) {
+      count = readSync(fd, bytes, filled, bytes.length - filled, filled);
+    }
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException;
+    const hint = 'when it is readable again, add --init-log';
+    throw new MirrorError(
+      'LOG_READ_FAILED',
+      `cannot read ${path}: ${formatErrno(code)}`,
+      { path },
+      hint,
+      cause,
+    );
+  }
+  return logImage(path, bytes.subarray(0, filled), blockBytes);
+}
+
+export function logImage(path: string, bytes: Uint8Array, blockBytes: number): LogImage {
+  return { path, bytes, blockBytes, hash: createHash('sha256').update(bytes).digest('hex') };
+}

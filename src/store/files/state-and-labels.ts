@@ -1,0 +1,176 @@
+/**
+ * Writes the state file, the labels of the legs and the definition of an active mirror, in the order
+ * of engine/activation/record-order.ts. All methods are durable when they return.
+ */
+
+import { setTimeout } from 'node:timers/promises';
+import type { ActiveTable } from '../../daemon/active-table.ts';
+import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
+import { HINT_SOURCE } from '../../engine/activation/activation-plan.ts';
+import type { SessionWrites } from '../../engine/activation/record-order.ts';
+import {
+  applyState,
+  beginSession,
+  endSession,
+  openSession,
+  saveStateFile,
+} from '../../engine/activation/record-order.ts';
+import type { PersistentState } from '../../engine/effect.ts';
+import { MirrorError } from '../../errors.ts';
+import { heldLeg } from '../../legs/choose-leg.ts';
+import type { HeldLeg } from '../../legs/leg.ts';
+import { writeDefinition } from '../../state/definition-file.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import type { LegLabel } from '../../state/schema/leg-label.ts';
+import { encodeLabel } from '../../state/schema/leg-label.ts';
+import type { StateFile } from '../../state/schema/state-file.ts';
+import { writeStateFile } from '../../state/state-file.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
+import type { LegIndex } from '../../units.ts';
+import { legIndex } from '../../units.ts';
+import { readLogArea } from './read-log.ts';
+
+export class StateAndLabels {
+  readonly paths: StatePaths;
+  /** A read-only mirror acknowledges no writes, so nothing needs to be recorded. */
+  readonly isReadOnly: boolean;
+  table: ActiveTable;
+  stateFile: StateFile;
+  /** False after the log was replaced by another file, until it is completely written. */
+  isLogWritten = true;
+  /** The error of the last write of the state file; null: it succeeded. */
+  writeError: MirrorError | null = null;
+  #lastWrites: Promise<void> = Promise.resolve();
+
+  constructor(paths: StatePaths, isReadOnly: boolean, table: ActiveTable, stateFile: StateFile) {
+    this.paths = paths;
+    this.isReadOnly = isReadOnly;
+    this.table = table;
+    this.stateFile = stateFile;
+  }
+
+  /** Records what was decided, before the log is written. */
+  async open(plan: ActivationPlan): Promise<void> {
+    if (this.isReadOnly) return;
+    await this.carryOut(() => openSession(this.table.definition, this.stateFile, plan));
+  }
+
+  /** Starts the session, when the log on disk agrees with the engine. */
+  async begin(state: PersistentState): Promise<void> {
+    if (this.isReadOnly) return;
+    const missing = [...this.table.missing.keys()].map(legIndex);
+    const { definition } = this.table;
+    await this.carryOut(() => beginSession(definition, this.stateFile, state, missing));
+  }
+
+  /** False if the state could not be written; then the engine must not acknowledge the write. */
+  async writeState(state: PersistentState): Promise<boolean> {
+    if (this.isReadOnly) return true;
+    try {
+      const { definition } = this.table;
+      await this.carryOut(() => saveStateFile(definition, applyState(this.stateFile, state)));
+      this.writeError = null;
+    } catch (error) {
+      if (!(error instanceof MirrorError)) throw error;
+      this.writeError = error;
+    }
+    return this.writeError === null;
+  }
+
+  /** After a failed write: writes the last durable content again, to see whether that works now. */
+  retryWrite(): void {
+    if (this.writeError === null) return;
+    try {
+      this.writeStateFile(this.stateFile);
+      this.writeError = null;
+    } catch (error) {
+      if (!(error instanceof MirrorError)) throw error;
+    }
+  }
+
+  /** Ends the session after a deactivation. */
+  async close(): Promise<void> {
+    if (this.isReadOnly) return;
+    const { definition, devices } = this.table;
+    const log = devices[definition.legs.length];
+    const logHash = log === undefined ? null : readLogArea(definition, log).hash;
+    const stamps = await Promise.all(definition.legs.map((_, leg) => this.findStamp(leg)));
+    await this.carryOut(() => endSession(this.stateFile, stamps, logHash));
+  }
+
+  /** Flushes the leg first. Undefined for a missing leg, null if it cannot be flushed. */
+  async findStamp(leg: number): Promise<string | null | undefined> {
+    if (this.table.missing.has(leg)) return undefined;
+    const held = this.heldLeg(leg);
+    if (!held.hasStamp || !(await withinLimit(held.flush()))) return null;
+    return (await held.recognize()).stamp;
+  }
+
+  writeStateFile(stateFile: StateFile): void {
+    const logTrusted = stateFile.logTrusted && this.isLogWritten;
+    writeStateFile(this.paths, this.table.definition.name, { ...stateFile, logTrusted });
+    this.stateFile = stateFile;
+  }
+
+  writeDefinition(definition: MirrorDefinition): void {
+    writeDefinition(this.paths, definition);
+    this.table = { ...this.table, definition };
+  }
+
+  /** Waits for the writes of earlier calls, then calls `create`. */
+  carryOut(create: () => SessionWrites): Promise<void> {
+    const ended = this.#lastWrites.then(() => this.#carryOut(create()));
+    this.#lastWrites = ended.catch(() => {});
+    return ended;
+  }
+
+  async #carryOut(writes: SessionWrites): Promise<void> {
+    let labelled: readonly LegIndex[] = [];
+    for (let next = writes.next(labelled); next.done !== true; next = writes.next(labelled)) {
+      const write = next.value;
+      if (write.kind === 'stateFile') this.writeStateFile(write.stateFile);
+      else if (write.kind === 'definition') this.writeDefinition(write.definition);
+      else if (write.kind === 'flushLeg') await this.#flush(write.leg);
+      else labelled = await this.#writeLabels(write.labels);
+    }
+  }
+
+  async #flush(leg: LegIndex): Promise<void> {
+    if (await withinLimit(this.heldLeg(leg).flush())) return;
+    const { path } = this.table.devices[leg] as OpenDevice;
+    const message = `the source ${path} cannot be flushed`;
+    throw new MirrorError('LEG_FLUSH_FAILED', message, { path }, HINT_SOURCE);
+  }
+
+  /** Returns the legs whose labels were written. */
+  async #writeLabels(labels: ReadonlyMap<LegIndex, LegLabel>): Promise<readonly LegIndex[]> {
+    const written = await Promise.all(
+      [...labels].map(async ([leg, label]) => {
+        if (this.table.missing.has(leg)) return [];
+        const isWritten = await withinLimit(this.heldLeg(leg).writeLabel(encodeLabel(label)));
+        return isWritten ? [leg] : [];
+      }),
+    );
+    return written.flat();
+  }
+
+  heldLeg(leg: number, { definition, devices } = this.table): HeldLeg {
+    const { offsetBytes } = definition.legs[leg] as LegPlace;
+    return heldLeg(devices[leg] as OpenDevice, { offsetBytes, lengthBytes: definition.sizeBytes });
+  }
+}
+
+/** A leg that fails or hangs must not delay the others. */
+const LABEL_MS_MAX = 5_000;
+
+/** False if the operation fails, or does not end in time. */
+async function withinLimit(operation: Promise<unknown>): Promise<boolean> {
+  const limit = new AbortController();
+  const timer = setTimeout(LABEL_MS_MAX, false, { signal: limit.signal }).catch(() => false);
+  const ended = operation.then(
+    (result) => result !== false,
+    () => false,
+  );
+  return Promise.race([ended, timer]).finally(() => limit.abort());
+}

@@ -1,0 +1,125 @@
+/**
+ * Extends the leg files and the dirty log of a mirror that becomes larger. Files are never
+ * shortened.
+ *
+ * The bits of the log are kept; the next activation writes the new region count
+ * (dirty-log/log-resume.ts). A last region that was shorter than the others gets additional bytes,
+ * so its bit is no longer valid and it becomes dirty:
+ *
+ *   regions    0     1     2 (short)
+ *   before   ├─────┼─────┼───┤
+ *   after    ├─────┼─────┼─────┼─────┤      2 is marked dirty, 3 is dirty because it is new
+ */
+import fs from 'node:fs';
+import type { LengthenedFile } from '../control/protocol/change-plan.ts';
+import { cleanBitsIn, logImageBytes } from '../dirty-log/disk-format.ts';
+import { MirrorError } from '../errors.ts';
+import { RegionGeometry } from '../region-geometry.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import { statOf } from '../storage/open/device-identity.ts';
+import type { OpenDevice } from '../storage/open/open-device.ts';
+import { formatErrno } from '../storage/syscalls/io-error.ts';
+import type { RegionCount, RegionIndex } from '../units.ts';
+import { regionIndex } from '../units.ts';
+
+export interface LogGrowth {
+  /** The size that the log needs. */
+  readonly bytes: number;
+  /** Before the change. */
+  readonly regionCount: RegionCount;
+  /** The last region if it gets additional bytes. */
+  readonly extendedRegion: RegionIndex | null;
+}
+
+/** The image files that are too short. Throws LEG_TOO_SMALL unless they may be extended. */
+export function planFileGrowth(
+  { name, legs, sizeBytes }: MirrorDefinition,
+  isAllowed: boolean,
+): readonly LengthenedFile[] {
+  const sizes = new Map<string, number>();
+  for (const { path, offsetBytes } of legs) {
+    const stat = statOf(path);
+    const end = offsetBytes + sizeBytes;
+    if (stat?.isFile() !== true || stat.size >= end) continue;
+    sizes.set(path, Math.max(end, sizes.get(path) ?? 0));
+    if (isAllowed) continue;
+    const message = `leg ${path} has ${stat.size} bytes, but ${end} are needed`;
+    const hint = `to extend the image files: mirrorctl resize ${name} ${sizeBytes} --grow-legs`;
+    const facts = { path, sizeBytes: Number(stat.size), wantedBytes: end };
+    throw new MirrorError('LEG_TOO_SMALL', message, facts, hint);
+  }
+  return [...sizes].map(([path, bytes]) => ({ path, sizeBytes: bytes }));
+}
+
+/** Durable when it returns. Throws LEG_WRITE_FAILED. */
+export function growFiles(
+  devices: readonly OpenDevice[],
+  fileGrowth: readonly LengthenedFile[],
+): void {
+  for (const { path, sizeBytes } of fileGrowth) {
+    const device = devices.find((one) => one.path === path);
+    if (device !== undefined) growFile(device, sizeBytes);
+  }
+}
+
+function growFile({ path, fd }: OpenDevice, sizeBytes: number): void {
+  try {
+    if (fs.fstatSync(fd).size >= sizeBytes) return;
+    fs.ftruncateSync(fd, sizeBytes);
+    fs.fsyncSync(fd);
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException;
+    const message = `cannot extend ${path} to ${sizeBytes} bytes: ${formatErrno(code)}`;
+    const hint = 'check that the file system supports files of this size';
+    throw new MirrorError('LEG_WRITE_FAILED', message, { path, sizeBytes }, hint, cause);
+  }
+}
+
+/** Null if the log can stay as it is. Throws LOG_TOO_SMALL for a block device. */
+export function planLogGrowth(
+  before: MirrorDefinition,
+  next: MirrorDefinition,
+  { path, kind, sizeBytes, blockBytes }: OpenDevice,
+): LogGrowth | null {
+  const current = RegionGeometry.of(before.sizeBytes, before.regionSizeBytes);
+  const larger = RegionGeometry.of(next.sizeBytes, next.regionSizeBytes);
+  const bytes = logImageBytes(larger.regionCount, blockBytes);
+  if (sizeBytes < bytes && kind === 'block') {
+    const message = `log ${path} has ${sizeBytes} bytes, but ${larger.regionCount} regions need ${bytes}`;
+    const facts = { path, sizeBytes, wantedBytes: bytes };
+    throw new MirrorError('LOG_TOO_SMALL', message, facts, 'use a larger device for the log');
+  }
+  const last = regionIndex(current.regionCount - 1);
+  const isExtended = larger.contains(last) && larger.lengthOf(last) !== current.lengthOf(last);
+  if (sizeBytes >= bytes && !isExtended) return null;
+  return { bytes, regionCount: current.regionCount, extendedRegion: isExtended ? last : null };
+}
+
+/** The content of the log after `growLog`. */
+export function growLogImage(
+  image: Uint8Array,
+  { bytes, regionCount, extendedRegion }: LogGrowth,
+): Uint8Array {
+  const grown = new Uint8Array(Math.max(bytes, image.length));
+  grown.set(image);
+  if (extendedRegion !== null) cleanBitsIn(grown, regionCount).clear(extendedRegion);
+  return grown;
+}
+
+/** Durable when it returns. Throws LEG_WRITE_FAILED or LOG_WRITE_FAILED. */
+export function growLog(device: OpenDevice, growth: LogGrowth): void {
+  if (device.kind === 'file') growFile(device, growth.bytes);
+  if (growth.extendedRegion === null) return;
+  try {
+    const image = new Uint8Array(logImageBytes(growth.regionCount, device.blockBytes));
+    fs.readSync(device.fd, image, 0, image.length, 0);
+    const written = growLogImage(image, { ...growth, bytes: 0 });
+    fs.writeSync(device.fd, written, 0, image.length, 0);
+    fs.fdatasyncSync(device.fd);
+  } catch (cause) {
+    const { path } = device;
+    const { code } = cause as NodeJS.ErrnoException;
+    const message = `cannot write ${path}: ${formatErrno(code)}`;
+    throw new MirrorError('LOG_WRITE_FAILED', message, { path }, 'the mirror is unchanged', cause);
+  }
+}

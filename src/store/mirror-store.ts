@@ -1,0 +1,91 @@
+/**
+ * A store keeps the durable facts of a mirror: its definition, the primary, what each leg lacks, and
+ * who may write. They are in the state directory (files/) or in etcd (etcd/); open-store.ts chooses.
+ *
+ * Each `prepare…` plans and changes nothing, so a dry run is the same call without its last step.
+ */
+import type { ChangePlan, ChangeRequest } from '../control/protocol/change-plan.ts';
+import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
+import type { NodeStatus } from '../control/protocol/mirror-status.ts';
+import type { ActivationRequest } from '../daemon/activation-request.ts';
+import type { Tenure } from '../daemon/tenure.ts';
+import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
+import type { MirrorError, Result } from '../errors.ts';
+import type { ContentLoss } from '../legs/examine-legs.ts';
+import type { EventFile } from '../state/event-file.ts';
+import type { MirrorLock } from '../state/mirror-lock.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { StateFile } from '../state/schema/state-file.ts';
+
+export interface MirrorStore {
+  /** False: the legs admit only machines that have activated the mirror. */
+  readonly admitsInactiveReaders: boolean;
+  /** Another machine may have changed it. */
+  readDefinition(): Promise<MirrorDefinition>;
+  /** Takes no lock. Errors of the store itself are in the result. */
+  read(): Promise<MirrorFacts>;
+  otherMachines(): OtherMachines;
+
+  /** Throws MIRROR_EXISTS if another machine has a mirror of this name. Returns warnings. */
+  prepareCreation(): Promise<readonly string[]>;
+  /** Before the files of this machine are written. `isInSync`: all legs are equal. */
+  create(definition: MirrorDefinition, isInSync: boolean): Promise<void>;
+  /** The result owns `lock`. After an error, the caller releases it. */
+  prepareActivation(request: ActivationRequest, lock: MirrorLock): Promise<PreparedActivation>;
+  prepareChange(request: ChangeRequest): Promise<PreparedChange>;
+  /** What is removed besides the files of this machine. The caller has locked the mirror. */
+  prepareRemoval(facts: MirrorFacts, keepsLog: boolean): PreparedRemoval;
+}
+
+/** What the next activation will find. */
+export interface MirrorFacts {
+  readonly definition: MirrorDefinition;
+  /** The reason why each leg cannot be used; null: none. */
+  readonly faults: readonly (string | null)[];
+  readonly stateFile: Result<StateFile | null, MirrorError>;
+  /** The plan of the next activation, or the error with which it would fail. */
+  readonly plan: Result<ActivationPlan, MirrorError>;
+  /** Null if nothing that can be trusted names it. */
+  readonly primary: number | null;
+  readonly nodes: readonly NodeStatus[];
+  /** Tells the regions that the activation will not copy. Throws the error of `plan`. */
+  readCleanRegions(): (region: number) => boolean;
+}
+
+/** The daemons of other machines that use the mirror. */
+export interface OtherMachines {
+  /** First the one that has used it for the longest time. */
+  findNodes(): Promise<readonly string[]>;
+  ask(node: string, request: ControlRequest, timeoutMs: number): Promise<ControlAnswer>;
+  /** Those of this machine, and those that the others have stored; the problem only of the latter. */
+  readEvents(): Promise<EventFile>;
+  close(): void;
+}
+
+export interface PreparedActivation {
+  /** For the administrator: how much will be copied, from which leg and why; missing legs. */
+  readonly notes: readonly string[];
+  /** The data that is lost on legs, as sentences without full stop; null if none. */
+  readonly loss: string | null;
+  /** The tenure takes over locks and devices. After an error, the caller calls `close`. */
+  acquire(): Promise<Tenure>;
+  close(): void;
+}
+
+export interface PreparedChange {
+  readonly plan: ChangePlan;
+  readonly isActive: boolean;
+  /** The duration of the copy at the speed limit of recovery; null without a limit. */
+  readonly throttledSeconds: number | null;
+  /** `losses`: what the administrator agreed to lose. Returns the plan as carried out. */
+  apply(losses: readonly ContentLoss[]): Promise<ChangePlan>;
+  close(): void;
+}
+
+export interface PreparedRemoval {
+  /** URIs. */
+  readonly removed: readonly string[];
+  /** Afterwards nothing records which leg is current, and that may have been known. */
+  readonly forgetsPrimary: boolean;
+  apply(): Promise<void>;
+}

@@ -1,0 +1,199 @@
+/**
+ * Plans a change of a mirror: the next definition, the files and log that must grow, and how much has
+ * to be copied.
+ *
+ *   active   (files/change-active.ts)   ─┐
+ *   inactive (files/change-inactive.ts) ─┼─▶ planChange ─▶ shown ─▶ committed by the store
+ *   in etcd  (etcd/change-table.ts)     ─┘
+ *
+ * They differ only in what they know: an active mirror has devices open and knows which leg misses
+ * which region; on disk the log has one bit per region for all legs.
+ */
+
+import type { ChangePlan, ChangeRequest, LengthenedFile } from '../control/protocol/change-plan.ts';
+import { maskOfLegs } from '../engine/leg-mask.ts';
+import { refuseLegsInUse } from '../legs/legs-in-use.ts';
+import { RegionGeometry } from '../region-geometry.ts';
+import { formatBytes } from '../sizes.ts';
+import type { StatePaths } from '../state/paths.ts';
+import type { LegSyncState, MirrorChange } from '../state/schema/change-definition.ts';
+import { changeDefinition, findLegIndex, previousLegs } from '../state/schema/change-definition.ts';
+import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
+import { isSameLeg } from '../state/schema/definition.ts';
+import type { StateFile } from '../state/schema/state-file.ts';
+import { addedLeg } from '../state/state-file.ts';
+import type { OpenDevice } from '../storage/open/open-device.ts';
+import type { LegIndex, RegionIndex } from '../units.ts';
+import type { LogGrowth } from './grow-devices.ts';
+import { planFileGrowth, planLogGrowth } from './grow-devices.ts';
+
+export type CopyEstimate = Pick<ChangePlan, 'copyRegions' | 'copyBytes' | 'sourcePath' | 'reason'>;
+
+/** The mirror before the change. */
+export interface ChangeableMirror {
+  readonly paths: StatePaths;
+  readonly definition: MirrorDefinition;
+  readonly stateFile: StateFile | null;
+  readonly syncState: LegSyncState;
+  /** For `clearLeg`: true if what is at the path of the leg does not have its data. */
+  isBlank(leg: LegIndex): Promise<boolean>;
+  /** The devices of `next`: its legs, then its log if that is on disk. The caller closes them. */
+  openDevices(
+    next: MirrorDefinition,
+    fileGrowth: readonly LengthenedFile[],
+  ): Promise<readonly OpenDevice[]>;
+  estimateCopy(next: NextMirror): CopyEstimate | Promise<CopyEstimate>;
+}
+
+/** The mirror after the change. */
+export interface NextMirror {
+  readonly definition: MirrorDefinition;
+  /** Still with the legs of the previous definition, so that it is valid for both. */
+  readonly stateFile: StateFile | null;
+  readonly devices: readonly OpenDevice[];
+  readonly fileGrowth: readonly LengthenedFile[];
+  /** Null if the log remains as it is. */
+  readonly logGrowth: LogGrowth | null;
+}
+
+export interface PlannedChange extends NextMirror {
+  /** With what only the mirror knows. */
+  readonly change: MirrorChange;
+  /** For the administrator. */
+  readonly plan: ChangePlan;
+}
+
+/**
+ * Changes nothing. Throws the errors of `changeDefinition` and of opening devices, or
+ * LEG_GIVEN_TWICE.
+ */
+export async function planChange(
+  mirror: ChangeableMirror,
+  { change: asked, growLegs }: ChangeRequest,
+): Promise<PlannedChange> {
+  const { definition: before, stateFile } = mirror;
+  const change = await completeChange(mirror, asked);
+  const definition = changeDefinition(before, change, mirror.syncState);
+  const isLarger = definition.sizeBytes > before.sizeBytes;
+  const hasAddedLeg = previousLegs(before, definition).includes(null);
+  if (isLarger || hasAddedLeg) refuseLegsInUse(mirror.paths, definition);
+  const fileGrowth = isLarger ? planFileGrowth(definition, growLegs) : [];
+  const devices = await mirror.openDevices(definition, fileGrowth);
+  const log = devices[definition.legs.length];
+  const next: NextMirror = {
+    definition,
+    stateFile: stateFile === null ? null : withNextPrimary(stateFile, before, definition),
+    devices,
+    fileGrowth,
+    logGrowth: log === undefined ? null : planLogGrowth(before, definition, log),
+  };
+  const plan = formatPlan(before, next, await mirror.estimateCopy(next));
+  const isComplete = isCompleteCopy(before, change, mirror.syncState);
+  return { ...next, change, plan: { ...plan, isCompleteCopy: isComplete } };
+}
+
+async function completeChange(
+  { definition, stateFile, isBlank }: ChangeableMirror,
+  change: MirrorChange,
+): Promise<MirrorChange> {
+  if (change.change !== 'failLeg' && change.change !== 'clearLeg') return change;
+  const leg = findLegIndex(definition, change.leg);
+  return change.change === 'failLeg'
+    ? { ...change, uuid: stateFile?.legs[leg]?.uuid ?? null }
+    : { ...change, isBlank: await isBlank(leg) };
+}
+
+/**
+ * `stateFile` with the primary of `next`, and without the record of a leg whose file or device is
+ * another one now; valid for both definitions.
+ */
+export function withNextPrimary(
+  stateFile: StateFile,
+  before: MirrorDefinition,
+  next: MirrorDefinition,
+): StateFile {
+  const previous = previousLegs(before, next);
+  const isReplaced = (place: LegPlace) =>
+    next.legs.some((leg, index) => previous[index] === null && isSameLeg(leg, place));
+  return {
+    ...stateFile,
+    primary: previous[next.source] ?? stateFile.primary,
+    legs: stateFile.legs.map((record) => (isReplaced(record) ? addedLeg(record) : record)),
+  };
+}
+
+/** Null unless a leg is taken offline. */
+export function isCompleteCopy(
+  { legs }: MirrorDefinition,
+  change: MirrorChange,
+  { inSync }: LegSyncState,
+): boolean | null {
+  if (change.change !== 'failLeg') return null;
+  return inSync.some((leg) => isSameLeg(legs[leg] as LegPlace, change.leg));
+}
+
+function formatPlan(
+  before: MirrorDefinition,
+  { definition, fileGrowth }: Pick<NextMirror, 'definition' | 'fileGrowth'>,
+  copyEstimate: CopyEstimate,
+): Omit<ChangePlan, 'isCompleteCopy'> {
+  const { legs, source, readPolicy, sizeBytes, regionSizeBytes } = definition;
+  return {
+    legs: legs.map(({ path, offsetBytes, stage }) => ({ path, offsetBytes, stage: stage ?? null })),
+    primary: source,
+    readPolicy,
+    sizeBytes,
+    regionCount: RegionGeometry.of(sizeBytes, regionSizeBytes).regionCount,
+    ...copyEstimate,
+    lengthens: fileGrowth,
+    loss: formatLoss(before, definition),
+    isFormerLeg: false,
+  };
+}
+
+function formatLoss(before: MirrorDefinition, next: MirrorDefinition): string | null {
+  const lostBytes = before.sizeBytes - next.sizeBytes;
+  if (lostBytes <= 0) return null;
+  return `the last ${formatBytes(lostBytes)} of ${before.name} (from byte ${next.sizeBytes} on) become inaccessible; a file system that uses them is damaged`;
+}
+
+/**
+ * Counts the regions that are out of sync now, those beyond the current size, and all for an added
+ * leg. `missing`: for each region, the legs that are out of sync.
+ */
+export function estimateFromMap(
+  before: MirrorDefinition,
+  missing: Uint16Array,
+  next: MirrorDefinition,
+): CopyEstimate {
+  const current = RegionGeometry.of(before.sizeBytes, before.regionSizeBytes);
+  const geometry = RegionGeometry.of(next.sizeBytes, next.regionSizeBytes);
+  const previous = previousLegs(before, next);
+  const addedLeg = next.legs[previous.indexOf(null)];
+  const remainingLegs = maskOfLegs(
+    previous.flatMap((leg, index) =>
+      leg === null || next.legs[index]?.offline !== undefined ? [] : [leg],
+    ),
+  );
+  let copyRegions = 0;
+  let copyBytes = 0;
+  for (let number = 0; number < geometry.regionCount; number += 1) {
+    const region = number as RegionIndex;
+    const hasSameLength =
+      current.contains(region) && current.lengthOf(region) === geometry.lengthOf(region);
+    const isOutOfSync = ((missing[region] ?? 0) & remainingLegs) !== 0;
+    if (addedLeg === undefined && hasSameLength && !isOutOfSync) continue;
+    copyRegions += 1;
+    copyBytes += geometry.lengthOf(region);
+  }
+  const isLarger = next.sizeBytes > before.sizeBytes;
+  const where = next.legs.some(({ offline }) => offline) ? ' on the legs that are online' : '';
+  const reason =
+    copyRegions === 0 ? `all regions are in sync${where}` : reasonFor(addedLeg?.path, isLarger);
+  return { copyRegions, copyBytes, sourcePath: next.legs[next.source]?.path ?? '', reason };
+}
+
+function reasonFor(addedLeg: string | undefined, isLarger: boolean): string {
+  if (addedLeg !== undefined) return `leg ${addedLeg} is new`;
+  return isLarger ? 'the added regions are out of sync' : 'they were already out of sync';
+}

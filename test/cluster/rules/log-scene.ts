@@ -1,0 +1,134 @@
+/** A mirror with two legs in a simulated etcd, and the nodes and legs that use it. */
+
+import assert from 'node:assert/strict';
+import { SILENCE } from '../../../src/cluster/rules/dead-nodes.ts';
+import type { JoinMode } from '../../../src/cluster/rules/join-and-commit.ts';
+import type { LegFence } from '../../../src/cluster/rules/leg-admission.ts';
+import { LogClient } from '../../../src/cluster/rules/log-client.ts';
+import { createMirror } from '../../../src/cluster/rules/new-mirror.ts';
+import type { SharedLog } from '../../../src/cluster/rules/shared-log.ts';
+import type { Input } from '../../../src/engine/input.ts';
+import { NO_LEGS } from '../../../src/engine/leg-mask.ts';
+import { SimulatedEtcd } from '../../../src/simulator/cluster/simulated-etcd.ts';
+import type { LegIndex, RegionIndex } from '../../../src/units.ts';
+
+const LEGS = ['a', 'b'];
+const TRANSACTIONS_MAX = 1_000;
+
+export class LogScene {
+  readonly etcd = new SimulatedEtcd();
+  now = 0;
+  #clients = 0;
+
+  constructor({ regionCount = 8, isInSync = true } = {}) {
+    const mirror = { definition: 'm0', legs: LEGS, regionCount, isInSync, source: 0 as LegIndex };
+    for (const transaction of createMirror(mirror)) {
+      assert(this.etcd.commit(transaction, '')?.isCommitted);
+    }
+  }
+
+  /** The keys and values below `prefix`, as etcdctl shows them. */
+  keys(prefix: string): string[] {
+    return this.etcd
+      .entries({ key: prefix, isPrefix: true })
+      .map(({ key, value }) => `${key}=${value}`);
+  }
+
+  join(node: string, mode: JoinMode = 'exclusive'): LogNode {
+    this.#clients += 1;
+    const id = `lease${this.#clients}`;
+    const client = new LogClient({ node, id, mode });
+    const joined = new LogNode(this, client, id);
+    joined.run();
+    return joined;
+  }
+
+  /** The process of `before`, which has its first session, continues with another one. */
+  rejoin({ client, lease }: LogNode): LogNode {
+    const [node = ''] = client.owner.split('.');
+    const options = { node, id: `after ${lease}`, replaces: lease, mode: 'exclusive' } as const;
+    const joined = new LogNode(this, new LogClient(options), lease);
+    joined.run();
+    this.now += SILENCE;
+    joined.run();
+    return joined;
+  }
+
+  /** Commits all transactions of a leg. */
+  runFence(fence: LegFence): void {
+    let left = TRANSACTIONS_MAX;
+    for (let next = fence.take(this.now); next !== null; next = fence.take(this.now)) {
+      left -= 1;
+      assert(left > 0, 'the leg does not come to rest');
+      const answer = this.etcd.commit(next, '');
+      assert(answer);
+      fence.ended(answer, this.now);
+      fence.cutOff();
+    }
+  }
+}
+
+export class LogNode {
+  readonly client: LogClient;
+  readonly lease: string;
+  readonly #scene: LogScene;
+
+  constructor(scene: LogScene, client: LogClient, lease: string) {
+    this.#scene = scene;
+    this.client = client;
+    this.lease = lease;
+  }
+
+  get log(): SharedLog {
+    return this.client.contents.log;
+  }
+
+  /** Commits all transactions; returns the inputs for the engine. */
+  run(): Input[] {
+    const { etcd, now } = this.#scene;
+    const inputs: Input[] = [];
+    let left = TRANSACTIONS_MAX;
+    for (let next = this.client.take(now); next !== null; next = this.client.take(now)) {
+      left -= 1;
+      assert(left > 0, 'the client does not come to rest');
+      const answer = etcd.commit(next, this.lease);
+      assert(answer);
+      inputs.push(...this.client.ended(answer, now));
+    }
+    if (this.client.phase === 'ready') this.#start();
+    return inputs;
+  }
+
+  #start(): void {
+    const { primary } = this.client.contents;
+    const state = { missing: NO_LEGS, hasLostPrimary: false, logTrusted: true };
+    this.client.start({ persistentState: { ...state, primary } });
+  }
+
+  /** Writes the changes of the log, as the engine does. */
+  write(): Input[] {
+    const write = this.log.takeWrite();
+    assert(write);
+    this.client.begin({ kind: 'writeLog', write });
+    const inputs = this.run();
+    if (inputs.some(({ kind }) => kind === 'logWriteEnded')) this.log.writeEnded(true);
+    return inputs;
+  }
+
+  mark(...regions: number[]): this {
+    for (const region of regions) this.log.mark(region as RegionIndex);
+    this.write();
+    return this;
+  }
+
+  claim(region: number): 'yes' | 'no' | 'later' {
+    this.log.claim(region as RegionIndex);
+    this.write();
+    return this.log.claim(region as RegionIndex);
+  }
+
+  /** The process ends, and its lease expires. */
+  die(): void {
+    this.#scene.etcd.expire(this.lease);
+  }
+}
