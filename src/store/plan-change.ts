@@ -12,10 +12,8 @@
 
 import type { ChangePlan, ChangeRequest, LengthenedFile } from '../control/protocol/change-plan.ts';
 import { maskOfLegs } from '../engine/leg-mask.ts';
-import { refuseLegsInUse } from '../legs/legs-in-use.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import { formatBytes } from '../sizes.ts';
-import type { StatePaths } from '../state/paths.ts';
 import type { LegSyncState, MirrorChange } from '../state/schema/change-definition.ts';
 import { changeDefinition, findLegIndex, previousLegs } from '../state/schema/change-definition.ts';
 import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
@@ -31,10 +29,11 @@ export type CopyEstimate = Pick<ChangePlan, 'copyRegions' | 'copyBytes' | 'sourc
 
 /** The mirror before the change. */
 export interface ChangeableMirror {
-  readonly paths: StatePaths;
   readonly definition: MirrorDefinition;
   readonly stateFile: StateFile | null;
   readonly syncState: LegSyncState;
+  /** Throws if another mirror uses a part of the legs of `next`. */
+  refuseLegsInUse(next: MirrorDefinition): void;
   /** For `clearLeg`: true if what is at the path of the leg does not have its data. */
   isBlank(leg: LegIndex): Promise<boolean>;
   /** The devices of `next`: its legs, then its log if that is on disk. The caller closes them. */
@@ -76,7 +75,7 @@ export async function planChange(
   const definition = changeDefinition(before, change, mirror.syncState);
   const isLarger = definition.sizeBytes > before.sizeBytes;
   const hasAddedLeg = previousLegs(before, definition).includes(null);
-  if (isLarger || hasAddedLeg) refuseLegsInUse(mirror.paths, definition);
+  if (isLarger || hasAddedLeg) mirror.refuseLegsInUse(definition);
   const fileGrowth = isLarger ? planFileGrowth(definition, growLegs) : [];
   const devices = await mirror.openDevices(definition, fileGrowth);
   const log = devices[definition.legs.length];

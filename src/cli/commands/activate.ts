@@ -251,8 +251,10 @@ async function activate(
   try {
     await confirmLoss(environment, flags, prepared.loss);
     makeRuntimeDirectory(request.paths);
-    // Before the activation uses up options that hold once, such as `create --nosync`.
-    await tryAddresses(request.listen);
+    // Before the activation uses up options that hold once, such as `create --nosync`. A daemon that
+    // this one replaces may still have the address.
+    if (request.mode !== 'standby' && request.mode !== 'takeOver')
+      await tryAddresses(request.listen);
     announceStandby(environment, request);
     tenure = await prepared.acquire();
   } catch (error) {

@@ -116,7 +116,7 @@ export function invalidValue(
   const hint =
     fault instanceof LaterVersion
       ? HINT_UPGRADE
-      : `restore it with etcdctl put; to see its earlier values: etcdctl watch --rev 1 ${quoted(path)}`;
+      : `put back its previous value, no older one (etcdctl get --rev, with its mod_revision minus 1); to see that revision: etcdctl get --write-out json ${quoted(path)}`;
   const message = describeFault(`the key ${path} in etcd`, fault);
   return new MirrorError('REGISTRY_INVALID', message, { path, key: fault.at }, hint);
 }

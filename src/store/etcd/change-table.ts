@@ -19,7 +19,6 @@ import { MirrorError } from '../../errors.ts';
 import { examineLegs } from '../../legs/examine-legs.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
-import type { StatePaths } from '../../state/paths.ts';
 import type { LegSyncState, MirrorChange } from '../../state/schema/change-definition.ts';
 import {
   clearJoining,
@@ -52,7 +51,6 @@ interface Before {
 
 /** Changes nothing. Throws the errors of `planChange` and of `StoredMirror`. */
 export async function prepareTableChange(
-  paths: StatePaths,
   stored: StoredMirror,
   request: ChangeRequest,
 ): Promise<PreparedTableChange> {
@@ -65,30 +63,30 @@ export async function prepareTableChange(
     throw new MirrorError('USAGE', message, {}, `mirrorctl status ${definition.name}`);
   }
   const syncState = await findSyncState(log, definition);
-  return await prepareFrom(paths, stored, { log, definition, syncState }, change);
+  return await prepareFrom(stored, { log, definition, syncState }, change);
 }
 
 /** Removes a leg whose replacement is in sync, if there is one. */
-export async function finishReplacement(paths: StatePaths, stored: StoredMirror): Promise<void> {
+export async function finishReplacement(stored: StoredMirror): Promise<void> {
   const { log, definition } = await stored.read();
   const syncState = await findSyncState(log, definition);
   const leg = findReplacedLeg(definition, syncState.inSync);
   if (leg === null) return;
   const change = { change: 'removeLeg', leg } as const;
-  await (await prepareFrom(paths, stored, { log, definition, syncState }, change)).apply();
+  await (await prepareFrom(stored, { log, definition, syncState }, change)).apply();
 }
 
 async function prepareFrom(
-  paths: StatePaths,
   stored: StoredMirror,
   { log, definition: before, syncState }: Before,
   change: Exclude<MirrorChange, { readonly change: 'reattachLog' }>,
 ): Promise<PreparedTableChange> {
   const { definition, plan } = await planChange(
     {
-      paths,
       definition: before,
       stateFile: null,
+      // The copies of other definitions may be out of date; `identifyLeg` asks etcd.
+      refuseLegsInUse: () => {},
       syncState,
       // A server that reports another identifier has other data.
       isBlank: async (leg) => {

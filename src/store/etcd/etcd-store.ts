@@ -106,7 +106,7 @@ export class EtcdStore implements MirrorStore {
     const paths = this.#paths;
     const stored = new StoredMirror(this.#known);
     try {
-      const { plan, isActive, apply } = await prepareTableChange(paths, stored, request);
+      const { plan, isActive, apply } = await prepareTableChange(stored, request);
       return {
         plan,
         isActive,

@@ -76,7 +76,7 @@ export class SharedSession {
     try {
       // Before a machine of another mirror with this name is cut off.
       await session.stored.read();
-      session.table = await session.#join([]);
+      session.table = await Promise.race([session.#join([]), whenRefused(client)]);
       writeDefinition(paths, session.table.definition);
     } catch (error) {
       await session.close();
@@ -224,6 +224,16 @@ export class SharedSession {
     const hint = `to use it here again: mirrorctl activate ${mirror}${flag}`;
     return new MirrorError('NODE_FENCED', message, { mirror }, hint);
   }
+}
+
+/** Refused transactions are repeated, but before the activation no status or event could say so. */
+function whenRefused({ port }: SessionClient): Promise<never> {
+  return new Promise((_, reject) => {
+    port.onProblem = (problem) => {
+      const isRefusal = problem?.code === 'NOT_PERMITTED' || problem?.code === 'REGISTRY_INVALID';
+      if (isRefusal) reject(restoreError(problem));
+    };
+  });
 }
 
 /** `cause`: the error of the primary. */

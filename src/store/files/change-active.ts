@@ -12,6 +12,7 @@ import type { TenureHost } from '../../daemon/tenure.ts';
 import { isReturningLeg } from '../../engine/activation/recognize-legs.ts';
 import { MirrorError } from '../../errors.ts';
 import { findOnlineLegs } from '../../legs/examine-legs.ts';
+import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
 import { findPathTarget } from '../../legs/path-target.ts';
 import type { LegSyncState, MirrorChange } from '../../state/schema/change-definition.ts';
 import {
@@ -20,6 +21,7 @@ import {
   findReplacedLeg,
 } from '../../state/schema/change-definition.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import { isSameLeg } from '../../state/schema/definition.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
 import type { LegIndex } from '../../units.ts';
@@ -98,20 +100,27 @@ export class ActiveChanges {
    * offline until `leg clear`, which asks first.
    */
   async returnUnreachableLegs(): Promise<void> {
-    const { definition, missing } = this.#files.table;
-    const isLost = (_: unknown, leg: number) => missing.get(leg)?.code === 'LEG_UNREACHABLE';
-    for (const { path, offsetBytes } of definition.legs.filter(isLost)) {
+    const { definition } = this.#files.table;
+    for (const { path, offsetBytes } of definition.legs.filter((leg) => this.#isUnreachable(leg))) {
       const leg = { path, offsetBytes };
       // Not within the attempt, which would keep other changes from running meanwhile.
       const [found] = await findOnlineLegs({ legs: [leg], sizeBytes: definition.sizeBytes });
       if (!found) continue;
       await this.#attempt(async () => {
+        // The administrator may have taken it offline while its server was asked.
+        if (!this.#isUnreachable(leg)) return;
         const returning = await this.#findReturning(leg);
         if (returning?.isBlank !== false) return;
         const change = { change: 'clearLeg', leg, isBlank: false } as const;
         await this.#carryOut({ change, growLegs: false }, returning, false);
       });
     }
+  }
+
+  #isUnreachable(place: LegPlace): boolean {
+    const { definition, missing } = this.#files.table;
+    const leg = definition.legs.findIndex((one) => isSameLeg(one, place));
+    return missing.get(leg)?.code === 'LEG_UNREACHABLE';
   }
 
   /** Makes a change without a request of the administrator, unless another one is in progress. */
@@ -149,9 +158,9 @@ export class ActiveChanges {
     try {
       const planned = await planChange(
         {
-          paths,
           definition: table.definition,
           stateFile,
+          refuseLegsInUse: (next) => refuseLegsInUse(paths, next),
           syncState: adjust(await this.#host.snapshot()),
           isBlank: async () => returning?.isBlank === true,
           openDevices: async (next) => {

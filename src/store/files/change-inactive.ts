@@ -8,6 +8,7 @@
  * Writing the definition commits the change. Everything written before it is also valid for the
  * previous definition: a longer file, one more dirty region, or another primary that is in sync.
  */
+
 import type {
   ChangePlan,
   ChangeRequest,
@@ -30,6 +31,7 @@ import {
   locateOfflineLegs,
   onlineLegsIn,
 } from '../../legs/examine-legs.ts';
+import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
 import { deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
 import { readDefinition, writeDefinition } from '../../state/definition-file.ts';
 import { lockMirror } from '../../state/mirror-lock.ts';
@@ -96,9 +98,9 @@ async function readMirror(
   const legs = recognizeLegs(seen, read.value, found);
   const { stateFile } = legs;
   return {
-    paths,
     definition,
     stateFile,
+    refuseLegsInUse: (next) => refuseLegsInUse(paths, next),
     syncState: findSyncState(definition, legs, found),
     // What was written to a leg while it was offline is unknown, so it then gets a complete copy.
     isBlank: async (leg) => {

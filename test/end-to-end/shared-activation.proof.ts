@@ -1,0 +1,101 @@
+/** With a log in etcd, an activation acts on what etcd says now, and a dry run only reads. */
+
+import { once } from 'node:events';
+import path from 'node:path';
+import { execa } from 'execa';
+import { expect, onTestFinished } from 'vitest';
+import { NOTHING } from '../../src/cluster/rules/transaction.ts';
+import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { testUnless } from '../storage/scratch-devices.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import { MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { ServedLeg } from './served-leg.ts';
+
+const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
+const client = etcd?.connect();
+
+function serveLegs(names) {
+  return Promise.all(
+    names.map((name) => {
+      const file = makeFile(path.join(scratchDirectory(), name), 2 * MIB, 'zero');
+      return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start();
+    }),
+  );
+}
+
+/** Two machines that know the same mirror, and its legs. */
+async function createMirror(names) {
+  const legs = await serveLegs(names);
+  const uris = legs.map(({ uri }) => uri);
+  const [first, second] = [1, 2].map(() => new ScratchMirror(scratchDirectory(), uris));
+  await etcd.clear();
+  await first.do('create', 'm', ...uris, '--log', etcd.uri, '--nosync');
+  await second.do('import', 'm', etcd.uri);
+  return { first, second, legs };
+}
+
+const commit = (part) =>
+  client.commit({ ...NOTHING, ...part }, '/mirrorctl/m/', 0, { timeoutMs: WAIT_LIMIT.timeout });
+
+/** The revision of etcd, which every write increases. */
+const revision = async () => (await commit({ reads: [{ key: 'table' }] })).revision;
+
+testUnless(noEtcd)('a dry run writes no key, also while the primary is missing', async () => {
+  const { second, legs } = await createMirror(['a', 'b']);
+  await legs[0].kill('SIGTERM');
+  const before = await revision();
+  for (const flags of [[], ['--take-over'], ['--standby'], ['--shared'], ['--source', '1']]) {
+    const { exitCode, stderr } = await second.run('activate', 'm', '--dry-run', ...flags);
+    expect(await revision()).toBe(before);
+    expect([exitCode, stderr]).toEqual([
+      0,
+      expect.stringContaining(`degraded: leg ${legs[0].uri}`),
+    ]);
+  }
+});
+
+testUnless(noEtcd)(
+  '--source INDEX means the leg that another machine has moved there',
+  async () => {
+    const { first, second, legs } = await createMirror(['a', 'b', 'c']);
+    await first.do('leg', 'remove', 'm', '0');
+    await second.activate('--source', '1', '--yes');
+    const primary = (await second.status()).legs.find((leg) => leg.primary);
+    expect(primary).toMatchObject({ index: 1, path: legs[2].uri });
+  },
+);
+
+testUnless(noEtcd)(
+  'a leg that another machine has freed can be added to a second mirror',
+  async () => {
+    const { first, second, legs } = await createMirror(['a', 'b', 'c']);
+    const uris = (await serveLegs(['d', 'e'])).map(({ uri }) => uri);
+    await first.do('create', 'other', ...uris, '--log', etcd.uri, '--nosync');
+    await second.do('leg', 'remove', 'm', '2');
+    expect(await first.run('leg', 'add', 'other', legs[2].uri)).toMatchObject({ exitCode: 0 });
+  },
+);
+
+testUnless(noEtcd)(
+  'a standby leaves its address alone, and ends with a value that it cannot read',
+  async () => {
+    const { first, second } = await createMirror(['a', 'b']);
+    const listen = ['--listen', `unix:${first.directory}/both.sock`];
+    await first.activate(...listen);
+    const env = { MIRRORCTL_STATE_DIR: second.stateDir };
+    const standby = execa(MIRRORCTL, ['activate', 'm', '--standby', ...listen], {
+      env,
+      reject: false,
+    });
+    onTestFinished(() => void standby.kill());
+    const [line] = await once(standby.stderr, 'data');
+    expect(String(line)).toContain('waiting until no other machine uses it');
+    await first.kill();
+    await commit({ puts: [{ key: 'primary', value: 'v2:x' }] });
+    expect(await standby).toMatchObject({
+      exitCode: 78,
+      stderr: expect.stringContaining('primary in etcd'),
+    });
+  },
+);
