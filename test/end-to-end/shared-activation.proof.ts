@@ -99,3 +99,12 @@ testUnless(noEtcd)(
     });
   },
 );
+
+testUnless(noEtcd)('a dry run is refused like the command itself', async () => {
+  const { first, second } = await createMirror(['a', 'b']);
+  await first.do('leg', 'fail', 'm', '1');
+  const named = await second.run('activate', 'm', '--source', '1', '--dry-run');
+  expect(named.stderr).toContain('[LEG_OFFLINE]; mirrorctl leg clear m 1');
+  await first.activate();
+  expect((await second.run('remove', 'm', '--dry-run')).stderr).toContain('[MIRROR_ACTIVE]');
+});

@@ -5,6 +5,7 @@
  */
 
 import { EXIT } from '../../errors.ts';
+import { printable } from '../../printable.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
@@ -32,7 +33,7 @@ export const command: Command = {
       if (!dryRun) {
         await confirmLoss(environment, flags, loss);
         await apply();
-      }
+      } else if (loss !== null) environment.printError(`${printable(loss)}\n`);
       print(environment, flags, { mirror: mirror.name, removed, kept, loss, dryRun });
       return EXIT.ok;
     } finally {

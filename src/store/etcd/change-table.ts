@@ -183,7 +183,7 @@ async function nextTable(
 function refuseShrinking(log: LogSummary, { name }: MirrorDefinition): void {
   if (log.nodes().length === 0 && findAll(log.look, 'lacks/').length === 0) return;
   const message = `${name} can shrink only when it is in sync and deactivated on all machines`;
-  const hint = `mirrorctl wait ${name} --until in-sync, then on each machine: mirrorctl deactivate ${name}`;
+  const hint = `while it is active with all legs: mirrorctl wait ${name} --until in-sync; then on each machine: mirrorctl deactivate ${name}`;
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }
 

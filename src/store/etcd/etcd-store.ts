@@ -2,6 +2,7 @@
  * The store of a mirror that several machines can use: all facts are in etcd, and the state directory
  * has a copy of the definition. Each call opens connections of its own.
  */
+
 import type { ChangeRequest } from '../../control/protocol/change-plan.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { accept, MirrorError, reject } from '../../errors.ts';
@@ -26,7 +27,7 @@ import { nodeName } from './node-name.ts';
 import { NodesInEtcd } from './other-machines.ts';
 import { planFromLog } from './plan-from-log.ts';
 import { reportNodes } from './report-nodes.ts';
-import { StoredMirror } from './stored-mirror.ts';
+import { inUseError, StoredMirror } from './stored-mirror.ts';
 
 /** For commands that only look. Enough to try each of three members. */
 const LOOK_MS_MAX = 3_000;
@@ -125,10 +126,11 @@ export class EtcdStore implements MirrorStore {
   }
 
   /** Without the log, other machines cannot use the mirror any more. */
-  prepareRemoval({ plan }: MirrorFacts, keepsLog: boolean): PreparedRemoval {
+  prepareRemoval({ plan, nodes }: MirrorFacts, keepsLog: boolean): PreparedRemoval {
     const isGone = !plan.ok && ['MIRROR_UNKNOWN', 'CLUSTER_FOREIGN'].includes(plan.error.code);
     if (keepsLog || isGone) return { removed: [], forgetsPrimary: false, apply: async () => {} };
     if (!plan.ok) throw plan.error;
+    if (nodes.some(({ alive }) => alive)) throw inUseError(this.#known.name);
     const apply = () => StoredMirror.with(this.#known, (stored) => stored.remove());
     return { removed: [this.#uri], forgetsPrimary: true, apply };
   }

@@ -30,6 +30,8 @@ export async function prepareJoin(
 ): Promise<PreparedActivation> {
   const { log, definition } = await StoredMirror.with(known, (stored) => stored.read());
   const { source, readOnly, dryRun } = request;
+  const offline = source && findOfflineLegs(definition).get(findLegIndex(definition, source));
+  if (offline) throw offline;
   const loss =
     source &&
     `all other legs will be overwritten with ${source.path}, whatever the log in etcd says`;
@@ -73,25 +75,31 @@ async function predict(
   }
   const [missingLeg] = missing.values();
   if (request.degraded === 'no' && missingLeg !== undefined) throw missingLeg;
-  const { legs, regionCount } = log.table;
   const named = request.source && findLegIndex(definition, request.source);
-  const complete = legs.flatMap((id, leg) => (log.isComplete(id) ? [leg] : []));
-  const [wanted = 0, ...others] =
-    named === null ? [legs.indexOf(log.primary), ...complete] : [named];
-  const primary = [wanted, ...others].find((leg) => !missing.has(leg));
-  if (primary === undefined) {
-    const { code, message, facts, hint } = noPrimaryError(
-      request.name,
-      missing.get(wanted) as MirrorError,
-      {},
-    );
-    throw new MirrorError(code, `${request.name} cannot be activated: ${message}`, facts, hint);
-  }
-  const copied = named === null ? log.outOfSync().filter((mask) => mask !== 0).length : regionCount;
+  if (named !== null && missing.has(named)) throw missing.get(named);
+  const primary = named ?? predictPrimary(request.name, log, missing);
+  const copied =
+    named === null ? log.outOfSync().filter((mask) => mask !== 0).length : log.table.regionCount;
   const plan = planFromLog(definition, legIndex(primary), copied);
   const reason = named === null ? plan.reason : 'the source was named';
   const isReadOnly = request.readOnly ?? definition.readOnly;
   return describeActivation(definition, { ...plan, reason }, isReadOnly, missing);
+}
+
+/** A leg that has all acknowledged writes replaces a missing primary. */
+function predictPrimary(
+  name: string,
+  log: LogSummary,
+  missing: ReadonlyMap<number, MirrorError>,
+): number {
+  const { legs } = log.table;
+  const primary = legs.indexOf(log.primary);
+  const cause = missing.get(primary);
+  if (cause === undefined) return primary;
+  const other = legs.findIndex((id, leg) => log.isComplete(id) && !missing.has(leg));
+  if (other >= 0) return other;
+  const { code, message, facts, hint } = noPrimaryError(name, cause, {});
+  throw new MirrorError(code, `${name} cannot be activated: ${message}`, facts, hint);
 }
 
 function refuseOtherNodes({ paths, name, mode, source }: ActivationRequest, log: LogSummary): void {

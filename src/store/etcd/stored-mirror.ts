@@ -152,9 +152,7 @@ export class StoredMirror {
     if (table === undefined || JSON.parse(JSON.parse(table.value).definition).uuid !== uuid) return;
     const compares = [isUnchanged(table), isMissing(all('sess/'))];
     if ((await this.commit({ compares, deletes: [all('')], reads })).entries.length === 0) return;
-    const message = `${name} is active on another machine`;
-    const hint = `deactivate it there; or remove it only here: mirrorctl remove ${name} --keep-log`;
-    throw new MirrorError('MIRROR_ACTIVE', message, { mirror: name }, hint);
+    throw inUseError(name);
   }
 
   close(): void {
@@ -173,4 +171,10 @@ function readDefinitionIn(table: StoredTable, name: string): MirrorDefinition {
   } catch (fault) {
     throw fault instanceof JsonFault ? invalidValue(prefixOf(name), 'table', fault) : fault;
   }
+}
+
+export function inUseError(name: string): MirrorError {
+  const message = `${name} is active on another machine`;
+  const hint = `deactivate it there; or remove it only here: mirrorctl remove ${name} --keep-log`;
+  return new MirrorError('MIRROR_ACTIVE', message, { mirror: name }, hint);
 }

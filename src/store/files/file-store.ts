@@ -2,6 +2,7 @@
  * The store of a mirror that only this machine uses: its definition and state file in the state
  * directory, a log on disk or in memory, and the labels of its legs.
  */
+
 import { askDaemon, requireAnswer } from '../../control/client.ts';
 import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
@@ -9,6 +10,7 @@ import { MirrorError } from '../../errors.ts';
 import { InvariantBroken } from '../../invariant.ts';
 import { eraseLabels } from '../../legs/examine-legs.ts';
 import { readEvents } from '../../state/event-file.ts';
+import { isOfLaterVersion } from '../../state/json-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
@@ -101,6 +103,7 @@ export class FileStore implements MirrorStore {
   }
 
   prepareRemoval({ definition, stateFile }: MirrorFacts): PreparedRemoval {
+    if (!stateFile.ok && isOfLaterVersion(stateFile.error)) throw stateFile.error;
     const isNew = stateFile.ok && stateFile.value === null && definition.hasRun !== true;
     return { removed: [], forgetsPrimary: !isNew, apply: () => eraseLabels(definition) };
   }
