@@ -69,10 +69,7 @@ async function predict(
   definition: MirrorDefinition,
 ): Promise<string[]> {
   refuseOtherNodes(request, log);
-  const missing = findOfflineLegs(definition);
-  for (const [leg, facts] of (await examineLegs(definition)).entries()) {
-    if (facts instanceof MirrorError && !missing.has(leg)) missing.set(leg, facts);
-  }
+  const missing = await findMissingLegs(definition);
   const [missingLeg] = missing.values();
   if (request.degraded === 'no' && missingLeg !== undefined) throw missingLeg;
   const named = request.source && findLegIndex(definition, request.source);
@@ -84,6 +81,14 @@ async function predict(
   const reason = named === null ? plan.reason : 'the source was named';
   const isReadOnly = request.readOnly ?? definition.readOnly;
   return describeActivation(definition, { ...plan, reason }, isReadOnly, missing);
+}
+
+async function findMissingLegs(definition: MirrorDefinition): Promise<Map<number, MirrorError>> {
+  const missing = findOfflineLegs(definition);
+  for (const [leg, facts] of (await examineLegs(definition)).entries()) {
+    if (facts instanceof MirrorError && !missing.has(leg)) missing.set(leg, facts);
+  }
+  return missing;
 }
 
 /** A leg that has all acknowledged writes replaces a missing primary. */
