@@ -21,7 +21,7 @@ const KILLS = Number(MIRRORCTL_KILLS);
 
 /** What the attacher runs, with an engine at another address: the machine's name of this computer. */
 const keepDevice = (port: number) => `
-import { keepKernelDevice } from '/mirrorctl/src/nbd/kernel/kernel-device.ts';
+import { keepKernelDevice } from '/mirrorctl/src/attach/kernel-device.ts';
 await keepKernelDevice('mirrorctl/m', { host: '10.0.2.2', port: ${port} }, 'm', () => {});
 `;
 
