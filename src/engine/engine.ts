@@ -143,7 +143,8 @@ export class Engine {
         break;
       case 'copyEnded':
         this.recovery.copyEnded(input.region, input.readFailed, input.failedTargets);
-        if (this.state.log.type === 'shared' && !input.readFailed) this.#recordCopy();
+        // Other nodes may make the target the primary once it has been flushed, not before.
+        if (this.state.log.type === 'shared' && !input.readFailed) this.#stateWriter.writeSoon();
         this.#writes.answerUnblocked();
         break;
       case 'legOffline':
@@ -163,12 +164,6 @@ export class Engine {
     }
   }
 
-  /** Other nodes may make the target of a copy the primary once it has been flushed, not before. */
-  #recordCopy(): void {
-    this.#stateWriter.writeSoon();
-    this.#sweep.flushSoon();
-  }
-
   #learn(news: readonly RegionNews[]): void {
     const { syncMap } = this.state;
     const before = syncMap.incompleteLegs;
@@ -176,7 +171,7 @@ export class Engine {
     this.#log.continueWrites();
     for (const { region } of news) this.recovery.learn(region);
     if (without(before, syncMap.incompleteLegs) === NO_LEGS) return;
-    this.#recordCopy();
+    this.#stateWriter.writeSoon();
     this.state.reportIfInSync();
   }
 
@@ -190,7 +185,6 @@ export class Engine {
         this.state.setLegOnline(leg);
         this.recovery.retryFailed();
         this.#repair.legOnline(leg);
-        if (this.state.log.type === 'shared') this.#sweep.flushSoon();
         break;
       case 'legLostData':
         this.#lostData.legLostData(leg);

@@ -10,6 +10,8 @@
  */
 import { invariant } from '../invariant.ts';
 import type { PersistentState } from './effect.ts';
+import type { LegMask } from './leg-mask.ts';
+import { NO_LEGS } from './leg-mask.ts';
 import type { MirrorState } from './mirror-state.ts';
 
 /** `isDurable` is false if the state file could not be written. */
@@ -37,6 +39,11 @@ export class StateWriter {
   get current(): PersistentState {
     const { legs, staleLegs: missing, hasLostPrimary } = this.#state;
     return { primary: legs.primary, missing, hasLostPrimary, logTrusted: this.#logTrusted };
+  }
+
+  /** The legs that the state file names as out of sync. */
+  get recordedMissing(): LegMask {
+    return this.#written?.missing ?? NO_LEGS;
   }
 
   get isIdle(): boolean {

@@ -10,10 +10,14 @@
  * than TRACKED_MAX tracked regions the sweep ignores IDLE, to limit memory and the copies after a
  * crash.
  *
+ * A leg that recovery has completed can replace the primary only after a flush, and after the state
+ * says so. That sweep waits neither for idle regions nor for the pause.
+ *
  * While the log rejects marks, nothing is cleared, because marks may be missing on disk.
  */
 import type { RegionIndex } from '../units.ts';
 import type { FlushPath } from './flush-path.ts';
+import { NO_LEGS, union, without } from './leg-mask.ts';
 import type { LogPath } from './log-path.ts';
 import type { MirrorState } from './mirror-state.ts';
 import type { StateWriter } from './state-writer.ts';
@@ -31,8 +35,8 @@ export class SweepPath {
   readonly #stateWriter: StateWriter;
   readonly #log: LogPath;
   #isSweeping = false;
-  #isFlushDue = false;
   #nextAt = 0;
+  #pauseEndsAt = 0;
 
   constructor(state: MirrorState, flushes: FlushPath, stateWriter: StateWriter, log: LogPath) {
     this.#state = state;
@@ -44,14 +48,17 @@ export class SweepPath {
   tick(): void {
     const { now, regionHash } = this.#state;
     if (this.#isSweeping || now < this.#nextAt || this.#log.rejectsMarks) return;
+    const isDue = this.#hasCompletedLeg;
+    if (now < this.#pauseEndsAt && !isDue) return;
     this.#nextAt = now + INTERVAL;
     const regions = regionHash.beginSweep(regionHash.trackedCount > TRACKED_MAX ? now : now - IDLE);
-    if (regions.length > 0 || this.#isFlushDue) this.#sweep(regions, () => {});
+    if (regions.length > 0 || isDue) this.#sweep(regions, () => {});
   }
 
-  /** The next sweep flushes the legs even if all regions are still being written. */
-  flushSoon(): void {
-    this.#isFlushDue = true;
+  get #hasCompletedLeg(): boolean {
+    const { syncMap, legs } = this.#state;
+    const stale = union(legs.unflushedLegs, this.#stateWriter.recordedMissing);
+    return (stale & without(syncMap.onlineLegs, syncMap.incompleteLegs)) !== NO_LEGS;
   }
 
   /** Sweeps all regions without writes in flight. Flushes the legs even if there are none. */
@@ -61,13 +68,12 @@ export class SweepPath {
 
   #sweep(regions: readonly RegionIndex[], ended: () => void): void {
     this.#isSweeping = true;
-    this.#isFlushDue = false;
     const began = this.#state.now;
     this.#flushes.flush((outcome) => {
       const { now } = this.#state;
       this.#isSweeping = false;
-      const pause = Math.min((now - began) * PAUSE_PER_FLUSH, PAUSE_MAX);
-      this.#nextAt = now + Math.max(INTERVAL, pause);
+      this.#nextAt = now + INTERVAL;
+      this.#pauseEndsAt = now + Math.min((now - began) * PAUSE_PER_FLUSH, PAUSE_MAX);
       if (outcome !== 'failed' && !this.#state.hasLostPrimary) this.#clear(regions);
       ended();
     });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { regionIndex } from '../../src/units.ts';
+import { legIndex, regionIndex } from '../../src/units.ts';
 import { ScriptedMirror } from './scripted-mirror.ts';
 
 const R0 = regionIndex(0);
@@ -87,5 +87,26 @@ describe('the next sweep', () => {
     const mirror = new ScriptedMirror({ outOfSync: [[0, 1]], recovers: true });
     mirror.end('copy 0').tick(1_000).end('flush');
     expect(mirror.effects()).toContain('state: primary 0, missing none, log trusted');
+  });
+});
+
+describe('a leg that recovery has completed', () => {
+  const COMPLETE = 'state: primary 0, missing none, log trusted';
+
+  test('is recorded within a second, although its flush had hung before', () => {
+    const mirror = new ScriptedMirror({ log: 'disk', recovers: true });
+    mirror.write(1, 0, 512).endAll().tick(4_000).end('flush leg 0').tick(15_000);
+    mirror.feed({ kind: 'legOffline', leg: legIndex(1) }).end('flush leg 1', 'failed');
+    mirror.endAll().feed({ kind: 'legOnline', leg: legIndex(1) });
+    expect(mirror.tick(1).endAll().effects()).not.toContain(COMPLETE);
+    expect(mirror.inSyncLegs(0)).toEqual([0, 1]);
+    expect(mirror.tick(1_000).endAll().effects()).toContain(COMPLETE);
+  });
+
+  test('is recorded within a second, although a client keeps writing and flushing', () => {
+    const mirror = new ScriptedMirror({ log: 'disk', outOfSync: [[0, 1]], recovers: true });
+    mirror.end('copy 0').write(1, 0, 512).endAll().flush(2).endAll().effects();
+    expect(mirror.tick(1_000).endAll().effects()).toContain(COMPLETE);
+    expect(mirror.write(3, 0, 512).endAll().tick(1_000).inFlight).toEqual([]);
   });
 });
