@@ -94,10 +94,7 @@ export class FileStore implements MirrorStore {
       return requireAnswer(name, answer, 'plan').plan;
     };
     const plan = await change(true);
-    const answer = await askDaemon(socket, { ask: 'status' }, CHANGE_MS_MAX);
-    const { throttle } = requireAnswer(name, answer, 'status').status.recovery;
-    const limit =
-      throttle !== null && 'bytesPerSecond' in throttle ? throttle.bytesPerSecond : null;
+    const limit = plan.copyBytes === 0 ? null : await readSpeedLimit(socket, name);
     const throttledSeconds = limit === null ? null : plan.copyBytes / limit;
     return { plan, isActive: true, throttledSeconds, apply: () => change(false), close: () => {} };
   }
@@ -107,4 +104,11 @@ export class FileStore implements MirrorStore {
     const isNew = stateFile.ok && stateFile.value === null && definition.hasRun !== true;
     return { removed: [], forgetsPrimary: !isNew, apply: () => eraseLabels(definition) };
   }
+}
+
+/** Of recovery, in bytes per second; null: there is none, or it is a percentage. */
+async function readSpeedLimit(socket: string, name: string): Promise<number | null> {
+  const answer = await askDaemon(socket, { ask: 'status' }, CHANGE_MS_MAX);
+  const { throttle } = requireAnswer(name, answer, 'status').status.recovery;
+  return throttle !== null && 'bytesPerSecond' in throttle ? throttle.bytesPerSecond : null;
 }
