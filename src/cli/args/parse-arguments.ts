@@ -13,7 +13,7 @@
 import meow from 'meow';
 import type { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
-import type { Argument, Flag } from '../command.ts';
+import type { Argument, Flag } from './declared-arguments.ts';
 import { nearestWord } from './nearest-word.ts';
 import { conflict, invalidFlag, usageError } from './usage-errors.ts';
 
