@@ -1,10 +1,12 @@
 /** What the operations in this folder use of their `Mirror`: its store and its daemons. */
+
 import type { AnswerKey, AnswerWith } from '../control/client.ts';
 import type { ControlRequest } from '../control/protocol/messages.ts';
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import type { ActivationRequest } from '../daemon/activation-request.ts';
 import type { StatePaths } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
-import type { MirrorStore } from '../store/mirror-store.ts';
+import type { MirrorStore, PreparedActivation } from '../store/mirror-store.ts';
 import type { DaemonConnection } from './daemon-connection.ts';
 import type { Surroundings } from './surroundings.ts';
 
@@ -17,6 +19,7 @@ export interface MirrorAccess {
   readonly surroundings: Surroundings;
   store(): Promise<MirrorStore>;
   definition(): Promise<MirrorDefinition>;
+  prepareActivation(request: ActivationRequest): Promise<PreparedActivation>;
   isActiveHere(): boolean;
   activeStatus(): Promise<MirrorStatus>;
   /** Sends one request to a daemon. Its answer must have the key `key`. */

@@ -5,6 +5,7 @@
  * What can lose data takes two steps: `prepare…` plans and changes nothing, `apply` carries it out.
  * Only `status` is loaded in advance, because most commands need nothing else.
  */
+
 import type { AnswerKey, AnswerWith } from '../control/client.ts';
 import { requireAnswer } from '../control/client.ts';
 import type { ChangeRequest } from '../control/protocol/change-plan.ts';
@@ -22,9 +23,11 @@ import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { EngineEvent } from '../state/schema/event.ts';
 import type { MirrorStore, PreparedActivation } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
+import type { PlannedAttachment } from './attach-mirror.ts';
 import type { PlannedMirrorChange } from './change-mirror.ts';
 import type { MirrorCheck } from './check-legs.ts';
 import { ANSWER_MS_MAX, DaemonConnection } from './daemon-connection.ts';
+import type { PlannedDetachment } from './detach-mirror.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 import type { EventOptions } from './read-events.ts';
 import { readStatus } from './read-status.ts';
@@ -100,13 +103,20 @@ export class Mirror implements MirrorAccess {
   }
 
   /** Starts a daemon in the background. `flags`: those of `mirrorctl activate`. */
-  async activate(flags: readonly string[] = []): Promise<Serving> {
-    const { paths, name } = this;
-    // An unknown mirror must not leave files behind.
-    readDefinition(paths, name);
-    const { startDaemon } = await import('../daemon/process/background-process.ts');
-    const words = ['activate', name, ...flags];
-    return await startDaemon(this.surroundings, paths, name, 'activate', words);
+  async activate(flags: readonly string[]): Promise<Serving> {
+    return await (await import('./activate-mirror.ts')).startCommand(this, 'activate', flags);
+  }
+
+  /** `directory`: where its file system is mounted. `confirmed`: as `--yes` of an activation. */
+  async prepareAttachment(
+    directory: string | null,
+    confirmed: boolean,
+  ): Promise<PlannedAttachment> {
+    return await (await import('./attach-mirror.ts')).prepareAttachment(this, directory, confirmed);
+  }
+
+  async prepareDetachment(): Promise<PlannedDetachment> {
+    return (await import('./detach-mirror.ts')).prepareDetachment(this);
   }
 
   /** Throws CONFIRMATION_NEEDED if clients would be disconnected or data lost, unless `confirmed`. */

@@ -3,7 +3,7 @@
  * kernel-device.test.ts tests them with the kernel's driver.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, statSync } from 'node:fs';
+import { existsSync, rmSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import path from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
@@ -52,6 +52,23 @@ describeUnless(noFuse)('attach', () => {
     await mirror.do('attach', 'm');
     await mirror.do('detach', 'm');
     expect((await mirror.status()).active).toBe(true);
+  });
+
+  test('detach and then attach work after the file was unmounted and removed', async () => {
+    await mirror.do('attach', 'm');
+    spawnSync('fusermount3', ['-u', device]);
+    rmSync(device);
+    await mirror.do('detach', 'm');
+    expect(await mirror.status()).toMatchObject({ active: false, attached: null });
+    await mirror.do('attach', 'm');
+    expect(statSync(device).size).toBe(MIB);
+  });
+
+  test('attach and its dry run refuse what the activation refuses', async () => {
+    for (const leg of mirror.legs) rmSync(leg);
+    for (const flags of [[], ['--dry-run']]) {
+      expect((await mirror.run('attach', 'm', ...flags)).stderr).toContain('[LEG_NOT_FOUND]');
+    }
   });
 
   test('a write waits while the engine is killed and started again', async () => {

@@ -15,6 +15,7 @@ import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
 import { findLeg, resolveLeg } from '../../legs/leg-address.ts';
+import { IO_TIMEOUT_MS } from '../../mirror/activate-mirror.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import { tryAddresses } from '../../nbd/server/nbd-listener.ts';
@@ -38,8 +39,6 @@ import { confirmLoss } from '../environment.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
 import { Foreground, TUI_FLAGS, wantsDashboard } from '../screen/foreground.ts';
 import { formatDeactivated } from './deactivate.ts';
-
-const IO_TIMEOUT_MS = 30_000;
 
 /** At most one of them may be given. */
 const JOIN_FLAGS: Command['flags'] = {
@@ -385,7 +384,7 @@ function logIntentFrom(flags: Flags): MirrorDefinition['logIntent'] {
   return flags.has('init-log') ? 'init' : null;
 }
 
-/** The command line of the child: all flags but those about the dashboard and `--detach`. */
+/** The command line of the child: all flags but `--detach`, `--state-dir` and the dashboard's. */
 function childArguments(flags: Flags, isConfirmed: boolean): string[] {
   const plain = [
     ...[
@@ -401,7 +400,7 @@ function childArguments(flags: Flags, isConfirmed: boolean): string[] {
     'no-color',
   ];
   const valued = [
-    ...['source', 'io', 'io-timeout', 'degraded', 'state-dir'],
+    ...['source', 'io', 'io-timeout', 'degraded'],
     ...['tls-certificates', 'tls-psk'],
   ];
   return [

@@ -1,7 +1,9 @@
 /** `mirrorctl deactivate NAME`: stops the daemon of a mirror, and reports whether the log is clean. */
 
 import { formatClients } from '../../control/format-clients.ts';
+import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { DeactivationReport } from '../../daemon/worker/worker-messages.ts';
+import type { ExitCode } from '../../errors.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { ANSWER_MS_MAX } from '../../mirror/daemon-connection.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
@@ -37,20 +39,26 @@ export const command: Command = {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const { name } = mirror;
     if (flags.has('dry-run')) return plan(environment, mirror, flags.has('json'));
-    const { outOfSync, logClean, badLegs } = await deactivate(environment, mirror, flags);
-    if (flags.has('json')) {
-      environment.print(
-        `${JSON.stringify({ mirror: name, outOfSyncRegions: outOfSync, logClean, badLegs, dryRun: false })}\n`,
-      );
-    } else {
-      environment.print(`${name} is ${formatDeactivated({ outOfSync, logClean, badLegs })}\n`);
-    }
-    return logClean ? EXIT.ok : EXIT.findings;
+    return printDeactivated(environment, flags, name, await deactivate(environment, mirror, flags));
   },
 };
 
+export function printDeactivated(
+  environment: Environment,
+  flags: Flags,
+  name: string,
+  report: DeactivationReport,
+): ExitCode {
+  const { outOfSync, logClean, badLegs } = report;
+  const document = { mirror: name, outOfSyncRegions: outOfSync, logClean, badLegs, dryRun: false };
+  environment.print(
+    `${flags.has('json') ? JSON.stringify(document) : `${name} is ${formatDeactivated(report)}`}\n`,
+  );
+  return logClean ? EXIT.ok : EXIT.findings;
+}
+
 /** Asks before it disconnects clients or loses data. */
-async function deactivate(environment: Environment, mirror: Mirror, flags: Flags) {
+export async function deactivate(environment: Environment, mirror: Mirror, flags: Flags) {
   try {
     return await mirror.deactivate(flags.has('yes'));
   } catch (error) {
@@ -64,22 +72,27 @@ async function deactivate(environment: Environment, mirror: Mirror, flags: Flags
 async function plan(environment: Environment, mirror: Mirror, asJson: boolean) {
   const { name } = mirror;
   const { status } = await mirror.ask({ ask: 'status' }, 'status', ANSWER_MS_MAX, 'here');
-  const { pid, inSyncRegions, regionCount, clients } = status;
-  const outOfSyncRegions = inSyncRegions === null ? null : regionCount - inSyncRegions;
-  if (asJson) {
-    const document = { mirror: name, pid, outOfSyncRegions, clients, dryRun: true };
-    environment.print(`${JSON.stringify(document)}\n`);
-  } else {
-    const disconnected =
-      clients === null || clients.length === 0
-        ? ''
-        : `; this would disconnect ${formatClients(clients)}`;
-    const outOfSync = formatOutOfSync(outOfSyncRegions);
-    environment.print(
-      `would deactivate ${name} (process ${pid}); ${outOfSync}${printable(disconnected)}\n`,
-    );
-  }
+  const { pid, clients } = status;
+  const outOfSyncRegions = countOutOfSync(status);
+  const document = { mirror: name, pid, outOfSyncRegions, clients, dryRun: true };
+  environment.print(
+    `${asJson ? JSON.stringify(document) : formatDeactivationPlan(name, status)}\n`,
+  );
   return EXIT.ok;
+}
+
+export function formatDeactivationPlan(name: string, status: MirrorStatus): string {
+  const { pid, clients } = status;
+  const disconnected =
+    clients === null || clients.length === 0
+      ? ''
+      : `; this would disconnect ${formatClients(clients)}`;
+  const outOfSync = formatOutOfSync(countOutOfSync(status));
+  return `would deactivate ${name} (process ${pid}); ${outOfSync}${printable(disconnected)}`;
+}
+
+function countOutOfSync({ inSyncRegions, regionCount }: MirrorStatus): number | null {
+  return inSyncRegions === null ? null : regionCount - inSyncRegions;
 }
 
 function formatOutOfSync(regions: number | null): string {

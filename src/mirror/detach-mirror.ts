@@ -1,0 +1,116 @@
+/**
+ * Undoes what attach-mirror.ts has done, in the opposite order.
+ *
+ *   unmount ─▶ disconnect the device ─▶ the attacher ends ─▶ deactivate
+ *
+ * Programs cannot be stopped while they wait for a mirror that is not active. So then the device is
+ * disconnected first, which lets their requests fail.
+ */
+import { rmSync, statSync } from 'node:fs';
+import { kernelName } from '../attach/attacher.ts';
+import { disconnectKernelDevice, findKernelDevice } from '../attach/kernel-device.ts';
+import { runMount } from '../attach/run-mount.ts';
+import type { ConnectedClient } from '../control/protocol/mirror-status.ts';
+import { MirrorError } from '../errors.ts';
+import type { Attachment } from '../state/attachment-file.ts';
+import { readAttachment, removeAttachment } from '../state/attachment-file.ts';
+import { findDaemon } from '../state/mirror-lock.ts';
+import { fuseDiskPath } from '../state/paths.ts';
+import { describeHolder, findMountPoint } from '../storage/open/device-holders.ts';
+import { identityOf, statOf } from '../storage/open/device-identity.ts';
+import { ANSWER_MS_MAX } from './daemon-connection.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+
+/** The attacher checks every second whether its device is still connected. */
+const ATTACHER_MS_MAX = 10_000;
+/** The daemon notices immediately that the device has closed its connection. */
+const CLIENTS_MS_MAX = 2000;
+const CHECK_EVERY_MS = 20;
+const UNMOUNT_HINT = 'end the programs that use it';
+
+export interface PlannedDetachment {
+  /** The mount point is null also if the administrator has unmounted it. */
+  readonly attachment: Attachment;
+  readonly loss: string | null;
+  /**
+   * The caller has accepted `loss`. If the attachment has activated the mirror, returns its other
+   * clients: without any, the caller deactivates it. Otherwise null.
+   */
+  apply(): Promise<readonly ConnectedClient[] | null>;
+}
+
+/** Throws NOT_ATTACHED. */
+export function prepareDetachment(mirror: MirrorAccess): PlannedDetachment {
+  const { paths, name } = mirror;
+  const stored = readAttachment(paths, name);
+  if (stored === null) {
+    throw new MirrorError('NOT_ATTACHED', `${name} is not attached`, { mirror: name });
+  }
+  const { device, mountPoint, activated } = stored;
+  const attachment =
+    findMountPoint(device) === mountPoint ? stored : { ...stored, mountPoint: null };
+  const isActive = mirror.isActiveHere();
+  return {
+    attachment,
+    loss: isActive
+      ? null
+      : `${name} is not active, so data that programs have written to ${device} may be lost`,
+    apply: async () => {
+      await detach(mirror, attachment, isActive);
+      return activated && isActive ? await findOtherClients(mirror) : null;
+    },
+  };
+}
+
+async function detach(
+  { paths, name, surroundings }: MirrorAccess,
+  { device, mountPoint }: Attachment,
+  isActive: boolean,
+): Promise<void> {
+  const unmount = async (): Promise<void> => {
+    if (mountPoint !== null) await runMount(UNMOUNT_HINT, 'umount', mountPoint);
+  };
+  if (isActive) await unmount();
+  if (device !== fuseDiskPath(paths, name)) disconnect(name, device, isActive);
+  else if (isMountedFile(device)) await runMount(UNMOUNT_HINT, 'fusermount3', '-u', device);
+  if (!isActive) await unmount();
+  for (let waited = 0; waited < ATTACHER_MS_MAX; waited += CHECK_EVERY_MS) {
+    if (findDaemon(paths, name, 'attach') === null) break;
+    await surroundings.sleep(CHECK_EVERY_MS);
+  }
+  rmSync(device, { force: true });
+  removeAttachment(paths, name);
+}
+
+/** nbdfuse mounts its file over an empty one. If it was killed, the mount remains and fails. */
+function isMountedFile(file: string): boolean {
+  try {
+    return statSync(file).size > 0;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ENOENT';
+  }
+}
+
+/** Throws MIRROR_BUSY if a program uses the device, unless its requests only wait for the mirror. */
+function disconnect(name: string, device: string, isActive: boolean): void {
+  const index = findKernelDevice(kernelName(name));
+  // The device has ended; another mirror may have its number now.
+  if (index === null) return;
+  const stat = statOf(device);
+  const identity = stat === null ? null : identityOf(stat);
+  const holder = identity === null ? null : describeHolder(identity);
+  if (isActive && holder !== null) {
+    const message = `${device} is in use: ${holder}`;
+    throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, 'stop using it first');
+  }
+  disconnectKernelDevice(index);
+}
+
+async function findOtherClients(mirror: MirrorAccess): Promise<readonly ConnectedClient[]> {
+  for (let waited = 0; ; waited += CHECK_EVERY_MS) {
+    const { status } = await mirror.ask({ ask: 'status' }, 'status', ANSWER_MS_MAX, 'here');
+    const clients = status.clients ?? [];
+    if (clients.length === 0 || waited >= CLIENTS_MS_MAX) return clients;
+    await mirror.surroundings.sleep(CHECK_EVERY_MS);
+  }
+}
