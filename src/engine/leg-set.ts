@@ -60,6 +60,11 @@ export class LegSet {
     this.#awaitingFlush = moved(before.#awaitingFlush);
     this.#copiedBeforeFlush = moved(before.#copiedBeforeFlush);
     this.#copiedSinceFlush = moved(before.#copiedSinceFlush);
+    this.continueCounts(before, known);
+  }
+
+  /** Copies only the counts, for an engine that may find nothing to copy and so would keep the letters. */
+  continueCounts(before: LegSet, known: readonly (LegIndex | null)[]): void {
     for (const [leg, old] of known.entries()) {
       if (old !== null) this.#counts[leg] = { ...before.errorCounts(old) };
     }

@@ -223,13 +223,15 @@ test('an event reports that requests wait for the only complete leg', async () =
   await expect.poll(() => first.do('events', 'm'), WAIT_LIMIT).toContain('requests continue');
 });
 
-test('a request that fails on all legs is the only one to fail', async () => {
+test('a request that fails on all legs is the only one to fail, and each error is reported', async () => {
   const { first } = await createMirror();
   await first.activate('--shared', '--inject', '0:read:eio@1M+4k', '--inject', '1:read:eio@1M+4k');
   const client = await first.connect();
   const reads = await Promise.allSettled([client.read(MIB, BLOCK), client.read(0, BLOCK)]);
   client.close();
   expect(reads.map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
+  expect((await first.status()).legs).toMatchObject([{ readErrors: 1 }, { readErrors: 1 }]);
+  expect((await first.do('events', 'm')).match(/: read error: .*EIO/g)).toHaveLength(2);
 });
 
 test('after etcd has lost changes, the administrator must name the source', async () => {

@@ -13,7 +13,7 @@
  */
 
 import { performance } from 'node:perf_hooks';
-import type { SharedNode } from '../../cluster/run-log-client.ts';
+import type { Unanswered } from '../../cluster/rules/shared-engine.ts';
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import {
   addLatency,
@@ -23,13 +23,14 @@ import {
   beginLegIo,
   endLegIo,
 } from '../../control/protocol/engine-counters.ts';
-import type { Effect, MirrorEvent, PersistentState, ReplyOutcome } from '../../engine/effect.ts';
+import type { Effect, MirrorEvent, ReplyOutcome } from '../../engine/effect.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { Input, IoOutcome } from '../../engine/input.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
 import { maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
+import type { LegFault } from '../../engine/leg-set.ts';
 import { REGION_STATES, stateRuns } from '../../engine/region/region-state.ts';
-import type { BlockOutcome, BlockRequest, Extent, NbdExport } from '../../nbd/server/nbd-export.ts';
+import type { BlockRequest, Extent, NbdExport } from '../../nbd/server/nbd-export.ts';
 import { allocationExtents } from '../../nbd/server/nbd-export.ts';
 import { SlotTable } from '../../slot-table.ts';
 import type { Backend, IoError } from '../../storage/backend.ts';
@@ -42,15 +43,13 @@ import type { LegIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
 import type { FailureCauses } from './failure-causes.ts';
 import type { Copier } from './guarded-copier.ts';
+import type { LogKeeper } from './log-keeper.ts';
 
 export interface EffectRunnerOptions {
   readonly engine: Engine;
   readonly legs: Backend;
   readonly ends: LegEnds;
-  /** Null for a core log, and if the mirror is read-only. */
-  readonly log: Backend | null;
-  /** Writes log and state instead, if several machines share them; null otherwise. */
-  readonly shared: SharedNode | null;
+  readonly keeper: LogKeeper;
   readonly failures: FailureCauses;
   readonly copier: Copier;
   readonly view: EngineView;
@@ -62,8 +61,6 @@ export interface EffectRunnerOptions {
 
 /** Handles the effects that concern the main thread or the NBD export. */
 export interface EngineHost {
-  /** Writes the state file; the input `stateWritten` contains the result. */
-  writeState(state: PersistentState): void;
   handleEvent(event: MirrorEvent): void;
   handleStopped(logClean: boolean, outOfSync: number): void;
   /** The leg is shorter than the mirror. */
@@ -71,12 +68,6 @@ export interface EngineHost {
   restoreLeg(leg: LegIndex): void;
   /** Submits the request again, to the engine that is in use then. */
   retry(request: BlockRequest): void;
-}
-
-export interface UnansweredRequest {
-  readonly request: BlockRequest;
-  /** What the primary has answered; null: nothing, or no error. */
-  readonly failure: BlockOutcome | null;
 }
 
 export class EffectRunner implements NbdExport {
@@ -94,9 +85,10 @@ export class EffectRunner implements NbdExport {
   #isInBatch = false;
   #isRunning = false;
   #isStopping = false;
-  #isAbandoned = false;
+  /** `ending`: the engine receives no input any more, but its legs still answer. */
+  #stage: 'running' | 'ending' | 'abandoned' = 'running';
   /** Requests for which the primary of a shared mirror has reported an error. */
-  readonly #failedRequests = new Map<BlockRequest, BlockOutcome>();
+  readonly #failedRequests = new Map<BlockRequest, 'ioError' | 'noSpace'>();
 
   constructor(options: EffectRunnerOptions, host: EngineHost) {
     this.#options = options;
@@ -153,10 +145,6 @@ export class EffectRunner implements NbdExport {
     return extents;
   }
 
-  get isStopping(): boolean {
-    return this.#isStopping;
-  }
-
   /** Refuses further requests; the engine stops when those in flight have ended. */
   stop(): void {
     this.#isStopping = true;
@@ -164,8 +152,8 @@ export class EffectRunner implements NbdExport {
   }
 
   /** The engine receives no further input. Returns the requests that it has not answered. */
-  abandon(): UnansweredRequest[] {
-    this.#isAbandoned = true;
+  abandon(): Unanswered<BlockRequest>[] {
+    this.#stage = 'abandoned';
     return this.#requests
       .values()
       .map((request) => ({ request, failure: this.#failedRequests.get(request) ?? null }));
@@ -176,19 +164,19 @@ export class EffectRunner implements NbdExport {
    * primary then, this engine ends, and the next one is created with another primary.
    */
   handleLegFailure(leg: LegIndex): void {
-    const { engine, shared } = this.#options;
-    if (leg === engine.state.legs.primary && shared?.client.endsWithPrimary()) {
-      this.#isAbandoned = true;
-    }
+    const { engine, keeper } = this.#options;
+    if (this.#stage !== 'running' || leg !== engine.state.legs.primary) return;
+    if (keeper.endsWithPrimary()) this.#stage = 'ending';
   }
 
   handleLostCache(leg: LegIndex, isCertain: boolean): void {
-    if (this.#options.shared?.client.endsWithLostCache(leg)) this.#isAbandoned = true;
+    if (this.#stage !== 'running') return;
+    if (this.#options.keeper.endsWithLostCache(leg)) this.#stage = 'ending';
     else this.feed({ kind: 'legLostCache', leg, isCertain });
   }
 
   feed(input: Input): void {
-    if (this.#isAbandoned) return;
+    if (this.#stage !== 'running') return;
     this.#inputs.push(input);
     // A read that waited would count as load of its leg, and the next would use another leg's cache.
     if (!this.#isInBatch || input.kind !== 'write') this.#run();
@@ -235,14 +223,14 @@ export class EffectRunner implements NbdExport {
         break;
       case 'flushLeg':
         legs.submit({ kind: 'flush', leg: effect.leg }, (error) => {
-          if (error !== null) this.#handleError(effect.leg, error, this.#flushRequests());
+          if (error !== null) this.#handleError(effect.leg, 'flush', error, this.#flushRequests());
           const outcome = failures.outcomeOf(effect.leg, error);
           this.feed({ kind: 'legFlushEnded', leg: effect.leg, outcome });
         });
         break;
       case 'writeLog':
-        if (this.#options.shared === null) this.#writeLog(effect);
-        else this.#options.shared.begin(effect);
+      case 'writeState':
+        this.#options.keeper.write(effect, (input) => this.feed(input));
         break;
       case 'copyRegion':
         this.#copyRegion(effect, copier);
@@ -255,10 +243,6 @@ export class EffectRunner implements NbdExport {
         break;
       case 'reply':
         this.#reply(effect);
-        break;
-      case 'writeState':
-        if (this.#options.shared === null) this.#host.writeState(effect.state);
-        else this.#options.shared.begin(effect);
         break;
       case 'event':
         this.#host.handleEvent(effect.event);
@@ -298,7 +282,7 @@ export class EffectRunner implements NbdExport {
       if (error?.code === ABANDONED) reader.abandonBuffers();
       else if (reader.into !== into) reader.into?.set(part, bufferOffset);
       const failure = error ?? (mayContainHole(part) ? this.#findLoss(leg) : null);
-      if (failure !== null) this.#handleError(leg, failure, [reader]);
+      if (failure !== null) this.#handleError(leg, 'read', failure, [reader]);
       this.#endLegOperation(operation, leg, startedAt, failure);
     });
   }
@@ -317,7 +301,7 @@ export class EffectRunner implements NbdExport {
     const startedAt = this.#startLegOperation(leg, 'write', length);
     const done = (error: IoError | null) => {
       if (error?.code === ABANDONED) request.abandonBuffers();
-      if (error !== null) this.#handleError(leg, error, [request]);
+      if (error !== null) this.#handleError(leg, 'write', error, [request]);
       this.#endLegOperation(operation, leg, startedAt, error);
     };
     const loss = offset + length === this.sizeBytes ? this.#findLoss(leg) : null;
@@ -349,10 +333,21 @@ export class EffectRunner implements NbdExport {
     this.feed({ kind: 'legOperationEnded', operation, outcome });
   }
 
-  #handleError(leg: LegIndex, error: IoError, requests: readonly BlockRequest[]): void {
+  /** Counts and reports the errors that end the engine, or come after that: it does not see them. */
+  #handleError(
+    leg: LegIndex,
+    fault: LegFault,
+    error: IoError,
+    requests: readonly BlockRequest[],
+  ): void {
+    const { engine, failures } = this.#options;
+    const isFirstTimeout = this.#stage === 'running' && error.code === ABANDONED;
     this.handleLegFailure(leg);
-    const isPrimary = leg === this.#options.engine.state.legs.primary;
-    if (!this.#isAbandoned || !isPrimary || isUnavailable(error)) return;
+    if (this.#stage !== 'ending' || (isUnavailable(error) && !isFirstTimeout)) return;
+    failures.outcomeOf(leg, error);
+    engine.state.recordLegError(leg, fault);
+    for (const event of engine.stepAll([])) this.#carryOut(event);
+    if (leg !== engine.state.legs.primary || isFirstTimeout) return;
     for (const request of requests) {
       this.#failedRequests.set(request, isNoSpace(error.code) ? 'noSpace' : 'ioError');
     }
@@ -369,19 +364,6 @@ export class EffectRunner implements NbdExport {
       this.#host.handleLostData(leg);
     }
     return this.#options.failures.outcomeOf(leg, error);
-  }
-
-  #writeLog({ write }: Extract<Effect, { kind: 'writeLog' }>): void {
-    const { log, view, failures } = this.#options;
-    if (write.durable) addTo(view, 'logFlushes', 1);
-    for (const { bytes } of write.parts) addTo(view, 'logWriteBytes', bytes.length);
-    const startedAt = performance.now();
-    const ended = (error: IoError | null) => {
-      addTo(view, 'logWriteMicros', microsSince(startedAt));
-      this.feed({ kind: 'logWriteEnded', outcome: failures.outcomeOf('log', error) });
-    };
-    if (log === null) ended(null);
-    else log.submit({ kind: 'writeLog', parts: write.parts, durable: write.durable }, ended);
   }
 
   #copyRegion(effect: Extract<Effect, { kind: 'copyRegion' }>, copier: Copier): void {

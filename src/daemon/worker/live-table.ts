@@ -7,8 +7,6 @@
  *        └────────▶ GuardedCopier ─▶ CopyPool ────────────────▶ legs
  */
 import { availableParallelism } from 'node:os';
-import type { SharedNode } from '../../cluster/run-log-client.ts';
-import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { invariant } from '../../invariant.ts';
 import type { DataPath } from '../../legs/data-path.ts';
@@ -32,6 +30,7 @@ import { EffectRunner } from './effect-runner.ts';
 import type { FailureCauses } from './failure-causes.ts';
 import type { Copier } from './guarded-copier.ts';
 import { GuardedCopier } from './guarded-copier.ts';
+import type { LogKeeper } from './log-keeper.ts';
 
 /**
  * One copier reads the next range while the other writes; more would wait for each other's locks.
@@ -47,14 +46,11 @@ export interface TableOptions {
   readonly known: readonly (LegIndex | null)[];
   /** The log is on another device than in the previous table. */
   readonly isOtherLog: boolean;
-  readonly engine: Engine;
-  readonly view: EngineView;
-  /** Null unless the log is in etcd. */
-  readonly shared: SharedNode | null;
+  readonly keeper: LogKeeper;
 }
 
-/** What all tables of a session share. */
-export interface SessionContext extends EngineHost {
+/** What all tables of the worker share. */
+export interface TableContext extends EngineHost {
   readonly path: DataPath;
   readonly faults: FaultPlan;
   readonly failures: FailureCauses;
@@ -70,22 +66,20 @@ export interface SessionContext extends EngineHost {
 export class LiveTable {
   readonly definition: MirrorDefinition;
   readonly engine: Engine;
-  readonly view: EngineView;
   readonly legs: readonly OpenDevice[];
   readonly log: OpenDevice | null;
   readonly runner: EffectRunner;
   readonly ends: LegEnds;
-  readonly shared: SharedNode | null;
+  readonly keeper: LogKeeper;
   readonly #copyPool: CopyPool;
 
-  constructor(options: TableOptions, context: SessionContext) {
-    const { definition, legs, log, known, isOtherLog, engine, view } = options;
+  constructor(options: TableOptions, context: TableContext) {
+    const { definition, legs, log, known, isOtherLog, keeper } = options;
     this.definition = definition;
     this.legs = legs;
     this.log = log;
-    this.engine = engine;
-    this.view = view;
-    this.shared = options.shared;
+    this.engine = keeper.engine;
+    this.keeper = keeper;
     const ranges = definition.legs.map(({ offsetBytes }, index) => {
       const device = legs[index];
       invariant(device !== undefined, `leg ${index} is open`);
@@ -105,28 +99,29 @@ export class LiveTable {
     this.#copyPool = new CopyPool(ringLegs, COPIERS, context.copyOptions, timed);
     this.runner = new EffectRunner(
       {
-        engine,
+        engine: keeper.engine,
+        keeper,
         legs: timed,
         ends: this.ends,
-        log: log === null ? null : timed,
-        shared: options.shared,
         failures: context.failures,
         copier: new GuardedCopier(this.#chooseCopier(remoteLegs, context), faults, (leg) =>
           timed.refusal(leg),
         ),
-        view,
+        view: keeper.view,
         exportName: definition.name,
         readOnly: context.readOnly,
         hasFastZeroes: legs.every(({ kind, traits }) => kind === 'file' && !traits.mayStall),
       },
       context,
     );
+    // Recovery starts when the state of the engine is durable.
+    this.runner.feed({ kind: 'pauseRecovery' });
   }
 
   /** Copy workers access only local legs. */
   #chooseCopier(
     remoteLegs: readonly (LegConnections | null)[],
-    { timed, path }: SessionContext,
+    { timed, path }: TableContext,
   ): Copier {
     if (remoteLegs.every((leg) => leg === null)) return this.#copyPool;
     const isShort = (leg: LegIndex) => this.ends.isShort(leg);
@@ -152,7 +147,7 @@ export class LiveTable {
   }
 }
 
-function injectFaults(backend: Backend, { path, faults }: SessionContext): Backend {
+function injectFaults(backend: Backend, { path, faults }: TableContext): Backend {
   if (faults.isEmpty) return backend;
   return new FaultyBackend(backend, faults, (delayMs) => path.wakeWithin(delayMs));
 }

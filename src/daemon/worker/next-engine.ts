@@ -1,6 +1,5 @@
-/** Creates the engine of the next table, from the previous engine or from the shared log. */
+/** Creates the engine of the next table from the previous engine, if the log is on this machine. */
 
-import type { LogContents } from '../../cluster/rules/log-client.ts';
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import { CoreLog } from '../../dirty-log/core-log.ts';
 import type { DirtyLog } from '../../dirty-log/dirty-log.ts';
@@ -52,19 +51,6 @@ export function createNextEngine(before: Engine, load: TableLoad, view: EngineVi
   const engine = new Engine(engineOptions(definition, { geometry, log, syncMap, primary }, view));
   engine.state.continueFrom(before.state, known);
   return engine;
-}
-
-/** Only the primary has all writes of other machines. */
-export function createSharedEngine(
-  { log, primary, createSyncMap }: LogContents,
-  { definition, missing }: Pick<TableLoad, 'definition' | 'missing'>,
-  view: EngineView,
-): Engine {
-  const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
-  const syncMap = createSyncMap(view.missing);
-  syncMap.setOnline(without(syncMap.allLegs, maskOfLegs(missing)));
-  const policies = { ...definition, readPolicy: 'primary' } as const;
-  return new Engine(engineOptions(policies, { geometry, log, syncMap, primary }, view));
 }
 
 /** Translates masks of legs from the previous table to the next one. */

@@ -25,6 +25,11 @@ export interface RegionView extends Pick<EngineOptions, 'states' | 'differing'> 
   readonly missing: Uint16Array;
 }
 
+export type Policies = Pick<
+  MirrorDefinition,
+  'legs' | 'readPolicy' | 'handleErrors' | 'holdOnFailure' | 'onLogFailure'
+>;
+
 export interface ActivationStart
   extends Pick<ActivationPlan, 'area' | 'syncIntent' | 'primary' | 'blank'> {
   readonly definition: MirrorDefinition;
@@ -49,7 +54,7 @@ export function optionsOfActivation(start: ActivationStart, view: RegionView): E
 }
 
 export function engineOptions(
-  { legs, readPolicy, handleErrors, holdOnFailure, onLogFailure }: MirrorDefinition,
+  { legs, readPolicy, handleErrors, holdOnFailure, onLogFailure }: Policies,
   state: Pick<EngineOptions, 'geometry' | 'log' | 'syncMap' | 'primary'>,
   { states, differing }: RegionView,
 ): EngineOptions {

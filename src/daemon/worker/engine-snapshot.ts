@@ -1,0 +1,72 @@
+/** Describes the state of the engine for the main thread. */
+import type { Engine } from '../../engine/engine.ts';
+import type { LegMask } from '../../engine/leg-mask.ts';
+import { has, legsOf, NO_LEGS, union, without } from '../../engine/leg-mask.ts';
+import { describeRegion } from '../../engine/region/region-details.ts';
+import type { LegSyncState } from '../../state/schema/change-definition.ts';
+import type { RegionIndex } from '../../units.ts';
+import type { LegAvailability } from './leg-availability.ts';
+import type { EngineSnapshot, RegionReading } from './worker-messages.ts';
+
+export function describeEngine(
+  engine: Engine,
+  { failures, remoteLegs }: LegAvailability,
+): Omit<EngineSnapshot, 'clients' | 'backend' | 'backendReason'> {
+  const { state, recovery, check, logHasFailed } = engine;
+  const { syncMap, regionHash, legs, geometry } = state;
+  const bytesToCopy = syncMap.recoverableCount * geometry.regionBytes;
+  const bytesToCheck = check.regionsLeft * geometry.regionBytes;
+  return {
+    ...findSyncState(engine),
+    inSyncRegions: syncMap.inSyncCount,
+    dirtyRegions: regionHash.countOf('dirty'),
+    recoveringRegions: recovery.claimedCount,
+    legs: legsOf(syncMap.allLegs).map((leg) => ({
+      letter: legs.letter(leg),
+      errors: legs.errorCounts(leg),
+      isOffline: !has(syncMap.onlineLegs, leg),
+      failure: failures.last(leg),
+      missedRegions: syncMap.outOfSyncCount(leg),
+      connection: remoteLegs.statusOf(leg),
+    })),
+    blockedWrites: engine.blockedWrites,
+    logFailed: logHasFailed,
+    logFailure: failures.last('log'),
+    recovery: {
+      paused: recovery.isPaused,
+      throttle: recovery.throttle,
+      regionsLeft: syncMap.recoverableCount,
+      bytesPerSecond: recovery.progress.bytesPerSecond(state.now),
+      etaSeconds: recovery.progress.etaSeconds(state.now, bytesToCopy),
+    },
+    check: {
+      phase: check.phase,
+      next: check.position,
+      tally: check.tally,
+      throttle: check.throttle,
+      bytesPerSecond: check.progress.bytesPerSecond(state.now),
+      etaSeconds: check.progress.etaSeconds(state.now, bytesToCheck),
+    },
+    differingRegions: state.differing.count,
+  };
+}
+
+export function readRegion(engine: Engine, region: number): RegionReading {
+  const { now } = engine.state;
+  const bytesPerSecond = engine.recovery.progress.bytesPerSecond(now);
+  return { ...describeRegion(engine, region as RegionIndex), now, bytesPerSecond };
+}
+
+/**
+ * `unflushedLegs` do not count as in sync: what was copied to them would not survive a power
+ * failure.
+ */
+export function findSyncState({ state }: Engine, unflushedLegs: LegMask = NO_LEGS): LegSyncState {
+  const { syncMap, legs } = state;
+  const incomplete = union(syncMap.incompleteLegs, unflushedLegs);
+  return {
+    primary: legs.primary,
+    online: legsOf(syncMap.onlineLegs),
+    inSync: legsOf(without(syncMap.onlineLegs, incomplete)),
+  };
+}

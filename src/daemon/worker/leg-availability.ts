@@ -1,0 +1,138 @@
+/**
+ * Tells the engine which legs it can use: legs exceed their time limit, are interrupted, lose their
+ * cache or are shortened, and return. That state outlives the tables.
+ */
+import { has } from '../../engine/leg-mask.ts';
+import type { Lifecycle } from '../../engine/lifecycle.ts';
+import type { DataPath } from '../../legs/data-path.ts';
+import { RemoteLegs } from '../../legs/remote/interruptions.ts';
+import { END_OF_DEVICE } from '../../storage/backend.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
+import { ioError } from '../../storage/syscalls/io-error.ts';
+import { TimedBackend } from '../../storage/timed-backend.ts';
+import type { LegIndex } from '../../units.ts';
+import { legIndex } from '../../units.ts';
+import { FailureCauses } from './failure-causes.ts';
+import type { LiveTable } from './live-table.ts';
+import type { FromWorker } from './worker-messages.ts';
+
+interface LegsHost {
+  readonly lifecycle: Lifecycle;
+  table(): LiveTable;
+  post(message: FromWorker): void;
+}
+
+export class LegAvailability {
+  readonly timed: TimedBackend;
+  readonly remoteLegs: RemoteLegs;
+  readonly failures = new FailureCauses();
+  readonly #host: LegsHost;
+
+  constructor(path: DataPath, timeoutMs: number, host: LegsHost) {
+    this.#host = host;
+    this.timed = new TimedBackend(timeoutMs, (leg, isOnline) => this.#feedState(leg, isOnline));
+    this.remoteLegs = new RemoteLegs(this.timed, path, {
+      cacheLost: (leg, isCertain) => {
+        // All legs were flushed before the suspension.
+        if (this.#hasEngine) host.table().runner.handleLostCache(leg, isCertain);
+      },
+      reconnected: (leg, afterMs, connection) =>
+        host.post({ kind: 'reconnected', leg, afterMs, connection }),
+    });
+  }
+
+  get #hasEngine(): boolean {
+    return this.#host.lifecycle.phase !== 'suspended';
+  }
+
+  get #legs(): LegIndex[] {
+    return this.#host.table().legs.map((_, leg) => legIndex(leg));
+  }
+
+  /** `isPaused`: no time limit advances. */
+  tick(now: number, isPaused: boolean): void {
+    this.timed.tick(now, isPaused);
+    this.remoteLegs.tick(this.timed.elapsed);
+  }
+
+  /** The other legs of the table are online. */
+  setMissing(missing: readonly LegIndex[]): void {
+    for (const leg of this.#legs) {
+      if (missing.includes(leg)) this.remoteLegs.setMissing(leg);
+      else this.timed.setOnline(leg);
+    }
+  }
+
+  /** Legs may have gone offline or online while no engine was running. */
+  feedAll(): void {
+    for (const leg of this.#legs) this.#feedState(leg, this.timed.refusal(leg) === null);
+  }
+
+  feedIfOnline(leg: LegIndex): void {
+    if (this.timed.refusal(leg) === null) this.#feedState(leg, true);
+  }
+
+  #feedState(leg: LegIndex, isOnline: boolean): void {
+    if (!this.#hasEngine) return;
+    const { runner } = this.#host.table();
+    const isLate = this.timed.isFenced(leg);
+    if (!isOnline) runner.handleLegFailure(leg);
+    runner.feed(isOnline ? { kind: 'legOnline', leg } : { kind: 'legOffline', leg, isLate });
+  }
+
+  handleShortLeg(leg: LegIndex): void {
+    // Legs that are missing or already known to be too short are offline.
+    if (this.timed.refusal(leg) !== null) return;
+    if (['starting', 'failed', 'suspended', 'loading'].includes(this.#host.lifecycle.phase)) return;
+    const { engine, runner } = this.#host.table();
+    if (has(engine.state.lostLegs, leg)) return;
+    this.failures.outcomeOf(leg, ioError(END_OF_DEVICE, 'the leg is shorter than the mirror'));
+    runner.feed({ kind: 'legLostData', leg });
+    this.timed.setOffline(leg);
+  }
+
+  /** Gives a short leg its size again. It stays offline if that fails. */
+  restore(leg: LegIndex): void {
+    const { ends, legs, definition } = this.#host.table();
+    const [fd, offset] = [legs[leg]?.fd, definition.legs[leg]?.offsetBytes];
+    ends.lengthen(leg, (error) => {
+      const table = this.#host.table();
+      // The index may have changed meanwhile.
+      const restored = this.#legs.find((other) => {
+        return table.legs[other]?.fd === fd && table.definition.legs[other]?.offsetBytes === offset;
+      });
+      if (restored === undefined || this.failures.outcomeOf(restored, error) !== 'ok') return;
+      this.timed.setOnline(restored);
+      // After a change of the mirror it was online already, but not for the engine.
+      this.feedIfOnline(restored);
+    });
+  }
+
+  /** Otherwise copies of an abandoned engine would continue on the legs of the next table. */
+  async disconnectAll(): Promise<void> {
+    for (const leg of this.#legs) this.timed.setOffline(leg);
+    await this.remoteLegs.closeAll();
+  }
+
+  /** Reports each device of the table that is not one of `next`, as soon as its operations have ended. */
+  reportUnused(next: readonly (OpenDevice | null)[]): void {
+    const { legs, log } = this.#host.table();
+    const places = new Map<number, (LegIndex | 'log')[]>();
+    const add = (fd: number, place: LegIndex | 'log') =>
+      places.set(fd, [...(places.get(fd) ?? []), place]);
+    for (const [leg, { fd }] of legs.entries()) add(fd, legIndex(leg));
+    if (log !== null) add(log.fd, 'log');
+    for (const device of next) if (device !== null) places.delete(device.fd);
+    for (const [fd, users] of places) {
+      let left = users.length;
+      for (const user of users) {
+        this.timed.whenIdle(user, () => {
+          left -= 1;
+          if (left > 0) return;
+          void this.remoteLegs.close(fd);
+          this.#host.post({ kind: 'deviceUnused', fd });
+        });
+      }
+    }
+  }
+}

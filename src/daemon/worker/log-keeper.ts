@@ -1,0 +1,200 @@
+/**
+ * Keeps the log and the state of one engine durable: on this machine, or in etcd. The worker chooses
+ * once, in `openKeeper`; each keeper creates the next engine and its keeper.
+ */
+import { performance } from 'node:perf_hooks';
+import type { MessagePort } from 'node:worker_threads';
+import { SessionPort } from '../../cluster/lease-client.ts';
+import type { EndReason } from '../../cluster/rules/join-and-commit.ts';
+import type { SharedEngine, Unanswered } from '../../cluster/rules/shared-engine.ts';
+import { createSharedEngine, Handover } from '../../cluster/rules/shared-engine.ts';
+import { SharedNode } from '../../cluster/run-log-client.ts';
+import type { EngineView } from '../../control/protocol/engine-counters.ts';
+import { addTo, viewOf } from '../../control/protocol/engine-counters.ts';
+import type { LogWrite } from '../../dirty-log/dirty-log.ts';
+import { optionsOfActivation } from '../../engine/activation/engine-options.ts';
+import type { Effect, PersistentState } from '../../engine/effect.ts';
+import { Engine } from '../../engine/engine.ts';
+import type { Input } from '../../engine/input.ts';
+import { invariant } from '../../invariant.ts';
+import type { BlockRequest } from '../../nbd/server/nbd-export.ts';
+import { RegionGeometry } from '../../region-geometry.ts';
+import type { Backend, IoError } from '../../storage/backend.ts';
+import type { LegIndex } from '../../units.ts';
+import type { FailureCauses } from './failure-causes.ts';
+import { createNextEngine } from './next-engine.ts';
+import type { EngineStart, TableLoad } from './worker-messages.ts';
+
+type Write = Extract<Effect, { kind: 'writeLog' | 'writeState' }>;
+type Feed = (input: Input) => void;
+
+export interface LogKeeper {
+  readonly engine: Engine;
+  readonly view: EngineView;
+  /** False: an engine is drained before the next one is created. */
+  readonly abandonsEngines: boolean;
+  /** Why the engine must be abandoned; null: it can continue. */
+  readonly endReason: EndReason | null;
+  /** Then the servers of the legs do not answer either. */
+  readonly isUnreachable: boolean;
+  /** `feed` receives the inputs for the engine. */
+  start(feed: Feed): void;
+  tick(): void;
+  /** May be called before `start`. */
+  write(effect: Write, feed: Feed): void;
+  /** True if the engine must not learn of the failure: the next one gets another primary. */
+  endsWithPrimary(): boolean;
+  endsWithLostCache(leg: LegIndex): boolean;
+  /** `unanswered`: the requests of an abandoned engine. */
+  next(load: TableLoad, unanswered: readonly Unanswered<BlockRequest>[]): LogKeeper;
+  /** The last engine has stopped. */
+  close(): Promise<void>;
+}
+
+interface KeeperHost {
+  readonly backend: Backend;
+  readonly failures: FailureCauses;
+  /** Writes the state file; the input `stateWritten` contains the result. */
+  writeState(state: PersistentState): void;
+  retry(request: BlockRequest): void;
+}
+
+export function openKeeper(start: EngineStart, host: KeeperHost): LogKeeper {
+  if (start.shared !== null) {
+    const { port, session } = start.shared;
+    const link: EtcdLink = { port, session: new SessionPort(port), handover: new Handover(), host };
+    return new EtcdKeeper({ ...start, session }, link);
+  }
+  const view = viewFor(start);
+  const engine = new Engine(optionsOfActivation(start, view));
+  return new LocalKeeper(engine, view, start.log !== null && !start.readOnly, host);
+}
+
+class LocalKeeper implements LogKeeper {
+  readonly engine: Engine;
+  readonly view: EngineView;
+  readonly abandonsEngines = false;
+  readonly endReason = null;
+  readonly isUnreachable = false;
+  readonly #writesLog: boolean;
+  readonly #host: KeeperHost;
+
+  constructor(engine: Engine, view: EngineView, writesLog: boolean, host: KeeperHost) {
+    this.engine = engine;
+    this.view = view;
+    this.#writesLog = writesLog;
+    this.#host = host;
+  }
+
+  start(): void {}
+
+  tick(): void {}
+
+  write(effect: Write, feed: Feed): void {
+    if (effect.kind === 'writeState') this.#host.writeState(effect.state);
+    else this.#writeLog(effect.write, feed);
+  }
+
+  #writeLog({ parts, durable }: LogWrite, feed: Feed): void {
+    const { backend, failures } = this.#host;
+    if (durable) addTo(this.view, 'logFlushes', 1);
+    for (const { bytes } of parts) addTo(this.view, 'logWriteBytes', bytes.length);
+    const startedAt = performance.now();
+    const ended = (error: IoError | null): void => {
+      addTo(this.view, 'logWriteMicros', (performance.now() - startedAt) * 1000);
+      feed({ kind: 'logWriteEnded', outcome: failures.outcomeOf('log', error) });
+    };
+    if (this.#writesLog) backend.submit({ kind: 'writeLog', parts, durable }, ended);
+    else ended(null);
+  }
+
+  endsWithPrimary(): boolean {
+    return false;
+  }
+
+  endsWithLostCache(): boolean {
+    return false;
+  }
+
+  next(load: TableLoad): LogKeeper {
+    const view = viewFor(load);
+    const engine = createNextEngine(this.engine, load, view);
+    return new LocalKeeper(engine, view, load.log !== null, this.#host);
+  }
+
+  async close(): Promise<void> {}
+}
+
+/** What all sessions of the worker use. */
+interface EtcdLink {
+  readonly port: MessagePort;
+  readonly session: SessionPort;
+  readonly handover: Handover<BlockRequest>;
+  readonly host: KeeperHost;
+}
+
+class EtcdKeeper implements LogKeeper, SharedEngine {
+  readonly engine: Engine;
+  readonly view: EngineView;
+  readonly contents: SharedEngine['contents'];
+  readonly abandonsEngines = true;
+  readonly #node: SharedNode;
+  readonly #link: EtcdLink;
+
+  constructor(load: Omit<TableLoad, 'known'>, link: EtcdLink) {
+    invariant(load.session !== undefined, 'a table of a shared log has a session');
+    this.#node = new SharedNode(link.session, load.session.options, load.session.snapshot);
+    this.#link = link;
+    this.contents = this.#node.client.contents;
+    this.view = viewFor(load);
+    this.engine = createSharedEngine(this.contents, load, this.view);
+  }
+
+  get endReason(): EndReason | null {
+    return this.#node.client.endReason;
+  }
+
+  get isUnreachable(): boolean {
+    return this.#link.session.problem !== null;
+  }
+
+  start(feed: Feed): void {
+    this.#node.start(this.engine, feed);
+  }
+
+  tick(): void {
+    this.#node.run();
+  }
+
+  write(effect: Write): void {
+    this.#node.begin(effect);
+  }
+
+  endsWithPrimary(): boolean {
+    return this.#node.client.endsWithPrimary();
+  }
+
+  endsWithLostCache(leg: LegIndex): boolean {
+    return this.#node.client.endsWithLostCache(leg);
+  }
+
+  next(load: TableLoad, unanswered: readonly Unanswered<BlockRequest>[]): LogKeeper {
+    const { handover, host } = this.#link;
+    const next = new EtcdKeeper(load, this.#link);
+    for (const { request, failure } of handover.complete(this, next, load.known, unanswered)) {
+      if (failure === null) host.retry(request);
+      else request.done(failure);
+    }
+    return next;
+  }
+
+  async close(): Promise<void> {
+    await this.#node.leave();
+    this.#link.port.close();
+  }
+}
+
+function viewFor({ definition, view }: Pick<TableLoad, 'definition' | 'view'>): EngineView {
+  const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
+  return viewOf(view, regionCount);
+}
