@@ -7,13 +7,12 @@
 import type { LegMask } from '../engine/leg-mask.ts';
 import { legsOf, maskOf, NO_LEGS } from '../engine/leg-mask.ts';
 import { legIndex } from '../units.ts';
-import type { OfflineFault } from './offline-fault.ts';
 import { applyOfflineFault } from './offline-fault.ts';
 import type { Operation } from './operations.ts';
 import type { Oracle } from './oracle.ts';
 import { SeededRandom } from './seeded-random.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
-import type { CrashLuck } from './simulation-event.ts';
+import type { CrashLuck, OfflineFault } from './simulation-event.ts';
 
 export interface CrashImage {
   readonly storage: SimulatedStorage;

@@ -13,13 +13,12 @@
  */
 import { legIndex } from '../units.ts';
 import { readBeforeRecovery, recoverFully } from './liveness.ts';
-import { OFFLINE_FAULTS } from './offline-fault.ts';
 import { LogOperation } from './operations.ts';
 import type { Scenario } from './scenario.ts';
 import type { CreateEngine, SimulatedMirror } from './simulated-mirror.ts';
 import { applyEvent, createMirror, REAL_ENGINE, violationMessage } from './simulation.ts';
 import type { CrashLuck, SimulationEvent } from './simulation-event.ts';
-import { NOTHING_LOST } from './simulation-event.ts';
+import { NOTHING_LOST, OFFLINE_FAULTS } from './simulation-event.ts';
 
 export interface CrashPointReport {
   readonly crashes: number;

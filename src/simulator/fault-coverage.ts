@@ -5,11 +5,11 @@
  */
 import type { IoOutcome } from '../engine/input.ts';
 import { NO_LEGS } from '../engine/leg-mask.ts';
-import { OFFLINE_FAULTS } from './offline-fault.ts';
 import type { Scenario } from './scenario.ts';
 import { IMPOSSIBLE_REGION_COUNT } from './scenario.ts';
 import type { SimulatedMirror } from './simulated-mirror.ts';
 import type { CrashLuck, SimulationEvent } from './simulation-event.ts';
+import { OFFLINE_FAULTS } from './simulation-event.ts';
 
 export const FAULTS = [
   'a leg fails a read',

@@ -11,32 +11,7 @@ import { isCurrent } from './activation.ts';
 import type { Oracle } from './oracle.ts';
 import type { LegCopy, PastSession, SimulatedStorage } from './simulated-storage.ts';
 import { HOLE } from './simulated-storage.ts';
-
-const LEG_FAULTS = [
-  'a leg is another one at activation',
-  'a leg is created again',
-  'a leg is written',
-  'a leg is restored',
-  'a leg is restored, but not its label',
-  'a leg is shortened',
-  'a leg is shortened and lengthened',
-] as const;
-
-export const OFFLINE_FAULTS = [
-  ...LEG_FAULTS,
-  'two legs exchange their paths',
-  'the state file is restored',
-  'the log is restored',
-  'the state directory is restored',
-] as const;
-
-export interface OfflineFault {
-  readonly fault: (typeof OFFLINE_FAULTS)[number];
-  /** Ignored by faults that concern no leg. */
-  readonly leg: LegIndex;
-  /** How many sessions ago the copy was made that is restored, from 1. */
-  readonly age: number;
-}
+import type { LEG_FAULTS, OfflineFault } from './simulation-event.ts';
 
 type LegFault = (typeof LEG_FAULTS)[number];
 

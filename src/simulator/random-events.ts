@@ -6,12 +6,11 @@
 import type { IoOutcome } from '../engine/input.ts';
 import { legsOf } from '../engine/leg-mask.ts';
 import type { LegIndex } from '../units.ts';
-import type { OfflineFault } from './offline-fault.ts';
-import { OFFLINE_FAULTS } from './offline-fault.ts';
 import type { Scenario } from './scenario.ts';
 import { SeededRandom } from './seeded-random.ts';
 import type { SimulatedMirror } from './simulated-mirror.ts';
-import type { CrashLuck, SimulationEvent } from './simulation-event.ts';
+import type { CrashLuck, OfflineFault, SimulationEvent } from './simulation-event.ts';
+import { OFFLINE_FAULTS } from './simulation-event.ts';
 
 const TICKS = [1, 10, 10, 100, 1_000, 4_000, 20_000];
 /** Shorter than the final recovery (liveness.ts), longer than any pause of the engine. */

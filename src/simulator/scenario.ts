@@ -5,13 +5,18 @@
 
 import type { LegMask } from '../engine/leg-mask.ts';
 import { NO_LEGS } from '../engine/leg-mask.ts';
+import type { LegServer } from '../nbd/reconnect/reconnect-rules.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import type { LogFailurePolicy, ReadPolicy } from '../state/schema/definition.ts';
 import type { RegionIndex } from '../units.ts';
 import { BLOCK_BYTES_MAX, byteCount, SECTOR_BYTES } from '../units.ts';
-import type { OfflineFault } from './offline-fault.ts';
 import { SeededRandom } from './seeded-random.ts';
-import type { LinkTraits } from './simulated-link.ts';
+import type { OfflineFault } from './simulation-event.ts';
+
+export type LinkTraits = Pick<LegServer, 'hasFua'> & {
+  /** `mirrorctl leg serve`, which has a life. */
+  readonly isTrusted: boolean;
+};
 
 export interface Scenario {
   readonly legCount: number;

@@ -9,10 +9,11 @@
  * The server grants the next attachment only after the commands of earlier ones have ended.
  */
 import { invariant } from '../invariant.ts';
-import type { LegCommand, LegServer, SessionEffect } from '../nbd/reconnect/reconnect-rules.ts';
+import type { LegCommand, SessionEffect } from '../nbd/reconnect/reconnect-rules.ts';
 import { LegSession } from '../nbd/reconnect/reconnect-rules.ts';
 import type { RemoteOperation } from './operations.ts';
 import { sectorFilter } from './operations.ts';
+import type { LinkTraits } from './scenario.ts';
 
 const EIO = 5;
 
@@ -20,11 +21,6 @@ interface Command {
   readonly operation: RemoteOperation;
   readonly command: LegCommand;
 }
-
-export type LinkTraits = Pick<LegServer, 'hasFua'> & {
-  /** `mirrorctl leg serve`, which has a life. */
-  readonly isTrusted: boolean;
-};
 
 export class SimulatedLink {
   readonly #traits: LinkTraits;

@@ -9,19 +9,9 @@
 import type { SessionWrite, SessionWrites } from '../engine/activation/record-order.ts';
 import type { Input, IoOutcome } from '../engine/input.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
-import type { LegLabel } from '../state/schema/leg-label.ts';
 import type { StateFile } from '../state/schema/state-file.ts';
 import type { LegIndex } from '../units.ts';
-import type { Operation } from './operations.ts';
-import type { SimulatedStorage } from './simulated-storage.ts';
-
-export interface Records {
-  /** Null before the first activation. */
-  readonly stateFile: StateFile | null;
-  readonly definition: MirrorDefinition;
-  /** For each leg; null: it has none. */
-  readonly labels: readonly (LegLabel | null)[];
-}
+import type { Records, SimulatedStorage } from './simulated-storage.ts';
 
 /** What the process has in memory of the records. */
 interface KnownRecords {
@@ -50,7 +40,7 @@ export class Session {
 }
 
 /** `open`, `session`: the writes of an activation; `memory`: of another state; `close`: of a stop. */
-export class SessionOperation implements Operation {
+export class SessionOperation {
   readonly name: 'open' | 'session' | 'memory' | 'close';
   readonly isRefused = false;
   readonly write = null;

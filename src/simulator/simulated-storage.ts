@@ -25,7 +25,6 @@ import type { Oracle } from './oracle.ts';
 import type { Scenario } from './scenario.ts';
 import { geometryOf, IMPOSSIBLE_REGION_COUNT } from './scenario.ts';
 import { SimulatedDevice } from './simulated-device.ts';
-import type { Records } from './simulated-records.ts';
 
 const BLOCK = byteCount(SECTOR_BYTES);
 /** Fills the unused area between header and bits. */
@@ -34,6 +33,14 @@ const UNUSED_BYTE = 0xa5;
 const CORRUPT_CONTENT = -1_000_000;
 /** The content of a new file, and of the sectors that a leg has lost. */
 export const HOLE = 0;
+
+export interface Records {
+  /** Null before the first activation. */
+  readonly stateFile: StateFile | null;
+  readonly definition: MirrorDefinition;
+  /** For each leg; null: it has none. */
+  readonly labels: readonly (LegLabel | null)[];
+}
 
 const MIRROR_UUID = 'mirror';
 

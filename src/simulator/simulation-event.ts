@@ -12,7 +12,33 @@
  */
 import type { IoOutcome, WriteVerb } from '../engine/input.ts';
 import type { LegIndex } from '../units.ts';
-import type { OfflineFault } from './offline-fault.ts';
+
+/** Changes while no mirror is active (offline-fault.ts). */
+export const LEG_FAULTS = [
+  'a leg is another one at activation',
+  'a leg is created again',
+  'a leg is written',
+  'a leg is restored',
+  'a leg is restored, but not its label',
+  'a leg is shortened',
+  'a leg is shortened and lengthened',
+] as const;
+
+export const OFFLINE_FAULTS = [
+  ...LEG_FAULTS,
+  'two legs exchange their paths',
+  'the state file is restored',
+  'the log is restored',
+  'the state directory is restored',
+] as const;
+
+export interface OfflineFault {
+  readonly fault: (typeof OFFLINE_FAULTS)[number];
+  /** Ignored by faults that concern no leg. */
+  readonly leg: LegIndex;
+  /** How many sessions ago the copy was made that is restored, from 1. */
+  readonly age: number;
+}
 
 export interface WriteEvent {
   readonly kind: WriteVerb;

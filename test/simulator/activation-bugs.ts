@@ -6,8 +6,8 @@ import type { PlanInput } from '../../src/engine/activation/activation-plan.ts';
 import type { FoundLeg } from '../../src/engine/activation/recognize-legs.ts';
 import { recognizeLegs } from '../../src/engine/activation/recognize-legs.ts';
 import { ACTIVATION_RULES } from '../../src/simulator/activation.ts';
-import type { OfflineFault } from '../../src/simulator/offline-fault.ts';
 import { REAL_ENGINE } from '../../src/simulator/simulation.ts';
+import type { OfflineFault } from '../../src/simulator/simulation-event.ts';
 import type { LegRecord, StateFile } from '../../src/state/schema/state-file.ts';
 import type { PlantedBug } from './planted-bugs.ts';
 
