@@ -12,7 +12,7 @@ import { prefixOf } from '../cluster/etcd/etcd-access.ts';
 import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
 import { LegFence } from '../cluster/rules/leg-admission.ts';
 import type { StoredTable } from '../cluster/rules/log-view.ts';
-import { mirrorOf } from '../cluster/rules/owner-name.ts';
+import { mirrorOf, NO_ETCD } from '../cluster/rules/owner-name.ts';
 import type { Answer, Transaction } from '../cluster/rules/transaction.ts';
 import { key, NOTHING } from '../cluster/rules/transaction.ts';
 
@@ -22,6 +22,11 @@ const RETRY_MS = 1_000;
 const RECORD_MS = 10_000;
 /** A client is refused if its session is not found for so long. */
 const KNOWN_MS_MAX = 5_000;
+/**
+ * etcd may take so long to elect a leader. While it cannot be used, a client is refused after this
+ * time, so that it learns the reason before it gives up.
+ */
+const LATE_MS = 2_000;
 
 interface LegGuardHost {
   /**
@@ -30,7 +35,7 @@ interface LegGuardHost {
   cutOffOthers(isMember: (owner: string) => boolean): boolean;
   /** Keeps it for the next process. */
   recordSeen(seen: SeenLog): void;
-  /** etcd refuses the access, or has a value that cannot be read; null: that has ended. */
+  /** Why the server cannot use etcd; null: that has ended. */
   report(problem: string | null): void;
 }
 
@@ -53,12 +58,16 @@ export class LegGuard {
   readonly #client: EtcdClient;
   readonly #host: LegGuardHost;
   readonly #timer = setInterval(() => this.#run(), RUN_MS).unref();
+  readonly #closed = new AbortController();
   #options: GuardOptions;
   #recordedAt = Number.NEGATIVE_INFINITY;
   /** `MIRROR:UUID` of the latest client. */
   #mirror = '';
   #fence: LegFence | null = null;
+  /** Why etcd cannot be used. */
   #problem: string | null = null;
+  /** `MIRROR:UUID` of the latest client whose table lacks this leg. */
+  #foreign: string | null = null;
   /** `NODE.T` by owner, so that no request has to take the name of its owner apart. */
   #members: ReadonlyMap<string, string> = new Map();
 
@@ -81,9 +90,11 @@ export class LegGuard {
   async whenKnown(owner: string): Promise<void> {
     const mirror = /^([^:]+:[^:]+):[^:]+$/.exec(owner)?.[1];
     if (mirror === undefined) return;
-    const end = performance.now() + KNOWN_MS_MAX;
+    const beganAt = performance.now();
+    const mayWait = (): boolean =>
+      performance.now() - beganAt < (this.#problem === null ? KNOWN_MS_MAX : LATE_MS);
     if (mirror !== this.#mirror && !(await this.#changeTo(mirror))) return;
-    while (!this.admits(owner) && !this.#fence?.isSetBack && performance.now() < end) {
+    while (!this.admits(owner) && !this.#fence?.isSetBack && mayWait()) {
       this.#fence?.lookSoon();
       this.#run();
       await setTimeout(POLL_MS, null, { ref: false });
@@ -92,27 +103,47 @@ export class LegGuard {
 
   async #changeTo(mirror: string): Promise<boolean> {
     const read = { ...NOTHING, reads: [key('table')] };
-    this.#problem = null;
-    const answer = await this.#commit(mirror, read, KNOWN_MS_MAX / 2).catch((error: Error) => {
-      this.#problem = describeProblem(error);
-    });
+    const answer = await this.#commit(mirror, read, AbortSignal.timeout(KNOWN_MS_MAX / 2));
     const [entry] = answer?.entries ?? [];
     if (entry === undefined) return false;
     const table: StoredTable = JSON.parse(entry.value);
     if (mirrorOf(table) !== mirror) return false;
     if (!table.legs.includes(this.#options.leg)) {
-      this.#problem = 'it has another file, or its data was changed by others';
+      this.#foreign = mirror;
       return false;
     }
+    this.#foreign = null;
     if (mirror === this.#mirror) return true;
     this.#mirror = mirror;
     this.#fence = this.#createFence();
     return true;
   }
 
-  #commit(mirror: string, transaction: Transaction, timeoutMs: number): Promise<Answer> {
+  /** Repeated while etcd does not answer. Null: it has refused, or `signal` has aborted. */
+  async #commit(
+    mirror: string,
+    transaction: Transaction,
+    signal = this.#closed.signal,
+  ): Promise<Answer | null> {
     const [name = ''] = mirror.split(':');
-    return this.#client.commit(transaction, prefixOf(name), 0, { timeoutMs });
+    const lateAt = performance.now() + LATE_MS;
+    const onFailure = (reason: string): void => {
+      if (performance.now() >= lateAt) this.#setProblem(`${NO_ETCD}: ${reason}`);
+    };
+    try {
+      const limits = { timeoutMs: Infinity, signal, onFailure };
+      const answer = await this.#client.commit(transaction, prefixOf(name), 0, limits);
+      this.#setProblem(null);
+      return answer;
+    } catch (error) {
+      if (!signal.aborted) this.#setProblem(`${NO_ETCD}: ${(error as Error).message}`);
+      return null;
+    }
+  }
+
+  #setProblem(problem: string | null): void {
+    if (problem !== this.#problem && !this.#closed.signal.aborted) this.#host.report(problem);
+    this.#problem = problem;
   }
 
   /** Unflushed writes may have been lost. */
@@ -130,6 +161,7 @@ export class LegGuard {
 
   close(): void {
     clearInterval(this.#timer);
+    this.#closed.abort();
     this.#fence = null;
   }
 
@@ -140,6 +172,9 @@ export class LegGuard {
       return `etcd was set back: this leg has seen revision ${revision} with the primary ${primary}`;
     }
     if (this.#problem !== null) return this.#problem;
+    if (owner.startsWith(`${this.#foreign}:`)) {
+      return 'it has another file, or its data was changed by others';
+    }
     return `${owner} has no session for a mirror with this leg, or etcd does not answer the server`;
   }
 
@@ -164,7 +199,10 @@ export class LegGuard {
     const fence = this.#fence;
     if (fence === null) return;
     this.#members = new Map([...fence.members].map((node) => [`${this.#mirror}:${node}`, node]));
-    if (this.#host.cutOffOthers((owner) => this.#members.has(owner))) fence.cutOff();
+    // Idle clients, too, learn that the leg cannot be used: they connect again and are refused.
+    const mayStay = (owner: string): boolean =>
+      this.#problem === null ? this.#members.has(owner) : this.admits(owner);
+    if (this.#host.cutOffOthers(mayStay)) fence.cutOff();
     const transaction = fence.take(performance.now());
     if (transaction === null) return;
     void this.#commitFor(fence, transaction);
@@ -174,20 +212,13 @@ export class LegGuard {
   async #commitFor(fence: LegFence, transaction: Transaction): Promise<void> {
     // The table has the version of all keys.
     const reads = [...transaction.reads, key('table')];
-    let problem: string | null = null;
     // Otherwise it belongs to an earlier life or mirror.
     while (this.#fence === fence) {
-      const answer = await this.#commit(this.#mirror, { ...transaction, reads }, Infinity).catch(
-        describeProblem,
-      );
+      const answer = await this.#commit(this.#mirror, { ...transaction, reads });
       if (this.#fence !== fence) return;
-      const next = typeof answer === 'string' ? answer : null;
-      if (next !== problem) {
-        this.#problem = problem = next;
-        this.#host.report(next);
-      }
-      if (typeof answer !== 'string') {
+      if (answer !== null) {
         fence.ended(answer, performance.now());
+        if (fence.isSetBack) this.#host.report(this.refusalOf(''));
         this.#recordSeen(fence);
         this.#run();
         return;
@@ -196,5 +227,3 @@ export class LegGuard {
     }
   }
 }
-
-const describeProblem = ({ message }: Error): string => `the server cannot use etcd: ${message}`;

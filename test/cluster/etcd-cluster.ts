@@ -21,16 +21,21 @@ export class EtcdCluster {
   readonly #commands: readonly (readonly string[])[];
   readonly #processes: (ChildProcess | null)[] = [];
 
-  static async start(count: number): Promise<EtcdCluster> {
+  /** `options`: further arguments of etcd. */
+  static async start(count: number, options: readonly string[] = []): Promise<EtcdCluster> {
     const ports = await freePorts(2 * count);
-    const cluster = new EtcdCluster(ports.slice(0, count), ports.slice(count));
+    const cluster = new EtcdCluster(ports.slice(0, count), ports.slice(count), options);
     afterAll(() => Promise.all(cluster.members.map((_, member) => cluster.kill(member))));
     for (const member of cluster.members.keys()) cluster.startMember(member);
     await cluster.ready();
     return cluster;
   }
 
-  private constructor(clientPorts: readonly number[], peerPorts: readonly number[]) {
+  private constructor(
+    clientPorts: readonly number[],
+    peerPorts: readonly number[],
+    options: readonly string[],
+  ) {
     const directory = scratchDirectory(existsSync('/dev/shm') ? '/dev/shm' : undefined);
     const url = (port: number | undefined) => `http://127.0.0.1:${port}`;
     this.members = clientPorts.map((port) => `127.0.0.1:${port}`);
@@ -43,6 +48,7 @@ export class EtcdCluster {
         ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
         ...['--initial-cluster', peers, '--initial-cluster-token', path.basename(directory)],
         ...['--heartbeat-interval', '100', '--election-timeout', '1000', '--log-level', 'error'],
+        ...options,
       ];
     });
   }

@@ -23,6 +23,8 @@ export interface CallLimits {
   /** How long the call is repeated; Infinity: until it is answered. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
+  /** Called with the reason of each attempt that etcd has neither answered nor refused. */
+  readonly onFailure?: (reason: string) => void;
 }
 
 /** A member that does not answer in this time is left; the next ones get twice as much. */
@@ -108,7 +110,7 @@ export class EtcdClient {
   async call<Name extends Call>(
     name: Name,
     request: object,
-    { timeoutMs, signal }: CallLimits,
+    { timeoutMs, signal, onFailure }: CallLimits,
   ): Promise<Answers[Name]> {
     const end = performance.now() + timeoutMs;
     for (let attemptMs = ATTEMPT_MS; ; attemptMs = Math.min(2 * attemptMs, ATTEMPT_MS_MAX)) {
@@ -116,6 +118,7 @@ export class EtcdClient {
       try {
         return await this.#attempt(member, name, request, attemptMs);
       } catch (error) {
+        this.#reportFailure(error as EtcdError, onFailure);
         signal?.throwIfAborted();
         if (this.#isClosed) throw new MirrorError('LOG_UNREACHABLE', 'etcd is no longer used');
         this.#throwRefusal(error as EtcdError);
@@ -124,6 +127,10 @@ export class EtcdClient {
       this.leave(member);
       await setTimeout(RETRY_MS);
     }
+  }
+
+  #reportFailure(error: EtcdError, onFailure: CallLimits['onFailure']): void {
+    if (TRANSIENT.has(error.code)) onFailure?.(isFull(error) ? FULL : this.#silence(error));
   }
 
   /** Returns if the call can be repeated. */
@@ -227,10 +234,10 @@ export class EtcdClient {
   }
 
   /** A member without a quorum still answers reads that need not be current. */
-  async #explain({ details = '' }: EtcdError): Promise<MirrorError> {
-    if (details.includes('database space exceeded')) {
+  async #explain(error: EtcdError): Promise<MirrorError> {
+    if (isFull(error)) {
       const hint = 'etcdctl compact REVISION, etcdctl defrag --cluster, etcdctl alarm disarm';
-      return new MirrorError('LOG_FULL', 'the database of etcd has reached its quota', {}, hint);
+      return new MirrorError('LOG_FULL', FULL, {}, hint);
     }
     const { members } = this.#access;
     const read = { key: Buffer.from('/'), serializable: true };
@@ -244,17 +251,24 @@ export class EtcdClient {
       (one) => one.status === 'fulfilled' || !TRANSIENT.has(one.reason.code),
     ).length;
     if (count === 0) {
-      const tls = /[\w /]*(certificate|alert|wrong version)[\w ']*/.exec(details)?.[0].trim();
-      const message = `no answer from etcd at ${members.join(', ')}${tls ? `: ${tls}` : ''}`;
       const hint =
         'is it running? etcdctl endpoint health; with TLS, set ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY';
-      return new MirrorError('LOG_UNREACHABLE', message, {}, hint);
+      return new MirrorError('LOG_UNREACHABLE', this.#silence(error), {}, hint);
     }
     const message = `${count} of ${members.length} etcd members answer, but they cannot decide`;
     const hint = 'start the others: more than half of all members must run';
     return new MirrorError('LOG_NO_QUORUM', message, { answering: count }, hint);
   }
+
+  #silence({ details = '' }: EtcdError): string {
+    const tls = /[\w /]*(certificate|alert|wrong version)[\w ']*/.exec(details)?.[0].trim();
+    return `no answer from etcd at ${this.#access.members.join(', ')}${tls ? `: ${tls}` : ''}`;
+  }
 }
+
+const FULL = 'the database of etcd has reached its quota';
+const isFull = ({ details = '' }: EtcdError): boolean =>
+  details.includes('database space exceeded');
 
 function securityOf(tls: EtcdAccess['tls']): ChannelCredentials {
   if (tls === null) return credentials.createInsecure();

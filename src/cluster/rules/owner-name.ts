@@ -1,4 +1,4 @@
-/** How nodes name themselves to the servers of legs, and how they recognize one of their refusals. */
+/** How nodes name themselves to the servers of legs, and how they recognize their refusals. */
 import type { StoredTable } from './log-view.ts';
 
 /** `MIRROR:UUID`; another one after the log was reset. */
@@ -9,6 +9,9 @@ export function mirrorOf({ definition, generation }: StoredTable): string {
 
 /** The name of a session on the servers of the legs. */
 export const ownerOf = (table: StoredTable, session: string) => `${mirrorOf(table)}:${session}`;
+
+/** Begins the refusal of a server that cannot look at the sessions. */
+export const NO_ETCD = 'the server cannot use etcd';
 
 /** Matches the refusal of a server that has seen more than etcd has: the revision, and its primary. */
 export const SET_BACK =

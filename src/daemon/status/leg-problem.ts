@@ -5,6 +5,7 @@
  *
  * The first that applies is reported.
  */
+import { NO_ETCD } from '../../cluster/rules/owner-name.ts';
 import type { LegLetter, LegStatus } from '../../control/protocol/mirror-status.ts';
 import { LEG_STATE_OF_LETTER } from '../../control/protocol/mirror-status.ts';
 import type { MirrorError } from '../../errors.ts';
@@ -71,13 +72,19 @@ type LegState = LegFacts['leg'];
 function offlineProblem(place: LegPlace, leg: LegState): LegProblem {
   const problem = leg.connection?.problem ?? null;
   if (problem !== null) {
-    const { mirror, index, path } = place;
-    const action = `when ${path} can be reached and is as before, it returns by itself; to use what is there now: mirrorctl leg clear ${mirror} ${index}`;
+    const action = actionAfterDisconnect(place, problem);
     return { state: 'out', letter: 'D', cause: `is offline: ${problem}`, action };
   }
   const failure = leg.failure === END_OF_DEVICE ? END_OF_DEVICE : ABANDONED;
   const cause = `is offline: ${formatErrno(failure)}`;
   return { state: 'out', letter: 'D', cause, action: actionAfterFailure(place, failure) };
+}
+
+/** `problem`: why a remote leg is not connected. */
+export function actionAfterDisconnect({ mirror, index, path }: LegPlace, problem: string): string {
+  return problem.includes(NO_ETCD)
+    ? `let its server use etcd again; then ${path} returns by itself`
+    : `when ${path} can be reached and is as before, it returns by itself; to use what is there now: mirrorctl leg clear ${mirror} ${index}`;
 }
 
 function failureProblem(place: LegPlace, leg: LegState): LegProblem | null {

@@ -264,12 +264,28 @@ function findAttention(
     const status = `leg ${path} ${worst.cause}${use}; ${amount} out of sync`;
     return { status, action: worst.action };
   }
+  const ofConnection = connectionAttention(definition, snapshot);
+  if (ofConnection !== null) return ofConnection;
   if (snapshot.differingRegions > 0) {
     const primary = definition.legs[snapshot.primary]?.path ?? '';
     return mismatchAttention(definition, snapshot.differingRegions, primary);
   }
   if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
   return recordAttention(input);
+}
+
+/** Until `--io-timeout` has passed, a remote leg that is not connected still counts as good. */
+function connectionAttention(
+  definition: MirrorDefinition,
+  { legs }: EngineSnapshot,
+): Attention | null {
+  for (const [index, { connection }] of legs.entries()) {
+    if (connection?.connected !== false || connection.problem === null) continue;
+    const leg = `leg ${definition.legs[index]?.path}`;
+    const status = `${leg} is not connected: ${connection.problem}; requests wait for it`;
+    return { status, action: '' };
+  }
+  return null;
 }
 
 function storeAttention({ obstacle, isReloading, stateError }: StoreStatus): Attention | null {
