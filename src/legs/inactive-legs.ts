@@ -3,17 +3,15 @@
  * limit.
  */
 
-import type { Backend } from '../storage/backend.ts';
-import type { Buffers } from '../storage/copy/backend-comparer.ts';
-import { compareThrough } from '../storage/copy/backend-comparer.ts';
+import { BackendCopier } from '../storage/copy/backend-copier.ts';
+import type { CopyAccess } from '../storage/copy/copy-access.ts';
 import type { CompareJob, CopyLeg } from '../storage/copy/copy-messages.ts';
 import type { CompareDone } from '../storage/copy/copy-pool.ts';
 import { CopyPool } from '../storage/copy/copy-pool.ts';
-import type { ScannedLeg } from '../storage/copy/leg-scan.ts';
+import { holeLength } from '../storage/files/allocation.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import { TimedBackend } from '../storage/timed-backend.ts';
 import type { ByteCount, LegIndex } from '../units.ts';
-import { byteOffset, legIndex } from '../units.ts';
 import { openDataPath } from './data-path.ts';
 import { RemoteLegs } from './remote/interruptions.ts';
 import { RemoteBackend } from './remote/remote-backend.ts';
@@ -26,13 +24,12 @@ interface Leg {
   readonly offsetBytes: ByteCount;
 }
 
-export interface InactiveLegs {
-  readonly backend: Backend;
-  readonly buffers: Buffers;
-  close(): void;
+export interface Comparer {
+  compare(job: CompareJob, done: CompareDone): void;
+  close(): unknown;
 }
 
-export function openInactiveLegs(legs: readonly Leg[]): InactiveLegs {
+export function openInactiveLegs(legs: readonly Leg[]): Comparer & { readonly access: CopyAccess } {
   const path = openDataPath({ backend: 'fs', direct: false });
   const ignored = () => {};
   const timed = new TimedBackend(LIMIT_MS, ignored);
@@ -49,9 +46,14 @@ export function openInactiveLegs(legs: readonly Leg[]): InactiveLegs {
     timed.tick(performance.now());
     remoteLegs.tick(timed.elapsed);
   }, TICK_MS);
+  const copier = new BackendCopier(timed, path.payloadPool, () => false);
+  const holeAt = (leg: LegIndex, at: number): number => {
+    const { device, offsetBytes } = legs[leg] as Leg;
+    return holeLength(device.fd, offsetBytes + at, Infinity);
+  };
   return {
-    backend: timed,
-    buffers: path.payloadPool,
+    access: { ...copier.access, holeAt },
+    compare: (job, done) => copier.compare(job, done),
     close: () => {
       clearInterval(timer);
       void remoteLegs.closeAll();
@@ -59,31 +61,8 @@ export function openInactiveLegs(legs: readonly Leg[]): InactiveLegs {
   };
 }
 
-export interface Comparer {
-  compare(job: CompareJob, done: CompareDone): void;
-  close(): unknown;
-}
-
 /** A thread compares local legs. */
 export function openComparer(legs: readonly CopyLeg[]): Comparer {
-  if (legs.every(({ device }) => device.kind !== 'remote')) return new CopyPool(legs, 1);
-  const { backend, buffers, close } = openInactiveLegs(legs);
-  return { compare: (job, done) => void compareThrough(backend, buffers, job).then(done), close };
-}
-
-/** The legs for `scanLegs`, which reads local ones itself. */
-export function scannedLegs(legs: readonly Leg[], backend: Backend): ScannedLeg[] {
-  return legs.map(({ device, offsetBytes }, leg) => {
-    const local = { fd: device.fd, offsetBytes };
-    return device.kind === 'remote' ? { ...local, read: readerOf(backend, legIndex(leg)) } : local;
-  });
-}
-
-function readerOf(backend: Backend, leg: LegIndex) {
-  return (offset: number, into: Buffer) =>
-    new Promise<string | null>((resolve) => {
-      backend.submit({ kind: 'read', leg, offset: byteOffset(offset), into }, (error) =>
-        resolve(error?.message ?? null),
-      );
-    });
+  const isLocal = legs.every(({ device }) => device.kind !== 'remote');
+  return isLocal ? new CopyPool(legs, 1) : openInactiveLegs(legs);
 }

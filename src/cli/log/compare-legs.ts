@@ -16,12 +16,12 @@ import type { RegionBitset } from '../../dirty-log/region-bitset.ts';
 import { MirrorError } from '../../errors.ts';
 import { HINT_UPGRADE, LaterVersion } from '../../formats.ts';
 import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
-import { openInactiveLegs, scannedLegs } from '../../legs/inactive-legs.ts';
+import { openInactiveLegs } from '../../legs/inactive-legs.ts';
 import { openLegs } from '../../legs/open-legs.ts';
 import type { RegionGeometry } from '../../region-geometry.ts';
 import type { LegDefinition } from '../../state/schema/definition.ts';
 import { replaceFile } from '../../state/write-file.ts';
-import type { Stretch } from '../../storage/copy/leg-scan.ts';
+import type { ScannedStretch } from '../../storage/copy/leg-scan.ts';
 import { scanLegs } from '../../storage/copy/leg-scan.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
@@ -76,7 +76,6 @@ export async function compareLegs(
       plan.receiptPath === null ? null : readReceipt(plan.receiptPath, subject, environment);
     const comparison = new LegComparison(geometry, plan.cleanBits, before?.runs);
     const start = before?.comparedBytes ?? 0;
-    const legs = scannedLegs(places, inactive.backend);
     const ranges = [...rangesOf(geometry, plan.sampleShare, start)];
     const bytesToCompare = ranges.reduce((sum, range) => sum + range.end - range.start, start);
     const watch = new ComparisonProgress(
@@ -87,8 +86,8 @@ export async function compareLegs(
       start,
       bytesToCompare,
     );
-    for await (const stretch of scanLegs(legs, ranges)) {
-      comparison.note(comparable(stretch));
+    for await (const stretch of scanLegs(inactive.access, places.length, ranges)) {
+      comparison.note(stretch);
       watch.passed(stretch);
     }
     watch.finish();
@@ -118,11 +117,6 @@ function* rangesOf(geometry: RegionGeometry, share: number | null, start: number
     const first = geometry.startOf(region);
     yield { start: first, end: first + geometry.lengthOf(region) };
   }
-}
-
-function comparable({ failure, ...stretch }: Stretch) {
-  const words = failure === null ? null : `leg ${failure.leg}: ${failure.message}`;
-  return { ...stretch, failure: words };
 }
 
 /** Shows the progress, writes the receipt and handles interruptions. */
@@ -155,7 +149,7 @@ class ComparisonProgress {
   }
 
   /** Throws the reason of an interruption after writing the receipt. */
-  passed({ offset, length }: Stretch): void {
+  passed({ offset, length }: ScannedStretch): void {
     this.#reached = offset + length;
     const now = this.#environment.now().getTime();
     this.#plan.progress.show(this.#pace.advance(length, now));

@@ -6,9 +6,11 @@
  * Its priority is lower than that of the engine's thread, so clients are served first when
  * processors are busy.
  */
+
 import os from 'node:os';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { failInvariant } from '../../invariant.ts';
+import { carryOut } from './copy-access.ts';
 import type {
   CopyWorkerStart,
   FromCopyWorker,
@@ -17,7 +19,8 @@ import type {
   WorkResult,
 } from './copy-messages.ts';
 import { CopyWatchdog, WorkerAbandoned } from './copy-watchdog.ts';
-import { LegComparer } from './leg-comparer.ts';
+import { DescriptorAccess } from './descriptor-access.ts';
+import { compareLegs } from './leg-comparer.ts';
 import { LegCopier } from './leg-copier.ts';
 
 /** Client writes may wait for a copied region, so its result is delayed by at most this time. */
@@ -30,8 +33,8 @@ os.setPriority(NICENESS);
 const port = parentPort ?? failInvariant('copy-worker.ts runs in a worker thread');
 const { legs, options, watchdog } = workerData as CopyWorkerStart;
 const { watch } = new CopyWatchdog(watchdog);
-const copier = new LegCopier(legs, options, watch);
-const comparer = new LegComparer(legs, watch);
+const access = new DescriptorAccess(legs, options, watch);
+const copier = new LegCopier(access, options);
 
 let results: WorkResult[] = [];
 let sentAt = 0;
@@ -41,7 +44,7 @@ port.on('message', (first: ToCopyWorker) => {
   try {
     for (const message of waitingMessages(first)) {
       if (message === 'finish') isLast = true;
-      else for (const item of message) carryOut(item);
+      else for (const item of message) work(item);
     }
     sendResults();
     if (isLast) port.close();
@@ -57,12 +60,10 @@ function* waitingMessages(first: ToCopyWorker): Generator<ToCopyWorker> {
   for (; message !== undefined; message = receiveMessageOnPort(port)?.message) yield message;
 }
 
-function carryOut({ id, ...item }: WorkItem): void {
-  results.push(
-    item.kind === 'copy'
-      ? { id, kind: 'copy', outcome: copier.copy(item.job) }
-      : { id, kind: 'compare', outcome: comparer.compare(item.job) },
-  );
+/** The access blocks, so the item has ended when this returns. */
+function work({ id, kind, job }: WorkItem): void {
+  if (kind === 'copy') copier.copy(job, (outcome) => results.push({ id, kind, outcome }));
+  else carryOut(access, compareLegs(access, job), (outcome) => results.push({ id, kind, outcome }));
   if (performance.now() - sentAt >= BATCH_MS) sendResults();
 }
 

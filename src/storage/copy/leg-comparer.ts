@@ -1,5 +1,5 @@
 /**
- * Compares a range of the mirror on several legs, on the calling thread.
+ * Compares a range of the mirror on several legs.
  *
  *   leg 0   ████████████████████████
  *   leg 1   ████▒▒██████▒███████████        returns the range from the first to the last differing sector,
@@ -12,116 +12,123 @@
  * The caller makes sure that the range is not written meanwhile.
  */
 import { createHash } from 'node:crypto';
-import fs from 'node:fs';
-import { invariant } from '../../invariant.ts';
 import type { LegIndex } from '../../units.ts';
-import { SECTOR_BYTES } from '../../units.ts';
+import { byteOffset, SECTOR_BYTES } from '../../units.ts';
 import type { IoError } from '../backend.ts';
-import { ENXIO, pageAlignedBuffer, seekData } from '../syscalls/file-calls.ts';
-import type { CompareJob, CompareOutcome, CopyLeg, LegFailure } from './copy-messages.ts';
-import type { WatchCall, WatchedLeg } from './copy-watchdog.ts';
-import { blockBytesOf, dropCache, readFully, unwatched, watchLegs } from './copy-watchdog.ts';
+import type { Range } from '../files/allocation.ts';
+import type { CopyAccess, CopyBuffer, Steps } from './copy-access.ts';
+import { release } from './copy-access.ts';
+import type { CompareJob, CompareOutcome } from './copy-messages.ts';
 
-const CHUNK_BYTES = 256 * 1024;
-
-interface ComparedLeg {
+export interface ComparedLeg {
   readonly leg: LegIndex;
-  readonly watched: WatchedLeg;
-  readonly buffer: Buffer;
+  readonly buffer: CopyBuffer;
+  /** A leg with an error is not read again. */
+  error: IoError | null;
 }
 
-/** Bytes of the mirror, half-open. */
-interface Range {
-  readonly start: number;
-  readonly end: number;
+export interface Stretch extends Range {
+  /** The data of the legs without an error, in their buffers; none if all have a hole. */
+  readonly contents: readonly Buffer[];
+  /** From the first to the last sector that differs, counted from `start`; null: they are equal. */
+  readonly differing: Range | null;
 }
 
-export class LegComparer {
-  readonly #legs: readonly WatchedLeg[];
-  /** Reads are multiples of this length. */
-  readonly #blockBytes: number;
-  readonly #buffers: Buffer[] = [];
-
-  /** Calls on a leg go through `watch`, which may throw to end the comparison. */
-  constructor(legs: readonly CopyLeg[], watch: WatchCall = unwatched) {
-    this.#legs = watchLegs(legs, watch);
-    this.#blockBytes = blockBytesOf(legs);
+export function* compareLegs(access: CopyAccess, job: CompareJob): Steps<CompareOutcome> {
+  const { offset, length } = job;
+  const end = offset + length;
+  const legs = job.legs.map(
+    (leg): ComparedLeg => ({ leg, buffer: access.take(access.stretchBytes), error: null }),
+  );
+  for (const leg of job.legs) access.dropCache(leg, offset, length);
+  let found: Range | null = null;
+  for (let at: number = offset; at < end && readable(legs).length > 1; ) {
+    const { differing, end: reached }: Stretch = yield* compareStretch(access, legs, at, end);
+    if (differing !== null) found = joined(found, at + differing.start, at + differing.end);
+    at = reached;
   }
-
-  compare({ legs: indices, offset, length }: CompareJob): CompareOutcome {
-    const legs = indices.map((leg, place) => this.#open(leg, place));
-    const range = { start: offset, end: offset + length };
-    for (const { watched } of legs) dropCache(watched, offset, length);
-    const unreadable: LegFailure[] = [];
-    const readable = new Set(legs);
-    const leaveOut = (one: ComparedLeg, error: IoError) => {
-      readable.delete(one);
-      unreadable.push({ leg: one.leg, error });
-    };
-    const differing = differingRange(readable, range, this.#blockBytes, leaveOut);
-    if (differing === null) return { unreadable, difference: null };
-    const hashes = [...readable].flatMap((one) => {
-      const sha256 = hashOf(one, differing, this.#blockBytes);
-      if (typeof sha256 === 'string') return [{ leg: one.leg, sha256 }];
-      leaveOut(one, sha256);
-      return [];
-    });
-    const isEqual = new Set(hashes.map(({ sha256 }) => sha256)).size < 2;
-    const { start, end } = differing;
-    const difference = isEqual ? null : { offset: start, length: end - start, hashes };
-    return { unreadable, difference };
-  }
-
-  #open(leg: LegIndex, place: number): ComparedLeg {
-    const watched = this.#legs[leg];
-    invariant(watched !== undefined, `no leg ${leg}`);
-    const buffer = this.#buffers[place] ?? pageAlignedBuffer(CHUNK_BYTES);
-    this.#buffers[place] = buffer;
-    return { leg, watched, buffer };
-  }
+  const hashes = found === null ? [] : yield* hashLegs(access, legs, job, found);
+  for (const { buffer, error } of legs) release(buffer, [error]);
+  const unreadable = legs.flatMap(({ leg, error }) => (error === null ? [] : [{ leg, error }]));
+  const isEqual = new Set(hashes.map(({ sha256 }) => sha256)).size < 2;
+  if (found === null || isEqual) return { unreadable, difference: null };
+  return {
+    unreadable,
+    difference: { offset: found.start, length: found.end - found.start, hashes },
+  };
 }
 
-/** `leaveOut` removes a leg from `legs`; the others are still compared. */
-function differingRange(
-  legs: ReadonlySet<ComparedLeg>,
+/** Compares from `start` to the next multiple of `stretchBytes`, or further in a hole of all legs. */
+export function* compareStretch(
+  access: CopyAccess,
+  legs: readonly ComparedLeg[],
+  start: number,
+  end: number,
+): Steps<Stretch> {
+  let holeEnd = end;
+  for (const { leg } of readable(legs)) {
+    if (holeEnd > start) holeEnd = Math.min(holeEnd, start + access.holeAt(leg, start));
+  }
+  if (holeEnd < end) holeEnd -= holeEnd % access.stretchBytes;
+  if (holeEnd > start) return { start, end: holeEnd, contents: [], differing: null };
+  const stop = stretchEnd(access, start, end);
+  const contents = yield* readLegs(legs, start, stop);
+  return { start, end: stop, contents, differing: differingSectors(contents) };
+}
+
+function joined(earlier: Range | null, start: number, end: number): Range {
+  return { start: earlier?.start ?? start, end };
+}
+
+function stretchEnd({ stretchBytes }: CopyAccess, start: number, end: number): number {
+  return Math.min(start - (start % stretchBytes) + stretchBytes, end);
+}
+
+function readable(legs: readonly ComparedLeg[]): ComparedLeg[] {
+  return legs.filter(({ error }) => error === null);
+}
+
+function* readLegs(all: readonly ComparedLeg[], start: number, end: number): Steps<Buffer[]> {
+  const legs = readable(all);
+  const offset = byteOffset(start);
+  const errors = yield legs.map(({ leg, buffer }) => ({
+    kind: 'read',
+    leg,
+    offset,
+    into: buffer.data(end - start),
+  }));
+  for (const [place, one] of legs.entries()) one.error = errors[place] ?? null;
+  return readable(legs).map(({ buffer }) => {
+    const data = buffer.data(end - start);
+    return Buffer.from(data.buffer, data.byteOffset, data.length);
+  });
+}
+
+/** Reads the stretches of the comparison again, because legs with direct I/O transfer whole blocks. */
+function* hashLegs(
+  access: CopyAccess,
+  legs: readonly ComparedLeg[],
+  { offset, length }: CompareJob,
   { start, end }: Range,
-  blockBytes: number,
-  leaveOut: (leg: ComparedLeg, error: IoError) => void,
-): Range | null {
-  let found = null as Range | null;
-  for (let at = start; at < end && legs.size > 1; ) {
-    const hole = holeOnAll(legs, at, end);
-    if (hole >= blockBytes) {
-      at += hole - (hole % blockBytes);
-      continue;
+): Steps<{ leg: LegIndex; sha256: string }[]> {
+  const hashes = new Map(legs.map((one) => [one, createHash('sha256')]));
+  for (let at = Math.max(offset, start - (start % access.stretchBytes)); at < end; ) {
+    const stop = stretchEnd(access, at, offset + length);
+    const contents = yield* readLegs(legs, at, stop);
+    for (const [place, one] of readable(legs).entries()) {
+      hashes
+        .get(one)
+        ?.update((contents[place] as Buffer).subarray(Math.max(0, start - at), end - at));
     }
-    const length = Math.min(CHUNK_BYTES, end - at);
-    for (const one of legs) {
-      const error = readFully(one.watched, one.buffer.subarray(0, length), at);
-      if (error !== null) leaveOut(one, error);
-    }
-    const contents = [...legs].map(({ buffer }) => buffer.subarray(0, length));
-    const here = differingSectors(contents);
-    if (here !== null) found = { start: found?.start ?? at + here.start, end: at + here.end };
-    at += length;
+    at = stop;
   }
-  return found;
-}
-
-/** The length of the hole that all legs have at `at`; 0: one has data. */
-function holeOnAll(legs: Iterable<ComparedLeg>, at: number, end: number): number {
-  let common = end;
-  for (const { call, offsetBytes } of [...legs].map((one) => one.watched)) {
-    const data = call((fd) => seekData(fd, offsetBytes + at));
-    // The space behind the end of a file is reported as a hole, but is an error here.
-    const holeEnd = data === ENXIO ? call((fd) => fs.fstatSync(fd).size) : data;
-    common = Math.min(common, holeEnd - offsetBytes);
-  }
-  return Math.max(0, common - at);
+  return [...hashes].flatMap(([{ leg, error }, hash]) =>
+    error === null ? [{ leg, sha256: hash.digest('hex') }] : [],
+  );
 }
 
 /** The range from the first to the last sector that differs; null: `contents` are equal. */
-export function differingSectors(contents: readonly Buffer[]): Range | null {
+function differingSectors(contents: readonly Buffer[]): Range | null {
   const [first, ...others] = contents;
   if (first === undefined || others.every((other) => first.equals(other))) return null;
   const differs = (at: number) => {
@@ -133,21 +140,4 @@ export function differingSectors(contents: readonly Buffer[]): Range | null {
   let last = Math.floor((first.length - 1) / SECTOR_BYTES) * SECTOR_BYTES;
   while (!differs(last)) last -= SECTOR_BYTES;
   return { start, end: Math.min(last + SECTOR_BYTES, first.length) };
-}
-
-function hashOf(
-  { watched, buffer }: ComparedLeg,
-  { start, end }: Range,
-  blockBytes: number,
-): string | IoError {
-  const hash = createHash('sha256');
-  const blocksEnd = Math.ceil(end / blockBytes) * blockBytes;
-  for (let at = start - (start % blockBytes); at < end; ) {
-    const chunk = buffer.subarray(0, Math.min(CHUNK_BYTES, blocksEnd - at));
-    const error = readFully(watched, chunk, at);
-    if (error !== null) return error;
-    hash.update(chunk.subarray(Math.max(0, start - at), end - at));
-    at += chunk.length;
-  }
-  return hash.digest('hex');
 }

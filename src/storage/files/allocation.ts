@@ -57,8 +57,8 @@ function runAt(fd: number, at: number, end: number): AllocationRun {
   return { length: (hole > at ? Math.min(hole, end) : end) - at, hole: false };
 }
 
-/** Half-open, in bytes from the start of the device. */
-interface Range {
+/** Bytes, half-open. */
+export interface Range {
   readonly start: number;
   readonly end: number;
 }

@@ -1,11 +1,7 @@
 import fs from 'node:fs';
 import { expect, test, vi } from 'vitest';
-import {
-  CopyWatchdog,
-  dropCache,
-  WorkerAbandoned,
-  watchLegs,
-} from '../../../src/storage/copy/copy-watchdog.ts';
+import { CopyWatchdog, WorkerAbandoned } from '../../../src/storage/copy/copy-watchdog.ts';
+import { DescriptorAccess } from '../../../src/storage/copy/descriptor-access.ts';
 import { byteCount, legIndex, SECTOR_BYTES } from '../../../src/units.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
@@ -73,14 +69,13 @@ testUnless(noCacheControl)(
     const [device] = openForTest(legAt(file));
     if (device === undefined) throw new Error('no device');
     const legs = [{ device, offsetBytes: byteCount(SECTOR_BYTES), direct: null, end: null }];
-    const [leg] = watchLegs(legs, (_, call) => call());
-    if (leg === undefined) throw new Error('no leg');
+    const access = new DescriptorAccess(legs, { compares: false }, (_, call) => call());
     dropFromCache(file, device.fd);
     fs.readFileSync(file);
     expect(cachedBytes(file)).toBe(64 * PAGE);
     // The range ends in the third page. Linux keeps pages that are in use at that moment.
     await vi.waitFor(() => {
-      dropCache(leg, 0, 2 * PAGE);
+      access.dropCache(L0, 0, 2 * PAGE);
       expect(cachedBytes(file)).toBeLessThanOrEqual(61 * PAGE);
     }, WAIT_LIMIT);
   },

@@ -4,10 +4,16 @@ import path from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { HeapPayloadPool } from '../../../src/nbd/server/payload-buffers.ts';
-import { compareThrough } from '../../../src/storage/copy/backend-comparer.ts';
-import type { CopyLeg } from '../../../src/storage/copy/copy-messages.ts';
+import { BackendCopier } from '../../../src/storage/copy/backend-copier.ts';
+import { carryOut } from '../../../src/storage/copy/copy-access.ts';
+import type {
+  CompareJob,
+  CompareOutcome,
+  CopyLeg,
+} from '../../../src/storage/copy/copy-messages.ts';
 import { CopyPool } from '../../../src/storage/copy/copy-pool.ts';
-import { LegComparer } from '../../../src/storage/copy/leg-comparer.ts';
+import { DescriptorAccess } from '../../../src/storage/copy/descriptor-access.ts';
+import { compareLegs } from '../../../src/storage/copy/leg-comparer.ts';
 import { FsBackend } from '../../../src/storage/files/fs-backend.ts';
 import { byteCount, byteOffset, legIndex, SECTOR_BYTES } from '../../../src/units.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
@@ -39,6 +45,14 @@ const jobOver = (legs: readonly CopyLeg[], offset: number, length: number) => ({
   length: byteCount(length),
 });
 
+/** As a copy worker does. */
+function compare(legs: readonly CopyLeg[], job: CompareJob): CompareOutcome {
+  const access = new DescriptorAccess(legs, { compares: false }, (_, call) => call());
+  const outcomes: CompareOutcome[] = [];
+  carryOut(access, compareLegs(access, job), (outcome) => outcomes.push(outcome));
+  return outcomes[0] as CompareOutcome;
+}
+
 const sha256 = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex');
 
 test('returns the range from the first to the last sector that differs, and its hash on each leg', () => {
@@ -63,7 +77,7 @@ test('returns the range from the first to the last sector that differs, and its 
       for (const [leg, bytes] of contents.entries()) {
         fs.writeSync(legs[leg]?.device.fd ?? -1, bytes, 0, size, LEG_OFFSET);
       }
-      const found = new LegComparer(legs).compare(jobOver(legs, range[0], range[1] - range[0]));
+      const found = compare(legs, jobOver(legs, range[0], range[1] - range[0]));
       const start = differs.indexOf(true) * SECTOR_BYTES;
       const end = (differs.lastIndexOf(true) + 1) * SECTOR_BYTES;
       const difference = differs.includes(true)
@@ -87,7 +101,7 @@ test('a difference may span several chunks', () => {
   other[600] = 1;
   other[1_000_000] = 1;
   const legs = legsWith(one, other);
-  const { difference } = new LegComparer(legs).compare(jobOver(legs, 0, 2 ** 20));
+  const { difference } = compare(legs, jobOver(legs, 0, 2 ** 20));
   expect(difference).toMatchObject({ offset: 512, length: 1_000_448 - 512 });
   expect(difference?.hashes[1]?.sha256).toBe(sha256(other.subarray(512, 1_000_448)));
 });
@@ -95,17 +109,16 @@ test('a difference may span several chunks', () => {
 test('holes are equal to zeroes and to each other', () => {
   const legs = legsWith(new Uint8Array(0), Buffer.alloc(2 ** 20), new Uint8Array(0));
   for (const { device } of legs) fs.ftruncateSync(device.fd, LEG_OFFSET + 2 ** 20);
-  const comparer = new LegComparer(legs);
   const equal = { unreadable: [], difference: null };
-  expect(comparer.compare(jobOver(legs, 0, 2 ** 20))).toEqual(equal);
+  expect(compare(legs, jobOver(legs, 0, 2 ** 20))).toEqual(equal);
   const holes = { ...jobOver(legs, 0, 2 ** 20), legs: [legIndex(0), legIndex(2)] };
-  expect(comparer.compare(holes)).toEqual(equal);
+  expect(compare(legs, holes)).toEqual(equal);
 });
 
 test('a leg that is too short is reported; the others are compared', () => {
   const [one, other] = [Buffer.alloc(4096), Buffer.alloc(4096, 1)];
   const legs = legsWith(one, one.subarray(0, 1024), other);
-  const { unreadable, difference } = new LegComparer(legs).compare(jobOver(legs, 0, 4096));
+  const { unreadable, difference } = compare(legs, jobOver(legs, 0, 4096));
   expect(unreadable).toEqual([
     { leg: 1, error: { code: 'EOF', message: expect.stringContaining('ends before byte 1024') } },
   ]);
@@ -116,7 +129,7 @@ test('the space behind the end of a leg does not count as zeroes', () => {
   const legs = legsWith(new Uint8Array(0), new Uint8Array(0));
   fs.ftruncateSync(legs[0]?.device.fd ?? -1, LEG_OFFSET + 2048);
   fs.ftruncateSync(legs[1]?.device.fd ?? -1, LEG_OFFSET + 4096);
-  const { unreadable, difference } = new LegComparer(legs).compare(jobOver(legs, 0, 4096));
+  const { unreadable, difference } = compare(legs, jobOver(legs, 0, 4096));
   expect([unreadable.map(({ leg }) => leg), difference]).toEqual([[0], null]);
 });
 
@@ -127,10 +140,10 @@ test('comparing through a backend returns the same result', async () => {
   for (const at of [size - 9000, size - 5]) other[at] = 1;
   const legs = legsWith(one, other, one, one.subarray(0, size - SECTOR_BYTES));
   const ranges = legs.map((leg) => ({ ...leg, writePolicy: null }));
-  const [backend, buffers] = [new FsBackend(ranges, null), new HeapPayloadPool()];
+  const copier = new BackendCopier(new FsBackend(ranges, null), new HeapPayloadPool(), () => false);
   for (const job of [jobOver(legs, 0, size), jobOver(legs, 1024, size - 2048)]) {
-    const expected = new LegComparer(legs).compare(job);
-    const found = await compareThrough(backend, buffers, job);
+    const expected = compare(legs, job);
+    const found = await new Promise<CompareOutcome>((resolve) => copier.compare(job, resolve));
     expect(found.difference).toEqual(expected.difference);
     expect(found.unreadable.map(({ leg }) => leg)).toEqual(
       expected.unreadable.map(({ leg }) => leg),
@@ -142,6 +155,6 @@ test('the copy pool returns the same result', async () => {
   const legs = legsWith(Buffer.alloc(4096), Buffer.alloc(4096, 1));
   const pool = new CopyPool(legs, 1);
   const outcome = await new Promise((resolve) => pool.compare(jobOver(legs, 0, 4096), resolve));
-  expect(outcome).toEqual(new LegComparer(legs).compare(jobOver(legs, 0, 4096)));
+  expect(outcome).toEqual(compare(legs, jobOver(legs, 0, 4096)));
   await pool.close();
 });

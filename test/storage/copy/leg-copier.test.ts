@@ -4,8 +4,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { CopyLeg } from '../../../src/storage/copy/copy-messages.ts';
-import { DEFAULT_COPY_OPTIONS } from '../../../src/storage/copy/copy-messages.ts';
+import type { CopyLeg, CopyOutcome } from '../../../src/storage/copy/copy-messages.ts';
+import { DescriptorAccess } from '../../../src/storage/copy/descriptor-access.ts';
 import { LegCopier } from '../../../src/storage/copy/leg-copier.ts';
 import { enableDirectIo } from '../../../src/storage/open/direct-io.ts';
 import type { OpenDevice } from '../../../src/storage/open/open-device.ts';
@@ -55,14 +55,22 @@ function withDirectIo(legs: readonly CopyLeg[]): CopyLeg[] {
   return legs.map((leg, index) => ({ ...leg, direct: accesses[index] ?? null }));
 }
 
+function copierOf(legs: readonly CopyLeg[], compares = false): LegCopier {
+  return new LegCopier(new DescriptorAccess(legs, { compares }, (_, call) => call()), { compares });
+}
+
 /** Copies from leg 0 to all the others. */
-function copy(legs: readonly CopyLeg[], offset: number, length: number, copier?: LegCopier) {
-  return (copier ?? new LegCopier(legs)).copy({
+function copy(legs: readonly CopyLeg[], offset: number, length: number, copier = copierOf(legs)) {
+  const outcomes: CopyOutcome[] = [];
+  const job = {
     source: legIndex(0),
     targets: legs.slice(1).map((_, index) => legIndex(index + 1)),
     offset: byteOffset(offset),
     length: byteCount(length),
-  });
+  };
+  copier.copy(job, (outcome) => outcomes.push(outcome));
+  assert.equal(outcomes.length, 1);
+  return outcomes[0] as CopyOutcome;
 }
 
 function write(file: string, position: number, bytes: Uint8Array): void {
@@ -102,7 +110,7 @@ function testCopies(
   legs: readonly CopyLeg[],
   files: readonly string[],
   start: number,
-  copier = new LegCopier(legs),
+  copier = copierOf(legs),
   grain = 1,
 ): void {
   fc.assert(
@@ -145,7 +153,7 @@ test('copies any range to several targets', () => {
 test.each([4096, 512])('copies with direct I/O from a leg offset of %d', (start) => {
   const files = [image(SIZE), image(SIZE), image(SIZE)];
   const legs = withDirectIo(legsOver(files, start));
-  testCopies(legs, files, start, new LegCopier(legs), SECTOR_BYTES);
+  testCopies(legs, files, start, copierOf(legs), SECTOR_BYTES);
 });
 
 test('copies between a leg with direct I/O and one without', () => {
@@ -155,7 +163,7 @@ test('copies between a leg with direct I/O and one without', () => {
     legsOver([files[1] ?? ''], 512),
   ];
   const legs = [...direct, ...cached];
-  testCopies(legs, files, 512, new LegCopier(legs), SECTOR_BYTES);
+  testCopies(legs, files, 512, copierOf(legs), SECTOR_BYTES);
 });
 
 testUnless(noCacheControl)('a copy with direct I/O leaves nothing in the page cache', () => {
@@ -180,19 +188,14 @@ testUnless(noCacheControl)('a copy with direct I/O leaves nothing in the page ca
 test('copies any range with the option compares', () => {
   const files = [image(SIZE), image(SIZE), image(SIZE)];
   const legs = legsOver(files, 4096);
-  testCopies(legs, files, 4096, new LegCopier(legs, { ...DEFAULT_COPY_OPTIONS, compares: true }));
+  testCopies(legs, files, 4096, copierOf(legs, true));
 });
 
 test('the option compares writes only blocks that differ', () => {
   const [source, target] = [image(3 * MIB, 0), image(3 * MIB)];
   write(source, 70 * KIB, Buffer.alloc(10, 7));
   const legs = legsOver([source, target]);
-  const outcome = copy(
-    legs,
-    0,
-    3 * MIB,
-    new LegCopier(legs, { ...DEFAULT_COPY_OPTIONS, compares: true }),
-  );
+  const outcome = copy(legs, 0, 3 * MIB, copierOf(legs, true));
   expect(outcome).toMatchObject({ ...withoutErrors(1), bytesCopied: 3 * MIB });
   assert.deepEqual(fs.readFileSync(target), fs.readFileSync(source));
   // Zeroes on both legs were not written: the target has no blocks for them.
@@ -229,7 +232,7 @@ test('holes become holes, and existing holes are not changed', () => {
   const files = [image(4 * MIB), image(4 * MIB, 7)];
   write(files[0] ?? '', MIB, Buffer.alloc(MIB, 3));
   const legs = legsOver(files);
-  const copier = new LegCopier(legs);
+  const copier = copierOf(legs);
   // The data first, then the holes behind and before it.
   const outcomes = [MIB, 2 * MIB, 3 * MIB, 0].map((at) => copy(legs, at, MIB, copier));
   expect(outcomes.map(({ bytesSkippedAsHoles }) => bytesSkippedAsHoles)).toEqual([
@@ -266,7 +269,7 @@ test('data written into a former hole is copied', () => {
   const files = [image(2 * MIB), image(2 * MIB)];
   write(files[0] ?? '', 0, Buffer.alloc(4096, 1));
   const legs = legsOver(files);
-  const copier = new LegCopier(legs);
+  const copier = copierOf(legs);
   copy(legs, 0, MIB, copier);
   write(files[0] ?? '', MIB + 8192, Buffer.alloc(4096, 2));
   copy(legs, MIB, MIB, copier);
@@ -361,7 +364,7 @@ test('a source that is truncated between two copies is an error', () => {
   for (const targets of [1, 2]) {
     const files = Array.from({ length: 1 + targets }, (_, index) => image(2 * MIB, index + 1));
     const legs = legsOver(files);
-    const copier = new LegCopier(legs);
+    const copier = copierOf(legs);
     expect(copy(legs, 0, MIB, copier)).toMatchObject({ readError: null, bytesCopied: MIB });
     fs.truncateSync(files[0] ?? '', MIB + 4096);
     expect(copy(legs, MIB, MIB, copier).readError).toEqual({
@@ -399,7 +402,7 @@ testUnless(noLoopDevices)('the option compares reads the device, not the page ca
   // As after a failed flush: the cached data is not on the disk.
   write(disk, 64 * KIB, Buffer.alloc(4 * KIB, 9));
   const legs = [source, target].map((device) => legOf(device, 0));
-  copy(legs, 0, MIB, new LegCopier(legs, { ...DEFAULT_COPY_OPTIONS, compares: true }));
+  copy(legs, 0, MIB, copierOf(legs, true));
   fs.fsyncSync(target.fd);
   assert.deepEqual(fs.readFileSync(disk), Buffer.alloc(MIB, 7));
 });

@@ -2,10 +2,15 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { ScanRange } from '../../../src/storage/copy/leg-scan.ts';
-import { STRETCH_BYTES, scanLegs } from '../../../src/storage/copy/leg-scan.ts';
+import { openInactiveLegs } from '../../../src/legs/inactive-legs.ts';
+import { PIECE_BYTES } from '../../../src/storage/copy/copy-access.ts';
+import { scanLegs } from '../../../src/storage/copy/leg-scan.ts';
+import type { Range } from '../../../src/storage/files/allocation.ts';
+import type { OpenDevice } from '../../../src/storage/open/open-device.ts';
+import { byteCount } from '../../../src/units.ts';
+import { atEnd, legAt, openForTest } from '../scratch-devices.ts';
 
-const SIZE = 3 * STRETCH_BYTES + 4096;
+const SIZE = 3 * PIECE_BYTES + 4096;
 let folder = '';
 let open: number[] = [];
 
@@ -20,13 +25,14 @@ afterAll(() => {
 
 /** A sparse leg of `SIZE` bytes after `offsetBytes`, with some bytes in it. */
 function legWith(bytes: Readonly<Record<number, number>>, offsetBytes = 0, size = SIZE) {
-  const fd = fs.openSync(path.join(folder, `leg${open.length}`), 'w+');
+  const file = path.join(folder, `leg${open.length}`);
+  const fd = fs.openSync(file, 'w+');
   open.push(fd);
   fs.ftruncateSync(fd, offsetBytes + size);
   for (const [at, value] of Object.entries(bytes)) {
     fs.writeSync(fd, Uint8Array.of(value), 0, 1, offsetBytes + Number(at));
   }
-  return { fd, offsetBytes };
+  return { device: openForTest(legAt(file))[0] as OpenDevice, offsetBytes: byteCount(offsetBytes) };
 }
 
 function differingPlaces(one: Uint8Array, other: Uint8Array): number[] {
@@ -36,17 +42,19 @@ function differingPlaces(one: Uint8Array, other: Uint8Array): number[] {
 }
 
 async function scan(
-  legs: readonly { fd: number; offsetBytes: number }[],
-  ranges: readonly ScanRange[] = [{ start: 0, end: SIZE }],
+  legs: readonly ReturnType<typeof legWith>[],
+  ranges: readonly Range[] = [{ start: 0, end: SIZE }],
 ) {
   const results: { offset: number; length: number; differing: number[]; failure: string }[] = [];
-  for await (const { offset, length, contents, failure } of scanLegs(legs, ranges)) {
+  const { access, close } = openInactiveLegs(legs);
+  atEnd(close);
+  for await (const { offset, length, contents, failure } of scanLegs(access, legs.length, ranges)) {
     const differing = (contents ?? []).flatMap((leg) => differingPlaces(leg, contents?.[0] ?? leg));
     results.push({
       offset,
       length,
       differing: differing.map((at) => offset + at),
-      failure: failure === null ? '' : `leg ${failure.leg}`,
+      failure: failure?.split(':')[0] ?? '',
     });
   }
   return results;
@@ -63,9 +71,9 @@ test('stretches cover the range in order, without gaps', async () => {
 });
 
 test('all differing bytes are found, also at the ends of stretches', async () => {
-  const places = [0, STRETCH_BYTES - 1, STRETCH_BYTES, 2 * STRETCH_BYTES + 77, SIZE - 1];
+  const places = [0, PIECE_BYTES - 1, PIECE_BYTES, 2 * PIECE_BYTES + 77, SIZE - 1];
   const one = legWith(Object.fromEntries(places.map((at) => [at, 1])));
-  const other = legWith({ [STRETCH_BYTES + 9]: 0 });
+  const other = legWith({ [PIECE_BYTES + 9]: 0 });
   const results = await scan([one, other]);
   expect(results.flatMap(({ differing }) => differing)).toEqual(places);
 });
@@ -97,8 +105,8 @@ test('without ranges there are no stretches', async () => {
 
 describe('a leg that cannot be read', () => {
   test('is reported, and the rest is compared', async () => {
-    const short = legWith({ 3: 1 }, 0, STRETCH_BYTES);
-    const whole = legWith({ 4: 1, [2 * STRETCH_BYTES]: 1 });
+    const short = legWith({ 3: 1 }, 0, PIECE_BYTES);
+    const whole = legWith({ 4: 1, [2 * PIECE_BYTES]: 1 });
     const results = await scan([whole, short]);
     expect(results[0]).toMatchObject({ differing: [3, 4], failure: '' });
     expect(results.slice(1).some(({ failure }) => failure === 'leg 1')).toBe(true);
