@@ -40,7 +40,7 @@ export interface Leg {
   eraseLabel(): Promise<void>;
 }
 
-/** A leg that this process has opened (open-legs.ts). */
+/** A leg that this process has opened (open-legs.ts). A signal ends a call to a server, but no system call. */
 export interface HeldLeg {
   /** Throws LEG_UNREACHABLE. */
   recognize(): Promise<FoundLeg>;
@@ -53,9 +53,9 @@ export interface HeldLeg {
   /** The bytes at its end that a new mirror leaves free for the label. */
   labelReserve(): number;
   /** Durable when it resolves. False: the leg has no place for a label. */
-  writeLabel(label: string): Promise<boolean>;
+  writeLabel(label: string, signal: AbortSignal): Promise<boolean>;
   /** Makes all writes that have ended durable. */
-  flush(): Promise<void>;
+  flush(signal: AbortSignal): Promise<void>;
   /** False: the leg has no stamp, and its server may accept one connection only. */
   readonly hasStamp: boolean;
 }

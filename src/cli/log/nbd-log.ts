@@ -20,12 +20,20 @@ export async function readNbdLog(
   wanted: (start: Uint8Array) => number,
 ): Promise<ReadOnlyFile> {
   const { NbdClient } = await import('../../nbd/client/nbd-client.ts');
-  const client = await inTime(NbdClient.open(uri, uri.exportName), shown);
+  const limit = new AbortController();
+  const silence = setTimeout(() => limit.abort(), SILENCE_MS_MAX);
   try {
-    const room = Math.max(0, client.sizeBytes - offset);
-    const start = await inTime(readAll(client, offset, Math.min(SECTOR_BYTES, room)), shown);
-    const length = Math.min(wanted(start), room);
-    const bytes = await inTime(readAll(client, offset, length), shown);
+    const client = await NbdClient.open(uri, uri.exportName, limit.signal);
+    limit.signal.addEventListener('abort', () => client.close());
+    const read = async (length: number): Promise<Uint8Array> => {
+      const bytes = new Uint8Array(Math.min(length, Math.max(0, client.sizeBytes - offset)));
+      for (let at = 0; at < bytes.length; at += READ_BYTES_MAX) {
+        silence.refresh();
+        bytes.set(await client.read(offset + at, Math.min(READ_BYTES_MAX, bytes.length - at)), at);
+      }
+      return bytes;
+    };
+    const bytes = await read(wanted(await read(SECTOR_BYTES)));
     return {
       path: shown,
       sizeBytes: byteCount(client.sizeBytes),
@@ -37,39 +45,13 @@ export async function readNbdLog(
       },
       close: () => {},
     };
-  } finally {
-    client.close();
-  }
-}
-
-interface Reader {
-  read(offset: number, length: number): Promise<Uint8Array>;
-}
-
-async function readAll(client: Reader, offset: number, length: number): Promise<Uint8Array> {
-  const bytes = new Uint8Array(length);
-  for (let at = 0; at < length; at += READ_BYTES_MAX) {
-    bytes.set(await client.read(offset + at, Math.min(READ_BYTES_MAX, length - at)), at);
-  }
-  return bytes;
-}
-
-async function inTime<Value>(work: Promise<Value>, shown: string): Promise<Value> {
-  const { promise: silence, reject } = Promise.withResolvers<never>();
-  const timer = setTimeout(() => {
+  } catch (error) {
+    if (!limit.signal.aborted) throw error;
     const message = `no answer from ${shown} for ${SILENCE_MS_MAX / 1000} seconds`;
-    reject(
-      new MirrorError(
-        'NBD_CLIENT_FAILED',
-        message,
-        { uri: shown },
-        'check that the server is running',
-      ),
-    );
-  }, SILENCE_MS_MAX);
-  try {
-    return await Promise.race([work, silence]);
+    const hint = 'check that the server is running';
+    throw new MirrorError('NBD_CLIENT_FAILED', message, { uri: shown }, hint);
   } finally {
-    clearTimeout(timer);
+    clearTimeout(silence);
+    limit.abort();
   }
 }

@@ -97,12 +97,17 @@ export function readRemoteLeg(uri: string): Promise<ServerAnswer> {
 }
 
 /** An empty label erases it. False: the server stores no labels. */
-export function writeRemoteLabel(uri: string, label: string): Promise<boolean> {
-  return withLeg(uri, async (client, report) => {
+export function writeRemoteLabel(
+  uri: string,
+  label: string,
+  signal?: AbortSignal,
+): Promise<boolean> {
+  const write = async (client: NbdClient, report: LegReport | null) => {
     if (report === null) return false;
     await client.write(0, Buffer.from(`${label}\0`));
     return true;
-  });
+  };
+  return withLeg(uri, write, signal);
 }
 
 /** Resolves with the size of the leg when the server admits `owner` to its data. */
@@ -118,8 +123,8 @@ export async function attachRemoteLeg(text: string, owner: string): Promise<numb
   }
 }
 
-export function flushRemoteLeg(uri: string): Promise<void> {
-  return withLeg(uri, (client) => client.flush());
+export function flushRemoteLeg(uri: string, signal: AbortSignal): Promise<void> {
+  return withLeg(uri, (client) => client.flush(), signal);
 }
 
 /** The parts of a device that a file system, volume manager or partition table identifies itself in. */
@@ -157,13 +162,15 @@ function range(start: number, end: number, step: number): number[] {
   return Array.from({ length: count }, (_, index) => start + index * step);
 }
 
-/** `client` is connected to NAME:leg, or to the data if `report` is null. */
+/** `client` is connected to NAME:leg, or to the data if `report` is null. `signal` shortens the limit. */
 async function withLeg<Value>(
   uri: string,
   use: (client: NbdClient, report: LegReport | null) => Promise<Value>,
+  signal?: AbortSignal,
 ): Promise<Value> {
   const limit = new AbortController();
   const timer = setTimeout(() => limit.abort(), CALL_MS_MAX);
+  signal?.addEventListener('abort', () => limit.abort());
   const connect = async (suffix: string): Promise<NbdClient> => {
     const parsed = parseNbdUri(uri);
     const client = await NbdClient.open(parsed, parsed.exportName + suffix, limit.signal);

@@ -90,12 +90,12 @@ export class HeldRemoteLeg implements HeldLeg {
     return 0;
   }
 
-  async writeLabel(label: string): Promise<boolean> {
-    return this.hasStamp && (await writeRemoteLabel(this.#device.path, label));
+  async writeLabel(label: string, signal: AbortSignal): Promise<boolean> {
+    return this.hasStamp && (await writeRemoteLabel(this.#device.path, label, signal));
   }
 
-  flush(): Promise<void> {
-    return flushRemoteLeg(this.#device.path);
+  flush(signal: AbortSignal): Promise<void> {
+    return flushRemoteLeg(this.#device.path, signal);
   }
 }
 

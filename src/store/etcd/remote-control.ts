@@ -7,7 +7,6 @@
  * Each message overwrites the previous one; a watch reports all of them.
  */
 import { randomUUID } from 'node:crypto';
-import { setTimeout } from 'node:timers/promises';
 import { deflateSync, inflateSync } from 'node:zlib';
 import type { ControlAnswer, ControlRequest } from '../../control/protocol/messages.ts';
 import { decodeAnswer, encodeRequest } from '../../control/protocol/messages.ts';
@@ -35,7 +34,7 @@ export async function askNode(
   timeoutMs: number,
 ): Promise<ControlAnswer> {
   const id = randomUUID();
-  const answered = Promise.withResolvers<string>();
+  const answered = Promise.withResolvers<string | null>();
   // Read first: a repeated transaction returns a revision after that of the answer.
   const { revision } = await stored.commit({ reads: [{ key: 'primary' }] });
   const watch = stored.watch(ANSWER_KEY, revision, {
@@ -44,13 +43,15 @@ export async function askNode(
     },
     compacted: () => {},
   });
+  let silence: NodeJS.Timeout | undefined;
   try {
     const value = packMessage(id, encodeRequest(request));
     await stored.commit({ puts: [{ key: `nodes/request/${node}`, value }] });
-    const silence = setTimeout(timeoutMs, null, { ref: false });
-    const answer = await Promise.race([answered.promise, silence]);
+    silence = setTimeout(answered.resolve, timeoutMs, null).unref();
+    const answer = await answered.promise;
     if (answer !== null) return decodeAnswer(unpackMessage(answer));
   } finally {
+    clearTimeout(silence);
     watch.close();
   }
   const host = hostOf(node);

@@ -80,11 +80,8 @@ export class OtherNodes {
 
   /** All nodes, with this one; none if etcd does not answer in time. */
   async read(): Promise<readonly NodeSummary[]> {
-    const nodes = this.#stored.read().then(
-      ({ log }) => log.nodes(),
-      () => [],
-    );
-    const found = await Promise.race([nodes, setTimeout(WAIT_MS_MAX, [], { ref: false })]);
+    const read = await untilLimit((limit) => this.#stored.read(limit).catch(() => null));
+    const found = read?.log.nodes() ?? [];
     this.marked = found.flatMap(({ node, marks }) => (node === this.node ? [] : marks));
     return found;
   }
@@ -92,7 +89,8 @@ export class OtherNodes {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#closed.resolve();
-    await Promise.race([this.#published, setTimeout(WAIT_MS_MAX, null, { ref: false })]);
+    // The caller closes the connections to etcd next, which ends what is still in progress.
+    await untilLimit(() => this.#published);
   }
 
   #handle(changes: readonly Change[], host: OtherNodesHost): void {
@@ -139,6 +137,13 @@ export class OtherNodes {
   async #put(put: Put): Promise<void> {
     await this.#stored.commit({ puts: [put] }).catch(() => {});
   }
+}
+
+/** Null after `WAIT_MS_MAX`; then `wait` is told to stop. */
+function untilLimit<Value>(wait: (limit: AbortSignal) => Promise<Value>): Promise<Value | null> {
+  const limit = new AbortController();
+  const timer = setTimeout(WAIT_MS_MAX, null, { ref: false, signal: limit.signal });
+  return Promise.race([wait(limit.signal), timer]).finally(() => limit.abort());
 }
 
 /** An event in the log of `node`, as other machines show it. */

@@ -60,8 +60,12 @@ export class StoredMirror {
     this.#timeoutMs = timeoutMs;
   }
 
-  commit(transaction: Partial<Transaction>, name = this.#known.name): Promise<Answer> {
-    const limits = { timeoutMs: this.#timeoutMs };
+  commit(
+    transaction: Partial<Transaction>,
+    name = this.#known.name,
+    signal?: AbortSignal,
+  ): Promise<Answer> {
+    const limits = { timeoutMs: this.#timeoutMs, ...(signal && { signal }) };
     return this.#client.commit({ ...NOTHING, ...transaction }, prefixOf(name), 0, limits);
   }
 
@@ -71,8 +75,10 @@ export class StoredMirror {
   }
 
   /** Throws MIRROR_UNKNOWN or CLUSTER_FOREIGN. */
-  async read(): Promise<{ readonly log: LogSummary; readonly definition: MirrorDefinition }> {
-    const look = await this.commit({ reads: SUMMARY_KEYS });
+  async read(
+    signal?: AbortSignal,
+  ): Promise<{ readonly log: LogSummary; readonly definition: MirrorDefinition }> {
+    const look = await this.commit({ reads: SUMMARY_KEYS }, this.#known.name, signal);
     if (find(look, 'table') === undefined) throw this.unknownError();
     const log = new LogSummary(look);
     return { log, definition: this.definitionIn(log.table) };

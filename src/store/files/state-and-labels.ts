@@ -103,7 +103,7 @@ export class StateAndLabels {
   async findStamp(leg: number): Promise<string | null | undefined> {
     if (this.table.missing.has(leg)) return undefined;
     const held = this.heldLeg(leg);
-    if (!held.hasStamp || !(await withinLimit(held.flush()))) return null;
+    if (!held.hasStamp || !(await withinLimit((limit) => held.flush(limit)))) return null;
     return (await held.recognize()).stamp;
   }
 
@@ -137,7 +137,7 @@ export class StateAndLabels {
   }
 
   async #flush(leg: LegIndex): Promise<void> {
-    if (await withinLimit(this.heldLeg(leg).flush())) return;
+    if (await withinLimit((limit) => this.heldLeg(leg).flush(limit))) return;
     const { path } = this.table.devices[leg] as OpenDevice;
     const message = `the source ${path} cannot be flushed`;
     throw new MirrorError('LEG_FLUSH_FAILED', message, { path }, HINT_SOURCE);
@@ -148,8 +148,9 @@ export class StateAndLabels {
     const written = await Promise.all(
       [...labels].map(async ([leg, label]) => {
         if (this.table.missing.has(leg)) return [];
-        const isWritten = await withinLimit(this.heldLeg(leg).writeLabel(encodeLabel(label)));
-        return isWritten ? [leg] : [];
+        const write = (limit: AbortSignal) =>
+          this.heldLeg(leg).writeLabel(encodeLabel(label), limit);
+        return (await withinLimit(write)) ? [leg] : [];
       }),
     );
     return written.flat();
@@ -165,10 +166,10 @@ export class StateAndLabels {
 const LABEL_MS_MAX = 5_000;
 
 /** False if the operation fails, or does not end in time. */
-async function withinLimit(operation: Promise<unknown>): Promise<boolean> {
+async function withinLimit(operation: (limit: AbortSignal) => Promise<unknown>): Promise<boolean> {
   const limit = new AbortController();
   const timer = setTimeout(LABEL_MS_MAX, false, { signal: limit.signal }).catch(() => false);
-  const ended = operation.then(
+  const ended = operation(limit.signal).then(
     (result) => result !== false,
     () => false,
   );

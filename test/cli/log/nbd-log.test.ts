@@ -71,17 +71,17 @@ test('a server that is not running or disconnects is an error', async () => {
   server.close();
 });
 
-test('a server that does not answer within the time limit is an error', async () => {
+test('a server that does not answer within the time limit is an error, and is left', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   onTestFinished(() => void vi.useRealTimers());
-  const connections: net.Socket[] = [];
-  const server = net.createServer((connection) => connections.push(connection));
+  const server = net.createServer();
   server.listen(bench.at('socket'));
   await once(server, 'listening');
   const dump = bench.log('dump', `nbd+unix:///m0?socket=${bench.at('socket')}`);
-  await once(server, 'connection');
+  const [connection] = await once(server, 'connection');
+  const closed = once(connection.resume(), 'close');
   await vi.advanceTimersByTimeAsync(10_000);
   expect((await dump).aside).toContain('for 10 seconds');
-  for (const connection of connections) connection.destroy();
+  await closed;
   server.close();
 });

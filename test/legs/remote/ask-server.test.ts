@@ -79,3 +79,21 @@ test('the time limit closes the connection to a server that does not answer', as
   expect((await answer).message).toContain('no answer for 10 seconds');
   await closed;
 });
+
+test('a label is not written after the caller has stopped waiting for it', async () => {
+  const socketPath = `${scratchDirectory()}/slow.sock`;
+  const slow = createServer().listen(socketPath);
+  // Only the signal can close the connection.
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => {
+    vi.useRealTimers();
+    slow.close();
+  });
+  const limit = new AbortController();
+  const written = writeRemoteLabel(`nbd+unix:///b?socket=${socketPath}`, 'label', limit.signal);
+  const [connection] = await once(slow, 'connection');
+  const closed = once(connection.resume(), 'close');
+  limit.abort();
+  await expect(written).rejects.toMatchObject({ code: 'LEG_UNREACHABLE' });
+  await closed;
+});
