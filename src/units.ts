@@ -49,10 +49,6 @@ export const regionCount = (value: number): RegionCount =>
   checked(value, REGION_COUNT_MAX) as RegionCount;
 export const legIndex = (value: number): LegIndex => checked(value, LEG_COUNT_MAX - 1) as LegIndex;
 
-export function sectorsToBytes(sectors: SectorCount): ByteCount {
-  return byteCount(sectors * SECTOR_BYTES);
-}
-
 /** `bytes` must be a multiple of the sector size. */
 export function bytesToSectors(bytes: ByteCount): SectorCount {
   invariant(bytes % SECTOR_BYTES === 0, `${bytes} bytes are not a whole number of sectors`);

@@ -1,14 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { InvariantBroken } from '../src/invariant.ts';
-import {
-  byteCount,
-  bytesToSectors,
-  legIndex,
-  regionCount,
-  regionIndex,
-  sectorCount,
-  sectorsToBytes,
-} from '../src/units.ts';
+import { byteCount, bytesToSectors, legIndex, regionCount, regionIndex } from '../src/units.ts';
 
 describe('a value', () => {
   test.each([
@@ -20,7 +12,6 @@ describe('a value', () => {
     ['a region count above the limit', () => regionCount(2 ** 32)],
     ['a leg index above the limit', () => legIndex(9)],
     ['a fraction of a sector', () => bytesToSectors(byteCount(513))],
-    ['a number of sectors with too many bytes', () => sectorsToBytes(sectorCount(2 ** 45))],
   ])('that is %s breaks an invariant', (_, make) => {
     expect(make).toThrow(InvariantBroken);
   });
@@ -33,7 +24,6 @@ describe('a value', () => {
   });
 
   test('is converted between sectors and bytes', () => {
-    expect(sectorsToBytes(sectorCount(3))).toBe(1536);
     expect(bytesToSectors(byteCount(1536))).toBe(3);
   });
 });

@@ -79,7 +79,7 @@ export class LegServer {
     writeServedLeg(paths, name, this.#state);
     this.sizeBytes = this.#state.sizeBytes;
     this.#dataPath = openPath({ backend: 'auto', direct: false });
-    const leg = { device, offsetBytes: byteCount(0), writePolicy: null, direct: null };
+    const leg = { device, offsetBytes: byteCount(0), direct: null };
     this.#ends = new LegEnds([leg], byteCount(this.sizeBytes), () => {});
     const data = new DataExport({
       ...{ name, sizeBytes: this.sizeBytes, ends: this.#ends },

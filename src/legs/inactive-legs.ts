@@ -35,7 +35,7 @@ export function openInactiveLegs(legs: readonly Leg[]): Comparer & { readonly ac
   const timed = new TimedBackend(LIMIT_MS, ignored);
   const host = { cacheLost: ignored, reconnected: ignored };
   const remoteLegs = new RemoteLegs(timed, path, host);
-  const ranges = legs.map((leg) => ({ ...leg, writePolicy: null, direct: null }));
+  const ranges = legs.map((leg) => ({ ...leg, direct: null }));
   const connected = remoteLegs.use(legs.map(({ device }) => device));
   const backend = new RemoteBackend(path.openBackend(ranges, null), connected);
   timed.replaceBackend(

@@ -170,3 +170,12 @@ export function dropFromCache(file: string, fd: number): void {
     execFileSync('dd', [`if=${file}`, 'iflag=nocache', 'count=0'], { stdio: 'ignore' });
   } while (cachedBytes(file) > 0);
 }
+
+/** Where a backend writes: on the calling thread, or on another one. */
+export type WritePolicy = 'inline' | 'pool';
+
+/** The device, as if on a file system for which backends choose `policy`; null: as it is. */
+export function withPolicy(device: OpenDevice, policy: WritePolicy | null): OpenDevice {
+  if (policy === null) return device;
+  return { ...device, traits: { ...device.traits, mayStall: policy === 'pool' } };
+}

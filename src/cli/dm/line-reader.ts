@@ -1,5 +1,5 @@
 /**
- * Reads the fields of a device-mapper table or status line, one after another.
+ * Reads the fields of a device-mapper table line, one after another.
  *
  *   "m0: 0 131072 mirror core 1 1024 …"     after the optional NAME:, field 1 is the start
  *
@@ -32,17 +32,14 @@ function unescapeField(word: string): string {
 export class LineReader {
   /** The name in front of the line, if any. */
   readonly name: string | null;
-  readonly #what: string;
   readonly #fields: readonly string[];
   #taken = 0;
 
-  /** `what` names the kind of line in errors: "table line". */
-  constructor(line: string, what: string) {
+  constructor(line: string) {
     const fields = line.match(FIELD) ?? [];
     const named = fields[0]?.endsWith(':') ?? false;
     this.name = named ? unescapeField((fields[0] ?? '').slice(0, -1)) : null;
     this.#fields = fields.slice(named ? 1 : 0).map(unescapeField);
-    this.#what = what;
   }
 
   get left(): number {
@@ -82,7 +79,7 @@ export class LineReader {
     const found = word === undefined ? 'missing' : `"${word}"`;
     throw new MirrorError(
       'TABLE_MALFORMED',
-      `field ${position} of the ${this.#what} is ${found}, expected ${expected}`,
+      `field ${position} of the table line is ${found}, expected ${expected}`,
       { word: word ?? '', position, expected },
       hint,
     );

@@ -63,7 +63,7 @@ const COUNT_MAX = 2 ** 32 - 1;
 
 /** Throws TABLE_MALFORMED with the wrong field, its position and what was expected. */
 export function parseTableLine(line: string): MirrorTable {
-  const reader = new LineReader(line, 'table line');
+  const reader = new LineReader(line);
   takeStart(reader);
   const sizeBytes = takeSectors(reader, 'the length in sectors', 1);
   reader.takeOneOf(['mirror'], 'the target type mirror');

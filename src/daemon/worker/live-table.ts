@@ -91,7 +91,7 @@ export class LiveTable {
     this.ends = new LegEnds(ranges, definition.sizeBytes, (leg) => context.handleLostData(leg));
     const ringLegs = ranges.map((range, leg) => {
       const end = this.ends.ends[leg] ?? null;
-      return { ...range, writePolicy: null, direct: accesses[leg] ?? null, end };
+      return { ...range, direct: accesses[leg] ?? null, end };
     });
     const remoteLegs = context.remoteLegs.use(legs);
     const backend = new RemoteBackend(path.openBackend(ringLegs, log), remoteLegs);

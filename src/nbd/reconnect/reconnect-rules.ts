@@ -113,10 +113,6 @@ export class LegSession {
     return this.#server !== null;
   }
 
-  get unansweredCount(): number {
-    return this.#unanswered.size;
-  }
-
   /** Must be called once, before the first input. */
   start(): readonly SessionEffect[] {
     this.#connect(0, 0);

@@ -14,8 +14,7 @@
  *   zero                                               always
  *
  * A buffered write to a local file only copies into the page cache, which takes a tenth of the time
- * of using the thread pool. It may still block (for free memory, or the file system's journal), so
- * the choice can be made per leg (`WritePolicy`).
+ * of using the thread pool. It may still block (for free memory, or the file system's journal).
  *
  * FUA: see durable-writes.ts.
  */
@@ -46,14 +45,10 @@ import { allocationRuns, cachedZeroing, zeroRange } from './allocation.ts';
 import { ConcurrencyLimit, threadsPerDevice } from './concurrency-limit.ts';
 import { DurableWrites } from './durable-writes.ts';
 
-export type WritePolicy = 'inline' | 'pool';
-
 /** The range of a device that is a leg. */
 export interface BackendLeg {
   readonly device: OpenDevice;
   readonly offsetBytes: ByteCount;
-  /** Null: decided by the kind of device. */
-  readonly writePolicy: WritePolicy | null;
 }
 
 interface Leg {
@@ -78,14 +73,14 @@ export class FsBackend implements Backend {
     const devices = new Set(legs.map(({ device }) => device));
     const threads = threadsPerDevice(devices.size + (log === null ? 0 : 1));
     const limits = new Map([...devices].map((device) => [device, new ConcurrencyLimit(threads)]));
-    this.#legs = legs.map(({ device, offsetBytes, writePolicy }) => {
+    this.#legs = legs.map(({ device, offsetBytes }) => {
       const limit = limits.get(device) ?? failInvariant('every device has a limit');
-      const fsDevice = new FsDevice(device, limit, writePolicy, zeroingOf(device));
+      const fsDevice = new FsDevice(device, limit, !device.traits.mayStall, zeroingOf(device));
       return { device: fsDevice, offset: offsetBytes };
     });
     // Log writes are durable, so they block unless the log is in memory.
-    const logPolicy = log?.traits.inMemory ? 'inline' : 'pool';
-    this.#log = log === null ? null : new FsDevice(log, new ConcurrencyLimit(threads), logPolicy);
+    this.#log =
+      log === null ? null : new FsDevice(log, new ConcurrencyLimit(threads), log.traits.inMemory);
   }
 
   submit(operation: Operation, done: Done): void {
@@ -140,11 +135,11 @@ class FsDevice {
   readonly #writesSync: boolean;
   readonly #readsSync: boolean;
 
-  /** `policy` null: decided by the kind of device. */
+  /** `writesSync`: writes without FUA run on the calling thread. */
   constructor(
     device: OpenDevice,
     limit: ConcurrencyLimit,
-    policy: WritePolicy | null,
+    writesSync: boolean,
     zeroing = cachedZeroing(device),
   ) {
     const { traits, nowaitReads } = device;
@@ -152,7 +147,7 @@ class FsDevice {
     this.#limit = limit;
     this.#zeroing = zeroing;
     this.#durable = new DurableWrites(traits.obeysSync, (done) => this.#sync(done));
-    this.#writesSync = policy === null ? !traits.mayStall : policy === 'inline';
+    this.#writesSync = writesSync;
     this.#readsSync = traits.inMemory || nowaitReads;
   }
 

@@ -48,11 +48,9 @@ export class RingBackend implements Backend {
   ) {
     const devices = new Map<OpenDevice, RingDevice>();
     const lastLocal = legs.findLast(({ device }) => device.kind !== 'remote');
-    this.#legs = legs.map(({ device, offsetBytes, writePolicy, direct }) => {
-      const policy = writePolicy === 'pool' ? 'ring' : writePolicy;
+    this.#legs = legs.map(({ device, offsetBytes, direct }) => {
       const cost = newWriteCost(device === lastLocal?.device);
-      const ringDevice =
-        devices.get(device) ?? new RingDevice(parts, device, { policy, direct, cost });
+      const ringDevice = devices.get(device) ?? new RingDevice(parts, device, direct, cost);
       devices.set(device, ringDevice);
       return { device: ringDevice, offset: offsetBytes };
     });
@@ -105,7 +103,7 @@ export class RingBackend implements Backend {
   }
 
   #logDevice(parts: RingParts, log: OpenDevice): LogDevice {
-    const device = new RingDevice(parts, log, { policy: null, direct: null, cost: null });
+    const device = new RingDevice(parts, log, null, null);
     return {
       write: (from, position, fua, done) => {
         const slot = parts.memory.take(from.length);

@@ -8,8 +8,8 @@
  *
  * The kernel runs a buffered write from the ring on a worker thread, which takes twice the CPU time
  * of writing on the calling thread. But a write on the calling thread that blocks delays all
- * clients. So the choice can be made per leg, and is `inline` only where writes are expected to
- * wait for nothing but memory. Expensive writes use worker threads (`WriteCost`).
+ * clients. So it is used only where writes are expected to wait for nothing but memory.
+ * Expensive writes use worker threads (`WriteCost`).
  *
  * With direct I/O (direct-io.ts) all requests bypass the page cache, also unaligned ones.
  *
@@ -34,15 +34,6 @@ import type { NativeMemory, NativeSlot } from '../syscalls/native-memory.ts';
 import type { IoUring } from './io-uring.ts';
 import type { Range, TransferKind } from './ring-transfer.ts';
 import { NO_RANGE, rangeAfter, TRANSFER, transfer } from './ring-transfer.ts';
-
-interface RingDeviceOptions {
-  /** Null: decided by the kind of device. */
-  readonly policy: 'inline' | 'ring' | null;
-  /** Null: through the page cache. */
-  readonly direct: DirectAccess | null;
-  /** Null: writes never use worker threads because of their cost. */
-  readonly cost: WriteCost | null;
-}
 
 /** More requests in flight do not increase throughput. */
 export const IN_FLIGHT_MAX = 64;
@@ -76,10 +67,12 @@ export class RingDevice {
   readonly #pair: NativeSlot;
   readonly #pairView: DataView;
 
+  /** `direct` null: through the page cache. `cost` null: no write is expensive. */
   constructor(
     parts: { ring: IoUring; calls: RingCalls; memory: NativeMemory },
     device: OpenDevice,
-    { policy, direct, cost }: RingDeviceOptions,
+    direct: DirectAccess | null,
+    cost: WriteCost | null,
   ) {
     const { traits, nowaitReads } = device;
     this.#ring = parts.ring;
@@ -89,9 +82,8 @@ export class RingDevice {
     this.#fd = device.fd;
     this.#direct = direct;
     this.blockBytes = direct?.blockBytes ?? 1;
-    const isLocal = policy === null ? !traits.mayStall : policy === 'inline';
-    this.#writesSync = isLocal && direct === null;
-    this.#cost = policy === null ? cost : null;
+    this.#writesSync = !traits.mayStall && direct === null;
+    this.#cost = cost;
     this.#readsSync = (traits.inMemory || nowaitReads) && direct === null;
     this.#durable = new DurableWrites(traits.obeysSync, (done) => {
       this.#begin(TRANSFER.flush, NO_RANGE, done);

@@ -1,10 +1,9 @@
-/** Status lines: what kernels printed is read and printed again byte for byte. */
+/** Status lines: what kernels printed is printed again byte for byte. */
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { StatusOfLine } from '../../../src/cli/dm/status-line.ts';
-import { formatStatusLine, parseStatusLine } from '../../../src/cli/dm/status-line.ts';
-import { MirrorError } from '../../../src/errors.ts';
+import { formatStatusLine } from '../../../src/cli/dm/status-line.ts';
 
 const FIXTURES = path.resolve(import.meta.dirname, '../../../fixtures');
 
@@ -26,10 +25,26 @@ function linesOfKernels(): string[] {
 
 const printed = (status: StatusOfLine) => formatStatusLine(status, (name) => name);
 
-test('lines of a kernel are parsed and formatted without change', () => {
+/** The facts in a line of a kernel. */
+function statusIn(line: string): StatusOfLine {
+  const [, sectors, , count, ...rest] = line.split(' ');
+  const devices = rest.splice(0, Number(count));
+  const [regions = '', , letters = '', , type, path = null, letter = 'A'] = rest;
+  const [inSyncRegions = 0, regionCount = 0] = regions.split('/').map(Number);
+  return {
+    name: 'm0',
+    sizeBytes: 512 * Number(sectors),
+    legs: devices.map((device, leg) => ({ path: device, letter: letters.charAt(leg) })),
+    inSyncRegions,
+    regionCount,
+    log: { type: type === 'disk' ? 'disk' : 'core', path, letter },
+  };
+}
+
+test('the facts in the lines of a kernel are formatted as the kernel did', () => {
   const lines = linesOfKernels().filter((line) => line.startsWith('0 '));
   expect(lines.length).toBeGreaterThan(400);
-  for (const line of lines) expect(printed(parseStatusLine(line))).toBe(line);
+  for (const line of lines) expect(printed(statusIn(line))).toBe(`m0: ${line}`);
 });
 
 describe('known lines', () => {
@@ -48,14 +63,12 @@ describe('known lines', () => {
   test('a disk log', () => {
     const line = 'm0: 0 131072 mirror 2 a.img b\\040c.img 127/128 1 AD 3 disk m0.log A';
     expect(printed(m0)).toBe(line);
-    expect(parseStatusLine(line)).toEqual(m0);
   });
 
   test('a core log', () => {
     const core = { type: 'core', path: null, letter: 'A' } as const;
     const line = 'm0: 0 131072 mirror 2 a.img b\\040c.img 127/128 1 AD 1 core';
     expect(printed({ ...m0, log: core })).toBe(line);
-    expect(parseStatusLine(line)).toEqual({ ...m0, log: core });
   });
 
   test('devices are named by the caller', () => {
@@ -65,17 +78,4 @@ describe('known lines', () => {
   test('an unknown number is a dash', () => {
     expect(printed({ ...m0, inSyncRegions: null })).toContain(' -/128 ');
   });
-});
-
-test.each([
-  ['0 8192 mirror 2 254:0 254:1 8/x 1 AA 1 core', '8/x', 7],
-  ['0 8192 mirror 2 254:0 254:1 8/8 1 AAA 1 core', 'AAA', 9],
-  ['0 8192 mirror 2 254:0 254:1 8/8 1 AX 1 core', 'AX', 9],
-  ['0 8192 mirror 2 254:0 254:1 8/8 1 AA 3 disk 254:2 U', 'U', 13],
-  ['0 8192 mirror 2 254:0 254:1 8/8 1 AA 1 clustered-core', 'clustered-core', 11],
-  ['0 8192 mirror 2 254:0 254:1 8/8 1 AA 1 core x', 'x', 12],
-  ['0 8192 mirror 900000000 254:0', '900000000', 4],
-])('%s fails at %s', (line, word, position) => {
-  expect(() => parseStatusLine(line)).toThrow(MirrorError);
-  expect(() => parseStatusLine(line)).toThrow(`field ${position} of the status line is "${word}"`);
 });

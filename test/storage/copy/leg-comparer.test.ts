@@ -139,8 +139,7 @@ test('comparing through a backend returns the same result', async () => {
   other[600] = 1;
   for (const at of [size - 9000, size - 5]) other[at] = 1;
   const legs = legsWith(one, other, one, one.subarray(0, size - SECTOR_BYTES));
-  const ranges = legs.map((leg) => ({ ...leg, writePolicy: null }));
-  const copier = new BackendCopier(new FsBackend(ranges, null), new HeapPayloadPool(), () => false);
+  const copier = new BackendCopier(new FsBackend(legs, null), new HeapPayloadPool(), () => false);
   for (const job of [jobOver(legs, 0, size), jobOver(legs, 1024, size - 2048)]) {
     const expected = compare(legs, job);
     const found = await new Promise<CompareOutcome>((resolve) => copier.compare(job, resolve));

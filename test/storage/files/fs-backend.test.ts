@@ -4,13 +4,13 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
 import type { Backend, Operation } from '../../../src/storage/backend.ts';
-import type { WritePolicy } from '../../../src/storage/files/fs-backend.ts';
 import { FsBackend } from '../../../src/storage/files/fs-backend.ts';
 import type { OpenDevice } from '../../../src/storage/open/open-device.ts';
 import { byteCount, byteOffset, legIndex } from '../../../src/units.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { LEG_BYTES, testBackend } from '../backend-conformance.ts';
 import { flush, read, run, write, writeLog, zero } from '../operations.ts';
+import type { WritePolicy } from '../scratch-devices.ts';
 import {
   atEnd,
   attachLoop,
@@ -25,6 +25,7 @@ import {
   openLeg,
   scratchFile,
   testUnless,
+  withPolicy,
 } from '../scratch-devices.ts';
 
 const directory = scratchDirectory();
@@ -44,7 +45,7 @@ function openBackend(
   log: OpenDevice | null = null,
 ): FsBackend {
   const offsetBytes = byteCount(0);
-  const legs = devices.map((device) => ({ device, offsetBytes, writePolicy }));
+  const legs = devices.map((device) => ({ device: withPolicy(device, writePolicy), offsetBytes }));
   return new FsBackend(legs, log);
 }
 
@@ -55,9 +56,8 @@ function testOn(name: string, createDevice: () => string, writePolicy: WritePoli
     const files = [createDevice(), createDevice()];
     for (const file of files) fs.writeFileSync(file, Buffer.alloc(LEG_BYTES, 0xcc), { flag: 'r+' });
     const legs = files.map((file, index) => ({
-      device: openLeg(file),
+      device: withPolicy(openLeg(file), writePolicy),
       offsetBytes: offsets[index] ?? byteCount(0),
-      writePolicy,
     }));
     return {
       backend: new FsBackend(legs, null),
@@ -97,20 +97,11 @@ async function endsSync(backend: Backend, operation: Operation): Promise<boolean
   return isSync;
 }
 
-test('writes run on the calling thread for local files, in the thread pool if requested', async () => {
-  const device = openLeg(image(directory, 8192));
-  const ended: string[] = [];
-  const submit = (name: string, policy: WritePolicy | null) =>
-    new Promise((resolve) => {
-      openBackend([device], policy).submit(write(first, Buffer.from(name)), (error) => {
-        ended.push(name);
-        resolve(error);
-      });
-    });
-  const writes = [submit('default', null), submit('inline', 'inline'), submit('pool', 'pool')];
-  expect(ended).toEqual(['default', 'inline']);
-  expect(await Promise.all(writes)).toEqual([null, null, null]);
-  expect(ended).toEqual(['default', 'inline', 'pool']);
+test('writes to local files run on the calling thread', () => {
+  const ended: unknown[] = [];
+  const backend = openBackend([openLeg(image(directory, 8192))]);
+  backend.submit(write(first, Buffer.from('x')), (error) => ended.push(error));
+  expect(ended).toEqual([null]);
 });
 
 test('writes to a file system that may stall use the thread pool', async () => {
@@ -258,7 +249,7 @@ test('zeroing frees blocks only if it may punch holes', async () => {
     { length: 2 ** 19, hole: true },
     { length: 2 ** 19, hole: false },
   ]);
-  const upperHalf = new FsBackend([{ device, offsetBytes: half, writePolicy: null }], null);
+  const upperHalf = new FsBackend([{ device, offsetBytes: half }], null);
   const runs = upperHalf.allocation(first, byteOffset(0), half, 10);
   expect(runs).toEqual([{ length: 2 ** 19, hole: false }]);
 });

@@ -57,7 +57,7 @@ const refusal = (() => {
 const [peeked] = openDevices([{ ...request, access: 'peek' }]);
 if (peeked === undefined) throw new Error('no device');
 const device = { ...peeked, fd, isWritable: true };
-const leg = { device, offsetBytes: byteCount(0), writePolicy: null };
+const leg = { device, offsetBytes: byteCount(0) };
 const backend = new FsBackend([leg], null);
 console.log(
   JSON.stringify({

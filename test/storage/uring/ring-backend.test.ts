@@ -5,7 +5,6 @@ import path from 'node:path';
 import { expect, test } from 'vitest';
 import { InvariantBroken } from '../../../src/invariant.ts';
 import type { Backend, Done, Operation } from '../../../src/storage/backend.ts';
-import type { WritePolicy } from '../../../src/storage/files/fs-backend.ts';
 import { enableDirectIo } from '../../../src/storage/open/direct-io.ts';
 import type { OpenDevice } from '../../../src/storage/open/open-device.ts';
 import { RingBackend } from '../../../src/storage/uring/ring-backend.ts';
@@ -15,6 +14,7 @@ import { byteCount, legIndex } from '../../../src/units.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { LEG_BYTES, testBackend } from '../backend-conformance.ts';
 import { flush, read, run as runOperation, write, writeLog, zero } from '../operations.ts';
+import type { WritePolicy } from '../scratch-devices.ts';
 import {
   atEnd,
   attachLoop,
@@ -29,6 +29,7 @@ import {
   openLeg,
   scratchFile,
   testUnless,
+  withPolicy,
 } from '../scratch-devices.ts';
 import type { TestRing } from './ring-for-test.ts';
 import { noRing, ringForTest } from './ring-for-test.ts';
@@ -61,13 +62,12 @@ function openBackend(
   offsets: readonly number[] = [],
 ): RingBackend {
   const ranges = devices.map((device, index) => ({
-    device,
+    device: withPolicy(device, policy ?? null),
     offsetBytes: byteCount(offsets[index] ?? 0),
   }));
   const accesses = direct === true ? enableDirectIo(ranges, [512]) : [];
   const legs = ranges.map((range, index) => ({
     ...range,
-    writePolicy: policy ?? null,
     direct: accesses[index] ?? null,
   }));
   const newWriteCost = isExpensive === true ? newExpensive : undefined;
@@ -208,13 +208,12 @@ describeUnless(noRing)('RingBackend', () => {
       submit('default', device, {}),
       submit('remote', remote, {}),
       submit('direct', openLeg(image(directory, 8192)), { direct: true }),
-      submit('inline', remote, { policy: 'inline' }),
     ];
-    expect(ended).toEqual(['default', 'inline']);
-    expect(await Promise.all(writes)).toEqual([null, null, null, null]);
+    expect(ended).toEqual(['default']);
+    expect(await Promise.all(writes)).toEqual([null, null, null]);
   });
 
-  test('uses worker threads for expensive writes, except for the last leg and policy inline', async () => {
+  test('uses worker threads for expensive writes, except for the last leg', async () => {
     const ended: string[] = [];
     const submit = (name: string, backend: RingBackend, leg: LegIndex) =>
       new Promise((resolve) => {
@@ -225,14 +224,12 @@ describeUnless(noRing)('RingBackend', () => {
       });
     const devices = [openLeg(image(directory, 8192)), openLeg(image(directory, 8192))];
     const expensive = openBackend(devices, { isExpensive: true });
-    const inline = openBackend(devices, { isExpensive: true, policy: 'inline' });
     const writes = [
       submit('worker thread', expensive, first),
       submit('last leg', expensive, second),
-      submit('inline', inline, first),
     ];
-    expect(ended).toEqual(['last leg', 'inline']);
-    expect(await Promise.all(writes)).toEqual([null, null, null]);
+    expect(ended).toEqual(['last leg']);
+    expect(await Promise.all(writes)).toEqual([null, null]);
   });
 
   test('submits operations in groups of four', async () => {

@@ -5,7 +5,6 @@
 
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
-import { parseStatusLine } from '../../../../src/cli/dm/status-line.ts';
 import { parseTableLine } from '../../../../src/cli/dm/table-line.ts';
 import { DiskLog } from '../../../../src/dirty-log/disk-log.ts';
 import { foreignContent } from '../../../../src/dirty-log/foreign/foreign-signatures.ts';
@@ -139,11 +138,6 @@ export const FUZZ_TARGETS: readonly FuzzTarget[] = [
     name: 'table line',
     examples: linesAfter('table'),
     read: (bytes) => parseTableLine(textOf(bytes)),
-  },
-  {
-    name: 'status line',
-    examples: linesAfter('status'),
-    read: (bytes) => parseStatusLine(textOf(bytes)),
   },
   {
     name: 'ranges',
