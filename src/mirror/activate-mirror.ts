@@ -55,11 +55,12 @@ export async function startCommand(
   { paths, name, surroundings }: MirrorAccess,
   command: 'activate' | 'attach',
   flags: readonly string[],
+  onWaiting?: (note: string) => void,
 ): Promise<Serving> {
   // An unknown mirror must not leave files behind.
   readDefinition(paths, name);
   // `--state-dir` also moves the sockets. If they are elsewhere, both directories are the defaults.
   const isNamed = paths.runtimeDir === path.join(paths.stateDir, 'run');
   const words = [command, name, ...flags, ...(isNamed ? ['--state-dir', paths.stateDir] : [])];
-  return await startDaemon(surroundings, paths, name, command, words);
+  return await startDaemon(surroundings, paths, name, command, words, onWaiting);
 }

@@ -12,6 +12,7 @@ import { checkMirrorName, controlSocketPath } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { OtherMachines } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
+import { askWaiting } from './ask-waiting.ts';
 
 /** The daemon needs no I/O to answer. */
 export const ANSWER_MS_MAX = 10_000;
@@ -64,12 +65,20 @@ export class DaemonConnection {
     const machines = (await openStore(this.#paths, definition)).otherMachines();
     try {
       const [node] = await machines.findNodes();
-      if (node === undefined) throw notActive;
+      if (node === undefined) throw (await this.#findWaitingError()) ?? notActive;
       return { machines, node };
     } catch (error) {
       machines.close();
       throw error;
     }
+  }
+
+  async #findWaitingError(): Promise<MirrorError | null> {
+    const mirror = this.#name;
+    const waiting = await askWaiting({ paths: this.#paths, name: mirror });
+    if (waiting === null) return null;
+    const message = `${mirror} is not active yet: process ${waiting.pid} waits ${waiting.reason}`;
+    return new MirrorError('ENGINE_UNREACHABLE', message, { mirror }, waiting.action);
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Stops the daemon of this machine:
+ * Stops the daemon of this machine, or an activation that still waits:
  *
  *   request ─▶ the daemon flushes legs, cleans the log, answers ─▶ it releases its locks
  */
@@ -7,6 +7,7 @@ import type { DeactivationReport } from '../daemon/worker/worker-messages.ts';
 import { MirrorError } from '../errors.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
 import type { StatePaths } from '../state/paths.ts';
+import { askWaiting } from './ask-waiting.ts';
 import { isEngineMissing } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -19,7 +20,11 @@ const CHECK_EVERY_MS = 20;
 export async function deactivate(
   mirror: MirrorAccess,
   confirmed: boolean,
-): Promise<DeactivationReport> {
+): Promise<DeactivationReport | null> {
+  if ((await askWaiting(mirror, { ask: 'deactivate', confirmed })) !== null) {
+    await waitForRelease(mirror);
+    return null;
+  }
   const { outOfSyncRegions, logClean, badLegs } = await mirror
     .ask({ ask: 'deactivate', confirmed }, 'deactivated', DEACTIVATE_MS_MAX, 'here')
     .catch((error: unknown) => {

@@ -23,6 +23,7 @@ import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { EngineEvent } from '../state/schema/event.ts';
 import type { MirrorStore, PreparedActivation } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
+import { askWaiting } from './ask-waiting.ts';
 import type { PlannedAttachment } from './attach-mirror.ts';
 import type { PlannedMirrorChange } from './change-mirror.ts';
 import type { MirrorCheck } from './check-legs.ts';
@@ -103,8 +104,9 @@ export class Mirror implements MirrorAccess {
   }
 
   /** Starts a daemon in the background. `flags`: those of `mirrorctl activate`. */
-  async activate(flags: readonly string[]): Promise<Serving> {
-    return await (await import('./activate-mirror.ts')).startCommand(this, 'activate', flags);
+  async activate(flags: readonly string[], onWaiting?: (note: string) => void): Promise<Serving> {
+    const { startCommand } = await import('./activate-mirror.ts');
+    return await startCommand(this, 'activate', flags, onWaiting);
   }
 
   /** `directory`: where its file system is mounted. `confirmed`: as `--yes` of an activation. */
@@ -119,8 +121,11 @@ export class Mirror implements MirrorAccess {
     return (await import('./detach-mirror.ts')).prepareDetachment(this);
   }
 
-  /** Throws CONFIRMATION_NEEDED if clients would be disconnected or data lost, unless `confirmed`. */
-  async deactivate(confirmed: boolean): Promise<DeactivationReport> {
+  /**
+   * Null: it has ended an activation that still waited. Throws CONFIRMATION_NEEDED if clients would be
+   * disconnected or data lost, unless `confirmed`.
+   */
+  async deactivate(confirmed: boolean): Promise<DeactivationReport | null> {
     return await (await import('./deactivate-mirror.ts')).deactivate(this, confirmed);
   }
 
@@ -133,7 +138,7 @@ export class Mirror implements MirrorAccess {
     const definition = findValidDefinition(this.paths, this.name);
     const others = definition && (await openStore(this.paths, definition)).otherMachines();
     try {
-      const isHere = this.isActiveHere();
+      const isHere = this.isActiveHere() && (await askWaiting(this)) === null;
       if (isHere) await this.ask(request, 'done', ANSWER_MS_MAX, 'here');
       const nodes = (await others?.findNodes()) ?? [];
       for (const node of nodes) await others?.ask(node, request, ANSWER_MS_MAX);

@@ -5,6 +5,7 @@ import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { DeactivationReport } from '../../daemon/worker/worker-messages.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
+import { askWaiting } from '../../mirror/ask-waiting.ts';
 import { ANSWER_MS_MAX } from '../../mirror/daemon-connection.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
@@ -28,6 +29,7 @@ export const command: Command = {
   notes: [
     'While NBD clients are connected, the command names them and asks; without a terminal it fails unless --yes is given. SIGTERM deactivates the mirror without asking.',
     'Completes requests in flight, flushes the legs and records regions as clean in the log. The next activation copies the regions that are still out of sync.',
+    'Also ends an activation on this machine that still waits, such as `activate --standby`.',
   ],
   exitCodes: {
     [EXIT.ok]: 'deactivated, and the log is clean',
@@ -47,14 +49,24 @@ export function printDeactivated(
   environment: Environment,
   flags: Flags,
   name: string,
-  report: DeactivationReport,
+  report: DeactivationReport | null,
 ): ExitCode {
+  if (report === null) {
+    const unknown = { outOfSyncRegions: null, logClean: null, badLegs: [] };
+    const document = { mirror: name, ...unknown, dryRun: false, wasWaiting: true };
+    environment.print(`${flags.has('json') ? JSON.stringify(document) : formatEnded(name)}\n`);
+    return EXIT.ok;
+  }
   const { outOfSync, logClean, badLegs } = report;
   const document = { mirror: name, outOfSyncRegions: outOfSync, logClean, badLegs, dryRun: false };
   environment.print(
     `${flags.has('json') ? JSON.stringify(document) : `${name} is ${formatDeactivated(report)}`}\n`,
   );
   return logClean ? EXIT.ok : EXIT.findings;
+}
+
+export function formatEnded(name: string): string {
+  return `${name} no longer waits to be activated on this machine`;
 }
 
 /** Asks before it disconnects clients or loses data. */
@@ -71,6 +83,15 @@ export async function deactivate(environment: Environment, mirror: Mirror, flags
 
 async function plan(environment: Environment, mirror: Mirror, asJson: boolean) {
   const { name } = mirror;
+  const waiting = await askWaiting(mirror);
+  if (waiting !== null) {
+    const { pid, standby } = waiting;
+    const unknown = { outOfSyncRegions: null, clients: [] };
+    const document = { mirror: name, pid, ...unknown, dryRun: true, wasWaiting: true };
+    const text = `would end the ${standby ? 'standby' : 'activation'} of ${name} (process ${pid})`;
+    environment.print(`${asJson ? JSON.stringify(document) : text}\n`);
+    return EXIT.ok;
+  }
   const { status } = await mirror.ask({ ask: 'status' }, 'status', ANSWER_MS_MAX, 'here');
   const { pid, clients } = status;
   const outOfSyncRegions = countOutOfSync(status);

@@ -33,6 +33,7 @@ import { changePlan, mirrorChange } from './change-plan.ts';
 import { mirrorStatus } from './mirror-status.ts';
 import { regionFacts } from './region-facts.ts';
 import { counterReading, mapChanges } from './region-map.ts';
+import { waitingActivation } from './waiting-activation.ts';
 
 const VERSION = 1;
 export const CONTROL_LINE_BYTES_MAX = 64 * 1024;
@@ -129,6 +130,8 @@ const ANSWERS = {
   why: object({ why: regionFacts }, 'ignore'),
   /** Null: there was no check. */
   check: object({ check: nullable(checkReport) }, 'ignore'),
+  /** The only answer of an activation that still waits. */
+  waiting: object({ waiting: waitingActivation }, 'ignore'),
   done: object({ done: oneOf(true) }, 'ignore'),
   /** `logClean` false: some regions in sync are still marked and will be copied. */
   deactivated: object(

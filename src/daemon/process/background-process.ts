@@ -4,6 +4,7 @@
  *
  *   parent: lock the mirror ─▶ open NAME.messages ─▶ spawn the child with lock, messages and a pipe
  *     ▲                                                 │
+ *     ├── {"waiting":"…"} ────────────── not yet ───────┤    the parent passes it on
  *     ├── {"exports":[…],"notes":[…]} ── serving ───────┤    the parent prints them and returns
  *     └── {"error":{…}} or {"bug":{…}} ─ failed ────────┘    the parent throws the error
  *
@@ -15,8 +16,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, writeSync } from 'node:fs';
 import path from 'node:path';
+import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import type { MirrorErrorCode } from '../../errors.ts';
 import { MirrorError } from '../../errors.ts';
@@ -69,6 +70,7 @@ export async function startDaemon(
   name: string,
   purpose: Purpose,
   words: readonly string[],
+  onWaiting: (note: string) => void = () => {},
 ): Promise<Serving> {
   const interruption = environment.interruption();
   const child = spawnDaemon(environment, paths, name, purpose, words);
@@ -76,15 +78,14 @@ export async function startDaemon(
   const stop = () => void child.kill('SIGTERM');
   if (interruption.aborted) stop();
   interruption.addEventListener('abort', stop);
-  const [report] = await Promise.all([
-    text(child.stdio[REPORT_FD] as Readable),
+  const [result] = await Promise.all([
+    readReports(child.stdio[REPORT_FD] as Readable, onWaiting),
     // Rejects if the process cannot be started.
     Promise.race([exited, once(child, 'spawn')]),
   ]).catch((cause: unknown) => {
     throw endedEarly(paths, name, cause instanceof Error ? cause.message : String(cause));
   });
   interruption.removeEventListener('abort', stop);
-  const result: StartReport | null = report === '' ? null : JSON.parse(report);
   if (result !== null && 'exports' in result && !interruption.aborted) {
     child.unref();
     return result;
@@ -95,6 +96,20 @@ export async function startDaemon(
     throw endedEarly(paths, name, signal ?? `exit code ${code}`);
   }
   throw errorFrom(result);
+}
+
+/** Null if the child has ended without a result. */
+async function readReports(
+  input: Readable,
+  onWaiting: (note: string) => void,
+): Promise<StartReport | null> {
+  let result: StartReport | null = null;
+  for await (const line of createInterface({ input })) {
+    const report: StartReport | { readonly waiting: string } = JSON.parse(line);
+    if ('waiting' in report) onWaiting(report.waiting);
+    else result = report;
+  }
+  return result;
 }
 
 function spawnDaemon(
@@ -151,7 +166,8 @@ function errorFrom(report: Exclude<StartReport, Serving>): Error {
 /** In the child: the process that waits until the mirror is served or attached. */
 export interface DaemonParent {
   readonly lock: MirrorLock;
-  /** Only the first report is sent. */
+  reportWaiting(note: string): void;
+  /** Only the first result is sent. */
   reportServing(serving: Serving): void;
   reportFailure(error: unknown): void;
 }
@@ -162,11 +178,16 @@ export function findParent(paths: StatePaths, name: string, purpose: Purpose): D
   if (lock === null) return null;
   let isWaiting = true;
   const send = (report: StartReport) => {
-    if (isWaiting) sendToParent(JSON.stringify(report));
+    if (!isWaiting) return;
+    sendToParent(report);
+    closeSync(REPORT_FD);
     isWaiting = false;
   };
   return {
     lock,
+    reportWaiting: (waiting) => {
+      if (isWaiting) sendToParent({ waiting });
+    },
     reportServing: send,
     reportFailure: (error) => {
       if (error instanceof MirrorError) {
@@ -181,12 +202,10 @@ export function findParent(paths: StatePaths, name: string, purpose: Purpose): D
 }
 
 /** The parent may have been killed. The mirror stays active then; `status` shows it. */
-function sendToParent(report: string): void {
+function sendToParent(report: object): void {
   try {
-    writeSync(REPORT_FD, report);
+    writeSync(REPORT_FD, `${JSON.stringify(report)}\n`);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EPIPE') throw error;
-  } finally {
-    closeSync(REPORT_FD);
   }
 }
