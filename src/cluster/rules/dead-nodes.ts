@@ -13,6 +13,7 @@ import type { NodeSession } from './join-and-commit.ts';
 import { parseRegions } from './keys-and-chunks.ts';
 import type { Answer, Progress } from './transaction.ts';
 import { all, ask, find, findAll, key, ownerOfSession, partOf } from './transaction.ts';
+import { putWrote } from './writes-in-gap.ts';
 
 /** A leg that writes no `seen` for so long serves no node whose session has ended (leg-admission.ts). */
 export const SILENCE = 5_500;
@@ -100,7 +101,8 @@ export class DeadNodes {
       chunk.releaseAll(owner, indebted);
       const writes = view.writesOf(number, chunk);
       const deletes = [...writes.deletes, mark];
-      if ((yield* this.#session.commit({ ...writes, deletes })).isCommitted) return;
+      const puts = find(found, mark.key) ? [...writes.puts, putWrote(owner)] : writes.puts;
+      if ((yield* this.#session.commit({ ...writes, puts, deletes })).isCommitted) return;
     }
   }
 }

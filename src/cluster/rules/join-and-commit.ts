@@ -22,6 +22,7 @@ import type {
   Transaction,
 } from './transaction.ts';
 import { all, ask, find, findAll, isMissing, isUnchanged, key, partOf } from './transaction.ts';
+import { GAP_KEYS } from './writes-in-gap.ts';
 
 /**
  * `exclusive`: fails if another node uses the mirror. `takeOver`: ends its session. `standby`: waits
@@ -93,6 +94,10 @@ export class NodeSession {
 
   get owner(): string {
     return `${this.#options.node}.${this.#token}`;
+  }
+
+  get node(): string {
+    return this.#options.node;
   }
 
   get isJoined(): boolean {
@@ -190,7 +195,7 @@ export class NodeSession {
 
   /** Reads all that `continueFrom` needs. No earlier transaction takes effect afterwards. */
   *readLog(): Progress<Answer> {
-    const reads = [...this.#identity, ...CONTENTS, all('former/'), key('loss')];
+    const reads = [...this.#identity, ...CONTENTS, all('former/'), key('loss'), ...GAP_KEYS];
     return yield* this.commitSurely(() => ({ reads }));
   }
 

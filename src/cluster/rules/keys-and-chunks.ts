@@ -15,6 +15,8 @@
  *   former/LEG          the leg was the primary, and nodes may still read it
  *   loss                written when the primary has lost writes that no other leg had
  *   life/LEG            changes when unflushed writes of the leg may have been lost
+ *   present/NODE        written while the node has a session; its gap begins there (writes-in-gap.ts)
+ *   wrote/NODE          written when a mark of the node is deleted
  *   seen/LEG            the leg has cut off all nodes whose session had ended at this revision
  *
  * A region is torn if a node died while it had marked it: the legs may differ, but each one on which

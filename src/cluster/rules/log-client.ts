@@ -35,6 +35,8 @@ import { SharedLog } from './shared-log.ts';
 import { recordAddedRegions } from './table-change.ts';
 import type { Answer, Change, Progress, Transaction } from './transaction.ts';
 import { find, findAll, TransactionSequence } from './transaction.ts';
+import type { Gap } from './writes-in-gap.ts';
+import { judgeGap, putPresent } from './writes-in-gap.ts';
 
 export interface LogContents {
   /** From it, a client in another thread continues the session with the same contents. */
@@ -44,13 +46,16 @@ export interface LogContents {
   readonly hasLostPrimary: boolean;
   /** The revision at which that happened last; 0: never. */
   readonly lossRevision: number;
+  /** Whether others have written since the previous session of this node, unless this one replaces it. */
+  readonly gap: Gap;
   readonly log: SharedLog;
   /** `memory`: as for `SyncMap`. */
   readonly createSyncMap: (memory?: Uint16Array) => SyncMap;
 }
 
 /** True for the keys that the caller watches, from `LogClient.watchFrom` on. */
-export const isWatched = ({ key }: Change): boolean => /^(chunk\/|sess\/|table|primary)/.test(key);
+export const isWatched = ({ key }: Change): boolean =>
+  /^(chunk\/|sess\/|wrote\/|table|primary)/.test(key);
 
 /** How often a node looks for others that have died. */
 const DEAD_NODES_INTERVAL = 1_000;
@@ -72,6 +77,9 @@ export class LogClient {
   #unusableLegs: readonly string[] = [];
   #isLeaving = false;
   #deadNodesAt = 0;
+  #isFirstPresenceDue = false;
+  /** Since `present` was written. */
+  #haveOthersWritten = false;
 
   /** `snapshot`: of a client of the same session that has not started an engine. */
   constructor(options: SessionOptions, snapshot?: Answer) {
@@ -134,6 +142,7 @@ export class LogClient {
     for (const change of changes) {
       this.#session.changed(change, this.#isMovingPrimary);
       const [kind, number] = change.key.split('/');
+      if (kind === 'wrote' && number !== this.#session.node) this.#haveOthersWritten = true;
       if (kind !== 'chunk') continue;
       const { value, revision } = change;
       this.#session.view.learnChunk(Number(number), value, value === null ? 0 : revision, revision);
@@ -155,6 +164,7 @@ export class LogClient {
   /** `engine` was created from the contents. Returns inputs for it, with the changes since then. */
   start(engine: Pick<Engine, 'persistentState'>): Input[] {
     this.#engine = engine;
+    this.#isFirstPresenceDue = true;
     this.#firstDebts = engine.persistentState.missing;
     return this.#takeInputs();
   }
@@ -208,10 +218,19 @@ export class LogClient {
     }
     for (;;) {
       if (this.#contents === null) yield* this.#load();
+      else if (this.#isFirstPresenceDue) yield* this.#writePresence();
       else if (this.#stateWrite !== null || this.#logWrite !== null) yield* this.#write();
       else if (this.#isLeaving) yield* this.#session.leave(this.#writer.hasMarks);
       else yield* this.#removeDeadNodes();
     }
+  }
+
+  /** It hides the writes of the gap, so the caller has acted on `gap` before it starts an engine. */
+  *#writePresence(): Progress<void> {
+    const { owner, view } = this.#session;
+    this.#isFirstPresenceDue = false;
+    this.#haveOthersWritten = false;
+    yield* this.#session.commitSurely(() => ({ puts: [putPresent(owner, view.table)] }));
   }
 
   *#write(): Progress<void> {
@@ -229,6 +248,7 @@ export class LogClient {
     }
     this.#deadNodesAt = now + DEAD_NODES_INTERVAL;
     yield* this.#deadNodes.removeCutOff();
+    if (this.#haveOthersWritten) yield* this.#writePresence();
   }
 
   *#load(): Progress<void> {
@@ -259,6 +279,7 @@ export class LogClient {
     this.#contents = {
       ...{ snapshot, primary, hasLostPrimary },
       lossRevision: find(snapshot, 'loss')?.modRevision ?? 0,
+      gap: judgeGap(snapshot, session.node, session.view.table),
       log: new SharedLog(outOfSync.slice()),
       createSyncMap: (memory) => createSyncMap(outOfSync, legs.length, memory),
     };

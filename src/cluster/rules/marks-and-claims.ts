@@ -12,6 +12,7 @@ import { chunkOf, formatRegions, parseRegions } from './keys-and-chunks.ts';
 import type { Writes } from './log-view.ts';
 import type { Answer, Compare, Progress } from './transaction.ts';
 import { all, key, OPERATIONS_MAX } from './transaction.ts';
+import { putWrote } from './writes-in-gap.ts';
 
 /** Operations of a transaction besides those for chunks. */
 const FIXED_OPERATIONS = 8;
@@ -52,6 +53,8 @@ export class LogWriter {
     const claimReads = [...new Set(claims.map(chunkOf))].map((number) => all(`mark/${number}/`));
     const reads = [...numbers.map((number) => key(`chunk/${number}`)), ...claimReads, all('life/')];
     const marks = parts.map((part, index) => this.#marksAfter(part, numbers[index] ?? 0));
+    const deletesMark = numbers.some((number, at) => this.#marks.has(number) && !marks[at]?.size);
+    const wrote = deletesMark ? [putWrote(this.#session.owner)] : [];
     const answer = yield* this.#session.commitSurely(() => {
       const writes = parts.map((part, index) => {
         const number = numbers[index] ?? 0;
@@ -60,7 +63,7 @@ export class LogWriter {
       const all = writes.flat();
       return {
         compares: [...all.flatMap(({ compares }) => compares), ...this.#compareLives(changes)],
-        puts: all.flatMap(({ puts }) => puts),
+        puts: [...all.flatMap(({ puts }) => puts), ...wrote],
         deletes: all.flatMap(({ deletes }) => deletes),
         reads,
       };

@@ -233,7 +233,7 @@ test('many chunks are written with several transactions', () => {
   expect(scene.keys('mark/')).toHaveLength(100);
 });
 
-test('a node that leaves without marks leaves no trace', () => {
+test('a node that leaves without marks leaves only the keys that date its gap', () => {
   const scene = new LogScene();
   const before = scene.keys('');
   const node = scene.join('host1').mark(1);
@@ -242,5 +242,5 @@ test('a node that leaves without marks leaves no trace', () => {
   node.client.leave();
   node.run();
   expect(node.client.endReason).toBe('left');
-  expect(scene.keys('')).toEqual(before);
+  expect(scene.keys('')).toEqual([...before, 'present/host1=', 'wrote/host1=']);
 });

@@ -1,0 +1,57 @@
+/**
+ * Decides whether another node has written in a gap: while this one had no session. If so, the clients
+ * that have waited for this node must not repeat their requests (state/schema/waiting-clients.ts).
+ *
+ * A node writes only to regions that it has marked. So its writes after any revision have left a mark,
+ * or `wrote/NODE`, which is written when a mark is deleted. The gap begins at `present/NODE`: a node
+ * writes that when its engine starts, and again when others have written during its session.
+ */
+import type { StoredTable } from './log-view.ts';
+import type { Answer, Entry, KeyRange, Put } from './transaction.ts';
+import { all, find, findAll, partOf } from './transaction.ts';
+
+/** `unknown`: the log has no record of this node. */
+export type Gap = 'unwritten' | 'written' | 'unknown';
+
+const EVENTS = 'nodes/event/';
+export const GAP_KEYS: readonly KeyRange[] = ['present/', 'wrote/', 'mark/', 'sess/', EVENTS].map(
+  all,
+);
+
+/** `NODE` of `NODE.T`. */
+export const nodeOf = (owner: string): string => owner.slice(0, owner.lastIndexOf('.'));
+
+/** Belongs into each transaction that deletes a mark of `owner`. */
+export const putWrote = (owner: string): Put => ({ key: `wrote/${nodeOf(owner)}`, value: '' });
+
+export function putPresent(owner: string, { generation = '' }: StoredTable): Put {
+  return { key: `present/${nodeOf(owner)}`, value: generation };
+}
+
+/** `look` has read `GAP_KEYS`. Naming a source counts as a write; it begins another generation. */
+export function judgeGap(look: Answer, node: string, { generation = '' }: StoredTable): Gap {
+  const present = find(look, `present/${node}`);
+  if (present === undefined) return 'unknown';
+  const isInGap = ({ modRevision }: Entry): boolean => modRevision > present.modRevision;
+  const writers = [
+    ...findAll(look, 'wrote/').filter(isInGap).map(partOf),
+    ...findAll(look, 'mark/').map(({ key }) => nodeOf(key.slice(key.lastIndexOf('/') + 1))),
+    ...findOlderVersions(look, isInGap),
+  ];
+  const isWritten = present.value !== generation || writers.some((writer) => writer !== node);
+  return isWritten ? 'written' : 'unwritten';
+}
+
+/** Nodes with a mirrorctl that writes neither key may have written whenever they had a session. */
+function findOlderVersions(look: Answer, isInGap: (entry: Entry) => boolean): string[] {
+  const upgradedAt = (node: string): number =>
+    find(look, `present/${node}`)?.createRevision ?? Number.POSITIVE_INFINITY;
+  const events = findAll(look, EVENTS)
+    .filter(isInGap)
+    .map(({ key, modRevision }) => ({ node: key.split('/')[2] ?? '', modRevision }));
+  const sessions = findAll(look, 'sess/').map(partOf);
+  return [
+    ...events.filter((event) => event.modRevision < upgradedAt(event.node)).map(({ node }) => node),
+    ...sessions.filter((node) => upgradedAt(node) > look.revision),
+  ];
+}
