@@ -36,6 +36,7 @@ export const FORMATS = {
   event: { schema: 'mirrorctl.event/1', mayLackSchema: true },
   historyRecord: { schema: 'mirrorctl.history/1', mayLackSchema: true },
   attachment: { schema: 'mirrorctl.attachment/1', mayLackSchema: true },
+  clients: { schema: 'mirrorctl.clients/1' },
   label: { schema: 'mirrorctl-leg/1' },
   servedLeg: { schema: 1 },
   legReport: { schema: 'mirrorctl.leg-report/1', mayLackSchema: true },

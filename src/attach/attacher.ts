@@ -4,16 +4,19 @@
  *   kernel's nbd driver ─▶ /dev/nbdN ◀─ /dev/mirrorctl/NAME      block device
  *   nbdfuse, nbdkit     ─▶ RUNTIME_DIR/NAME.disk                 file, without root or the driver
  *
- * Both wait while the mirror is not active. If this process is killed, the block device remains;
- * `attach` then takes it over.
+ * Both wait while the mirror is not active, and end if others have written meanwhile: then programs
+ * get errors until `detach`. If this process is killed, the block device remains; `attach` then takes
+ * it over.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { DaemonParent } from '../daemon/process/background-process.ts';
 import { MirrorError } from '../errors.ts';
+import { readAttachment, writeAttachment } from '../state/attachment-file.ts';
+import { findStartTicks, readClients } from '../state/clients-file.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { fuseDiskPath, messagesPath, nbdSocketPath } from '../state/paths.ts';
 import { checkDriver, keepKernelDevice } from './kernel-device.ts';
@@ -23,6 +26,7 @@ export const kernelName = (name: string) => `mirrorctl/${name}`;
 export const devicePath = (name: string) => `/dev/${kernelName(name)}`;
 
 const CHECK_EVERY_MS = 20;
+const STALE_CHECK_MS = 500;
 /** The retry filter of nbdkit tries once per second. */
 const RETRIES = 24 * 60 * 60;
 
@@ -35,10 +39,30 @@ export async function keepAttached(
   const isReady = (device: string) => parent.reportServing({ exports: [device], notes: [] });
   if (checkDriver() !== null) return await keepFuseFile(paths, name, isReady);
   const address = { path: nbdSocketPath(paths, name) };
-  await keepKernelDevice(kernelName(name), address, name, (index) => {
+  const connected = (index: number): void => {
     link(devicePath(name), `../nbd${index}`);
     isReady(devicePath(name));
-  });
+  };
+  const mustEnd = (): boolean => endsAsStale(paths, name, process.pid);
+  await keepKernelDevice(kernelName(name), address, name, connected, mustEnd);
+  // Another mirror may get the number of the device.
+  rmSync(devicePath(name), { force: true });
+}
+
+/** Records it, if only the process `client` is known to be stale (state/schema/waiting-clients.ts). */
+function endsAsStale(paths: StatePaths, name: string, client: number): boolean {
+  try {
+    const attachment = readAttachment(paths, name);
+    if (attachment === null || attachment.stale) return attachment !== null;
+    const known = readClients(paths, name)?.clients.find(({ pid }) => pid === client);
+    if (known?.state !== 'stale') return false;
+    writeAttachment(paths, name, { ...attachment, stale: true });
+    return true;
+  } catch (error) {
+    // The activation reports a file that cannot be read, and the daemon refuses a stale client.
+    if (error instanceof MirrorError) return false;
+    throw error;
+  }
 }
 
 /** udev may have made the link. */
@@ -56,8 +80,9 @@ async function keepFuseFile(
   const file = fuseDiskPath(paths, name);
   // nbdfuse mounts its file over this one.
   writeFileSync(file, '');
+  const pidFile = `${file}.pid`;
   const server = [
-    ...['nbdkit', '--exit-with-parent', '--filter=retry'],
+    ...['nbdkit', '--exit-with-parent', '--pidfile', pidFile, '--filter=retry'],
     ...['nbd', `socket=${nbdSocketPath(paths, name)}`, `export=${name}`],
     ...[`retries=${RETRIES}`, 'retry-delay=1', 'retry-exponential=no'],
   ];
@@ -72,8 +97,17 @@ async function keepFuseFile(
     const message = `nbdfuse ended with exit code ${nbdfuse.exitCode}`;
     throw new MirrorError('NBD_CLIENT_FAILED', message, {}, `read ${messagesPath(paths, name)}`);
   }
+  const nbdkit = Number(readFileSync(pidFile, 'utf8'));
+  const startTicks = findStartTicks(nbdkit);
+  rmSync(pidFile);
   isReady(file);
-  await ended;
+  // nbdkit would repeat the requests that fail. Without it, nbdfuse returns errors.
+  const timer = setInterval(() => {
+    if (!endsAsStale(paths, name, nbdkit)) return;
+    clearInterval(timer);
+    if (findStartTicks(nbdkit) === startTicks) process.kill(nbdkit, 'SIGKILL');
+  }, STALE_CHECK_MS);
+  await ended.finally(() => clearInterval(timer));
 }
 
 /** Resolves when nbdfuse provides the file. */

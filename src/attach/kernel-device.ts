@@ -81,13 +81,14 @@ export function disconnectKernelDevice(index: number): void {
 
 /**
  * Connects an export as the device `name`, or takes over the device that has this name, and calls
- * `connected`. Returns when the device was disconnected. Throws NBD_CLIENT_FAILED, IO_UNAVAILABLE.
+ * `connected`. Returns when the device was disconnected; it does that itself once `mustEnd`. Throws NBD_CLIENT_FAILED, IO_UNAVAILABLE.
  */
 export async function keepKernelDevice(
   name: string,
   address: NbdAddress,
   exportName: string,
   connected: (index: number) => void,
+  mustEnd: () => boolean,
 ): Promise<void> {
   const driver = new Driver();
   const existing = findKernelDevice(name);
@@ -96,10 +97,17 @@ export async function keepKernelDevice(
   // If a device that is taken over still has its connection, it ignores the new one.
   let isLost = existing !== null;
   while (nameOf(`nbd${index}`) === name) {
+    if (mustEnd()) return await end(name, index);
     // Blocks this process, which has nothing else to do.
     if (!isLost) isLost = driver.waitForLoss(index);
     else isLost = !(await reconnect(driver, name, index, address, exportName));
   }
+}
+
+/** The device keeps its name until the last program has closed it. */
+async function end(name: string, index: number): Promise<void> {
+  disconnectKernelDevice(index);
+  while (nameOf(`nbd${index}`) === name) await setTimeout(RECONNECT_EVERY_MS);
 }
 
 async function connect(

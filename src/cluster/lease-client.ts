@@ -1,5 +1,5 @@
 /** Opens the session of a mirror in a thread of its own, and uses the shared log through it. */
-import { once } from 'node:events';
+import { on, once } from 'node:events';
 import path from 'node:path';
 import type { MessagePort } from 'node:worker_threads';
 import { MessageChannel, Worker } from 'node:worker_threads';
@@ -83,6 +83,15 @@ export class SessionClient {
     const { port1, port2 } = new MessageChannel();
     this.#worker.postMessage({ kind: 'connect', port: port1 } satisfies ToSession, [port1]);
     return port2;
+  }
+
+  /** Takes another lease if the present one has ended; false if it has not. Waits for etcd. */
+  async replaceEndedLease(): Promise<boolean> {
+    this.#worker.postMessage({ kind: 'renew' } satisfies ToSession);
+    for await (const [message] of on(this.#worker, 'message') as AsyncIterable<[FromSession]>) {
+      if (message.kind === 'renewed') return message.hadEnded;
+    }
+    return false;
   }
 
   /** Ends the session. */

@@ -20,10 +20,14 @@ export type ToSession =
   | { readonly kind: 'watch'; readonly from: number }
   /** Another thread will use the session, too. */
   | { readonly kind: 'connect'; readonly port: MessagePort }
+  /** Takes another lease if the present one has ended. */
+  | { readonly kind: 'renew' }
   | { readonly kind: 'close' };
 
 export type FromSession =
   | { readonly kind: 'opened' }
+  /** `hadEnded`: false if the lease is still alive. */
+  | { readonly kind: 'renewed'; readonly hadEnded: boolean }
   /** `answer`: null if the lease has ended. */
   | { readonly kind: 'committed'; readonly id: number; readonly answer: Answer | null }
   /** `changes`: null if etcd has removed the history; the watch has ended. */

@@ -22,6 +22,7 @@ import type { Answer, Transaction } from './rules/transaction.ts';
 import { NOTHING } from './rules/transaction.ts';
 
 const CALL = { timeoutMs: 10_000 };
+const UNLIMITED = { timeoutMs: Infinity };
 const PROBE_MS = 2_000;
 const RETRY_MS = 500;
 /** Its comparison is never true. */
@@ -52,11 +53,11 @@ async function run(port: MessagePort, { access, name }: SessionStart): Promise<v
 
 class Session {
   readonly #client: EtcdClient;
-  readonly #lease: EtcdLease;
+  #lease: EtcdLease;
   readonly #prefix: string;
   readonly #ports: MessagePort[] = [];
   /** Why transactions are being repeated, although etcd answers. */
-  readonly #refusals = new Map<Transaction, MirrorError>();
+  readonly #refusals = new Map<object, MirrorError>();
 
   constructor(client: EtcdClient, lease: EtcdLease, prefix: string) {
     this.#client = client;
@@ -82,6 +83,9 @@ class Session {
           break;
         case 'connect':
           this.serve(message.port);
+          break;
+        case 'renew':
+          post({ kind: 'renewed', hadEnded: await this.#repeat(() => this.#replaceEndedLease()) });
           break;
         case 'close':
           // If etcd does not answer, the lease ends some seconds later.
@@ -124,24 +128,45 @@ class Session {
     for (const port of this.#ports) port.postMessage(message);
   }
 
-  /** Repeated until it is answered with values that can be read. */
-  async #commit(transaction: Transaction): Promise<Answer | null> {
-    const limits = { timeoutMs: Infinity };
+  async #replaceEndedLease(): Promise<boolean> {
+    if (await this.#lease.renew()) return false;
+    this.#lease = await EtcdLease.grant(this.#client, UNLIMITED);
+    return true;
+  }
+
+  /** Null if the lease has ended. */
+  #commit(transaction: Transaction): Promise<Answer | null> {
+    const { id } = this.#lease;
+    return this.#repeat(() =>
+      this.#client.commit(transaction, this.#prefix, id, UNLIMITED).catch((error: EtcdError) => {
+        if (error.code === status.NOT_FOUND) return null;
+        throw error;
+      }),
+    );
+  }
+
+  /** Repeats a call until it is answered with values that can be read, and reports why meanwhile. */
+  async #repeat<Value>(call: () => Promise<Value>): Promise<Value> {
     for (;;) {
       try {
-        const answer = await this.#client.commit(transaction, this.#prefix, this.#lease.id, limits);
-        this.#refusals.delete(transaction);
-        return answer;
+        const value = await call();
+        this.#refusals.delete(call);
+        return value;
       } catch (error) {
-        this.#refusals.delete(transaction);
-        if ((error as EtcdError).code === status.NOT_FOUND) return null;
-        if (!(error instanceof MirrorError)) throw error;
-        this.#refusals.set(transaction, error);
-        this.#report(error);
+        const refusal = error instanceof MirrorError ? error : unexpectedAnswer(error);
+        this.#refusals.set(call, refusal);
+        this.#report(refusal);
       }
       await sleep(RETRY_MS);
     }
   }
+}
+
+/** Throws errors that do not come from etcd. */
+function unexpectedAnswer(error: unknown): MirrorError {
+  const { details } = error as Partial<EtcdError>;
+  if (details === undefined) throw error;
+  return new MirrorError('LOG_UNREACHABLE', `etcd refuses: ${details}`, {}, SILENT.hint, error);
 }
 
 invariant(parentPort !== null, 'lease-worker.ts runs in a worker thread');

@@ -10,6 +10,8 @@
  * the legs can differ, and a one-time `nosync` is reset before the first request, so it can never
  * make later writes count as equal.
  */
+import { existsSync, realpathSync } from 'node:fs';
+import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { EndReason } from '../cluster/rules/join-and-commit.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
@@ -17,7 +19,10 @@ import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
 import type { MirrorEvent } from '../engine/effect.ts';
 import { MirrorError } from '../errors.ts';
 import { InvariantBroken } from '../invariant.ts';
+import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
+import { nbdSocketPath } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { ActivationRequest } from './activation-request.ts';
 import { workerPartOf } from './active-table.ts';
 import { RequestHandler } from './answer-requests.ts';
 import { EventHooks } from './events/event-hooks.ts';
@@ -91,7 +96,8 @@ class ActiveMirror {
       ? null
       : new HistoryWriter({ request, definition, plan }, view.states, warn);
     this.#history = history;
-    const worker = new WorkerClient(engineStart(tenure, tenure.start(this.#createHost())), {
+    const ports = { shared: tenure.start(this.#createHost()), gate: tenure.clients.serve(report) };
+    const worker = new WorkerClient(engineStart(tenure, ports), {
       message: (message) => this.#failOn(this.#handleMessage(message)),
       error: (error) => this.#fail(error),
       exit: () => this.#failOn(this.#handleExit()),
@@ -208,12 +214,12 @@ class ActiveMirror {
     this.#history?.handleEvent(event);
   }
 
-  async #handleServing(exports: readonly string[]): Promise<void> {
+  async #handleServing(uris: readonly string[]): Promise<void> {
+    const exports = uris.slice(0, this.#tenure.request.listen.length);
     this.exports = exports;
-    const { plan, missingAtStart } = this.#tenure;
-    for (const what of startNotices(plan, exports, missingAtStart, this.definition.legs)) {
-      this.#events.record(what);
-    }
+    const { plan, missingAtStart, clients } = this.#tenure;
+    const started = startNotices(plan, exports, missingAtStart, this.definition.legs);
+    for (const what of [...started, ...clients.refusals]) this.#events.record(what);
     const { error } = this.#reload.check;
     if (error !== null) this.#report(notice('record-unreadable', 'warning', error.message));
     this.#serving.resolve();
@@ -258,12 +264,24 @@ class ActiveMirror {
   }
 }
 
-function engineStart(tenure: Tenure, shared: EngineStart['shared']): EngineStart {
+function engineStart(tenure: Tenure, ports: Pick<EngineStart, 'shared' | 'gate'>): EngineStart {
   const { request, table, missingAtStart: missing, isReadOnly: readOnly } = tenure;
   const { primary, area, syncIntent, blank } = tenure.plan;
-  const { listen, io } = request;
+  const [listen, io] = [withDefaultSocket(request), request.io];
   const devices = workerPartOf({ ...table, missing });
-  return { ...devices, primary, area, syncIntent, blank, shared, listen, readOnly, io };
+  return { ...devices, primary, area, syncIntent, blank, ...ports, listen, readOnly, io };
+}
+
+/** `attach` connects to the default socket, so it exists besides the addresses that are announced. */
+function withDefaultSocket({ paths, name, listen }: ActivationRequest): readonly ListenAddress[] {
+  const unix = nbdSocketPath(paths, name);
+  const real = (file: string): string =>
+    path.join(realpathSync(path.dirname(file)), path.basename(file));
+  const isDefault = (address: ListenAddress): boolean =>
+    'unix' in address &&
+    existsSync(path.dirname(address.unix)) &&
+    real(address.unix) === real(unix);
+  return listen.some(isDefault) ? listen : [...listen, { unix }];
 }
 
 type LogResult = 'logReattached' | 'logFailed';

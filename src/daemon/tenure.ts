@@ -19,6 +19,7 @@ import type { LegIndex } from '../units.ts';
 import type { ActivationRequest } from './activation-request.ts';
 import type { ActiveTable } from './active-table.ts';
 import type { Notice } from './events/event-text.ts';
+import type { KnownClients } from './known-clients.ts';
 import type { StoreStatus } from './status/store-status.ts';
 import type { Resumed } from './worker/worker-client.ts';
 import type { EngineSnapshot, EngineStart, TableLoad } from './worker/worker-messages.ts';
@@ -31,6 +32,8 @@ export interface Tenure {
   /** Neither legs and log nor the files in the state directory are written. */
   readonly isReadOnly: boolean;
   readonly table: ActiveTable;
+  /** Judged by what was written since the previous tenure of this machine. */
+  readonly clients: KnownClients;
   /** The legs without which the engine starts. Some may return by themselves. */
   readonly missingAtStart: ReadonlyMap<number, MirrorError>;
   /** The only leg that a repair may copy from, while other machines read it; null: any leg. */

@@ -44,6 +44,7 @@ export async function prepareAttachment(
   };
   checkMount(name, wanted, obstacle);
   if (readAttachment(paths, name) === null) refuseForeignDevice(name);
+  refuseStale(mirror);
   const activation = mirror.isActiveHere() ? null : await planActivation(mirror, confirmed);
   const apply: PlannedAttachment['apply'] = async (onActivated) => {
     if (activation !== null) onActivated((await activation.apply()).notes);
@@ -81,12 +82,22 @@ function refuseForeignDevice(name: string): void {
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, 'detach that mirror first');
 }
 
+function refuseStale({ paths, name }: MirrorAccess): void {
+  const attachment = readAttachment(paths, name);
+  if (!attachment?.stale) return;
+  const message = `${attachment.device} has ended, because others have written while it was waiting`;
+  const hint = `stop the programs that use it, then: mirrorctl detach ${name} && mirrorctl attach ${name}`;
+  throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
+}
+
 async function attach(
   mirror: MirrorAccess,
   { device, mountPoint }: AttachedDevice,
   activated: boolean,
 ): Promise<void> {
   const { paths, name } = mirror;
+  // The activation may have found that out.
+  refuseStale(mirror);
   const before = readAttachment(paths, name);
   const done = { device, mountPoint: null, ...before, activated: activated || !!before?.activated };
   writeAttachment(paths, name, done);

@@ -18,8 +18,11 @@ export async function readStatus(mirror: MirrorAccess): Promise<ObservedStatus> 
   const status = await readMirrorStatus(mirror);
   const attachment = readAttachment(paths, name);
   if (attachment === null) return { ...status, attached: null };
-  const { device } = attachment;
-  return { ...status, attached: { device, mountPoint: findMountPoint(device) } };
+  const { device, stale } = attachment;
+  return {
+    ...status,
+    attached: { device, mountPoint: findMountPoint(device), ...(stale && { stale }) },
+  };
 }
 
 async function readMirrorStatus(mirror: MirrorAccess): Promise<MirrorStatus> {

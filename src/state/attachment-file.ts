@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { FORMATS, versioned } from '../formats.ts';
 import type { ValueOf } from '../json-reader.ts';
-import { flag, nullable, object, text } from '../json-reader.ts';
+import { flag, nullable, object, optional, text } from '../json-reader.ts';
 import { readJsonFile } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 import { attachmentPath } from './paths.ts';
@@ -21,10 +21,14 @@ const attachment = object(
     mountPoint: nullable(text),
     /** The mirror was not active before. */
     activated: flag,
+    /** Others have written while the device was waiting, so it must not be connected again. */
+    stale: optional(flag),
   },
   'ignore',
 );
-export type Attachment = Omit<ValueOf<typeof attachment>, 'bootId'>;
+export type Attachment = Omit<ValueOf<typeof attachment>, 'bootId' | 'stale'> & {
+  readonly stale?: true;
+};
 
 /** Null: the mirror is not attached. */
 export function readAttachment(paths: StatePaths, name: string): Attachment | null {
@@ -33,8 +37,8 @@ export function readAttachment(paths: StatePaths, name: string): Attachment | nu
     versioned(FORMATS.attachment, attachment),
   );
   if (found?.bootId !== bootId()) return null;
-  const { device, mountPoint, activated } = found;
-  return { device, mountPoint, activated };
+  const { device, mountPoint, activated, stale } = found;
+  return { device, mountPoint, activated, ...(stale && { stale }) };
 }
 
 export function writeAttachment(paths: StatePaths, name: string, done: Attachment): void {
@@ -47,6 +51,6 @@ export function removeAttachment(paths: StatePaths, name: string): void {
   removeFile(attachmentPath(paths, name));
 }
 
-function bootId(): string {
+export function bootId(): string {
   return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
 }

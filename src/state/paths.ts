@@ -6,6 +6,7 @@
  *   STATE_DIR/NAME.lock         activation lock       RUNTIME_DIR/NAME.disk      file of nbdfuse
  *   STATE_DIR/NAME.attached     what `attach` has done, for `detach`
  *   STATE_DIR/NAME.attach-lock  lock of the process that keeps the device connected
+ *   STATE_DIR/NAME.clients      clients that use the mirror or wait for it
  *   STATE_DIR/NAME.log          dirty log, unless `create` was given another
  *   STATE_DIR/NAME.events       event log
  *   STATE_DIR/NAME.check        report of the last check
@@ -84,6 +85,8 @@ export const attachmentPath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.attached`);
 export const attachmentLockPath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.attach-lock`);
+export const clientsPath = ({ stateDir }: StatePaths, name: string): string =>
+  path.join(stateDir, `${name}.clients`);
 export const defaultLogPath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.log`);
 export const historyPath = ({ stateDir }: StatePaths, name: string) =>

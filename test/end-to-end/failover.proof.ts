@@ -1,13 +1,14 @@
 /** A mirror that two machines can activate, one at a time, with its log in etcd. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { expect } from 'vitest';
+import { execa } from 'execa';
+import { expect, onTestFinished } from 'vitest';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { testUnless } from '../storage/scratch-devices.ts';
+import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { byteAt, KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 import { WriteLoad } from './write-load.ts';
 
@@ -44,6 +45,10 @@ class AcknowledgedWrites {
 
   constructor(client: NbdClient) {
     this.ended = this.#run(client).catch(() => client.close());
+  }
+
+  get count(): number {
+    return this.#count;
   }
 
   async reach(count: number): Promise<void> {
@@ -149,3 +154,75 @@ testUnless(noEtcd)('a machine that was stopped for long changes nothing afterwar
   }
   client.close();
 });
+
+async function writeThrough(mirror: ScratchMirror, byte: number) {
+  await mirror.activate();
+  const client = await mirror.connect();
+  await client.write(0, Buffer.alloc(BLOCK, byte));
+  client.close();
+  await mirror.do('deactivate', 'm', '--yes');
+}
+
+testUnless(noEtcd ?? missing('qemu-io'))(
+  'qemu, which has waited while another machine wrote, gets an error for its old write',
+  async () => {
+    const { first, second, legs } = await createMirror();
+    await first.activate();
+    const server = `server.type=unix,server.path=${first.stateDir}/run/m.nbd`;
+    const options = `driver=nbd,${server},export=m,reconnect-delay=86400`;
+    const qemu = execa('qemu-io', ['--image-opts', options], { reject: false, all: true });
+    onTestFinished(() => void qemu.kill('SIGKILL'));
+    qemu.stdin.write('write -P 1 0 4k\n');
+    await expect.poll(() => byteAt(legs[1].file, 0), WAIT_LIMIT).toBe(1);
+    await first.do('deactivate', 'm', '--yes');
+    qemu.stdin.end('write -P 2 0 4k\n');
+    await writeThrough(second, 3);
+    await first.activate();
+    expect((await qemu).all).toContain('write failed: Input/output error');
+    expect(legs.map(({ file }) => byteAt(file, 0))).toEqual([3, 3]);
+  },
+);
+
+const noFuse = existsSync('/dev/fuse') ? null : '/dev/fuse is missing';
+
+testUnless(
+  noEtcd,
+  noFuse,
+  missing('nbdfuse'),
+  missing('nbdkit'),
+)('an attached disk ends when another machine has written, and can be attached again', async () => {
+  const { first, second, legs } = await createMirror();
+  await first.activate();
+  const { device } = JSON.parse(await first.do('attach', 'm', '--json'));
+  onTestFinished(async () => void (await first.run('detach', 'm', '--yes')));
+  const write = (byte: number) =>
+    execa('dd', [`of=${device}`, 'conv=notrunc,fsync'], { input: Buffer.alloc(BLOCK, byte) });
+  await first.do('deactivate', 'm', '--yes');
+  const late = expect(write(2)).rejects.toThrow(/dd: /);
+  await writeThrough(second, 3);
+  await first.activate();
+  await late;
+  expect(legs.map(({ file }) => byteAt(file, 0))).toEqual([3, 3]);
+  expect(await first.do('status', 'm')).toContain('ended, because others have written');
+  expect((await first.run('attach', 'm')).stderr).toContain('mirrorctl detach m');
+  await first.do('detach', 'm');
+  await first.do('attach', 'm');
+  await write(4);
+  expect(byteAt(legs[0].file, 0)).toBe(4);
+});
+
+testUnless(noEtcd)(
+  'a client continues after the end of the lease if nobody has written',
+  async () => {
+    const { first } = await createMirror();
+    await first.activate();
+    const written = new AcknowledgedWrites(await first.connect());
+    await written.reach(100);
+    const client = etcd.connect();
+    const limits = { timeoutMs: WAIT_LIMIT.timeout };
+    const { kvs } = await client.call('Range', { key: Buffer.from('/mirrorctl/m/alone') }, limits);
+    await client.call('LeaseRevoke', { ID: kvs[0].lease }, limits);
+    await expect.poll(() => first.do('events', 'm', '--json'), WAIT_LIMIT).toContain('"rejoined"');
+    await written.reach(written.count + 100);
+  },
+);

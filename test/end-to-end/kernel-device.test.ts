@@ -22,7 +22,7 @@ const KILLS = Number(MIRRORCTL_KILLS);
 /** What the attacher runs, with an engine at another address: the machine's name of this computer. */
 const keepDevice = (port: number) => `
 import { keepKernelDevice } from '/mirrorctl/src/attach/kernel-device.ts';
-await keepKernelDevice('mirrorctl/m', { host: '10.0.2.2', port: ${port} }, 'm', () => {});
+await keepKernelDevice('mirrorctl/m', { host: '10.0.2.2', port: ${port} }, 'm', () => {}, () => false);
 `;
 
 /** Disks: a the root file system, b and c the legs. */
@@ -45,11 +45,21 @@ run detach m
 run status m
 ls /dev/mirrorctl
 dmesg | grep -E 'I/O error|EXT4-fs error'
+echo DETACHED
+run attach m --mount /mnt
+run deactivate m --yes
+dd if=/dev/zero of=/r/mnt/late bs=1M count=1 conv=fsync 2>/dev/null || echo REFUSED &
+run activate m --detach --source 1 --yes
+wait
+run attach m
+run detach m
+run attach m --mount /mnt
+ls /r/mnt
 echo ENDED
 `;
 
 testUnless(noMachine)(
-  'attach mounts a mirror that outlives its engine, and detach undoes it',
+  'attach mounts a mirror that outlives its engine but not --source, and detach undoes it',
   async () => {
     const directory = scratchDirectory();
     const legs = ['b', 'c'].map((leg) => makeFile(path.join(directory, leg), 64 * MIB, 'zero'));
@@ -61,7 +71,11 @@ testUnless(noMachine)(
     expect(said).toContain('/dev/mirrorctl/m belongs to a mirror in another state directory');
     expect(said).toContain('WRITTEN\n');
     expect(said).toContain('OK, not active\n');
-    expect(said).toMatch(/ clean\nENDED$/);
+    expect(said).toMatch(/ clean\nDETACHED\n/);
+    const afterSource = said.slice(said.indexOf('DETACHED'));
+    expect(afterSource).toContain('REFUSED\n');
+    expect(afterSource).toContain('/dev/mirrorctl/m has ended, because others have written');
+    expect(afterSource).toMatch(/mounted on \/mnt\nfile\nlost\+found\nENDED$/);
   },
 );
 

@@ -142,8 +142,9 @@ function formatLog(status: MirrorStatus): string {
 }
 
 /** `/dev/mirrorctl/m0, mounted on /srv` */
-export function formatAttached({ device, mountPoint }: AttachedDevice): string {
-  return mountPoint === null ? device : `${device}, mounted on ${mountPoint}`;
+export function formatAttached({ device, mountPoint, stale }: AttachedDevice): string {
+  const where = mountPoint === null ? device : `${device}, mounted on ${mountPoint}`;
+  return stale ? `${where}; ended, because others have written: detach and attach it` : where;
 }
 
 const MDSTAT_BAR_WIDTH = 20;

@@ -1,8 +1,8 @@
 /**
  * A lease in etcd: its keys are deleted when the process does not renew it for `LEASE_SECONDS`.
  *
- * Only etcd decides that a lease has ended. While etcd has no quorum, no lease ends, and it is
- * renewed afterwards.
+ * Only etcd decides that a lease has ended. While etcd has no quorum, no lease ends; but a leader that
+ * was paused may end it when it runs again.
  */
 import { randomInt } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
@@ -34,7 +34,7 @@ export class EtcdLease {
   private constructor(client: EtcdClient, id: number) {
     this.#client = client;
     this.id = id;
-    this.ended = this.#renew();
+    this.ended = this.#keepAlive();
   }
 
   /** Ends the lease, so that its keys are deleted immediately. */
@@ -47,17 +47,17 @@ export class EtcdLease {
     }
   }
 
-  async #renew(): Promise<void> {
+  /** Waits while etcd does not answer. False if the lease has ended. */
+  async renew(): Promise<boolean> {
+    const limits = { timeoutMs: Infinity, signal: this.#stop.signal };
+    return (await this.#client.call('LeaseKeepAlive', { ID: this.id }, limits)).TTL > 0;
+  }
+
+  async #keepAlive(): Promise<void> {
     const { signal } = this.#stop;
-    const limits = { timeoutMs: Infinity, signal };
-    while (!signal.aborted) {
-      try {
-        const { TTL } = await this.#client.call('LeaseKeepAlive', { ID: this.id }, limits);
-        if (TTL <= 0) return;
-        await setTimeout(RENEW_MS, null, { signal });
-      } catch (error) {
-        if (!signal.aborted) throw error;
-      }
+    // etcd refuses the transactions of the node, too, and they report it.
+    while (!signal.aborted && (await this.renew().catch(() => true))) {
+      await setTimeout(RENEW_MS, null, { signal }).catch(() => {});
     }
   }
 }

@@ -280,6 +280,8 @@ export type Activity = MirrorStatus['activity'];
 export interface AttachedDevice {
   readonly device: string;
   readonly mountPoint: string | null;
+  /** Others have written while the device was waiting, so its requests fail. */
+  readonly stale?: true;
 }
 
 /** What the tools know: the daemon's status, and what other programs have made of the mirror. */

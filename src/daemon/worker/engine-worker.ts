@@ -16,8 +16,9 @@ import { Lifecycle } from '../../engine/lifecycle.ts';
 import { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
 import { openDataPath } from '../../legs/data-path.ts';
+import { gateClients } from '../../nbd/server/client-gate.ts';
 import type { BlockRequest } from '../../nbd/server/nbd-export.ts';
-import { REQUEST_DEFAULTS, singleExport } from '../../nbd/server/nbd-export.ts';
+import { REQUEST_DEFAULTS } from '../../nbd/server/nbd-export.ts';
 import { NbdListener } from '../../nbd/server/nbd-listener.ts';
 import { findReplacedLeg } from '../../state/schema/change-definition.ts';
 import { FaultPlan } from '../../storage/faults/faulty-backend.ts';
@@ -107,7 +108,8 @@ class EngineWorker {
     this.#legs.setMissing(start.missing);
     this.#export = new SuspendableExport(this.#table.runner);
     const countConnections = (count: number) => setConnections(this.#table.keeper.view, count);
-    this.#listener = new NbdListener(singleExport(this.#export), countConnections, path.transports);
+    const exports = gateClients(this.#export, start.gate);
+    this.#listener = new NbdListener(exports, countConnections, path.transports);
     this.#clock = new TickClock(
       (now) => this.#tick(now),
       (delayMs) => path.wakeWithin(delayMs),

@@ -58,7 +58,7 @@ export class WorkerClient {
     for (const flag of V8_FLAGS) setFlagsFromString(flag);
     this.#worker = new Worker(ENTRY, {
       workerData: start,
-      transferList: start.shared === null ? [] : [start.shared.port],
+      transferList: [start.gate, start.shared?.port].filter((port) => port !== undefined),
       trackUnmanagedFds: false,
     });
     this.#worker.on('message', (message: FromWorker) => {

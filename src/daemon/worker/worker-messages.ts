@@ -54,6 +54,8 @@ export interface EngineStart extends ActivationStart {
   /** Null: this machine alone uses the mirror. */
   readonly shared: { readonly port: MessagePort; readonly session: LoadedSession } | null;
   readonly listen: readonly ListenAddress[];
+  /** For nbd/server/client-gate.ts. */
+  readonly gate: MessagePort;
   readonly readOnly: boolean;
   readonly io: IoOptions;
   /** The layout is defined in control/protocol/engine-counters.ts. */

@@ -14,7 +14,7 @@ import type { Peer } from './peer.ts';
 export type BlockVerb = 'read' | 'write' | 'zero' | 'discard' | 'flush' | 'cache';
 
 /** The result of a request; the session translates it into an NBD error. */
-export type BlockOutcome = 'ok' | 'ioError' | 'noSpace' | 'notSupported' | 'shuttingDown';
+export type BlockOutcome = 'ok' | 'ioError' | 'noSpace' | 'notSupported' | 'shuttingDown' | 'stale';
 
 export interface BlockRequest {
   readonly verb: BlockVerb;
@@ -80,6 +80,8 @@ export interface ExportClient {
   readonly peer: Peer;
   /** False before the client is connected to an export, and when it sends no more requests. */
   readonly usesExport: boolean;
+  /** The client has ended the connection itself, while the server was still serving it. */
+  readonly hasLeft: boolean;
   /** Makes the client ask again, after `later`. */
   retry(): void;
   /** Closes the connection. No further requests are submitted. */

@@ -64,6 +64,7 @@ const OUTCOME_ERRORS: Readonly<Record<Exclude<BlockOutcome, 'ok'>, Refusal>> = {
   noSpace: { error: NBD_ERROR.ENOSPC, message: 'a leg has no space left' },
   notSupported: { error: NBD_ERROR.ENOTSUP, message: 'only possible by writing zeroes as data' },
   shuttingDown: { error: NBD_ERROR.ESHUTDOWN, message: 'the mirror is shutting down' },
+  stale: { error: NBD_ERROR.EIO, message: 'others have written while this client was waiting' },
 };
 
 /** What a session gets from its listener. */
@@ -79,6 +80,7 @@ type Stage = 'handshake' | 'transmission' | 'draining' | 'ended' | 'closed';
 export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
   readonly peer: Peer;
   readonly input: ReceiveWindow;
+  hasLeft = false;
   readonly #onClose: SessionParts['onClose'];
   readonly #exports: ExportSet;
   /** Null during the handshake. */
@@ -179,6 +181,8 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
   /** The client has closed its sending side, but may still read replies. */
   inputEnded(): void {
     this.#hasInputEnded = true;
+    // With requests in flight it may have given up on them, to repeat them on another connection.
+    if (this.#inFlight === 0 && this.#stage === 'transmission') this.#noteLeaving();
     this.process();
   }
 
@@ -251,6 +255,10 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     if (addedBytes === 0) return;
     this.#usedBytes = usedBytes;
     this.#budget.adjust(addedBytes);
+  }
+
+  #noteLeaving(): void {
+    this.hasLeft ||= !this.#context.shuttingDown;
   }
 
   #connect(name: string): Admission {
@@ -326,6 +334,7 @@ export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
     if (this.input.length < REQUEST_BYTES) return null;
     const wire = this.input.peekRequest();
     if (wire === null || wire.command === COMMAND.DISC) {
+      if (wire !== null) this.#noteLeaving();
       this.#stage = 'draining';
       return null;
     }

@@ -17,6 +17,12 @@ export const EVENT_NAMES = [
   'cut-off',
   /** Another machine has deactivated the mirror, has died, or was cut off. */
   'node-left',
+  /** This machine had lost its session, but nothing was written meanwhile, so it continues. */
+  'rejoined',
+  /** Others have written while a client was waiting for the mirror, so its requests fail. */
+  'client-refused',
+  /** The list of the clients could not be written. */
+  'clients-unkept',
   'leg-failed',
   /** A leg is offline. */
   'leg-out',

@@ -14,6 +14,7 @@ import type { ActiveTable } from '../../daemon/active-table.ts';
 import { createNextTable, createTable, loadOf } from '../../daemon/active-table.ts';
 import type { Notice } from '../../daemon/events/event-text.ts';
 import { notice } from '../../daemon/events/event-text.ts';
+import { KnownClients } from '../../daemon/known-clients.ts';
 import type { Obstacle, StoreStatus } from '../../daemon/status/store-status.ts';
 import type { Tenure, TenureHost } from '../../daemon/tenure.ts';
 import type { EngineStart } from '../../daemon/worker/worker-messages.ts';
@@ -43,6 +44,7 @@ const STATUS_WAIT_MS = 1_000;
 export class EtcdTenure implements Tenure {
   readonly request: ActivationRequest;
   readonly plan: ActivationPlan;
+  readonly clients: KnownClients;
   readonly notes: readonly string[];
   readonly isReadOnly: boolean;
   readonly missingAtStart: ActiveTable['missing'];
@@ -61,7 +63,9 @@ export class EtcdTenure implements Tenure {
     this.request = request;
     this.plan = hasLostPrimary ? { ...plan, reason } : plan;
     this.isReadOnly = request.readOnly ?? definition.readOnly;
-    this.notes = describeActivation(definition, this.plan, this.isReadOnly, missing);
+    this.clients = new KnownClients(request.paths, definition, this.isReadOnly, contents.gap);
+    const copies = describeActivation(definition, this.plan, this.isReadOnly, missing);
+    this.notes = [...copies, ...this.clients.notes];
     this.missingAtStart = missing;
     // Legs that cannot be reached are offline only until they are connected.
     this.table = createTable({ definition, devices, missing: findOfflineLegs(definition) });

@@ -4,6 +4,8 @@
  *
  *   join ─┬─▶ remove dead nodes ────────┬─▶ replace an unusable primary ─▶ load ─▶ engine worker
  *         └─▶ each leg admits this node ┘
+ *
+ * A node whose lease has ended takes another one, and continues if nothing was written meanwhile.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -26,6 +28,7 @@ import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
 import type { EventFields } from '../../state/schema/event.ts';
+import { closeDevices } from '../../storage/open/open-device.ts';
 import { attachLegs, devicesOf, refuseSetBack } from './attach-legs.ts';
 import { hostOf, nodeName } from './node-name.ts';
 import { OtherNodes } from './serve-other-nodes.ts';
@@ -40,6 +43,8 @@ export interface SharedTable extends AvailableDevices {
   readonly definition: MirrorDefinition;
   readonly contents: LogContents;
   readonly session: LoadedSession;
+  /** The previous session had ended with its lease. */
+  readonly isAfterGap?: true;
 }
 
 export class SharedSession {
@@ -59,6 +64,8 @@ export class SharedSession {
   readonly #name: string;
   /** The `id` of the current session. */
   #id: string | undefined;
+  /** The node because of which the last attempt to join ended with `isActive`. */
+  #activeNode = '';
   #isClosed = false;
 
   /**
@@ -76,13 +83,10 @@ export class SharedSession {
     try {
       // Before a machine of another mirror with this name is cut off.
       await session.stored.read();
-      session.table = await Promise.race([session.#join([]), whenRefused(client)]);
+      session.table = await Promise.race([session.#joinFirst(), whenRefused(client)]);
       writeDefinition(paths, session.table.definition);
     } catch (error) {
       await session.close();
-      // Its lease may have ended while it waited. It has served no client, so it can begin again.
-      const isCutOff = error instanceof MirrorError && error.code === 'NODE_FENCED';
-      if (isCutOff && mode === 'standby') return await SharedSession.open(paths, known, mode);
       throw error;
     }
     session.#waitsForPrimary = true;
@@ -111,11 +115,45 @@ export class SharedSession {
 
   /** The session of the engine worker has ended. Throws NODE_FENCED, and the errors of `open`. */
   async rejoin(reason: EndReason): Promise<SharedTable> {
-    if (!mayRejoin(reason)) throw await this.#fencedError();
     const { stored, contents } = this.table;
     const failed = reason === 'primaryFailed' ? [stored.legs[contents.primary] ?? ''] : [];
-    this.table = await this.#join(failed);
+    const joined = mayRejoin(reason) ? await this.#join(this.mode, failed) : 'sessionLost';
+    this.table = typeof joined === 'string' ? await this.#joinAfterGap() : joined;
     return this.table;
+  }
+
+  async #joinFirst(): Promise<SharedTable> {
+    // A machine that has died counts as active until its lease ends.
+    for (const end = performance.now() + LEASE_MS_MAX; ; await setTimeout(POLL_MS)) {
+      const joined = await this.#join(this.mode, []);
+      if (typeof joined !== 'string') return joined;
+      if (joined === 'isActive') {
+        if (performance.now() >= end) throw activeError(this.#name, this.#activeNode);
+      } else if (!(await this.#replaceEndedLease()) && this.mode !== 'standby') {
+        throw await this.#fencedError();
+      }
+    }
+  }
+
+  /** Throws NODE_FENCED unless the clients may repeat their requests. */
+  async #joinAfterGap(): Promise<SharedTable> {
+    const before = this.table.definition;
+    // A session that has ended before its lease was ended on purpose.
+    while (await this.#replaceEndedLease()) {
+      const joined = await this.#join(this.mode === 'shared' ? 'shared' : 'exclusive', []);
+      if (joined === 'isActive') break;
+      if (joined === 'sessionLost') continue;
+      const isShrunk = joined.definition.sizeBytes < before.sizeBytes;
+      if (joined.contents.gap === 'unwritten' && !isShrunk) return { ...joined, isAfterGap: true };
+      closeDevices(joined.devices);
+      throw await this.#fencedError('its session had ended, and others have written since');
+    }
+    throw await this.#fencedError();
+  }
+
+  #replaceEndedLease(): Promise<boolean> {
+    this.#id = undefined;
+    return this.client.replaceEndedLease();
   }
 
   /**
@@ -143,22 +181,20 @@ export class SharedSession {
   }
 
   /** `failed`: legs that should not stay the primary, even if they can be reached. */
-  async #join(failed: readonly string[]): Promise<SharedTable> {
-    const end = performance.now() + LEASE_MS_MAX;
+  async #join(
+    mode: JoinMode,
+    failed: readonly string[],
+  ): Promise<SharedTable | 'isActive' | 'sessionLost'> {
     for (;;) {
-      const ids = { id: randomUUID(), replaces: this.#id };
-      const options = { node: nodeName(this.#paths), mode: this.mode, ...ids };
+      const options = { node: nodeName(this.#paths), mode, id: randomUUID(), replaces: this.#id };
       const node = new SharedNode(this.client.port, options);
       await node.runUntil(() => node.client.table !== null);
       const table = await this.#load(node, options, failed);
       if (table !== null) return table;
       const { endReason, waitsFor } = node.client;
+      this.#activeNode = waitsFor ?? '';
       if (endReason === 'noMirror') throw this.stored.unknownError();
-      if (endReason === 'sessionLost') throw await this.#fencedError();
-      // A machine that has died counts as active until its lease ends.
-      if (endReason === 'isActive' && performance.now() >= end) {
-        throw activeError(this.#name, waitsFor ?? '');
-      }
+      if (endReason === 'sessionLost' || endReason === 'isActive') return endReason;
       await setTimeout(POLL_MS);
     }
   }
@@ -207,7 +243,9 @@ export class SharedSession {
     await setTimeout(POLL_MS);
   }
 
-  async #fencedError(): Promise<MirrorError> {
+  async #fencedError(
+    reason = 'this machine did not answer etcd for 10 seconds, or etcd was restored',
+  ): Promise<MirrorError> {
     const mirror = this.#name;
     // A machine that takes over ends this session before it begins its own.
     await setTimeout(EXPLAIN_MS);
@@ -218,7 +256,7 @@ export class SharedSession {
     const cause =
       alone?.key === 'alone' && other !== undefined && partOf(other) !== node
         ? `taken over by ${hostOf(partOf(other))}`
-        : 'this machine did not answer etcd for 10 seconds, or etcd was restored';
+        : reason;
     const message = `${hostOf(node)} was cut off from ${mirror}: ${cause}`;
     const flag = this.mode === 'shared' ? ' --shared' : '';
     const hint = `to use it here again: mirrorctl activate ${mirror}${flag}`;

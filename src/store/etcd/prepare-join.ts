@@ -2,9 +2,12 @@
  * Prepares the activation of a mirror whose log is in etcd. That only reads: the session begins with
  * `acquire`, which may cut off other machines and replace the primary.
  */
-import type { LogSummary } from '../../cluster/rules/log-summary.ts';
+import type { LogSummary, NodeSummary } from '../../cluster/rules/log-summary.ts';
 import { find } from '../../cluster/rules/transaction.ts';
+import type { Gap } from '../../cluster/rules/writes-in-gap.ts';
+import { GAP_KEYS, judgeGap } from '../../cluster/rules/writes-in-gap.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import { KnownClients } from '../../daemon/known-clients.ts';
 import type { Tenure } from '../../daemon/tenure.ts';
 import { MirrorError } from '../../errors.ts';
 import { examineLegs } from '../../legs/examine-legs.ts';
@@ -14,7 +17,7 @@ import { findLegIndex } from '../../state/schema/change-definition.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
 import { legIndex } from '../../units.ts';
-import { describeActivation } from '../describe-activation.ts';
+import { describeActivation, joinLosses } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { resetSharedLog } from './change-table.ts';
 import { EtcdTenure } from './etcd-tenure.ts';
@@ -28,8 +31,10 @@ export async function prepareJoin(
   request: ActivationRequest,
   lock: MirrorLock,
 ): Promise<PreparedActivation> {
-  const { log, definition } = await StoredMirror.with(known, (stored) => stored.read());
-  const { source, readOnly, dryRun } = request;
+  const [{ log, definition }, gapKeys] = await StoredMirror.with(known, (stored) =>
+    Promise.all([stored.read(), stored.commit({ reads: GAP_KEYS })]),
+  );
+  const { paths, source, readOnly, dryRun } = request;
   const offline = source && findOfflineLegs(definition).get(findLegIndex(definition, source));
   if (offline) throw offline;
   const loss =
@@ -38,11 +43,18 @@ export async function prepareJoin(
   if (loss !== null && readOnly === true) {
     throw new MirrorError('USAGE', `with --source, ${loss}`, {}, 'omit --read-only or --source');
   }
+  const gap = source === null ? judgeGap(gapKeys, nodeName(paths), log.table) : 'written';
+  const clientsAfter = (after: Gap): KnownClients =>
+    new KnownClients(paths, definition, readOnly ?? definition.readOnly, after);
+  // Nobody can be asked when a standby takes over, and until then the other machine may write.
+  const isWaiting = request.mode === 'standby' && findOtherNode(request, log) !== undefined;
+  const { question } = clientsAfter(isWaiting ? 'written' : gap);
+  const isConfirmed = request.confirmed || question !== null;
   return {
     // Otherwise the tenure says what it has found, and the servers are asked only once.
-    notes: dryRun ? await predict(request, log, definition) : [],
-    loss,
-    acquire: () => acquire(known, request, lock),
+    notes: dryRun ? [...(await predict(request, log, definition)), ...clientsAfter(gap).notes] : [],
+    loss: joinLosses(loss, question),
+    acquire: () => acquire(known, { ...request, confirmed: isConfirmed }, lock),
     close: () => lock.release(),
   };
 }
@@ -55,11 +67,22 @@ async function acquire(
   const { paths, source, mode, degraded } = request;
   if (source !== null) await StoredMirror.with(known, (stored) => resetSharedLog(stored, source));
   const session = await SharedSession.open(paths, known, mode);
-  const [missingLeg] = session.table.missing.values();
-  if (degraded !== 'no' || missingLeg === undefined) return new EtcdTenure(request, session, lock);
-  closeDevices(session.table.devices);
-  await session.close();
-  throw missingLeg;
+  try {
+    const [missingLeg] = session.table.missing.values();
+    if (degraded === 'no' && missingLeg !== undefined) throw missingLeg;
+    const tenure = new EtcdTenure(request, session, lock);
+    // Another machine may have written since the activation was prepared.
+    const { question } = tenure.clients;
+    if (question !== null && !request.confirmed) {
+      throw new MirrorError('CONFIRMATION_NEEDED', question, {}, 'to confirm, add --yes');
+    }
+    tenure.clients.commit();
+    return tenure;
+  } catch (error) {
+    closeDevices(session.table.devices);
+    await session.close();
+    throw error;
+  }
 }
 
 /** What `acquire` would find, or throw, if nothing changes until then. */
@@ -107,8 +130,13 @@ function predictPrimary(
   throw new MirrorError(code, `${name} cannot be activated: ${message}`, facts, hint);
 }
 
-function refuseOtherNodes({ paths, name, mode, source }: ActivationRequest, log: LogSummary): void {
-  const other = log.nodes().find(({ node, isAlive }) => isAlive && node !== nodeName(paths));
+function findOtherNode({ paths }: ActivationRequest, log: LogSummary): NodeSummary | undefined {
+  return log.nodes().find(({ node, isAlive }) => isAlive && node !== nodeName(paths));
+}
+
+function refuseOtherNodes(request: ActivationRequest, log: LogSummary): void {
+  const { name, mode, source } = request;
+  const other = findOtherNode(request, log);
   const isExclusive = find(log.look, 'alone') !== undefined;
   const isRefused = source !== null || mode === 'exclusive' || (mode === 'shared' && isExclusive);
   if (other !== undefined && isRefused) throw activeError(name, other.node);

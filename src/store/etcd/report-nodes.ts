@@ -73,6 +73,11 @@ export function rejoinNotices(before: SharedTable, next: SharedTable): Notice[] 
   const fieldsOf = (leg: number) => ({ leg, path: definition.legs[leg]?.path ?? '' });
   const primary = fieldsOf(contents.primary);
   const notices: Notice[] = [];
+  if (next.isAfterGap) {
+    const text =
+      'the session in etcd had ended; nothing was written meanwhile, so clients continue';
+    notices.push(notice('rejoined', 'warning', text));
+  }
   if (stored.definition !== before.stored.definition) {
     notices.push(notice('changed', 'plain', stored.change ?? 'definition changed'));
   }

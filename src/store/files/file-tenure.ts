@@ -5,6 +5,7 @@ import type { RegionFacts } from '../../control/protocol/region-facts.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { ActiveTable } from '../../daemon/active-table.ts';
 import { STATE_WRITTEN, stateFailedNotice } from '../../daemon/events/event-text.ts';
+import type { KnownClients } from '../../daemon/known-clients.ts';
 import type { StoreStatus } from '../../daemon/status/store-status.ts';
 import { NOTHING_TO_ADD } from '../../daemon/status/store-status.ts';
 import type { Tenure, TenureHost } from '../../daemon/tenure.ts';
@@ -24,6 +25,7 @@ const RETURN_MS = 5_000;
 export class FileTenure implements Tenure {
   readonly request: ActivationRequest;
   readonly plan: ActivationPlan;
+  readonly clients: KnownClients;
   readonly notes = [];
   readonly isReadOnly: boolean;
   readonly missingAtStart: ActiveTable['missing'];
@@ -42,10 +44,12 @@ export class FileTenure implements Tenure {
     request: ActivationRequest,
     plan: ActivationPlan,
     files: StateAndLabels,
+    clients: KnownClients,
     lock: MirrorLock,
   ) {
     this.request = request;
     this.plan = plan;
+    this.clients = clients;
     this.isReadOnly = files.isReadOnly;
     this.missingAtStart = files.table.missing;
     this.#files = files;

@@ -8,6 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import type { ActivationRequest, DegradedMode } from '../../daemon/activation-request.ts';
 import { createTable } from '../../daemon/active-table.ts';
+import { KnownClients } from '../../daemon/known-clients.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import { planActivation } from '../../engine/activation/activation-plan.ts';
 import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
@@ -31,7 +32,7 @@ import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { readStateFile, writeStateFile } from '../../state/state-file.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
-import { describeActivation } from '../describe-activation.ts';
+import { describeActivation, joinLosses } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { FileTenure } from './file-tenure.ts';
 import { readLogArea } from './read-log.ts';
@@ -55,15 +56,20 @@ export async function prepareActivation(
     const plan = planActivation(input);
     refuseWithoutSource(plan, missing, request.degraded);
     const losses = await findLosses(definition, isReadOnly ? [] : plan.overwritten, input.found);
+    // Legs that were written while the mirror was inactive are refused without one of these options.
+    const isWritten = plan.isNamed || definition.logIntent === 'accept';
+    const gap = isWritten ? 'written' : 'unwritten';
+    const clients = new KnownClients(request.paths, definition, isReadOnly, gap);
     return {
-      notes: describeActivation(definition, plan, isReadOnly, missing),
-      loss: formatLosses(losses),
+      notes: [...describeActivation(definition, plan, isReadOnly, missing), ...clients.notes],
+      loss: joinLosses(formatLosses(losses), clients.question),
       acquire: async () => {
+        clients.commit();
         const table = createTable({ definition, devices, missing });
         const stateFile = createStateFile(definition, plan, input.found, randomUUID);
         const files = new StateAndLabels(request.paths, isReadOnly, table, stateFile);
         await files.open(plan);
-        return new FileTenure(request, plan, files, lock);
+        return new FileTenure(request, plan, files, clients, lock);
       },
       close: () => {
         closeDevices(devices);

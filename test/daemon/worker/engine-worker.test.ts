@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { viewBytes } from '../../../src/control/protocol/engine-counters.ts';
+import { KnownClients } from '../../../src/daemon/known-clients.ts';
 import { V8_FLAGS, WorkerClient } from '../../../src/daemon/worker/worker-client.ts';
 import type { EngineStart, FromWorker } from '../../../src/daemon/worker/worker-messages.ts';
 import type { MirrorEvent } from '../../../src/engine/effect.ts';
@@ -41,6 +42,12 @@ function startIn(directory: string, delayMs: number): EngineStart {
     ...{ definition, legs: openDevices(deviceRequests(definition, 'write')) },
     ...{ log: null, shared: null, area: null, syncIntent: 'nosync' },
     ...{ missing: [], blank: [], primary: legIndex(0), readOnly: false },
+    gate: new KnownClients(
+      { stateDir: directory, runtimeDir: directory },
+      definition,
+      false,
+      'unwritten',
+    ).serve(() => {}),
     listen: [{ unix: path.join(directory, 'nbd') }],
     io: { backend: 'fs', direct: false, timeoutMs: LATE_MS, comparesCopies: false, faults },
     view: new SharedArrayBuffer(viewBytes(regionCount(128))),

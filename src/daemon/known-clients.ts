@@ -1,0 +1,174 @@
+/**
+ * The clients of a mirror on this machine, across activations. Records each one before it is served,
+ * and refuses those that have missed writes (state/schema/waiting-clients.ts).
+ */
+import type { MessagePort } from 'node:worker_threads';
+import { MessageChannel } from 'node:worker_threads';
+import type { Gap } from '../cluster/rules/writes-in-gap.ts';
+import { formatClients } from '../control/format-clients.ts';
+import { MirrorError } from '../errors.ts';
+import type { FromGate, ToGate } from '../nbd/server/client-gate.ts';
+import type { Peer } from '../nbd/server/peer.ts';
+import type { Attachment } from '../state/attachment-file.ts';
+import { readAttachment, writeAttachment } from '../state/attachment-file.ts';
+import { findStartTicks, readClients, writeClients } from '../state/clients-file.ts';
+import type { StatePaths } from '../state/paths.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { Admission, ClientIdentity, KnownClient } from '../state/schema/waiting-clients.ts';
+import {
+  admit,
+  afterGap,
+  afterNewWriter,
+  isSameClient,
+  needsQuestion,
+} from '../state/schema/waiting-clients.ts';
+import type { Notice } from './events/event-text.ts';
+import { notice } from './events/event-text.ts';
+
+export class KnownClients {
+  readonly #paths: StatePaths;
+  readonly #mirror: Pick<MirrorDefinition, 'name' | 'uuid'>;
+  readonly #isWritten: boolean;
+  /** A read-only mirror creates no file. */
+  readonly #isKept: boolean;
+  readonly #staleAttachment: Attachment | null;
+  #clients: readonly KnownClient[];
+  /** By the numbers that the gate gives them. */
+  readonly #connections = new Map<number, ClientIdentity>();
+  #report: (what: Notice) => void = () => {};
+
+  /** Changes nothing. Throws a `FileError`. */
+  constructor(paths: StatePaths, mirror: MirrorDefinition, isReadOnly: boolean, gap: Gap) {
+    const file = readClients(paths, mirror.name);
+    const isDoubtful = file !== null && (gap === 'unknown' || file.uuid !== mirror.uuid);
+    this.#paths = paths;
+    this.#mirror = mirror;
+    this.#isWritten = gap === 'written' || isDoubtful;
+    const attachment = this.#isWritten ? readAttachment(paths, mirror.name) : null;
+    this.#staleAttachment = attachment && { ...attachment, stale: true };
+    this.#isKept = !isReadOnly || file !== null;
+    this.#clients = afterGap(file?.clients ?? [], this.#isWritten);
+  }
+
+  /** What the administrator must confirm, as a sentence without full stop; null: nothing. */
+  get question(): string | null {
+    const unknown = this.#clients.filter(needsQuestion);
+    if (unknown.length === 0) return null;
+    const { name } = this.#mirror;
+    return `${describe(unknown)} may still be waiting for ${name} on this machine, and would write old data over what others have written since; stop such clients first`;
+  }
+
+  /** For the administrator: the clients that will get errors. */
+  get notes(): string[] {
+    return this.refusals.map(({ text }) => `${this.#mirror.name}: ${text}`);
+  }
+
+  get refusals(): Notice[] {
+    const stale = this.#clients.filter(({ state, pid }) => state === 'stale' && pid !== null);
+    const device = this.#staleAttachment?.device;
+    // One of the processes is that of the device.
+    const texts = stale.length > Number(device !== undefined) ? [formatStale(stale)] : [];
+    if (device !== undefined) {
+      texts.push(`${device} ends, because others have written meanwhile; detach and attach it`);
+    }
+    return texts.map((text) => notice('client-refused', 'warning', text));
+  }
+
+  /**
+   * Makes the verdict durable, before the store forgets the gap. The administrator has confirmed
+   * `question`. Throws STATE_WRITE_FAILED.
+   */
+  commit(): void {
+    if (this.#staleAttachment)
+      writeAttachment(this.#paths, this.#mirror.name, this.#staleAttachment);
+    this.#clients = this.#clients.filter((client) => !needsQuestion(client));
+    if (this.#isWritten) this.#write();
+  }
+
+  /** Returns the port for the gate in the engine worker. */
+  serve(report: (what: Notice) => void): MessagePort {
+    const { port1, port2 } = new MessageChannel();
+    this.#report = report;
+    port1.on('message', (message: FromGate) => {
+      if (message.kind === 'wrote') this.#handleNewWriter();
+      else if (message.kind === 'closed') this.#handleClosed(message.id, message.hasLeft);
+      else {
+        const admission = this.#admit(message.id, identify(message.peer));
+        port1.postMessage({ id: message.id, admission } satisfies ToGate);
+      }
+    });
+    port1.unref();
+    return port2;
+  }
+
+  #admit(id: number, arriving: ClientIdentity): Admission {
+    const admission = admit(this.#clients, arriving);
+    if (admission === 'refused') return admission;
+    const isConnected = this.#isConnected(arriving);
+    this.#connections.set(id, arriving);
+    if (!isConnected)
+      this.#update([...this.#except(arriving), { ...arriving, state: 'connected' }]);
+    return admission;
+  }
+
+  /** `hasLeft`: the client has ended the connection itself, so it waits for nothing. */
+  #handleClosed(id: number, hasLeft: boolean): void {
+    const closed = this.#connections.get(id);
+    this.#connections.delete(id);
+    if (closed && hasLeft && !this.#isConnected(closed)) this.#update(this.#except(closed));
+  }
+
+  #handleNewWriter(): void {
+    const before = this.#clients;
+    const after = afterNewWriter(before);
+    const ended = after.filter((client) => !before.includes(client));
+    if (ended.length === 0) return;
+    this.#update(after);
+    this.#report(notice('client-refused', 'warning', formatStale(ended)));
+  }
+
+  #isConnected(client: ClientIdentity): boolean {
+    return [...this.#connections.values()].some((other) => isSameClient(other, client));
+  }
+
+  #except(client: ClientIdentity): KnownClient[] {
+    return this.#clients.filter((other) => !isSameClient(other, client));
+  }
+
+  /** A full state directory does not keep clients from their data. */
+  #update(clients: readonly KnownClient[]): void {
+    this.#clients = clients;
+    try {
+      this.#write();
+    } catch (error) {
+      if (!(error instanceof MirrorError)) throw error;
+      const text = `${error.message}; stop the clients before another machine uses the mirror`;
+      this.#report(notice('clients-unkept', 'warning', text));
+    }
+  }
+
+  #write(): void {
+    const { name, uuid } = this.#mirror;
+    if (this.#isKept) writeClients(this.#paths, name, { uuid, clients: this.#clients });
+  }
+}
+
+/** A client reconnects from another port. */
+function identify({ address, pid, command }: Peer): ClientIdentity {
+  const host = address?.slice(0, address.lastIndexOf(':')) ?? null;
+  return { host, pid, startTicks: pid === null ? null : findStartTicks(pid), command };
+}
+
+function describe(clients: readonly ClientIdentity[]): string {
+  return formatClients(
+    clients.map(({ host, pid, command }) => ({
+      address: host && `a client on ${host}`,
+      pid,
+      command,
+    })),
+  );
+}
+
+function formatStale(clients: readonly ClientIdentity[]): string {
+  return `requests of ${describe(clients)} fail, because others have written while it was waiting; restart it`;
+}

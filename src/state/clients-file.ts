@@ -1,0 +1,84 @@
+/**
+ * Reads and writes STATE_DIR/NAME.clients: the clients that use the mirror or may be waiting for it
+ * (schema/waiting-clients.ts). The file exists only while there are any.
+ */
+import { readFileSync } from 'node:fs';
+import { MirrorError } from '../errors.ts';
+import { FORMATS, versioned } from '../formats.ts';
+import { count, listOf, nullable, object, oneOf, text } from '../json-reader.ts';
+import { quoted } from '../printable.ts';
+import { bootId } from './attachment-file.ts';
+import { isOfLaterVersion, readJsonFile } from './json-file.ts';
+import type { StatePaths } from './paths.ts';
+import { clientsPath } from './paths.ts';
+import type { KnownClient } from './schema/waiting-clients.ts';
+import { CLIENT_STATES, isSameClient } from './schema/waiting-clients.ts';
+import { removeFile, replaceFile } from './write-file.ts';
+
+export interface ClientsFile {
+  /** Of the mirror: the file outlives `remove`, because its clients would reconnect to a new one. */
+  readonly uuid: string;
+  readonly clients: readonly KnownClient[];
+}
+
+const client = object<KnownClient>(
+  {
+    host: nullable(text),
+    pid: nullable(count),
+    startTicks: nullable(count),
+    command: nullable(text),
+    state: oneOf(...CLIENT_STATES),
+  },
+  'ignore',
+);
+const stored = versioned(
+  FORMATS.clients,
+  object({ uuid: text, bootId: text, clients: listOf(client) }, 'ignore'),
+);
+
+/** Without processes that have ended; null if no client is left. Throws a `FileError`. */
+export function readClients(paths: StatePaths, name: string): ClientsFile | null {
+  const file = clientsPath(paths, name);
+  try {
+    const found = readJsonFile(file, stored);
+    if (found === null) return null;
+    const isSameBoot = found.bootId === bootId();
+    const clients = found.clients.filter((one) => one.host !== null || (isSameBoot && exists(one)));
+    return clients.length === 0 ? null : { uuid: found.uuid, clients };
+  } catch (error) {
+    if (!(error instanceof MirrorError) || error.code !== 'REGISTRY_INVALID') throw error;
+    if (isOfLaterVersion(error)) throw error;
+    const hint = `stop all clients that wait for ${name}, then: rm ${quoted(file)}`;
+    throw new MirrorError(error.code, error.message, error.facts, hint, error);
+  }
+}
+
+/** Throws STATE_WRITE_FAILED. */
+export function writeClients(paths: StatePaths, name: string, file: ClientsFile): void {
+  const clients = file.clients.filter(exists);
+  const content = { schema: FORMATS.clients.schema, uuid: file.uuid, bootId: bootId(), clients };
+  if (clients.length === 0) removeFile(clientsPath(paths, name));
+  else replaceFile(clientsPath(paths, name), `${JSON.stringify(content)}\n`);
+}
+
+/** Field 22 of /proc/PID/stat; the name in field 2 may contain blanks and parentheses. */
+export function findStartTicks(pid: number): number | null {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
+    return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19]);
+  } catch {
+    // The process has ended, or the mount option `hidepid` hides it.
+    return null;
+  }
+}
+
+/** True if that is unknown. */
+function exists(known: KnownClient): boolean {
+  if (known.pid === null) return true;
+  try {
+    process.kill(known.pid, 0);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
+  }
+  return isSameClient(known, { ...known, startTicks: findStartTicks(known.pid) });
+}
