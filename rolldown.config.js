@@ -2,6 +2,8 @@
  * Bundles the program with the packages that it uses, for checkouts and packages alike: a few files
  * start faster than hundreds, and users install only koffi and resvg, which contain machine code.
  *
+ *   dist/index.js              the library
+ *   dist/types/                its declarations
  *   dist/cli/start.js          the program
  *   dist/cli/chunks/           as deep as the sources that look for other files relative to themselves
  *   dist/cli/usr/              terminal descriptions of blessed, for machines without any
@@ -12,6 +14,8 @@ import path from 'node:path';
 import { defineConfig } from 'rolldown';
 
 const PACKAGES = path.join(import.meta.dirname, 'node_modules');
+/** Written by `tsc --build`. */
+const DECLARATIONS = path.join(import.meta.dirname, '.cache/types');
 const NODE_20 = path.join(import.meta.dirname, 'src/node-20.ts');
 
 /** Changes to files of packages. */
@@ -75,6 +79,25 @@ const addFiles = {
   },
 };
 
+/** Those of src/index.ts and of the modules that they import. */
+const addDeclarations = {
+  name: 'add-declarations',
+  generateBundle() {
+    const modules = new Set(['index']);
+    for (const module of modules) {
+      const text = readFileSync(path.join(DECLARATIONS, `${module}.d.ts`), 'utf8');
+      const source = text.replaceAll(/(?<=from ['"]|import\(['"])[^'"]+/g, (imported) => {
+        // Users need not have the types of Node.js or of any package.
+        if (!imported.startsWith('.')) throw new Error(`${module}.d.ts imports ${imported}`);
+        const name = imported.replace(/\.[jt]s$/, '');
+        modules.add(path.join(path.dirname(module), name));
+        return `${name}.js`;
+      });
+      this.emitFile({ type: 'asset', fileName: `types/${module}.d.ts`, source });
+    }
+  },
+};
+
 function noticeOf(name) {
   const directory = path.join(PACKAGES, name);
   const { version, license, author } = JSON.parse(
@@ -90,6 +113,7 @@ function noticeOf(name) {
 
 export default defineConfig({
   input: {
+    index: 'src/index.ts',
     'cli/start': 'src/cli/start.ts',
     'cli/chunks/engine-worker': 'src/daemon/worker/engine-worker.ts',
     'cli/chunks/copy-worker': 'src/storage/copy/copy-worker.ts',
@@ -108,7 +132,7 @@ export default defineConfig({
       __dirname: 'import.meta.dirname',
     },
   },
-  plugins: [changePackages, addFiles],
+  plugins: [changePackages, addFiles, addDeclarations],
   output: {
     dir: 'dist',
     cleanDir: true,

@@ -46,6 +46,8 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'storage',
     'store',
   ],
+  library: ['control/protocol', 'dirty-log', 'legs', 'mirror', ...STATE],
+  'index.ts': ['control/protocol', 'dirty-log', 'library', 'state/schema'],
   tui: [...CONTROL, 'dirty-log', 'engine', 'state/schema'],
   cli: [
     ...[...CONTROL, ...NBD, ...STATE, 'attach', 'cluster', 'daemon', 'dirty-log', 'engine'],
@@ -64,7 +66,7 @@ const files = readdirSync(SRC, { recursive: true, encoding: 'utf8' })
 
 /** The longest folder of `IMPORTS` that contains the file; empty for a module directly in src/. */
 function folderOf(file: string): string {
-  const folders = Object.keys(IMPORTS).filter((folder) => file.startsWith(`${folder}/`));
+  const folders = Object.keys(IMPORTS).filter((folder) => `${file}/`.startsWith(`${folder}/`));
   return folders.sort((one, other) => other.length - one.length)[0] ?? '';
 }
 

@@ -14,11 +14,11 @@
  */
 
 import type { ExitCode } from '../errors.ts';
-import type { Argument, Completes, Flag } from './args/declared-arguments.ts';
+import type { Argument, Flag } from './args/declared-arguments.ts';
 import type { Flags, Input } from './args/parse-arguments.ts';
 import type { Environment } from './environment.ts';
 
-export type { Argument, Completes, Flag };
+export type { Argument, Flag };
 
 export interface Example {
   /** The command line. */

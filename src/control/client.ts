@@ -70,6 +70,8 @@ export class ControlClient {
     this.#socketPath = socketPath;
     this.#timeoutMs = timeoutMs;
     this.#socket = createConnection(socketPath);
+    // Only a pending request keeps the process running, by its timer.
+    this.#socket.unref();
     this.#socket.on('data', (chunk) => this.#receive(chunk));
     this.#socket.on('error', (error) => this.#fail(connectionError(socketPath, error)));
     this.#socket.on('close', () => this.#fail(noAnswer(socketPath, 'the connection was closed')));

@@ -1,10 +1,14 @@
 /** Prepares a change of a mirror's legs or size, and adds what it would overwrite and take. */
+
 import fs from 'node:fs';
-import type { ChangePlan, ChangeRequest } from '../control/protocol/change-plan.ts';
+import type { ChangePlan } from '../control/protocol/change-plan.ts';
 import type { ContentLoss } from '../legs/examine-legs.ts';
 import { findLosses, findOnlineLegs, formatLosses } from '../legs/examine-legs.ts';
+import { parseLeg, refusePlainLegs, resolveLeg } from '../legs/leg-address.ts';
 import type { MirrorChange } from '../state/schema/change-definition.ts';
-import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
+import { isSameLeg } from '../state/schema/definition.ts';
+import type { LegName, NamedChange } from '../state/schema/named-change.ts';
 import { byteCount, legIndex } from '../units.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -12,6 +16,8 @@ import type { MirrorAccess } from './mirror-access.ts';
 export interface PlannedMirrorChange {
   /** Before the change. */
   readonly definition: MirrorDefinition;
+  /** With the places of the legs that were named. */
+  readonly change: MirrorChange;
   readonly plan: ChangePlan;
   readonly isActive: boolean;
   /** A lower bound for the duration of the copy; null: unknown. */
@@ -23,15 +29,18 @@ export interface PlannedMirrorChange {
 
 export async function prepareChange(
   mirror: MirrorAccess,
-  request: ChangeRequest,
+  named: NamedChange,
 ): Promise<PlannedMirrorChange> {
   const store = await mirror.store();
   const definition = await store.readDefinition();
+  const change = resolveChange(mirror, definition, named);
+  const request = { change, growLegs: named.change === 'resize' && named.growLegs === true };
   const { plan, isActive, throttledSeconds, apply, close } = await store.prepareChange(request);
   try {
-    const losses = await findLossesOf(request.change, plan);
+    const losses = await findLossesOf(change, plan);
     return {
       definition,
+      change,
       plan: { ...plan, loss: plan.loss ?? formatLosses(losses) },
       isActive,
       seconds: longer(estimateSeconds(plan.sourcePath, plan.copyBytes), throttledSeconds),
@@ -41,6 +50,45 @@ export async function prepareChange(
   } catch (error) {
     close();
     throw error;
+  }
+}
+
+/** Throws LEG_NOT_FOUND, NOT_PERMITTED, SIZE_MALFORMED or USAGE. */
+function resolveChange(
+  { surroundings: { cwd, now } }: MirrorAccess,
+  definition: MirrorDefinition,
+  named: NamedChange,
+): MirrorChange {
+  const known = (leg: LegName): LegPlace => resolveLeg(definition, String(leg), cwd);
+  const added = (word: string, isPlainAllowed = false): LegPlace => {
+    const leg = parseLeg(word, cwd);
+    refusePlainLegs([leg], isPlainAllowed);
+    return leg;
+  };
+  switch (named.change) {
+    case 'addLeg':
+      return { change: 'addLeg', leg: added(named.leg, named.plain) };
+    case 'replaceLeg': {
+      const [leg, by] = [known(named.leg), added(named.by, named.plain)];
+      // Another disk under the same name replaces the leg as `leg clear` takes it in.
+      return isSameLeg(leg, by)
+        ? { change: 'clearLeg', leg, isBlank: false }
+        : { change: 'replaceLeg', leg, by };
+    }
+    case 'failLeg':
+      return { change: 'failLeg', leg: known(named.leg), at: now().toISOString(), uuid: null };
+    case 'clearLeg':
+      return { change: 'clearLeg', leg: known(named.leg), isBlank: false };
+    case 'removeLeg':
+    case 'setPrimary':
+      return { change: named.change, leg: known(named.leg) };
+    case 'setReads':
+      if (named.readPolicy.startsWith('leg:')) known(named.readPolicy.slice('leg:'.length));
+      return named;
+    case 'resize':
+      return { change: 'resize', sizeBytes: byteCount(named.sizeBytes) };
+    case 'reattachLog':
+      return named;
   }
 }
 

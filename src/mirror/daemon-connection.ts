@@ -25,9 +25,22 @@ export class DaemonConnection {
   /** All answers come from one daemon, because each one numbers its maps and events. */
   #mayAskOthers: boolean;
   #other: Promise<{ readonly machines: OtherMachines; readonly node: string }> | null = null;
+  #machines: OtherMachines | null = null;
+  #isClosed = false;
+  readonly #signal: AbortSignal | undefined;
 
-  constructor(paths: StatePaths, name: string, timeoutMs: number, isLocalOnly = false) {
+  /** `signal` closes the connection; then `ask` throws its reason. */
+  constructor(
+    paths: StatePaths,
+    name: string,
+    timeoutMs: number,
+    isLocalOnly = false,
+    signal?: AbortSignal,
+  ) {
     checkMirrorName(name);
+    signal?.throwIfAborted();
+    signal?.addEventListener('abort', this.close);
+    this.#signal = signal;
     this.#paths = paths;
     this.#name = name;
     this.#timeoutMs = timeoutMs;
@@ -37,6 +50,15 @@ export class DaemonConnection {
 
   /** The definition may be damaged or missing; only if there is no daemon, its error is thrown. */
   async ask(request: ControlRequest): Promise<ControlAnswer> {
+    try {
+      return await this.#ask(request);
+    } catch (error) {
+      this.#signal?.throwIfAborted();
+      throw error;
+    }
+  }
+
+  async #ask(request: ControlRequest): Promise<ControlAnswer> {
     try {
       const answer = await this.#local.ask(request);
       this.#mayAskOthers = false;
@@ -53,18 +75,18 @@ export class DaemonConnection {
     }
   }
 
-  close(): void {
+  readonly close = (): void => {
+    this.#signal?.removeEventListener('abort', this.close);
+    this.#isClosed = true;
     this.#local.close();
-    this.#other?.then(
-      ({ machines }) => machines.close(),
-      () => {},
-    );
-  }
+    this.#machines?.close();
+  };
 
   async #findOther(definition: MirrorDefinition, notActive: unknown) {
     const machines = (await openStore(this.#paths, definition)).otherMachines();
+    this.#machines = machines;
     try {
-      const [node] = await machines.findNodes();
+      const [node] = this.#isClosed ? [] : await machines.findNodes();
       if (node === undefined) throw (await this.#findWaitingError()) ?? notActive;
       return { machines, node };
     } catch (error) {

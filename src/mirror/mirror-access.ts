@@ -30,5 +30,5 @@ export interface MirrorAccess {
     where?: Where,
   ): Promise<AnswerWith<Key>>;
   /** For several requests that the same daemon must answer. */
-  connect(timeoutMs: number, where?: Where): DaemonConnection;
+  connect(timeoutMs: number, where?: Where, signal?: AbortSignal): DaemonConnection;
 }

@@ -8,12 +8,12 @@
 
 import type { AnswerKey, AnswerWith } from '../control/client.ts';
 import { requireAnswer } from '../control/client.ts';
-import type { ChangeRequest } from '../control/protocol/change-plan.ts';
 import type { ControlRequest } from '../control/protocol/messages.ts';
 import type { MirrorStatus, ObservedStatus } from '../control/protocol/mirror-status.ts';
 import type { ActivationRequest } from '../daemon/activation-request.ts';
 import type { Serving } from '../daemon/process/background-process.ts';
 import type { DeactivationReport } from '../daemon/worker/worker-messages.ts';
+import type { LogDump } from '../dirty-log/inspect/log-dump.ts';
 import { MirrorError } from '../errors.ts';
 import { findValidDefinition, listMirrors, readDefinition } from '../state/definition-file.ts';
 import type { MirrorLock } from '../state/mirror-lock.ts';
@@ -21,6 +21,7 @@ import { findDaemon, lockMirror } from '../state/mirror-lock.ts';
 import type { StatePaths } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { EngineEvent } from '../state/schema/event.ts';
+import type { NamedChange } from '../state/schema/named-change.ts';
 import type { MirrorStore, PreparedActivation } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
 import { askWaiting } from './ask-waiting.ts';
@@ -35,6 +36,7 @@ import { readStatus } from './read-status.ts';
 import type { RegionStates } from './region-states.ts';
 import type { PlannedRemoval } from './remove-mirror.ts';
 import type { Surroundings } from './surroundings.ts';
+import type { WaitState } from './wait-until.ts';
 import type { RegionAnswer } from './why-region.ts';
 
 export class Mirror implements MirrorAccess {
@@ -77,8 +79,21 @@ export class Mirror implements MirrorAccess {
     yield* (await import('./read-events.ts')).readMirrorEvents(this, options);
   }
 
-  async prepareChange(request: ChangeRequest): Promise<PlannedMirrorChange> {
-    return await (await import('./change-mirror.ts')).prepareChange(this, request);
+  /** Throws LOG_NOT_FOUND for an inactive mirror with a core log. */
+  async dumpLog(): Promise<LogDump> {
+    return await (await import('./read-log.ts')).dumpMirrorLog(this);
+  }
+
+  /** `onWaiting` gets each status before the state is reached, and may throw. */
+  async wait(
+    state: WaitState,
+    onWaiting: (status: MirrorStatus) => void = () => {},
+  ): Promise<void> {
+    await (await import('./wait-until.ts')).waitUntil(this, state, onWaiting);
+  }
+
+  async prepareChange(change: NamedChange): Promise<PlannedMirrorChange> {
+    return await (await import('./change-mirror.ts')).prepareChange(this, change);
   }
 
   async check(): Promise<MirrorCheck> {
@@ -160,8 +175,12 @@ export class Mirror implements MirrorAccess {
     return requireAnswer(this.name, answer, key);
   }
 
-  connect(timeoutMs: number, where: 'here' | 'anywhere' = 'anywhere'): DaemonConnection {
-    return new DaemonConnection(this.paths, this.name, timeoutMs, where === 'here');
+  connect(
+    timeoutMs: number,
+    where: 'here' | 'anywhere' = 'anywhere',
+    signal?: AbortSignal,
+  ): DaemonConnection {
+    return new DaemonConnection(this.paths, this.name, timeoutMs, where === 'here', signal);
   }
 
   isActiveHere(): boolean {

@@ -19,16 +19,23 @@ export async function* readMirrorEvents(
 ): AsyncGenerator<EngineEvent> {
   const { problem } = readEvents(mirror.paths, mirror.name);
   if (problem !== null) onProblem(problem);
-  let needsDaemon = follow;
+  const isHere = mirror.isActiveHere();
+  let last: number | null = null;
   try {
     for await (const event of askDaemon(mirror, follow, onProblem)) {
-      needsDaemon = false;
+      last = event.number;
       yield event;
     }
   } catch (error) {
-    if (!isEngineMissing(error) || needsDaemon) throw error;
+    if (!isEngineMissing(error) || (follow && last === null)) throw error;
     if (!follow) yield* readStored(mirror, onProblem);
+    else if (isHere) yield* readLastEvents(mirror, last ?? 0);
   }
+}
+
+/** Those that the daemon has stored between its last answer and its end. */
+function readLastEvents({ paths, name }: MirrorAccess, since: number): EngineEvent[] {
+  return readEvents(paths, name).events.filter(({ number }) => number > since);
 }
 
 async function* askDaemon(
@@ -38,7 +45,7 @@ async function* askDaemon(
 ): AsyncGenerator<EngineEvent> {
   const interruption = mirror.surroundings.interruption();
   // The daemon of another machine may lack the last events of this one.
-  const connection = mirror.connect(ANSWER_MS_MAX, follow ? 'anywhere' : 'here');
+  const connection = mirror.connect(ANSWER_MS_MAX, follow ? 'anywhere' : 'here', interruption);
   try {
     for (let since = 0; ; interruption.throwIfAborted()) {
       const answer = await connection.ask({ ask: 'events', since });

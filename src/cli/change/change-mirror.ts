@@ -5,15 +5,16 @@
  *   plan ─▶ print ─▶ --dry-run? ─ no ─▶ loses data? ─ yes ─▶ confirm ─▶ apply
  */
 
-import type { ChangePlan, ChangeRequest, PlannedLeg } from '../../control/protocol/change-plan.ts';
+import type { ChangePlan, PlannedLeg } from '../../control/protocol/change-plan.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
+import type { PlannedMirrorChange } from '../../mirror/change-mirror.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
 import { formatBytes, formatDuration, formatRegions } from '../../sizes.ts';
 import type { MirrorChange } from '../../state/schema/change-definition.ts';
 import { findLegIndex } from '../../state/schema/change-definition.ts';
-import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { NamedChange } from '../../state/schema/named-change.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
@@ -22,45 +23,41 @@ export async function changeMirror(
   environment: Environment,
   flags: Flags,
   mirror: Mirror,
-  request: ChangeRequest,
+  named: NamedChange,
 ): Promise<ExitCode> {
-  const { name } = mirror;
   const dryRun = flags.has('dry-run');
-  const prepared = await mirror.prepareChange(request);
-  const { definition, plan, seconds, isActive } = prepared;
+  const planned = await mirror.prepareChange(named);
   try {
-    const text = formatPlan(name, plan, seconds, dryRun).map(printable).join('\n');
-    const isSwitch = request.change.change === 'failLeg' || request.change.change === 'clearLeg';
-    if (!flags.has('json') && !dryRun && !isSwitch) environment.printError(`${text}\n`);
-    if (!dryRun) await confirmLoss(environment, flags, plan.loss);
-    const done = dryRun ? plan : await prepared.apply();
-    const outcome = { plan: done, seconds, isActive, dryRun };
-    if (flags.has('json')) {
-      environment.print(`${JSON.stringify(documentOf(definition, request.change, outcome))}\n`);
-    } else if (dryRun && !isSwitch) {
-      environment.print(`${text}\n`);
-    } else {
-      const result = formatResult(name, request.change, outcome);
-      environment.print(`${name}: ${printable(result)}\n`);
+    if (!flags.has('json') && !dryRun && !isSwitch(planned.change)) {
+      environment.printError(`${formatPlan(planned, false).map(printable).join('\n')}\n`);
     }
+    if (!dryRun) await confirmLoss(environment, flags, planned.plan.loss);
+    const outcome = { ...planned, plan: dryRun ? planned.plan : await planned.apply(), dryRun };
+    const lines = flags.has('json') ? [JSON.stringify(documentOf(outcome))] : formatChange(outcome);
+    environment.print(`${lines.join('\n')}\n`);
     return EXIT.ok;
   } finally {
-    prepared.close();
+    planned.close();
   }
 }
 
-interface Outcome {
-  readonly plan: ChangePlan;
-  readonly seconds: number | null;
-  readonly isActive: boolean;
+/** Lines: the plan of a dry run, or the result. */
+export function formatChange(outcome: Outcome): string[] {
+  const { definition, change, dryRun } = outcome;
+  if (dryRun && !isSwitch(change)) return formatPlan(outcome, true).map(printable);
+  return [`${definition.name}: ${printable(formatResult(outcome))}`];
+}
+
+/** The list of legs stays the same, so one line says everything. */
+function isSwitch({ change }: MirrorChange): boolean {
+  return change === 'failLeg' || change === 'clearLeg';
+}
+
+interface Outcome extends PlannedMirrorChange {
   readonly dryRun: boolean;
 }
 
-function documentOf(
-  definition: MirrorDefinition,
-  change: MirrorChange,
-  { plan, seconds, isActive, dryRun }: Outcome,
-) {
+function documentOf({ definition, change, plan, seconds, isActive, dryRun }: Outcome) {
   const facts = { mirror: definition.name, change: change.change, active: isActive, dryRun };
   const document = { schema: 'mirrorctl.change/1', ...facts, plan, secondsAtLeast: seconds };
   if (change.change !== 'failLeg' && change.change !== 'clearLeg') return document;
@@ -70,9 +67,7 @@ function documentOf(
 }
 
 function formatPlan(
-  name: string,
-  plan: ChangePlan,
-  seconds: number | null,
+  { definition: { name }, plan, seconds }: PlannedMirrorChange,
   dryRun: boolean,
 ): string[] {
   const { legs, primary, sizeBytes, readPolicy, lengthens } = plan;
@@ -104,11 +99,7 @@ function formatCopy(plan: ChangePlan, seconds: number | null): string {
   return `${amount} will be copied from ${sourcePath}: ${reason}${duration}`;
 }
 
-function formatResult(
-  name: string,
-  change: MirrorChange,
-  { plan, isActive, dryRun }: Outcome,
-): string {
+function formatResult({ definition: { name }, change, plan, isActive, dryRun }: Outcome): string {
   const { copyRegions, regionCount, copyBytes } = plan;
   const verb = dryRun ? 'would be' : 'is';
   if (change.change === 'failLeg') {

@@ -5,6 +5,7 @@
 
 import { EXIT } from '../../errors.ts';
 import { formatLosses } from '../../legs/examine-legs.ts';
+import { wrongLegCount } from '../../mirror/create/basic-options.ts';
 import { prepareCreation, refuseExisting } from '../../mirror/create/create-mirror.ts';
 import { printable } from '../../printable.ts';
 import type { StatePaths } from '../../state/paths.ts';
@@ -14,7 +15,7 @@ import { statePathsFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import { PLAIN_FLAG } from '../args/parse-values.ts';
 import type { Command } from '../command.ts';
-import { readCreateOptions, wrongLegCount } from '../create/create-options.ts';
+import { readCreateOptions } from '../create/create-options.ts';
 import { documentOf, formatMirror } from '../create/describe-mirror.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';

@@ -3,15 +3,15 @@
  * online; the others change the definition, of active and inactive mirrors.
  */
 
-import type { ExitCode } from '../../errors.ts';
 import { MirrorError } from '../../errors.ts';
-import { parseLeg, refusePlainLegs, resolveLeg } from '../../legs/leg-address.ts';
-import type { MirrorChange } from '../../state/schema/change-definition.ts';
-import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import { resolveLeg } from '../../legs/leg-address.ts';
+import type { Mirror } from '../../mirror/mirror.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
+import type { NamedChange } from '../../state/schema/named-change.ts';
 import { MIRROR } from '../args/common-arguments.ts';
-import { mirrorFor, statePathsFor } from '../args/find-mirror.ts';
-import type { Flags, Input } from '../args/parse-arguments.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
+import type { Flags } from '../args/parse-arguments.ts';
 import { PLAIN_FLAG } from '../args/parse-values.ts';
 import { usageError } from '../args/usage-errors.ts';
 import { changeMirror } from '../change/change-mirror.ts';
@@ -47,11 +47,7 @@ export const legFail: Command = {
     'The leg stays offline until `leg clear`, also after a crash or the next activation. The mirror records what it misses, and `leg clear` copies only that, unless the leg was written meanwhile.',
     'Fails if no other leg is in sync in every region.',
   ],
-  run: (environment, input, flags) =>
-    changeLegs(environment, input, flags, (definition) => {
-      const leg = resolveLeg(definition, input.one('LEG'), environment.cwd);
-      return { change: 'failLeg', leg, at: environment.now().toISOString(), uuid: null };
-    }),
+  run: changeLeg('failLeg'),
 };
 
 export const legClear: Command = {
@@ -66,11 +62,7 @@ export const legClear: Command = {
     'Use it after `leg fail`, when a missing leg is back, when another disk was inserted under the same name, and when the cause of an I/O error is fixed: regions whose copy failed are retried immediately.',
     'A leg gets what it missed. Another file or device, or one that was written meanwhile, gets a complete copy; if it holds data, the command asks first.',
   ],
-  run: (environment, input, flags) =>
-    changeLegs(environment, input, flags, (definition) => {
-      const leg = resolveLeg(definition, input.one('LEG'), environment.cwd);
-      return { change: 'clearLeg', leg, isBlank: false };
-    }),
+  run: changeLeg('clearLeg'),
 };
 
 export const legAdd: Command = {
@@ -86,10 +78,11 @@ export const legAdd: Command = {
     'The data on the new leg is overwritten. An active mirror copies to it while it serves clients, an inactive one after its next activation.',
     'The new leg must be at least as large as the mirror and not in use. A mirror has at most nine legs.',
   ],
-  run(environment, input, flags) {
-    return changeLegs(environment, input, flags, async (definition) => {
-      return { change: 'addLeg', leg: await newLeg(environment, input, flags, definition) };
-    });
+  async run(environment, input, flags) {
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const leg = input.optional('NEW') ?? (await chooseLeg(environment, mirror));
+    const plain = flags.has('plain');
+    return changeMirror(environment, flags, mirror, { change: 'addLeg', leg, plain });
   },
 };
 
@@ -105,11 +98,7 @@ export const legRemove: Command = {
     'The data on the leg is kept. If the leg is the primary, another leg becomes the primary. Removing the new leg of `leg replace` cancels the replacement.',
     'Fails if no other leg is in sync in every region, or if only one leg would remain.',
   ],
-  run: (environment, input, flags) =>
-    changeLegs(environment, input, flags, (definition) => {
-      const leg = resolveLeg(definition, input.one('LEG'), environment.cwd);
-      return { change: 'removeLeg', leg };
-    }),
+  run: changeLeg('removeLeg'),
 };
 
 export const legReplace: Command = {
@@ -125,15 +114,12 @@ export const legReplace: Command = {
     'The old leg stays in use until the new one is in sync; then it is detached, its data intact. A leg that is missing or offline is detached immediately. After a crash, the next activation continues the replacement.',
     'Until the old leg is detached, both count as legs, of which there are at most nine. To cancel the replacement, use `leg remove` with the new leg. To wait for its end, use `wait NAME --until in-sync`.',
   ],
-  run: (environment, input, flags) =>
-    changeLegs(environment, input, flags, async (definition) => {
-      const leg = resolveLeg(definition, input.one('LEG'), environment.cwd);
-      const by = await newLeg(environment, input, flags, definition);
-      // Another disk under the same name replaces the leg as `leg clear` takes it in.
-      return isSameLeg(leg, by)
-        ? { change: 'clearLeg', leg, isBlank: false }
-        : { change: 'replaceLeg', leg, by };
-    }),
+  async run(environment, input, flags) {
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const by = input.optional('NEW') ?? (await chooseLeg(environment, mirror));
+    const [leg, plain] = [input.one('LEG'), flags.has('plain')];
+    return changeMirror(environment, flags, mirror, { change: 'replaceLeg', leg, by, plain });
+  },
 };
 
 export const legSet: Command = {
@@ -153,54 +139,46 @@ export const legSet: Command = {
     'Only a leg that is in sync in every region can become the primary. If the primary fails, another leg becomes the primary and remains so.',
     '--prefer sets the read policy leg:N, --no-prefer the policy queue.',
   ],
-  run: (environment, input, flags) =>
-    changeLegs(environment, input, flags, (definition) => {
-      const leg = resolveLeg(definition, input.one('LEG'), environment.cwd);
-      return roleChange(flags, definition, leg);
-    }),
+  async run(environment, input, flags) {
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const change = roleChange(flags, await mirror.definition(), input.one('LEG'), environment.cwd);
+    return changeMirror(environment, flags, mirror, change);
+  },
 };
 
-async function changeLegs(
-  environment: Environment,
-  input: Input,
-  flags: Flags,
-  changeOf: (definition: MirrorDefinition) => MirrorChange | Promise<MirrorChange>,
-): Promise<ExitCode> {
-  const mirror = mirrorFor(environment, flags, input.one('NAME'));
-  const change = await changeOf(await mirror.definition());
-  return changeMirror(environment, flags, mirror, { change, growLegs: false });
+function changeLeg(change: 'failLeg' | 'clearLeg' | 'removeLeg'): Command['run'] {
+  return (environment, input, flags) => {
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    return changeMirror(environment, flags, mirror, { change, leg: input.one('LEG') });
+  };
 }
 
-/** On a terminal the leg may be chosen from a list. */
-async function newLeg(
-  environment: Environment,
-  input: Input,
-  flags: Flags,
-  { name, sizeBytes }: MirrorDefinition,
-): Promise<LegPlace> {
-  const given = input.optional('NEW');
-  if (given !== null) {
-    const leg = parseLeg(given, environment.cwd);
-    refusePlainLegs([leg], flags.has('plain'));
-    return leg;
-  }
+/** On a terminal the new leg may be chosen from a list. */
+async function chooseLeg(environment: Environment, mirror: Mirror): Promise<string> {
+  const { name, sizeBytes } = await mirror.definition();
   const { chooseLegs } = await import('../scan/choose-legs.ts');
   const missing = usageError('missing argument: NEW', 'name a file or block device');
   const question = `new leg of ${name}, as a number or path`;
-  const paths = statePathsFor(environment, flags);
+  const { paths } = mirror;
   const [word = '', ...others] = await chooseLegs(environment, paths, question, missing, sizeBytes);
   if (others.length > 0) throw usageError(`unexpected: ${others.join(' ')}`, 'choose one leg');
-  return parseLeg(word, environment.cwd);
+  return word;
 }
 
-function roleChange(flags: Flags, definition: MirrorDefinition, leg: LegPlace): MirrorChange {
+function roleChange(
+  flags: Flags,
+  definition: MirrorDefinition,
+  word: string,
+  cwd: string,
+): NamedChange {
+  const leg = resolveLeg(definition, word, cwd);
   const given = ['primary', 'prefer', 'no-prefer'].filter((flag) => flags.has(flag));
   if (given.length !== 1) {
     const message = given.length === 0 ? 'missing option' : 'too many options';
     const hint = 'give one of --primary, --prefer, --no-prefer';
     throw new MirrorError('USAGE', message, {}, hint);
   }
-  if (flags.has('primary')) return { change: 'setPrimary', leg };
+  if (flags.has('primary')) return { change: 'setPrimary', leg: word };
   const index = definition.legs.findIndex((known) => isSameLeg(known, leg));
   if (flags.has('prefer')) return { change: 'setReads', readPolicy: `leg:${index}` };
   if (definition.readPolicy === `leg:${index}`) return { change: 'setReads', readPolicy: 'queue' };

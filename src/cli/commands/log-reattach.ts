@@ -18,7 +18,6 @@ export const command: Command = {
 
   run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
-    const change = { change: 'reattachLog' } as const;
-    return changeMirror(environment, flags, mirror, { change, growLegs: false });
+    return changeMirror(environment, flags, mirror, { change: 'reattachLog' });
   },
 };

@@ -38,8 +38,7 @@ export const command: Command = {
   run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const sizeBytes = parseSize(input.one('SIZE'), 'the size');
-    const change = { change: 'resize', sizeBytes } as const;
     const growLegs = flags.has('grow-legs');
-    return changeMirror(environment, flags, mirror, { change, growLegs });
+    return changeMirror(environment, flags, mirror, { change: 'resize', sizeBytes, growLegs });
   },
 };

@@ -6,6 +6,8 @@
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
+import type { WaitState } from '../../mirror/wait-until.ts';
+import { WAIT_STATES } from '../../mirror/wait-until.ts';
 import { printable } from '../../printable.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
@@ -17,21 +19,13 @@ import { formatCheckStatus } from '../output/format-check.ts';
 import { formatRecovery } from '../output/format-status.ts';
 import { PROGRESS_FLAG, Progress, recoveryJob, showRecovery } from '../output/progress.ts';
 
-const CONDITIONS: Readonly<Record<string, (status: MirrorStatus) => boolean>> = {
-  'in-sync': ({ inSyncRegions, regionCount }) => inSyncRegions === regionCount,
-  idle: ({ activity }) => activity === 'idle',
-  healthy: ({ health }) => health === 'ok',
-};
-
-const POLL_EVERY_MS = 200;
-
 export const command: Command = {
   args: [MIRROR],
-  usage: `NAME --until ${Object.keys(CONDITIONS).join('|')}`,
+  usage: `NAME --until ${WAIT_STATES.join('|')}`,
   flags: {
     until: {
       value: 'required',
-      choices: Object.keys(CONDITIONS),
+      choices: WAIT_STATES,
       help: 'state to wait for: in-sync (all regions), idle (no recovery or check), or healthy (in sync, all legs alive)',
     },
     timeout: { value: 'required', metavar: 'SECS', help: 'fail after SECS seconds' },
@@ -69,15 +63,12 @@ async function waitUntil(
   progress: Progress,
 ): Promise<void> {
   const { name } = mirror;
-  const { until, isReached } = conditionFrom(flags);
+  const until = conditionFrom(flags);
   const timeoutMs = timeoutFrom(flags);
-  const interruption = environment.interruption();
   const begun = environment.now().getTime();
   // On a terminal, a bar shows the recovery that needs no command.
   let explained = environment.stderrIsTerminal ? '' : null;
-  for (;;) {
-    const status = await mirror.activeStatus();
-    if (isReached(status)) return;
+  await mirror.wait(until, (status) => {
     const { reason, action } = findObstacle(status, until);
     if (action !== explained) progress.explain(`${name}: not ${until} yet; ${printable(reason)}\n`);
     explained = action;
@@ -87,9 +78,7 @@ async function waitUntil(
       const message = `${name} is not ${until} after ${flags.value('timeout')} s`;
       throw new MirrorError('WAIT_TIMED_OUT', message, { mirror: name }, reason);
     }
-    await environment.sleep(POLL_EVERY_MS);
-    interruption.throwIfAborted();
-  }
+  });
 }
 
 /** What prevents the state, and the command that helps; empty if none is needed. */
@@ -124,11 +113,10 @@ function showWaiting(progress: Progress, status: MirrorStatus): void {
   progress.show({ doing: 'waiting', doneBytes, totalBytes: sizeBytes, ...unknown });
 }
 
-function conditionFrom(flags: Flags) {
-  const until = flags.value('until') ?? '';
-  const isReached = CONDITIONS[until];
-  if (isReached !== undefined) return { until, isReached };
-  throw usageError('missing --until', `add --until ${Object.keys(CONDITIONS).join('|')}`);
+function conditionFrom(flags: Flags): WaitState {
+  const until = WAIT_STATES.find((state) => state === flags.value('until'));
+  if (until !== undefined) return until;
+  throw usageError('missing --until', `add --until ${WAIT_STATES.join('|')}`);
 }
 
 /** Infinity without `--timeout`. */

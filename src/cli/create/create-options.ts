@@ -4,8 +4,8 @@
  */
 
 import path from 'node:path';
-import type { MirrorError } from '../../errors.ts';
-import { findLeg, parseLeg, refusePlainLegs } from '../../legs/leg-address.ts';
+import { findLeg, refusePlainLegs } from '../../legs/leg-address.ts';
+import { basicOptions } from '../../mirror/create/basic-options.ts';
 import type { CreateOptions } from '../../mirror/create/plan-mirror.ts';
 import { parseSize } from '../../sizes.ts';
 import type {
@@ -15,9 +15,7 @@ import type {
   SyncIntent,
 } from '../../state/schema/definition.ts';
 import { LOG_FAILURE_POLICIES } from '../../state/schema/definition.ts';
-import { isEtcdUri } from '../../state/schema/etcd-uri.ts';
 import type { ByteCount } from '../../units.ts';
-import { LEG_COUNT_MAX, LEG_COUNT_MIN } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { conflict, invalidFlag, usageError } from '../args/usage-errors.ts';
 import { parseTableLine } from '../dm/table-line.ts';
@@ -46,7 +44,7 @@ export function readCreateOptions(
   const table = flags.value('from-table');
   const options =
     table === null
-      ? optionsFromFlags(words, flags, cwd)
+      ? optionsFromFlags(name, words, flags, cwd)
       : optionsFromTable(table, words, flags, cwd);
   const { legs, log } = options;
   refusePlainLegs(legs, flags.has('plain'));
@@ -71,30 +69,20 @@ type ParsedOptions = Omit<
   'name' | 'labels' | 'source' | 'readPolicy' | 'logIntent' | 'readOnly' | 'holdOnFailure'
 >;
 
-function optionsFromFlags(words: readonly string[], flags: Flags, cwd: string): ParsedOptions {
-  if (words.length < LEG_COUNT_MIN || words.length > LEG_COUNT_MAX) {
-    throw wrongLegCount(words.length);
-  }
-  const log = flags.value('log');
+function optionsFromFlags(
+  name: string,
+  words: readonly string[],
+  flags: Flags,
+  cwd: string,
+): ParsedOptions {
   return {
-    legs: words.map((word) => parseLeg(word, cwd)),
+    ...basicOptions(name, words, flags.value('log'), cwd),
     sizeBytes: sizeOf(flags, 'size'),
-    isTable: false,
     regionSizeBytes: sizeOf(flags, 'region-size'),
-    log: isEtcdUri(log ?? '')
-      ? { type: 'etcd', uri: log as string }
-      : log === 'core'
-        ? { type: 'core' }
-        : { type: 'disk', path: log === null ? null : path.resolve(cwd, log) },
     syncIntent: syncIntentOf(flags),
     handleErrors: !flags.has('no-handle-errors'),
     onLogFailure: logFailurePolicyOf(flags),
   };
-}
-
-export function wrongLegCount(count: number): MirrorError {
-  const message = `a mirror has ${LEG_COUNT_MIN} to ${LEG_COUNT_MAX} legs, not ${count}`;
-  return usageError(message, 'usage: mirrorctl create NAME LEG LEG [LEG…]');
 }
 
 function optionsFromTable(

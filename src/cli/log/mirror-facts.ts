@@ -6,11 +6,11 @@
 import type { MirrorFacts } from '../../dirty-log/inspect/log-excerpt.ts';
 import { NO_FACTS } from '../../dirty-log/inspect/log-excerpt.ts';
 import { MirrorError } from '../../errors.ts';
+import { logFactsOf } from '../../mirror/read-log.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { parseSize } from '../../sizes.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
-import { readStateFile } from '../../state/state-file.ts';
 import type { ByteCount } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Flag } from '../command.ts';
@@ -60,13 +60,13 @@ export function factsOfMirror(
 ): MirrorFacts {
   const given = mirrorFacts(flags);
   const isWhole = given.sizeBytes !== null && given.regionSizeBytes !== null;
-  const known = `the definition of ${definition.name}`;
+  const known = logFactsOf(paths, definition);
+  const sources = [given.source, known.source].filter((one) => one !== null);
   return checked({
-    sizeBytes: given.sizeBytes ?? definition.sizeBytes,
-    regionSizeBytes: given.regionSizeBytes ?? definition.regionSizeBytes,
-    source: isWhole ? given.source : [given.source, known].filter((one) => one !== null).join(', '),
-    readOnly: definition.readOnly,
-    ...stateFactsOf(paths, definition),
+    ...known,
+    sizeBytes: given.sizeBytes ?? known.sizeBytes,
+    regionSizeBytes: given.regionSizeBytes ?? known.regionSizeBytes,
+    source: isWhole ? given.source : sources.join(', '),
   });
 }
 
@@ -95,27 +95,4 @@ function tableFacts(
 function sizeFrom(flags: Flags, name: string): ByteCount | null {
   const text = flags.value(name);
   return text === null ? null : parseSize(text, `--${name}`);
-}
-
-/** Reads what an activation uses besides the log. An unreadable state file counts as missing. */
-function stateFactsOf(
-  paths: StatePaths,
-  definition: MirrorDefinition,
-): Pick<MirrorFacts, 'intents' | 'stateFile'> {
-  const { syncIntent, logIntent } = definition;
-  const read = readStateFile(paths, definition);
-  const stateFile = read.ok ? read.value : null;
-  if (stateFile === null)
-    return { intents: { syncIntent, logIntent, remembered: null }, stateFile: null };
-  const { open, logTrusted, legs } = stateFile;
-  const legsThatMiss = legs.flatMap(({ missesSince }, leg) => (missesSince === null ? [] : [leg]));
-  return {
-    intents: {
-      // If the log cannot be trusted, everything is copied, as with `sync`.
-      syncIntent: logTrusted ? syncIntent : 'sync',
-      logIntent,
-      remembered: stateFile,
-    },
-    stateFile: { open, logTrusted, legsThatMiss },
-  };
 }

@@ -27,13 +27,14 @@ import {
 import type { LogExcerpt, MirrorFacts } from '../../dirty-log/inspect/log-excerpt.ts';
 import { examine, excerptBytes } from '../../dirty-log/inspect/log-excerpt.ts';
 import { MirrorError } from '../../errors.ts';
+import { readExcerpt, readLiveExcerpt } from '../../mirror/read-log.ts';
 import { isNbdUri, parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { parseSize } from '../../sizes.ts';
 import { findDefinition, readDefinition } from '../../state/definition-file.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { MIRROR_NAME_PATTERN } from '../../state/schema/definition.ts';
 import type { ReadOnlyFile } from '../../storage/open/read-only-file.ts';
-import { openReadOnly, readConsistent, standardInput } from '../../storage/open/read-only-file.ts';
+import { openReadOnly, standardInput } from '../../storage/open/read-only-file.ts';
 import type { ByteCount } from '../../units.ts';
 import { byteCount, SECTOR_BYTES } from '../../units.ts';
 import { mirrorFor, statePathsFor } from '../args/find-mirror.ts';
@@ -79,7 +80,7 @@ export async function readLogInput(
     excerptBytes(start, givenBlock ?? byteCount(SECTOR_BYTES), facts),
   );
   try {
-    const excerpt = readExcerpt(file, place, facts, givenBlock);
+    const excerpt = readExcerpt(file, place.shown, place.offsetBytes, facts, givenBlock);
     const isLog = examine(excerpt, facts).magicOk;
     const mdBitmap = isLog ? null : findMdBitmap(file, place.shown, place.offsetBytes);
     return { excerpt, facts, place, definition, mdBitmap, modifiedAtMs: file.modifiedAtMs };
@@ -171,19 +172,6 @@ function logOf({ name, log }: MirrorDefinition): Pick<LogPlace, 'shown' | 'path'
   );
 }
 
-function readExcerpt(
-  file: ReadOnlyFile,
-  { shown, offsetBytes }: LogPlace,
-  facts: MirrorFacts,
-  givenBlock: ByteCount | null,
-): LogExcerpt {
-  const blockBytes = givenBlock ?? file.blockBytes;
-  const start = file.read(offsetBytes, blockBytes);
-  const bytes = readConsistent(file, offsetBytes, excerptBytes(start, blockBytes, facts));
-  const roomBytes = Math.max(0, file.sizeBytes - offsetBytes);
-  return { path: shown, bytes, roomBytes, blockBytes };
-}
-
 function blockSizeFrom(flags: Flags): ByteCount | null {
   const text = flags.value('block-size');
   if (text === null) return null;
@@ -266,12 +254,10 @@ async function readLiveLog(
 ): Promise<LogInput> {
   const paths = statePathsFor(environment, flags);
   const definition = readDefinition(paths, name);
-  const { log } = await mirrorFor(environment, flags, name).ask({ ask: 'log' }, 'log');
-  const bytes = new Uint8Array(Buffer.from(log.image, 'base64'));
-  const path = `the running log of ${name}`;
-  const blockBytes = byteCount(SECTOR_BYTES);
+  const excerpt = await readLiveExcerpt(mirrorFor(environment, flags, name));
+  const { path } = excerpt;
   return {
-    excerpt: { path, bytes, roomBytes: bytes.length, blockBytes },
+    excerpt,
     facts: factsOfMirror(flags, paths, definition),
     place: { shown: path, kind: 'engine', path: name, offsetBytes: byteCount(0), definition },
     ...{ definition, mdBitmap: null, modifiedAtMs: null },

@@ -26,7 +26,7 @@ import { inheritLock, lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { messagesPath } from '../../state/paths.ts';
 import { openOutput } from '../../state/write-file.ts';
-import { becomeIoFlusher } from '../../storage/syscalls/io-flusher.ts';
+import { startAsIoFlusher } from '../../storage/syscalls/io-flusher.ts';
 
 /** Descriptors of the child. */
 const REPORT_FD = 3;
@@ -128,15 +128,15 @@ function spawnDaemon(
     lock.release();
     throw error;
   }
-  // Inherited by the child.
-  becomeIoFlusher();
-  const child = spawn(process.execPath, [startFile(), ...words], {
-    // A directory that was removed cannot be entered.
-    ...(existsSync(environment.cwd) ? { cwd: environment.cwd } : {}),
-    detached: true,
-    env: environment.env,
-    stdio: ['ignore', 'ignore', messages, 'pipe', lock.fd],
-  });
+  const child = startAsIoFlusher(() =>
+    spawn(process.execPath, [startFile(), ...words], {
+      // A directory that was removed cannot be entered.
+      ...(existsSync(environment.cwd) ? { cwd: environment.cwd } : {}),
+      detached: true,
+      env: environment.env,
+      stdio: ['ignore', 'ignore', messages, 'pipe', lock.fd],
+    }),
+  );
   closeSync(messages);
   if (child.pid === undefined) lock.release();
   else lock.handOver();

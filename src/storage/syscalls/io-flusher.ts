@@ -21,9 +21,19 @@ type ProcessWithExecve = NodeJS.Process & {
  * Applies to this thread, and to threads and processes that it starts later. Returns false if it
  * did already, or without root.
  */
-export function becomeIoFlusher(): boolean {
+function becomeIoFlusher(): boolean {
   const { prctl } = libc();
   return prctl(PR_GET_IO_FLUSHER, 0, 0, 0, 0) === 0 && prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0) === 0;
+}
+
+/** Marks the process that `start` starts, but not this one, which may be any program. */
+export function startAsIoFlusher<Child>(start: () => Child): Child {
+  const isMarked = becomeIoFlusher();
+  try {
+    return start();
+  } finally {
+    if (isMarked) libc().prctl(PR_SET_IO_FLUSHER, 0, 0, 0, 0);
+  }
 }
 
 /** Starts the program again as the same process, because Node.js has started threads before. */

@@ -21,6 +21,7 @@ export class NodesInEtcd implements OtherMachines {
   readonly #name: string;
   readonly #local: string;
   readonly #stored: StoredMirror;
+  readonly #closed = new AbortController();
 
   constructor(paths: StatePaths, name: string, stored: StoredMirror) {
     this.#paths = paths;
@@ -36,7 +37,7 @@ export class NodesInEtcd implements OtherMachines {
 
   async ask(node: string, request: ControlRequest, timeoutMs: number): Promise<ControlAnswer> {
     if (request.ask === 'map' && request.since > 0) await setTimeout(MAP_DELAY_MS);
-    const answer = await askNode(this.#stored, node, request, timeoutMs);
+    const answer = await askNode(this.#stored, node, request, timeoutMs, this.#closed.signal);
     if ('events' in answer)
       return { events: answer.events.map((event) => withOrigin(event, node)) };
     if (!('status' in answer)) return answer;
@@ -52,6 +53,7 @@ export class NodesInEtcd implements OtherMachines {
   }
 
   close(): void {
+    this.#closed.abort();
     this.#stored.close();
   }
 }

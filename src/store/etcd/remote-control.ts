@@ -26,12 +26,16 @@ export function unpackMessage(value: string): string {
   return inflateSync(Buffer.from(packed, 'base64')).toString();
 }
 
-/** Throws the daemon's error, ENGINE_UNREACHABLE, or an error of `StoredMirror`. */
+/**
+ * `signal` ends the wait for the answer. Throws the daemon's error, ENGINE_UNREACHABLE, or an error of
+ * `StoredMirror`.
+ */
 export async function askNode(
   stored: StoredMirror,
   node: string,
   request: ControlRequest,
   timeoutMs: number,
+  signal: AbortSignal,
 ): Promise<ControlAnswer> {
   const id = randomUUID();
   const answered = Promise.withResolvers<string | null>();
@@ -44,14 +48,17 @@ export async function askNode(
     compacted: () => {},
   });
   let silence: NodeJS.Timeout | undefined;
+  const giveUp = (): void => answered.resolve(null);
+  signal.addEventListener('abort', giveUp);
   try {
     const value = packMessage(id, encodeRequest(request));
     await stored.commit({ puts: [{ key: `nodes/request/${node}`, value }] });
-    silence = setTimeout(answered.resolve, timeoutMs, null).unref();
+    silence = setTimeout(giveUp, timeoutMs).unref();
     const answer = await answered.promise;
     if (answer !== null) return decodeAnswer(unpackMessage(answer));
   } finally {
     clearTimeout(silence);
+    signal.removeEventListener('abort', giveUp);
     watch.close();
   }
   const host = hostOf(node);

@@ -1,0 +1,120 @@
+/**
+ * The interface of the library. What is released here keeps working. Its declarations are part of
+ * the package, so this file imports only from modules that need no types of Node.js.
+ */
+import type { ChangePlan } from '../control/protocol/change-plan.ts';
+import type { ObservedStatus } from '../control/protocol/mirror-status.ts';
+import type { LogDump } from '../dirty-log/inspect/log-dump.ts';
+import type { EngineEvent } from '../state/schema/event.ts';
+import type { LegName, NamedChange } from '../state/schema/named-change.ts';
+
+/** Each option may be left out or `undefined`. */
+type Options<Values> = { readonly [Key in keyof Values]?: Values[Key] | undefined };
+
+interface Confirmable {
+  /** As `--yes`. Without it, a call that would lose data throws CONFIRMATION_NEEDED. */
+  confirmed: boolean;
+}
+
+interface Abortable {
+  /** Ends the call, which then throws INTERRUPTED with the signal's reason as its `cause`. */
+  signal: AbortSignal;
+}
+
+export type OpenOptions = Options<{
+  /** As `--state-dir`, with the same default. */
+  stateDir: string;
+}>;
+
+export type CreateOptions = OpenOptions &
+  Options<
+    Confirmable & {
+      /** Default: that of the smallest leg. With it, missing image files are created. */
+      sizeBytes: number;
+      /** A power of two from 4096. */
+      regionSizeBytes: number;
+      /** `core`, a path, or `etcd://HOST,…`. Default: a file in the state directory. */
+      log: string;
+      /** Permit legs on other hosts without TLS. */
+      plain: boolean;
+    }
+  >;
+
+export type ActivateOptions = Options<
+  Confirmable &
+    Abortable & {
+      /** Where NBD is served. Default: a unix socket in the runtime directory. */
+      listen: readonly (`unix:${string}` | `tcp:${string}:${number}`)[];
+      /** A directory with ca-cert.pem, server-cert.pem and server-key.pem. */
+      tlsCertificates: string;
+      /** A file with lines of USER:HEXKEY. */
+      tlsPsk: string;
+      /** Serve other hosts without TLS. */
+      plain: boolean;
+      /** Default: as the mirror is defined. */
+      readOnly: boolean;
+      /** All but `exclusive`, the default, need a log in etcd. */
+      mode: 'exclusive' | 'shared' | 'standby' | 'take-over';
+      /** Whether legs may be missing. Default: `auto`, if the source is present. */
+      degraded: 'auto' | 'yes' | 'no';
+      /** The leg to copy from, whatever the state file says. */
+      source: LegName;
+      /** Bypass the page cache. */
+      direct: boolean;
+    }
+>;
+
+export type LogOptions = Options<{
+  /** Where the log starts in the file. */
+  offsetBytes: number;
+  /** Of the mirror. A log records neither size. */
+  sizeBytes: number;
+  regionSizeBytes: number;
+}>;
+
+/** Holds nothing open, so there is nothing to close. Each call throws `MirrorError` if it fails. */
+export interface Mirror {
+  readonly name: string;
+
+  status(): Promise<ObservedStatus>;
+
+  /** The stored events. With `follow` also new ones, until the mirror is deactivated. */
+  events(options?: Options<Abortable & { follow: boolean }>): AsyncIterable<EngineEvent>;
+
+  /** The dirty log: that of the daemon while the mirror is active, otherwise the stored one. */
+  readLog(): Promise<LogDump>;
+
+  /** Resolves when the active mirror has reached the state. */
+  wait(until: 'in-sync' | 'idle' | 'healthy', options?: Options<Abortable>): Promise<void>;
+
+  /** Starts a daemon, which outlives this process. Resolves when clients can connect. */
+  activate(options?: ActivateOptions): Promise<{
+    /** NBD URIs. */
+    readonly exports: readonly string[];
+    /** For the administrator: what will be copied, and warnings. */
+    readonly notes: readonly string[];
+  }>;
+
+  /** Needs `confirmed` while clients are connected. Null: it has ended a standby. */
+  deactivate(options?: Options<Confirmable>): Promise<{
+    /** The next activation copies them. */
+    readonly outOfSyncRegions: number;
+    /** False: the next activation copies more than necessary. */
+    readonly logClean: boolean;
+    /** A sentence for each leg that has failed or is offline. */
+    readonly badLegs: readonly string[];
+  } | null>;
+
+  /** Resolves when the change is committed; recovery copies afterwards. `dryRun` only plans. */
+  change(
+    change: NamedChange,
+    options?: Options<Confirmable & { dryRun: boolean }>,
+  ): Promise<ChangePlan>;
+
+  /** Deletes the definition and the log of an inactive mirror, but not its legs. */
+  remove(options?: Options<Confirmable & { keepLog: boolean }>): Promise<{
+    /** Paths and URIs. */
+    readonly removed: readonly string[];
+    readonly kept: readonly string[];
+  }>;
+}

@@ -1,0 +1,34 @@
+/** Waits until an active mirror has reached a state. */
+import { requireAnswer } from '../control/client.ts';
+import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import { ANSWER_MS_MAX } from './daemon-connection.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+
+const POLL_EVERY_MS = 200;
+
+export const WAIT_STATES = ['in-sync', 'idle', 'healthy'] as const;
+export type WaitState = (typeof WAIT_STATES)[number];
+
+const CONDITIONS: Readonly<Record<WaitState, (status: MirrorStatus) => boolean>> = {
+  'in-sync': ({ inSyncRegions, regionCount }) => inSyncRegions === regionCount,
+  idle: ({ activity }) => activity === 'idle',
+  healthy: ({ health }) => health === 'ok',
+};
+
+/** `onWaiting` gets each status before that, and may throw. Throws ENGINE_UNREACHABLE. */
+export async function waitUntil(
+  mirror: MirrorAccess,
+  state: WaitState,
+  onWaiting: (status: MirrorStatus) => void,
+): Promise<void> {
+  const interruption = mirror.surroundings.interruption();
+  for (;;) {
+    // Anew each time, because another machine may have taken over.
+    const connection = mirror.connect(ANSWER_MS_MAX, 'anywhere', interruption);
+    const answer = await connection.ask({ ask: 'status' }).finally(() => connection.close());
+    const { status } = requireAnswer(mirror.name, answer, 'status');
+    if (CONDITIONS[state](status)) return;
+    onWaiting(status);
+    await mirror.surroundings.sleep(POLL_EVERY_MS);
+  }
+}
