@@ -119,12 +119,12 @@ export function listOf<Value>(
 }
 
 /**
- * An object with exactly these keys; those of `withDefault` and `optional` may be missing. Readers refuse unknown keys in files and ignore them on
- * sockets.
+ * An object with these keys; those of `withDefault` and `optional` may be missing. Other keys are
+ * ignored, because later versions add some. Files that mirrorctl writes again `refuse` them.
  */
 export function object<Shape>(
   readers: { readonly [Key in keyof Shape]-?: Reader<Shape[Key]> },
-  unknownKeys: 'refuse' | 'ignore',
+  unknownKeys: 'refuse' | 'ignore' = 'ignore',
 ): Reader<Readonly<Shape>> {
   const keys = Object.keys(readers) as (keyof Shape & string)[];
   return (value, at) => {
@@ -150,7 +150,7 @@ export function object<Shape>(
 /** An object with any keys. */
 export function recordOf<Value>(reader: Reader<Value>): Reader<Readonly<Record<string, Value>>> {
   return (value, at) => {
-    object({}, 'ignore')(value, at);
+    object({})(value, at);
     const entries = Object.entries(value as object);
     return Object.fromEntries(entries.map(([key, one]) => [key, reader(one, `${at}.${key}`)]));
   };
@@ -163,7 +163,7 @@ export function tagged<Readers extends Readonly<Record<string, Reader<unknown>>>
 ): Reader<ValueOf<Readers[keyof Readers]>> {
   const tag = oneOf(...Object.keys(readers));
   return (value, at) => {
-    const name = object({ [key]: tag }, 'ignore')(value, at)[key];
+    const name = object({ [key]: tag })(value, at)[key];
     const reader = name === undefined ? undefined : readers[name];
     if (reader === undefined) throw new JsonFault(at, `has no ${key}`);
     return reader(value, at) as ValueOf<Readers[keyof Readers]>;

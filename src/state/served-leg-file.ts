@@ -8,7 +8,9 @@
  * another client could write to it, or a program wrote to the file while it was not served. With a
  * shared log, all machines of the mirror count as one owner.
  */
+
 import { FORMATS, versioned } from '../formats.ts';
+import type { ValueOf } from '../json-reader.ts';
 import {
   count,
   flag,
@@ -24,49 +26,35 @@ import type { StatePaths } from './paths.ts';
 import { definitionPath } from './paths.ts';
 import { replaceFile } from './write-file.ts';
 
-export interface ServedLeg {
-  readonly schema: typeof FORMATS.servedLeg.schema;
-  /** Identifies the data, for reconnecting mirrors and in shared logs; empty: not known yet. */
-  readonly id: string;
-  readonly life: string;
-  /**
-   * Of the file when the server ended (storage/open/leg-identity.ts). Null: it is running or was
-   * killed, or the leg is a disk.
-   */
-  readonly stamp: string | null;
-  /** The latest revision recorded in the log for `id`; an older one there means lost changes. */
-  readonly seen?: { readonly mirror: string; readonly revision: number; readonly primary: string };
-  /** The last client that could write to the leg. */
-  readonly owner: string | null;
-  /** Of the system start: cached writes do not survive it. */
-  readonly bootId: string;
-  /** See storage/open/leg-identity.ts. */
-  readonly identity: string | null;
-  readonly sizeBytes: number;
-  /** The end of the disk is not served, so that there is a place for the label. */
-  readonly reservesLabel: boolean;
-}
-
-const reader = object<ServedLeg>(
+const reader = object(
   {
-    ...{
-      schema: oneOf(FORMATS.servedLeg.schema),
-      id: withDefault(text, ''),
-      life: text,
-      stamp: withDefault(nullable(text), null),
-      owner: nullable(text),
-      bootId: text,
-    },
-    ...{ identity: nullable(text), sizeBytes: count },
-    ...{
-      reservesLabel: flag,
-      seen: optional(
-        object({ mirror: text, revision: count, primary: withDefault(text, '') }, 'refuse'),
-      ),
-    },
+    schema: oneOf(FORMATS.servedLeg.schema),
+    /** Identifies the data, for reconnecting mirrors and in shared logs; empty: not known yet. */
+    id: withDefault(text, ''),
+    life: text,
+    /**
+     * Of the file when the server ended (storage/open/leg-identity.ts). Null: it is running or was
+     * killed, or the leg is a disk.
+     */
+    stamp: withDefault(nullable(text), null),
+    /** The latest revision recorded in the log for `id`; an older one there means lost changes. */
+    seen: optional(
+      object({ mirror: text, revision: count, primary: withDefault(text, '') }, 'refuse'),
+    ),
+    /** The last client that could write to the leg. */
+    owner: nullable(text),
+    /** Of the system start: cached writes do not survive it. */
+    bootId: text,
+    /** See storage/open/leg-identity.ts. */
+    identity: nullable(text),
+    sizeBytes: count,
+    /** The end of the disk is not served, so that there is a place for the label. */
+    reservesLabel: flag,
   },
   'refuse',
 );
+type Stored = ValueOf<typeof reader>;
+export type ServedLeg = Omit<Stored, 'seen'> & Partial<Pick<Stored, 'seen'>>;
 
 /** `paths`: see `legPaths`. Null if the leg was never served. Throws a `FileError`. */
 export function readServedLeg(paths: StatePaths, name: string): ServedLeg | null {

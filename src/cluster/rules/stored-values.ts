@@ -29,20 +29,17 @@ const legId = matching(/^[^/]+$/, 'the identifier of a leg');
 const number = matching(/^\d{1,15}$/, 'a whole number');
 
 /** What the servers of legs read of it; the rest is validated by those who use it. */
-const definition = versioned(FORMATS.definition, object({ name: text, uuid: text }, 'ignore'));
+const definition = versioned(FORMATS.definition, object({ name: text, uuid: text }));
 
 const table = versioned(
   FORMATS.sharedLog,
-  object(
-    {
-      definition: converted(text, (json, at) => readJson(json, definition, at)),
-      legs: listOf(legId, { min: LEG_COUNT_MIN, max: LEG_COUNT_MAX }),
-      regionCount: count,
-      generation: optional(text),
-      change: optional(text),
-    },
-    'ignore',
-  ),
+  object({
+    definition: converted(text, (json, at) => readJson(json, definition, at)),
+    legs: listOf(legId, { min: LEG_COUNT_MIN, max: LEG_COUNT_MAX }),
+    regionCount: count,
+    generation: optional(text),
+    change: optional(text),
+  }),
 );
 
 const primary = object({ leg: legId, hasLostData: optional(flag) }, 'refuse');

@@ -20,22 +20,22 @@ import type { ReadPolicy } from '../../state/schema/definition.ts';
 import { byteCount } from '../../units.ts';
 
 const bytes = converted(count, byteCount);
-const leg = object({ path: text, offsetBytes: bytes }, 'ignore');
+const leg = object({ path: text, offsetBytes: bytes });
 const readPolicy = matching(
   /^(primary|round-robin|queue|leg:[0-8])$/,
   'primary, round-robin, queue or leg:N',
 ) as Reader<ReadPolicy>;
 
 export const mirrorChange: Reader<MirrorChange> = tagged('change', {
-  addLeg: object({ change: oneOf('addLeg'), leg }, 'ignore'),
-  removeLeg: object({ change: oneOf('removeLeg'), leg }, 'ignore'),
-  replaceLeg: object({ change: oneOf('replaceLeg'), leg, by: leg }, 'ignore'),
-  failLeg: object({ change: oneOf('failLeg'), leg, at: text, uuid: nullable(text) }, 'ignore'),
-  clearLeg: object({ change: oneOf('clearLeg'), leg, isBlank: flag }, 'ignore'),
-  setPrimary: object({ change: oneOf('setPrimary'), leg }, 'ignore'),
-  setReads: object({ change: oneOf('setReads'), readPolicy }, 'ignore'),
-  resize: object({ change: oneOf('resize'), sizeBytes: bytes }, 'ignore'),
-  reattachLog: object({ change: oneOf('reattachLog') }, 'ignore'),
+  addLeg: object({ change: oneOf('addLeg'), leg }),
+  removeLeg: object({ change: oneOf('removeLeg'), leg }),
+  replaceLeg: object({ change: oneOf('replaceLeg'), leg, by: leg }),
+  failLeg: object({ change: oneOf('failLeg'), leg, at: text, uuid: nullable(text) }),
+  clearLeg: object({ change: oneOf('clearLeg'), leg, isBlank: flag }),
+  setPrimary: object({ change: oneOf('setPrimary'), leg }),
+  setReads: object({ change: oneOf('setReads'), readPolicy }),
+  resize: object({ change: oneOf('resize'), sizeBytes: bytes }),
+  reattachLog: object({ change: oneOf('reattachLog') }),
 });
 
 export interface ChangeRequest {
@@ -44,46 +44,40 @@ export interface ChangeRequest {
   readonly growLegs: boolean;
 }
 
-const plannedLeg = object(
-  {
-    path: text,
-    offsetBytes: count,
-    /** See `LegStage`; null unless the leg is being added or replaced. */
-    stage: nullable(oneOf('joining', 'leaving')),
-  },
-  'ignore',
-);
+const plannedLeg = object({
+  path: text,
+  offsetBytes: count,
+  /** See `LegStage`; null unless the leg is being added or replaced. */
+  stage: nullable(oneOf('joining', 'leaving')),
+});
 export type PlannedLeg = ValueOf<typeof plannedLeg>;
 
 /** An image file that is extended to `sizeBytes`. */
-const lengthenedFile = object({ path: text, sizeBytes: count }, 'ignore');
+const lengthenedFile = object({ path: text, sizeBytes: count });
 export type LengthenedFile = ValueOf<typeof lengthenedFile>;
 
-export const changePlan = object(
-  {
-    /** The legs after the change, in the order of the definition. */
-    legs: listOf(plannedLeg),
-    /** Index in `legs`. */
-    primary: count,
-    readPolicy: text,
-    sizeBytes: count,
-    regionCount: count,
-    /** What recovery copies after the change, from which leg, and why. */
-    copyRegions: count,
-    copyBytes: count,
-    sourcePath: text,
-    reason: text,
-    lengthens: listOf(lengthenedFile),
-    /** The data that would be lost, as a sentence without full stop; null if none. */
-    loss: nullable(text),
-    /** The added leg was not written since the mirror removed it, so it holds only old data of it. */
-    isFormerLeg: flag,
-    /**
-     * The leg that is taken offline is in sync in every region. Null: the change is another one, or
-     * several machines stop writing to the leg at different times.
-     */
-    isCompleteCopy: nullable(flag),
-  },
-  'ignore',
-);
+export const changePlan = object({
+  /** The legs after the change, in the order of the definition. */
+  legs: listOf(plannedLeg),
+  /** Index in `legs`. */
+  primary: count,
+  readPolicy: text,
+  sizeBytes: count,
+  regionCount: count,
+  /** What recovery copies after the change, from which leg, and why. */
+  copyRegions: count,
+  copyBytes: count,
+  sourcePath: text,
+  reason: text,
+  lengthens: listOf(lengthenedFile),
+  /** The data that would be lost, as a sentence without full stop; null if none. */
+  loss: nullable(text),
+  /** The added leg was not written since the mirror removed it, so it holds only old data of it. */
+  isFormerLeg: flag,
+  /**
+   * The leg that is taken offline is in sync in every region. Null: the change is another one, or
+   * several machines stop writing to the leg at different times.
+   */
+  isCompleteCopy: nullable(flag),
+});
 export type ChangePlan = ValueOf<typeof changePlan>;

@@ -39,25 +39,22 @@ function checkRuns(runs: ValueRuns, regions: number, values: number, at: string)
 }
 
 export const mapChanges = converted(
-  object(
-    {
-      /** The client sends it with its next request. */
-      version: count,
-      regionCount: count,
-      /** Values: indices of `REGION_STATES`. */
-      states: valueRuns,
-      /**
-       * Values: number of writes to the region, modulo 256, counted from the first request for the
-       * map.
-       */
-      writes: valueRuns,
-      /** Values: the legs that are out of sync, bit i for leg i. */
-      missing: valueRuns,
-      /** Values: 1 if a check found that the legs differ. */
-      differing: valueRuns,
-    },
-    'ignore',
-  ),
+  object({
+    /** The client sends it with its next request. */
+    version: count,
+    regionCount: count,
+    /** Values: indices of `REGION_STATES`. */
+    states: valueRuns,
+    /**
+     * Values: number of writes to the region, modulo 256, counted from the first request for the
+     * map.
+     */
+    writes: valueRuns,
+    /** Values: the legs that are out of sync, bit i for leg i. */
+    missing: valueRuns,
+    /** Values: 1 if a check found that the legs differ. */
+    differing: valueRuns,
+  }),
   (map, at) => {
     checkRuns(map.states, map.regionCount, REGION_STATES.length, `${at}.states`);
     checkRuns(map.writes, map.regionCount, 256, `${at}.writes`);
@@ -69,27 +66,21 @@ export const mapChanges = converted(
 export type MapChanges = ValueOf<typeof mapChanges>;
 
 /** Requests of clients to one leg since the engine started. */
-const legReading = object(
-  {
-    /** In the order of `LEG_COUNTERS`. All but `inFlight` only increase. */
-    counts: listOf(count),
-    /** A histogram of every fourth operation. */
-    latencies: listOf(count),
-  },
-  'ignore',
-);
+const legReading = object({
+  /** In the order of `LEG_COUNTERS`. All but `inFlight` only increase. */
+  counts: listOf(count),
+  /** A histogram of every fourth operation. */
+  latencies: listOf(count),
+});
 export type LegReading = ValueOf<typeof legReading>;
 
 /** Counters since the engine started; a rate is the difference of two readings. */
-export const counterReading = object(
-  {
-    uptimeMs: amount,
-    /** In the order of `COUNTERS` (engine-counters.ts). */
-    counts: listOf(amount),
-    /** Histograms in the order of `TIMED`, with the buckets of latency-histogram.ts. */
-    latencies: listOf(listOf(count)),
-    legs: listOf(legReading),
-  },
-  'ignore',
-);
+export const counterReading = object({
+  uptimeMs: amount,
+  /** In the order of `COUNTERS` (engine-counters.ts). */
+  counts: listOf(amount),
+  /** Histograms in the order of `TIMED`, with the buckets of latency-histogram.ts. */
+  latencies: listOf(listOf(count)),
+  legs: listOf(legReading),
+});
 export type CounterReading = ValueOf<typeof counterReading>;

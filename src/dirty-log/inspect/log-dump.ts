@@ -289,67 +289,54 @@ function stretch(bytes: Uint8Array, offsetBytes: number): OtherBytes {
 /** Twice the size of the largest log; a dump that claims more is damaged. */
 const EXCERPT_BYTES_MAX = 2 ** 30 + 2 ** 20;
 
-type Restorable = Pick<
-  LogDump,
-  | 'schema'
-  | 'excerptBytes'
-  | 'headerHex'
-  | 'dirtyRuns'
-  | 'otherBytes'
-  | 'cleanRegions'
-  | 'dirtyRegions'
->;
-
 const hexText: Reader<string> = converted(text, (value, at) => {
   if (bytesOfHex(value) === null) throw new JsonFault(at, 'is not hexadecimal');
   return value;
 });
 
-const shape = object<Restorable>(
-  {
-    schema: oneOf(LOG_DUMP_SCHEMA),
-    excerptBytes: count,
-    headerHex: hexText,
-    cleanRegions: nullable(count),
-    dirtyRegions: nullable(count),
-    dirtyRuns: listOf(object<RegionSpan>({ first: count, count }, 'refuse')),
-    otherBytes: listOf(
-      object<OtherBytes>({ offsetBytes: count, lengthBytes: count, hex: hexText }, 'refuse'),
-    ),
-  },
-  'ignore',
-);
-
-const anyVersion: Reader<Restorable> = versioned(FORMATS.logDump, shape);
+const shape = object({
+  schema: oneOf(LOG_DUMP_SCHEMA),
+  excerptBytes: count,
+  headerHex: hexText,
+  cleanRegions: nullable(count),
+  dirtyRegions: nullable(count),
+  dirtyRuns: listOf(object<RegionSpan>({ first: count, count }, 'refuse')),
+  otherBytes: listOf(
+    object<OtherBytes>({ offsetBytes: count, lengthBytes: count, hex: hexText }, 'refuse'),
+  ),
+});
 
 /** Throws JsonFault if the dump contradicts itself. */
-export const restoredLog: Reader<Uint8Array> = converted(anyVersion, (dump) => {
-  const { excerptBytes, headerHex, dirtyRuns, otherBytes } = dump;
-  const shown = (dump.cleanRegions ?? 0) + (dump.dirtyRegions ?? 0);
-  if (excerptBytes > EXCERPT_BYTES_MAX)
-    throw new JsonFault('excerptBytes', 'is larger than any log');
-  if (shown > Math.min(REGION_COUNT_MAX, 8 * excerptBytes)) {
-    throw new JsonFault('cleanRegions', 'does not fit into excerptBytes');
-  }
-  if (headerHex.length !== 2 * Math.min(HEADER_BYTES, excerptBytes)) {
-    throw new JsonFault('headerHex', 'has the wrong length');
-  }
-  checkOrder(
-    dirtyRuns.map(({ first, count: length }) => [first, length]),
-    shown,
-    'dirtyRuns',
-  );
-  const stretches = otherBytes.map(({ offsetBytes, lengthBytes }) => [offsetBytes, lengthBytes]);
-  checkOrder(stretches as [number, number][], excerptBytes, 'otherBytes');
-  const empty = otherBytes.findIndex((stretch) => stretch.hex === '');
-  if (empty >= 0) throw new JsonFault(`otherBytes[${empty}].hex`, 'is empty');
+export const restoredLog: Reader<Uint8Array> = converted(
+  versioned(FORMATS.logDump, shape),
+  (dump) => {
+    const { excerptBytes, headerHex, dirtyRuns, otherBytes } = dump;
+    const shown = (dump.cleanRegions ?? 0) + (dump.dirtyRegions ?? 0);
+    if (excerptBytes > EXCERPT_BYTES_MAX)
+      throw new JsonFault('excerptBytes', 'is larger than any log');
+    if (shown > Math.min(REGION_COUNT_MAX, 8 * excerptBytes)) {
+      throw new JsonFault('cleanRegions', 'does not fit into excerptBytes');
+    }
+    if (headerHex.length !== 2 * Math.min(HEADER_BYTES, excerptBytes)) {
+      throw new JsonFault('headerHex', 'has the wrong length');
+    }
+    checkOrder(
+      dirtyRuns.map(({ first, count: length }) => [first, length]),
+      shown,
+      'dirtyRuns',
+    );
+    const stretches = otherBytes.map(({ offsetBytes, lengthBytes }) => [offsetBytes, lengthBytes]);
+    checkOrder(stretches as [number, number][], excerptBytes, 'otherBytes');
+    const empty = otherBytes.findIndex((stretch) => stretch.hex === '');
+    if (empty >= 0) throw new JsonFault(`otherBytes[${empty}].hex`, 'is empty');
 
-  const image = plainLog({
-    ...{ length: byteCount(excerptBytes), headerHex, shown: regionCount(shown), dirtyRuns },
-  });
-  overlay(image, otherBytes);
-  return image;
-});
+    const image = plainLog({
+      ...{ length: byteCount(excerptBytes), headerHex, shown: regionCount(shown), dirtyRuns },
+    });
+    overlay(image, otherBytes);
+    return image;
+  },
+);
 
 /** Checks that the spans are ascending, not empty, without overlap and within `end`. */
 function checkOrder(spans: readonly (readonly number[])[], end: number, at: string): void {

@@ -14,7 +14,7 @@
 import { FORMATS, versioned } from '../../formats.ts';
 import type { SkippedLine } from '../../json-lines.ts';
 import { readJsonLines } from '../../json-lines.ts';
-import type { Reader } from '../../json-reader.ts';
+import type { Reader, ValueOf } from '../../json-reader.ts';
 import {
   converted,
   count,
@@ -41,37 +41,23 @@ export const HISTORY_MOMENTS = [
 ] as const;
 export type HistoryMoment = (typeof HISTORY_MOMENTS)[number];
 
-export interface HistoryRecord {
-  readonly number: number;
-  /** RFC 3339, UTC, with milliseconds, so that strings sort by time. */
-  readonly at: string;
-  readonly moment: HistoryMoment;
-  /** The definition's uuid, which distinguishes earlier mirrors of the same name. */
-  readonly mirror: string;
-  readonly session: number;
-  readonly regionCount: number;
-  readonly regionSizeBytes: number;
-  readonly cleanRegions: number;
-  /** The clean bits in disk format, deflated, in base64; null if they are too large. */
-  readonly bits: string | null;
-}
-
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 
-const shape = object<HistoryRecord>(
-  {
-    number: count,
-    at: matching(TIME, 'a time in UTC'),
-    moment: oneOf(...HISTORY_MOMENTS),
-    mirror: text,
-    session: count,
-    regionCount: count,
-    regionSizeBytes: count,
-    cleanRegions: count,
-    bits: nullable(matching(/^[A-Za-z0-9+/]*={0,2}$/, 'bytes in base64')),
-  },
-  'ignore',
-);
+const shape = object({
+  number: count,
+  /** RFC 3339, UTC, with milliseconds, so that strings sort by time. */
+  at: matching(TIME, 'a time in UTC'),
+  moment: oneOf(...HISTORY_MOMENTS),
+  /** The definition's uuid, which distinguishes earlier mirrors of the same name. */
+  mirror: text,
+  session: count,
+  regionCount: count,
+  regionSizeBytes: count,
+  cleanRegions: count,
+  /** The clean bits in disk format, deflated, in base64; null if they are too large. */
+  bits: nullable(matching(/^[A-Za-z0-9+/]*={0,2}$/, 'bytes in base64')),
+});
+export type HistoryRecord = ValueOf<typeof shape>;
 
 export const historyRecord: Reader<HistoryRecord> = converted(shape, (record, at) => {
   const { cleanRegions, regionCount } = record;

@@ -7,7 +7,7 @@
  */
 
 import { FORMATS, versioned } from '../../formats.ts';
-import type { Reader } from '../../json-reader.ts';
+import type { Reader, ValueOf } from '../../json-reader.ts';
 import {
   amount,
   converted,
@@ -27,66 +27,58 @@ import { VERDICTS } from './leg-comparison.ts';
 
 export const VERIFY_RECEIPT_SCHEMA = FORMATS.receipt.schema;
 
-export interface ReceiptLeg {
-  readonly path: string;
-  readonly offsetBytes: number;
-  readonly sizeBytes: number;
-  readonly modifiedAtMs: number;
-}
+const receiptLeg = object(
+  {
+    path: text,
+    offsetBytes: count,
+    sizeBytes: count,
+    modifiedAtMs: amount,
+  },
+  'refuse',
+);
+export type ReceiptLeg = ValueOf<typeof receiptLeg>;
 
-export interface ReceiptSubject {
-  readonly logPath: string;
-  /** Checksum of the log's header and bits. */
-  readonly logSha256: string;
-  readonly sizeBytes: number;
-  readonly regionSizeBytes: number;
-  readonly legs: readonly ReceiptLeg[];
-}
-
-export interface VerifyReceipt {
-  readonly schema: typeof VERIFY_RECEIPT_SCHEMA;
-  readonly subject: ReceiptSubject;
-  /** Compared bytes from the start of the mirror, in whole regions. */
-  readonly comparedBytes: number;
-  readonly complete: boolean;
-  readonly runs: readonly VerdictRun[];
-}
+const receiptSubject = object(
+  {
+    logPath: text,
+    /** Checksum of the log's header and bits. */
+    logSha256: text,
+    sizeBytes: count,
+    regionSizeBytes: count,
+    legs: listOf(receiptLeg, { min: 2 }),
+  },
+  'refuse',
+);
+export type ReceiptSubject = ValueOf<typeof receiptSubject>;
 
 const difference = object<LegDifference>(
   { firstByte: count, legs: listOf(count), sectors: count, oneSided: flag },
   'refuse',
 );
 
-const shape = object<VerifyReceipt>(
+const verdictRun = object<VerdictRun>(
   {
-    schema: oneOf(VERIFY_RECEIPT_SCHEMA),
-    subject: object<ReceiptSubject>(
-      {
-        ...{ logPath: text, logSha256: text, sizeBytes: count, regionSizeBytes: count },
-        legs: listOf(
-          object<ReceiptLeg>(
-            { path: text, offsetBytes: count, sizeBytes: count, modifiedAtMs: amount },
-            'refuse',
-          ),
-          { min: 2 },
-        ),
-      },
-      'refuse',
-    ),
-    comparedBytes: count,
-    complete: flag,
-    runs: listOf(
-      object<VerdictRun>(
-        {
-          ...{ verdict: oneOf(...VERDICTS), first: count, count },
-          ...{ difference: nullable(difference), failure: nullable(text) },
-        },
-        'refuse',
-      ),
-    ),
+    verdict: oneOf(...VERDICTS),
+    first: count,
+    count,
+    difference: nullable(difference),
+    failure: nullable(text),
   },
   'refuse',
 );
+
+const shape = object(
+  {
+    schema: oneOf(VERIFY_RECEIPT_SCHEMA),
+    subject: receiptSubject,
+    /** Compared bytes from the start of the mirror, in whole regions. */
+    comparedBytes: count,
+    complete: flag,
+    runs: listOf(verdictRun),
+  },
+  'refuse',
+);
+export type VerifyReceipt = ValueOf<typeof shape>;
 
 const anyVersion: Reader<VerifyReceipt> = versioned(FORMATS.receipt, shape);
 
@@ -119,18 +111,7 @@ export function subjectChange(was: ReceiptSubject, is: ReceiptSubject): string |
   }
   if (was.legs.length !== is.legs.length)
     return `the number of legs has changed from ${was.legs.length}`;
-  const changed = is.legs.find((leg, index) => {
-    const before = was.legs[index];
-    return before === undefined || !sameLeg(before, leg);
-  });
+  const keys = ['path', 'offsetBytes', 'sizeBytes', 'modifiedAtMs'] as const;
+  const changed = is.legs.find((leg, at) => keys.some((key) => leg[key] !== was.legs[at]?.[key]));
   return changed === undefined ? null : `leg ${changed.path} has changed`;
-}
-
-function sameLeg(one: ReceiptLeg, other: ReceiptLeg): boolean {
-  return (
-    one.path === other.path &&
-    one.offsetBytes === other.offsetBytes &&
-    one.sizeBytes === other.sizeBytes &&
-    one.modifiedAtMs === other.modifiedAtMs
-  );
 }

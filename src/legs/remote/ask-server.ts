@@ -11,7 +11,7 @@ import { open } from 'node:fs/promises';
 import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
 import { MirrorError } from '../../errors.ts';
 import { FORMATS, HINT_UPGRADE, LaterVersion, versioned } from '../../formats.ts';
-import type { Reader } from '../../json-reader.ts';
+import type { ValueOf } from '../../json-reader.ts';
 import {
   count,
   describeFault,
@@ -27,25 +27,34 @@ import {
 import { NbdClient } from '../../nbd/client/nbd-client.ts';
 import { parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { legLabel } from '../../state/schema/leg-label.ts';
-import type { DeviceContent } from '../../storage/open/device-content.ts';
 import { deviceContent } from '../../storage/open/device-content.ts';
 
+const foundLeg = object<FoundLeg>({
+  label: nullable(legLabel),
+  labelFault: optional(object({ text, isLater: flag })),
+  identity: nullable(text),
+  stamp: nullable(text),
+  isEmpty: flag,
+  isShort: flag,
+});
+
 /** What `mirrorctl leg serve` reports. */
-export interface LegReport {
-  readonly sizeBytes: number;
+const legReport = object({
+  sizeBytes: count,
   /** See `life` and `id` in state/served-leg-file.ts. */
-  readonly life: string;
-  readonly data: string;
+  life: text,
+  data: text,
   /** The process that uses the leg; null: none. */
-  readonly owner: string | null;
+  owner: nullable(text),
   /** Its identifier in a shared log; null: the leg was served without `--log`. */
-  readonly id: string | null;
+  id: withDefault(nullable(text), null),
   /** The mirror in etcd that has used the leg last; null: none. */
-  readonly mirror: string | null;
-  readonly found: FoundLeg;
+  mirror: withDefault(nullable(text), null),
+  found: foundLeg,
   /** Undetermined while a client uses the leg. */
-  readonly content: DeviceContent;
-}
+  content: deviceContent,
+});
+export type LegReport = ValueOf<typeof legReport>;
 
 export interface ServerAnswer {
   readonly sizeBytes: number;
@@ -58,35 +67,6 @@ export const REPORT_BYTES = 64 * 1024;
 const CALL_MS_MAX = 10_000;
 /** The server waits for etcd for 5 seconds before it refuses a node. */
 const ATTACH_MS_MAX = 5_500;
-
-const foundLeg = object<FoundLeg>(
-  {
-    label: nullable(legLabel),
-    labelFault: optional(object({ text, isLater: flag }, 'ignore')),
-    identity: nullable(text),
-    stamp: nullable(text),
-    isEmpty: flag,
-    isShort: flag,
-  },
-  'ignore',
-);
-
-const legReport: Reader<LegReport> = versioned(
-  FORMATS.legReport,
-  object(
-    {
-      sizeBytes: count,
-      life: text,
-      data: text,
-      owner: nullable(text),
-      id: withDefault(nullable(text), null),
-      mirror: withDefault(nullable(text), null),
-      found: foundLeg,
-      content: deviceContent,
-    },
-    'ignore',
-  ),
-);
 
 /** Throws LEG_UNREACHABLE, as all functions of this module. */
 export function readRemoteLeg(uri: string): Promise<ServerAnswer> {
@@ -206,7 +186,7 @@ export async function readReport(client: NbdClient): Promise<LegReport | null> {
   if (client.sizeBytes !== REPORT_BYTES) return null;
   const bytes = Buffer.from(await client.read(0, REPORT_BYTES));
   const [json = ''] = bytes.toString('utf8').split('\0', 1);
-  return json.startsWith('{') ? readJson(json, legReport) : null;
+  return json.startsWith('{') ? readJson(json, versioned(FORMATS.legReport, legReport)) : null;
 }
 
 export const describeReportFault = (fault: JsonFault): string =>

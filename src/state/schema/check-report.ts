@@ -6,7 +6,7 @@
  *   ├── compared ──┤── pending ──┤          finished: next = end
  */
 import { FORMATS } from '../../formats.ts';
-import type { Reader } from '../../json-reader.ts';
+import type { Reader, ValueOf } from '../../json-reader.ts';
 import {
   converted,
   count,
@@ -25,17 +25,18 @@ import { throttle } from './throttle.ts';
 export const CHECK_SCHEMA = FORMATS.checkReport.schema;
 
 /** Numbers of regions. */
-export interface CheckTally {
-  readonly compared: number;
+const checkTally = object({
+  compared: count,
   /**
    * Fewer than two legs are in sync there or readable, or writes to the region wait for the log.
    */
-  readonly skipped: number;
-  readonly different: number;
-  readonly unreadable: number;
+  skipped: count,
+  different: count,
+  unreadable: count,
   /** Marked out of sync, so that recovery copies them. */
-  readonly repaired: number;
-}
+  repaired: count,
+});
+export type CheckTally = ValueOf<typeof checkTally>;
 
 export const EMPTY_TALLY: CheckTally = {
   compared: 0,
@@ -46,16 +47,17 @@ export const EMPTY_TALLY: CheckTally = {
 };
 
 /** A mismatch: the legs differ in one region. */
-export interface CheckFinding {
-  readonly region: number;
+const finding = object({
+  region: count,
   /** The range from the first to the last sector that differs on any leg. */
-  readonly offset: number;
-  readonly length: number;
+  offset: count,
+  length: count,
   /** SHA-256 of this range on each leg, in hexadecimal digits. */
-  readonly hashes: readonly { readonly leg: number; readonly sha256: string }[];
+  hashes: listOf(object({ leg: count, sha256: matching(/^[0-9a-f]{64}$/, 'a SHA-256') })),
   /** The region was marked out of sync for recovery. False: the legs still differ. */
-  readonly repaired: boolean;
-}
+  repaired: flag,
+});
+export type CheckFinding = ValueOf<typeof finding>;
 
 export const CHECK_STATES = [
   'running',
@@ -66,78 +68,36 @@ export const CHECK_STATES = [
   'outdated',
 ] as const;
 
-export interface CheckReport {
-  readonly schema: typeof CHECK_SCHEMA;
-  /** The definition's uuid. */
-  readonly uuid: string;
-  readonly legs: readonly string[];
-  readonly regionSizeBytes: number;
-  readonly regionCount: number;
-  /** A check that is `running` when the mirror stops continues at the next activation. */
-  readonly state: (typeof CHECK_STATES)[number];
-  /** RFC 3339, both. */
-  readonly startedAt: string;
-  readonly updatedAt: string;
-  readonly first: number;
-  readonly next: number;
-  readonly end: number;
-  /** The leg that mismatches are repaired from; null if they are only reported. */
-  readonly repairFrom: number | null;
-  readonly throttle: Throttle;
-  readonly tally: CheckTally;
-  /** At most `FINDINGS_MAX`, sorted by region. */
-  readonly findings: readonly CheckFinding[];
-  /**
-   * All mismatched regions, including those of earlier checks: `[first, count, first, count, …]`.
-   */
-  readonly differing: readonly number[];
-}
-
 /** Further mismatches are reported without details, in `differing`. */
 export const FINDINGS_MAX = 4096;
 
-const checkTally = object<CheckTally>(
-  { compared: count, skipped: count, different: count, unreadable: count, repaired: count },
-  'ignore',
-);
-
-const finding = object<CheckFinding>(
-  {
-    region: count,
-    offset: count,
-    length: count,
-    hashes: listOf(
-      object<CheckFinding['hashes'][number]>(
-        { leg: count, sha256: matching(/^[0-9a-f]{64}$/, 'a SHA-256') },
-        'ignore',
-      ),
-    ),
-    repaired: flag,
-  },
-  'ignore',
-);
-
-const report = object<CheckReport>(
-  {
-    schema: oneOf(CHECK_SCHEMA),
-    uuid: text,
-    legs: listOf(text),
-    regionSizeBytes: count,
-    regionCount: count,
-    state: oneOf(...CHECK_STATES),
-    startedAt: text,
-    updatedAt: text,
-    first: count,
-    next: count,
-    end: count,
-    repairFrom: nullable(count),
-    throttle,
-    tally: checkTally,
-    findings: listOf(finding, { max: FINDINGS_MAX }),
-    differing: listOf(count),
-  },
-  'ignore',
-);
+const report = object({
+  schema: oneOf(CHECK_SCHEMA),
+  /** The definition's uuid. */
+  uuid: text,
+  legs: listOf(text),
+  regionSizeBytes: count,
+  regionCount: count,
+  /** A check that is `running` when the mirror stops continues at the next activation. */
+  state: oneOf(...CHECK_STATES),
+  /** RFC 3339, both. */
+  startedAt: text,
+  updatedAt: text,
+  first: count,
+  next: count,
+  end: count,
+  /** The leg that mismatches are repaired from; null if they are only reported. */
+  repairFrom: nullable(count),
+  throttle,
+  tally: checkTally,
+  /** At most `FINDINGS_MAX`, sorted by region. */
+  findings: listOf(finding, { max: FINDINGS_MAX }),
+  /**
+   * All mismatched regions, including those of earlier checks: `[first, count, first, count, …]`.
+   */
+  differing: listOf(count),
+});
+export type CheckReport = ValueOf<typeof report>;
 
 export const checkReport: Reader<CheckReport> = converted(report, (value, at) => {
   const { first, next, end, regionCount, legs, repairFrom, differing } = value;

@@ -38,7 +38,7 @@ const details = {
 };
 
 /** For a label in a JSON document. */
-export const legLabel: Reader<LegLabel> = object({ generation: count, ...details }, 'ignore');
+export const legLabel: Reader<LegLabel> = object({ generation: count, ...details });
 
 export function encodeLabel({ generation, ...rest }: LegLabel): string {
   return `${FORMATS.label.schema} ${`${generation}`.padStart(GENERATION_WIDTH)} ${JSON.stringify(rest)}`;

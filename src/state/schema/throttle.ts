@@ -20,6 +20,6 @@ const percent: Reader<number> = converted(positive, (value, at) => {
 
 export const throttle: Reader<Throttle> = nullable((value, at) =>
   typeof value === 'object' && value !== null && 'percent' in value
-    ? object({ percent }, 'ignore')(value, at)
-    : object({ bytesPerSecond: positive }, 'ignore')(value, at),
+    ? object({ percent })(value, at)
+    : object({ bytesPerSecond: positive })(value, at),
 );

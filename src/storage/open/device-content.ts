@@ -11,25 +11,28 @@
 
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
-import type { Reader } from '../../json-reader.ts';
+import type { ValueOf } from '../../json-reader.ts';
 import { nullable, object, oneOf, tagged, text } from '../../json-reader.ts';
 import { holeLength } from '../files/allocation.ts';
 import { formatErrno } from '../syscalls/io-error.ts';
 
-export type DeviceContent =
-  | { readonly kind: 'empty' }
-  | {
-      readonly kind: 'known';
-      /** As blkid names it: ext4, LVM2_member, crypto_LUKS, gpt, … */
-      readonly type: string;
-      /** As blkid groups it: filesystem, raid, crypto or other; for a partition table partitions. */
-      readonly usage: string;
-      readonly label: string | null;
-      readonly uuid: string | null;
-    }
-  | { readonly kind: 'data' }
+/** Also as `mirrorctl leg serve` reports it. */
+export const deviceContent = tagged('kind', {
+  empty: object({ kind: oneOf('empty') }),
+  known: object({
+    kind: oneOf('known'),
+    /** As blkid names it: ext4, LVM2_member, crypto_LUKS, gpt, … */
+    type: text,
+    /** As blkid groups it: filesystem, raid, crypto or other; for a partition table partitions. */
+    usage: text,
+    label: nullable(text),
+    uuid: nullable(text),
+  }),
+  data: object({ kind: oneOf('data') }),
   /** The device may be empty or not. */
-  | { readonly kind: 'undetermined'; readonly reason: string };
+  undetermined: object({ kind: oneOf('undetermined'), reason: text }),
+});
+export type DeviceContent = ValueOf<typeof deviceContent>;
 
 /** Bytes of a device, as a leg uses them. */
 export interface ContentRange {
@@ -50,20 +53,6 @@ export function readContent(place: string, range: ContentRange, blkid = 'blkid')
     return { kind: 'undetermined', reason: `cannot be read: ${formatErrno(code)}` };
   }
 }
-
-/** As `mirrorctl leg serve` reports it. */
-export const deviceContent: Reader<DeviceContent> = tagged('kind', {
-  empty: object({ kind: oneOf('empty') }, 'ignore'),
-  known: object(
-    {
-      ...{ kind: oneOf('known'), type: text, usage: text },
-      ...{ label: nullable(text), uuid: nullable(text) },
-    },
-    'ignore',
-  ),
-  data: object({ kind: oneOf('data') }, 'ignore'),
-  undetermined: object({ kind: oneOf('undetermined'), reason: text }, 'ignore'),
-});
 
 /** True only if the range certainly reads as zeroes. Block devices do not report holes. */
 export function isHole(fd: number, { offsetBytes, lengthBytes }: ContentRange): boolean {

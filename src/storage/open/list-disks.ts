@@ -21,14 +21,11 @@ export interface Disk {
 
 const COLUMNS = ['path', 'type', 'size', 'model', 'serial', 'maj:min', 'fstype', 'label', 'uuid'];
 
-const columns = object(
-  {
-    ...{ path: text, type: text, size: count, 'maj:min': text },
-    ...{ model: nullable(text), serial: nullable(text) },
-    ...{ fstype: nullable(text), label: nullable(text), uuid: nullable(text) },
-  },
-  'ignore',
-);
+const columns = object({
+  ...{ path: text, type: text, size: count, 'maj:min': text },
+  ...{ model: nullable(text), serial: nullable(text) },
+  ...{ fstype: nullable(text), label: nullable(text), uuid: nullable(text) },
+});
 
 /** Each device is followed by its partitions and the devices on it. */
 const deviceTree: Reader<readonly Disk[]> = (value, at) => {
@@ -52,7 +49,7 @@ function holderOf(devices: readonly Disk[]): string | null {
   return holder === null || holder.startsWith('/') ? holder : `${path} is ${holder}`;
 }
 
-const answer = object({ blockdevices: listOf(deviceTree) }, 'ignore');
+const answer = object({ blockdevices: listOf(deviceTree) });
 
 /** With `paths` only these devices and those on them. Throws IO_UNAVAILABLE. */
 export function listDisks(paths: readonly string[] = []): readonly Disk[] {

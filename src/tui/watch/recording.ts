@@ -23,11 +23,11 @@ const SCHEMA = FORMATS.recording.schema;
 const SECONDS_MAX = 10_000_000;
 
 const header: Reader<{ readonly name: string }> = (value, at) => {
-  const { recording } = object({ recording: text }, 'ignore')(value, at);
+  const { recording } = object({ recording: text })(value, at);
   versionOf(FORMATS.recording, recording, at);
-  return object({ name: text }, 'ignore')(value, at);
+  return object({ name: text })(value, at);
 };
-const entry = object({ at: amount, line: text }, 'ignore');
+const entry = object({ at: amount, line: text });
 
 /** Returns `source` with every answer also written to the recording. */
 export function recorded(source: Source, write: (line: string) => void, now: () => number): Source {
