@@ -97,12 +97,12 @@ function parseSchema(schema: unknown): { readonly name: string; readonly version
 }
 
 function anyObject(value: unknown, at: string): Document {
-  object({}, 'ignore')(value, at);
+  object({})(value, at);
   return value as Document;
 }
 
 const recordsOf = (stateFile: Document): readonly Document[] =>
-  object({ legs: listOf(anyObject) }, 'ignore')(stateFile, '').legs;
+  object({ legs: listOf(anyObject) })(stateFile, '').legs;
 
 function addIdentities(stateFile: Document): Document {
   const legs = recordsOf(stateFile).map((record) => ({ ...record, identity: null }));
@@ -116,7 +116,7 @@ function addPlaces(stateFile: Document, places: readonly object[]): Document {
     const fault = `has ${records.length} items, but the mirror has ${places.length} legs`;
     throw new JsonFault('legs', fault);
   }
-  const place = object({ path: text, offsetBytes: count }, 'ignore');
+  const place = object({ path: text, offsetBytes: count });
   const legs = records.map((record, leg) => ({ ...place(places[leg], ''), ...record }));
   return { ...stateFile, legs };
 }
@@ -126,7 +126,7 @@ function addPlaces(stateFile: Document, places: readonly object[]): Document {
  * from that of the mirror, so that each read returns the same ones.
  */
 function addGenerations(stateFile: Document): Document {
-  const { uuid } = object({ uuid: text }, 'ignore')(stateFile, '');
+  const { uuid } = object({ uuid: text })(stateFile, '');
   const legs = recordsOf(stateFile).map((record, leg) => ({
     ...record,
     uuid: `${uuid.slice(0, -2)}${leg.toString(16).padStart(2, '0')}`,

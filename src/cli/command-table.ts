@@ -1,5 +1,5 @@
 /** All commands by task, in the order of the help. Only the module that runs is loaded. */
-import type { Command, CommandEntry } from './command.ts';
+import type { CommandEntry } from './command.ts';
 
 export const COMMANDS: readonly CommandEntry[] = [
   {
@@ -58,36 +58,12 @@ export const COMMANDS: readonly CommandEntry[] = [
     ),
   ]),
   ...task('Change the legs or the size', [
-    entry(
-      'leg add',
-      'Add a leg',
-      leg(({ legAdd }) => legAdd),
-    ),
-    entry(
-      'leg remove',
-      'Remove a leg',
-      leg(({ legRemove }) => legRemove),
-    ),
-    entry(
-      'leg replace',
-      'Replace a leg',
-      leg(({ legReplace }) => legReplace),
-    ),
-    entry(
-      'leg fail',
-      'Take a leg offline',
-      leg(({ legFail }) => legFail),
-    ),
-    entry(
-      'leg clear',
-      'Bring a leg back online',
-      leg(({ legClear }) => legClear),
-    ),
-    entry(
-      'leg set',
-      'Set the primary or the preferred leg',
-      leg(({ legSet }) => legSet),
-    ),
+    entry('leg add', 'Add a leg', leg('legAdd')),
+    entry('leg remove', 'Remove a leg', leg('legRemove')),
+    entry('leg replace', 'Replace a leg', leg('legReplace')),
+    entry('leg fail', 'Take a leg offline', leg('legFail')),
+    entry('leg clear', 'Bring a leg back online', leg('legClear')),
+    entry('leg set', 'Set the primary or the preferred leg', leg('legSet')),
     entry(
       'leg serve',
       'Serve a file or disk as a leg for another host',
@@ -102,21 +78,9 @@ export const COMMANDS: readonly CommandEntry[] = [
       () => import('./commands/check.ts'),
       ['scrub'],
     ),
-    entry(
-      'recovery pause',
-      'Pause recovery',
-      recovery(({ recoveryPause }) => recoveryPause),
-    ),
-    entry(
-      'recovery resume',
-      'Resume recovery',
-      recovery(({ recoveryResume }) => recoveryResume),
-    ),
-    entry(
-      'recovery throttle',
-      'Limit the speed of recovery',
-      recovery(({ recoveryThrottle }) => recoveryThrottle),
-    ),
+    entry('recovery pause', 'Pause recovery', recovery('recoveryPause')),
+    entry('recovery resume', 'Resume recovery', recovery('recoveryResume')),
+    entry('recovery throttle', 'Limit the speed of recovery', recovery('recoveryThrottle')),
   ]),
   ...task('Examine a dirty log', [
     entry('log dump', 'Print the contents of a dirty log', () => import('./commands/log-dump.ts')),
@@ -193,12 +157,10 @@ function entry(
   return { name, aliases, summary, load };
 }
 
-function leg(pick: (module: typeof import('./commands/leg.ts')) => Command): CommandEntry['load'] {
-  return async () => ({ command: pick(await import('./commands/leg.ts')) });
+function leg(name: keyof typeof import('./commands/leg.ts')): CommandEntry['load'] {
+  return async () => ({ command: (await import('./commands/leg.ts'))[name] });
 }
 
-function recovery(
-  pick: (module: typeof import('./commands/recovery.ts')) => Command,
-): CommandEntry['load'] {
-  return async () => ({ command: pick(await import('./commands/recovery.ts')) });
+function recovery(name: keyof typeof import('./commands/recovery.ts')): CommandEntry['load'] {
+  return async () => ({ command: (await import('./commands/recovery.ts'))[name] });
 }

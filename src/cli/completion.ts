@@ -12,6 +12,7 @@ import { findDefinition, listMirrors } from '../state/definition-file.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { findStatePaths } from '../state/paths.ts';
 import { flagsOf, GLOBAL_FLAGS } from './args/common-arguments.ts';
+import { valueKindOf } from './args/declared-arguments.ts';
 import type { Argument, Command, CommandEntry, Flag } from './command.ts';
 import type { Environment } from './environment.ts';
 
@@ -40,7 +41,7 @@ class TypedLine {
       this.pending = null;
     } else if (word.startsWith('-')) {
       const flag = this.flags[word.slice('--'.length)];
-      this.pending = flag?.value === 'required' ? flag : null;
+      this.pending = flag !== undefined && valueKindOf(flag) === 'required' ? flag : null;
     } else if (this.command !== null) {
       this.args.push(word);
     } else {

@@ -2,11 +2,13 @@
  * Runs a command line: finds the command, parses its arguments, reports errors and returns the exit
  * code.
  */
-import type { ExitCode } from '../errors.ts';
-import { EXIT, MirrorError } from '../errors.ts';
+
+import type { ExitCode, MirrorError } from '../errors.ts';
+import { EXIT } from '../errors.ts';
 import { flagsOf, GLOBAL_FLAGS } from './args/common-arguments.ts';
 import { commandsOfGroup, findCommand } from './args/find-command.ts';
 import { assignArguments, checkArguments, parseArguments } from './args/parse-arguments.ts';
+import { usageError } from './args/usage-errors.ts';
 import type { CommandEntry } from './command.ts';
 import {
   FIRST_EXAMPLE,
@@ -78,7 +80,7 @@ async function runCommand(
 function missingCommand(group: string, members: readonly CommandEntry[]): MirrorError {
   const names = members.filter(({ hidden }) => hidden !== true).map(({ name }) => name);
   const message = group === '' ? 'missing command' : `missing subcommand of ${group}`;
-  return new MirrorError('USAGE', message, {}, `use ${names.join(', ')}`);
+  return usageError(message, `use ${names.join(', ')}`);
 }
 
 function printVersion(asJson: boolean, environment: Environment): ExitCode {

@@ -3,6 +3,7 @@
  * limit.
  */
 
+import type { LegPlace } from '../state/schema/definition.ts';
 import { BackendCopier } from '../storage/copy/backend-copier.ts';
 import type { CopyAccess } from '../storage/copy/copy-access.ts';
 import type { CompareJob, CopyLeg } from '../storage/copy/copy-messages.ts';
@@ -13,15 +14,31 @@ import type { OpenDevice } from '../storage/open/open-device.ts';
 import { TimedBackend } from '../storage/timed-backend.ts';
 import type { ByteCount, LegIndex } from '../units.ts';
 import { openDataPath } from './data-path.ts';
+import { openLegs } from './open-legs.ts';
 import { RemoteLegs } from './remote/interruptions.ts';
 import { RemoteBackend } from './remote/remote-backend.ts';
 
 const LIMIT_MS = 30_000;
 const TICK_MS = 100;
 
-interface Leg {
-  readonly device: OpenDevice;
-  readonly offsetBytes: ByteCount;
+/** Excludes writers until the caller closes the devices. `lengthBytes` null: any size. */
+export async function lockForReading(
+  legs: readonly LegPlace[],
+  lengthBytes: ByteCount | null,
+): Promise<{ readonly devices: readonly OpenDevice[]; readonly places: readonly CopyLeg[] }> {
+  const devices = await openLegs(
+    legs.map(({ path, offsetBytes }) => ({
+      role: 'leg',
+      path,
+      access: 'read',
+      offsetBytes,
+      lengthBytes,
+    })),
+  );
+  const places = legs.map(({ offsetBytes }, leg) => {
+    return { device: devices[leg] as OpenDevice, offsetBytes, direct: null, end: null };
+  });
+  return { devices, places };
 }
 
 export interface Comparer {
@@ -29,15 +46,16 @@ export interface Comparer {
   close(): unknown;
 }
 
-export function openInactiveLegs(legs: readonly Leg[]): Comparer & { readonly access: CopyAccess } {
+export function openInactiveLegs(
+  legs: readonly CopyLeg[],
+): Comparer & { readonly access: CopyAccess } {
   const path = openDataPath({ backend: 'fs', direct: false });
   const ignored = () => {};
   const timed = new TimedBackend(LIMIT_MS, ignored);
   const host = { cacheLost: ignored, reconnected: ignored };
   const remoteLegs = new RemoteLegs(timed, path, host);
-  const ranges = legs.map((leg) => ({ ...leg, direct: null }));
   const connected = remoteLegs.use(legs.map(({ device }) => device));
-  const backend = new RemoteBackend(path.openBackend(ranges, null), connected);
+  const backend = new RemoteBackend(path.openBackend(legs, null), connected);
   timed.replaceBackend(
     backend,
     legs.map(() => null),
@@ -48,7 +66,7 @@ export function openInactiveLegs(legs: readonly Leg[]): Comparer & { readonly ac
   }, TICK_MS);
   const copier = new BackendCopier(timed, path.payloadPool, () => false);
   const holeAt = (leg: LegIndex, at: number): number => {
-    const { device, offsetBytes } = legs[leg] as Leg;
+    const { device, offsetBytes } = legs[leg] as CopyLeg;
     return holeLength(device.fd, offsetBytes + at, Infinity);
   };
   return {

@@ -11,8 +11,7 @@ import type { CheckOptions } from '../daemon/check/check-recorder.ts';
 import { CheckRecorder, REPORT_EVERY_MS } from '../daemon/check/check-recorder.ts';
 import { RecoveryThrottle } from '../engine/recovery/recovery-throttle.ts';
 import type { Comparer } from '../legs/inactive-legs.ts';
-import { openComparer } from '../legs/inactive-legs.ts';
-import { openLegs } from '../legs/open-legs.ts';
+import { lockForReading, openComparer } from '../legs/inactive-legs.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import { readCheckFile, refuseLaterReport, writeCheckReport } from '../state/check-file.ts';
 import { lockMirror } from '../state/mirror-lock.ts';
@@ -47,17 +46,8 @@ export async function checkOffline(check: OfflineCheckOptions): Promise<CheckRep
   const { paths, definition } = check;
   const lock = lockMirror(paths, definition.name, 'change');
   try {
-    const devices = await openLegs(
-      definition.legs.map(({ path, offsetBytes }) => {
-        const lengthBytes = definition.sizeBytes;
-        return { role: 'leg', path, access: 'read', offsetBytes, lengthBytes } as const;
-      }),
-    );
-    const legs = definition.legs.map(({ offsetBytes }, leg) => {
-      const device = devices[leg];
-      return device === undefined ? [] : [{ device, offsetBytes, direct: null, end: null }];
-    });
-    const comparer = openComparer(legs.flat());
+    const { devices, places } = await lockForReading(definition.legs, definition.sizeBytes);
+    const comparer = openComparer(places);
     try {
       return await new OfflineRun(check, comparer).run();
     } finally {

@@ -12,20 +12,17 @@ import type { StatePaths } from './paths.ts';
 import { attachmentPath } from './paths.ts';
 import { removeFile, replaceFile } from './write-file.ts';
 
-const attachment = object(
-  {
-    /** A start of the system ends all attachments. */
-    bootId: text,
-    /** The path of the block device, or of the file that nbdfuse provides. */
-    device: text,
-    mountPoint: nullable(text),
-    /** The mirror was not active before. */
-    activated: flag,
-    /** Others have written while the device was waiting, so it must not be connected again. */
-    stale: optional(flag),
-  },
-  'ignore',
-);
+const attachment = object({
+  /** A start of the system ends all attachments. */
+  bootId: text,
+  /** The path of the block device, or of the file that nbdfuse provides. */
+  device: text,
+  mountPoint: nullable(text),
+  /** The mirror was not active before. */
+  activated: flag,
+  /** Others have written while the device was waiting, so it must not be connected again. */
+  stale: optional(flag),
+});
 export type Attachment = Omit<ValueOf<typeof attachment>, 'bootId' | 'stale'> & {
   readonly stale?: true;
 };

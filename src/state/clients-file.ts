@@ -21,19 +21,16 @@ export interface ClientsFile {
   readonly clients: readonly KnownClient[];
 }
 
-const client = object<KnownClient>(
-  {
-    host: nullable(text),
-    pid: nullable(count),
-    startTicks: nullable(count),
-    command: nullable(text),
-    state: oneOf(...CLIENT_STATES),
-  },
-  'ignore',
-);
+const client = object<KnownClient>({
+  host: nullable(text),
+  pid: nullable(count),
+  startTicks: nullable(count),
+  command: nullable(text),
+  state: oneOf(...CLIENT_STATES),
+});
 const stored = versioned(
   FORMATS.clients,
-  object({ uuid: text, bootId: text, clients: listOf(client) }, 'ignore'),
+  object({ uuid: text, bootId: text, clients: listOf(client) }),
 );
 
 /** Without processes that have ended; null if no client is left. Throws a `FileError`. */

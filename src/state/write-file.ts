@@ -12,6 +12,7 @@
  * All functions are synchronous: the state file must be on disk before a write is acknowledged.
  * None follows a symbolic link, through which another user could direct root to any file.
  */
+
 import {
   closeSync,
   constants,
@@ -25,10 +26,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import path from 'node:path';
+import { syncDirectory } from '../storage/open/create-image.ts';
 import { cannotWrite } from './file-errors.ts';
 
-const { O_RDONLY, O_WRONLY, O_RDWR, O_CREAT, O_TRUNC, O_APPEND } = constants;
-const { O_NOFOLLOW, O_DIRECTORY } = constants;
+const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC, O_APPEND } = constants;
+const { O_NOFOLLOW } = constants;
 const NEWLINE = 0x0a;
 
 /** Durable when it returns. Throws STATE_WRITE_FAILED. */
@@ -94,16 +96,6 @@ function writeDurably(file: string, text: string): void {
   const fd = openSync(file, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW, 0o600);
   try {
     writeFileSync(fd, text);
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
-  }
-}
-
-/** Makes the creation, renaming and removal of files in `directory` durable. */
-function syncDirectory(directory: string): void {
-  const fd = openSync(directory, O_RDONLY | O_DIRECTORY);
-  try {
     fsyncSync(fd);
   } finally {
     closeSync(fd);

@@ -2,11 +2,13 @@
  * Announces that a mirror or leg is served: to the user, to the command that started this process
  * with `--detach`, and to systemd if the service has `Type=notify` (sd_notify(3)).
  */
+
 import { closeSync } from 'node:fs';
 import type { DaemonParent, Serving } from '../../daemon/process/background-process.ts';
 import { libc } from '../../storage/syscalls/libc.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export function announceServing(
   environment: Environment,
@@ -25,9 +27,7 @@ export function printExports(
   exports: readonly string[],
 ): void {
   for (const uri of exports) {
-    environment.print(
-      flags.has('json') ? `${JSON.stringify({ serving: uri })}\n` : `serving ${uri}\n`,
-    );
+    printAnswer(environment, flags, { serving: uri }, [`serving ${uri}`]);
   }
 }
 

@@ -11,24 +11,22 @@ export const MIRROR: Argument = {
 
 /** Accepted by every command, also before its name. */
 export const GLOBAL_FLAGS = {
-  json: { value: 'none', help: 'print one JSON document, also for an error' },
+  json: { help: 'print one JSON document, also for an error' },
   'state-dir': {
-    value: 'required',
     metavar: 'DIR',
     completes: 'directory',
     help: 'directory of the definitions; overrides $MIRRORCTL_STATE_DIR',
   },
-  'no-color': { value: 'none', help: 'print without colors, as with $NO_COLOR' },
-  help: { value: 'none', short: 'h', help: 'show this help and exit' },
-  version: { value: 'none', help: 'show the version and exit' },
+  'no-color': { help: 'print without colors, as with $NO_COLOR' },
+  help: { short: 'h', help: 'show this help and exit' },
+  version: { help: 'show the version and exit' },
 } as const satisfies Readonly<Record<string, Flag>>;
 
 const DRY_RUN: Flag = {
-  value: 'none',
   short: 'n',
   help: 'show what would be done, and change nothing',
 };
-const YES: Flag = { value: 'none', help: 'do not ask for confirmation before losing data' };
+const YES: Flag = { help: 'do not ask for confirmation before losing data' };
 
 /** All flags of `command`, its own first. */
 export function flagsOf(command: Command): Readonly<Record<string, Flag>> {

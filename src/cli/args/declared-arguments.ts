@@ -14,9 +14,11 @@ export interface Argument {
   readonly choices?: readonly string[];
 }
 
+type ValueKind = 'none' | 'required' | 'optional';
+
 export interface Flag {
-  /** Optional: only a number that follows (`--watch 5`) is taken as the value. */
-  readonly value: 'none' | 'required' | 'optional';
+  /** Default: see `valueKindOf`. Optional: only a number that follows (`--watch 5`) is the value. */
+  readonly value?: ValueKind;
   readonly help: string;
   readonly short?: string;
   /** Stands for the value in the help: SIZE, PATH. */
@@ -25,4 +27,9 @@ export interface Flag {
   readonly completes?: Completes;
   /** The flag may be repeated. */
   readonly multiple?: boolean;
+}
+
+/** A flag requires a value if it names one, or lists its choices. */
+export function valueKindOf({ value, metavar, choices }: Flag): ValueKind {
+  return value ?? (metavar === undefined && choices === undefined ? 'none' : 'required');
 }

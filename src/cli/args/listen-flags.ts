@@ -21,18 +21,16 @@ import { conflict, invalidFlag } from './usage-errors.ts';
 
 export const TLS_FLAGS = {
   'tls-certificates': {
-    value: 'required',
     metavar: 'DIR',
     completes: 'directory',
     help: 'encrypt TCP connections with the certificates in DIR: ca-cert.pem, server-cert.pem, server-key.pem; clients need one of the same authority',
   },
   'tls-psk': {
-    value: 'required',
     metavar: 'FILE',
     completes: 'file',
     help: 'encrypt TCP connections with the keys in FILE, lines of USER:HEXKEY; clients need one of them',
   },
-  plain: { value: 'none', help: 'serve other hosts without encryption, to any client' },
+  plain: { help: 'serve other hosts without encryption, to any client' },
 } as const satisfies Readonly<Record<string, Flag>>;
 
 type ListenEnvironment = Pick<Environment, 'cwd' | 'env' | 'uid'>;

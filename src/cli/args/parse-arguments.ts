@@ -10,10 +10,12 @@
  * Flags may stand before, between and after the arguments; `--` ends them. A word such as `-5` is
  * an argument.
  */
+
 import meow from 'meow';
 import type { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
 import type { Argument, Flag } from './declared-arguments.ts';
+import { valueKindOf } from './declared-arguments.ts';
 import { nearestWord } from './nearest-word.ts';
 import { conflict, invalidFlag, usageError } from './usage-errors.ts';
 
@@ -126,12 +128,12 @@ export function readFlag(words: readonly string[], table: FlagTable): ReadFlag {
   const [, spelled = '', attached] = /^([^=]+)(?:=([\s\S]*))?$/.exec(word) ?? [];
   const [name, flag] = findFlag(spelled, table);
 
-  if (flag.value === 'none') {
+  if (valueKindOf(flag) === 'none') {
     if (attached === undefined) return { name, value: null, taken: 1 };
     throw usageError(`${spelled} takes no value`, `use ${spelled}`);
   }
   if (attached !== undefined) return { name, value: checkValue(attached, name, flag), taken: 1 };
-  if (flag.value === 'optional') {
+  if (valueKindOf(flag) === 'optional') {
     const isNumber = next !== undefined && /^\d+(\.\d+)?$/.test(next);
     return isNumber ? { name, value: next, taken: 2 } : { name, value: '', taken: 1 };
   }
@@ -177,11 +179,11 @@ function valuesByMeow(
     value === null ? `--${name}` : `--${name}="${value}"`,
   );
   const meowFlags = Object.fromEntries(
-    Object.entries(table).map(([name, { value, multiple }]) => [
+    Object.entries(table).map(([name, flag]) => [
       camelCase(positiveName(name)),
       {
-        type: value === 'none' ? ('boolean' as const) : ('string' as const),
-        isMultiple: multiple === true,
+        type: valueKindOf(flag) === 'none' ? ('boolean' as const) : ('string' as const),
+        isMultiple: flag.multiple === true,
       },
     ]),
   );

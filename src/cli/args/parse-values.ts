@@ -11,7 +11,6 @@ import { usageError } from './usage-errors.ts';
 
 /** For the commands that add legs to a mirror. */
 export const PLAIN_FLAG: Flag = {
-  value: 'none',
   help: 'permit legs on other hosts without encryption (nbd:// instead of nbds://)',
 };
 

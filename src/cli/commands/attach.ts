@@ -21,7 +21,6 @@ export const command: Command = {
   args: [MIRROR],
   flags: {
     mount: {
-      value: 'required',
       metavar: 'DIR',
       completes: 'directory',
       help: 'mount the file system of the mirror on DIR',

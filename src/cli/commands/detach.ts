@@ -6,6 +6,7 @@ import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { confirmLoss } from '../environment.ts';
+import { printAnswer } from '../output/print-answer.ts';
 import { deactivate, printDeactivated } from './deactivate.ts';
 
 export const command: Command = {
@@ -28,11 +29,10 @@ export const command: Command = {
     if (!dryRun) await confirmLoss(environment, flags, loss);
     else if (loss !== null) environment.printError(`${loss}\n`);
     const clients = dryRun ? null : await apply();
-    environment.print(
-      flags.has('json')
-        ? `${JSON.stringify({ mirror: name, ...attachment, dryRun })}\n`
-        : `${dryRun ? 'would detach' : 'detached'} ${name} from ${attachment.device}\n`,
-    );
+    const document = { mirror: name, ...attachment, dryRun };
+    printAnswer(environment, flags, document, [
+      `${dryRun ? 'would detach' : 'detached'} ${name} from ${attachment.device}`,
+    ]);
     if (clients === null) return EXIT.ok;
     if (clients.length > 0) {
       environment.printError(`${name} stays active, because of ${formatClients(clients)}\n`);

@@ -9,7 +9,7 @@ import type { Command } from '../command.ts';
 
 export const command: Command = {
   args: [MIRROR],
-  flags: { follow: { value: 'none', help: 'print new events until the mirror is deactivated' } },
+  flags: { follow: { help: 'print new events until the mirror is deactivated' } },
   changes: false,
   examples: [
     { words: 'mirrorctl events m0', does: 'show recent events' },

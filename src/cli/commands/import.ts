@@ -33,6 +33,7 @@ import type { Command } from '../command.ts';
 import { documentOf, formatMirror } from '../create/describe-mirror.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {
   args: [
@@ -45,13 +46,11 @@ export const command: Command = {
   ],
   flags: {
     plain: PLAIN_FLAG,
-    lvm: { value: 'none', help: 'import an LVM mirror' },
+    lvm: { help: 'import an LVM mirror' },
     'read-write': {
-      value: 'none',
       help: 'with --lvm, allow writes to the volumes: the first activation copies dirty regions to the other legs',
     },
     lv: {
-      value: 'required',
       metavar: 'LV',
       help: 'with --lvm, the mirror to import, if there are several',
     },
@@ -94,10 +93,8 @@ export const command: Command = {
       environment.cwd,
     );
     const made = flags.has('dry-run') ? null : await apply(paths, name, !flags.has('read-write'));
-    const lines = flags.has('json')
-      ? [JSON.stringify(documentOfLvm(name, group, plan, made, warnings))]
-      : describe(name, group, plan, made, warnings);
-    environment.print(`${lines.join('\n')}\n`);
+    const document = documentOfLvm(name, group, plan, made, warnings);
+    printAnswer(environment, flags, document, describe(name, group, plan, made, warnings));
     return EXIT.ok;
   },
 };
@@ -119,8 +116,7 @@ async function importShared(
     dryRun ? 'dry run: nothing was changed' : `next: mirrorctl activate ${name}`,
   ];
   const document = { schema: 'mirrorctl.import/1', definition, dryRun };
-  const text = flags.has('json') ? JSON.stringify(document) : lines.map(printable).join('\n');
-  environment.print(`${text}\n`);
+  printAnswer(environment, flags, document, lines.map(printable));
   return EXIT.ok;
 }
 
@@ -147,10 +143,9 @@ async function importLegs(
     await confirmLoss(environment, flags, loss);
     await mirror.apply();
   }
-  const lines = flags.has('json')
-    ? [JSON.stringify({ schema: 'mirrorctl.import/1', ...documentOf(mirror), dryRun })]
-    : [...formatMirror(mirror, dryRun), ...(dryRun && loss !== null ? [loss] : [])].map(printable);
-  environment.print(`${lines.join('\n')}\n`);
+  const document = { schema: 'mirrorctl.import/1', ...documentOf(mirror), dryRun };
+  const lines = [...formatMirror(mirror, dryRun), ...(dryRun && loss !== null ? [loss] : [])];
+  printAnswer(environment, flags, document, lines.map(printable));
   return EXIT.ok;
 }
 

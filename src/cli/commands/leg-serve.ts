@@ -31,28 +31,24 @@ export const command: Command = {
   args: [{ name: 'PATH', help: 'image file or block device', min: 1, max: 1, completes: 'file' }],
   flags: {
     size: {
-      value: 'required',
       metavar: 'SIZE',
       help: 'size of the leg; creates the file if it does not exist. Default: the whole file or device',
     },
     name: {
-      value: 'required',
       metavar: 'NAME',
       help: 'name of the leg in its URI; default: the name of the file without its extension',
     },
     listen: {
-      value: 'required',
       metavar: 'ADDRESS',
       multiple: true,
       help: 'serve at unix:PATH or tcp:HOST:PORT; default: port 10809 of all interfaces with TLS or --plain, else unix:RUNTIME_DIR/legs/NAME.nbd',
     },
     log: {
-      value: 'required',
       metavar: 'URI',
       help: 'serve only the machine that uses the mirror, according to its log at etcd://HOST,…',
     },
     ...TLS_FLAGS,
-    detach: { value: 'none', help: 'run in the background' },
+    detach: { help: 'run in the background' },
   },
   changes: false,
   examples: [

@@ -14,7 +14,7 @@ const LIST_SCHEMA = 'mirrorctl.list/1';
 
 export const command: Command = {
   args: [],
-  flags: { names: { value: 'none', help: 'print only the names, one per line' } },
+  flags: { names: { help: 'print only the names, one per line' } },
   changes: false,
   examples: [
     { words: 'mirrorctl list', does: 'list all mirrors' },

@@ -12,6 +12,7 @@ import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import type { CarvedPlace } from '../log/carve-image.ts';
 import { carve } from '../log/carve-image.ts';
+import { printAnswer } from '../output/print-answer.ts';
 import { PROGRESS_FLAG, Progress } from '../output/progress.ts';
 
 export const command: Command = {
@@ -23,9 +24,8 @@ export const command: Command = {
     },
   ],
   flags: {
-    lvm: { value: 'none', help: 'search only the starts of LVM extents, which is much faster' },
+    lvm: { help: 'search only the starts of LVM extents, which is much faster' },
     extract: {
-      value: 'required',
       metavar: 'DIR',
       completes: 'directory',
       help: 'write each log and a manifest to DIR, which is created',
@@ -70,8 +70,7 @@ export const command: Command = {
         const manifest = path.join(directory, 'manifest.json');
         writeNewFile(environment, manifest, `${JSON.stringify(report, null, 1)}\n`);
       }
-      const lines = flags.has('json') ? [JSON.stringify(report)] : describeCarving(report);
-      environment.print(`${lines.join('\n')}\n`);
+      printAnswer(environment, flags, report, describeCarving(report));
       return EXIT.ok;
     } finally {
       file.close();

@@ -9,28 +9,27 @@ import { EXIT, MirrorError } from '../../errors.ts';
 import { quoted } from '../../printable.ts';
 import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import type { Flags } from '../args/parse-arguments.ts';
+import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
 import { LOG_ARGUMENT, readLogInput } from '../log/read-log.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {
   args: [LOG_ARGUMENT],
   flags: {
     ...MIRROR_FACT_FLAGS,
     output: {
-      value: 'required',
       metavar: 'FILE',
       completes: 'file',
       help: 'write the damaged copy to FILE, which must not exist',
     },
     kind: {
-      value: 'required',
       metavar: 'KIND',
       choices: DAMAGE_KINDS,
       help: 'kind of damage; default: chosen by the seed',
     },
     seed: {
-      value: 'required',
       metavar: 'N',
       help: 'the same seed causes the same damage; default 1',
     },
@@ -56,18 +55,14 @@ export const command: Command = {
       throw new MirrorError('LOG_MAGIC_MISSING', `${place.shown} is not an intact log`, {}, hint);
     }
     const output = flags.value('output');
-    if (output === null)
-      throw new MirrorError('USAGE', 'missing --output', {}, 'add --output FILE');
+    if (output === null) throw usageError('missing --output', 'add --output FILE');
     const seed = seedFrom(flags);
     const chosen = DAMAGE_KINDS[seed % DAMAGE_KINDS.length] ?? 'aged';
     const kind = (flags.value('kind') as DamageKind | null) ?? chosen;
     const { bytes, done, falselyClean } = damageLog(log, kind, seed);
     const path = writeNewFile(environment, output, bytes);
-    environment.print(
-      flags.has('json')
-        ? `${JSON.stringify({ schema: 'mirrorctl.log-damage/1', path, kind, seed, done, falselyClean })}\n`
-        : `${path}: ${kind}, seed ${seed}: ${done}\n`,
-    );
+    const document = { schema: 'mirrorctl.log-damage/1', path, kind, seed, done, falselyClean };
+    printAnswer(environment, flags, document, [`${path}: ${kind}, seed ${seed}: ${done}`]);
     return EXIT.ok;
   },
 };
@@ -76,10 +71,5 @@ function seedFrom(flags: Flags): number {
   const text = flags.value('seed') ?? '1';
   const seed = /^\d+$/.test(text) ? Number(text) : Number.NaN;
   if (seed <= 0xffffffff) return seed;
-  throw new MirrorError(
-    'USAGE',
-    `invalid --seed: ${text}`,
-    {},
-    'give a number from 0 to 4294967295',
-  );
+  throw usageError(`invalid --seed: ${text}`, 'give a number from 0 to 4294967295');
 }

@@ -17,6 +17,7 @@ import {
   readLogInput,
   readLogOrLive,
 } from '../log/read-log.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {
   args: [
@@ -55,8 +56,7 @@ export const command: Command = {
           ]
         : await overTime(environment, flags, fromWord, at, toWord);
     const diff = diffLogs(examine(from.excerpt, from.facts), examine(to.excerpt, to.facts));
-    const lines = flags.has('json') ? [JSON.stringify(diff)] : describeDiff(diff);
-    environment.print(`${lines.join('\n')}\n`);
+    printAnswer(environment, flags, diff, describeDiff(diff));
     return diff.same ? EXIT.ok : EXIT.findings;
   },
 };

@@ -4,10 +4,11 @@ import { foreignContent } from '../../dirty-log/foreign/foreign-signatures.ts';
 import { describeMdBitmap } from '../../dirty-log/foreign/md-bitmap.ts';
 import { dumpLog } from '../../dirty-log/inspect/log-dump.ts';
 import { examine } from '../../dirty-log/inspect/log-excerpt.ts';
-import { EXIT, MirrorError } from '../../errors.ts';
+import { EXIT } from '../../errors.ts';
 import { printable, quoted } from '../../printable.ts';
 import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import type { Flags } from '../args/parse-arguments.ts';
+import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { DUMP_FORMATS, formatDump } from '../log/dump-formats.ts';
@@ -23,14 +24,12 @@ export const command: Command = {
     ...AT_FLAG,
     ...MIRROR_FACT_FLAGS,
     format: {
-      value: 'required',
       metavar: 'FORMAT',
       choices: DUMP_FORMATS,
       help: 'text; json (input of log restore); map (as nbdinfo --map); csv; ddrescue (a mapfile); hexdump (annotated); dm (the table line); picture (for the terminal); pbm, svg and png (images)',
     },
-    map: { value: 'none', help: 'same as --format picture' },
+    map: { help: 'same as --format picture' },
     output: {
-      value: 'required',
       metavar: 'FILE',
       completes: 'file',
       help: 'write to FILE, which must not exist',
@@ -66,7 +65,7 @@ export const command: Command = {
     const output = flags.value('output');
     if (output !== null) writeNewFile(environment, output, formatted);
     else if (typeof formatted === 'string') environment.print(formatted);
-    else throw new MirrorError('USAGE', `--format ${format} is binary`, {}, 'add --output FILE');
+    else throw usageError(`--format ${format} is binary`, 'add --output FILE');
     return EXIT.ok;
   },
 };
@@ -89,7 +88,7 @@ function inFormat(log: LogInput, format: string, columns: number): Uint8Array | 
   if (format === 'json') return `${JSON.stringify(log.mdBitmap)}\n`;
   if (format === 'text') return `${describeMdBitmap(log.mdBitmap).join('\n')}\n`;
   const message = `--format ${format} does not support md bitmaps: ${log.place.shown}`;
-  throw new MirrorError('USAGE', message, {}, 'use --format text or --format json');
+  throw usageError(message, 'use --format text or --format json');
 }
 
 function formatFrom(flags: Flags): string {
@@ -101,5 +100,5 @@ function formatFrom(flags: Flags): string {
   const [format = 'text', ...others] = new Set(asked);
   if (others.length === 0) return format;
   const message = `conflicting formats: ${[format, ...others].join(', ')}`;
-  throw new MirrorError('USAGE', message, {}, 'give one of them');
+  throw usageError(message, 'give one of them');
 }

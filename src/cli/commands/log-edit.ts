@@ -7,6 +7,7 @@ import type { RegionSpan } from '../../dirty-log/inspect/region-ranges.ts';
 import { formatRanges, parseRanges } from '../../dirty-log/inspect/region-ranges.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { quoted } from '../../printable.ts';
+import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import { changeLog } from '../log/change-log.ts';
 import { LEGS_ARGUMENT, provenRuns } from '../log/compare-with-log.ts';
@@ -25,17 +26,14 @@ export const command: Command = {
   flags: {
     ...MIRROR_FACT_FLAGS,
     'set-dirty': {
-      value: 'required',
       metavar: 'RANGES',
       help: 'mark these regions dirty: 5,17-20',
     },
     'set-clean': {
-      value: 'required',
       metavar: 'RANGES',
       help: 'set these regions clean; needs --receipt of a complete comparison',
     },
     receipt: {
-      value: 'required',
       metavar: 'FILE',
       completes: 'file',
       help: 'receipt of log verify --legs, which proves that the legs are equal',
@@ -72,16 +70,15 @@ export const command: Command = {
     };
     const [dirty, clean] = [spansOf('set-dirty'), spansOf('set-clean')];
     if (dirty.length + clean.length === 0) {
-      throw new MirrorError('USAGE', 'no regions given', {}, 'add --set-dirty or --set-clean');
+      throw usageError('no regions given', 'add --set-dirty or --set-clean');
     }
     const receipt = flags.value('receipt');
     if (clean.length > 0) {
-      if (receipt === null) throw proofMissing();
-      const file = path.resolve(environment.cwd, receipt);
+      const file = receipt === null ? null : path.resolve(environment.cwd, receipt);
       const runs = await provenRuns(environment, log, examined, input.all('LEG'), file);
       if (!areProvenEqual(clean, runs)) throw notEqual(file, clean);
     } else if (receipt !== null || input.all('LEG').length > 0) {
-      throw new MirrorError('USAGE', '--receipt and LEG need --set-clean', {}, 'leave them out');
+      throw usageError('--receipt and LEG need --set-clean', 'leave them out');
     }
     const plan = planEdit(examined, dirty, clean);
     const loss = `${log.place.shown} will be changed: the next activation copies different regions`;
@@ -90,17 +87,7 @@ export const command: Command = {
   },
 };
 
-function proofMissing(): MirrorError {
-  const hint = 'create one: mirrorctl log verify LOG --legs --receipt FILE';
-  return new MirrorError(
-    'USAGE',
-    'missing --receipt: --set-clean needs proof that the legs are equal',
-    {},
-    hint,
-  );
-}
-
-function notEqual(file: string, clean: readonly RegionSpan[]): MirrorError {
+function notEqual(file: string | null, clean: readonly RegionSpan[]): MirrorError {
   const message = `${file} does not show all of regions ${formatRanges(clean)} as equal`;
-  return new MirrorError('USAGE', message, {}, 'nothing was changed');
+  return usageError(message, 'nothing was changed');
 }

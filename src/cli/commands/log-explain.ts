@@ -6,6 +6,7 @@ import { EXIT } from '../../errors.ts';
 import type { Command } from '../command.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
 import { LIVE_FLAG, LOG_UNLESS_LIVE, readLogOrLive } from '../log/read-log.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {
   args: [LOG_UNLESS_LIVE],
@@ -19,10 +20,7 @@ export const command: Command = {
   async run(environment, input, flags) {
     const { excerpt, facts } = await readLogOrLive(environment, input.optional('LOG'), flags);
     const explanation = explainLog(examine(excerpt, facts), facts);
-    const lines = flags.has('json')
-      ? [JSON.stringify(explanation)]
-      : describeExplanation(explanation);
-    environment.print(`${lines.join('\n')}\n`);
+    printAnswer(environment, flags, explanation, describeExplanation(explanation));
     return EXIT.ok;
   },
 };

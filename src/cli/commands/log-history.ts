@@ -5,6 +5,7 @@ import { EXIT } from '../../errors.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import type { Command } from '../command.ts';
 import { historyOf } from '../log/log-at-time.ts';
+import { printAnswer } from '../output/print-answer.ts';
 import { tableLines } from '../output/text-layout.ts';
 
 export const command: Command = {
@@ -23,15 +24,9 @@ export const command: Command = {
   async run(environment, input, flags) {
     const name = input.one('NAME');
     const { path, records, skipped } = historyOf(environment, flags, name);
-    if (flags.has('json')) {
-      const listed = records.map(({ bits, mirror, ...rest }) => ({ ...rest, kept: bits !== null }));
-      const damagedLines = skipped.map(({ line }) => line);
-      const schema = 'mirrorctl.log-history/1';
-      environment.print(
-        `${JSON.stringify({ schema, mirror: name, path, records: listed, damagedLines })}\n`,
-      );
-      return EXIT.ok;
-    }
+    const listed = records.map(({ bits, mirror, ...rest }) => ({ ...rest, kept: bits !== null }));
+    const damagedLines = skipped.map(({ line }) => line);
+    const schema = 'mirrorctl.log-history/1';
     const lines =
       records.length === 0
         ? [`${name} has no history yet; the first activation creates it`]
@@ -39,7 +34,8 @@ export const command: Command = {
             [HEADINGS, ...records.map(rowOf)],
             ['right', 'left', 'left', 'right', 'right', 'right'],
           );
-    environment.print(`${lines.join('\n')}\n`);
+    const document = { schema, mirror: name, path, records: listed, damagedLines };
+    printAnswer(environment, flags, document, lines);
     return EXIT.ok;
   },
 };

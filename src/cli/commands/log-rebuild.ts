@@ -11,6 +11,7 @@ import { byteCount } from '../../units.ts';
 import type { Command } from '../command.ts';
 import { compareWithLog, LEGS_ARGUMENT } from '../log/compare-with-log.ts';
 import { MIRROR_FACT_FLAGS, mirrorFacts } from '../log/mirror-facts.ts';
+import { printAnswer } from '../output/print-answer.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
 
 export const command: Command = {
@@ -21,7 +22,6 @@ export const command: Command = {
   flags: {
     ...MIRROR_FACT_FLAGS,
     mark: {
-      value: 'required',
       metavar: 'RULE',
       choices: ['all-dirty', 'equal-clean'],
       help: 'all-dirty (default): mark every region; equal-clean: mark only regions whose legs differ',
@@ -49,7 +49,7 @@ export const command: Command = {
       roomBytes: null,
       blockBytes,
     };
-    const log = { excerpt: nothing, facts, definition: null };
+    const log = { facts, definition: null };
     if (facts.regionSizeBytes === null) {
       const hint = 'give --region-size or --table';
       throw new MirrorError('GEOMETRY_INVALID', 'missing region size', {}, hint);
@@ -68,11 +68,15 @@ export const command: Command = {
     const says = `${formatRegions(bits.regionCount)}, ${formatCount(bits.count())} clean`;
     const dryRun = flags.has('dry-run');
     if (!dryRun) writeNewFile(environment, input.one('NEW'), encodeLog(bits, blockBytes));
-    environment.print(
-      flags.has('json')
-        ? `${JSON.stringify({ path: input.one('NEW'), regionCount: bits.regionCount, cleanRegions: bits.count(), dryRun })}\n`
-        : `${input.one('NEW')}: ${dryRun ? 'would be created' : 'created'}, ${says}\n`,
-    );
+    const document = {
+      path: input.one('NEW'),
+      regionCount: bits.regionCount,
+      cleanRegions: bits.count(),
+      dryRun,
+    };
+    printAnswer(environment, flags, document, [
+      `${input.one('NEW')}: ${dryRun ? 'would be created' : 'created'}, ${says}`,
+    ]);
     return EXIT.ok;
   },
 };

@@ -1,11 +1,13 @@
 /** `mirrorctl log repair LOG [--legs [LEG…]]`: corrects a log with as few changes as possible. */
+
 import path from 'node:path';
 import type { VerdictRun } from '../../dirty-log/inspect/leg-comparison.ts';
 import type { ExaminedLog } from '../../dirty-log/inspect/log-excerpt.ts';
 import { examine } from '../../dirty-log/inspect/log-excerpt.ts';
 import { planRepair } from '../../dirty-log/inspect/log-repair.ts';
-import { EXIT, MirrorError } from '../../errors.ts';
+import { EXIT } from '../../errors.ts';
 import type { Flags } from '../args/parse-arguments.ts';
+import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { changeLog } from '../log/change-log.ts';
@@ -21,21 +23,17 @@ export const command: Command = {
   flags: {
     ...MIRROR_FACT_FLAGS,
     legs: {
-      value: 'none',
       help: 'compare the data of the legs first; default: the mirror’s legs',
     },
     receipt: {
-      value: 'required',
       metavar: 'FILE',
       completes: 'file',
       help: 'receipt of log verify --legs; regions recorded in it are not compared again',
     },
     'set-clean': {
-      value: 'none',
       help: 'also set regions clean whose legs are equal; needs --receipt of a complete comparison',
     },
     'init-log': {
-      value: 'none',
       help: 'overwrite the contents with a new log, every region dirty',
     },
     ...PROGRESS_FLAG,
@@ -78,22 +76,10 @@ async function runsFor(
 ): Promise<readonly VerdictRun[] | null> {
   const receipt = flags.value('receipt');
   const file = receipt === null ? null : path.resolve(environment.cwd, receipt);
-  if (flags.has('set-clean')) {
-    if (file === null) {
-      const hint = 'create one: mirrorctl log verify LOG --legs --receipt FILE';
-      throw new MirrorError(
-        'USAGE',
-        'missing --receipt: --set-clean needs proof that the legs are equal',
-        {},
-        hint,
-      );
-    }
-    return provenRuns(environment, log, examined, legWords, file);
-  }
+  if (flags.has('set-clean')) return provenRuns(environment, log, examined, legWords, file);
   if (!flags.has('legs')) {
     const misplaced = file !== null || legWords.length > 0;
-    if (misplaced)
-      throw new MirrorError('USAGE', '--receipt and LEG need --legs', {}, 'add --legs before them');
+    if (misplaced) throw usageError('--receipt and LEG need --legs', 'add --legs before them');
     return null;
   }
   const { comparison } = await compareWithLog(environment, log, examined, legWords, flags, {

@@ -10,6 +10,7 @@ import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import type { Command } from '../command.ts';
 import { changeLog } from '../log/change-log.ts';
 import { readLogBytes } from '../log/read-log.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {
   args: [
@@ -46,11 +47,10 @@ export const command: Command = {
     const steps = [`write ${bytes.length} bytes from ${dump}`];
     if (!existsSync(path.resolve(environment.cwd, word)) && !word.includes('@')) {
       const made = flags.has('dry-run') ? word : writeNewFile(environment, word, bytes);
-      environment.print(
-        flags.has('json')
-          ? `${JSON.stringify({ path: made, steps, dryRun: flags.has('dry-run') })}\n`
-          : `${made}: ${bytes.length} bytes${flags.has('dry-run') ? ' would be written' : ''}\n`,
-      );
+      const document = { path: made, steps, dryRun: flags.has('dry-run') };
+      printAnswer(environment, flags, document, [
+        `${made}: ${bytes.length} bytes${flags.has('dry-run') ? ' would be written' : ''}`,
+      ]);
       return EXIT.ok;
     }
     const { excerpt, place } = await readLogBytes(environment, word, flags, bytes.length);

@@ -1,4 +1,5 @@
 /** `mirrorctl log verify LOG [--legs [LEG…]]`: checks a dirty log or an md bitmap. */
+
 import path from 'node:path';
 import type { MdBitmap } from '../../dirty-log/foreign/md-bitmap.ts';
 import { mdFindings } from '../../dirty-log/foreign/md-bitmap.ts';
@@ -13,8 +14,9 @@ import {
   verifyLog,
 } from '../../dirty-log/inspect/log-verify.ts';
 import type { ExitCode } from '../../errors.ts';
-import { EXIT, MirrorError } from '../../errors.ts';
+import { EXIT } from '../../errors.ts';
 import type { Flags } from '../args/parse-arguments.ts';
+import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import type { ComparedLegs } from '../log/compare-legs.ts';
@@ -22,6 +24,7 @@ import { compareWithLog, LEGS_ARGUMENT } from '../log/compare-with-log.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
 import type { LogInput } from '../log/read-log.ts';
 import { LIVE_FLAG, LOG_UNLESS_LIVE, readLogOrLive } from '../log/read-log.ts';
+import { printAnswer } from '../output/print-answer.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
 
 export const command: Command = {
@@ -31,22 +34,18 @@ export const command: Command = {
     ...LIVE_FLAG,
     ...MIRROR_FACT_FLAGS,
     level: {
-      value: 'required',
       metavar: 'LEVEL',
       choices: VERIFY_LEVELS,
       help: 'depth of the check; each level includes the previous ones',
     },
     legs: {
-      value: 'none',
       help: 'compare the data of the legs with the bits; default: the mirror’s legs',
     },
     sample: {
-      value: 'required',
       metavar: 'PERCENT',
       help: 'compare only this share of the regions, spread over the mirror',
     },
     receipt: {
-      value: 'required',
       metavar: 'FILE',
       completes: 'file',
       help: 'record the comparison in FILE: an interrupted check resumes from it, and log repair accepts it as proof',
@@ -101,7 +100,7 @@ function isAllClean({ excerpt, facts }: LogInput): boolean {
 function verifyMdBitmap(environment: Environment, bitmap: MdBitmap, flags: Flags): ExitCode {
   if (flags.has('legs')) {
     const hint = 'echo check > /sys/block/mdX/md/sync_action';
-    throw new MirrorError('USAGE', `--legs does not support md bitmaps: ${bitmap.path}`, {}, hint);
+    throw usageError(`--legs does not support md bitmaps: ${bitmap.path}`, hint);
   }
   const verification: LogVerification = {
     ...{ schema: LOG_VERIFY_SCHEMA, path: bitmap.path, level: 'plausibility' },
@@ -112,10 +111,7 @@ function verifyMdBitmap(environment: Environment, bitmap: MdBitmap, flags: Flags
 }
 
 function report(environment: Environment, flags: Flags, verification: LogVerification): ExitCode {
-  const lines = flags.has('json')
-    ? [JSON.stringify(verification)]
-    : describeVerification(verification);
-  environment.print(`${lines.join('\n')}\n`);
+  printAnswer(environment, flags, verification, describeVerification(verification));
   return isSound(verification.findings) ? EXIT.ok : EXIT.findings;
 }
 
@@ -123,19 +119,14 @@ function levelFrom(flags: Flags, legWords: readonly string[]): VerifyLevel {
   const given = flags.value('level') as VerifyLevel | null;
   const wantsLegs = flags.has('legs') || given === 'legs';
   if (legWords.length > 0 && !wantsLegs) {
-    throw new MirrorError('USAGE', 'LEG needs --legs', {}, 'add --legs before them');
+    throw usageError('LEG needs --legs', 'add --legs before them');
   }
   if (flags.has('legs') && given !== null && given !== 'legs') {
-    throw new MirrorError(
-      'USAGE',
-      `--legs conflicts with --level ${given}`,
-      {},
-      'give one of them',
-    );
+    throw usageError(`--legs conflicts with --level ${given}`, 'give one of them');
   }
   const only = ['sample', 'receipt'].find((name) => flags.has(name));
   if (only !== undefined && !wantsLegs) {
-    throw new MirrorError('USAGE', `--${only} needs --legs`, {}, 'add --legs');
+    throw usageError(`--${only} needs --legs`, 'add --legs');
   }
   return wantsLegs ? 'legs' : (given ?? 'plausibility');
 }
@@ -149,7 +140,7 @@ async function compare(
   const receipt = flags.value('receipt');
   const sampleShare = shareFrom(flags);
   if (receipt !== null && sampleShare !== null) {
-    throw new MirrorError('USAGE', '--sample conflicts with --receipt', {}, 'give one of them');
+    throw usageError('--sample conflicts with --receipt', 'give one of them');
   }
   const receiptPath = receipt === null ? null : path.resolve(environment.cwd, receipt);
   const examined = examine(log.excerpt, log.facts);
@@ -162,10 +153,8 @@ function shareFrom(flags: Flags): number | null {
   if (text === null) return null;
   const percent = /^\d+(\.\d+)?%?$/.test(text) ? Number.parseFloat(text) : Number.NaN;
   if (percent > 0 && percent <= 100) return percent / 100;
-  throw new MirrorError(
-    'USAGE',
+  throw usageError(
     `invalid --sample: ${text}`,
-    {},
     'give a percentage above 0 and up to 100, such as 5 or 0.5%',
   );
 }

@@ -5,6 +5,7 @@ import type { Listed } from '../../mirror/mirror.ts';
 import { listStatuses } from '../../mirror/mirror.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
+import { printAnswer } from '../output/print-answer.ts';
 import { twoColumns } from '../output/text-layout.ts';
 import { documentOf, formatList } from './list.ts';
 
@@ -18,13 +19,9 @@ export const command: Command = {
   async run(environment, _input, flags) {
     const listed = await listStatuses(statePathsFor(environment, flags), environment);
     const steps = nextSteps(listed);
-    if (flags.has('json')) {
-      const next = steps.map(([words]) => words);
-      environment.print(`${JSON.stringify({ ...documentOf(listed), next })}\n`);
-      return EXIT.ok;
-    }
+    const next = steps.map(([words]) => words);
     const lines = [...formatList(listed), '', 'next:', ...twoColumns(steps, Infinity, '  ')];
-    environment.print(`${lines.join('\n')}\n`);
+    printAnswer(environment, flags, { ...documentOf(listed), next }, lines);
     return EXIT.ok;
   },
 };

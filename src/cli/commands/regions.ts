@@ -19,7 +19,6 @@ export const command: Command = {
   args: [MIRROR],
   flags: {
     state: {
-      value: 'required',
       metavar: 'STATE,…',
       help: `list only regions in these states: ${REGION_STATES.join(', ')}`,
     },

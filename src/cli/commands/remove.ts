@@ -15,7 +15,7 @@ import { confirmLoss } from '../environment.ts';
 
 export const command: Command = {
   args: [MIRROR],
-  flags: { 'keep-log': { value: 'none', help: 'do not delete the log' } },
+  flags: { 'keep-log': { help: 'do not delete the log' } },
   changes: true,
   losesData: true,
   examples: [{ words: 'mirrorctl remove m0', does: 'remove m0, but not its legs' }],

@@ -4,6 +4,7 @@ import { EXIT } from '../../errors.ts';
 import { resolvePlace } from '../../legs/leg-address.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {
   args: [
@@ -13,7 +14,7 @@ export const command: Command = {
       ...{ min: 0, max: Number.POSITIVE_INFINITY, completes: 'file' },
     },
   ],
-  flags: { free: { value: 'none', help: 'list only what is free to use' } },
+  flags: { free: { help: 'list only what is free to use' } },
   changes: false,
   examples: [
     { words: 'mirrorctl scan', does: 'list all disks and the images in this directory' },
@@ -35,14 +36,10 @@ export const command: Command = {
     const scanned = await scanStorage(paths, files, environment.cwd);
     const devices = flags.has('free') ? scanned.filter(isFree) : scanned;
     const mirrors = findUnknownMirrors(scanned);
-    if (flags.has('json')) {
-      const documents = devices.map((device) => ({ ...device, free: isFree(device) }));
-      const document = { schema: 'mirrorctl.scan/1', devices: documents, mirrors };
-      environment.print(`${JSON.stringify(document)}\n`);
-      return EXIT.ok;
-    }
+    const documents = devices.map((device) => ({ ...device, free: isFree(device) }));
+    const document = { schema: 'mirrorctl.scan/1', devices: documents, mirrors };
     const lines = [...formatDevices(devices), ...mirrors.flatMap(formatUnknownMirror)];
-    environment.print(`${lines.join('\n')}\n`);
+    printAnswer(environment, flags, document, lines);
     return EXIT.ok;
   },
 };

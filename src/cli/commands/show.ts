@@ -17,6 +17,7 @@ import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { formatStatus } from '../output/format-status.ts';
+import { printAnswer } from '../output/print-answer.ts';
 import { twoColumns } from '../output/text-layout.ts';
 
 export const command: Command = {
@@ -36,12 +37,8 @@ export const command: Command = {
     const read = readStateFile(paths, definition);
     const stateFile = read.ok ? read.value : null;
     const files = filesOf(paths, definition.name);
-    if (flags.has('json')) {
-      // Scripts may still use `sidecar`, the earlier name of the state file.
-      const earlier = { sidecar: stateFile, files: { ...files, sidecar: files.stateFile } };
-      environment.print(`${JSON.stringify({ ...status, definition, stateFile, ...earlier })}\n`);
-      return EXIT.ok;
-    }
+    // Scripts may still use `sidecar`, the earlier name of the state file.
+    const earlier = { sidecar: stateFile, files: { ...files, sidecar: files.stateFile } };
     const known = read.ok ? stateFile : { damaged: read.error.message };
     const lines = [
       ...formatStatus(status),
@@ -50,7 +47,7 @@ export const command: Command = {
       ...section('files', files),
       ...section('input and output', status.io),
     ];
-    environment.print(`${lines.join('\n')}\n`);
+    printAnswer(environment, flags, { ...status, definition, stateFile, ...earlier }, lines);
     return EXIT.ok;
   },
 };

@@ -29,30 +29,25 @@ export const command: Command = {
   args: [],
   flags: {
     seed: {
-      value: 'required',
       metavar: 'N',
       help: 'first seed; without --minutes the only one. Default: from the current time',
     },
     minutes: {
-      value: 'required',
       metavar: 'M',
       help: 'duration in minutes; default 1',
     },
     like: {
-      value: 'required',
       metavar: 'NAME',
       completes: 'mirror',
       help: 'simulate a mirror with the legs, sizes, log and policies of NAME',
     },
-    legs: { value: 'required', metavar: 'N', help: 'number of legs, 2 to 9; default 2' },
-    size: { value: 'required', metavar: 'SIZE', help: 'size of the mirror; default 4GiB' },
+    legs: { metavar: 'N', help: 'number of legs, 2 to 9; default 2' },
+    size: { metavar: 'SIZE', help: 'size of the mirror; default 4GiB' },
     'region-size': {
-      value: 'required',
       metavar: 'SIZE',
       help: 'size of a region; default as for `create`',
     },
     log: {
-      value: 'required',
       choices: ['disk', 'core'],
       help: 'type of the dirty log; default disk',
     },

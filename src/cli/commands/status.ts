@@ -45,11 +45,10 @@ export const command: Command = {
       help: `refresh every SECS seconds, default ${WATCH_SECONDS_DEFAULT}, until interrupted`,
     },
     format: {
-      value: 'required',
       choices: FORMATS,
       help: 'text (default); json, same as --json; dm, as `dmsetup status`; mdstat, as /proc/mdstat; openmetrics, for Prometheus',
     },
-    check: { value: 'none', help: 'exit with code 1 unless all mirrors are healthy' },
+    check: { help: 'exit with code 1 unless all mirrors are healthy' },
   },
   changes: false,
   examples: [

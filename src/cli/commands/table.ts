@@ -7,6 +7,7 @@ import { statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { formatTableLine } from '../dm/table-line.ts';
 import { nameDevice } from '../output/device-names.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {
   args: [MIRROR],
@@ -20,9 +21,7 @@ export const command: Command = {
   async run(environment, input, flags) {
     const definition = readDefinition(statePathsFor(environment, flags), input.one('NAME'));
     const table = formatTableLine(definition, nameDevice);
-    environment.print(
-      flags.has('json') ? `${JSON.stringify({ name: definition.name, table })}\n` : `${table}\n`,
-    );
+    printAnswer(environment, flags, { name: definition.name, table }, [table]);
     return EXIT.ok;
   },
 };

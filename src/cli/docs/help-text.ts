@@ -1,6 +1,8 @@
 /** Formats the help of a command and the list of all commands. */
+
 import { readFileSync } from 'node:fs';
 import { flagsOf, GLOBAL_FLAGS } from '../args/common-arguments.ts';
+import { valueKindOf } from '../args/declared-arguments.ts';
 import type { Argument, Command, CommandEntry, Flag } from '../command.ts';
 import { twoColumns, wrap } from '../output/text-layout.ts';
 
@@ -75,7 +77,21 @@ export function formatCommandHelp(
   const flags = flagsOf(command);
   if (asJson) {
     const { name, aliases, summary } = entry;
-    const document = { name, aliases, summary, usage, args, flags, examples, notes, exitCodes };
+    const described = Object.entries(flags).map(([key, flag]) => [
+      key,
+      { value: valueKindOf(flag), ...flag },
+    ]);
+    const document = {
+      name,
+      aliases,
+      summary,
+      usage,
+      args,
+      flags: Object.fromEntries(described),
+      examples,
+      notes,
+      exitCodes,
+    };
     return `${JSON.stringify(document)}\n`;
   }
   const width = Math.min(Math.max(columns, WIDTH_MIN), WIDTH_MAX);
@@ -115,7 +131,7 @@ export function formatFlag(name: string, flag: Flag): string {
   const choices = flag.choices?.join('|') ?? '';
   const fits = choices !== '' && choices.length <= CHOICES_LENGTH_MAX;
   const value = fits ? choices : (flag.metavar ?? 'VALUE');
-  const tail = { none: '', required: ` ${value}`, optional: ` [${value}]` }[flag.value];
+  const tail = { none: '', required: ` ${value}`, optional: ` [${value}]` }[valueKindOf(flag)];
   return `${flag.short === undefined ? '' : `-${flag.short}, `}--${name}${tail}`;
 }
 

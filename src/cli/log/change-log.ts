@@ -17,8 +17,10 @@ import { quoted } from '../../printable.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
 import { byteCount } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
+import { usageError } from '../args/usage-errors.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
+import { printAnswer } from '../output/print-answer.ts';
 import type { LogPlace } from './read-log.ts';
 
 export const LOG_CHANGE_SCHEMA = 'mirrorctl.log-change/1';
@@ -66,7 +68,7 @@ export async function changeLog(
   }
   if (change.place.kind !== 'file') {
     const message = `${change.place.shown} cannot be changed`;
-    throw new MirrorError('USAGE', message, {}, 'give the log’s path');
+    throw usageError(message, 'give the log’s path');
   }
   if (!flags.has('json'))
     for (const line of planLines(plan.steps)) environment.printError(`${line}\n`);
@@ -183,8 +185,7 @@ function placeWord({ path: file, offsetBytes }: LogPlace): string {
 }
 
 function print(environment: Environment, flags: Flags, report: Report): void {
-  const lines = flags.has('json') ? [JSON.stringify(report)] : reportLines(report);
-  environment.print(`${lines.join('\n')}\n`);
+  printAnswer(environment, flags, report, reportLines(report));
 }
 
 function planLines(steps: readonly string[]): string[] {

@@ -5,46 +5,36 @@
 
 import { createHash } from 'node:crypto';
 import { fstatSync, readFileSync } from 'node:fs';
+import { inferGeometry } from '../../dirty-log/inspect/infer-geometry.ts';
 import { LegComparison, sampledRegions } from '../../dirty-log/inspect/leg-comparison.ts';
+import type { ExaminedLog, MirrorFacts } from '../../dirty-log/inspect/log-excerpt.ts';
 import type { ReceiptSubject, VerifyReceipt } from '../../dirty-log/inspect/verify-receipt.ts';
 import {
   subjectChange,
   VERIFY_RECEIPT_SCHEMA,
   verifyReceipt,
 } from '../../dirty-log/inspect/verify-receipt.ts';
-import type { RegionBitset } from '../../dirty-log/region-bitset.ts';
 import { MirrorError } from '../../errors.ts';
 import { HINT_UPGRADE, LaterVersion } from '../../formats.ts';
 import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
-import { openInactiveLegs } from '../../legs/inactive-legs.ts';
-import { openLegs } from '../../legs/open-legs.ts';
+import { lockForReading, openInactiveLegs } from '../../legs/inactive-legs.ts';
 import type { RegionGeometry } from '../../region-geometry.ts';
-import type { LegDefinition } from '../../state/schema/definition.ts';
+import type { LegPlace } from '../../state/schema/definition.ts';
 import { replaceFile } from '../../state/write-file.ts';
-import type { ScannedStretch } from '../../storage/copy/leg-scan.ts';
+import type { CopyLeg } from '../../storage/copy/copy-messages.ts';
 import { scanLegs } from '../../storage/copy/leg-scan.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
-import type { ByteCount } from '../../units.ts';
 import { byteCount } from '../../units.ts';
 import type { Environment } from '../environment.ts';
 import type { Progress } from '../output/progress.ts';
 import { ByteRate } from '../output/progress.ts';
 
-export interface ComparisonPlan {
-  readonly logPath: string;
-  readonly logBytes: Uint8Array;
-  readonly cleanBits: RegionBitset | null;
-  /** Null if it must be inferred from the size of the legs. */
-  readonly sizeBytes: ByteCount | null;
-  /** Returns the geometry of the mirror. `roomBytes` is the size of the smallest leg. */
-  readonly geometryIn: (roomBytes: ByteCount) => RegionGeometry;
-  readonly legs: readonly LegDefinition[];
+export interface ComparisonOptions {
   /** Share of regions to compare, above 0 and at most 1; null for all. */
   readonly sampleShare: number | null;
   /** File for the receipt; an existing receipt is resumed. */
   readonly receiptPath: string | null;
-  readonly progress: Progress;
 }
 
 export interface ComparedLegs {
@@ -55,57 +45,71 @@ export interface ComparedLegs {
 
 const WRITE_EVERY_MS = 10_000;
 
-/** Throws LEG_… if a leg cannot be opened, INTERRUPTED after writing the receipt, or USAGE. */
+/**
+ * Throws LEG_… if a leg cannot be opened, GEOMETRY_INVALID, INTERRUPTED after writing the receipt,
+ * or USAGE.
+ */
 export async function compareLegs(
   environment: Environment,
-  plan: ComparisonPlan,
+  log: ExaminedLog,
+  facts: MirrorFacts,
+  legs: readonly LegPlace[],
+  { sampleShare, receiptPath }: ComparisonOptions,
+  progress: Progress,
 ): Promise<ComparedLegs> {
-  const lengthBytes = plan.sizeBytes;
-  const requests = plan.legs.map(
-    ({ path, offsetBytes }) =>
-      ({ role: 'leg', path, access: 'read', offsetBytes, lengthBytes }) as const,
-  );
-  const devices = await openLegs(requests);
-  const places = devices.map((device, leg) => ({ device, offsetBytes: offsetOf(plan, leg) }));
+  const { places, devices } = await lockForReading(legs, facts.sizeBytes);
   const inactive = openInactiveLegs(places);
   try {
-    const rooms = devices.map(({ sizeBytes }, leg) => sizeBytes - offsetOf(plan, leg));
-    const geometry = plan.geometryIn(byteCount(Math.min(...rooms)));
-    const subject = subjectOf(plan, geometry, devices);
-    const before =
-      plan.receiptPath === null ? null : readReceipt(plan.receiptPath, subject, environment);
-    const comparison = new LegComparison(geometry, plan.cleanBits, before?.runs);
+    const rooms = places.map(({ device, offsetBytes }) => device.sizeBytes - offsetBytes);
+    const geometry = inferGeometry(log, facts, byteCount(Math.min(...rooms)));
+    const subject = subjectOf(log, geometry, places);
+    const before = receiptPath === null ? null : readReceipt(receiptPath, subject, environment);
+    const cleanBits = log.state === 'foreign' ? null : log.cleanBits;
+    const comparison = new LegComparison(geometry, cleanBits, before?.runs);
     const start = before?.comparedBytes ?? 0;
-    const ranges = [...rangesOf(geometry, plan.sampleShare, start)];
+    const ranges = [...rangesOf(geometry, sampleShare, start)];
     const bytesToCompare = ranges.reduce((sum, range) => sum + range.end - range.start, start);
-    const watch = new ComparisonProgress(
-      environment,
-      plan,
-      subject,
-      comparison,
-      start,
-      bytesToCompare,
-    );
-    for await (const stretch of scanLegs(inactive.access, places.length, ranges)) {
+    let writtenAtMs = environment.now().getTime();
+    const pace = new ByteRate(bytesToCompare, start, writtenAtMs);
+    for await (const stretch of scanLegs(inactive.access, legs.length, ranges)) {
       comparison.note(stretch);
-      watch.passed(stretch);
+      const now = environment.now().getTime();
+      progress.show(pace.advance(stretch.length, now));
+      const interruption = environment.interruption();
+      if (receiptPath !== null && (interruption.aborted || now - writtenAtMs >= WRITE_EVERY_MS)) {
+        writeReceipt(receiptPath, subject, comparison, stretch.offset + stretch.length);
+        writtenAtMs = now;
+      }
+      interruption.throwIfAborted();
     }
-    watch.finish();
+    if (receiptPath !== null) writeReceipt(receiptPath, subject, comparison, geometry.sizeBytes);
     return { comparison, modifiedAtMs: devices.map(lastChange) };
   } finally {
-    plan.progress.end();
+    progress.end();
     inactive.close();
     closeDevices(devices);
   }
 }
 
+function subjectOf(
+  log: ExaminedLog,
+  geometry: RegionGeometry,
+  legs: readonly CopyLeg[],
+): ReceiptSubject {
+  return {
+    logPath: log.path,
+    logSha256: hashOfLog(log),
+    sizeBytes: geometry.sizeBytes,
+    regionSizeBytes: geometry.regionBytes,
+    legs: legs.map(({ device: { path, fd, sizeBytes }, offsetBytes }) => {
+      return { path, offsetBytes, sizeBytes, modifiedAtMs: fstatSync(fd).mtimeMs };
+    }),
+  };
+}
+
 /** The time stamp of a block device is that of its node in /dev, not of its data. */
 function lastChange({ kind, fd }: OpenDevice): number | null {
   return kind === 'file' ? fstatSync(fd).mtimeMs : null;
-}
-
-function offsetOf({ legs }: ComparisonPlan, leg: number): ByteCount {
-  return legs[leg]?.offsetBytes ?? byteCount(0);
 }
 
 function* rangesOf(geometry: RegionGeometry, share: number | null, start: number) {
@@ -119,89 +123,30 @@ function* rangesOf(geometry: RegionGeometry, share: number | null, start: number
   }
 }
 
-/** Shows the progress, writes the receipt and handles interruptions. */
-class ComparisonProgress {
-  readonly #environment: Environment;
-  readonly #plan: ComparisonPlan;
-  readonly #subject: ReceiptSubject;
-  readonly #comparison: LegComparison;
-  readonly #pace: ByteRate;
-  #writtenAtMs: number;
-  #reached: number;
-
-  /** `start` is the number of bytes compared in an earlier run. */
-  constructor(
-    environment: Environment,
-    plan: ComparisonPlan,
-    subject: ReceiptSubject,
-    comparison: LegComparison,
-    start: number,
-    bytesToCompare: number,
-  ) {
-    const now = environment.now().getTime();
-    this.#environment = environment;
-    this.#plan = plan;
-    this.#subject = subject;
-    this.#comparison = comparison;
-    this.#pace = new ByteRate(bytesToCompare, start, now);
-    this.#reached = start;
-    this.#writtenAtMs = now;
-  }
-
-  /** Throws the reason of an interruption after writing the receipt. */
-  passed({ offset, length }: ScannedStretch): void {
-    this.#reached = offset + length;
-    const now = this.#environment.now().getTime();
-    this.#plan.progress.show(this.#pace.advance(length, now));
-    const interruption = this.#environment.interruption();
-    if (interruption.aborted || now - this.#writtenAtMs >= WRITE_EVERY_MS) this.#write(now);
-    if (interruption.aborted) throw interruption.reason;
-  }
-
-  finish(): void {
-    this.#reached = this.#comparison.geometry.sizeBytes;
-    this.#write(this.#environment.now().getTime());
-  }
-
-  /** The receipt counts only whole regions. */
-  #write(now: number): void {
-    this.#writtenAtMs = now;
-    const { receiptPath } = this.#plan;
-    if (receiptPath === null) return;
-    const { sizeBytes, regionBytes } = this.#comparison.geometry;
-    const complete = this.#reached === sizeBytes;
-    const whole = this.#reached - (this.#reached % regionBytes);
-    const receipt: VerifyReceipt = {
-      schema: VERIFY_RECEIPT_SCHEMA,
-      subject: this.#subject,
-      comparedBytes: complete ? sizeBytes : whole,
-      complete,
-      runs: this.#comparison.runs,
-    };
-    replaceFile(receiptPath, `${JSON.stringify(receipt)}\n`);
-  }
-}
-
-function subjectOf(
-  plan: ComparisonPlan,
-  geometry: RegionGeometry,
-  devices: readonly OpenDevice[],
-): ReceiptSubject {
-  const { logPath, logBytes } = plan;
-  return {
-    logPath,
-    logSha256: sha256Of(logBytes),
-    sizeBytes: geometry.sizeBytes,
-    regionSizeBytes: geometry.regionBytes,
-    legs: devices.map(({ path, fd, sizeBytes }, leg) => ({
-      ...{ path, offsetBytes: offsetOf(plan, leg), sizeBytes },
-      modifiedAtMs: fstatSync(fd).mtimeMs,
-    })),
+/** `reached`: the end of the last stretch. The receipt counts only whole regions. */
+function writeReceipt(
+  file: string,
+  subject: ReceiptSubject,
+  { runs }: LegComparison,
+  reached: number,
+): void {
+  const complete = reached === subject.sizeBytes;
+  const comparedBytes = complete ? reached : reached - (reached % subject.regionSizeBytes);
+  const receipt: VerifyReceipt = {
+    schema: VERIFY_RECEIPT_SCHEMA,
+    subject,
+    comparedBytes,
+    complete,
+    runs,
   };
+  replaceFile(file, `${JSON.stringify(receipt)}\n`);
 }
 
-export function sha256Of(bytes: Uint8Array): string {
-  return createHash('sha256').update(bytes).digest('hex');
+/** The checksum of the header and the bits. */
+export function hashOfLog({ bytes, imageBytes }: ExaminedLog): string {
+  return createHash('sha256')
+    .update(bytes.subarray(0, imageBytes ?? bytes.length))
+    .digest('hex');
 }
 
 /**

@@ -4,7 +4,6 @@
  */
 
 import { statSync } from 'node:fs';
-import { inferGeometry } from '../../dirty-log/inspect/infer-geometry.ts';
 import type { VerdictRun } from '../../dirty-log/inspect/leg-comparison.ts';
 import type { ExaminedLog } from '../../dirty-log/inspect/log-excerpt.ts';
 import type { ReceiptSubject } from '../../dirty-log/inspect/verify-receipt.ts';
@@ -14,10 +13,11 @@ import { parseLeg } from '../../legs/leg-address.ts';
 import type { LegDefinition, MirrorDefinition } from '../../state/schema/definition.ts';
 import { LEG_COUNT_MAX } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
+import { usageError } from '../args/usage-errors.ts';
 import type { Argument } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { Progress } from '../output/progress.ts';
-import type { ComparedLegs, ComparisonPlan } from './compare-legs.ts';
+import type { ComparedLegs, ComparisonOptions } from './compare-legs.ts';
 import type { LogInput } from './read-log.ts';
 
 export const LEGS_ARGUMENT: Argument = {
@@ -52,25 +52,17 @@ export function chooseLegs(
  */
 export async function compareWithLog(
   environment: Environment,
-  { excerpt, facts, definition }: Pick<LogInput, 'excerpt' | 'facts' | 'definition'>,
+  { facts, definition }: Pick<LogInput, 'facts' | 'definition'>,
   log: ExaminedLog,
   legWords: readonly string[],
   flags: Flags,
-  rest: Pick<ComparisonPlan, 'sampleShare' | 'receiptPath'>,
+  options: ComparisonOptions,
 ): Promise<ComparedLegs> {
   const { compareLegs } = await import('./compare-legs.ts');
-  return await compareLegs(environment, {
-    logPath: excerpt.path,
-    logBytes: imageOf(log),
-    cleanBits: log.state === 'foreign' ? null : log.cleanBits,
-    sizeBytes: facts.sizeBytes,
-    geometryIn: (roomBytes) => inferGeometry(log, facts, roomBytes),
-    legs: chooseLegs(legWords, definition, environment.cwd),
-    progress: new Progress(environment, flags, {
-      ...{ name: 'compare', subject: excerpt.path, doing: 'comparing legs' },
-    }),
-    ...rest,
-  });
+  const legs = chooseLegs(legWords, definition, environment.cwd);
+  const job = { name: 'compare', subject: log.path, doing: 'comparing legs' };
+  const progress = new Progress(environment, flags, job);
+  return await compareLegs(environment, log, facts, legs, options, progress);
 }
 
 /**
@@ -82,19 +74,22 @@ export async function provenRuns(
   { definition }: LogInput,
   log: ExaminedLog,
   legWords: readonly string[],
-  file: string,
+  file: string | null,
 ): Promise<readonly VerdictRun[]> {
-  const { findReceipt, sha256Of } = await import('./compare-legs.ts');
+  if (file === null) {
+    const message = 'missing --receipt: --set-clean needs proof that the legs are equal';
+    throw usageError(message, 'create one: mirrorctl log verify LOG --legs --receipt FILE');
+  }
+  const { findReceipt, hashOfLog } = await import('./compare-legs.ts');
   const receipt = findReceipt(file);
   const hint = 'compare again: mirrorctl log verify LOG --legs --receipt FILE';
-  const refuse = (why: string) =>
-    new MirrorError('USAGE', `cannot use the receipt ${file}: ${why}`, {}, hint);
+  const refuse = (why: string) => usageError(`cannot use the receipt ${file}: ${why}`, hint);
   if (receipt === null) throw refuse('it does not exist');
   if (!receipt.complete) throw refuse('the comparison is incomplete');
   const subject: ReceiptSubject = {
     ...receipt.subject,
     logPath: log.path,
-    logSha256: sha256Of(imageOf(log)),
+    logSha256: hashOfLog(log),
     legs: chooseLegs(legWords, definition, environment.cwd).map(({ path, offsetBytes }) => {
       const { size, mtimeMs } = statSync(path);
       return { path, offsetBytes, sizeBytes: size, modifiedAtMs: mtimeMs };
@@ -103,8 +98,4 @@ export async function provenRuns(
   const change = subjectChange(receipt.subject, subject);
   if (change !== null) throw refuse(change);
   return receipt.runs;
-}
-
-function imageOf({ bytes, imageBytes }: ExaminedLog): Uint8Array {
-  return bytes.subarray(0, imageBytes ?? bytes.length);
 }

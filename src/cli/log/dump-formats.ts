@@ -14,7 +14,7 @@ import {
   svgLines,
   terminalLines,
 } from '../../dirty-log/inspect/log-formats.ts';
-import { MirrorError } from '../../errors.ts';
+import { usageError } from '../args/usage-errors.ts';
 import { formatTableLine } from '../dm/table-line.ts';
 import { pngImage } from '../output/png-image.ts';
 import type { LogInput } from './read-log.ts';
@@ -62,5 +62,5 @@ function pictureOf(dump: LogDump) {
 function tableOf(definition: LogInput['definition']): string {
   if (definition !== null) return formatTableLine(definition, (path) => path);
   const message = 'a table line names the legs, which a log does not record';
-  throw new MirrorError('USAGE', message, {}, 'give the name of a mirror instead of a log');
+  throw usageError(message, 'give the name of a mirror instead of a log');
 }

@@ -16,6 +16,7 @@ import { byteCount, SECTOR_BYTES } from '../../units.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { parseTime } from '../args/parse-values.ts';
+import { usageError } from '../args/usage-errors.ts';
 import type { Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { factsOfMirror } from './mirror-facts.ts';
@@ -23,7 +24,6 @@ import type { LogInput } from './read-log.ts';
 
 export const AT_FLAG: Readonly<Record<'at', Flag>> = {
   at: {
-    value: 'required',
     metavar: 'WHEN',
     help: 'the mirror’s log at that time, from its history: a time, -2h, 16:00, yesterday, or a record number',
   },
@@ -56,7 +56,7 @@ export function readThen(
   const when = flags.value('at');
   if (when === null) return null;
   if (word !== null && !flags.has('live')) return readLogAt(environment, flags, word, when);
-  throw new MirrorError('USAGE', '--at needs the name of a mirror', {}, 'give it as LOG');
+  throw usageError('--at needs the name of a mirror', 'give it as LOG');
 }
 
 /** Throws LOG_NOT_FOUND if the history has no record of that time. */

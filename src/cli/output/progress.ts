@@ -24,7 +24,6 @@ import { hasScreenReader } from '../environment.ts';
 
 export const PROGRESS_FLAG = {
   progress: {
-    value: 'required',
     metavar: 'FORM',
     choices: ['auto', 'lines', 'json', 'none'],
     help: 'how to show progress on stderr; auto (default): a bar on a terminal, otherwise lines',

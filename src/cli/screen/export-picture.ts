@@ -10,21 +10,19 @@ import { invalidFlag, usageError } from '../args/usage-errors.ts';
 import type { Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { readLogInput } from '../log/read-log.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export const PICTURE_FLAGS = {
   export: {
-    value: 'required',
     metavar: 'FILE',
     completes: 'file',
     help: 'write a picture of the dashboard to FILE, a new file that ends in .svg, .png or .txt, and exit',
   },
   'screen-size': {
-    value: 'required',
     metavar: 'COLSxROWS',
     help: 'with --export: size of the picture; default 160x48',
   },
   at: {
-    value: 'required',
     metavar: 'SECS',
     help: 'with --export and --replay: time in the recording; default its end',
   },
@@ -68,9 +66,7 @@ export async function exportPicture(
   const seconds = timeFrom(flags, source);
   if (source.kind === 'live') await exportLive(source, options);
   else await exportPast(source, time, seconds, options);
-  environment.print(
-    flags.has('json') ? `${JSON.stringify({ written: file })}\n` : `written: ${file}\n`,
-  );
+  printAnswer(environment, flags, { written: file }, [`written: ${file}`]);
 }
 
 /** The colors of a picture do not depend on the terminal. */

@@ -43,107 +43,89 @@ export const CONTROL_ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 const regionState = oneOf(...REGION_STATES);
 
 const controlRequest = tagged('ask', {
-  status: object({ ask: oneOf('status') }, 'ignore'),
+  status: object({ ask: oneOf('status') }),
   /** Regions in the given states; null: all. */
-  regions: object({ ask: oneOf('regions'), states: nullable(listOf(regionState)) }, 'ignore'),
+  regions: object({ ask: oneOf('regions'), states: nullable(listOf(regionState)) }),
   /** Changes of the region map after version `since`; 0: the complete map. */
-  map: object({ ask: oneOf('map'), since: count }, 'ignore'),
-  counters: object({ ask: oneOf('counters') }, 'ignore'),
+  map: object({ ask: oneOf('map'), since: count }),
+  counters: object({ ask: oneOf('counters') }),
   /** Events after number `since`, as far as they are in memory. */
-  events: object({ ask: oneOf('events'), since: count }, 'ignore'),
-  log: object({ ask: oneOf('log') }, 'ignore'),
-  pauseRecovery: object({ ask: oneOf('pauseRecovery') }, 'ignore'),
-  resumeRecovery: object({ ask: oneOf('resumeRecovery') }, 'ignore'),
-  throttleRecovery: object({ ask: oneOf('throttleRecovery'), throttle }, 'ignore'),
+  events: object({ ask: oneOf('events'), since: count }),
+  log: object({ ask: oneOf('log') }),
+  pauseRecovery: object({ ask: oneOf('pauseRecovery') }),
+  resumeRecovery: object({ ask: oneOf('resumeRecovery') }),
+  throttleRecovery: object({ ask: oneOf('throttleRecovery'), throttle }),
   /** Answered when the change is in effect; recovery may still have to copy. */
-  change: object(
-    {
-      ask: oneOf('change'),
-      change: mirrorChange,
-      /** Image files that are too short may be extended. */
-      growLegs: flag,
-      /** Answer with the plan and change nothing. */
-      dryRun: flag,
-    },
-    'ignore',
-  ),
-  why: object({ ask: oneOf('why'), region: count }, 'ignore'),
+  change: object({
+    ask: oneOf('change'),
+    change: mirrorChange,
+    /** Image files that are too short may be extended. */
+    growLegs: flag,
+    /** Answer with the plan and change nothing. */
+    dryRun: flag,
+  }),
+  why: object({ ask: oneOf('why'), region: count }),
   /** The report of the current or last check. */
-  check: object({ ask: oneOf('check') }, 'ignore'),
+  check: object({ ask: oneOf('check') }),
   /** Checks regions from `first` to before `end`. */
-  startCheck: object(
-    {
-      ask: oneOf('startCheck'),
-      first: count,
-      end: count,
-      /** Index of the leg from which mismatches are repaired; null: report only. */
-      repairFrom: nullable(count),
-      throttle,
-      /** Do not continue an unfinished check of the same kind. */
-      anew: flag,
-    },
-    'ignore',
-  ),
-  pauseCheck: object({ ask: oneOf('pauseCheck') }, 'ignore'),
-  resumeCheck: object({ ask: oneOf('resumeCheck') }, 'ignore'),
-  throttleCheck: object({ ask: oneOf('throttleCheck'), throttle }, 'ignore'),
-  stopCheck: object({ ask: oneOf('stopCheck') }, 'ignore'),
+  startCheck: object({
+    ask: oneOf('startCheck'),
+    first: count,
+    end: count,
+    /** Index of the leg from which mismatches are repaired; null: report only. */
+    repairFrom: nullable(count),
+    throttle,
+    /** Do not continue an unfinished check of the same kind. */
+    anew: flag,
+  }),
+  pauseCheck: object({ ask: oneOf('pauseCheck') }),
+  resumeCheck: object({ ask: oneOf('resumeCheck') }),
+  throttleCheck: object({ ask: oneOf('throttleCheck'), throttle }),
+  stopCheck: object({ ask: oneOf('stopCheck') }),
   /** Answered when the log is clean. No answer if the process dies before. */
-  deactivate: object(
-    {
-      ask: oneOf('deactivate'),
-      /** False: refused with CONFIRMATION_NEEDED if clients would be disconnected or data lost. */
-      confirmed: withDefault(flag, true),
-    },
-    'ignore',
-  ),
+  deactivate: object({
+    ask: oneOf('deactivate'),
+    /** False: refused with CONFIRMATION_NEEDED if clients would be disconnected or data lost. */
+    confirmed: withDefault(flag, true),
+  }),
 });
 export type ControlRequest = ValueOf<typeof controlRequest>;
 export type CheckRequest = Extract<ControlRequest, { readonly ask: `${string}Check` }>;
 
 /** `count` consecutive regions from `first` on that have the same state. */
-const regionRun = object({ first: count, count, state: regionState }, 'ignore');
+const regionRun = object({ first: count, count, state: regionState });
 export type RegionRun = ValueOf<typeof regionRun>;
 
-const logCopy = object(
-  {
-    /** The complete log in base64, as it would be on disk. */
-    image: matching(/^[A-Za-z0-9+/]*={0,2}$/, 'bytes in base64'),
-    /** RFC 3339. */
-    at: text,
-  },
-  'ignore',
-);
+const logCopy = object({
+  /** The complete log in base64, as it would be on disk. */
+  image: matching(/^[A-Za-z0-9+/]*={0,2}$/, 'bytes in base64'),
+  /** RFC 3339. */
+  at: text,
+});
 
 /** The first of these keys that an answer has determines its kind. */
 const ANSWERS = {
-  status: object({ status: mirrorStatus }, 'ignore'),
-  regions: object(
-    { regions: listOf(regionRun), regionSizeBytes: count, sizeBytes: count },
-    'ignore',
-  ),
-  map: object({ map: mapChanges }, 'ignore'),
-  counters: object({ counters: counterReading }, 'ignore'),
-  events: object({ events: listOf(engineEvent) }, 'ignore'),
-  log: object({ log: logCopy }, 'ignore'),
-  plan: object({ plan: changePlan }, 'ignore'),
-  why: object({ why: regionFacts }, 'ignore'),
+  status: object({ status: mirrorStatus }),
+  regions: object({ regions: listOf(regionRun), regionSizeBytes: count, sizeBytes: count }),
+  map: object({ map: mapChanges }),
+  counters: object({ counters: counterReading }),
+  events: object({ events: listOf(engineEvent) }),
+  log: object({ log: logCopy }),
+  plan: object({ plan: changePlan }),
+  why: object({ why: regionFacts }),
   /** Null: there was no check. */
-  check: object({ check: nullable(checkReport) }, 'ignore'),
+  check: object({ check: nullable(checkReport) }),
   /** The only answer of an activation that still waits. */
-  waiting: object({ waiting: waitingActivation }, 'ignore'),
-  done: object({ done: oneOf(true) }, 'ignore'),
+  waiting: object({ waiting: waitingActivation }),
+  done: object({ done: oneOf(true) }),
   /** `logClean` false: some regions in sync are still marked and will be copied. */
-  deactivated: object(
-    {
-      deactivated: oneOf(true),
-      outOfSyncRegions: count,
-      logClean: flag,
-      /** Legs that are not good copies, and why. */
-      badLegs: withDefault(listOf(text), []),
-    },
-    'ignore',
-  ),
+  deactivated: object({
+    deactivated: oneOf(true),
+    outOfSyncRegions: count,
+    logClean: flag,
+    /** Legs that are not good copies, and why. */
+    badLegs: withDefault(listOf(text), []),
+  }),
 };
 export type ControlAnswer = ValueOf<(typeof ANSWERS)[keyof typeof ANSWERS]>;
 
@@ -159,7 +141,7 @@ const errorCode: Reader<MirrorErrorCode> = (value, at) => {
   if (!Object.hasOwn(EXIT_CODE_OF, code)) throw new JsonFault(at, 'is an unknown code');
   return code as MirrorErrorCode;
 };
-const controlError = object({ code: errorCode, message: text, hint: text }, 'ignore');
+const controlError = object({ code: errorCode, message: text, hint: text });
 
 const version = oneOf(VERSION);
 
@@ -171,7 +153,7 @@ export function encodeRequest(request: ControlRequest): string {
 export function decodeRequest(line: string): ControlRequest {
   try {
     return readJson(line, (value, at) => {
-      object({ version }, 'ignore')(value, at);
+      object({ version })(value, at);
       return controlRequest(value, at);
     });
   } catch (fault) {
@@ -201,10 +183,10 @@ export function decodeAnswer(line: string): ControlAnswer {
 function readReply(line: string) {
   try {
     return readJson(line, (value, at) => {
-      object({ version }, 'ignore')(value, at);
+      object({ version })(value, at);
       return isObject(value) && 'error' in value
-        ? object({ error: controlError }, 'ignore')(value, at)
-        : object({ answer: controlAnswer }, 'ignore')(value, at);
+        ? object({ error: controlError })(value, at)
+        : object({ answer: controlAnswer })(value, at);
     });
   } catch (fault) {
     if (!(fault instanceof JsonFault)) throw fault;

@@ -110,17 +110,14 @@ const field: Reader<string | number> = (value, at) => {
 /** Later versions add names, and their daemons may run beside this one. */
 const eventName = matching(/^[a-z][a-z-]{0,63}$/, 'the name of an event') as Reader<EventName>;
 
-export const engineEvent = object<EngineEvent>(
-  {
-    number: count,
-    at: text,
-    kind: oneOf(...EVENT_KINDS),
-    event: eventName,
-    text,
-    fields: recordOf(field),
-  },
-  'ignore',
-);
+export const engineEvent = object<EngineEvent>({
+  number: count,
+  at: text,
+  kind: oneOf(...EVENT_KINDS),
+  event: eventName,
+  text,
+  fields: recordOf(field),
+});
 
 /** In NAME.events and in etcd. */
 export const storedEvent: Reader<EngineEvent> = versioned(FORMATS.event, engineEvent);

@@ -31,7 +31,7 @@ export function createImage(file: string, sizeBytes: ByteCount): void {
 }
 
 /** A new file survives a power failure only if its directory was flushed, too. */
-function syncDirectory(directory: string): void {
+export function syncDirectory(directory: string): void {
   const fd = fs.openSync(directory, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY);
   try {
     fs.fsyncSync(fd);

@@ -9,7 +9,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { DeviceIdentity } from './device-identity.ts';
-import { backingFileOf, deviceNumber, identityOf, statOf } from './device-identity.ts';
+import { backingFileOf, deviceNumber, identityOf, readSysfs, statOf } from './device-identity.ts';
 
 export const THIS_PROCESS = 'this process';
 
@@ -25,7 +25,7 @@ export function loopDevicesOver(identity: DeviceIdentity): string[] {
   return namesIn('/sys/block')
     .filter((name) => name.startsWith('loop'))
     .filter((name) => {
-      const number = readText(`/sys/block/${name}/dev`);
+      const number = readSysfs(`/sys/block/${name}/dev`);
       const backing = number === null ? null : backingFileOf(number);
       const stat = backing === null ? null : statOf(backing);
       return stat !== null && identityOf(stat)?.id === identity.id;
@@ -50,7 +50,7 @@ export function findMountPoint(device: string): string | null {
 
 /** Lines of mountinfo (proc_pid_mountinfo(5)): `36 35 98:0 /root /mnt opts - type source super`. */
 function mountPointOf(number: string): string | null {
-  for (const line of (readText('/proc/self/mountinfo') ?? '').split('\n')) {
+  for (const line of (readSysfs('/proc/self/mountinfo') ?? '').split('\n')) {
     const fields = line.split(' ');
     const source = fields[fields.indexOf('-') + 2];
     // btrfs reports another device number, so the source is compared, too.
@@ -62,7 +62,7 @@ function mountPointOf(number: string): string | null {
 }
 
 function isSwap(number: string): boolean {
-  const lines = (readText('/proc/swaps') ?? '').split('\n').slice(1);
+  const lines = (readSysfs('/proc/swaps') ?? '').split('\n').slice(1);
   return lines.some((line) => isBlockDevice(unescapeOctal(line.split(/\s/)[0] ?? ''), number));
 }
 
@@ -83,11 +83,11 @@ function describeProcess(id: string, locked: boolean): string | null {
   if (pid === undefined) return null;
   return pid === String(process.pid)
     ? THIS_PROCESS
-    : `process ${pid} (${readText(`/proc/${pid}/comm`) ?? '?'})`;
+    : `process ${pid} (${readSysfs(`/proc/${pid}/comm`) ?? '?'})`;
 }
 
 function holdsLock(pid: string, fd: string): boolean {
-  return /^lock:/m.test(readText(`/proc/${pid}/fdinfo/${fd}`) ?? '');
+  return /^lock:/m.test(readSysfs(`/proc/${pid}/fdinfo/${fd}`) ?? '');
 }
 
 function namesIn(directory: string): string[] {
@@ -96,15 +96,6 @@ function namesIn(directory: string): string[] {
   } catch {
     // Expected for other users' processes, and for processes that have just ended.
     return [];
-  }
-}
-
-function readText(file: string): string | null {
-  try {
-    return fs.readFileSync(file, 'utf8').trimEnd();
-  } catch {
-    // Expected, as in `namesIn`.
-    return null;
   }
 }
 

@@ -104,9 +104,7 @@ function overlap(one: DeviceRange, other: DeviceRange): boolean {
 }
 
 function storageOfBlockDevice(number: string): { storage: string; storageOffset: number } {
-  const below = oneLevelDown(number);
-  if (below === null) return { storage: `block ${number}`, storageOffset: 0 };
-  return below;
+  return oneLevelDown(number) ?? { storage: `block ${number}`, storageOffset: 0 };
 }
 
 function oneLevelDown(number: string): { storage: string; storageOffset: number } | null {
@@ -130,11 +128,12 @@ function fileId(stat: fs.BigIntStats): string {
   return `file ${deviceNumber(stat.dev)} ${stat.ino}`;
 }
 
+/** Also for /proc. */
 export function readSysfs(file: string): string | null {
   try {
     return fs.readFileSync(file, 'utf8').trim();
   } catch {
-    // Another kind of device, or no sysfs: there is nothing to resolve.
+    // Expected for another kind of device, without sysfs, and for other users' processes.
     return null;
   }
 }

@@ -32,7 +32,12 @@ function legWith(bytes: Readonly<Record<number, number>>, offsetBytes = 0, size 
   for (const [at, value] of Object.entries(bytes)) {
     fs.writeSync(fd, Uint8Array.of(value), 0, 1, offsetBytes + Number(at));
   }
-  return { device: openForTest(legAt(file))[0] as OpenDevice, offsetBytes: byteCount(offsetBytes) };
+  return {
+    device: openForTest(legAt(file))[0] as OpenDevice,
+    offsetBytes: byteCount(offsetBytes),
+    direct: null,
+    end: null,
+  };
 }
 
 function differingPlaces(one: Uint8Array, other: Uint8Array): number[] {
