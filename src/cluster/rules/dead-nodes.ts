@@ -98,10 +98,11 @@ export class DeadNodes {
         chunk.addTorn(region);
         chunk.addMissing(region, indebted);
       }
+      const mayHaveWritten = find(found, mark.key) || [...chunk.claims.values()].includes(owner);
       chunk.releaseAll(owner, indebted);
       const writes = view.writesOf(number, chunk);
       const deletes = [...writes.deletes, mark];
-      const puts = find(found, mark.key) ? [...writes.puts, putWrote(owner)] : writes.puts;
+      const puts = mayHaveWritten ? [...writes.puts, putWrote(owner)] : writes.puts;
       if ((yield* this.#session.commit({ ...writes, puts, deletes })).isCommitted) return;
     }
   }

@@ -195,7 +195,8 @@ export class NodeSession {
 
   /** Reads all that `continueFrom` needs. No earlier transaction takes effect afterwards. */
   *readLog(): Progress<Answer> {
-    const reads = [...this.#identity, ...CONTENTS, all('former/'), key('loss'), ...GAP_KEYS];
+    const gapKeys = GAP_KEYS.filter((range) => CONTENTS.every((other) => other.key !== range.key));
+    const reads = [...this.#identity, ...CONTENTS, all('former/'), key('loss'), ...gapKeys];
     return yield* this.commitSurely(() => ({ reads }));
   }
 

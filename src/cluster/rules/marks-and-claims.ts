@@ -53,8 +53,9 @@ export class LogWriter {
     const claimReads = [...new Set(claims.map(chunkOf))].map((number) => all(`mark/${number}/`));
     const reads = [...numbers.map((number) => key(`chunk/${number}`)), ...claimReads, all('life/')];
     const marks = parts.map((part, index) => this.#marksAfter(part, numbers[index] ?? 0));
-    const deletesMark = numbers.some((number, at) => this.#marks.has(number) && !marks[at]?.size);
-    const wrote = deletesMark ? [putWrote(this.#session.owner)] : [];
+    const leavesNoMark = (number: number, at: number): boolean =>
+      (this.#marks.has(number) || parts[at]?.completes.length !== 0) && marks[at]?.size === 0;
+    const wrote = numbers.some(leavesNoMark) ? [putWrote(this.#session.owner)] : [];
     const answer = yield* this.#session.commitSurely(() => {
       const writes = parts.map((part, index) => {
         const number = numbers[index] ?? 0;

@@ -2,10 +2,11 @@
  * Decides whether another node has written in a gap: while this one had no session. If so, the clients
  * that have waited for this node must not repeat their requests (state/schema/waiting-clients.ts).
  *
- * A node writes only to regions that it has marked. So its writes after any revision have left a mark,
- * or `wrote/NODE`, which is written when a mark is deleted. The gap begins at `present/NODE`: a node
- * writes that when its engine starts, and again when others have written during its session.
+ * A node writes only to regions that it has marked or claimed. So its writes after any revision have left
+ * a mark, a claim, or `wrote/NODE`, which is written when they end. The gap begins at `present/NODE`: a
+ * node writes that when its engine starts, and again when others have written during its session.
  */
+import { Chunk } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
 import type { Answer, Entry, KeyRange, Put } from './transaction.ts';
 import { all, find, findAll, partOf } from './transaction.ts';
@@ -14,14 +15,13 @@ import { all, find, findAll, partOf } from './transaction.ts';
 export type Gap = 'unwritten' | 'written' | 'unknown';
 
 const EVENTS = 'nodes/event/';
-export const GAP_KEYS: readonly KeyRange[] = ['present/', 'wrote/', 'mark/', 'sess/', EVENTS].map(
-  all,
-);
+const PREFIXES = ['present/', 'wrote/', 'mark/', 'chunk/', 'sess/', EVENTS];
+export const GAP_KEYS: readonly KeyRange[] = PREFIXES.map(all);
 
 /** `NODE` of `NODE.T`. */
 export const nodeOf = (owner: string): string => owner.slice(0, owner.lastIndexOf('.'));
 
-/** Belongs into each transaction that deletes a mark of `owner`. */
+/** Belongs into each transaction that deletes a mark of `owner`, or a claim under which it may have written. */
 export const putWrote = (owner: string): Put => ({ key: `wrote/${nodeOf(owner)}`, value: '' });
 
 export function putPresent(owner: string, { generation = '' }: StoredTable): Put {
@@ -33,9 +33,11 @@ export function judgeGap(look: Answer, node: string, { generation = '' }: Stored
   const present = find(look, `present/${node}`);
   if (present === undefined) return 'unknown';
   const isInGap = ({ modRevision }: Entry): boolean => modRevision > present.modRevision;
+  const claims = findAll(look, 'chunk/').flatMap(({ value }) => Chunk.claimsIn(value));
   const writers = [
     ...findAll(look, 'wrote/').filter(isInGap).map(partOf),
     ...findAll(look, 'mark/').map(({ key }) => nodeOf(key.slice(key.lastIndexOf('/') + 1))),
+    ...claims.map(([, owner]) => nodeOf(owner)),
     ...findOlderVersions(look, isInGap),
   ];
   const isWritten = present.value !== generation || writers.some((writer) => writer !== node);

@@ -50,6 +50,26 @@ test.each([
   expect(gapOf(scene, 'one')).toBe('unwritten');
 });
 
+// A node may write to a region that it has copied before the log has its mark.
+test.each([
+  ['still holds it', () => {}],
+  ['has died', (two) => two.die()],
+  [
+    'has completed and cleared it at once',
+    (two) => {
+      two.log.complete(2, 0);
+      clear(two, 2);
+    },
+  ],
+])('a claim counts as a write if the other node %s', (_, end) => {
+  const scene = new LogScene({ isInSync: false });
+  activate(scene, 'one', 'shared').die();
+  const two = activate(scene, 'two', 'shared');
+  expect(two.claim(2)).toBe('yes');
+  end(two);
+  expect(gapOf(scene, 'one', 'shared')).toBe('written');
+});
+
 test('in shared use, a mark of another node counts although it is older than the gap', () => {
   const scene = new LogScene();
   activate(scene, 'two', 'shared').mark(2);
