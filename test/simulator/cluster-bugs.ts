@@ -19,26 +19,13 @@ export interface ClusterBug extends Omit<ClusterOptions, 'seed'>, ExpectsViolati
 }
 
 const changedLog = (change: (log: SharedLog) => void): Pick<ClusterOptions, 'changeNode'> => ({
-  changeNode: (node) => {
-    const activate = node.activate.bind(node);
-    node.activate = (...places) => {
-      change(node.client.contents.log);
-      return activate(...places);
-    };
-  },
+  changeNode: ({ contents }) => change(contents.log),
 });
 
 const changedState = (
   change: (state: Engine['state']) => void,
 ): Pick<ClusterOptions, 'changeNode'> => ({
-  changeNode: (node) => {
-    const activate = node.activate.bind(node);
-    node.activate = (...places) => {
-      const engine = activate(...places);
-      change(engine.state);
-      return engine;
-    };
-  },
+  changeNode: ({ engine }) => change(engine.state),
 });
 
 const withoutCompares = (...prefixes: string[]): Pick<ClusterOptions, 'changeTransaction'> => ({
@@ -47,6 +34,13 @@ const withoutCompares = (...prefixes: string[]): Pick<ClusterOptions, 'changeTra
     compares: transaction.compares.filter(
       ({ key }) => !prefixes.some((prefix) => key.startsWith(prefix)),
     ),
+  }),
+});
+
+const withoutPuts = (prefix: string): Pick<ClusterOptions, 'changeTransaction'> => ({
+  changeTransaction: (transaction) => ({
+    ...transaction,
+    puts: transaction.puts.filter(({ key }) => !key.startsWith(prefix)),
   }),
 });
 
@@ -243,10 +237,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
     violations: ['stale leg is readable'],
     isRare: true,
     isShared: false,
-    changeTransaction: (transaction) => ({
-      ...transaction,
-      puts: transaction.puts.filter(({ key }) => !key.startsWith('debt/')),
-    }),
+    ...withoutPuts('debt/'),
   },
   {
     name: 'leg serves after a restart as if its cache had survived',
@@ -310,5 +301,24 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
         return [];
       };
     }),
+  },
+  {
+    name: 'writes in a gap forgotten when their marks end',
+    violations: ['client continues after writes'],
+    isShared: false,
+    ...withoutPuts('wrote/'),
+  },
+  {
+    name: 'writes in a gap overlooked while they are marked',
+    violations: ['client continues after writes'],
+    isShared: true,
+    changeAnswer: (answer, { reads }) =>
+      reads.some(({ key }) => key === 'present/') ? withoutEntries(answer, 'mark/') : answer,
+  },
+  {
+    name: 'beginning of a gap not recorded',
+    violations: ['client refused without writes'],
+    isShared: false,
+    ...withoutPuts('present/'),
   },
 ];

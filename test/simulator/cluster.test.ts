@@ -18,7 +18,8 @@ function runSeeds(seeds: number, options: Omit<ClusterOptions, 'seed'>): Map<str
   for (let seed = 1; seed <= seeds; seed += 1) {
     const cluster = new SimulatedCluster({ ...options, seed });
     cluster.run(CLUSTER_LENGTH);
-    for (const [name, count] of cluster.counts) counts.set(name, (counts.get(name) ?? 0) + count);
+    for (const [name, count] of cluster.network.counts)
+      counts.set(name, (counts.get(name) ?? 0) + count);
   }
   return counts;
 }
@@ -44,12 +45,21 @@ test('legs serve no node after etcd was restored from a snapshot', () => {
 
 test('a leg that only the engine has made the primary is not read after it has lost its cache', () => {
   const run = (ignoresLoss: boolean) => () => {
-    const changeNode = ({ client }: SimulatedNode) => {
-      // The watch would report the loss in time.
-      client.changed = () => [];
-      if (ignoresLoss) client.endsWithLostCache = () => false;
-    };
-    new SimulatedCluster({ seed: 34_590, isShared: false, changeNode }).run(250);
+    const nodes: SimulatedNode[] = [];
+    const changeNode = (node: SimulatedNode) => nodes.push(node);
+    const cluster = new SimulatedCluster({ seed: 1, isShared: false, changeNode });
+    const { network, legs, checker } = cluster;
+    cluster.run(0);
+    const node = nodes[0] as SimulatedNode;
+    node.submit({ kind: 'write', block: 0, value: 2, done: () => checker.acknowledge(0, 2) });
+    while (!network.isQuiet) network.deliver();
+    // etcd would report the loss in time.
+    node.client.changed = () => [];
+    node.client.take = () => null;
+    if (ignoresLoss) node.client.endsWithLostCache = () => false;
+    legs[1]?.restart(() => false);
+    for (const { index } of legs) node.connections.disconnect(index);
+    cluster.run(0);
   };
   expect(run(true)).toThrow('lacks an acknowledged write');
   expect(run(false)).not.toThrow();

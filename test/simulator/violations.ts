@@ -49,6 +49,8 @@ const MESSAGES = {
   'region missing on the primary': /^region \d+ is missing on the primary$/,
   'stale leg is readable': /^\S+ admits reads of \S+, and lacks an acknowledged write$/,
   'dead node admitted': /^a leg admits \S+, whose marks have ended$/,
+  'client continues after writes': /^the client of \S+ continues, although another has written/,
+  'client refused without writes': /^the client of \S+ is refused, although no other/,
   'nodes do not settle': /^the mirror does not come to rest/,
 } as const satisfies Record<string, RegExp>;
 

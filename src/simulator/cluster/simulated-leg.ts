@@ -8,7 +8,12 @@
  * the node attaches again.
  */
 import { LegFence } from '../../cluster/rules/leg-admission.ts';
+import type { LegIndex } from '../../units.ts';
 import { SimulatedDevice } from '../simulated-device.ts';
+import type { SimulatedNetwork } from './simulated-network.ts';
+
+/** A block holds one number, and is what a request reads or writes. */
+export const REGION_BLOCKS = 2;
 
 export interface LegOperation {
   readonly owner: string;
@@ -17,14 +22,12 @@ export interface LegOperation {
   isStarted: boolean;
   /** Its node died or gave up while it was in flight. */
   isOrphan: boolean;
-  /** The node has learned the outcome, or given up. */
-  isReported: boolean;
-  readonly perform: (device: SimulatedDevice<number>) => void;
+  readonly perform: (device: SimulatedDevice<number>, leg: LegIndex) => void;
   readonly report: (ok: boolean) => void;
 }
 
 export class SimulatedLeg {
-  readonly index: number;
+  readonly index: LegIndex;
   readonly id: string;
   readonly device: SimulatedDevice<number>;
   fence: LegFence;
@@ -33,7 +36,7 @@ export class SimulatedLeg {
   upAt = 0;
   operations: LegOperation[] = [];
 
-  constructor(index: number, contents: number[]) {
+  constructor(index: LegIndex, contents: number[]) {
     this.index = index;
     this.id = `leg${index}`;
     this.device = new SimulatedDevice(contents);
@@ -60,8 +63,21 @@ export class SimulatedLeg {
   }
 
   perform(operation: LegOperation): void {
-    operation.perform(this.device);
+    operation.perform(this.device, this.index);
     this.operations = this.operations.filter((one) => one !== operation);
+  }
+
+  runFence(network: SimulatedNetwork): void {
+    if (!this.isUp(network.now)) return;
+    this.cutOff();
+    const { fence } = this;
+    const transaction = fence.take(network.now);
+    if (transaction === null) return;
+    network.commit(transaction, this, (answer) => {
+      if (this.fence !== fence || answer === null) return;
+      fence.ended(answer, network.now);
+      this.runFence(network);
+    });
   }
 
   /** Closes connections of nodes without a session. */

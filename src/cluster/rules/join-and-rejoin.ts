@@ -1,0 +1,138 @@
+/**
+ * Prepares each engine of a node: at the activation, and whenever the session of its engine has ended.
+ *
+ *   join ─┬─▶ remove dead nodes ────────┬─▶ replace an unusable primary ─▶ load
+ *         └─▶ each leg admits this node ┘
+ *
+ * A node whose lease has ended takes another one, and continues if nothing was written meanwhile.
+ *
+ * The host does all that takes time, in generators. The daemon's yield promises, the simulator's yield
+ * until their result is there; the rules only pass on what is yielded.
+ */
+import type { EndReason, JoinMode, SessionOptions } from './join-and-commit.ts';
+import { mayRejoin } from './join-and-commit.ts';
+import type { LogClient, LogContents } from './log-client.ts';
+import type { StoredTable } from './log-view.ts';
+
+export type Steps<Result> = Generator<unknown, Result, unknown>;
+
+/** `Refusal`: why a leg cannot be used. */
+export interface JoinHost<Refusal> {
+  /** In milliseconds. */
+  now(): number;
+  newId(): string;
+  /** The client whose transactions are committed from now on. */
+  createClient(options: SessionOptions): LogClient;
+  /** Commits them until `isReached`, or until the client has ended. */
+  commitUntil(isReached: () => boolean): Steps<void>;
+  /** Returns the legs that do not admit `owner`. Meanwhile the client runs until it is ready. */
+  attachLegs(stored: StoredTable, owner: string): Steps<ReadonlyMap<number, Refusal>>;
+  /** No usable leg can replace the primary. Throws if the node does not wait for it. */
+  reportPrimary(joined: Joined<Refusal>, refusal: Refusal): void;
+  /** Takes another lease if the present one has ended; false if it has not. */
+  replaceEndedLease(): Steps<boolean>;
+  /** Before the next attempt. */
+  pause(): Steps<void>;
+}
+
+export interface Joined<Refusal> {
+  readonly options: SessionOptions;
+  readonly owner: string;
+  readonly stored: StoredTable;
+  readonly contents: LogContents;
+  readonly missing: ReadonlyMap<number, Refusal>;
+  /** The previous session had ended with its lease. */
+  readonly isAfterGap?: true;
+}
+
+/** `written`: others have written since the session ended, so requests must not be repeated. */
+export type JoinFailure = 'noMirror' | 'isActive' | 'sessionLost' | 'written';
+
+export class JoinLoop<Refusal> {
+  readonly #node: string;
+  readonly #mode: JoinMode;
+  readonly #host: JoinHost<Refusal>;
+  /** The `id` of the current session. */
+  #id: string | undefined;
+
+  constructor(node: string, mode: JoinMode, host: JoinHost<Refusal>) {
+    this.#node = node;
+    this.#mode = mode;
+    this.#host = host;
+  }
+
+  /** A machine that has died counts as active until its lease ends, at the latest after `leaseMs`. */
+  *joinFirst(leaseMs: number): Steps<Joined<Refusal> | JoinFailure> {
+    for (const end = this.#host.now() + leaseMs; ; yield* this.#host.pause()) {
+      const joined = yield* this.#join(this.#mode, []);
+      if (joined === 'sessionLost') {
+        if (!(yield* this.#replaceEndedLease()) && this.#mode !== 'standby') return joined;
+      } else if (joined !== 'isActive' || this.#host.now() >= end) {
+        return joined;
+      }
+    }
+  }
+
+  /** The session of the engine of `before` has ended. After a failure its requests are not repeated. */
+  *rejoin(
+    before: Pick<Joined<Refusal>, 'stored' | 'contents'>,
+    reason: EndReason,
+  ): Steps<Joined<Refusal> | JoinFailure> {
+    const primary = before.stored.legs[before.contents.primary] ?? '';
+    const failed = reason === 'primaryFailed' ? [primary] : [];
+    const joined = mayRejoin(reason) ? yield* this.#join(this.#mode, failed) : 'sessionLost';
+    return joined === 'sessionLost' || joined === 'isActive' ? yield* this.#joinAfterGap() : joined;
+  }
+
+  *#joinAfterGap(): Steps<Joined<Refusal> | JoinFailure> {
+    // A session that has ended before its lease was ended on purpose.
+    while (yield* this.#replaceEndedLease()) {
+      const joined = yield* this.#join(this.#mode === 'shared' ? 'shared' : 'exclusive', []);
+      if (joined === 'isActive') break;
+      if (joined === 'sessionLost') continue;
+      if (typeof joined === 'string') return joined;
+      return joined.contents.gap === 'unwritten' ? { ...joined, isAfterGap: true } : 'written';
+    }
+    return 'sessionLost';
+  }
+
+  #replaceEndedLease(): Steps<boolean> {
+    this.#id = undefined;
+    return this.#host.replaceEndedLease();
+  }
+
+  /** `failed`: legs that should not stay the primary, even if they can be reached. */
+  *#join(mode: JoinMode, failed: readonly string[]): Steps<Joined<Refusal> | JoinFailure> {
+    for (; ; yield* this.#host.pause()) {
+      const options = { node: this.#node, mode, id: this.#host.newId(), replaces: this.#id };
+      const client = this.#host.createClient(options);
+      yield* this.#host.commitUntil(() => client.table !== null);
+      const joined = yield* this.#load(client, options, failed);
+      if (joined !== null) return joined;
+      const reason = client.endReason;
+      if (reason === 'noMirror' || reason === 'sessionLost' || reason === 'isActive') return reason;
+    }
+  }
+
+  /** Null if the session has not begun, or has ended. */
+  *#load(
+    client: LogClient,
+    options: SessionOptions,
+    failed: readonly string[],
+  ): Steps<Joined<Refusal> | null> {
+    const { table: stored, owner } = client;
+    if (stored === null) return null;
+    this.#id = options.id;
+    for (; ; yield* this.#host.pause()) {
+      const missing = yield* this.#host.attachLegs(stored, owner);
+      // The servers of the legs may have changed the log before they admitted this node.
+      client.loadAgain([...failed, ...stored.legs.filter((_, leg) => missing.has(leg))]);
+      yield* this.#host.commitUntil(() => client.phase === 'ready');
+      if (client.phase === 'ended') return null;
+      const joined = { options, owner, stored, contents: client.contents, missing };
+      const refusal = missing.get(joined.contents.primary);
+      if (refusal === undefined) return joined;
+      this.#host.reportPrimary(joined, refusal);
+    }
+  }
+}
