@@ -5,10 +5,12 @@
  * Source: Linux 6.12 drivers/md/dm-log.c (`core_ctr`). All regions start dirty, or clean with
  * `nosync`.
  */
+
 import { invariant } from '../invariant.ts';
 import type { RegionCount, RegionIndex } from '../units.ts';
 import { byteCount, SECTOR_BYTES } from '../units.ts';
 import type { DirtyLog, LogEpoch, LogWrite } from './dirty-log.ts';
+import { mayClear } from './dirty-log.ts';
 import { encodeLog } from './disk-format.ts';
 import { RegionBitset } from './region-bitset.ts';
 
@@ -40,7 +42,7 @@ export class CoreLog implements DirtyLog {
   }
 
   clear(region: RegionIndex, outOfSync: number): void {
-    if (outOfSync === 0) this.#cleanBits.set(region);
+    if (mayClear(outOfSync)) this.#cleanBits.set(region);
   }
 
   owes(): 'nothing' {

@@ -38,6 +38,14 @@ export interface RegionNews extends RegionLegs {
   readonly isComplete: boolean;
 }
 
+/**
+ * The central rule: a region that is out of sync on any leg is never cleared. Its mark is all that
+ * makes the next activation copy it; without it, a leg with old data would count as a good copy.
+ */
+export function mayClear(outOfSync: RegionLegs['outOfSync']): boolean {
+  return outOfSync === 0;
+}
+
 /** The changes of a shared log, which all take effect at the same time. */
 export interface SharedChanges {
   readonly marks: readonly RegionIndex[];

@@ -32,6 +32,7 @@ import { accept } from '../errors.ts';
 import { invariant } from '../invariant.ts';
 import type { ByteCount, RegionCount, RegionIndex } from '../units.ts';
 import type { DirtyLog, LogEpoch, LogWrite } from './dirty-log.ts';
+import { mayClear } from './dirty-log.ts';
 import {
   CLEAN_BITS_OFFSET,
   cleanBitsIn,
@@ -125,8 +126,7 @@ export class DiskLog implements DirtyLog {
   }
 
   clear(region: RegionIndex, outOfSync: number): void {
-    // A region that is out of sync is never cleared: its bit is what makes the next activation copy it.
-    if (outOfSync !== 0) return;
+    if (!mayClear(outOfSync)) return;
     if (this.#cleanBits.has(region)) return;
     this.#cleanBits.set(region);
     this.#marksWaiting.delete(region);
