@@ -141,3 +141,18 @@ export type Result<Value, Failure extends MirrorError> =
 export const accept = <Value>(value: Value) => ({ ok: true, value }) as const;
 export const reject = <Failure extends MirrorError>(error: Failure) =>
   ({ ok: false, error }) as const;
+
+/** For `catch`: returns a `MirrorError`. Any other error is a bug, and is thrown again. */
+export function expected(error: unknown): MirrorError {
+  if (error instanceof MirrorError) return error;
+  throw error;
+}
+
+/** For a caller that continues after a `MirrorError`. */
+export function attempt<Value>(call: () => Value): Result<Value, MirrorError> {
+  try {
+    return accept(call());
+  } catch (error) {
+    return reject(expected(error));
+  }
+}

@@ -5,7 +5,7 @@
 
 import type { FoundLeg } from '../engine/activation/recognize-legs.ts';
 import { followOfflineLegs } from '../engine/activation/recognize-legs.ts';
-import { MirrorError } from '../errors.ts';
+import { expected, MirrorError } from '../errors.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
 import { isSameLeg } from '../state/schema/definition.ts';
 import type { StateFile } from '../state/schema/state-file.ts';
@@ -21,15 +21,8 @@ export type ExaminedLegs = readonly (LegFacts | MirrorError)[];
 
 /** At the same time, because a server that does not answer takes seconds. */
 export function examineLegs({ legs, sizeBytes }: Legs): Promise<ExaminedLegs> {
-  const examined = legs.map(async (leg) => {
-    try {
-      return await openLeg({ ...leg, lengthBytes: sizeBytes }).examine();
-    } catch (error) {
-      if (error instanceof MirrorError) return error;
-      throw error;
-    }
-  });
-  return Promise.all(examined);
+  const examined = legs.map(async (leg) => openLeg({ ...leg, lengthBytes: sizeBytes }).examine());
+  return Promise.all(examined.map((facts) => facts.catch(expected)));
 }
 
 const foundIn = (leg: ExaminedLegs[number]): FoundLeg | null =>

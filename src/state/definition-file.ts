@@ -6,7 +6,7 @@
  * legs are.
  */
 import { readdirSync } from 'node:fs';
-import { MirrorError } from '../errors.ts';
+import { attempt, MirrorError } from '../errors.ts';
 import { definitionReader } from './definition-reader.ts';
 import { cannotRead } from './file-errors.ts';
 import { readJsonFile } from './json-file.ts';
@@ -50,12 +50,8 @@ export function findDefinition(paths: StatePaths, name: string): MirrorDefinitio
 
 /** Null also for an invalid definition; `mirrorctl list` reports it. */
 export function findValidDefinition(paths: StatePaths, name: string): MirrorDefinition | null {
-  try {
-    return findDefinition(paths, name);
-  } catch (error) {
-    if (error instanceof MirrorError) return null;
-    throw error;
-  }
+  const found = attempt(() => findDefinition(paths, name));
+  return found.ok ? found.value : null;
 }
 
 /** Durable when it returns. The caller has locked the mirror. Throws STATE_WRITE_FAILED. */

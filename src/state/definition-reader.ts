@@ -1,7 +1,7 @@
 /** Checks the content of NAME.json: every key by itself, then that the values fit together. */
 
 import path from 'node:path';
-import { MirrorError } from '../errors.ts';
+import { attempt } from '../errors.ts';
 import { FORMATS, versioned } from '../formats.ts';
 import type { Reader } from '../json-reader.ts';
 import {
@@ -43,12 +43,9 @@ const absolutePath: Reader<string> = converted(text, (value, at) => {
 
 const legPath: Reader<string> = converted(text, (value, at) => {
   if (!isNbdUri(value)) return absolutePath(value, at);
-  try {
-    return parseNbdUri(value).text;
-  } catch (error) {
-    if (!(error instanceof MirrorError)) throw error;
-    throw new JsonFault(at, `is invalid: ${error.message}`);
-  }
+  const uri = attempt(() => parseNbdUri(value));
+  if (uri.ok) return uri.value.text;
+  throw new JsonFault(at, `is invalid: ${uri.error.message}`);
 });
 
 export const legPlace = {
@@ -133,15 +130,9 @@ function checkConsistency(definition: MirrorDefinition): MirrorDefinition {
   if (log.type === 'core' && definition.logIntent !== null) {
     throw new JsonFault('logIntent', `is ${definition.logIntent}, but a core log is not stored`);
   }
-  checkGeometry(definition);
-  return definition;
-}
-
-function checkGeometry({ sizeBytes, regionSizeBytes }: MirrorDefinition): void {
-  try {
-    RegionGeometry.of(sizeBytes, regionSizeBytes);
-  } catch (error) {
-    if (!(error instanceof MirrorError)) throw error;
-    throw new JsonFault('regionSizeBytes', `does not fit: ${error.message}`);
-  }
+  const geometry = attempt(() =>
+    RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes),
+  );
+  if (geometry.ok) return definition;
+  throw new JsonFault('regionSizeBytes', `does not fit: ${geometry.error.message}`);
 }

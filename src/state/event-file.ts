@@ -7,7 +7,7 @@
  */
 
 import { statSync } from 'node:fs';
-import { MirrorError } from '../errors.ts';
+import { attempt, MirrorError } from '../errors.ts';
 import { describeSkipped, readJsonLines } from '../json-lines.ts';
 import { readText } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
@@ -28,14 +28,11 @@ export interface EventFile {
 
 export function readEvents(paths: StatePaths, name: string): EventFile {
   const file = eventsPath(paths, name);
-  try {
-    const { values, skipped } = readJsonLines(readText(file) ?? '', storedEvent);
-    const problem = describeSkipped(skipped);
-    return { events: values.slice(-EVENTS_KEPT), problem: problem && `${file}: ${problem}` };
-  } catch (error) {
-    if (error instanceof MirrorError) return { events: [], problem: error.message };
-    throw error;
-  }
+  const read = attempt(() => readText(file));
+  if (!read.ok) return { events: [], problem: read.error.message };
+  const { values, skipped } = readJsonLines(read.value ?? '', storedEvent);
+  const problem = describeSkipped(skipped);
+  return { events: values.slice(-EVENTS_KEPT), problem: problem && `${file}: ${problem}` };
 }
 
 /** False if the event could not be written. The caller has locked the mirror. */

@@ -18,6 +18,7 @@ import type { NamedChange } from '../../state/schema/named-change.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export async function changeMirror(
   environment: Environment,
@@ -33,8 +34,7 @@ export async function changeMirror(
     }
     if (!dryRun) await confirmLoss(environment, flags, planned.plan.loss);
     const outcome = { ...planned, plan: dryRun ? planned.plan : await planned.apply(), dryRun };
-    const lines = flags.has('json') ? [JSON.stringify(documentOf(outcome))] : formatChange(outcome);
-    environment.print(`${lines.join('\n')}\n`);
+    printAnswer(environment, flags, documentOf(outcome), formatChange(outcome));
     return EXIT.ok;
   } finally {
     planned.close();

@@ -19,6 +19,7 @@ import { readCreateOptions } from '../create/create-options.ts';
 import { documentOf, formatMirror } from '../create/describe-mirror.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {
   args: [
@@ -40,66 +41,53 @@ export const command: Command = {
   usage: 'NAME LEG LEG [LEG…]',
   flags: {
     log: {
-      value: 'required',
       metavar: 'core|PATH|URI',
       completes: 'file',
       help: 'location of the dirty log: a file or device, core for memory only, or etcd://HOST,… so that other machines can activate the mirror; default STATE_DIR/NAME.log',
     },
     'region-size': {
-      value: 'required',
       metavar: 'SIZE',
       help: 'size of a region, a power of two from 4KiB; default: 512KiB, more for very large mirrors',
     },
     size: {
-      value: 'required',
       metavar: 'SIZE',
       help: 'size of the mirror; default: the size of the smallest leg; required to create missing image files',
     },
-    sync: { value: 'none', help: 'copy all regions at the first activation' },
+    sync: { help: 'copy all regions at the first activation' },
     nosync: {
-      value: 'none',
       help: 'copy nothing at the first activation, because the legs are equal',
     },
     source: {
-      value: 'required',
       metavar: 'LEG',
       help: 'leg to copy from, path or index; default the first',
     },
     'no-handle-errors': {
-      value: 'none',
       help: 'disable the feature handle_errors of dm-mirror: no failover of the primary, no error events',
     },
     'hold-on-failure': {
-      value: 'none',
       help: 'if a write fails on a leg, block it until you run `leg clear`, `leg fail`, `leg replace` or `leg remove`',
     },
     'on-log-failure': {
-      value: 'required',
       metavar: 'core|readonly|hold',
       choices: LOG_FAILURE_POLICIES,
       help: 'writes after a failure of the log: core (default) accepts them, and the next activation copies all regions; readonly fails writes to regions that are not marked yet; hold blocks these until `log reattach`',
     },
     'keep-log': {
-      value: 'none',
       help: 'same as --on-log-failure readonly; the feature keep_log of dm-mirror',
     },
     'read-policy': {
-      value: 'required',
       metavar: 'POLICY',
       help: 'leg to read from in regions that are in sync: primary, round-robin, queue (default: the least busy leg) or leg:N',
     },
     'read-only': {
-      value: 'none',
       help: 'activate the mirror read-only until `activate --read-write`',
     },
     'accept-log': {
-      value: 'none',
       help: 'use an existing log even if its number of regions is wrong',
     },
-    'init-log': { value: 'none', help: 'overwrite the file or device of the log with a new log' },
+    'init-log': { help: 'overwrite the file or device of the log with a new log' },
     plain: PLAIN_FLAG,
     'from-table': {
-      value: 'required',
       metavar: 'TABLE',
       help: 'take legs, sizes and log from a line of `dmsetup table`',
     },
@@ -143,10 +131,8 @@ export const command: Command = {
       for (const warning of mirror.warnings) environment.printError(`${name}: ${warning}\n`);
       await mirror.apply();
     }
-    const text = flags.has('json')
-      ? JSON.stringify({ dryRun, schema: 'mirrorctl.create/1', ...documentOf(mirror) })
-      : formatMirror(mirror, dryRun).map(printable).join('\n');
-    environment.print(`${text}\n`);
+    const document = { dryRun, schema: 'mirrorctl.create/1', ...documentOf(mirror) };
+    printAnswer(environment, flags, document, formatMirror(mirror, dryRun).map(printable));
     return EXIT.ok;
   },
 };

@@ -126,9 +126,9 @@ export const legSet: Command = {
   args: [MIRROR, LEG],
   usage: 'NAME LEG --primary|--prefer|--no-prefer',
   flags: {
-    primary: { value: 'none', help: 'make the leg the primary, the source of recovery' },
-    prefer: { value: 'none', help: 'read from this leg in regions that are in sync' },
-    'no-prefer': { value: 'none', help: 'distribute reads over all legs again' },
+    primary: { help: 'make the leg the primary, the source of recovery' },
+    prefer: { help: 'read from this leg in regions that are in sync' },
+    'no-prefer': { help: 'distribute reads over all legs again' },
   },
   changes: true,
   examples: [
@@ -176,7 +176,7 @@ function roleChange(
   if (given.length !== 1) {
     const message = given.length === 0 ? 'missing option' : 'too many options';
     const hint = 'give one of --primary, --prefer, --no-prefer';
-    throw new MirrorError('USAGE', message, {}, hint);
+    throw usageError(message, hint);
   }
   if (flags.has('primary')) return { change: 'setPrimary', leg: word };
   const index = definition.legs.findIndex((known) => isSameLeg(known, leg));

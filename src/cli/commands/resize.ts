@@ -19,7 +19,6 @@ export const command: Command = {
   ],
   flags: {
     'grow-legs': {
-      value: 'none',
       help: 'extend image files that are too small',
     },
   },

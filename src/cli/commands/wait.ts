@@ -24,11 +24,10 @@ export const command: Command = {
   usage: `NAME --until ${WAIT_STATES.join('|')}`,
   flags: {
     until: {
-      value: 'required',
       choices: WAIT_STATES,
       help: 'state to wait for: in-sync (all regions), idle (no recovery or check), or healthy (in sync, all legs alive)',
     },
-    timeout: { value: 'required', metavar: 'SECS', help: 'fail after SECS seconds' },
+    timeout: { metavar: 'SECS', help: 'fail after SECS seconds' },
     ...PROGRESS_FLAG,
   },
   changes: false,

@@ -15,7 +15,7 @@
  * (fixtures/kernel-oracle). Difference: the start must be 0, because a mirror is a whole device.
  * Logs of a cluster daemon (`userspace`) are refused.
  */
-import { MirrorError } from '../../errors.ts';
+import { attempt } from '../../errors.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import type { MirrorDefinition, SyncIntent } from '../../state/schema/definition.ts';
 import type { ByteCount } from '../../units.ts';
@@ -105,12 +105,8 @@ function takeRegionSize(reader: LineReader, sizeBytes: ByteCount): ByteCount {
   const sectors = bytesToSectors(sizeBytes);
   const expected = `a region size: a power of two from 2 to ${sectors} sectors`;
   const regionBytes = byteCount(reader.takeNumber(expected, 2, REGION_SECTORS_MAX) * SECTOR_BYTES);
-  try {
-    return RegionGeometry.of(sizeBytes, regionBytes).regionBytes;
-  } catch (error) {
-    if (error instanceof MirrorError) reader.refuse(expected, error.message);
-    throw error;
-  }
+  const geometry = attempt(() => RegionGeometry.of(sizeBytes, regionBytes));
+  return geometry.ok ? regionBytes : reader.refuse(expected, geometry.error.message);
 }
 
 function takeLegs(reader: LineReader): TableLeg[] {

@@ -5,7 +5,6 @@
 
 import type { MirrorFacts } from '../../dirty-log/inspect/log-excerpt.ts';
 import { NO_FACTS } from '../../dirty-log/inspect/log-excerpt.ts';
-import { MirrorError } from '../../errors.ts';
 import { logFactsOf } from '../../mirror/read-log.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { parseSize } from '../../sizes.ts';
@@ -13,27 +12,24 @@ import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { ByteCount } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
+import { usageError } from '../args/usage-errors.ts';
 import type { Flag } from '../command.ts';
 import { parseTableLine } from '../dm/table-line.ts';
 
 export const MIRROR_FACT_FLAGS: Readonly<Record<string, Flag>> = {
   'region-size': {
-    value: 'required',
     metavar: 'SIZE',
     help: 'the mirror’s region size; a log does not record it',
   },
   size: {
-    value: 'required',
     metavar: 'SIZE',
     help: 'the mirror’s size; the region size is inferred from it',
   },
   table: {
-    value: 'required',
     metavar: 'LINE',
     help: 'the mirror’s dmsetup table line, instead of --size and --region-size',
   },
   'block-size': {
-    value: 'required',
     metavar: 'SIZE',
     help: 'logical block size of the original log device, if LOG is a copy',
   },
@@ -81,12 +77,7 @@ function tableFacts(
   flags: Flags,
 ): Pick<MirrorFacts, 'sizeBytes' | 'regionSizeBytes' | 'source'> {
   if (flags.has('size') || flags.has('region-size')) {
-    throw new MirrorError(
-      'USAGE',
-      '--table conflicts with --size and --region-size',
-      {},
-      'leave them out',
-    );
+    throw usageError('--table conflicts with --size and --region-size', 'leave them out');
   }
   const { sizeBytes, regionSizeBytes } = parseTableLine(table);
   return { sizeBytes, regionSizeBytes, source: '--table' };

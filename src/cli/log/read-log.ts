@@ -39,6 +39,7 @@ import type { ByteCount } from '../../units.ts';
 import { byteCount, SECTOR_BYTES } from '../../units.ts';
 import { mirrorFor, statePathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
+import { usageError } from '../args/usage-errors.ts';
 import type { Argument, Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { factsOfMirror, mirrorFacts } from './mirror-facts.ts';
@@ -216,7 +217,6 @@ export const LOG_UNLESS_LIVE: Argument = { ...LOG_ARGUMENT, min: 0 };
 
 export const LIVE_FLAG: Readonly<Record<'live', Flag>> = {
   live: {
-    value: 'required',
     metavar: 'NAME',
     completes: 'mirror',
     help: 'instead of LOG: the current log of the running mirror NAME, core logs included',
@@ -234,17 +234,12 @@ export async function readLogOrLive(
 ): Promise<LogInput> {
   const live = flags.value('live');
   if (live !== null && word !== null) {
-    throw new MirrorError(
-      'USAGE',
-      `--live ${live} conflicts with LOG ${word}`,
-      {},
-      'give one of them',
-    );
+    throw usageError(`--live ${live} conflicts with LOG ${word}`, 'give one of them');
   }
   if (live !== null) return await readLiveLog(environment, live, flags);
   if (word !== null) return await readLogInput(environment, word, flags);
   const hint = `give ${LOG_ARGUMENT.help}; or --live NAME`;
-  throw new MirrorError('USAGE', 'missing argument: LOG', {}, hint);
+  throw usageError('missing argument: LOG', hint);
 }
 
 async function readLiveLog(

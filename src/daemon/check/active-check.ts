@@ -15,7 +15,7 @@
 
 import type { CheckRequest } from '../../control/protocol/messages.ts';
 import type { CheckEvent, MirrorEvent } from '../../engine/effect.ts';
-import { MirrorError } from '../../errors.ts';
+import { expected, MirrorError } from '../../errors.ts';
 import type { CheckFile } from '../../state/check-file.ts';
 import { readCheckFile, refuseLaterReport, writeCheckReport } from '../../state/check-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
@@ -255,13 +255,10 @@ export class ActiveCheck {
 
   async #updateReport(): Promise<void> {
     if (!this.#isRunning) return;
-    try {
-      this.reportAt(await this.#host.run({ command: 'snapshot' }));
-    } catch (error) {
-      // The mirror is being deactivated; `checkStopped` contains the position.
-      if (error instanceof MirrorError) return;
-      throw error;
-    }
+    const snapshot = await this.#host.run({ command: 'snapshot' }).catch(expected);
+    // The mirror is being deactivated; `checkStopped` contains the position.
+    if (snapshot instanceof MirrorError) return;
+    this.reportAt(snapshot);
     this.writeReport();
   }
 

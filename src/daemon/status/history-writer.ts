@@ -15,7 +15,7 @@ import { RegionBitset } from '../../dirty-log/region-bitset.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import type { MirrorEvent } from '../../engine/effect.ts';
 import { REGION_STATES } from '../../engine/region/region-state.ts';
-import { MirrorError } from '../../errors.ts';
+import { attempt } from '../../errors.ts';
 import { encodeBits, HistoryFile } from '../../state/history-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -127,13 +127,10 @@ export class HistoryWriter {
   }
 
   #endOnError(step: () => void): void {
-    try {
-      step();
-    } catch (error) {
-      if (!(error instanceof MirrorError)) throw error;
-      this.#file = null;
-      this.#warn(`log history ended: ${error.message}`);
-    }
+    const written = attempt(step);
+    if (written.ok) return;
+    this.#file = null;
+    this.#warn(`log history ended: ${written.error.message}`);
   }
 }
 

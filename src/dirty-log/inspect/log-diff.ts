@@ -14,6 +14,7 @@ import { hexOf } from './hex.ts';
 import { otherBytesIn, plainLog } from './log-dump.ts';
 import type { ExaminedLog } from './log-excerpt.ts';
 import type { RegionSpan } from './region-ranges.ts';
+import { formatRange } from './region-ranges.ts';
 
 export const LOG_DIFF_SCHEMA = 'mirrorctl.log-diff/1';
 
@@ -129,9 +130,7 @@ function changeLines({ runs }: LogDiff, change: BitChange): string[] {
   const changed = runs.filter((run) => run.change === change);
   if (changed.length === 0) return [];
   const total = changed.reduce((sum, { count }) => sum + count, 0);
-  const spans = changed.map(({ first, count }) =>
-    count === 1 ? `${first}` : `${first}-${first + count - 1}`,
-  );
+  const spans = changed.map(formatRange);
   const lines: string[] = [];
   for (let at = 0; at < spans.length; at += RUNS_A_LINE) {
     lines.push(`    ${spans.slice(at, at + RUNS_A_LINE).join(', ')}`);

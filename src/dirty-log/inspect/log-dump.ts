@@ -31,6 +31,7 @@ import type { ExaminedLog, HeaderState, LogExcerpt, MirrorFacts } from './log-ex
 import { examine } from './log-excerpt.ts';
 import { predictKernelResume, predictResume } from './predict-resume.ts';
 import type { RegionSpan } from './region-ranges.ts';
+import { formatRange } from './region-ranges.ts';
 
 export const LOG_DUMP_SCHEMA = FORMATS.logDump.schema;
 
@@ -205,8 +206,7 @@ function formatDirtyBytes(dump: LogDump): string {
 }
 
 function formatRun(dump: LogDump, run: LogDump['dirtyRuns'][number]): string {
-  const { first, count } = run;
-  const regions = count === 1 ? `${first}` : `${first}-${first + count - 1}`;
+  const regions = formatRange(run);
   if (dump.regionSizeBytes === null) return regions;
   const [start, end] = bytesOf(dump, run);
   return `${regions}  bytes ${start} to ${end}`;

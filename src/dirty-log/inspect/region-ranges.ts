@@ -40,7 +40,9 @@ function parsePiece(piece: string, regions: RegionCount): RegionSpan {
 }
 
 export function formatRanges(spans: readonly RegionSpan[]): string {
-  return spans
-    .map(({ first, count }) => (count === 1 ? `${first}` : `${first}-${first + count - 1}`))
-    .join(',');
+  return spans.map(formatRange).join(',');
+}
+
+export function formatRange({ first, count }: RegionSpan): string {
+  return count === 1 ? `${first}` : `${first}-${first + count - 1}`;
 }

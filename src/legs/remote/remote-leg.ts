@@ -8,7 +8,7 @@ import os from 'node:os';
 import path from 'node:path';
 import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
 import { UNRECOGNIZABLE } from '../../engine/activation/recognize-legs.ts';
-import { MirrorError } from '../../errors.ts';
+import { expected } from '../../errors.ts';
 import { formatNbdUri, parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import type { DeviceContent } from '../../storage/open/device-content.ts';
 import { readContent } from '../../storage/open/device-content.ts';
@@ -53,9 +53,7 @@ export class RemoteLeg implements Leg {
   }
 
   async eraseLabel(): Promise<void> {
-    await writeRemoteLabel(this.#extent.path, '').catch((error: unknown) => {
-      if (!(error instanceof MirrorError)) throw error;
-    });
+    await writeRemoteLabel(this.#extent.path, '').catch(expected);
   }
 }
 

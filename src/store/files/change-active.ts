@@ -10,7 +10,7 @@ import type { ActiveTable } from '../../daemon/active-table.ts';
 import { changeNotice, formatEvent, replacedNotice } from '../../daemon/events/event-text.ts';
 import type { TenureHost } from '../../daemon/tenure.ts';
 import { isReturningLeg } from '../../engine/activation/recognize-legs.ts';
-import { MirrorError } from '../../errors.ts';
+import { expected, MirrorError } from '../../errors.ts';
 import { findOnlineLegs } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
 import { findPathTarget } from '../../legs/path-target.ts';
@@ -125,11 +125,7 @@ export class ActiveChanges {
 
   /** Makes a change without a request of the administrator, unless another one is in progress. */
   async #attempt(change: () => Promise<void>): Promise<void> {
-    try {
-      await this.#alone(change);
-    } catch (error) {
-      if (!(error instanceof MirrorError)) throw error;
-    }
+    await this.#alone(change).catch(expected);
   }
 
   async #alone<Value>(change: () => Promise<Value>): Promise<Value> {

@@ -3,10 +3,9 @@
  * and without writing.
  */
 import { DiskLog } from '../../dirty-log/disk-log.ts';
-import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
+import type { PlanInput } from '../../engine/activation/activation-plan.ts';
 import { planNextActivation } from '../../engine/activation/activation-plan.ts';
-import type { Result } from '../../errors.ts';
-import { accept, MirrorError, reject } from '../../errors.ts';
+import { accept, attempt } from '../../errors.ts';
 import { examineLegs, faultsIn, locateOfflineLegs, onlineLegsIn } from '../../legs/examine-legs.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -24,7 +23,11 @@ export async function readFacts(
   const read = readStateFile(paths, defined);
   const definition = await locateOfflineLegs(defined, read.ok ? read.value : null, examined);
   const found = onlineLegsIn(definition, examined);
-  const plan = read.ok ? planFrom({ definition, stateFile: read.value, found }) : read;
+  const plan = read.ok
+    ? attempt(() =>
+        planNextActivation({ definition, stateFile: read.value, found, log: readLog(definition) }),
+      )
+    : read;
   // Legs may have exchanged their paths.
   const stateFile = plan.ok ? accept(plan.value.stateFile) : read;
   return {
@@ -36,17 +39,6 @@ export async function readFacts(
     nodes: [],
     readCleanRegions: () => cleanRegionsOf(plan),
   };
-}
-
-function planFrom(
-  input: Pick<PlanInput, 'definition' | 'stateFile' | 'found'>,
-): Result<ActivationPlan, MirrorError> {
-  try {
-    return accept(planNextActivation({ ...input, log: readLog(input.definition) }));
-  } catch (error) {
-    if (error instanceof MirrorError) return reject(error);
-    throw error;
-  }
 }
 
 /** Works also while the log is in use. */

@@ -16,7 +16,7 @@ import {
   saveStateFile,
 } from '../../engine/activation/record-order.ts';
 import type { PersistentState } from '../../engine/effect.ts';
-import { MirrorError } from '../../errors.ts';
+import { attempt, expected, MirrorError } from '../../errors.ts';
 import { heldLeg } from '../../legs/choose-leg.ts';
 import type { HeldLeg } from '../../legs/leg.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
@@ -67,26 +67,16 @@ export class StateAndLabels {
   /** False if the state could not be written; then the engine must not acknowledge the write. */
   async writeState(state: PersistentState): Promise<boolean> {
     if (this.isReadOnly) return true;
-    try {
-      const { definition } = this.table;
-      await this.carryOut(() => saveStateFile(definition, applyState(this.stateFile, state)));
-      this.writeError = null;
-    } catch (error) {
-      if (!(error instanceof MirrorError)) throw error;
-      this.writeError = error;
-    }
+    const { definition } = this.table;
+    const save = () => saveStateFile(definition, applyState(this.stateFile, state));
+    this.writeError = await this.carryOut(save).then(() => null, expected);
     return this.writeError === null;
   }
 
   /** After a failed write: writes the last durable content again, to see whether that works now. */
   retryWrite(): void {
     if (this.writeError === null) return;
-    try {
-      this.writeStateFile(this.stateFile);
-      this.writeError = null;
-    } catch (error) {
-      if (!(error instanceof MirrorError)) throw error;
-    }
+    if (attempt(() => this.writeStateFile(this.stateFile)).ok) this.writeError = null;
   }
 
   /** Ends the session after a deactivation. */
