@@ -22,8 +22,13 @@ import { isNbdUri, parseNbdUri } from '../nbd/protocol/nbd-uri.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import type { ByteCount, LegIndex } from '../units.ts';
 import { byteCount, LEG_COUNT_MAX, LEG_COUNT_MIN, legIndex, SECTOR_BYTES } from '../units.ts';
-import type { LegDefinition, MirrorDefinition, ReadPolicy } from './schema/definition.ts';
-import { DEFINITION_SCHEMA, isSameLeg, LOG_FAILURE_POLICIES } from './schema/definition.ts';
+import type { LegDefinition, MirrorDefinition } from './schema/definition.ts';
+import {
+  DEFINITION_SCHEMA,
+  isSameLeg,
+  LOG_FAILURE_POLICIES,
+  readPolicy,
+} from './schema/definition.ts';
 import { isEtcdUri } from './schema/etcd-uri.ts';
 
 export const UUID_PATTERN = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
@@ -78,11 +83,6 @@ const logDefinition = tagged('type', {
   disk: object({ type: oneOf('disk'), path: absolutePath, ours: flag }, 'refuse'),
   etcd: object({ type: oneOf('etcd'), uri: etcdUri }, 'refuse'),
 });
-
-const readPolicy = matching(
-  /^(primary|round-robin|queue|leg:[0-8])$/,
-  'primary, round-robin, queue or leg:N',
-) as Reader<ReadPolicy>;
 
 /** Accepts only the definition of the mirror `name`. */
 export function definitionReader(name: string): Reader<MirrorDefinition> {

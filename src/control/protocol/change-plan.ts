@@ -2,41 +2,9 @@
  * A change of a mirror as a request, and its plan as the daemon or, offline, the command line
  * computes it.
  */
-import type { Reader, ValueOf } from '../../json-reader.ts';
-import {
-  converted,
-  count,
-  flag,
-  listOf,
-  matching,
-  nullable,
-  object,
-  oneOf,
-  tagged,
-  text,
-} from '../../json-reader.ts';
+import type { ValueOf } from '../../json-reader.ts';
+import { count, flag, listOf, nullable, object, oneOf, text } from '../../json-reader.ts';
 import type { MirrorChange } from '../../state/schema/change-definition.ts';
-import type { ReadPolicy } from '../../state/schema/definition.ts';
-import { byteCount } from '../../units.ts';
-
-const bytes = converted(count, byteCount);
-const leg = object({ path: text, offsetBytes: bytes });
-const readPolicy = matching(
-  /^(primary|round-robin|queue|leg:[0-8])$/,
-  'primary, round-robin, queue or leg:N',
-) as Reader<ReadPolicy>;
-
-export const mirrorChange: Reader<MirrorChange> = tagged('change', {
-  addLeg: object({ change: oneOf('addLeg'), leg }),
-  removeLeg: object({ change: oneOf('removeLeg'), leg }),
-  replaceLeg: object({ change: oneOf('replaceLeg'), leg, by: leg }),
-  failLeg: object({ change: oneOf('failLeg'), leg, at: text, uuid: nullable(text) }),
-  clearLeg: object({ change: oneOf('clearLeg'), leg, isBlank: flag }),
-  setPrimary: object({ change: oneOf('setPrimary'), leg }),
-  setReads: object({ change: oneOf('setReads'), readPolicy }),
-  resize: object({ change: oneOf('resize'), sizeBytes: bytes }),
-  reattachLog: object({ change: oneOf('reattachLog') }),
-});
 
 export interface ChangeRequest {
   readonly change: MirrorChange;

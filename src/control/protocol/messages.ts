@@ -8,6 +8,7 @@
  * answered with an error, and the connection is closed. Unknown keys are ignored; an unknown `ask`
  * is refused, so that newer clients notice it.
  */
+
 import { REGION_STATES } from '../../engine/region/region-state.ts';
 import type { MirrorErrorCode } from '../../errors.ts';
 import { EXIT_CODE_OF, MirrorError } from '../../errors.ts';
@@ -26,10 +27,11 @@ import {
   text,
   withDefault,
 } from '../../json-reader.ts';
+import { mirrorChange } from '../../state/schema/change-definition.ts';
 import { checkReport } from '../../state/schema/check-report.ts';
 import { engineEvent } from '../../state/schema/event.ts';
 import { throttle } from '../../state/schema/throttle.ts';
-import { changePlan, mirrorChange } from './change-plan.ts';
+import { changePlan } from './change-plan.ts';
 import { mirrorStatus } from './mirror-status.ts';
 import { regionFacts } from './region-facts.ts';
 import { counterReading, mapChanges } from './region-map.ts';

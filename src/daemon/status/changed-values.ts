@@ -11,12 +11,11 @@
  * seen the version before the last one and get the result of the last `refresh`. A value that
  * changes back between two calls of `refresh` is not reported.
  */
+import type { ValueRuns } from '../../control/protocol/region-map.ts';
+
 const CHUNK = 64;
 const PAGE_BYTES = 4096;
 const WORD_BYTES = 4;
-
-/** `[first, count, value, first, count, value, …]` */
-export type ValueRuns = readonly number[];
 
 type Values = Uint8Array | Uint16Array;
 

@@ -11,34 +11,46 @@
  * Invariant: a leg that is in sync in every region remains, and the primary is such a leg. Which
  * legs are in sync is an input: the engine knows it, without an engine the state file does.
  */
-import { MirrorError } from '../../errors.ts';
-import { RegionGeometry } from '../../region-geometry.ts';
-import type { ByteCount, LegIndex } from '../../units.ts';
-import { LEG_COUNT_MAX, LEG_COUNT_MIN, legIndex } from '../../units.ts';
-import type { LegDefinition, LegPlace, MirrorDefinition, ReadPolicy } from './definition.ts';
-import { isSameLeg } from './definition.ts';
 
-export type MirrorChange =
-  | { readonly change: 'addLeg'; readonly leg: LegPlace }
-  | { readonly change: 'removeLeg'; readonly leg: LegPlace }
-  | { readonly change: 'replaceLeg'; readonly leg: LegPlace; readonly by: LegPlace }
+import { MirrorError } from '../../errors.ts';
+import type { ValueOf } from '../../json-reader.ts';
+import {
+  converted,
+  count,
+  flag,
+  nullable,
+  object,
+  oneOf,
+  tagged,
+  text,
+} from '../../json-reader.ts';
+import { RegionGeometry } from '../../region-geometry.ts';
+import type { LegIndex } from '../../units.ts';
+import { byteCount, LEG_COUNT_MAX, LEG_COUNT_MIN, legIndex } from '../../units.ts';
+import type { LegDefinition, LegPlace, MirrorDefinition, ReadPolicy } from './definition.ts';
+import { isSameLeg, readPolicy } from './definition.ts';
+
+const bytes = converted(count, byteCount);
+const leg = object({ path: text, offsetBytes: bytes });
+
+export const mirrorChange = tagged('change', {
+  addLeg: object({ change: oneOf('addLeg'), leg }),
+  removeLeg: object({ change: oneOf('removeLeg'), leg }),
+  replaceLeg: object({ change: oneOf('replaceLeg'), leg, by: leg }),
   /** `at`: RFC 3339. `uuid`: see `OfflineLeg`; the mirror determines it, in a request it is null. */
-  | {
-      readonly change: 'failLeg';
-      readonly leg: LegPlace;
-      readonly at: string;
-      readonly uuid: string | null;
-    }
+  failLeg: object({ change: oneOf('failLeg'), leg, at: text, uuid: nullable(text) }),
   /**
    * `isBlank`: what is at the path now does not have the data of the leg. The mirror determines it;
    * in a request it is false.
    */
-  | { readonly change: 'clearLeg'; readonly leg: LegPlace; readonly isBlank: boolean }
-  | { readonly change: 'setPrimary'; readonly leg: LegPlace }
-  | { readonly change: 'setReads'; readonly readPolicy: ReadPolicy }
-  | { readonly change: 'resize'; readonly sizeBytes: ByteCount }
+  clearLeg: object({ change: oneOf('clearLeg'), leg, isBlank: flag }),
+  setPrimary: object({ change: oneOf('setPrimary'), leg }),
+  setReads: object({ change: oneOf('setReads'), readPolicy }),
+  resize: object({ change: oneOf('resize'), sizeBytes: bytes }),
   /** Leaves the definition as it is and rewrites the log. */
-  | { readonly change: 'reattachLog' };
+  reattachLog: object({ change: oneOf('reattachLog') }),
+});
+export type MirrorChange = ValueOf<typeof mirrorChange>;
 
 /** Legs are indices in the definition before the change. */
 export interface LegSyncState {
@@ -61,9 +73,9 @@ export function changeDefinition(
   const source = choosePrimary(definition, change, legs, syncState);
   const sizeBytes = change.change === 'resize' ? change.sizeBytes : definition.sizeBytes;
   RegionGeometry.of(sizeBytes, definition.regionSizeBytes);
-  const readPolicy =
+  const reads =
     change.change === 'setReads' ? change.readPolicy : adjustReadPolicy(definition, legs);
-  return { ...definition, legs, sizeBytes, readPolicy, source };
+  return { ...definition, legs, sizeBytes, readPolicy: reads, source };
 }
 
 /**

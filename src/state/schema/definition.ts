@@ -3,7 +3,10 @@
  * as STATE_DIR/NAME.json in exactly this shape. What the mirror records while it runs is in the
  * state file.
  */
+
 import { FORMATS } from '../../formats.ts';
+import type { Reader } from '../../json-reader.ts';
+import { matching } from '../../json-reader.ts';
 import type { ByteCount, LegIndex } from '../../units.ts';
 
 export const DEFINITION_SCHEMA = FORMATS.definition.schema;
@@ -87,6 +90,10 @@ export type LogIntent = 'accept' | 'init' | null;
  * primary. `leg:N` prefers one leg.
  */
 export type ReadPolicy = 'primary' | 'round-robin' | 'queue' | `leg:${number}`;
+export const readPolicy = matching(
+  /^(primary|round-robin|queue|leg:[0-8])$/,
+  'primary, round-robin, queue or leg:N',
+) as Reader<ReadPolicy>;
 
 /**
  * How writes that need a log write are treated while the log cannot be written. `core`: they

@@ -5,7 +5,7 @@
  */
 
 import { FORMATS, versioned } from '../../formats.ts';
-import type { Reader } from '../../json-reader.ts';
+import type { Reader, ValueOf } from '../../json-reader.ts';
 import { count, JsonFault, matching, object, oneOf, recordOf, text } from '../../json-reader.ts';
 
 export const EVENT_NAMES = [
@@ -91,17 +91,6 @@ export type EventFields = Readonly<Record<string, string | number>>;
 
 export const EVENT_KINDS = ['good', 'plain', 'warning', 'bad'] as const;
 
-export interface EngineEvent {
-  /** Consecutive, starting from 1. */
-  readonly number: number;
-  /** RFC 3339. */
-  readonly at: string;
-  readonly kind: (typeof EVENT_KINDS)[number];
-  readonly event: EventName;
-  readonly text: string;
-  readonly fields: EventFields;
-}
-
 const field: Reader<string | number> = (value, at) => {
   if (typeof value === 'string' || typeof value === 'number') return value;
   throw new JsonFault(at, 'must be a text or a number');
@@ -110,14 +99,17 @@ const field: Reader<string | number> = (value, at) => {
 /** Later versions add names, and their daemons may run beside this one. */
 const eventName = matching(/^[a-z][a-z-]{0,63}$/, 'the name of an event') as Reader<EventName>;
 
-export const engineEvent = object<EngineEvent>({
+export const engineEvent = object({
+  /** Consecutive, starting from 1. */
   number: count,
+  /** RFC 3339. */
   at: text,
   kind: oneOf(...EVENT_KINDS),
   event: eventName,
   text,
   fields: recordOf(field),
 });
+export type EngineEvent = ValueOf<typeof engineEvent>;
 
 /** In NAME.events and in etcd. */
 export const storedEvent: Reader<EngineEvent> = versioned(FORMATS.event, engineEvent);
