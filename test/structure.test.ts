@@ -99,7 +99,7 @@ test('the dependencies between folders have no cycle', () => {
   expect(upward).toEqual([]);
 });
 
-test('outside cli/ and tui/ no files import each other in a circle, not even types', () => {
+test('no files import each other in a circle, not even types', () => {
   const imports = new Map(
     files.map((file) => [file.name, importsOf(file).map(({ target }) => target)]),
   );
@@ -112,7 +112,7 @@ test('outside cli/ and tui/ no files import each other in a circle, not even typ
     finished.add(name);
   };
   for (const name of imports.keys()) visit(name, []);
-  expect(circles.filter((circle) => !/^(cli|tui)\//.test(circle))).toEqual([]);
+  expect(circles).toEqual([]);
 });
 
 test('modules without I/O do not read the clock, random numbers or the process', () => {

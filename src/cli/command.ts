@@ -43,7 +43,7 @@ export interface Command {
   /** Exit codes that have a special meaning for this command. */
   readonly exitCodes?: Partial<Record<ExitCode, string>>;
   /**
-   * Throws `MirrorError` for expected failures. `table` is for commands that run other commands.
+   * Throws `MirrorError` for expected failures. `table` is for commands that describe or demonstrate others.
    */
   run(
     environment: Environment,

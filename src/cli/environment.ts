@@ -198,5 +198,9 @@ export async function confirmLoss(
     throw new MirrorError('CONFIRMATION_NEEDED', loss, {}, 'to confirm, add --yes');
   }
   if (await environment.confirm(`${loss}. Continue?`)) return;
-  throw new MirrorError('CONFIRMATION_NEEDED', 'not confirmed; nothing was changed');
+  throw notConfirmed();
+}
+
+export function notConfirmed(): MirrorError {
+  return new MirrorError('CONFIRMATION_NEEDED', 'not confirmed; nothing was changed');
 }

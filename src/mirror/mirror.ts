@@ -24,6 +24,7 @@ import type { EngineEvent } from '../state/schema/event.ts';
 import type { NamedChange } from '../state/schema/named-change.ts';
 import type { MirrorStore, PreparedActivation } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
+import type { PlannedActivation } from './activate-mirror.ts';
 import { askWaiting } from './ask-waiting.ts';
 import type { PlannedAttachment } from './attach-mirror.ts';
 import type { PlannedMirrorChange } from './change-mirror.ts';
@@ -122,6 +123,11 @@ export class Mirror implements MirrorAccess {
   async activate(flags: readonly string[], onWaiting?: (note: string) => void): Promise<Serving> {
     const { startCommand } = await import('./activate-mirror.ts');
     return await startCommand(this, 'activate', flags, onWaiting);
+  }
+
+  /** An activation in the background, without options. `confirmed`: as `--yes`. */
+  async planActivation(confirmed: boolean): Promise<PlannedActivation> {
+    return await (await import('./activate-mirror.ts')).planActivation(this, confirmed);
   }
 
   /** `directory`: where its file system is mounted. `confirmed`: as `--yes` of an activation. */

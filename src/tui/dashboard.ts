@@ -5,13 +5,14 @@
  *   watch ─ map, 10 Hz ─▶ map view ─▶ painter        keys, mouse ─▶ command ─┐
  *         └ snapshot, 1 Hz ─▶ onChange ─▶ React   ◀──────────────────────────┴─ dashboard
  */
+
+import { shortenLegPaths } from './format-values.ts';
 import type { MapCanvas } from './map/map-canvas.ts';
 import { MapView } from './map/map-view.ts';
 import type { Rect } from './map/painter.ts';
-import type { ListedMirror, StateDirectory } from './overlays/command-runner.ts';
-import { CommandRunner } from './overlays/command-runner.ts';
+import type { ListedMirror, Operation, StateDirectory } from './overlays/command-runner.ts';
 import type { MirrorAction } from './overlays/mirror-actions.ts';
-import { throttleArguments } from './overlays/mirror-actions.ts';
+import { throttleRecovery } from './overlays/mirror-actions.ts';
 import type { Overlay } from './overlays/overlay.ts';
 import { RegionExplanation } from './panels/region-detail.ts';
 import { ThrottleSlider } from './panels/throttle-slider.ts';
@@ -32,7 +33,7 @@ export interface DashboardSettings {
   readonly traits: TerminalTraits;
   readonly theme: Theme;
   readonly readOnly: boolean;
-  /** Null: no commands can be run and no other mirrors be shown. */
+  /** Null: no mirror can be changed, and no other one be shown. */
   readonly directory: StateDirectory | null;
 }
 
@@ -52,12 +53,12 @@ export class Dashboard {
   readonly map: MapView;
   settings: DashboardSettings;
   readonly callbacks: DashboardCallbacks;
-  readonly commands = new CommandRunner(this);
   readonly slider = new ThrottleSlider((percent) =>
-    this.commands.run(throttleArguments(this.watch.source.name, percent)),
+    this.apply(throttleRecovery(this.watch.source.name, percent >= 100 ? '' : `${percent}%`)),
   );
   readonly explanation = new RegionExplanation(
-    (region) => this.commands.execute(['why', this.watch.source.name, String(region)]),
+    async (region) =>
+      (await this.settings.directory?.explain(this.watch.source.name, region)) ?? [],
     () => this.changed(),
   );
   focusedPanel: PanelName = 'legs';
@@ -201,9 +202,22 @@ export class Dashboard {
   }
 
   /** Asks for confirmation of an action; calls `onSuccess` after it was carried out. */
-  confirm(action: MirrorAction, onSuccess: (dashboard: Dashboard) => void = () => {}): void {
+  confirm(action: MirrorAction, onSuccess: () => void = () => {}): void {
     this.showOverlay({ kind: 'confirm', action, text: '', dryRun: null, onSuccess });
-    void this.commands.dryRun(action);
+    void this.#showPlan(action);
+  }
+
+  /** Shows the result as a message; returns whether the operation succeeded. */
+  async apply(operation: Operation): Promise<boolean> {
+    const outcome = await this.settings.directory?.apply(operation, (text) => {
+      const { promise, resolve } = Promise.withResolvers<boolean>();
+      this.showOverlay({ kind: 'question', text, answer: resolve });
+      return promise;
+    });
+    if (outcome === undefined) return false;
+    const [line = ''] = outcome.lines;
+    this.showMessage(this.#shorten(line.replace(/^mirrorctl: /, '')), !outcome.isDone);
+    return outcome.isDone;
   }
 
   /** Runs `draw` with the dashboard on another canvas and another kind of terminal. */
@@ -226,8 +240,21 @@ export class Dashboard {
     }
   }
 
+  /** Adds the plan to the overlay that asks for confirmation, if that is still open. */
+  async #showPlan(action: MirrorAction): Promise<void> {
+    const plan = await this.settings.directory?.plan(action);
+    const { overlay } = this;
+    if (plan === undefined || overlay?.kind !== 'confirm' || overlay.action !== action) return;
+    const lines = plan.lines.map((line) => this.#shorten(line));
+    this.showOverlay({ ...overlay, dryRun: { ...plan, lines } });
+  }
+
+  #shorten(line: string): string {
+    return shortenLegPaths(line, { legs: this.watch.snapshot.status?.legs ?? [] });
+  }
+
   #explainRegion(): void {
-    const isAvailable = this.settings.directory?.knows('why') === true && !this.watch.isFrozen;
+    const isAvailable = this.settings.directory !== null && !this.watch.isFrozen;
     void this.explanation.request(isAvailable ? this.map.cursor : null);
   }
 

@@ -72,7 +72,7 @@ test('the action menu shows what applies to the mirror, with the commands', asyn
   const text = await app.until(/Actions/);
   expect(text).toMatch(/Bring b\.img back online +mirrorctl leg clear m0 1/);
   expect(text).toMatch(/Take a\.img offline +mirrorctl leg fail m0 0/);
-  expect(text).not.toMatch(/Take b\.img offline|leg replace|Remove/);
+  expect(text).not.toMatch(/Take b\.img offline|Remove/);
 });
 
 test('bringing a leg back online shows how much will be copied', async () => {
@@ -94,7 +94,6 @@ test('a repair shows which data is lost, and must be confirmed with the name', a
   const engine = new ScriptedEngine(100, { health: 'degraded', mismatchedRegions: 3 });
   engine.differing.fill(1, 40, 43);
   const { app, directory } = openApp(engine);
-  directory.known.add('check');
   await app.until(/DEGRADED/, /M mismatch 3/);
   app.press('n');
   await app.until(/ 40 mismatch /);
@@ -111,10 +110,8 @@ test('a repair shows which data is lost, and must be confirmed with the name', a
 
 test('the region panel shows the output of why for the region under the cursor', async () => {
   const { app, directory } = openApp(new ScriptedEngine(100));
-  directory.known.add('why');
   const because = `because:  ${'the log says so, '.repeat(8)}and that is all`;
-  const lines = ['region 7 of m0', '  state:    clean', `  ${because}`, '  next:     nothing'];
-  directory.results.set('why m0 7', { isDone: true, lines });
+  directory.explanations.set(7, ['state:    clean', because, 'next:     nothing']);
   await app.until(/OK/, /clean 100/);
   app.press('\t\t\t\tg7\r');
   await app.until(/state: {4}clean[\s\S]*because: {2}the log says so/);
@@ -126,8 +123,7 @@ test('the region panel shows the output of why for the region under the cursor',
 
 test('an action whose dry run fails cannot be confirmed', async () => {
   const { app, directory } = openApp(new ScriptedEngine(100));
-  const refusal = 'mirrorctl: a.img is the only leg in sync [LEG_NEEDED]';
-  directory.results.set('--dry-run', { isDone: false, lines: [refusal] });
+  directory.refusal = 'mirrorctl: a.img is the only leg in sync [LEG_NEEDED]';
   await app.until(/OK/);
   app.press('p');
   await app.until(/LEG_NEEDED/);
@@ -154,7 +150,7 @@ test('the error message of a failed command is shown as it is', async () => {
   await app.until(/OK/);
   app.press('p');
   await app.until(/nothing is changed/);
-  directory.results.set('recovery pause', { isDone: false, lines: ['mirrorctl: no answer [X]'] });
+  directory.refusal = 'mirrorctl: no answer [X]';
   app.press('y');
   expect((await app.until(/no answer \[X\]/)).split('\n').at(-1)).toMatch(/^ no answer \[X\] *$/);
 });

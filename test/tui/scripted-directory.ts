@@ -1,8 +1,9 @@
-/** A state directory that lists given mirrors and records the commands that it is asked to run. */
+/** A state directory that lists given mirrors and records the operations that it is asked to apply. */
 import type {
-  CommandResult,
   DeviceList,
   ListedMirror,
+  Operation,
+  Outcome,
   StateDirectory,
 } from '../../src/tui/overlays/command-runner.ts';
 import type { Source } from '../../src/tui/watch/mirror-watch.ts';
@@ -10,15 +11,15 @@ import type { Source } from '../../src/tui/watch/mirror-watch.ts';
 export class ScriptedDirectory implements StateDirectory {
   readonly sources: readonly Source[];
   readonly listed: readonly ListedMirror[];
-  /** Commands that were run, without those with `--dry-run`. */
+  /** The commands of the operations that were applied. */
   readonly ran: string[] = [];
-  /** Results of commands that contain a text. */
-  readonly results = new Map<string, CommandResult>();
-  /** Available commands. */
-  readonly known = new Set(['activate', 'create', 'deactivate', 'leg clear', 'leg fail']);
-  /** Asked before every command. */
+  /** Replaces the plan of every operation, and its result. */
+  refusal: string | null = null;
+  /** By region. */
+  readonly explanations = new Map<number, readonly string[]>();
+  /** Asked before every operation. */
   question: string | null = null;
-  /** Commands wait for it before they run. */
+  /** Operations wait for it before they are applied. */
   canRun: Promise<void> = Promise.resolve();
 
   constructor(sources: readonly Source[], listed: readonly ListedMirror[] = []) {
@@ -41,19 +42,18 @@ export class ScriptedDirectory implements StateDirectory {
     return found;
   }
 
-  knows(command: string): boolean {
-    return this.known.has(command);
+  async explain(_name: string, region: number): Promise<readonly string[]> {
+    return this.explanations.get(region) ?? [];
   }
 
-  async run(
-    args: readonly string[],
-    ask: (question: string) => Promise<boolean>,
-  ): Promise<CommandResult> {
+  async plan(): Promise<Outcome> {
+    return { isDone: this.refusal === null, lines: [this.refusal ?? 'nothing is changed'] };
+  }
+
+  async apply({ args }: Operation, ask: (question: string) => Promise<boolean>): Promise<Outcome> {
     await this.canRun;
     const command = args.join(' ');
-    const result = [...this.results].find(([part]) => command.includes(part))?.[1];
-    if (result !== undefined) return result;
-    if (args.includes('--dry-run')) return { isDone: true, lines: ['nothing is changed'] };
+    if (this.refusal !== null) return await this.plan();
     if (this.question !== null && !(await ask(this.question))) {
       return { isDone: false, lines: ['mirrorctl: not confirmed'] };
     }

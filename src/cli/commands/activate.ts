@@ -33,7 +33,7 @@ import { listenAddresses, TLS_FLAGS } from '../args/listen-flags.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { parseHook } from '../args/parse-values.ts';
 import { conflict, invalidFlag } from '../args/usage-errors.ts';
-import type { Command, CommandEntry } from '../command.ts';
+import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
@@ -160,7 +160,7 @@ export const command: Command = {
     'SIGTERM and SIGINT deactivate the mirror as `deactivate` does.',
   ],
 
-  async run(environment, input, flags, table) {
+  async run(environment, input, flags) {
     if (flags.has('accept-log') && flags.has('init-log')) {
       throw conflict('--accept-log', '--init-log');
     }
@@ -181,7 +181,7 @@ export const command: Command = {
         restartAsIoFlusher();
         lockCode();
       }
-      return await activate(environment, mirror, request, flags, { table, withDashboard, parent });
+      return await activate(environment, mirror, request, flags, { withDashboard, parent });
     } catch (error) {
       parent?.reportFailure(error);
       throw error;
@@ -221,7 +221,6 @@ function announceStandby(environment: Environment, { name, mode }: ActivationReq
 }
 
 interface Circumstances {
-  readonly table: readonly CommandEntry[];
   readonly withDashboard: boolean;
   /** Null without `--detach`. */
   readonly parent: DaemonParent | null;
@@ -276,13 +275,13 @@ async function serve(
   tenure: Tenure,
   flags: Flags,
   notes: readonly string[],
-  { table, withDashboard, parent }: Circumstances,
+  { withDashboard, parent }: Circumstances,
 ): Promise<ExitCode> {
   const { serveControl } = await import('../../control/server.ts');
   const { activateMirror } = await import('../../daemon/active-mirror.ts');
   const { paths, name } = tenure.request;
   const interruption = environment.interruption();
-  const foreground = new Foreground(environment, flags, table, name);
+  const foreground = new Foreground(environment, flags, name);
   const mirror = await activateMirror(tenure, ({ text }) =>
     foreground.say(`${name}: ${printable(text)}\n`),
   );

@@ -88,22 +88,19 @@ export const command: Command = {
     if (request.repairFrom !== null) check.requireActive(`cannot repair ${definition.name}: it`);
     if (flags.has('no-wait')) check.requireActive(`--no-wait: ${definition.name}`);
     if (flags.has('dry-run')) {
-      environment.print(`${planOf(definition, request, isActive)}\n`);
+      environment.print(`${formatCheckPlan(definition, request, isActive)}\n`);
       return EXIT.ok;
     }
     if (request.repairFrom !== null) {
-      await confirmLoss(environment, flags, lossOf(definition, request));
+      await confirmLoss(environment, flags, formatRepairLoss(definition, request));
     }
     await check.start(request);
     return follow(environment, check, flags);
   },
 };
 
-const ACTIONS = {
-  pause: { request: { ask: 'pauseCheck' }, does: 'paused' },
-  resume: { request: { ask: 'resumeCheck' }, does: 'resumed' },
-  stop: { request: { ask: 'stopCheck' }, does: 'canceled' },
-} as const;
+const ACTIONS = { pause: 'pauseCheck', resume: 'resumeCheck', stop: 'stopCheck' } as const;
+const RESULTS = { pauseCheck: 'paused', resumeCheck: 'resumed', stopCheck: 'canceled' } as const;
 type Action = keyof typeof ACTIONS;
 
 function actionFrom(flags: Flags): Action | null {
@@ -122,15 +119,24 @@ async function control(
   action: Action,
 ): Promise<ExitCode> {
   const { name } = check.definition;
-  const { request, does } = ACTIONS[action];
+  const ask = ACTIONS[action];
   const dryRun = flags.has('dry-run');
-  if (!dryRun) await check.control(request);
+  if (!dryRun) await check.control({ ask });
   const report = await check.currentReport();
   if (action === 'resume' && !dryRun) return follow(environment, check, flags);
-  const where = report === null ? '' : ` at region ${report.next} of ${report.end}`;
   if (flags.has('json')) environment.print(`${JSON.stringify({ name, dryRun, ...report })}\n`);
-  else environment.print(`check of ${name} ${dryRun ? 'would be' : 'is'} ${does}${where}\n`);
+  else environment.print(`${formatCheckControl(name, ask, report, dryRun)}\n`);
   return EXIT.ok;
+}
+
+export function formatCheckControl(
+  name: string,
+  ask: keyof typeof RESULTS,
+  report: CheckReport | null,
+  dryRun: boolean,
+): string {
+  const where = report === null ? '' : ` at region ${report.next} of ${report.end}`;
+  return `check of ${name} ${dryRun ? 'would be' : 'is'} ${RESULTS[ask]}${where}`;
 }
 
 function requestFrom(
@@ -160,7 +166,11 @@ function requestFrom(
   };
 }
 
-function planOf(definition: MirrorDefinition, request: StartCheck, isActive: boolean): string {
+export function formatCheckPlan(
+  definition: MirrorDefinition,
+  request: StartCheck,
+  isActive: boolean,
+): string {
   const { first, end, repairFrom } = request;
   const amount = `${formatRegions(end - first)} (${formatBytes((end - first) * definition.regionSizeBytes)})`;
   const how = isActive ? '' : ', while the mirror is inactive';
@@ -171,7 +181,10 @@ function planOf(definition: MirrorDefinition, request: StartCheck, isActive: boo
   return `${definition.name}: ${amount} of ${definition.legs.length} legs would be compared${how}; ${then}`;
 }
 
-function lossOf(definition: MirrorDefinition, { repairFrom, first, end }: StartCheck): string {
+export function formatRepairLoss(
+  definition: MirrorDefinition,
+  { repairFrom, first, end }: StartCheck,
+): string {
   const source = definition.legs[repairFrom ?? 0]?.path;
   const others = definition.legs.filter((_, leg) => leg !== repairFrom).map(({ path }) => path);
   return `where the legs differ in regions ${first} to ${end - 1}, the data of ${others.join(', ')} is overwritten with that of ${source}`;
@@ -187,7 +200,7 @@ async function follow(
   if (flags.has('no-wait')) {
     const text = flags.has('json')
       ? JSON.stringify({ name, ...(await check.currentReport()) })
-      : `check of ${name} is running; to see its progress: mirrorctl status ${name}`;
+      : formatRunning(name);
     environment.print(`${text}\n`);
     return EXIT.ok;
   }
@@ -204,6 +217,10 @@ async function follow(
   };
   const { report, legs } = await check.finish(show).finally(() => progress.end());
   return printResult(environment, name, report, flags, legs);
+}
+
+export function formatRunning(name: string): string {
+  return `check of ${name} is running; to see its progress: mirrorctl status ${name}`;
 }
 
 function bytesOf({ first, next, end, regionSizeBytes }: CheckReport) {

@@ -213,7 +213,7 @@ class Demo {
     ]);
     const source = daemonSource(this.#mirror);
     const { stateDir } = this.#paths;
-    await openScreen(this.#environment, this.#flags, source, { table: this.#table, stateDir });
+    await openScreen(this.#environment, this.#flags, source, { stateDir });
     closed.abort();
     await background;
     return await this.#bringLegOnline(workload);

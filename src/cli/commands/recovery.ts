@@ -1,6 +1,5 @@
 /** The `mirrorctl recovery` commands, which control the recovery of an active mirror. */
 
-import type { ControlRequest } from '../../control/protocol/messages.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
 import { MIRROR } from '../args/common-arguments.ts';
@@ -9,7 +8,8 @@ import type { Flags, Input } from '../args/parse-arguments.ts';
 import { parseThrottle } from '../args/parse-values.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
-import { formatThrottle } from '../output/format-status.ts';
+import type { RecoveryRequest } from '../output/format-recovery-control.ts';
+import { formatRecoveryControl } from '../output/format-recovery-control.ts';
 
 export const recoveryPause: Command = {
   args: [MIRROR],
@@ -17,8 +17,7 @@ export const recoveryPause: Command = {
   changes: true,
   examples: [{ words: 'mirrorctl recovery pause m0', does: 'pause the recovery of m0' }],
   notes: ['Copies in progress are finished. Clients can still read and write.'],
-  run: (environment, input, flags) =>
-    control(environment, input, flags, { ask: 'pauseRecovery' }, 'paused'),
+  run: (environment, input, flags) => control(environment, input, flags, { ask: 'pauseRecovery' }),
 };
 
 export const recoveryResume: Command = {
@@ -27,8 +26,7 @@ export const recoveryResume: Command = {
   changes: true,
   examples: [{ words: 'mirrorctl recovery resume m0', does: 'resume the recovery of m0' }],
   notes: ['Regions whose copy failed are retried immediately.'],
-  run: (environment, input, flags) =>
-    control(environment, input, flags, { ask: 'resumeRecovery' }, 'resumed'),
+  run: (environment, input, flags) => control(environment, input, flags, { ask: 'resumeRecovery' }),
 };
 
 export const recoveryThrottle: Command = {
@@ -59,18 +57,15 @@ export const recoveryThrottle: Command = {
   run(environment, input, flags) {
     const word = input.optional('LIMIT');
     const throttle = word === null ? null : parseThrottle(word);
-    const result = throttle === null ? 'not limited' : `limited to ${formatThrottle(throttle)}`;
-    return control(environment, input, flags, { ask: 'throttleRecovery', throttle }, result);
+    return control(environment, input, flags, { ask: 'throttleRecovery', throttle });
   },
 };
 
-/** Sends `request` and prints "recovery of NAME is RESULT". */
 async function control(
   environment: Environment,
   input: Input,
   flags: Flags,
-  request: ControlRequest,
-  result: string,
+  request: RecoveryRequest,
 ): Promise<ExitCode> {
   const name = input.one('NAME');
   const mirror = mirrorFor(environment, flags, name);
@@ -80,6 +75,6 @@ async function control(
   else await mirror.askAll(request);
   if (flags.has('json')) {
     environment.print(`${JSON.stringify({ mirror: name, request, dryRun })}\n`);
-  } else environment.print(`recovery of ${name} ${dryRun ? 'would be' : 'is'} ${result}\n`);
+  } else environment.print(`${formatRecoveryControl(name, request, dryRun)}\n`);
   return EXIT.ok;
 }

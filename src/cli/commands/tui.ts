@@ -81,7 +81,7 @@ export const command: Command = {
     'The number of colors follows from $COLORTERM, $TERM and $NO_COLOR.',
   ],
 
-  async run(environment, input, flags, table) {
+  async run(environment, input, flags) {
     if (flags.has('export')) {
       await exportPicture(environment, flags, (now) => sourceFor(environment, input, flags, now));
       return EXIT.ok;
@@ -91,7 +91,6 @@ export const command: Command = {
     if (!spoken) requireTerminal(environment, 'mirrorctl status');
     const { source, showMirrors } = await sourceFor(environment, input, flags, secondsOfProcess);
     await openScreen(environment, flags, source, {
-      table,
       stateDir: flags.value('state-dir'),
       themeName: flags.value('theme'),
       ascii: flags.has('ascii'),

@@ -56,7 +56,7 @@ export const command: Command = {
       return EXIT.ok;
     }
     const title = `region ${region} of ${definition.name}: bytes ${bytes[0]} to ${bytes[1] - 1} (at ${formatBytes(first)})`;
-    environment.print(`${[title, ...linesOf(definition, region, answer)].join('\n')}\n`);
+    environment.print(`${[title, ...formatRegion(definition, region, answer, '  ')].join('\n')}\n`);
     return EXIT.ok;
   },
 };
@@ -85,7 +85,12 @@ function documentOf(
   };
 }
 
-function linesOf(definition: MirrorDefinition, region: number, answer: RegionAnswer): string[] {
+export function formatRegion(
+  definition: MirrorDefinition,
+  region: number,
+  answer: RegionAnswer,
+  indent: string,
+): string[] {
   const { state, since, holders, missing, writes, legs, because, check, next } = answer;
   const names = (indices: readonly number[]) => indices.map((leg) => legs[leg]).join(', ');
   const rows: (readonly [string, string])[] = [
@@ -106,7 +111,7 @@ function linesOf(definition: MirrorDefinition, region: number, answer: RegionAns
     ...because.map((line, index) => [index === 0 ? 'because:' : '', line] as const),
     ['next:', next],
   ];
-  return twoColumns(rows, Infinity, '  ').map(printable);
+  return twoColumns(rows, Infinity, indent).map(printable);
 }
 
 function logBitOf(

@@ -11,7 +11,7 @@ import type { ControlAnswer, ControlRequest } from '../../control/protocol/messa
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { conflict } from '../args/usage-errors.ts';
-import type { CommandEntry, Flag } from '../command.ts';
+import type { Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { isEnabled, requireTerminal } from '../environment.ts';
 import { followRecovery, Progress, recoveryJob } from '../output/progress.ts';
@@ -49,22 +49,15 @@ export interface LocalMirror {
 export class Foreground {
   readonly #environment: Environment;
   readonly #flags: Flags;
-  readonly #table: readonly CommandEntry[];
   readonly #progress: Progress;
   readonly #ended = new AbortController();
   /** Messages since the dashboard was opened; null while it is closed. */
   #queued: string[] | null = null;
   #dashboardClosed: Promise<void> = Promise.resolve();
 
-  constructor(
-    environment: Environment,
-    flags: Flags,
-    table: readonly CommandEntry[],
-    name: string,
-  ) {
+  constructor(environment: Environment, flags: Flags, name: string) {
     this.#environment = environment;
     this.#flags = flags;
-    this.#table = table;
     this.#progress = new Progress(environment, flags, recoveryJob(name));
   }
 
@@ -103,7 +96,6 @@ export class Foreground {
         this.#flags,
         { name, kind: 'live', open: () => connection },
         {
-          table: this.#table,
           stateDir: this.#flags.value('state-dir'),
           host: { deactivate },
           closeSignal: this.#ended.signal,

@@ -5,7 +5,6 @@
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { EXIT } from '../../errors.ts';
 import { listStatuses, Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
 import { findStatePaths } from '../../state/paths.ts';
@@ -14,15 +13,11 @@ import type { Host } from '../../tui/overlays/overlay.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
 import { daemonSource } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
-import type { CommandEntry } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { hasScreenReader } from '../environment.ts';
-import { main } from '../main.ts';
 
 export interface ScreenOptions {
-  /** The commands that can be run from the dashboard. */
-  readonly table: readonly CommandEntry[];
-  /** The value of `--state-dir`, for the other mirrors and for commands. */
+  /** The value of `--state-dir`, for the other mirrors and for actions. */
   readonly stateDir: string | null;
   readonly themeName?: string | null;
   readonly ascii?: boolean;
@@ -46,9 +41,8 @@ export async function openScreen(
   source: Source,
   options: ScreenOptions,
 ): Promise<void> {
-  const { stateDir, table } = options;
-  const directory =
-    source.kind === 'live' ? openStateDirectory(environment, stateDir, table) : null;
+  const { stateDir } = options;
+  const directory = source.kind === 'live' ? openStateDirectory(environment, stateDir) : null;
   const { terminalTraits } = await import('../../tui/terminal/terminal-traits.ts');
   const wanted = { noColour: flags.has('no-color'), ascii: options.ascii ?? false };
   const common = {
@@ -75,53 +69,31 @@ export async function openScreen(
   });
 }
 
-/** `deactivate` returns `findings` if the log is not clean, and `check` if the legs differ. */
-const SUCCESS: readonly number[] = [EXIT.ok, EXIT.findings];
-
-/**
- * Gives the dashboard access to the mirrors of a state directory. Commands run in this process,
- * with their output captured and their questions asked by the dashboard.
- */
-function openStateDirectory(
-  environment: Environment,
-  stateDir: string | null,
-  table: readonly CommandEntry[],
-): StateDirectory {
+/** Gives the dashboard access to the mirrors of a state directory. */
+function openStateDirectory(environment: Environment, stateDir: string | null): StateDirectory {
   const { env, cwd, uid } = environment;
   const paths = findStatePaths({ stateDir, env, cwd, uid });
+  const open = (name: string): Mirror => new Mirror(paths, name, environment);
+  const actions = () => import('./dashboard-actions.ts');
   return {
     mirrors: () => listStatuses(paths, environment),
     devices: (sizeBytes) => listDevices(stateDirArguments(stateDir), sizeBytes),
-    source: (name) => daemonSource(new Mirror(paths, name, environment)),
-    knows: (command) => table.some(({ name }) => name === command),
-    run: async (words, ask) => {
-      let output = '';
-      const capture = (text: string) => {
-        output += text;
-      };
-      const captured: Environment = {
-        ...environment,
-        print: capture,
-        printError: capture,
-        stdoutIsTerminal: false,
-        stderrIsTerminal: false,
-        canAsk: true,
-        confirm: ask,
-        prompt: async () => '',
-      };
-      const code = await main([...words, ...stateDirArguments(stateDir)], captured, table);
-      return { isDone: SUCCESS.includes(code), lines: output.split('\n').filter(Boolean) };
-    },
+    source: (name) => daemonSource(open(name)),
+    explain: async (name, region) =>
+      (await actions()).explainRegion(open(name), region).catch(() => []),
+    plan: async (operation) => (await actions()).planAction(open(operation.mirror), operation),
+    apply: async (operation, ask) =>
+      (await actions()).applyAction(open(operation.mirror), operation, ask),
   };
 }
 
 /** In a process of its own, because reading many disks takes seconds. */
 async function listDevices(words: readonly string[], sizeBytes: number): Promise<DeviceList> {
-  const [, script = ''] = process.argv;
+  const { startFile } = await import('../../daemon/process/background-process.ts');
   const { formatDevices } = await import('../scan/format-devices.ts');
   const { usableAsLegs } = await import('../../legs/scan-storage.ts');
   try {
-    const command = [script, 'scan', '--json', ...words];
+    const command = [startFile(), 'scan', '--json', ...words];
     const { stdout } = await promisify(execFile)(process.execPath, command);
     const devices = usableAsLegs(JSON.parse(stdout).devices, sizeBytes);
     return { lines: formatDevices(devices, true), paths: devices.map(({ path }) => path) };

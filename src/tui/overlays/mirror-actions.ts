@@ -1,16 +1,16 @@
 /**
- * Commands that the dashboard offers for a mirror, with their consequences. Each is confirmed
+ * Actions that the dashboard offers for a mirror, with their consequences. Each is confirmed
  * before it runs; where data or redundancy is lost, by typing the name of the mirror.
  */
+
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import { baseName, formatRate } from '../format-values.ts';
 import { isOnline } from '../watch/mirror-watch.ts';
+import type { Operation } from './command-runner.ts';
 
-export interface MirrorAction {
+export interface MirrorAction extends Operation {
   readonly title: string;
-  /** As after `mirrorctl`. */
-  readonly args: readonly string[];
   readonly consequences: readonly string[];
   /** The text that confirms it; null: the key `y`. */
   readonly confirmation: string | null;
@@ -22,6 +22,8 @@ export function pauseOrResumeRecovery(status: MirrorStatus): MirrorAction {
   if (recovery.paused) {
     return {
       title: 'Resume recovery?',
+      mirror: name,
+      request: { kind: 'resumeRecovery' },
       args: ['recovery', 'resume', name],
       consequences: [`${left} will be copied.`],
       confirmation: null,
@@ -29,6 +31,8 @@ export function pauseOrResumeRecovery(status: MirrorStatus): MirrorAction {
   }
   return {
     title: 'Pause recovery?',
+    mirror: name,
+    request: { kind: 'pauseRecovery' },
     args: ['recovery', 'pause', name],
     consequences: [
       `${left} stay out of sync;`,
@@ -38,9 +42,16 @@ export function pauseOrResumeRecovery(status: MirrorStatus): MirrorAction {
   };
 }
 
-/** `percent`: 100 or more removes the limit. */
-export function throttleArguments(name: string, percent: number): readonly string[] {
-  return ['recovery', 'throttle', name, ...(percent >= 100 ? [] : [`${percent}%`])];
+/** `limit`: a percentage or a rate; empty: none. */
+export function throttleRecovery(name: string, limit: string): MirrorAction {
+  return {
+    title: 'Throttle recovery?',
+    mirror: name,
+    request: { kind: 'throttleRecovery', limit },
+    args: ['recovery', 'throttle', name, ...(limit === '' ? [] : [limit])],
+    consequences: [],
+    confirmation: null,
+  };
 }
 
 export function deactivate(status: MirrorStatus): MirrorAction {
@@ -48,6 +59,9 @@ export function deactivate(status: MirrorStatus): MirrorAction {
   const isInSync = (status.inSyncRegions ?? 0) >= status.regionCount;
   return {
     title: `Deactivate ${status.name}?`,
+    mirror: status.name,
+    request: { kind: 'deactivate' },
+    isConfirmed: connections > 0,
     args: ['deactivate', status.name, ...(connections === 0 ? [] : ['--yes'])],
     consequences: [
       connections === 0
@@ -64,6 +78,8 @@ export function deactivate(status: MirrorStatus): MirrorAction {
 export function activate(name: string): MirrorAction {
   return {
     title: `Activate ${name}?`,
+    mirror: name,
+    request: { kind: 'activate' },
     args: ['activate', name, '--detach'],
     consequences: ['Its engine runs in the background and serves it over NBD.'],
     confirmation: null,
@@ -76,6 +92,8 @@ export function failLeg(status: MirrorStatus, leg: LegStatus): MirrorAction {
   const [other] = others;
   return {
     title: `Take ${baseName(leg.path)} offline?`,
+    mirror: name,
+    request: { kind: 'change', change: { change: 'failLeg', leg: leg.index } },
     args: ['leg', 'fail', name, String(leg.index)],
     consequences: [
       'It receives no more reads and writes.',
@@ -91,6 +109,8 @@ export function failLeg(status: MirrorStatus, leg: LegStatus): MirrorAction {
 export function clearLeg(status: MirrorStatus, leg: LegStatus): MirrorAction {
   return {
     title: `Bring ${baseName(leg.path)} back online?`,
+    mirror: status.name,
+    request: { kind: 'change', change: { change: 'clearLeg', leg: leg.index } },
     args: ['leg', 'clear', status.name, String(leg.index)],
     consequences: [
       `${formatAmount(leg.outOfSyncRegions ?? 0, status.regionSizeBytes)} will be copied to it.`,
@@ -102,6 +122,8 @@ export function clearLeg(status: MirrorStatus, leg: LegStatus): MirrorAction {
 export function removeLeg(status: MirrorStatus, leg: LegStatus): MirrorAction {
   return {
     title: `Remove ${baseName(leg.path)} from ${status.name}?`,
+    mirror: status.name,
+    request: { kind: 'change', change: { change: 'removeLeg', leg: leg.index } },
     args: ['leg', 'remove', status.name, String(leg.index)],
     consequences: [
       `${status.legs.length - 1} legs remain. The data on this one is kept, but no longer updated;`,
@@ -114,6 +136,9 @@ export function removeLeg(status: MirrorStatus, leg: LegStatus): MirrorAction {
 export function replaceLeg(status: MirrorStatus, leg: LegStatus, path: string): MirrorAction {
   return {
     title: `Replace ${baseName(leg.path)}?`,
+    mirror: status.name,
+    request: { kind: 'change', change: { change: 'replaceLeg', leg: leg.index, by: path } },
+    isConfirmed: true,
     args: ['leg', 'replace', status.name, String(leg.index), path, '--yes'],
     consequences: overwrittenBy(status, path),
     confirmation: status.name,
@@ -123,6 +148,9 @@ export function replaceLeg(status: MirrorStatus, leg: LegStatus, path: string): 
 export function addLeg(status: MirrorStatus, path: string): MirrorAction {
   return {
     title: `Add ${baseName(path)} to ${status.name}?`,
+    mirror: status.name,
+    request: { kind: 'change', change: { change: 'addLeg', leg: path } },
+    isConfirmed: true,
     args: ['leg', 'add', status.name, path, '--yes'],
     consequences: overwrittenBy(status, path),
     confirmation: status.name,
@@ -137,6 +165,8 @@ function overwrittenBy({ regionCount, regionSizeBytes }: MirrorStatus, path: str
 export function createMirror(name: string, legs: readonly string[], size: string): MirrorAction {
   return {
     title: `Create ${name}?`,
+    mirror: name,
+    request: { kind: 'create', legs, size },
     args: ['create', name, ...legs, ...(size === '' ? [] : ['--size', size])],
     consequences: [],
     confirmation: null,
@@ -148,6 +178,8 @@ export function checkLegs({ name, check, sizeBytes, legs }: MirrorStatus): Mirro
   if (check?.state === 'running') {
     return {
       title: 'Pause the check?',
+      mirror: name,
+      request: { kind: 'pauseCheck' },
       args: ['check', name, '--pause'],
       consequences: ['Mismatches found so far are kept; the check can be resumed.'],
       confirmation: null,
@@ -157,6 +189,8 @@ export function checkLegs({ name, check, sizeBytes, legs }: MirrorStatus): Mirro
     const left = check.endRegion - check.nextRegion;
     return {
       title: 'Resume the check?',
+      mirror: name,
+      request: { kind: 'resumeCheck' },
       args: ['check', name, '--resume'],
       consequences: [`Still to be compared: ${formatRegions(left)}.`],
       confirmation: null,
@@ -164,6 +198,8 @@ export function checkLegs({ name, check, sizeBytes, legs }: MirrorStatus): Mirro
   }
   return {
     title: 'Check the legs?',
+    mirror: name,
+    request: { kind: 'startCheck', repairFrom: null },
     args: ['check', name, '--no-wait'],
     consequences: [
       `Reads and compares ${formatBytes(sizeBytes)} of ${legs.length} legs; clients have priority.`,
@@ -179,6 +215,8 @@ export function repairFrom(status: MirrorStatus, leg: LegStatus): MirrorAction {
   const file = baseName(leg.path);
   return {
     title: `Repair from ${file}?`,
+    mirror: name,
+    request: { kind: 'startCheck', repairFrom: leg.index },
     args: ['check', name, '--repair', '--from', String(leg.index), '--no-wait'],
     consequences: [
       `${formatAmount(mismatchedRegions ?? 0, regionSizeBytes)} will be copied from ${file},`,

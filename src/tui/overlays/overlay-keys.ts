@@ -2,7 +2,7 @@
 import { parseSize } from '../../sizes.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { findCommands } from '../terminal/key-commands.ts';
-import { CREATE_FORM, openForm } from './action-menu.ts';
+import { openCreateForm } from './action-menu.ts';
 import { selectedMirror, visibleMirrors } from './mirror-list.ts';
 import type { Overlay, OverlayOf } from './overlay.ts';
 
@@ -62,7 +62,7 @@ function pressInMirrors(dashboard: Dashboard, overlay: OverlayOf<'mirrors'>, key
   else if (key === 'enter') runItem(dashboard, overlay, selected);
   else if (key === '!') {
     dashboard.showOverlay({ ...overlay, selected: null, onlyProblems: !onlyProblems });
-  } else if (key === 'c' && dashboard.canChangeMirror) openForm(dashboard, CREATE_FORM);
+  } else if (key === 'c' && dashboard.canChangeMirror) openCreateForm(dashboard);
   else dashboard.showOverlay({ ...overlay, selected: moveSelection(selected, key, count) });
 }
 
@@ -74,7 +74,7 @@ export function runItem(
 ): void {
   dashboard.showOverlay(null);
   if (overlay.kind === 'menu') {
-    overlay.items[index]?.run(dashboard);
+    overlay.items[index]?.run();
     return;
   }
   const name = visibleMirrors(dashboard, overlay)[index]?.name;
@@ -95,7 +95,7 @@ function pressInConfirm(dashboard: Dashboard, overlay: OverlayOf<'confirm'>, key
 
 async function runAction(dashboard: Dashboard, { action, onSuccess }: OverlayOf<'confirm'>) {
   dashboard.showOverlay(null);
-  if (await dashboard.commands.run(action.args)) onSuccess(dashboard);
+  if (await dashboard.apply(action)) onSuccess();
 }
 
 function pressInHelp(dashboard: Dashboard, overlay: OverlayOf<'help'>, key: string): void {
@@ -151,7 +151,7 @@ function submitField(dashboard: Dashboard, overlay: OverlayOf<'form'>): void {
   const offersDevices = form.fields[values.length]?.deviceBytes !== undefined;
   const value = offersDevices ? replaceNumbers(text, devices?.paths ?? []) : text.trim();
   const entered = [...values, value];
-  if (entered.length === form.fields.length) form.submit(dashboard, entered);
+  if (entered.length === form.fields.length) form.submit(entered);
   else dashboard.showOverlay({ ...overlay, values: entered, text: '' });
 }
 

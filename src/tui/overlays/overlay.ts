@@ -1,13 +1,13 @@
 /** Dialogs, menus and prompts over the dashboard; one is open at a time. */
-import type { Dashboard } from '../dashboard.ts';
-import type { CommandResult, DeviceList } from './command-runner.ts';
+
+import type { DeviceList, Outcome } from './command-runner.ts';
 import type { MirrorAction } from './mirror-actions.ts';
 
 export interface MenuItem {
   readonly label: string;
-  /** The command that it runs, shown beside the label. */
+  /** The command that does the same, shown beside the label. */
   readonly command: string;
-  readonly run: (dashboard: Dashboard) => void;
+  readonly run: () => void;
 }
 
 export interface Choice {
@@ -30,7 +30,7 @@ export interface FormField {
 export interface Form {
   readonly title: string;
   readonly fields: readonly FormField[];
-  readonly submit: (dashboard: Dashboard, values: readonly string[]) => void;
+  readonly submit: (values: readonly string[]) => void;
 }
 
 export interface OverlayLine {
@@ -67,12 +67,12 @@ export type Overlay =
       readonly kind: 'confirm';
       readonly action: MirrorAction;
       readonly text: string;
-      /** Result of the command with --dry-run; null: not known yet. */
-      readonly dryRun: CommandResult | null;
-      readonly onSuccess: (dashboard: Dashboard) => void;
+      /** The plan of the action, or why it is refused; null: not known yet. */
+      readonly dryRun: Outcome | null;
+      readonly onSuccess: () => void;
     }
   | { readonly kind: 'choice'; readonly title: string; readonly choices: readonly Choice[] }
-  /** A running command asks for confirmation. */
+  /** An action that is being applied asks for confirmation. */
   | { readonly kind: 'question'; readonly text: string; readonly answer: (yes: boolean) => void };
 
 export type OverlayOf<Kind extends Overlay['kind']> = Extract<Overlay, { kind: Kind }>;

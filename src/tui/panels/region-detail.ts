@@ -1,13 +1,12 @@
 /**
- * Describes one region: with the output of `mirrorctl why` where commands are available, otherwise
- * from the region map.
+ * Describes one region: as `mirrorctl why` does, or without a state directory from
+ * the region map.
  */
 
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { CLEAN_BITS_OFFSET } from '../../dirty-log/disk-format.ts';
 import { formatCount } from '../../sizes.ts';
 import { baseName, formatElapsed } from '../format-values.ts';
-import type { CommandResult } from '../overlays/command-runner.ts';
 import type { RegionAppearance, RegionMap } from '../watch/region-map.ts';
 import { REGION_APPEARANCES } from '../watch/region-map.ts';
 
@@ -74,36 +73,34 @@ function formatLogBit(region: number, appearance: RegionAppearance): string {
   return `byte ${formatCount(byte)}, mask 0x${mask}: ${appearance === 'clean' ? 'set' : 'not set'}`;
 }
 
-const INDENT = 2;
-
-/** Output of `mirrorctl why` for the region under the cursor; refreshed regularly. */
+/** What `mirrorctl why` says about the region under the cursor; refreshed regularly. */
 export class RegionExplanation {
   /** Null: none is requested. */
   region: number | null = null;
-  /** Without the first line, which names the region; empty until the command has finished. */
+  /** Empty until the mirror has answered. */
   lines: readonly string[] = [];
-  readonly #run: (region: number) => Promise<CommandResult>;
+  readonly #run: (region: number) => Promise<readonly string[]>;
   readonly #updated: () => void;
   #isRunning = false;
 
-  constructor(run: (region: number) => Promise<CommandResult>, updated: () => void) {
+  constructor(run: (region: number) => Promise<readonly string[]>, updated: () => void) {
     this.#run = run;
     this.#updated = updated;
   }
 
-  /** Runs one command at a time; a region requested meanwhile follows. */
+  /** Asks for one region at a time; a region requested meanwhile follows. */
   async request(region: number | null): Promise<void> {
     if (region !== this.region) this.lines = [];
     this.region = region;
     if (region === null || this.#isRunning) return;
     this.#isRunning = true;
-    const { isDone, lines } = await this.#run(region);
+    const lines = await this.#run(region);
     this.#isRunning = false;
     if (region !== this.region) {
       await this.request(this.region);
       return;
     }
-    this.lines = isDone ? lines.slice(1).map((line) => line.slice(INDENT)) : [];
+    this.lines = lines;
     this.#updated();
   }
 }

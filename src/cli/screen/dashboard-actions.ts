@@ -1,0 +1,210 @@
+/** Plans and applies the actions of the dashboard with `Mirror`, in the words of the commands. */
+import { MirrorError } from '../../errors.ts';
+import { formatLosses } from '../../legs/examine-legs.ts';
+import { refusePlainLegs } from '../../legs/leg-address.ts';
+import type { StartCheck } from '../../mirror/check-legs.ts';
+import { basicOptions } from '../../mirror/create/basic-options.ts';
+import { prepareCreation } from '../../mirror/create/create-mirror.ts';
+import { ANSWER_MS_MAX } from '../../mirror/daemon-connection.ts';
+import type { Mirror } from '../../mirror/mirror.ts';
+import { printable } from '../../printable.ts';
+import { RegionGeometry } from '../../region-geometry.ts';
+import { parseSize } from '../../sizes.ts';
+import type { NamedChange } from '../../state/schema/named-change.ts';
+import type { MirrorRequest, Operation, Outcome } from '../../tui/overlays/command-runner.ts';
+import { parseThrottle } from '../args/parse-values.ts';
+import { formatChange } from '../change/change-mirror.ts';
+import {
+  formatCheckControl,
+  formatCheckPlan,
+  formatRepairLoss,
+  formatRunning,
+} from '../commands/check.ts';
+import { formatDeactivated, formatDeactivationPlan, formatEnded } from '../commands/deactivate.ts';
+import { formatRegion } from '../commands/why.ts';
+import { formatMirror } from '../create/describe-mirror.ts';
+import { notConfirmed } from '../environment.ts';
+import type { RecoveryRequest } from '../output/format-recovery-control.ts';
+import { formatRecoveryControl } from '../output/format-recovery-control.ts';
+import { errorLine } from '../output/report-error.ts';
+
+/** Throws CONFIRMATION_NEEDED unless the user accepts the loss. */
+type Confirm = (loss: string | null) => Promise<void>;
+
+interface PlannedAction {
+  readonly lines: readonly string[];
+  /** Returns the result. */
+  apply(confirm: Confirm): Promise<readonly string[]>;
+  close?(): void;
+}
+
+export function planAction(mirror: Mirror, { request }: Operation): Promise<Outcome> {
+  return withPlan(mirror, request, async ({ lines }) => lines);
+}
+
+export function applyAction(
+  mirror: Mirror,
+  { request, isConfirmed = false }: Operation,
+  ask: (question: string) => Promise<boolean>,
+): Promise<Outcome> {
+  const confirm: Confirm = async (loss) => {
+    if (loss !== null && !isConfirmed && !(await ask(`${loss}. Continue?`))) throw notConfirmed();
+  };
+  return withPlan(mirror, request, ({ apply }) => apply(confirm));
+}
+
+export async function explainRegion(mirror: Mirror, region: number): Promise<readonly string[]> {
+  return formatRegion(await mirror.definition(), region, await mirror.why(region), '');
+}
+
+/** No error ends the dashboard, which may run in the process of a daemon. */
+async function withPlan(
+  mirror: Mirror,
+  request: MirrorRequest,
+  use: (planned: PlannedAction) => Promise<readonly string[]>,
+): Promise<Outcome> {
+  try {
+    const planned = await prepare(mirror, request);
+    const lines = await use(planned).finally(planned.close);
+    return { isDone: true, lines: lines.map(printable) };
+  } catch (error) {
+    const bug = `mirrorctl: bug in mirrorctl: ${printable(String(error))} [BUG]`;
+    return { isDone: false, lines: [error instanceof MirrorError ? errorLine(error) : bug] };
+  }
+}
+
+function prepare(mirror: Mirror, request: MirrorRequest): Promise<PlannedAction> {
+  switch (request.kind) {
+    case 'create':
+      return create(mirror, request.legs, request.size);
+    case 'activate':
+      return activate(mirror);
+    case 'deactivate':
+      return deactivate(mirror);
+    case 'change':
+      return change(mirror, request.change);
+    case 'pauseRecovery':
+    case 'resumeRecovery':
+      return controlRecovery(mirror, { ask: request.kind });
+    case 'throttleRecovery': {
+      const throttle = request.limit === '' ? null : parseThrottle(request.limit);
+      return controlRecovery(mirror, { ask: request.kind, throttle });
+    }
+    case 'startCheck':
+      return startCheck(mirror, request.repairFrom);
+    case 'pauseCheck':
+    case 'resumeCheck':
+      return controlCheck(mirror, request.kind);
+  }
+}
+
+async function create(
+  { paths, name, surroundings }: Mirror,
+  legs: readonly string[],
+  size: string,
+): Promise<PlannedAction> {
+  const options = basicOptions(name, legs, null, surroundings.cwd);
+  refusePlainLegs(options.legs, false);
+  const sizeBytes = size === '' ? null : parseSize(size, '--size');
+  const planned = await prepareCreation(paths, { ...options, sizeBytes });
+  return {
+    lines: formatMirror(planned, true),
+    apply: async (confirm) => {
+      await confirm(formatLosses(planned.losses));
+      await planned.apply();
+      return formatMirror(planned, false);
+    },
+  };
+}
+
+async function activate(mirror: Mirror): Promise<PlannedAction> {
+  const { notes, loss, apply } = await mirror.planActivation(false);
+  return {
+    lines: loss === null ? notes : [...notes, `${mirror.name}: ${loss}`],
+    apply: async (confirm) => {
+      await confirm(loss);
+      const serving = await apply();
+      return [...serving.notes, ...serving.exports.map((uri) => `serving ${uri}`)];
+    },
+  };
+}
+
+/** Only the daemon knows what is lost. */
+async function deactivate(mirror: Mirror): Promise<PlannedAction> {
+  const { name } = mirror;
+  const { status } = await mirror.ask({ ask: 'status' }, 'status', ANSWER_MS_MAX, 'here');
+  return {
+    lines: [formatDeactivationPlan(name, status)],
+    apply: async (confirm) => {
+      const report = await mirror.deactivate(false).catch(async (error: unknown) => {
+        if (!(error instanceof MirrorError) || error.code !== 'CONFIRMATION_NEEDED') throw error;
+        await confirm(error.message);
+        return await mirror.deactivate(true);
+      });
+      return [report === null ? formatEnded(name) : `${name} is ${formatDeactivated(report)}`];
+    },
+  };
+}
+
+async function change(mirror: Mirror, named: NamedChange): Promise<PlannedAction> {
+  const planned = await mirror.prepareChange(named);
+  return {
+    lines: formatChange({ ...planned, dryRun: true }),
+    apply: async (confirm) => {
+      await confirm(planned.plan.loss);
+      return formatChange({ ...planned, plan: await planned.apply(), dryRun: false });
+    },
+    close: planned.close,
+  };
+}
+
+async function controlRecovery(mirror: Mirror, request: RecoveryRequest): Promise<PlannedAction> {
+  await mirror.activeStatus();
+  return {
+    lines: [formatRecoveryControl(mirror.name, request, true)],
+    apply: async () => {
+      await mirror.askAll(request);
+      return [formatRecoveryControl(mirror.name, request, false)];
+    },
+  };
+}
+
+async function startCheck(mirror: Mirror, repairFrom: number | null): Promise<PlannedAction> {
+  const check = await mirror.check();
+  const { definition } = check;
+  check.requireActive(mirror.name);
+  const end = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes).regionCount;
+  const request: StartCheck = {
+    ask: 'startCheck',
+    first: 0,
+    end,
+    repairFrom,
+    throttle: null,
+    anew: false,
+  };
+  return {
+    lines: [formatCheckPlan(definition, request, true)],
+    apply: async (confirm) => {
+      if (repairFrom !== null) await confirm(formatRepairLoss(definition, request));
+      await check.start(request);
+      return [formatRunning(mirror.name)];
+    },
+  };
+}
+
+async function controlCheck(
+  mirror: Mirror,
+  ask: 'pauseCheck' | 'resumeCheck',
+): Promise<PlannedAction> {
+  const check = await mirror.check();
+  const describe = async (dryRun: boolean): Promise<string[]> => [
+    formatCheckControl(mirror.name, ask, await check.currentReport(), dryRun),
+  ];
+  return {
+    lines: await describe(true),
+    apply: async () => {
+      await check.control({ ask });
+      return await describe(false);
+    },
+  };
+}

@@ -1,0 +1,120 @@
+/** The actions of the dashboard on a real mirror, compared with the commands that they show. */
+import path from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import {
+  applyAction,
+  explainRegion,
+  planAction,
+} from '../../../src/cli/screen/dashboard-actions.ts';
+import type { LegStatus } from '../../../src/control/protocol/mirror-status.ts';
+import { Mirror } from '../../../src/mirror/mirror.ts';
+import * as actions from '../../../src/tui/overlays/mirror-actions.ts';
+import { KIB, makeFile, ScratchMirror } from '../../end-to-end/scratch-mirror.ts';
+import { scratchDirectory } from '../../scratch-directory.ts';
+
+const SIZE = 512 * KIB;
+
+class Screen {
+  readonly shell = new ScratchMirror(scratchDirectory(), []);
+  readonly asked: string[] = [];
+  answer = true;
+  readonly mirror = new Mirror(
+    { stateDir: this.shell.stateDir, runtimeDir: path.join(this.shell.stateDir, 'run') },
+    'm',
+    {
+      env: process.env,
+      cwd: this.shell.directory,
+      now: () => new Date(),
+      sleep: setTimeout,
+      interruption: () => new AbortController().signal,
+    },
+  );
+
+  constructor() {
+    onTestFinished(async () => void (await this.shell.run('deactivate', 'm', '--yes')));
+  }
+
+  /** Returns the message. */
+  async run(action: actions.MirrorAction): Promise<string | undefined> {
+    const { exitCode, stdout, stderr } = await this.shell.run(...action.args, '--dry-run');
+    const lines = `${stderr}\n${stdout}`.split('\n').filter(Boolean);
+    expect(await planAction(this.mirror, action)).toEqual({ isDone: exitCode === 0, lines });
+    const outcome = await applyAction(this.mirror, action, async (question) => {
+      this.asked.push(question);
+      return this.answer;
+    });
+    return outcome.lines[0];
+  }
+
+  async runOnLeg(action: typeof actions.failLeg, leg: number): Promise<string | undefined> {
+    const status = await this.shell.status();
+    return await this.run(action(status, status.legs[leg] as LegStatus));
+  }
+
+  file(name: string): string {
+    return makeFile(path.join(this.shell.directory, name), SIZE, 'random');
+  }
+}
+
+test('a new mirror overwrites a leg only after a question, and a wrong size is refused', async () => {
+  const screen = new Screen();
+  const legs = [screen.file('a'), screen.file('b')];
+  expect(await screen.run(actions.createMirror('m', legs, '1kb'))).toContain('[SIZE_MALFORMED]');
+  screen.answer = false;
+  expect(await screen.run(actions.createMirror('m', legs, ''))).toContain('not confirmed');
+  screen.answer = true;
+  expect(await screen.run(actions.createMirror('m', legs, ''))).toContain('m: 512 KiB');
+  await screen.run(actions.activate('m'));
+  await screen.shell.inSync();
+  expect(screen.asked).toEqual(legs.map(() => expect.stringMatching(/\/b .*Continue\?$/)));
+});
+
+test('each action has the plan of the command that it shows, and its effect', async () => {
+  const screen = new Screen();
+  const { shell } = screen;
+  await shell.do('create', 'm', 'a', 'b', '--size', '512k', '--region-size', '64k');
+  await shell.activate();
+  await screen.run(actions.throttleRecovery('m', '50%'));
+  await screen.run(actions.pauseOrResumeRecovery(await shell.status()));
+  expect((await shell.status()).recovery).toMatchObject({
+    paused: true,
+    throttle: { percent: 50 },
+  });
+  expect(await screen.run(actions.throttleRecovery('m', '0'))).toContain('[USAGE]');
+  await screen.run(actions.throttleRecovery('m', ''));
+  await screen.run(actions.pauseOrResumeRecovery(await shell.status()));
+  expect((await shell.status()).recovery).toMatchObject({ paused: false, throttle: null });
+
+  expect(await screen.runOnLeg(actions.failLeg, 1)).toContain('/b is offline');
+  expect(await screen.runOnLeg(actions.failLeg, 0)).toContain('[LEG_NEEDED]');
+  expect(await screen.runOnLeg(actions.clearLeg, 1)).toContain('/b is online');
+  await screen.run(actions.addLeg(await shell.status(), screen.file('c')));
+  await shell.inSync();
+  await screen.runOnLeg(actions.removeLeg, 1);
+  expect(screen.asked).toEqual([]);
+
+  await shell.do('check', 'm', '--no-wait', '--throttle', '1KiB/s');
+  expect(await screen.run(actions.checkLegs(await shell.status()))).toContain('is paused');
+  expect(await screen.run(actions.checkLegs(await shell.status()))).toContain('is resumed');
+  await shell.do('check', 'm', '--stop');
+  expect(await screen.run(actions.checkLegs(await shell.status()))).toContain('is running');
+  await shell.do('wait', 'm', '--until', 'idle');
+  expect(await screen.runOnLeg(actions.repairFrom, 1)).toContain('is running');
+  expect(screen.asked.splice(0)).toEqual([expect.stringContaining('/a is overwritten')]);
+  await shell.do('wait', 'm', '--until', 'idle');
+  expect(await explainRegion(screen.mirror, 3)).toContainEqual(
+    expect.stringMatching(/^state: +clean/),
+  );
+
+  // A client connects while the dialog is open.
+  const deactivation = actions.deactivate(await shell.status());
+  const client = await shell.connect();
+  onTestFinished(() => client.close());
+  expect(await screen.run(deactivation)).toContain('m is deactivated');
+  expect(screen.asked).toHaveLength(1);
+
+  await screen.runOnLeg((status, leg) => actions.replaceLeg(status, leg, screen.file('d')), 0);
+  const names = (await shell.status()).legs.map((leg) => path.basename(leg.path));
+  expect(names).toEqual(['a', 'd', 'c']);
+});
