@@ -2,7 +2,9 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { askDaemon } from '../../src/control/client.ts';
 import { COUNTERS } from '../../src/control/protocol/engine-counters.ts';
@@ -139,6 +141,33 @@ test('a leg that was unreachable at the activation returns by itself', async () 
   expect((await mirror.status()).health).toBe('degraded');
   await remote.start();
   await vi.waitUntil(async () => (await mirror.status()).health === 'ok', WAIT_LIMIT);
+});
+
+test('a daemon answers while a change waits for a server that is silent', async () => {
+  await createMirror();
+  await mirror.activate();
+  const socket = path.join(mirror.directory, 'silent.sock');
+  const server = createServer().listen(socket);
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const added = mirror.run('leg', 'add', 'm', `nbd+unix:///c?socket=${socket}`, '--yes');
+  const [connection] = await once(server, 'connection');
+  expect((await mirror.status()).health).toBe('ok');
+  // The daemon closes the connection when it gives up.
+  await setImmediate();
+  expect(connection.readableEnded || connection.destroyed).toBe(false);
+  connection.destroy();
+  expect((await added).stderr).toContain('LEG_UNREACHABLE');
+});
+
+test('status names a leg that is not connected, also within the time limit', async () => {
+  await createMirror();
+  await mirror.activate('--io-timeout', '600');
+  await remote.kill();
+  const attention = async () => (await mirror.status()).attention.status;
+  await expect.poll(attention, WAIT_LIMIT).toContain(`leg ${remote.uri} is not connected`);
+  await remote.start();
+  await expect.poll(attention, WAIT_LIMIT).toBe('');
 });
 
 testUnless(noNamespaces)('no client notices short interruptions of the network', async () => {
