@@ -28,7 +28,13 @@ import { RequestHandler } from './answer-requests.ts';
 import { EventHooks } from './events/event-hooks.ts';
 import { EventLog } from './events/event-log.ts';
 import type { Notice } from './events/event-text.ts';
-import { notice, reconnectedNotice, startNotices, stopNotice } from './events/event-text.ts';
+import {
+  notice,
+  reconnectedNotice,
+  startNotices,
+  stopNotice,
+  withConnectionProblem,
+} from './events/event-text.ts';
 import { Reload } from './reload.ts';
 import { HistoryWriter } from './status/history-writer.ts';
 import { NOTHING_TO_ADD } from './status/store-status.ts';
@@ -185,7 +191,7 @@ class ActiveMirror {
         return this.#worker.post({ kind: 'stateWritten', ok });
       }
       case 'event':
-        return this.#handleEvent(message.event, message.failure);
+        return this.#handleEvent(message);
       case 'reconnected':
         return this.#events.record(reconnectedNotice(message, this.definition));
       case 'deviceUnused':
@@ -207,10 +213,10 @@ class ActiveMirror {
     }
   }
 
-  #handleEvent(event: MirrorEvent, failure: string | null): void {
+  #handleEvent({ event, failure, problem }: Extract<FromWorker, { kind: 'event' }>): void {
     this.#logResults.handle(event);
     const what = this.#reload.check.handleEvent(event, failure);
-    if (what !== null) this.#report(what);
+    if (what !== null) this.#report(withConnectionProblem(what, problem, this.definition.name));
     this.#history?.handleEvent(event);
   }
 

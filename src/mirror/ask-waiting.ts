@@ -1,11 +1,11 @@
 /** Reaches an activation on this machine that still waits (daemon/activation-wait.ts). */
 import { existsSync } from 'node:fs';
-import path from 'node:path';
 import { askDaemon, requireAnswer } from '../control/client.ts';
 import type { ControlRequest } from '../control/protocol/messages.ts';
 import type { WaitingActivation } from '../control/protocol/waiting-activation.ts';
 import { MirrorError } from '../errors.ts';
 import type { StatePaths } from '../state/paths.ts';
+import { waitingSocketPath } from '../state/paths.ts';
 
 const ANSWER_MS_MAX = 10_000;
 
@@ -14,7 +14,7 @@ export async function askWaiting(
   { paths, name }: { readonly paths: StatePaths; readonly name: string },
   request: ControlRequest = { ask: 'status' },
 ): Promise<WaitingActivation | null> {
-  const socket = path.join(paths.runtimeDir, `${name}.waiting`);
+  const socket = waitingSocketPath(paths, name);
   if (!existsSync(socket)) return null;
   try {
     return requireAnswer(name, await askDaemon(socket, request, ANSWER_MS_MAX), 'waiting').waiting;

@@ -66,6 +66,7 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
     exports: [],
     clients: [],
     nodes: facts.nodes,
+    standbys: facts.standbys ?? [],
     io: NO_IO,
     attention: attentionOf(facts, check),
   };

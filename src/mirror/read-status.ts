@@ -8,6 +8,8 @@ import { readAttachment } from '../state/attachment-file.ts';
 import { readDefinition } from '../state/definition-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
 import { findMountPoint } from '../storage/open/device-holders.ts';
+import type { MirrorFacts } from '../store/mirror-store.ts';
+import { askWaiting } from './ask-waiting.ts';
 import { isEngineMissing } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -15,7 +17,11 @@ export async function readStatus(mirror: MirrorAccess): Promise<ObservedStatus> 
   const { paths, name } = mirror;
   // A damaged definition is an error, also while a daemon answers.
   readDefinition(paths, name);
-  const status = await readMirrorStatus(mirror);
+  const waiting = await askWaiting(mirror);
+  const known = await mirror
+    .activeStatus()
+    .catch((error: unknown) => readFromStore(mirror, error, waiting !== null));
+  const status = { ...known, waiting };
   const attachment = readAttachment(paths, name);
   if (attachment === null) return { ...status, attached: null };
   const { device, stale } = attachment;
@@ -25,24 +31,34 @@ export async function readStatus(mirror: MirrorAccess): Promise<ObservedStatus> 
   };
 }
 
-async function readMirrorStatus(mirror: MirrorAccess): Promise<MirrorStatus> {
-  try {
-    return await mirror.activeStatus();
-  } catch (error) {
-    if (!(error instanceof MirrorError)) throw error;
-    const daemon = findDaemon(mirror.paths, mirror.name);
-    const { inactiveStatus } = await import('./inactive-status.ts');
-    const facts = await (await mirror.store()).read();
-    // The status names the errors of the store.
-    const isOfStore = !facts.plan.ok && facts.plan.error.code === error.code;
-    const isElsewhere = facts.nodes.some(({ alive, local }) => alive && !local);
-    if (!isEngineMissing(error) && !isOfStore && !isElsewhere) throw error;
-    const inactive = inactiveStatus(mirror.paths, facts);
-    if (daemon !== null) return unresponsiveStatus(inactive, daemon.pid);
-    if (!isElsewhere) return inactive;
-    const attention = { status: error.message, action: error.hint };
-    return { ...unresponsiveStatus(inactive, null), attention };
-  }
+/**
+ * `error`: why no daemon has answered. `isWaiting`: the process that has locked the mirror is no
+ * daemon yet.
+ */
+async function readFromStore(
+  mirror: MirrorAccess,
+  error: unknown,
+  isWaiting: boolean,
+): Promise<MirrorStatus> {
+  if (!(error instanceof MirrorError)) throw error;
+  const daemon = isWaiting ? null : findDaemon(mirror.paths, mirror.name);
+  const { inactiveStatus } = await import('./inactive-status.ts');
+  const facts = await (await mirror.store()).read();
+  // The status names the errors of the store.
+  const isOfStore = !facts.plan.ok && facts.plan.error.code === error.code;
+  const isElsewhere = isActiveElsewhere(facts);
+  if (!isEngineMissing(error) && !isOfStore && !isElsewhere) throw error;
+  const inactive = inactiveStatus(mirror.paths, facts);
+  if (daemon !== null) return unresponsiveStatus(inactive, daemon.pid);
+  if (!isElsewhere) return inactive;
+  const attention = { status: error.message, action: error.hint };
+  return { ...unresponsiveStatus(inactive, null), attention };
+}
+
+/** A standby that waits for a leg has a session, but serves nothing. */
+function isActiveElsewhere({ nodes, standbys = [] }: MirrorFacts): boolean {
+  const others = nodes.filter(({ alive, local }) => alive && !local);
+  return others.some(({ node }) => standbys.every((one) => one.node !== node));
 }
 
 /** The mirror is locked by a daemon that does not answer: it is starting, stopping or hanging. */

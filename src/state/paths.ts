@@ -99,6 +99,8 @@ export const checkPath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.check`);
 export const controlSocketPath = ({ runtimeDir }: StatePaths, name: string) =>
   path.join(runtimeDir, `${name}.control`);
+export const waitingSocketPath = ({ runtimeDir }: StatePaths, name: string) =>
+  path.join(runtimeDir, `${name}.waiting`);
 export const nbdSocketPath = ({ runtimeDir }: StatePaths, name: string) =>
   path.join(runtimeDir, `${name}.nbd`);
 export const fuseDiskPath = ({ runtimeDir }: StatePaths, name: string) =>

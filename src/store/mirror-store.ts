@@ -6,8 +6,9 @@
  */
 import type { ChangePlan, ChangeRequest } from '../control/protocol/change-plan.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
-import type { NodeStatus } from '../control/protocol/mirror-status.ts';
+import type { NodeStatus, Standby } from '../control/protocol/mirror-status.ts';
 import type { ActivationRequest } from '../daemon/activation-request.ts';
+import type { ActivationWait } from '../daemon/activation-wait.ts';
 import type { Tenure } from '../daemon/tenure.ts';
 import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
 import type { MirrorError, Result } from '../errors.ts';
@@ -48,6 +49,7 @@ export interface MirrorFacts {
   /** Null if nothing that can be trusted names it. */
   readonly primary: number | null;
   readonly nodes: readonly NodeStatus[];
+  readonly standbys?: readonly Standby[];
   /** Tells the regions that the activation will not copy. Throws the error of `plan`. */
   readCleanRegions(): (region: number) => boolean;
 }
@@ -68,7 +70,7 @@ export interface PreparedActivation {
   /** The data that is lost on legs, as sentences without full stop; null if none. */
   readonly loss: string | null;
   /** The tenure takes over locks and devices. After an error, the caller calls `close`. */
-  acquire(): Promise<Tenure>;
+  acquire(wait: ActivationWait): Promise<Tenure>;
   close(): void;
 }
 

@@ -90,6 +90,7 @@ test('a mirror names the cause when etcd refuses the server of a leg', async () 
   await eventually(() => attentionOf(mirror)).toContain(cause);
   await eventually(async () => (await mirror.status()).legs[1].cause).toContain(cause);
   expect((await mirror.status()).attention.action).toContain('let its server use etcd');
+  expect(await mirror.do('events', 'm')).toMatch(new RegExp(`now offline: .*${cause}`));
   await grant();
   await expectToContinue(mirror, legs[1]);
 });

@@ -12,7 +12,7 @@ import type { DaemonParent } from '../../daemon/process/background-process.ts';
 import { findParent } from '../../daemon/process/background-process.ts';
 import type { Tenure } from '../../daemon/tenure.ts';
 import type { ExitCode } from '../../errors.ts';
-import { EXIT } from '../../errors.ts';
+import { EXIT, MirrorError } from '../../errors.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
 import { findLeg, resolveLeg } from '../../legs/leg-address.ts';
 import { IO_TIMEOUT_MS } from '../../mirror/activate-mirror.ts';
@@ -38,7 +38,7 @@ import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
 import { Foreground, TUI_FLAGS, wantsDashboard } from '../screen/foreground.ts';
-import { formatDeactivated } from './deactivate.ts';
+import { formatDeactivated, formatEnded } from './deactivate.ts';
 
 /** At most one of them may be given. */
 const JOIN_FLAGS: Command['flags'] = {
@@ -157,7 +157,7 @@ export const command: Command = {
     'After a timeout, a leg gets no further requests until the old one has completed; the other legs stay in use.',
     'In a FAULT, LEG is a leg or log; OP is read, write, flush, zero or any; KIND is eio, enospc, hang or delay=MS. The first fault that matches a request applies. `status` lists injected faults.',
     `EVENT is any, or one of ${HOOK_EVENTS.join(', ')}. COMMAND can use the variables MIRRORCTL_EVENT, MIRRORCTL_MIRROR, MIRRORCTL_TIME, MIRRORCTL_TEXT and the fields of the event, such as MIRRORCTL_LEG, MIRRORCTL_PATH and MIRRORCTL_REGION. Commands run one at a time, for at most a minute each, and never delay the mirror. At most 64 wait; further ones are dropped. A command that fails or is dropped causes the event hook-failed.`,
-    'SIGTERM and SIGINT deactivate the mirror as `deactivate` does.',
+    'SIGTERM and SIGINT deactivate the mirror as `deactivate` does. They also end an activation that still waits.',
   ],
 
   async run(environment, input, flags) {
@@ -204,8 +204,9 @@ async function detach(
     await confirmLoss(environment, flags, loss);
     isConfirmed = loss !== null;
   }
-  announceStandby(environment, request);
-  const { notes, exports } = await mirror.activate(childArguments(flags, isConfirmed));
+  const { notes, exports } = await mirror.activate(childArguments(flags, isConfirmed), (note) =>
+    printNotes(environment, [note]),
+  );
   printNotes(environment, notes);
   printExports(environment, flags, exports);
   return EXIT.ok;
@@ -213,11 +214,6 @@ async function detach(
 
 function printNotes(environment: Environment, notes: readonly string[]): void {
   for (const note of notes) environment.printError(`${printable(note)}\n`);
-}
-
-function announceStandby(environment: Environment, { name, mode }: ActivationRequest): void {
-  if (mode === 'standby')
-    printNotes(environment, [`${name}: waiting until no other machine uses it`]);
 }
 
 interface Circumstances {
@@ -245,7 +241,7 @@ async function activate(
     prepared.close();
     return EXIT.ok;
   }
-  let tenure: Tenure;
+  let acquired: Acquired | null;
   try {
     await confirmLoss(environment, flags, prepared.loss);
     makeRuntimeDirectory(request.paths);
@@ -253,26 +249,60 @@ async function activate(
     // this one replaces may still have the address.
     if (request.mode !== 'standby' && request.mode !== 'takeOver')
       await tryAddresses(request.listen);
-    announceStandby(environment, request);
-    tenure = await prepared.acquire();
+    acquired = await acquire(environment, request, prepared, circumstances.parent);
   } catch (error) {
     prepared.close();
     throw error;
   }
+  if (acquired === null) {
+    prepared.close();
+    printNotes(environment, [formatEnded(name)]);
+    return EXIT.ok;
+  }
+  const { tenure } = acquired;
   printNotes(environment, tenure.notes);
   return serve(
     environment,
-    tenure,
+    acquired,
     flags,
     [...tenure.notes, ...notes].map(printable),
     circumstances,
   );
 }
 
+interface Acquired {
+  readonly tenure: Tenure;
+  /** Also aborts if `deactivate` came just before the wait ended. */
+  readonly interruption: AbortSignal;
+}
+
+/** Null if a signal or `deactivate` has ended the activation while it waited. */
+async function acquire(
+  environment: Environment,
+  request: ActivationRequest,
+  prepared: Awaited<ReturnType<Mirror['prepareActivation']>>,
+  parent: DaemonParent | null,
+): Promise<Acquired | null> {
+  const { ActivationWait } = await import('../../daemon/activation-wait.ts');
+  const wait = new ActivationWait(request, environment.interruption(), (note) => {
+    printNotes(environment, [note]);
+    parent?.reportWaiting(note);
+  });
+  try {
+    return { tenure: await prepared.acquire(wait), interruption: wait.signal };
+  } catch (error) {
+    if (!(error instanceof MirrorError) || error.code !== 'INTERRUPTED') throw error;
+    parent?.reportFailure(error);
+    return null;
+  } finally {
+    await wait.close();
+  }
+}
+
 /** Returns when the mirror is deactivated, also after an error. */
 async function serve(
   environment: Environment,
-  tenure: Tenure,
+  { tenure, interruption }: Acquired,
   flags: Flags,
   notes: readonly string[],
   { withDashboard, parent }: Circumstances,
@@ -280,7 +310,6 @@ async function serve(
   const { serveControl } = await import('../../control/server.ts');
   const { activateMirror } = await import('../../daemon/active-mirror.ts');
   const { paths, name } = tenure.request;
-  const interruption = environment.interruption();
   const foreground = new Foreground(environment, flags, name);
   const mirror = await activateMirror(tenure, ({ text }) =>
     foreground.say(`${name}: ${printable(text)}\n`),

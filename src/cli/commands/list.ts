@@ -1,5 +1,6 @@
 /** `mirrorctl list`: prints one line for each mirror. */
 
+import type { WaitingActivation } from '../../control/protocol/waiting-activation.ts';
 import { EXIT } from '../../errors.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { listStatuses } from '../../mirror/mirror.ts';
@@ -46,18 +47,23 @@ export function documentOf(listed: readonly Listed[]) {
       const { code, message, hint } = one.fault;
       return { name: one.name, error: { code, message, hint } };
     }
-    const { name, active, pid, health, activity, sizeBytes, legs } = one.status;
-    return { name, active, pid, health, activity, sizeBytes, legs: legs.map(({ path }) => path) };
+    const { name, active, pid, health, activity, sizeBytes, waiting } = one.status;
+    const legs = one.status.legs.map(({ path }) => path);
+    return { name, active, pid, health, activity, sizeBytes, legs, waiting };
   });
   return { schema: LIST_SCHEMA, mirrors };
+}
+
+function formatWaiting({ standby, name }: WaitingActivation): string {
+  return `${standby ? 'standby, ' : ''}waits for ${printable(name)}`;
 }
 
 export function formatList(listed: readonly Listed[]): string[] {
   if (listed.length === 0) return ['there are no mirrors'];
   const rows = listed.map((one) => {
     if ('fault' in one) return [one.name, 'INVALID', '', '', printable(one.fault.message)];
-    const { name, health, activity, active, sizeBytes, legs } = one.status;
-    const doing = active ? activity : 'not active';
+    const { name, health, activity, active, sizeBytes, legs, waiting } = one.status;
+    const doing = waiting === null ? (active ? activity : 'not active') : formatWaiting(waiting);
     const paths = legs.map(({ path }) => printable(path)).join(' ');
     return [name, health.toUpperCase(), doing, formatBytes(sizeBytes), paths];
   });

@@ -41,11 +41,13 @@ const LABEL_WIDTH = 'recovery'.length;
 
 export function formatStatus(status: ObservedStatus): string[] {
   const { attention } = status;
+  const nodes = formatNodes(status);
   return [
     labelled('mirror', status.name),
     labelled('state', formatState(status)),
     ...(attention.status === '' ? [] : [labelled('status', attention.status)]),
     ...(attention.action === '' ? [] : [labelled('action', attention.action)]),
+    ...waitingLines(status),
     ...(status.recovery.active || status.recovery.paused
       ? [labelled('recovery', formatRecovery(status))]
       : []),
@@ -59,7 +61,7 @@ export function formatStatus(status: ObservedStatus): string[] {
         : [labelled('remote', `leg ${index} ${formatConnection(connection)}`)],
     ),
     labelled('log', formatLog(status)),
-    ...(status.nodes.length === 0 ? [] : [labelled('nodes', formatNodes(status.nodes))]),
+    ...(nodes === '' ? [] : [labelled('nodes', nodes)]),
     ...status.exports.map((uri) => labelled('export', uri)),
     ...(status.attached === null ? [] : [labelled('device', formatAttached(status.attached))]),
     ...(status.clients === null || status.clients.length === 0
@@ -82,6 +84,15 @@ export function formatListed(listed: Listed): string[] {
 
 function labelled(label: string, text: string): string {
   return `${label.padStart(LABEL_WIDTH)}: ${printable(text)}`;
+}
+
+function waitingLines({ waiting }: ObservedStatus): string[] {
+  if (waiting === null) return [];
+  const { standby, pid, reason, action } = waiting;
+  return [
+    labelled(standby ? 'standby' : 'waiting', `process ${pid} waits ${reason}`),
+    ...(action === '' ? [] : [labelled('action', action)]),
+  ];
 }
 
 function formatState({ active, health, activity, pid, nodes, log }: MirrorStatus): string {

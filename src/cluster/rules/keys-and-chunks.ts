@@ -18,6 +18,7 @@
  *   present/NODE        written while the node has a session; its gap begins there (writes-in-gap.ts)
  *   wrote/NODE          written when a mark of the node is deleted
  *   seen/LEG            the leg has cut off all nodes whose session had ended at this revision
+ *   nodes/standby/NODE/ID   for `status`: the node waits, unless the value is empty; leased
  *
  * A region is torn if a node died while it had marked it: the legs may differ, but each one on which
  * the region is not missing has all acknowledged writes.

@@ -16,9 +16,12 @@ import {
   partOf,
 } from './transaction.ts';
 
+export const STANDBY_KEYS = all('nodes/standby/');
+
 export const SUMMARY_KEYS: readonly KeyRange[] = [
   ...['table', 'primary', 'alone'].map(key),
   ...['sess/', 'seq/', 'mark/', 'chunk/', 'lacks/', 'debt/', 'seen/'].map(all),
+  STANDBY_KEYS,
 ];
 
 export interface NodeSummary {
@@ -70,6 +73,12 @@ export class LogSummary {
         .flatMap(({ value }) => parseRegions(value)),
       claims: claims.filter(([, claimer]) => claimer === owner).map(([region]) => region),
     }));
+  }
+
+  /** The nodes that wait with `--standby`. One that waits for a leg is also among `nodes`. */
+  standbys(): string[] {
+    const waiting = findAll(this.look, STANDBY_KEYS.key).filter(({ value }) => value !== '');
+    return [...new Set(waiting.map((entry) => entry.key.split('/')[2] ?? ''))];
   }
 
   /** For each region: the legs to which it must be copied if all sessions end now. */

@@ -20,6 +20,7 @@ import {
 import type { CheckStatus } from '../../state/schema/check-report.ts';
 import { CHECK_STATES } from '../../state/schema/check-report.ts';
 import { throttle } from '../../state/schema/throttle.ts';
+import type { WaitingActivation } from './waiting-activation.ts';
 
 export const STATUS_SCHEMA = 'mirrorctl.status/1';
 
@@ -222,6 +223,10 @@ const nodeStatus = object(
 );
 export type NodeStatus = ValueOf<typeof nodeStatus>;
 
+/** A machine that waits with `activate --standby`. */
+const standby = object({ node: text, host: text, local: flag }, 'ignore');
+export type Standby = ValueOf<typeof standby>;
+
 /** For a mirror that is not active. */
 export const NO_IO: IoStatus = {
   backend: null,
@@ -266,6 +271,7 @@ export const mirrorStatus = object(
     clients: withDefault(nullable(listOf(connectedClient)), null),
     /** Empty unless the log is in etcd. */
     nodes: withDefault(listOf(nodeStatus), []),
+    standbys: withDefault(listOf(standby), []),
     io: ioStatus,
     /** The problem and the next step; both empty if there is none. */
     attention: object({ status: text, action: text }, 'ignore'),
@@ -285,7 +291,11 @@ export interface AttachedDevice {
 }
 
 /** What the tools know: the daemon's status, and what other programs have made of the mirror. */
-export type ObservedStatus = MirrorStatus & { readonly attached: AttachedDevice | null };
+export type ObservedStatus = MirrorStatus & {
+  readonly attached: AttachedDevice | null;
+  /** On this machine. */
+  readonly waiting: WaitingActivation | null;
+};
 
 export interface StatusDocument {
   readonly schema: typeof STATUS_SCHEMA;

@@ -15,7 +15,7 @@ import { hasPassed } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { EngineEvent, EventFields, EventName } from '../../state/schema/event.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
-import { actionAfterFailure } from '../status/leg-problem.ts';
+import { actionAfterDisconnect, actionAfterFailure } from '../status/leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from '../status/log-problem.ts';
 import type { DeactivationReport, FromWorker } from '../worker/worker-messages.ts';
 
@@ -51,6 +51,18 @@ export function formatEvent(
   const what = describeEvent(event, definition, `: ${formatErrno(failure)}`);
   const action = actionFor(event, definition, failure);
   return { ...what, fields: { ...what.fields, error: failure, action } };
+}
+
+/** `problem`: why the leg of the event is not connected. It explains the failure. */
+export function withConnectionProblem(
+  what: Notice,
+  problem: string | null,
+  mirror: string,
+): Notice {
+  const { leg, path, error } = what.fields;
+  if (problem === null || error === undefined) return what;
+  const action = actionAfterDisconnect({ mirror, index: Number(leg), path: String(path) }, problem);
+  return { ...what, text: `${what.text}; ${problem}`, fields: { ...what.fields, action } };
 }
 
 function actionFor(event: MirrorEvent, { name, legs }: MirrorDefinition, failure: string): string {

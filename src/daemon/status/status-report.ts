@@ -88,6 +88,7 @@ export function reportStatus(input: StatusInput, ofEngine: EngineSnapshot): Mirr
     exports: input.exports,
     clients: snapshot.clients,
     nodes: store.nodes,
+    standbys: store.standbys,
     io: ioOf(view, snapshot),
     attention: withFaults(input.faults, findAttention(input, snapshot, problems)),
   };

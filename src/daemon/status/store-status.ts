@@ -1,5 +1,5 @@
 /** What the store of an active mirror adds to the status that its engine knows. */
-import type { NodeStatus } from '../../control/protocol/mirror-status.ts';
+import type { NodeStatus, Standby } from '../../control/protocol/mirror-status.ts';
 import type { MirrorError } from '../../errors.ts';
 
 export interface StoreStatus {
@@ -10,6 +10,7 @@ export interface StoreStatus {
   /** The engine's table is being replaced, so what it knows is out of date. */
   readonly isReloading: boolean;
   readonly nodes: readonly NodeStatus[];
+  readonly standbys: readonly Standby[];
   /** The number of regions that any machine has marked; null: the engine knows. */
   readonly markedRegions: number | null;
   /** Marked by a machine whose writes an offline leg has missed. The engine learns that later. */
@@ -29,6 +30,7 @@ export const NOTHING_TO_ADD: StoreStatus = {
   obstacle: null,
   isReloading: false,
   nodes: [],
+  standbys: [],
   markedRegions: null,
   indebted: new Set(),
   unconfirmed: { regions: 0, hosts: [] },

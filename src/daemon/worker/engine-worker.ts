@@ -86,8 +86,10 @@ class EngineWorker {
     this.#context = {
       ...{ path, timed, remoteLegs, failures, readOnly, retry, faults: new FaultPlan(io.faults) },
       ...{ copyOptions: { compares: io.comparesCopies }, direct: io.direct },
-      handleEvent: (event) =>
-        this.#post({ kind: 'event', event, failure: failures.causeOf(event) }),
+      handleEvent: (event) => {
+        const problem = ('leg' in event && remoteLegs.statusOf(event.leg)?.problem) || null;
+        this.#post({ kind: 'event', event, failure: failures.causeOf(event), problem });
+      },
       handleStopped: (logClean, outOfSync) => {
         this.#stopReport = { logClean, outOfSync };
         this.#carryOut(this.#lifecycle.report('engineStopped'));

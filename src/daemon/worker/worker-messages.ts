@@ -201,8 +201,14 @@ export type FromWorker =
   /** The content of the log, including its header. */
   | { readonly kind: 'logCopied'; readonly id: number; readonly image: Uint8Array }
   | { readonly kind: 'writeState'; readonly state: PersistentState }
-  /** `failure`: symbolic errno of the error that caused the event. */
-  | { readonly kind: 'event'; readonly event: MirrorEvent; readonly failure: string | null }
+  | {
+      readonly kind: 'event';
+      readonly event: MirrorEvent;
+      /** Symbolic errno of the error that caused the event. */
+      readonly failure: string | null;
+      /** Why the leg of the event is not connected. */
+      readonly problem: string | null;
+    }
   /** The server of a remote leg is connected again after an interruption. */
   | {
       readonly kind: 'reconnected';

@@ -14,6 +14,7 @@ import type { TableChange } from '../../cluster/rules/table-change.ts';
 import { changeTable, resetLog } from '../../cluster/rules/table-change.ts';
 import { find, findAll } from '../../cluster/rules/transaction.ts';
 import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
+import type { ActivationWait } from '../../daemon/activation-wait.ts';
 import { formatChange } from '../../daemon/events/event-text.ts';
 import { MirrorError } from '../../errors.ts';
 import { examineLegs } from '../../legs/examine-legs.ts';
@@ -30,6 +31,7 @@ import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.t
 import { legIndex } from '../../units.ts';
 import { estimateFromMap, planChange } from '../plan-change.ts';
 import { refuseTwice } from './attach-legs.ts';
+import { activeOn } from './report-wait.ts';
 import type { StoredMirror } from './stored-mirror.ts';
 
 const POLL_MS = 100;
@@ -118,7 +120,11 @@ async function prepareFrom(
 }
 
 /** Everything will be copied from `source`. Throws MIRROR_ACTIVE, or an error of that leg. */
-export async function resetSharedLog(stored: StoredMirror, source: LegPlace): Promise<void> {
+export async function resetSharedLog(
+  stored: StoredMirror,
+  source: LegPlace,
+  wait: ActivationWait,
+): Promise<void> {
   const generation = randomUUID();
   // A restored etcd has the sessions of its snapshot, until their leases end.
   for (const end = performance.now() + LEASE_MS_MAX; performance.now() < end; ) {
@@ -130,6 +136,9 @@ export async function resetSharedLog(stored: StoredMirror, source: LegPlace): Pr
     const id = await stored.identifyLeg(source.path, definition.sizeBytes);
     const legs = log.table.legs.with(leg, id);
     refuseTwice(definition, legs);
+    const active = log.nodes().find(({ isAlive }) => isAlive);
+    if (active !== undefined) await wait.report(activeOn(active.node));
+    wait.signal.throwIfAborted();
     if ((await stored.commit(resetLog(log, { ...log.table, legs, generation }, id))).isCommitted)
       return;
     await setTimeout(POLL_MS);

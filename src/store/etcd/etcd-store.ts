@@ -26,7 +26,7 @@ import { prepareTableChange } from './change-table.ts';
 import { nodeName } from './node-name.ts';
 import { NodesInEtcd } from './other-machines.ts';
 import { planFromLog } from './plan-from-log.ts';
-import { reportNodes } from './report-nodes.ts';
+import { reportNodes, reportStandbys } from './report-nodes.ts';
 import { inUseError, StoredMirror } from './stored-mirror.ts';
 
 /** For commands that only look. Enough to try each of three members. */
@@ -70,6 +70,7 @@ export class EtcdStore implements MirrorStore {
       plan: accept(planFromLog(definition, primary, copied.filter((legs) => legs !== 0).length)),
       primary,
       nodes: reportNodes(log.nodes(), nodeName(this.#paths)),
+      standbys: reportStandbys(log.standbys(), nodeName(this.#paths)),
       readCleanRegions: () => (region) => copied[region] === 0,
     };
   }

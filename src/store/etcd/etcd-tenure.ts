@@ -35,6 +35,7 @@ import {
   rejoinNotices,
   reportMarks,
   reportNodes,
+  reportStandbys,
   withUsers,
 } from './report-nodes.ts';
 
@@ -59,9 +60,11 @@ export class EtcdTenure implements Tenure {
     const { definition, devices, missing, contents } = session.table;
     const { log, primary, hasLostPrimary } = contents;
     const plan = planFromLog(definition, primary, log.regionCount - log.cleanCount());
-    const reason = 'the primary has lost writes that no other leg had';
+    const reason = hasLostPrimary
+      ? 'the primary has lost writes that no other leg had'
+      : plan.reason;
     this.request = request;
-    this.plan = hasLostPrimary ? { ...plan, reason } : plan;
+    this.plan = { ...plan, reason: request.source === null ? reason : 'the source was named' };
     this.isReadOnly = request.readOnly ?? definition.readOnly;
     this.clients = new KnownClients(request.paths, definition, this.isReadOnly, contents.gap);
     const copies = describeActivation(definition, this.plan, this.isReadOnly, missing);
@@ -110,6 +113,7 @@ export class EtcdTenure implements Tenure {
       obstacle: this.#findObstacle(),
       isReloading: wasRejoining || this.#rejoining !== null,
       nodes: reportNodes(nodes, others.node),
+      standbys: reportStandbys(nodes.length === 0 ? [] : others.standbys, others.node),
       ...reportMarks(nodes),
     };
   }

@@ -15,12 +15,13 @@ import { SessionClient } from '../../cluster/lease-client.ts';
 import { restoreError } from '../../cluster/lease-messages.ts';
 import type { EndReason, JoinMode, SessionOptions } from '../../cluster/rules/join-and-commit.ts';
 import { mayRejoin } from '../../cluster/rules/join-and-commit.ts';
-import type { LogContents } from '../../cluster/rules/log-client.ts';
+import type { LogClient, LogContents } from '../../cluster/rules/log-client.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
 import { ownerOf } from '../../cluster/rules/owner-name.ts';
 import { all, find, partOf } from '../../cluster/rules/transaction.ts';
 import type { LoadedSession } from '../../cluster/run-log-client.ts';
 import { SharedNode } from '../../cluster/run-log-client.ts';
+import type { ActivationWait } from '../../daemon/activation-wait.ts';
 import { MirrorError } from '../../errors.ts';
 import type { AvailableDevices } from '../../legs/open-legs.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
@@ -31,6 +32,7 @@ import type { EventFields } from '../../state/schema/event.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
 import { attachLegs, devicesOf, refuseSetBack } from './attach-legs.ts';
 import { hostOf, nodeName } from './node-name.ts';
+import { reportUntil } from './report-wait.ts';
 import { OtherNodes } from './serve-other-nodes.ts';
 import { StoredMirror } from './stored-mirror.ts';
 
@@ -58,14 +60,14 @@ export class SharedSession {
   obstacle: MirrorError | null = null;
   /** Called when the first `obstacle` of a new session appears. */
   onObstacle: (message: string, leg: EventFields) => void = () => {};
+  /** The latest attempt to join. */
+  joining: Pick<LogClient, 'waitsFor' | 'table'> | null = null;
   /** False: `obstacle` is thrown instead. */
   #waitsForPrimary: boolean;
   readonly #paths: StatePaths;
   readonly #name: string;
   /** The `id` of the current session. */
   #id: string | undefined;
-  /** The node because of which the last attempt to join ended with `isActive`. */
-  #activeNode = '';
   #isClosed = false;
 
   /**
@@ -76,6 +78,7 @@ export class SharedSession {
     paths: StatePaths,
     known: MirrorDefinition,
     mode: JoinMode,
+    wait: ActivationWait,
   ): Promise<SharedSession> {
     const access = findEtcdAccess(etcdUriOf(known) ?? '', process.env);
     const client = await SessionClient.open({ access, name: known.name });
@@ -83,7 +86,9 @@ export class SharedSession {
     try {
       // Before a machine of another mirror with this name is cut off.
       await session.stored.read();
-      session.table = await Promise.race([session.#joinFirst(), whenRefused(client)]);
+      wait.signal.throwIfAborted();
+      const joined = Promise.race([session.#joinFirst(), whenRefused(client)]);
+      session.table = await reportUntil(joined, session, wait);
       writeDefinition(paths, session.table.definition);
     } catch (error) {
       await session.close();
@@ -128,7 +133,7 @@ export class SharedSession {
       const joined = await this.#join(this.mode, []);
       if (typeof joined !== 'string') return joined;
       if (joined === 'isActive') {
-        if (performance.now() >= end) throw activeError(this.#name, this.#activeNode);
+        if (performance.now() >= end) throw activeError(this.#name, this.joining?.waitsFor ?? '');
       } else if (!(await this.#replaceEndedLease()) && this.mode !== 'standby') {
         throw await this.#fencedError();
       }
@@ -188,11 +193,11 @@ export class SharedSession {
     for (;;) {
       const options = { node: nodeName(this.#paths), mode, id: randomUUID(), replaces: this.#id };
       const node = new SharedNode(this.client.port, options);
+      this.joining = node.client;
       await node.runUntil(() => node.client.table !== null);
       const table = await this.#load(node, options, failed);
       if (table !== null) return table;
-      const { endReason, waitsFor } = node.client;
-      this.#activeNode = waitsFor ?? '';
+      const { endReason } = node.client;
       if (endReason === 'noMirror') throw this.stored.unknownError();
       if (endReason === 'sessionLost' || endReason === 'isActive') return endReason;
       await setTimeout(POLL_MS);

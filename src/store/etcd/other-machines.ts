@@ -31,8 +31,11 @@ export class NodesInEtcd implements OtherMachines {
   }
 
   async findNodes(): Promise<string[]> {
-    const nodes = (await this.#stored.read()).log.nodes().filter(({ isAlive }) => isAlive);
-    return nodes.map(({ node }) => node).filter((node) => node !== this.#local);
+    const { log } = await this.#stored.read();
+    const silent = [this.#local, ...log.standbys()];
+    return log
+      .nodes()
+      .flatMap(({ node, isAlive }) => (isAlive && !silent.includes(node) ? [node] : []));
   }
 
   async ask(node: string, request: ControlRequest, timeoutMs: number): Promise<ControlAnswer> {
@@ -41,8 +44,13 @@ export class NodesInEtcd implements OtherMachines {
     if ('events' in answer)
       return { events: answer.events.map((event) => withOrigin(event, node)) };
     if (!('status' in answer)) return answer;
-    const nodes = answer.status.nodes.map((one) => ({ ...one, local: one.node === this.#local }));
-    return { status: { ...answer.status, pid: null, exports: [], clients: null, nodes } };
+    const nodes = this.#seenFromHere(answer.status.nodes);
+    const standbys = this.#seenFromHere(answer.status.standbys);
+    return { status: { ...answer.status, pid: null, exports: [], clients: null, nodes, standbys } };
+  }
+
+  #seenFromHere<Node extends { readonly node: string }>(nodes: readonly Node[]): Node[] {
+    return nodes.map((one) => ({ ...one, local: one.node === this.#local }));
   }
 
   async readEvents(): Promise<EventFile> {

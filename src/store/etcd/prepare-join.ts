@@ -7,6 +7,7 @@ import { find } from '../../cluster/rules/transaction.ts';
 import type { Gap } from '../../cluster/rules/writes-in-gap.ts';
 import { GAP_KEYS, judgeGap } from '../../cluster/rules/writes-in-gap.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import type { ActivationWait } from '../../daemon/activation-wait.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import type { Tenure } from '../../daemon/tenure.ts';
 import { MirrorError } from '../../errors.ts';
@@ -54,7 +55,7 @@ export async function prepareJoin(
     // Otherwise the tenure says what it has found, and the servers are asked only once.
     notes: dryRun ? [...(await predict(request, log, definition)), ...clientsAfter(gap).notes] : [],
     loss: joinLosses(loss, question),
-    acquire: () => acquire(known, { ...request, confirmed: isConfirmed }, lock),
+    acquire: (wait) => acquire(known, { ...request, confirmed: isConfirmed }, lock, wait),
     close: () => lock.release(),
   };
 }
@@ -63,10 +64,12 @@ async function acquire(
   known: MirrorDefinition,
   request: ActivationRequest,
   lock: MirrorLock,
+  wait: ActivationWait,
 ): Promise<Tenure> {
   const { paths, source, mode, degraded } = request;
-  if (source !== null) await StoredMirror.with(known, (stored) => resetSharedLog(stored, source));
-  const session = await SharedSession.open(paths, known, mode);
+  if (source !== null)
+    await StoredMirror.with(known, (stored) => resetSharedLog(stored, source, wait));
+  const session = await SharedSession.open(paths, known, mode, wait);
   try {
     const [missingLeg] = session.table.missing.values();
     if (degraded === 'no' && missingLeg !== undefined) throw missingLeg;

@@ -1,7 +1,7 @@
 /** Adds what etcd knows about all machines to the status and the events of one. */
 
 import type { NodeSummary } from '../../cluster/rules/log-summary.ts';
-import type { NodeStatus } from '../../control/protocol/mirror-status.ts';
+import type { NodeStatus, Standby } from '../../control/protocol/mirror-status.ts';
 import type { RegionFacts } from '../../control/protocol/region-facts.ts';
 import type { Notice } from '../../daemon/events/event-text.ts';
 import { notice } from '../../daemon/events/event-text.ts';
@@ -11,12 +11,23 @@ import type { RegionIndex } from '../../units.ts';
 import type { SharedTable } from './join-mirror.ts';
 import { hostOf } from './node-name.ts';
 
-/** `local`: the node of this machine. */
+/**
+ * `local`: the node of this machine. A machine is listed once, also while it still has the marks of
+ * its previous session.
+ */
 export function reportNodes(nodes: readonly NodeSummary[], local: string): NodeStatus[] {
-  return nodes.map(({ node, isAlive, marks, claims }) => ({
-    ...{ node, host: hostOf(node), alive: isAlive, local: node === local },
-    ...{ markedRegions: marks.length, claimedRegions: claims.length },
+  return [...Map.groupBy(nodes, ({ node }) => node)].map(([node, sessions]) => ({
+    node,
+    host: hostOf(node),
+    alive: sessions.some(({ isAlive }) => isAlive),
+    local: node === local,
+    markedRegions: new Set(sessions.flatMap(({ marks }) => marks)).size,
+    claimedRegions: sessions.flatMap(({ claims }) => claims).length,
   }));
+}
+
+export function reportStandbys(nodes: readonly string[], local: string): Standby[] {
+  return nodes.map((node) => ({ node, host: hostOf(node), local: node === local }));
 }
 
 /** What the marks of all nodes say about the legs. */

@@ -32,6 +32,8 @@ export class OtherNodes {
   readonly node: string;
   /** The regions that other nodes had marked at the latest `read`. */
   marked: readonly number[] = [];
+  /** The nodes that waited as a standby then. */
+  standbys: readonly string[] = [];
   readonly #stored: StoredMirror;
   /** Of the latest requests, because etcd may process a transaction twice. */
   #answeredIds: readonly string[] = [];
@@ -82,6 +84,7 @@ export class OtherNodes {
   async read(): Promise<readonly NodeSummary[]> {
     const read = await untilLimit((limit) => this.#stored.read(limit).catch(() => null));
     const found = read?.log.nodes() ?? [];
+    this.standbys = read?.log.standbys() ?? [];
     this.marked = found.flatMap(({ node, marks }) => (node === this.node ? [] : marks));
     return found;
   }

@@ -153,12 +153,13 @@ function alertOf(dashboard: Dashboard): AlertText {
   return {
     meaning: health === 'failed' ? 'bad' : needsAction(status) ? 'warning' : 'accent',
     problem: shortenLegPaths(attention.status, status),
-    advice: (attention.action === '' && formatNodes(status.nodes)) || addKeys(dashboard, status),
+    advice: (attention.action === '' && formatNodes(status)) || addKeys(dashboard, status),
   };
 }
 
-function describeClients({ io, exports, nodes }: MirrorStatus): string {
-  if (nodes.length > 0) return formatNodes(nodes);
+function describeClients(status: MirrorStatus): string {
+  const { io, exports, nodes } = status;
+  if (nodes.length > 0) return formatNodes(status);
   const clients = io.connections ?? 0;
   const count = `${clients} ${clients === 1 ? 'client' : 'clients'}`;
   return exports.length === 0 ? '' : `${count} connected to ${exports.join(' ')}`;

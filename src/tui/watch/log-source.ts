@@ -100,6 +100,7 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     exports: [],
     clients: [],
     nodes: [],
+    standbys: [],
     io: NO_IO,
     attention: {
       status: `at the next activation, Linux ${dump.kernelOnResume}`,

@@ -44,6 +44,7 @@ export const RUNNING: MirrorStatus = {
   exports: ['nbd+unix:///m0?socket=/run/m0.nbd'],
   clients: [{ address: null, pid: 4712, command: 'qemu-nbd' }],
   nodes: [],
+  standbys: [],
   io: {
     backend: 'uring',
     backendReason: 'the kernel offers io_uring',
@@ -59,4 +60,4 @@ export const RUNNING: MirrorStatus = {
   attention: { status: '', action: '' },
 };
 
-export const OBSERVED: ObservedStatus = { ...RUNNING, attached: null };
+export const OBSERVED: ObservedStatus = { ...RUNNING, attached: null, waiting: null };

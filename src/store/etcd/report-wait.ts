@@ -1,0 +1,81 @@
+/**
+ * Says what an activation waits for while it joins, and lists a standby in etcd for other machines.
+ */
+import { randomUUID } from 'node:crypto';
+import { setTimeout } from 'node:timers/promises';
+import type { SessionClient } from '../../cluster/lease-client.ts';
+import type { LogClient } from '../../cluster/rules/log-client.ts';
+import { STANDBY_KEYS } from '../../cluster/rules/log-summary.ts';
+import type { Compare } from '../../cluster/rules/transaction.ts';
+import { isMissing, key, NOTHING } from '../../cluster/rules/transaction.ts';
+import type { WaitCause } from '../../control/protocol/waiting-activation.ts';
+import type { ActivationWait } from '../../daemon/activation-wait.ts';
+import type { MirrorError } from '../../errors.ts';
+import { hostOf } from './node-name.ts';
+
+const POLL_MS = 250;
+
+/** See `SharedSession`. */
+interface JoiningSession {
+  readonly mode: string;
+  readonly others: { readonly node: string };
+  readonly client: SessionClient;
+  readonly obstacle: MirrorError | null;
+  readonly joining: Pick<LogClient, 'waitsFor' | 'table'> | null;
+}
+
+/** Resolves like `joined`. Throws the reason of `wait.signal`; the caller then closes the session. */
+export async function reportUntil<Value>(
+  joined: Promise<Value>,
+  session: JoiningSession,
+  wait: ActivationWait,
+): Promise<Value> {
+  const listing = key(`${STANDBY_KEYS.key}${session.others.node}/${randomUUID()}`);
+  const list = (value: string, compares: readonly Compare[]): void => {
+    const puts = [{ ...listing, value, isLeased: true }];
+    session.client.port.commit({ ...NOTHING, compares, puts }, () => {});
+  };
+  let listed: string | null = null;
+  const result = joined.then((value) => ({ value }));
+  for (;;) {
+    const ended = await Promise.race([result, setTimeout(POLL_MS, null)]);
+    if (ended !== null) {
+      // The key stays, so that a transaction that etcd processes late cannot create it again.
+      if (listed !== null) list('', []);
+      return ended.value;
+    }
+    wait.signal.throwIfAborted();
+    const cause = findCause(session);
+    if (cause === null) continue;
+    // Again after each change, because the key ends with the lease.
+    if (session.mode === 'standby' && cause.kind !== listed) {
+      list('waiting', [isMissing(listing)]);
+      listed = cause.kind;
+    }
+    await wait.report(cause);
+  }
+}
+
+/** Null between two attempts. */
+function findCause({ client, obstacle, joining }: JoiningSession): WaitCause | null {
+  const { problem } = client.port;
+  if (problem !== null) {
+    const reason = `for etcd: ${problem.message}`;
+    return { kind: 'etcd', name: 'etcd', reason, action: problem.hint };
+  }
+  if (obstacle !== null) {
+    const { path } = obstacle.facts;
+    const reason = `for the primary: ${obstacle.message}`;
+    return { kind: 'leg', name: String(path), reason, action: obstacle.hint };
+  }
+  if (joining?.waitsFor == null) return null;
+  if (joining.table === null) return activeOn(joining.waitsFor);
+  const name = hostOf(joining.waitsFor);
+  return { kind: 'machine', name, reason: `until all legs have cut off ${name}`, action: '' };
+}
+
+export function activeOn(node: string): WaitCause {
+  const name = hostOf(node);
+  const reason = `until no other machine uses it; it is active on ${name}`;
+  return { kind: 'machine', name, reason, action: '' };
+}

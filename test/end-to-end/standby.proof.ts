@@ -1,0 +1,112 @@
+/** An activation that waits says what it waits for, and can be ended. */
+
+import { readdirSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { execa } from 'execa';
+import { expect, onTestFinished } from 'vitest';
+import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { testUnless } from '../storage/scratch-devices.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import { MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { ServedLeg } from './served-leg.ts';
+
+const test = testUnless(noEtcd);
+const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
+const HOST = os.hostname();
+
+/** Two machines that know the same mirror; it is active on the first. */
+async function activeMirror() {
+  const legs = await Promise.all(
+    ['a', 'b'].map((name) => {
+      const file = makeFile(path.join(scratchDirectory(), name), 2 * MIB, 'zero');
+      return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start();
+    }),
+  );
+  const uris = legs.map(({ uri }) => uri);
+  const [first, second] = [1, 2].map(() => new ScratchMirror(scratchDirectory(), uris));
+  await etcd.clear();
+  await first.do('create', 'm', ...uris, '--log', etcd.uri, '--nosync');
+  await second.do('import', 'm', etcd.uri);
+  await first.activate();
+  return { first, second, legs };
+}
+
+function startActivation(machine, ...flags) {
+  const env = { MIRRORCTL_STATE_DIR: machine.stateDir };
+  const command = execa(MIRRORCTL, ['activate', 'm', ...flags], { env, reject: false });
+  onTestFinished(() => void command.kill());
+  let printed = '';
+  command.stderr.on('data', (text) => {
+    printed += text;
+  });
+  return { command, prints: (text) => expect.poll(() => printed, WAIT_LIMIT).toContain(text) };
+}
+
+test('all machines list a standby, and `deactivate` on its machine ends it', async () => {
+  const { first, second } = await activeMirror();
+  const { command, prints } = startActivation(second, '--standby', '--detach');
+  await prints(`m: waiting until no other machine uses it; it is active on ${HOST}\n`);
+  const waiting = { standby: true, kind: 'machine', name: HOST, pid: expect.any(Number) };
+  expect(await second.status()).toMatchObject({ active: true, pid: null, health: 'ok', waiting });
+  expect(await second.do('status', 'm')).toMatch(/standby: process \d+ waits until no other/);
+  expect(await second.do('list')).toContain(`standby, waits for ${HOST}`);
+  expect(JSON.parse(await second.do('list', '--json')).mirrors).toMatchObject([{ waiting }]);
+  await expect.poll(() => first.do('status', 'm'), WAIT_LIMIT).toContain(`; ${HOST} standby`);
+  expect(await second.run('recovery', 'pause', 'm')).toMatchObject({ exitCode: 0 });
+  expect(await second.do('deactivate', 'm', '--dry-run')).toContain('would end the standby');
+
+  expect(await second.do('deactivate', 'm')).toContain('no longer waits');
+  expect((await command).exitCode).toBe(130);
+  expect(readdirSync(path.join(second.stateDir, 'run'))).toEqual([]);
+  expect(await first.status()).toMatchObject({ active: true, waiting: null, standbys: [] });
+});
+
+test('a standby names the leg that it waits for, and activates the mirror with it', async () => {
+  const { first, second, legs } = await activeMirror();
+  const { prints } = startActivation(second, '--standby');
+  await prints('waiting until no other machine uses it');
+  await first.do('leg', 'fail', 'm', '1');
+  await (await first.connect()).write(0, Buffer.alloc(4096, 1));
+  await first.do('wait', 'm', '--until', 'idle');
+  await legs[0].kill();
+  await first.kill();
+  await prints(`waiting for the primary: leg ${legs[0].uri} cannot be reached`);
+  const waiting = { kind: 'leg', name: legs[0].uri };
+  expect(await second.status()).toMatchObject({ active: false, health: 'failed', waiting });
+  expect(await first.status()).toMatchObject({ active: false, standbys: [{ local: false }] });
+  expect((await second.run('wait', 'm', '--until', 'idle')).stderr).toContain('waits for the');
+
+  await legs[0].start();
+  const active = { active: true, waiting: null, standbys: [] };
+  await expect.poll(() => second.status(), WAIT_LIMIT).toMatchObject(active);
+  await expect.poll(() => first.status(), WAIT_LIMIT).toMatchObject(active);
+});
+
+test('a standby reports that it waits for etcd, and SIGTERM ends it meanwhile', async () => {
+  const { second } = await activeMirror();
+  const { command, prints } = startActivation(second, '--standby');
+  await prints('waiting until no other machine uses it');
+  onTestFinished(() => etcd.signal(0, 'SIGCONT'));
+  etcd.signal(0, 'SIGSTOP');
+  await prints('waiting for etcd: no answer from etcd');
+  command.kill('SIGTERM');
+  expect((await command).exitCode).toBe(0);
+  expect(readdirSync(second.stateDir)).not.toContain('m.lock');
+});
+
+test('`deactivate` ends an activation that waits for the session of another machine', async () => {
+  const { second } = await activeMirror();
+  const { command, prints } = startActivation(second);
+  await prints('waiting until no other machine uses it');
+  expect(JSON.parse(await second.do('deactivate', 'm', '--json')).wasWaiting).toBe(true);
+  expect((await command).exitCode).toBe(0);
+});
+
+test('--standby without etcd prints only its error', async () => {
+  const mirror = new ScratchMirror(scratchDirectory(), []);
+  await mirror.do('create', 'm', 'a.img', 'b.img', '--size', '2M');
+  const { stderr } = await mirror.run('activate', 'm', '--standby', '--detach');
+  expect(stderr).toMatch(/^mirrorctl: --standby requires a log in etcd/);
+});
