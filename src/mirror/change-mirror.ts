@@ -5,12 +5,14 @@ import type { ChangePlan } from '../control/protocol/change-plan.ts';
 import type { ContentLoss } from '../legs/examine-legs.ts';
 import { findLosses, findOnlineLegs, formatLosses } from '../legs/examine-legs.ts';
 import { parseLeg, refusePlainLegs, resolveLeg } from '../legs/leg-address.ts';
+import { formatRegions } from '../sizes.ts';
 import type { MirrorChange } from '../state/schema/change-definition.ts';
 import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
 import { isSameLeg } from '../state/schema/definition.ts';
 import type { LegName, NamedChange } from '../state/schema/named-change.ts';
 import { byteCount, legIndex } from '../units.ts';
 import type { MirrorAccess } from './mirror-access.ts';
+import { readStatus } from './read-status.ts';
 
 /** An inactive mirror stays locked until `close`. */
 export interface PlannedMirrorChange {
@@ -38,19 +40,32 @@ export async function prepareChange(
   const { plan, isActive, throttledSeconds, apply, close } = await store.prepareChange(request);
   try {
     const losses = await findLossesOf(change, plan);
+    const reason =
+      change.change === 'setPrimary' ? await withMismatches(mirror, plan) : plan.reason;
     return {
       definition,
       change,
-      plan: { ...plan, loss: plan.loss ?? formatLosses(losses) },
+      plan: { ...plan, reason, loss: plan.loss ?? formatLosses(losses) },
       isActive,
       seconds: longer(estimateSeconds(plan.sourcePath, plan.copyBytes), throttledSeconds),
-      apply: () => apply(losses),
+      apply: async () => {
+        const done = await apply(losses);
+        return done.reason === plan.reason ? { ...done, reason } : done;
+      },
       close,
     };
   } catch (error) {
     close();
     throw error;
   }
+}
+
+/** Regions in which the legs differ count as in sync, but another primary has other data there. */
+async function withMismatches(mirror: MirrorAccess, plan: ChangePlan): Promise<string> {
+  const { mismatchedRegions } = await readStatus(mirror);
+  if (!mismatchedRegions) return plan.reason;
+  const differ = `the legs differ in ${formatRegions(mismatchedRegions)}, read from ${plan.sourcePath} from now on`;
+  return plan.copyRegions === 0 ? differ : `${plan.reason}; ${differ}`;
 }
 
 /** Throws LEG_NOT_FOUND, NOT_PERMITTED, SIZE_MALFORMED or USAGE. */

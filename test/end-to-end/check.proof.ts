@@ -80,6 +80,8 @@ describe('a check of an active mirror', () => {
     expect([health, mismatchedRegions]).toEqual(['degraded', 1]);
     expect(states.map(({ letter }) => letter)).toEqual(['A', 'A']);
     expect(attention.status).toContain(`the legs differ in 1 region (512 KiB)`);
+    const plan = await mirror.do('leg', 'set', 'm', '1', '--primary', '--dry-run');
+    expect(plan).toContain(`the legs differ in 1 region, read from ${legs[1]} from now on`);
   });
 
   test('its findings are kept across a stop and a crash, until a later check finds no difference', async () => {
