@@ -21,6 +21,7 @@ test('show prints status, definition, state file and paths', async () => {
     ...RUNNING,
     name: 'home',
     attached: null,
+    waiting: null,
     definition: HOME,
     stateFile: LEARNT,
     sidecar: LEARNT,
