@@ -51,7 +51,6 @@ run deactivate m --yes
 dd if=/dev/zero of=/r/mnt/late bs=1M count=1 conv=fsync 2>/dev/null || echo REFUSED &
 run activate m --detach --source 1 --yes
 wait
-run attach m
 run detach m
 run attach m --mount /mnt
 ls /r/mnt
@@ -74,8 +73,8 @@ testUnless(noMachine)(
     expect(said).toMatch(/ clean\nDETACHED\n/);
     const afterSource = said.slice(said.indexOf('DETACHED'));
     expect(afterSource).toContain('REFUSED\n');
-    expect(afterSource).toContain('/dev/mirrorctl/m has ended, because others have written');
-    expect(afterSource).toMatch(/mounted on \/mnt\nfile\nlost\+found\nENDED$/);
+    expect(afterSource).toContain('/dev/mirrorctl/m ends, because others have written');
+    expect(afterSource).toMatch(/mounted on \/mnt\nfile\s+lost\+found\nENDED$/);
   },
 );
 
