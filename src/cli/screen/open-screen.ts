@@ -42,7 +42,7 @@ export async function openScreen(
   options: ScreenOptions,
 ): Promise<void> {
   const { stateDir } = options;
-  const directory = source.kind === 'live' ? openStateDirectory(environment, stateDir) : null;
+  const directory = source.kind === 'live' ? await openStateDirectory(environment, stateDir) : null;
   const { terminalTraits } = await import('../../tui/terminal/terminal-traits.ts');
   const wanted = { noColour: flags.has('no-color'), ascii: options.ascii ?? false };
   const common = {
@@ -70,20 +70,22 @@ export async function openScreen(
 }
 
 /** Gives the dashboard access to the mirrors of a state directory. */
-function openStateDirectory(environment: Environment, stateDir: string | null): StateDirectory {
+async function openStateDirectory(
+  environment: Environment,
+  stateDir: string | null,
+): Promise<StateDirectory> {
   const { env, cwd, uid } = environment;
   const paths = findStatePaths({ stateDir, env, cwd, uid });
   const open = (name: string): Mirror => new Mirror(paths, name, environment);
-  const actions = () => import('./dashboard-actions.ts');
+  // Not at the first action: an upgrade may have replaced the file by then.
+  const { applyAction, explainRegion, planAction } = await import('./dashboard-actions.ts');
   return {
     mirrors: () => listStatuses(paths, environment),
     devices: (sizeBytes) => listDevices(stateDirArguments(stateDir), sizeBytes),
     source: (name) => daemonSource(open(name)),
-    explain: async (name, region) =>
-      (await actions()).explainRegion(open(name), region).catch(() => []),
-    plan: async (operation) => (await actions()).planAction(open(operation.mirror), operation),
-    apply: async (operation, ask) =>
-      (await actions()).applyAction(open(operation.mirror), operation, ask),
+    explain: (name, region) => explainRegion(open(name), region).catch(() => []),
+    plan: (operation) => planAction(open(operation.mirror), operation),
+    apply: (operation, ask) => applyAction(open(operation.mirror), operation, ask),
   };
 }
 
