@@ -5,7 +5,7 @@ import type {
   Operation,
   Outcome,
   StateDirectory,
-} from '../../src/tui/overlays/command-runner.ts';
+} from '../../src/tui/overlays/state-directory.ts';
 import type { Source } from '../../src/tui/watch/mirror-watch.ts';
 
 export class ScriptedDirectory implements StateDirectory {

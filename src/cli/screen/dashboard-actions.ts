@@ -11,7 +11,7 @@ import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { parseSize } from '../../sizes.ts';
 import type { NamedChange } from '../../state/schema/named-change.ts';
-import type { MirrorRequest, Operation, Outcome } from '../../tui/overlays/command-runner.ts';
+import type { MirrorRequest, Operation, Outcome } from '../../tui/overlays/state-directory.ts';
 import { parseThrottle } from '../args/parse-values.ts';
 import { formatChange } from '../change/change-mirror.ts';
 import {

@@ -7,7 +7,7 @@ import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-stat
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import { baseName, formatRate } from '../format-values.ts';
 import { isOnline } from '../watch/mirror-watch.ts';
-import type { Operation } from './command-runner.ts';
+import type { Operation } from './state-directory.ts';
 
 export interface MirrorAction extends Operation {
   readonly title: string;

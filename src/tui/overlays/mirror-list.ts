@@ -3,8 +3,8 @@ import { formatBytes } from '../../sizes.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { formatEta, formatPercent, shortenLegPaths, UNKNOWN } from '../format-values.ts';
 import { onlyRecovers } from '../mirror-condition.ts';
-import type { ListedMirror } from './command-runner.ts';
 import type { OverlayLine, OverlayOf } from './overlay.ts';
+import type { ListedMirror } from './state-directory.ts';
 
 export function visibleMirrors(
   { mirrors, watch }: Dashboard,
