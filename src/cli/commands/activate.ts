@@ -43,15 +43,12 @@ import { formatDeactivated, formatEnded } from './deactivate.ts';
 /** At most one of them may be given. */
 const JOIN_FLAGS: Command['flags'] = {
   'take-over': {
-    value: 'none',
     help: 'with a log in etcd: cut off the machine that uses the mirror, even if it is alive',
   },
   standby: {
-    value: 'none',
     help: 'with a log in etcd: wait while another machine uses the mirror, and activate it when that one ends or dies; --detach returns only then',
   },
   shared: {
-    value: 'none',
     help: 'with a log in etcd: use the mirror together with other machines, for a cluster file system or live migration',
   },
 };
@@ -60,62 +57,51 @@ export const command: Command = {
   args: [MIRROR],
   flags: {
     listen: {
-      value: 'required',
       metavar: 'ADDRESS',
       multiple: true,
       help: 'serve NBD at unix:PATH or tcp:HOST:PORT; default unix:RUNTIME_DIR/NAME.nbd',
     },
     ...TLS_FLAGS,
-    detach: { value: 'none', help: 'run in the background' },
-    'read-only': { value: 'none', help: 'serve reads only, and write to no leg or log' },
+    detach: { help: 'run in the background' },
+    'read-only': { help: 'serve reads only, and write to no leg or log' },
     'read-write': {
-      value: 'none',
       help: 'allow writes from now on, for a mirror that was defined or imported read-only',
     },
     ...JOIN_FLAGS,
     source: {
-      value: 'required',
       metavar: 'LEG',
       help: 'copy from this leg (path or index), whatever the state file says; with a log in etcd, copy all regions',
     },
     'accept-log': {
-      value: 'none',
       help: 'use the log even if its number of regions is wrong, or if legs were written while the mirror was inactive: after a resize or a use by the kernel',
     },
-    'init-log': { value: 'none', help: 'overwrite the log with a new one, and copy all regions' },
+    'init-log': { help: 'overwrite the log with a new one, and copy all regions' },
     io: {
-      value: 'required',
       metavar: 'BACKEND',
       choices: ['auto', 'uring', 'fs'],
       help: 'I/O backend: uring (io_uring), fs (Node.js), or auto (default): uring if available',
     },
     direct: {
-      value: 'none',
       help: 'bypass the page cache (O_DIRECT) where file system and alignment allow it',
     },
     compare: {
-      value: 'none',
       help: 'let recovery compare the legs and write only blocks that differ',
     },
     degraded: {
-      value: 'required',
       metavar: 'MODE',
       choices: ['auto', 'yes', 'no'],
       help: 'activate without legs that are missing, unreadable or too small: auto (default), only if the source is present; yes, also without the source; no, never',
     },
     'io-timeout': {
-      value: 'required',
       metavar: 'SECS',
       help: 'treat a leg or log as failed if a request takes longer than SECS seconds; default 30',
     },
     on: {
-      value: 'required',
       metavar: 'EVENT=COMMAND',
       multiple: true,
       help: 'run a shell command when an event occurs: leg-failed, mismatch, any, …',
     },
     inject: {
-      value: 'required',
       metavar: 'FAULT',
       multiple: true,
       help: 'inject a fault, for testing: LEG:OP:KIND[@FROM+LENGTH][xCOUNT]',

@@ -21,33 +21,31 @@ import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 import { formatCheck } from '../output/format-check.ts';
+import { printAnswer } from '../output/print-answer.ts';
 import { ByteRate, PROGRESS_FLAG, Progress } from '../output/progress.ts';
 
 export const command: Command = {
   args: [MIRROR],
   flags: {
-    repair: { value: 'none', help: 'copy regions that differ from the leg given with --from' },
+    repair: { help: 'copy regions that differ from the leg given with --from' },
     from: {
-      value: 'required',
       metavar: 'LEG',
       help: 'with --repair: the correct leg, path or index; it becomes the primary',
     },
-    list: { value: 'none', help: 'list the mismatches that are already known' },
+    list: { help: 'list the mismatches that are already known' },
     regions: {
-      value: 'required',
       metavar: 'RANGE',
       help: 'check only this region or range: 17, 100-199',
     },
     throttle: {
-      value: 'required',
       metavar: 'LIMIT',
       help: 'limit the speed: percentage of the time (50%) or rate (20MiB/s)',
     },
-    pause: { value: 'none', help: 'pause the check' },
-    resume: { value: 'none', help: 'resume a check that was paused or interrupted' },
-    stop: { value: 'none', help: 'cancel the check, and keep its findings' },
-    restart: { value: 'none', help: 'start from the first region instead of resuming a check' },
-    'no-wait': { value: 'none', help: 'start the check and return immediately' },
+    pause: { help: 'pause the check' },
+    resume: { help: 'resume a check that was paused or interrupted' },
+    stop: { help: 'cancel the check, and keep its findings' },
+    restart: { help: 'start from the first region instead of resuming a check' },
+    'no-wait': { help: 'start the check and return immediately' },
     ...PROGRESS_FLAG,
   },
   changes: true,
@@ -251,8 +249,5 @@ function printResult(
 }
 
 function print(environment: Environment, name: string, report: CheckReport, flags: Flags): void {
-  const lines = flags.has('json')
-    ? [JSON.stringify({ name, ...report })]
-    : formatCheck(name, report);
-  environment.print(`${lines.join('\n')}\n`);
+  printAnswer(environment, flags, { name, ...report }, formatCheck(name, report));
 }

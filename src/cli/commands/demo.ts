@@ -57,9 +57,8 @@ const FAILING_LEG = 1;
 export const command: Command = {
   args: [],
   flags: {
-    tui: { value: 'none', help: 'open the dashboard, and let a leg fail' },
+    tui: { help: 'open the dashboard, and let a leg fail' },
     cluster: {
-      value: 'none',
       help: 'let two machines share a mirror while processes die; requires etcd',
     },
     ...PROGRESS_FLAG,

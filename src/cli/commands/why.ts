@@ -16,6 +16,7 @@ import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
+import { printAnswer } from '../output/print-answer.ts';
 import { twoColumns } from '../output/text-layout.ts';
 
 export const command: Command = {
@@ -51,12 +52,11 @@ export const command: Command = {
     const answer = await mirror.why(region);
     const first = region * geometry.regionBytes;
     const bytes = [first, Math.min(first + geometry.regionBytes, geometry.sizeBytes)] as const;
-    if (flags.has('json')) {
-      environment.print(`${JSON.stringify(documentOf(definition, region, bytes, answer))}\n`);
-      return EXIT.ok;
-    }
     const title = `region ${region} of ${definition.name}: bytes ${bytes[0]} to ${bytes[1] - 1} (at ${formatBytes(first)})`;
-    environment.print(`${[title, ...formatRegion(definition, region, answer, '  ')].join('\n')}\n`);
+    printAnswer(environment, flags, documentOf(definition, region, bytes, answer), [
+      title,
+      ...formatRegion(definition, region, answer, '  '),
+    ]);
     return EXIT.ok;
   },
 };

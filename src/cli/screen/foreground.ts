@@ -18,8 +18,8 @@ import { followRecovery, Progress, recoveryJob } from '../output/progress.ts';
 import { openScreen } from './open-screen.ts';
 
 export const TUI_FLAGS = {
-  tui: { value: 'none', help: 'open the dashboard; closing it does not deactivate the mirror' },
-  'no-tui': { value: 'none', help: 'do not open the dashboard, even if $MIRRORCTL_TUI is set' },
+  tui: { help: 'open the dashboard; closing it does not deactivate the mirror' },
+  'no-tui': { help: 'do not open the dashboard, even if $MIRRORCTL_TUI is set' },
 } as const satisfies Readonly<Record<string, Flag>>;
 
 const QUEUED_MAX = 100;

@@ -60,51 +60,45 @@ const newCount = withDefault(maybeCount, null);
 const cause = withDefault(nullable(text), null);
 
 /** The connection to a leg on another machine. */
-const legConnection = object(
-  {
-    /** HOST:PORT, or the path of a unix socket. */
-    server: text,
-    connected: flag,
-    /** Why it is not connected; null: it is, or that is not known. */
-    problem: withDefault(nullable(text), null),
-    /** The time from a request to its reply, on average; null: no reply yet. */
-    roundTripMs: maybeAmount,
-    reconnects: count,
-    /** Requests without a reply. */
-    unanswered: count,
-    /**
-     * The server is `mirrorctl leg serve`. Others store no label and do not tell whether they have
-     * lost writes, so after each interruption all data that was not flushed is copied again.
-     */
-    trusted: flag,
-  },
-  'ignore',
-);
+const legConnection = object({
+  /** HOST:PORT, or the path of a unix socket. */
+  server: text,
+  connected: flag,
+  /** Why it is not connected; null: it is, or that is not known. */
+  problem: withDefault(nullable(text), null),
+  /** The time from a request to its reply, on average; null: no reply yet. */
+  roundTripMs: maybeAmount,
+  reconnects: count,
+  /** Requests without a reply. */
+  unanswered: count,
+  /**
+   * The server is `mirrorctl leg serve`. Others store no label and do not tell whether they have
+   * lost writes, so after each interruption all data that was not flushed is copied again.
+   */
+  trusted: flag,
+});
 export type LegConnection = ValueOf<typeof legConnection>;
 
 const legStatus = converted(
-  object(
-    {
-      index: count,
-      path: text,
-      offsetBytes: count,
-      /** Source of recovery, and of reads from regions that are out of sync. */
-      primary: flag,
-      state: oneOf(...Object.values(LEG_STATE_OF_LETTER), ...OUT_OF_SERVICE),
-      letter: oneOf('A', 'F', 'D', 'S', 'R', 'U'),
-      /** Error counts of this session; null while the mirror is not active. */
-      readErrors: maybeCount,
-      writeErrors: maybeCount,
-      syncErrors: maybeCount,
-      flushErrors: maybeCount,
-      /** Regions in which the leg is out of sync. */
-      outOfSyncRegions: newCount,
-      cause,
-      /** Null: a local leg, an inactive mirror, or a daemon that is older than this key. */
-      connection: withDefault(nullable(legConnection), null),
-    },
-    'ignore',
-  ),
+  object({
+    index: count,
+    path: text,
+    offsetBytes: count,
+    /** Source of recovery, and of reads from regions that are out of sync. */
+    primary: flag,
+    state: oneOf(...Object.values(LEG_STATE_OF_LETTER), ...OUT_OF_SERVICE),
+    letter: oneOf('A', 'F', 'D', 'S', 'R', 'U'),
+    /** Error counts of this session; null while the mirror is not active. */
+    readErrors: maybeCount,
+    writeErrors: maybeCount,
+    syncErrors: maybeCount,
+    flushErrors: maybeCount,
+    /** Regions in which the leg is out of sync. */
+    outOfSyncRegions: newCount,
+    cause,
+    /** Null: a local leg, an inactive mirror, or a daemon that is older than this key. */
+    connection: withDefault(nullable(legConnection), null),
+  }),
   (leg, at) => {
     const isOffline = leg.letter === 'D' && OUT_OF_SERVICE.some((state) => state === leg.state);
     return isOffline ? leg : checkState(leg, LEG_STATE_OF_LETTER[leg.letter], at);
@@ -113,16 +107,13 @@ const legStatus = converted(
 export type LegStatus = ValueOf<typeof legStatus>;
 
 const logStatus = converted(
-  object(
-    {
-      type: oneOf('core', 'disk', 'etcd'),
-      path: nullable(text),
-      state: oneOf(...Object.values(LOG_STATE_OF_LETTER)),
-      letter: oneOf('A', 'D', 'F', 'U'),
-      cause,
-    },
-    'ignore',
-  ),
+  object({
+    type: oneOf('core', 'disk', 'etcd'),
+    path: nullable(text),
+    state: oneOf(...Object.values(LOG_STATE_OF_LETTER)),
+    letter: oneOf('A', 'D', 'F', 'U'),
+    cause,
+  }),
   (log, at) => checkState(log, LOG_STATE_OF_LETTER[log.letter], at),
 );
 export type LogStatus = ValueOf<typeof logStatus>;
@@ -137,94 +128,79 @@ function checkState<Part extends { readonly state: string; readonly letter: stri
   throw new JsonFault(`${at}.state`, `is ${part.state}, but the letter is ${part.letter}`);
 }
 
-const recoveryStatus = object(
-  {
-    active: flag,
-    paused: flag,
-    doneRegions: maybeCount,
-    totalRegions: count,
-    bytesPerSecond: maybeAmount,
-    etaSeconds: maybeAmount,
-    throttle,
-  },
-  'ignore',
-);
+const recoveryStatus = object({
+  active: flag,
+  paused: flag,
+  doneRegions: maybeCount,
+  totalRegions: count,
+  bytesPerSecond: maybeAmount,
+  etaSeconds: maybeAmount,
+  throttle,
+});
 
-const checkStatus = object<CheckStatus>(
-  {
-    state: oneOf(...CHECK_STATES),
-    startedAt: text,
-    updatedAt: text,
-    firstRegion: count,
-    nextRegion: count,
-    endRegion: count,
-    repairFrom: maybeCount,
-    throttle,
-    comparedRegions: count,
-    skippedRegions: count,
-    differentRegions: count,
-    unreadableRegions: count,
-    repairedRegions: count,
-    bytesPerSecond: maybeAmount,
-    etaSeconds: maybeAmount,
-  },
-  'ignore',
-);
+const checkStatus = object<CheckStatus>({
+  state: oneOf(...CHECK_STATES),
+  startedAt: text,
+  updatedAt: text,
+  firstRegion: count,
+  nextRegion: count,
+  endRegion: count,
+  repairFrom: maybeCount,
+  throttle,
+  comparedRegions: count,
+  skippedRegions: count,
+  differentRegions: count,
+  unreadableRegions: count,
+  repairedRegions: count,
+  bytesPerSecond: maybeAmount,
+  etaSeconds: maybeAmount,
+});
 
 const ioName = oneOf('fs', 'uring');
 export type IoName = ValueOf<typeof ioName>;
 
-const ioStatus = object(
-  {
-    backend: nullable(ioName),
-    /** Why this backend was selected, as a phrase. */
-    backendReason: nullable(text),
-    reads: maybeCount,
-    writes: maybeCount,
-    readBytes: maybeCount,
-    writeBytes: maybeCount,
-    flushes: maybeCount,
-    logFlushes: maybeCount,
-    logWriteBytes: maybeCount,
-    connections: maybeCount,
-  },
-  'ignore',
-);
+const ioStatus = object({
+  backend: nullable(ioName),
+  /** Why this backend was selected, as a phrase. */
+  backendReason: nullable(text),
+  reads: maybeCount,
+  writes: maybeCount,
+  readBytes: maybeCount,
+  writeBytes: maybeCount,
+  flushes: maybeCount,
+  logFlushes: maybeCount,
+  logWriteBytes: maybeCount,
+  connections: maybeCount,
+});
 export type IoStatus = ValueOf<typeof ioStatus>;
 
 /** An NBD client that uses the mirror. */
-const connectedClient = object(
-  {
-    /** HOST:PORT of a TCP client; null for a unix socket. */
-    address: nullable(text),
-    /** The program that connected to the unix socket; null: unknown, or in another container. */
-    pid: nullable(count),
-    command: nullable(text),
-  },
-  'ignore',
-);
+const connectedClient = object({
+  /** HOST:PORT of a TCP client; null for a unix socket. */
+  address: nullable(text),
+  /** The program that connected to the unix socket; null: unknown, or in another container. */
+  pid: nullable(count),
+  command: nullable(text),
+});
 export type ConnectedClient = ValueOf<typeof connectedClient>;
 
 /** A machine that uses a mirror whose log is in etcd. */
-const nodeStatus = object(
-  {
-    /** Its name in etcd. */
-    node: text,
-    host: text,
-    /** False: its session has ended; the regions that it had marked will be copied. */
-    alive: flag,
-    /** The machine on which the status was asked for. */
-    local: flag,
-    markedRegions: count,
-    /** Regions that it copies or compares. */
-    claimedRegions: count,
-  },
-  'ignore',
-);
+const nodeStatus = object({
+  /** Its name in etcd. */
+  node: text,
+  host: text,
+  /** False: its session has ended; the regions that it had marked will be copied. */
+  alive: flag,
+  /** The machine on which the status was asked for. */
+  local: flag,
+  markedRegions: count,
+  /** Regions that it copies or compares. */
+  claimedRegions: count,
+});
 export type NodeStatus = ValueOf<typeof nodeStatus>;
 
 /** A machine that waits with `activate --standby`. */
-const standby = object({ node: text, host: text, local: flag }, 'ignore');
+const standby = object({ node: text, host: text, local: flag });
 export type Standby = ValueOf<typeof standby>;
 
 /** For a mirror that is not active. */
@@ -241,43 +217,40 @@ export const NO_IO: IoStatus = {
   connections: null,
 };
 
-export const mirrorStatus = object(
-  {
-    name: text,
-    active: flag,
-    pid: maybeCount,
-    health: oneOf('ok', 'degraded', 'failed', 'unknown'),
-    activity: oneOf('idle', 'recovering', 'paused', 'checking'),
-    sizeBytes: count,
-    regionSizeBytes: count,
-    regionCount: count,
-    /** Of an inactive mirror: what the log says; null with a core log. */
-    inSyncRegions: maybeCount,
-    /** In sync but marked in the log: a write is or recently was in flight. */
-    dirtyRegions: maybeCount,
-    recoveringRegions: maybeCount,
-    /** Out of sync, and not only on offline legs, so that recovery can copy them now. */
-    recoverableRegions: newCount,
-    legs: listOf(legStatus),
-    log: logStatus,
-    recovery: recoveryStatus,
-    /** The current or last check of the legs; null if there was none. */
-    check: nullable(checkStatus),
-    /** Regions in which a check found that the legs differ, and which were not repaired since. */
-    mismatchedRegions: maybeCount,
-    /** NBD URIs. */
-    exports: listOf(text),
-    /** The NBD clients that use the mirror, one for each connection; null: unknown. */
-    clients: withDefault(nullable(listOf(connectedClient)), null),
-    /** Empty unless the log is in etcd. */
-    nodes: withDefault(listOf(nodeStatus), []),
-    standbys: withDefault(listOf(standby), []),
-    io: ioStatus,
-    /** The problem and the next step; both empty if there is none. */
-    attention: object({ status: text, action: text }, 'ignore'),
-  },
-  'ignore',
-);
+export const mirrorStatus = object({
+  name: text,
+  active: flag,
+  pid: maybeCount,
+  health: oneOf('ok', 'degraded', 'failed', 'unknown'),
+  activity: oneOf('idle', 'recovering', 'paused', 'checking'),
+  sizeBytes: count,
+  regionSizeBytes: count,
+  regionCount: count,
+  /** Of an inactive mirror: what the log says; null with a core log. */
+  inSyncRegions: maybeCount,
+  /** In sync but marked in the log: a write is or recently was in flight. */
+  dirtyRegions: maybeCount,
+  recoveringRegions: maybeCount,
+  /** Out of sync, and not only on offline legs, so that recovery can copy them now. */
+  recoverableRegions: newCount,
+  legs: listOf(legStatus),
+  log: logStatus,
+  recovery: recoveryStatus,
+  /** The current or last check of the legs; null if there was none. */
+  check: nullable(checkStatus),
+  /** Regions in which a check found that the legs differ, and which were not repaired since. */
+  mismatchedRegions: maybeCount,
+  /** NBD URIs. */
+  exports: listOf(text),
+  /** The NBD clients that use the mirror, one for each connection; null: unknown. */
+  clients: withDefault(nullable(listOf(connectedClient)), null),
+  /** Empty unless the log is in etcd. */
+  nodes: withDefault(listOf(nodeStatus), []),
+  standbys: withDefault(listOf(standby), []),
+  io: ioStatus,
+  /** The problem and the next step; both empty if there is none. */
+  attention: object({ status: text, action: text }),
+});
 export type MirrorStatus = ValueOf<typeof mirrorStatus>;
 export type Health = MirrorStatus['health'];
 export type Activity = MirrorStatus['activity'];
