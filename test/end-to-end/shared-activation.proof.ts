@@ -79,7 +79,7 @@ testUnless(noEtcd)(
 );
 
 testUnless(noEtcd)(
-  'a standby leaves its address alone, and ends with a value that it cannot read',
+  'a standby leaves its address alone, and waits while it cannot read a value',
   async () => {
     const { first, second } = await createMirror(['a', 'b']);
     const listen = ['--listen', `unix:${first.directory}/both.sock`];
@@ -93,11 +93,13 @@ testUnless(noEtcd)(
     const [line] = await once(standby.stderr, 'data');
     expect(String(line)).toContain('waiting until no other machine uses it');
     await first.kill();
+    const [primary] = (await commit({ reads: [{ key: 'primary' }] })).entries;
     await commit({ puts: [{ key: 'primary', value: 'v2:x' }] });
-    expect(await standby).toMatchObject({
-      exitCode: 78,
-      stderr: expect.stringContaining('primary in etcd'),
-    });
+    const reason = async () => (await second.status()).waiting?.reason;
+    await expect.poll(reason, WAIT_LIMIT).toContain('primary in etcd');
+    await commit({ puts: [primary] });
+    const [serving] = await once(standby.stdout, 'data');
+    expect(String(serving)).toContain('both.sock');
   },
 );
 

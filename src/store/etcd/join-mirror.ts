@@ -87,7 +87,8 @@ export class SharedSession {
       // Before a machine of another mirror with this name is cut off.
       await session.stored.read();
       wait.signal.throwIfAborted();
-      const joined = Promise.race([session.#joinFirst(), whenRefused(client)]);
+      const refused = mode === 'standby' ? [] : [whenRefused(client)];
+      const joined = Promise.race([session.#joinFirst(), ...refused]);
       session.table = await reportUntil(joined, session, wait);
       writeDefinition(paths, session.table.definition);
     } catch (error) {
@@ -269,7 +270,7 @@ export class SharedSession {
   }
 }
 
-/** Refused transactions are repeated, but before the activation no status or event could say so. */
+/** Refused transactions are repeated, but only a standby waits for that before it is active. */
 function whenRefused({ port }: SessionClient): Promise<never> {
   return new Promise((_, reject) => {
     port.onProblem = (problem) => {
