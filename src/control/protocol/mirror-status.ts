@@ -17,8 +17,7 @@ import {
   text,
   withDefault,
 } from '../../json-reader.ts';
-import type { CheckStatus } from '../../state/schema/check-report.ts';
-import { CHECK_STATES } from '../../state/schema/check-report.ts';
+import { checkStatus } from '../../state/schema/check-report.ts';
 import { throttle } from '../../state/schema/throttle.ts';
 import type { WaitingActivation } from './waiting-activation.ts';
 
@@ -136,24 +135,6 @@ const recoveryStatus = object({
   bytesPerSecond: maybeAmount,
   etaSeconds: maybeAmount,
   throttle,
-});
-
-const checkStatus = object<CheckStatus>({
-  state: oneOf(...CHECK_STATES),
-  startedAt: text,
-  updatedAt: text,
-  firstRegion: count,
-  nextRegion: count,
-  endRegion: count,
-  repairFrom: maybeCount,
-  throttle,
-  comparedRegions: count,
-  skippedRegions: count,
-  differentRegions: count,
-  unreadableRegions: count,
-  repairedRegions: count,
-  bytesPerSecond: maybeAmount,
-  etaSeconds: maybeAmount,
 });
 
 const ioName = oneOf('fs', 'uring');

@@ -36,7 +36,6 @@ const receiptLeg = object(
   },
   'refuse',
 );
-export type ReceiptLeg = ValueOf<typeof receiptLeg>;
 
 const receiptSubject = object(
   {

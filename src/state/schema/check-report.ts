@@ -8,6 +8,7 @@
 import { FORMATS } from '../../formats.ts';
 import type { Reader, ValueOf } from '../../json-reader.ts';
 import {
+  amount,
   converted,
   count,
   flag,
@@ -19,7 +20,6 @@ import {
   oneOf,
   text,
 } from '../../json-reader.ts';
-import type { Throttle } from './throttle.ts';
 import { throttle } from './throttle.ts';
 
 export const CHECK_SCHEMA = FORMATS.checkReport.schema;
@@ -59,7 +59,7 @@ const finding = object({
 });
 export type CheckFinding = ValueOf<typeof finding>;
 
-export const CHECK_STATES = [
+const CHECK_STATES = [
   'running',
   'paused',
   'stopped',
@@ -122,23 +122,24 @@ export const checkReport: Reader<CheckReport> = converted(report, (value, at) =>
 });
 
 /** The check as part of the output of `status`. */
-export interface CheckStatus {
-  readonly state: CheckReport['state'];
-  readonly startedAt: string;
-  readonly updatedAt: string;
-  readonly firstRegion: number;
-  readonly nextRegion: number;
-  readonly endRegion: number;
-  readonly repairFrom: number | null;
-  readonly throttle: Throttle;
-  readonly comparedRegions: number;
-  readonly skippedRegions: number;
-  readonly differentRegions: number;
-  readonly unreadableRegions: number;
-  readonly repairedRegions: number;
-  readonly bytesPerSecond: number | null;
-  readonly etaSeconds: number | null;
-}
+export const checkStatus = object({
+  state: oneOf(...CHECK_STATES),
+  startedAt: text,
+  updatedAt: text,
+  firstRegion: count,
+  nextRegion: count,
+  endRegion: count,
+  repairFrom: nullable(count),
+  throttle,
+  comparedRegions: count,
+  skippedRegions: count,
+  differentRegions: count,
+  unreadableRegions: count,
+  repairedRegions: count,
+  bytesPerSecond: nullable(amount),
+  etaSeconds: nullable(amount),
+});
+export type CheckStatus = ValueOf<typeof checkStatus>;
 
 interface CheckProgress {
   readonly bytesPerSecond: number | null;
