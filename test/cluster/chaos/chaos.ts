@@ -6,7 +6,8 @@
  *
  *   etcd0 etcd1 etcd2      the members of etcd
  *   leg0 leg1              `mirrorctl leg serve --log`; leg1 loses its write cache when it is killed
- *   node0 node1 node2      `mirrorctl activate`, started again whenever it ends
+ *   node0 node1 node2      `mirrorctl activate`, started again whenever it ends; each has a client
+ *                          that waits for it: qemu with `reconnect-delay`, or an attached disk
  *   observer               never fails: replays each revision of etcd, and changes the mirror
  *
  * Rounds of a minute, with `--shared` and `--standby` in turn: random faults and changes from the
@@ -17,7 +18,8 @@
  * acknowledges a write. `--without-fencing` lets the legs serve machines that were cut off, and
  * succeeds when that causes a violation.
  *
- * Exits with 1 after a violation; then the messages of all programs are kept. Needs root and etcd.
+ * Exits with 1 after a violation; then the messages of all programs are kept. Needs root, etcd,
+ * qemu-nbd, nbdfuse and nbdkit.
  */
 
 import { spawnSync } from 'node:child_process';
@@ -26,7 +28,10 @@ import os from 'node:os';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { checkDriver } from '../../../src/attach/kernel-device.ts';
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts';
+import type { ClientKind } from './client-program.ts';
+import { ClientProgram } from './client-program.ts';
 import { createSwitch, Host } from './hosts.ts';
 import type { Observation } from './observe-log.ts';
 import { VerifiedLoad } from './verified-load.ts';
@@ -80,7 +85,11 @@ const ofKind = (kind: string) => hosts.filter(({ name }) => name.startsWith(kind
 const [members, legs, nodes] = [ofKind('etcd'), ofKind('leg'), ofKind('node')];
 const volatileLeg = legs[1] as Host;
 const etcdUri = `etcd://${members.map(({ address }) => `${address}:2379`).join(',')}`;
-const sockets = new Map(nodes.map(({ name }) => [name, inDirectory(`${name}/run/${NAME}.nbd`)]));
+const programs = nodes.map(
+  ({ name }) => new ClientProgram(name, MIRRORCTL, NAME, inDirectory(name)),
+);
+const clientRandom = new SeededRandom(Number(values.seed) + 2);
+const hasDriver = checkDriver() === null;
 
 function inDirectory(name: string): string {
   return path.join(directory, name);
@@ -165,6 +174,13 @@ function startNodes(): void {
   }
 }
 
+function chooseClient(machine: string): ClientKind {
+  if (!isFenced || values.failovers !== '0') return 'impatient';
+  // All machines have one kernel, which has one block device for each name.
+  const mayAttach = !hasDriver || machine === 'node0';
+  return mayAttach && clientRandom.chance(0.5) ? 'attached' : 'reconnecting';
+}
+
 interface Fault {
   readonly text: string;
   readonly losesCache?: boolean;
@@ -178,6 +194,15 @@ function killed(targets: readonly Host[]): Fault {
     losesCache: targets.includes(volatileLeg),
     begin: () => targets.map((host) => host.stop()),
     end: () => targets.map((host) => host.start()),
+  };
+}
+
+/** The daemon gets SIGTERM or SIGKILL. `isAtOnce`: it starts again at once, as a service does. */
+function restarted(node: Host, signal: 'SIGTERM' | 'SIGKILL', isAtOnce: boolean): Fault {
+  return {
+    text: `${signal} ${node.name}${isAtOnce ? ' and restart' : ''}`,
+    begin: () => [node.stop(signal), isAtOnce && node.start()],
+    end: () => node.start(),
   };
 }
 
@@ -242,6 +267,8 @@ function randomFault(): Fault {
   const leg = String(random.below(legs.length));
   return random.pick([
     () => killed([one]),
+    () => restarted(active(), 'SIGTERM', random.chance(0.3)),
+    () => restarted(active(), 'SIGKILL', true),
     () => paused([one]),
     () => cut([one], [random.pick(others)], random.chance(0.7)),
     () => cut([one], others, true),
@@ -324,7 +351,7 @@ async function checkAll(): Promise<void> {
   say('in sync');
   await load.end();
   const serving = active();
-  await load.readAll(serving.name, sockets.get(serving.name) ?? '', NAME);
+  await load.readAll(serving.name, programs[nodes.indexOf(serving)]?.socket ?? '', NAME);
   await Promise.all(nodes.filter((node) => node !== serving).map((node) => node.stop('SIGTERM')));
   await serving.stop('SIGTERM');
   const [first, second] = legs.map(({ name }) => readFileSync(inDirectory(`${name}.img`)));
@@ -357,7 +384,7 @@ async function runRound(): Promise<void> {
   isShared = only === undefined ? !isShared : only === 'shared';
   say(isShared ? 'shared use' : 'one active node');
   startNodes();
-  load.begin(sockets, NAME, isShared);
+  load.begin(programs, chooseClient, isShared);
   if (!(await isServed())) throw new Error('the mirror is not served');
   if (Number(values.failovers) > 0) await measureFailovers(Number(values.failovers));
   else if (isFenced) await runFaults();
@@ -379,13 +406,17 @@ async function run(): Promise<void> {
   } while (failures.length === 0 && performance.now() < endAt && values.failovers === '0');
 }
 
-const reason = spawnSync('etcd', ['--version']).error?.message;
-if (reason !== undefined) throw new Error(`etcd is missing: ${reason}`);
+for (const program of ['etcd', 'qemu-nbd', 'nbdfuse', 'nbdkit']) {
+  const reason = spawnSync(program, ['--version']).error?.message;
+  if (reason !== undefined) throw new Error(`${program} is missing: ${reason}`);
+}
 try {
   await run();
 } finally {
+  await load.end();
   await Promise.all([...hosts, observer].map((host) => host.stop()));
 }
+for (const [fate, count] of load.fates) say(`${count} × ${fate}`);
 for (const failure of failures.slice(0, 10)) say(`VIOLATION ${failure}`);
 const isAsExpected = isFenced ? failures.length === 0 : load.violations.length > 0;
 const { revisions } = observe();

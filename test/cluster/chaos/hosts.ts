@@ -6,7 +6,7 @@
  * in one direction if only one machine is cut.
  */
 import type { ChildProcess } from 'node:child_process';
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { openSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
@@ -27,17 +27,46 @@ function addNamespace(name: string): void {
 }
 
 export function createSwitch(): void {
+  // Each namespace listens for the exit.
+  process.setMaxListeners(0);
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
   addNamespace(SWITCH);
   ip('-netns', SWITCH, 'link', 'add', 'switch', 'type', 'bridge');
   ip('-netns', SWITCH, 'link', 'set', 'switch', 'up');
 }
 
+/** A network namespace without connections. */
+export class Namespace {
+  readonly name: string;
+  readonly #messages: number;
+
+  /** The output of its programs goes to `messagesFile`. */
+  constructor(name: string, messagesFile: string) {
+    this.name = `${PREFIX}-${name}`;
+    this.#messages = openSync(messagesFile, 'a');
+    process.once('exit', () => this.killAll());
+    addNamespace(this.name);
+  }
+
+  /** Programs end with this process, however that ends. Each has a mount namespace of its own. */
+  spawn(words: readonly string[]): ChildProcess {
+    const prefix = ['--pdeathsig', 'KILL', 'ip', 'netns', 'exec', this.name];
+    const stdio = ['ignore', this.#messages, this.#messages] as const;
+    return spawn('setpriv', [...prefix, ...words], { stdio: [...stdio] });
+  }
+
+  /** Also the processes that the programs have left in the background. */
+  killAll(): void {
+    const pids = execFileSync('ip', ['netns', 'pids', this.name], { encoding: 'utf8' });
+    // Some may end by themselves meanwhile.
+    if (pids !== '') spawnSync('sh', ['-c', 'kill -KILL "$@"', 'sh', ...pids.trim().split('\n')]);
+  }
+}
+
 export class Host {
   readonly name: string;
   readonly address: string;
-  readonly #namespace: string;
-  readonly #messages: number;
+  readonly #namespace: Namespace;
   #words: readonly string[] = [];
   #process: ChildProcess | null = null;
   /** The program is started again when it ends. */
@@ -47,11 +76,9 @@ export class Host {
   constructor(name: string, number: number, messagesFile: string) {
     this.name = name;
     this.address = `10.0.0.${number}`;
-    this.#messages = openSync(messagesFile, 'a');
-    this.#namespace = `${PREFIX}-${name}`;
-    const here = ['-netns', this.#namespace];
-    addNamespace(this.#namespace);
-    const peer = ['peer', 'name', 'eth0', 'netns', this.#namespace];
+    this.#namespace = new Namespace(name, messagesFile);
+    const here = ['-netns', this.#namespace.name];
+    const peer = ['peer', 'name', 'eth0', 'netns', this.#namespace.name];
     ip('-netns', SWITCH, 'link', 'add', name, 'type', 'veth', ...peer);
     ip('-netns', SWITCH, 'link', 'set', name, 'master', 'switch', 'up');
     ip(...here, 'address', 'add', `${this.address}/24`, 'dev', 'eth0');
@@ -63,18 +90,18 @@ export class Host {
   cut(other: Host): void {
     const { address } = other;
     const target = ['lladdr', NOWHERE, 'dev', 'eth0', 'nud', 'permanent'];
-    ip('-netns', this.#namespace, 'neighbour', 'replace', address, ...target);
+    ip('-netns', this.#namespace.name, 'neighbour', 'replace', address, ...target);
   }
 
   connect(other: Host): void {
     const neighbour = [other.address, 'dev', 'eth0'];
     // The address is asked for again.
-    ip('-netns', this.#namespace, 'neighbour', 'replace', ...neighbour, 'nud', 'none');
+    ip('-netns', this.#namespace.name, 'neighbour', 'replace', ...neighbour, 'nud', 'none');
   }
 
   /** Runs a command that must succeed. */
   async run(...words: readonly string[]): Promise<void> {
-    const [exitCode] = await once(this.#spawn(words), 'exit');
+    const [exitCode] = await once(this.#namespace.spawn(words), 'exit');
     if (exitCode !== 0) throw new Error(`${this.name}: exit code ${exitCode}: ${words.join(' ')}`);
   }
 
@@ -83,7 +110,7 @@ export class Host {
     this.#words = words;
     this.#isOn = true;
     if (this.#process !== null) return;
-    const started = this.#spawn(words);
+    const started = this.#namespace.spawn(words);
     this.#process = started;
     started.once('exit', async () => {
       this.#process = null;
@@ -109,12 +136,5 @@ export class Host {
 
   resume(): void {
     this.#process?.kill('SIGCONT');
-  }
-
-  /** Programs end with this process, however that ends. */
-  #spawn(words: readonly string[]): ChildProcess {
-    const prefix = ['--pdeathsig', 'KILL', 'ip', 'netns', 'exec', this.#namespace];
-    const stdio = ['ignore', this.#messages, this.#messages] as const;
-    return spawn('setpriv', [...prefix, ...words], { stdio: [...stdio] });
   }
 }

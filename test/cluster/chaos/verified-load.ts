@@ -4,12 +4,16 @@
  *   latest version that was acknowledged when the read began ≤ version read ≤ latest version written
  *
  * Each write of a block has the next version. A machine that was cut off may still have writes, so the
- * check also finds those that reach a leg too late. In shared use each block has one machine that
+ * check also finds those that reach a leg too late, and those that a client repeats although another
+ * machine has written meanwhile (client-program.ts). A client that gets errors is replaced.
+ *
+ * In shared use each block has one machine that
  * writes it, as under the locks of a cluster file system; the two blocks of a region have different ones.
  */
 import { setTimeout } from 'node:timers/promises';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts';
+import type { ClientKind, ClientProgram } from './client-program.ts';
 
 const BLOCK_BYTES = 4096;
 /** Two blocks in each region of 64 KiB. */
@@ -18,7 +22,9 @@ const DISTANCE_BYTES = 32 * 1024;
 const REQUESTS = 16;
 const PAUSE_MS_MAX = 60;
 const RECONNECT_MS = 100;
-/** A request that fails so often in a row has no connection any more. */
+/** At the end, clients of machines that do not serve would wait for ever. */
+const END_MS = 3_000;
+/** A request that fails so often in a row has no connection any more, or its client is refused. */
 const ERRORS_MAX = 5;
 const READ_SHARE = 0.5;
 /** Blocks that are used at a time, so that other regions become clean. */
@@ -33,12 +39,15 @@ export class VerifiedLoad {
   readonly writtenAt = new Map<string, number>();
   writes = 0;
   reads = 0;
+  /** What has become of clients, and how often. */
+  readonly fates = new Map<string, number>();
   readonly #random: SeededRandom;
   readonly #written: Uint32Array;
   readonly #acknowledged: Uint32Array;
   #isEnding = false;
   /** Empty: each machine writes all blocks. */
   #writers: readonly string[] = [];
+  #programs: readonly ClientProgram[] = [];
   #running: Promise<void>[] = [];
 
   constructor(random: SeededRandom, sizeBytes: number) {
@@ -47,22 +56,31 @@ export class VerifiedLoad {
     this.#acknowledged = new Uint32Array(sizeBytes / DISTANCE_BYTES);
   }
 
-  /** `sockets`: the NBD socket of each machine. */
-  begin(sockets: ReadonlyMap<string, string>, exportName: string, isShared: boolean): void {
+  begin(
+    programs: readonly ClientProgram[],
+    kindFor: (machine: string) => ClientKind,
+    isShared: boolean,
+  ): void {
     this.#isEnding = false;
-    this.#writers = isShared ? [...sockets.keys()] : [];
-    this.#running = [...sockets].map(async ([machine, path]) => {
+    this.#programs = programs;
+    this.#writers = isShared ? programs.map(({ machine }) => machine) : [];
+    this.#running = programs.map(async (program) => {
       while (!this.#isEnding) {
-        const client = await NbdClient.connect({ path }, exportName).catch(() => null);
+        const kind = kindFor(program.machine);
+        const client = await program.start(kind);
         if (client === null) await setTimeout(RECONNECT_MS);
-        else await this.#use(client, machine);
+        else await this.#use(client, program, kind);
+        await program.cleanUp();
       }
     });
   }
 
   async end(): Promise<void> {
     this.#isEnding = true;
-    await Promise.all(this.#running);
+    const timer = setInterval(() => {
+      for (const program of this.#programs) program.kill();
+    }, END_MS);
+    await Promise.all(this.#running).finally(() => clearInterval(timer));
   }
 
   async readAll(machine: string, path: string, exportName: string): Promise<void> {
@@ -71,8 +89,16 @@ export class VerifiedLoad {
     client.close();
   }
 
-  async #use(client: NbdClient, machine: string): Promise<void> {
+  async #use(client: NbdClient, program: ClientProgram, kind: ClientKind): Promise<void> {
+    const { machine } = program;
     const busy = new Set<number>();
+    let daemon = program.findDaemon();
+    const answered = (): boolean => {
+      const before = daemon;
+      daemon = program.findDaemon() ?? before;
+      if (daemon !== before) this.#count(`${kind} client continued after a restart`);
+      return true;
+    };
     const requests = Array.from({ length: REQUESTS }, async () => {
       let errors = 0;
       while (!this.#isEnding && errors < ERRORS_MAX) {
@@ -81,16 +107,20 @@ export class VerifiedLoad {
         if (busy.has(block)) continue;
         busy.add(block);
         const request = this.#choosesRead(machine, block) ? this.#read : this.#write;
-        const isAnswered = await request.call(this, client, machine, block).then(
-          () => true,
-          () => false,
-        );
+        const isAnswered = await request
+          .call(this, client, machine, block)
+          .then(answered, () => false);
         errors = isAnswered ? 0 : errors + 1;
         busy.delete(block);
       }
     });
     await Promise.all(requests);
+    if (!this.#isEnding) this.#count(`${kind} client got errors`);
     client.close();
+  }
+
+  #count(fate: string): void {
+    this.fates.set(fate, (this.fates.get(fate) ?? 0) + 1);
   }
 
   #choosesRead(machine: string, block: number): boolean {
