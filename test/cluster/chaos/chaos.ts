@@ -47,8 +47,11 @@ const START = path.resolve(import.meta.dirname, '../../../src/cli/start.ts');
 const SIZE_BYTES = 16 * 1024 * 1024;
 const NAME = 'm';
 const ROUND_MS = 60_000;
-/** All faults have ended: so long may it take until a node serves, and until all is in sync. */
-const RECOVERY_MS_MAX = 60_000;
+/**
+ * All faults have ended: so long may it take until a node serves, and until all is in sync. qemu waits
+ * up to 16 seconds before it reconnects.
+ */
+const RECOVERY_MS_MAX = 80_000;
 const POLL_MS = 50;
 /** The lease of a node ends after 10 seconds. */
 const SHORT_MS = [500, 4_000] as const;
@@ -100,7 +103,7 @@ function say(text: string): void {
   console.log(`${seconds.padStart(7)} s ${String(load.writes).padStart(7)} writes  ${text}`);
 }
 
-/** Returns false after a minute. */
+/** Returns false after `RECOVERY_MS_MAX`. */
 async function waitFor(isReached: () => boolean): Promise<boolean> {
   const limit = performance.now() + RECOVERY_MS_MAX;
   while (!isReached() && performance.now() < limit) await setTimeout(POLL_MS);
