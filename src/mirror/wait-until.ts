@@ -1,6 +1,7 @@
 /** Waits until an active mirror has reached a state. */
 import { requireAnswer } from '../control/client.ts';
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import { LEG_COUNT_MIN } from '../units.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -27,8 +28,16 @@ export async function waitUntil(
     const connection = mirror.connect(ANSWER_MS_MAX, 'anywhere', interruption);
     const answer = await connection.ask({ ask: 'status' }).finally(() => connection.close());
     const { status } = requireAnswer(mirror.name, answer, 'status');
-    if (CONDITIONS[state](status)) return;
+    const isReached = CONDITIONS[state](status);
+    if (isReached && !(state === 'in-sync' && (await isReplacing(mirror, status)))) return;
     onWaiting(status);
     await mirror.surroundings.sleep(POLL_EVERY_MS);
   }
+}
+
+/** The old leg of `leg replace` is detached shortly after the new one is in sync. */
+async function isReplacing(mirror: MirrorAccess, status: MirrorStatus): Promise<boolean> {
+  if (status.legs.length === LEG_COUNT_MIN) return false;
+  const { legs } = await (await mirror.store()).readDefinition();
+  return legs.length !== status.legs.length || legs.some(({ stage }) => stage === 'leaving');
 }
