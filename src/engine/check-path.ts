@@ -200,7 +200,7 @@ export class CheckPath {
 
   #lockRegions(): void {
     this.#isLockingDue = false;
-    const { now, regionHash } = this.#state;
+    const { now, regionHash, geometry } = this.#state;
     while (
       this.lockedCount < this.#recovery.parallelMax &&
       this.#recovery.claimedCount === 0 &&
@@ -208,6 +208,8 @@ export class CheckPath {
     ) {
       const region = this.#nextRegion();
       if (region === null) break;
+      // Now, because a shared log grants the region later.
+      this.#throttle.recordStart(geometry.lengthOf(region), now);
       if (regionHash.lock(region)) this.#claimInLog(region);
       else this.#draining.add(region);
     }
@@ -277,7 +279,7 @@ export class CheckPath {
   }
 
   #compare(region: RegionIndex): void {
-    const { syncMap, geometry, now } = this.#state;
+    const { syncMap, geometry } = this.#state;
     const legs = syncMap.usableLegs(region);
     // A leg may have failed or gone offline while the region's writes ended.
     if (!hasSeveral(legs)) {
@@ -285,7 +287,6 @@ export class CheckPath {
       return;
     }
     const length = geometry.lengthOf(region);
-    this.#throttle.recordStart(length, now);
     this.#comparing.set(region, legs);
     this.#state.emit({
       kind: 'compareRegion',
