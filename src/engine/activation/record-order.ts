@@ -108,8 +108,9 @@ export function* openSession(
   yield { kind: 'stateFile', stateFile };
   const isNosync = syncIntent === 'nosync';
   // An interrupted write can leave clean bits without a header, which would be refused.
-  const logIntent = isNosync && definition.log.type === 'disk' ? 'init' : definition.logIntent;
-  if (logIntent !== null) {
+  const logIntent = isNosync ? 'init' : definition.logIntent;
+  // A definition with an intent for a core log is invalid.
+  if (logIntent !== null && definition.log.type === 'disk') {
     yield { kind: 'definition', definition: { ...definition, syncIntent, logIntent } };
   }
 }
