@@ -119,6 +119,15 @@ async function prepareFrom(
   };
 }
 
+/** Makes a mirror writable that was created read-only, for all later activations. */
+export async function allowWrites(stored: StoredMirror): Promise<void> {
+  const { log, definition } = await stored.read();
+  if (!definition.readOnly) return;
+  const source = legIndex(log.table.legs.indexOf(log.primary));
+  const next = await nextTable(stored, log, definition, { ...definition, source, readOnly: false });
+  await commit(stored, log, { ...next, table: { ...next.table, change: 'writes are allowed' } });
+}
+
 /** Everything will be copied from `source`. Throws MIRROR_ACTIVE, or an error of that leg. */
 export async function resetSharedLog(
   stored: StoredMirror,

@@ -85,7 +85,10 @@ export class EtcdStore implements MirrorStore {
   }
 
   async prepareCreation(): Promise<readonly string[]> {
-    await StoredMirror.with(this.#known, (stored) => stored.refuseExisting());
+    await StoredMirror.with(this.#known, async (stored) => {
+      await stored.refuseExisting();
+      await stored.identifyLegs(this.#known);
+    });
     const warning =
       'if etcd has only two members, the mirror stands still when either fails; use three';
     return parseEtcdUri(this.#uri).length === 2 ? [warning] : [];

@@ -20,7 +20,7 @@ import { closeDevices } from '../../storage/open/open-device.ts';
 import { legIndex } from '../../units.ts';
 import { describeActivation, joinLosses } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
-import { resetSharedLog } from './change-table.ts';
+import { allowWrites, resetSharedLog } from './change-table.ts';
 import { EtcdTenure } from './etcd-tenure.ts';
 import { activeError, noPrimaryError, SharedSession } from './join-mirror.ts';
 import { nodeName } from './node-name.ts';
@@ -67,6 +67,7 @@ async function acquire(
   wait: ActivationWait,
 ): Promise<Tenure> {
   const { paths, source, mode, degraded } = request;
+  if (request.readOnly === false) await StoredMirror.with(known, allowWrites);
   if (source !== null)
     await StoredMirror.with(known, (stored) => resetSharedLog(stored, source, wait));
   const session = await SharedSession.open(paths, known, mode, wait);

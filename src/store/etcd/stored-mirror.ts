@@ -106,15 +106,21 @@ export class StoredMirror {
   async create(definition: MirrorDefinition, isInSync: boolean): Promise<void> {
     const { source, sizeBytes, regionSizeBytes } = definition;
     const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
-    const legs = await Promise.all(
-      definition.legs.map(({ path }) => this.identifyLeg(path, sizeBytes)),
-    );
-    refuseTwice(definition, legs);
+    const legs = await this.identifyLegs(definition);
     const { schema } = FORMATS.sharedLog;
     const table = { schema, definition: JSON.stringify(definition), legs, regionCount };
     for (const one of createMirror({ ...table, source, isInSync })) await this.commit(one);
     // Also if the last comparison was false, because an earlier attempt was successful.
     await this.refuseExisting(JSON.stringify(table));
+  }
+
+  /** Throws like `identifyLeg`, and if a leg is given twice. */
+  async identifyLegs(definition: MirrorDefinition): Promise<string[]> {
+    const legs = await Promise.all(
+      definition.legs.map(({ path }) => this.identifyLeg(path, definition.sizeBytes)),
+    );
+    refuseTwice(definition, legs);
+    return legs;
   }
 
   /** Throws MIRROR_EXISTS if there is a table other than `own`. */
