@@ -8,6 +8,7 @@
  */
 import type { CheckRequest } from '../control/protocol/messages.ts';
 import type { LegStatus } from '../control/protocol/mirror-status.ts';
+import { isUnfinished } from '../daemon/check/check-recorder.ts';
 import { MirrorError } from '../errors.ts';
 import { readCheckFile } from '../state/check-file.ts';
 import type { CheckReport, CheckStatus } from '../state/schema/check-report.ts';
@@ -71,6 +72,15 @@ export class MirrorCheck {
     if (report !== null) return report;
     const [message, hint] = [`${name} was never checked`, `start a check: mirrorctl check ${name}`];
     throw file.error ?? new MirrorError('CHECK_UNKNOWN', message, { mirror: name }, hint);
+  }
+
+  /** Throws CHECK_UNKNOWN, as a request to pause, resume or stop would. */
+  async requireUnfinished(): Promise<void> {
+    const report = await this.currentReport();
+    if (report !== null && isUnfinished(report)) return;
+    const { name } = this.definition;
+    const hint = `to start one: mirrorctl check ${name}`;
+    throw new MirrorError('CHECK_UNKNOWN', `${name} has no unfinished check`, {}, hint);
   }
 
   async control(request: CheckRequest): Promise<void> {

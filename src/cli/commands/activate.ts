@@ -20,6 +20,7 @@ import type { Mirror } from '../../mirror/mirror.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import { tryAddresses } from '../../nbd/server/nbd-listener.ts';
 import { printable } from '../../printable.ts';
+import { readDefinition } from '../../state/definition-file.ts';
 import { controlSocketPath, makeRuntimeDirectory, nbdSocketPath } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { HOOK_EVENTS } from '../../state/schema/event.ts';
@@ -29,6 +30,7 @@ import { legIndex } from '../../units.ts';
 import { announceServing, printExports } from '../activate/announce-serving.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
+import { warnWithoutEffect } from '../args/flags-without-effect.ts';
 import { listenAddresses, TLS_FLAGS } from '../args/listen-flags.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { parseHook } from '../args/parse-values.ts';
@@ -160,6 +162,11 @@ export const command: Command = {
     const parent = findParent(mirror.paths, mirror.name, 'activate');
     try {
       const request = await requestFrom(environment, mirror, flags);
+      const definition = readDefinition(mirror.paths, mirror.name);
+      warnWithoutEffect(environment, 'activate', flags, definition);
+      if (request.listen.every((address) => 'unix' in address)) {
+        warnWithoutEffect(environment, 'activate without TCP', flags, definition);
+      }
       if (flags.has('detach') && !flags.has('dry-run')) {
         return await detach(environment, mirror, request, flags);
       }

@@ -14,6 +14,7 @@ import { hasPassed } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
+import { warnWithoutEffect } from '../args/flags-without-effect.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { parseThrottle } from '../args/parse-values.ts';
 import { conflict, invalidFlag, usageError } from '../args/usage-errors.ts';
@@ -78,6 +79,10 @@ export const command: Command = {
     const action = actionFrom(flags);
     if (action !== null) return control(environment, check, flags, action);
     if (flags.has('list')) {
+      // A script would take the list for the result of a repair.
+      const repair = ['repair', 'from'].find((flag) => flags.has(flag));
+      if (repair !== undefined) throw conflict('--list', `--${repair}`);
+      warnWithoutEffect(environment, 'check --list', flags, definition);
       const report = await check.lastReport();
       print(environment, definition.name, report, flags);
       return report.differing.length > 0 ? EXIT.findings : EXIT.ok;
@@ -86,6 +91,8 @@ export const command: Command = {
     if (request.repairFrom !== null) check.requireActive(`cannot repair ${definition.name}: it`);
     if (flags.has('no-wait')) check.requireActive(`--no-wait: ${definition.name}`);
     if (flags.has('dry-run')) {
+      // Throws if the legs need a daemon, and no machine has one.
+      if (isActive) await check.currentReport();
       environment.print(`${formatCheckPlan(definition, request, isActive)}\n`);
       return EXIT.ok;
     }
@@ -119,7 +126,8 @@ async function control(
   const { name } = check.definition;
   const ask = ACTIONS[action];
   const dryRun = flags.has('dry-run');
-  if (!dryRun) await check.control({ ask });
+  if (dryRun) await check.requireUnfinished();
+  else await check.control({ ask });
   const report = await check.currentReport();
   if (action === 'resume' && !dryRun) return follow(environment, check, flags);
   if (flags.has('json')) environment.print(`${JSON.stringify({ name, dryRun, ...report })}\n`);

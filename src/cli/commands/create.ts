@@ -12,6 +12,7 @@ import type { StatePaths } from '../../state/paths.ts';
 import { LOG_FAILURE_POLICIES } from '../../state/schema/definition.ts';
 import { LEG_COUNT_MAX } from '../../units.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
+import { warnWithoutEffect } from '../args/flags-without-effect.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import { PLAIN_FLAG } from '../args/parse-values.ts';
 import type { Command } from '../command.ts';
@@ -126,6 +127,7 @@ export const command: Command = {
     const options = readCreateOptions(name, legs, flags, environment.cwd);
     const dryRun = flags.has('dry-run');
     const mirror = await prepareCreation(paths, options);
+    warnWithoutEffect(environment, 'create', flags, mirror.definition);
     if (!dryRun) {
       await confirmLoss(environment, flags, formatLosses(mirror.losses));
       for (const warning of mirror.warnings) environment.printError(`${name}: ${warning}\n`);

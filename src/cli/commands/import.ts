@@ -26,6 +26,7 @@ import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { isEtcdUri } from '../../state/schema/etcd-uri.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
+import { warnWithoutEffect } from '../args/flags-without-effect.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { PLAIN_FLAG } from '../args/parse-values.ts';
 import { usageError } from '../args/usage-errors.ts';
@@ -109,6 +110,7 @@ async function importShared(
 ): Promise<ExitCode> {
   const dryRun = flags.has('dry-run');
   const definition = await importMirror(paths, name, uri, dryRun);
+  warnWithoutEffect(environment, 'import', flags, definition);
   const lines = [
     `${name}: ${formatBytes(definition.sizeBytes)}`,
     ...definition.legs.map(({ path: leg }, index) => `  leg ${index}: ${leg}`),

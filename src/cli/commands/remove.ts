@@ -6,8 +6,10 @@
 
 import { EXIT } from '../../errors.ts';
 import { printable } from '../../printable.ts';
+import { findValidDefinition } from '../../state/definition-file.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
+import { warnWithoutEffect } from '../args/flags-without-effect.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
@@ -26,6 +28,8 @@ export const command: Command = {
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const dryRun = flags.has('dry-run');
+    const definition = findValidDefinition(mirror.paths, mirror.name);
+    if (definition !== null) warnWithoutEffect(environment, 'remove', flags, definition);
     const { removed, kept, loss, apply, close } = await mirror.prepareRemoval(
       flags.has('keep-log'),
     );

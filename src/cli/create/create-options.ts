@@ -4,7 +4,7 @@
  */
 
 import path from 'node:path';
-import { findLeg, refusePlainLegs } from '../../legs/leg-address.ts';
+import { findLeg, refusePlainLegs, resolvePlace } from '../../legs/leg-address.ts';
 import { basicOptions } from '../../mirror/create/basic-options.ts';
 import type { CreateOptions } from '../../mirror/create/plan-mirror.ts';
 import { parseSize } from '../../sizes.ts';
@@ -102,14 +102,17 @@ function optionsFromTable(
     );
   }
   const table = parseTableLine(line);
-  const pathOf = (device: string) => path.resolve(cwd, deviceOfNumber(device));
+  const pathOf = (device: string) => resolvePlace(cwd, deviceOfNumber(device));
   const { log, sizeBytes, regionSizeBytes, syncIntent, handleErrors, keepLog } = table;
   return {
     legs: table.legs.map(({ device, offsetBytes }) => ({ path: pathOf(device), offsetBytes })),
     ...{ sizeBytes, regionSizeBytes, syncIntent, handleErrors },
     onLogFailure: keepLog ? 'readonly' : 'core',
     isTable: true,
-    log: log.type === 'core' ? { type: 'core' } : { type: 'disk', path: pathOf(log.device) },
+    log:
+      log.type === 'core'
+        ? { type: 'core' }
+        : { type: 'disk', path: path.resolve(cwd, deviceOfNumber(log.device)) },
   };
 }
 

@@ -14,6 +14,7 @@ import type { LogExcerpt } from '../../dirty-log/inspect/log-excerpt.ts';
 import { NO_FACTS } from '../../dirty-log/inspect/log-excerpt.ts';
 import { MirrorError } from '../../errors.ts';
 import { quoted } from '../../printable.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
 import { byteCount } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
@@ -63,6 +64,8 @@ export async function changeLog(
     steps: change.steps,
   } as const;
   if (stretches.length === 0 || flags.has('dry-run')) {
+    // Throws LOG_LOCKED, as the change would.
+    if (stretches.length > 0 && change.place.kind === 'file') closeDevices(openLog(change, 'read'));
     print(environment, flags, { ...plan, changedBytes, ...nothing });
     return;
   }
@@ -108,10 +111,7 @@ function apply(
   stretches: readonly ChangedStretch[],
 ): string {
   const { place, excerpt, bytes } = change;
-  const { path: file, offsetBytes } = place;
-  const lengthBytes = byteCount(excerpt.bytes.length);
-  const request = { role: 'log', path: file, access: 'write', offsetBytes, lengthBytes } as const;
-  const devices = openDevices([request]);
+  const devices = openLog(change, 'write');
   try {
     for (const { fd } of devices) {
       refuseIfChanged(fd, place, excerpt.bytes);
@@ -123,6 +123,12 @@ function apply(
   } finally {
     closeDevices(devices);
   }
+}
+
+function openLog({ place, excerpt }: LogChange, access: 'read' | 'write'): OpenDevice[] {
+  const { path: file, offsetBytes } = place;
+  const lengthBytes = byteCount(excerpt.bytes.length);
+  return openDevices([{ role: 'log', path: file, access, offsetBytes, lengthBytes }]);
 }
 
 function refuseIfChanged(fd: number, { shown, offsetBytes }: LogPlace, before: Uint8Array): void {

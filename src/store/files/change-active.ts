@@ -261,6 +261,7 @@ function refuseChange(
     throw new MirrorError('MIRROR_BUSY', message, { connections }, 'disconnect them first');
   }
   if (change === 'reattachLog' && definition.log.type === 'core') {
-    throw new MirrorError('USAGE', `${name} has a core log`, { mirror: name });
+    const hint = `it cannot fail; to see what has: mirrorctl status ${name}`;
+    throw new MirrorError('USAGE', `${name} has a core log`, { mirror: name }, hint);
   }
 }

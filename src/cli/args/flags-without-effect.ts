@@ -1,0 +1,71 @@
+/**
+ * Warns about flags that mean nothing for a kind of log or leg, or beside another flag. They are not
+ * refused, so that one script serves all mirrors. docs/limits.md lists them.
+ */
+import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { Environment } from '../environment.ts';
+import type { Flags } from './parse-arguments.ts';
+
+/** Applies to a mirror with this kind of log, with a remote leg, or to any mirror. */
+type Scope = MirrorDefinition['log']['type'] | 'remote' | 'any';
+
+/** Each flag is a name, followed by the start of its value if only some values have no effect. */
+type Rule = readonly [flags: readonly string[], scope: Scope, why: string];
+
+const RULES = {
+  create: [
+    [['keep-log', 'on-log-failure'], 'core', 'a core log cannot fail'],
+    [['keep-log', 'on-log-failure'], 'etcd', 'requests wait until etcd answers'],
+    [
+      ['read-policy round-robin', 'read-policy queue', 'read-policy leg'],
+      'etcd',
+      'with a log in etcd, only the primary is read',
+    ],
+  ],
+  import: [[['lvm', 'lv', 'read-write'], 'etcd', 'the definition in etcd is used as it is']],
+  activate: [
+    [['init-log'], 'core', 'each activation begins with a new core log'],
+    [['init-log'], 'etcd', 'the log in etcd is kept; to copy all regions, use --source LEG'],
+    [['accept-log'], 'etcd', 'the log in etcd is always used'],
+    [['degraded yes'], 'etcd', 'a log in etcd needs a leg with all data; see --source'],
+    [['inject log:'], 'core', 'a core log is not written'],
+    [['inject log:'], 'etcd', 'faults cannot be injected into etcd'],
+    [['direct'], 'remote', 'their servers use the page cache'],
+    // After a failed flush, that cache can show data that the disk does not have.
+    [['compare'], 'remote', 'they are written completely, because reads may come from a cache'],
+  ],
+  'activate without TCP': [
+    [['tls-psk', 'tls-certificates'], 'any', 'only --listen tcp:HOST:PORT is encrypted'],
+  ],
+  'check --list': [
+    [['regions', 'throttle', 'restart', 'no-wait'], 'any', '--list prints the last report'],
+  ],
+  remove: [[['keep-log'], 'core', 'a core log is not stored']],
+} as const satisfies Record<string, readonly Rule[]>;
+
+export function warnWithoutEffect(
+  environment: Environment,
+  command: keyof typeof RULES,
+  flags: Flags,
+  { name, log, legs }: MirrorDefinition,
+): void {
+  const scopes: Scope[] = ['any', log.type];
+  if (legs.some(({ path }) => isNbdUri(path))) scopes.push('remote');
+  const rules: readonly Rule[] = RULES[command];
+  for (const [candidates, scope, why] of rules.filter((rule) => scopes.includes(rule[1]))) {
+    for (const flag of candidates.filter((candidate) => isGiven(flags, candidate))) {
+      const where = scope === 'remote' ? ' on remote legs' : '';
+      environment.printError(
+        `${name}: --${flag.replace(/:$/, '')} has no effect${where}: ${why}\n`,
+      );
+    }
+  }
+}
+
+function isGiven(flags: Flags, flag: string): boolean {
+  const [name = '', start] = flag.split(' ');
+  if (start === undefined) return flags.has(name);
+  const values = name === 'inject' ? flags.values(name) : [flags.value(name)];
+  return values.some((value) => value?.startsWith(start));
+}
