@@ -16,7 +16,7 @@
  *   loss                written when the primary has lost writes that no other leg had
  *   life/LEG            changes when unflushed writes of the leg may have been lost
  *   present/NODE        written while the node has a session; its gap begins there (writes-in-gap.ts)
- *   wrote/NODE          written when a mark of the node is deleted
+ *   wrote/NODE          written when marks or claims end under which the node may have written
  *   seen/LEG            the leg has cut off all nodes whose session had ended at this revision
  *   nodes/standby/NODE/ID   for `status`: the node waits, unless the value is empty; leased
  *
