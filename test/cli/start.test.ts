@@ -130,8 +130,11 @@ test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)(
     const bench = new Bench();
     bench.define(HOME);
     const asked = Promise.withResolvers<void>();
+    let requests = 0;
     await bench.engine('home', async () => {
-      asked.resolve();
+      requests += 1;
+      // By then the command has printed what it waits for.
+      if (requests === 2) asked.resolve();
       return { status: { ...RUNNING, health: 'degraded' } };
     });
     const waiting = start(bench, 'wait', 'home', '--until', 'healthy');
