@@ -14,7 +14,7 @@ import { LegFence } from '../cluster/rules/leg-admission.ts';
 import type { StoredTable } from '../cluster/rules/log-view.ts';
 import { mirrorOf, NO_ETCD } from '../cluster/rules/owner-name.ts';
 import type { Answer, Transaction } from '../cluster/rules/transaction.ts';
-import { key, NOTHING } from '../cluster/rules/transaction.ts';
+import { find, key, NOTHING } from '../cluster/rules/transaction.ts';
 
 const RUN_MS = 200;
 const POLL_MS = 50;
@@ -218,7 +218,10 @@ export class LegGuard {
       if (this.#fence !== fence) return;
       if (answer !== null) {
         fence.ended(answer, performance.now());
-        if (fence.isSetBack) this.#host.report(this.refusalOf(''));
+        // `remove` deletes all keys, too.
+        const table = find(answer, 'table');
+        const exists = table !== undefined && mirrorOf(JSON.parse(table.value)) === this.#mirror;
+        if (fence.isSetBack && exists) this.#host.report(this.refusalOf(''));
         this.#recordSeen(fence);
         this.#run();
         return;
