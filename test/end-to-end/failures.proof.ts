@@ -10,9 +10,8 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { byteAt, KIB, MIB, makeFile, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
+import { byteAt, KIB, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
 
-const SIZE = 4 * MIB;
 const REGION = 512 * KIB;
 /** Sector 3072: in region 3. */
 const AT = 3 * REGION;
@@ -20,34 +19,9 @@ const BLOCK = 4 * KIB;
 
 let mirror: ScratchMirror;
 
-async function newMirror(legCount: number, ...flags: string[]): Promise<void> {
-  await newMirrorIn(scratchDirectory(), legCount, 'zero', '--nosync', ...flags);
-}
-
-async function newMirrorIn(
-  directory: string,
-  legCount: number,
-  content: 'zero' | 'random',
-  ...flags: string[]
-): Promise<void> {
-  const legs = Array.from({ length: legCount }, (_, leg) =>
-    makeFile(path.join(directory, `${leg}.img`), SIZE, content),
-  );
-  mirror = new ScratchMirror(directory, legs);
-  await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--yes', ...flags);
-}
-
-async function activate(...faults: string[]): Promise<NbdClient> {
-  await mirror.activate(...faults.flatMap((fault) => ['--inject', fault]));
-  return mirror.connect();
-}
-
+const activate = (...faults: string[]) => mirror.serve(faults);
 /** For a fault that hangs; the mirror must be in a `memoryDirectory`. */
-async function activateWithTimeLimit(...faults: string[]): Promise<NbdClient> {
-  await mirror.activate('--io-timeout', '2', ...faults.flatMap((fault) => ['--inject', fault]));
-  return mirror.connect();
-}
-
+const activateWithTimeLimit = (...faults: string[]) => mirror.serve(faults, '--io-timeout', '2');
 const dm = () => mirror.dm();
 
 function stateFile() {
@@ -68,7 +42,9 @@ async function readBack(client: NbdClient, at = AT): Promise<number | undefined>
 }
 
 describe('two legs in sync', () => {
-  beforeEach(() => newMirror(2));
+  beforeEach(async () => {
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  });
 
   test('writes succeed if one leg fails them, and its missing regions are known after a crash', async () => {
     const client = await activate('1:write:eio');
@@ -150,7 +126,9 @@ describe('two legs in sync', () => {
 });
 
 describe('a flush that fails', () => {
-  beforeEach(() => newMirror(2));
+  beforeEach(async () => {
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  });
 
   test('a leg that fails every flush is out of sync where it was written since, and has the letter F', async () => {
     const client = await activate('1:flush:eio');
@@ -190,7 +168,9 @@ describe('a flush that fails', () => {
 });
 
 describe('a leg that hangs', () => {
-  beforeEach(() => newMirrorIn(memoryDirectory(), 2, 'zero', '--nosync'));
+  beforeEach(async () => {
+    mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  });
 
   test('fails its write at the time limit, and receives no more writes', async () => {
     const client = await activateWithTimeLimit('1:write:hangx1');
@@ -213,7 +193,9 @@ describe('a leg that hangs', () => {
 });
 
 describe('recovery', () => {
-  beforeEach(() => newMirrorIn(scratchDirectory(), 2, 'random'));
+  beforeEach(async () => {
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
+  });
 
   test('onto a leg that fails all writes leaves all regions out of sync', async () => {
     await activate('1:write:eio').then((client) => client.close());
@@ -244,7 +226,7 @@ describe('the log', () => {
     ['eio', activate],
     ['hang', activateWithTimeLimit],
   ])('that fails (%s) makes the next activation copy everything', async (kind, activateWith) => {
-    await newMirrorIn(memoryDirectory(), 2, 'zero', '--nosync');
+    mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
     const client = await activateWith('log:write:delay=0x2', `log:any:${kind}`);
     await client.write(AT, block(1));
     expect([await dm(), mirror.logBits(1)]).toEqual(['8/8 AA D', 'ff']);
@@ -256,7 +238,7 @@ describe('the log', () => {
   });
 
   test('that fails with keep_log fails the writes that it cannot record', async () => {
-    await newMirror(2, '--keep-log');
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync', '--keep-log');
     const client = await activate(`log:write:delay=0x2`, 'log:write:eio');
     expect(await failure(client.write(AT, block(1)))).not.toBe('no failure');
     expect([onLeg(0), onLeg(1), await dm()]).toEqual([0, 0, '8/8 AA D']);
@@ -266,7 +248,7 @@ describe('the log', () => {
 });
 
 test('reads are never answered by a leg that missed the write', async () => {
-  await newMirror(3);
+  mirror = await ScratchMirror.create(scratchDirectory(), 3, 'zero', '--nosync');
   const client = await activate(`1:write:eio@${AT}+${BLOCK}`, `0:write:eio@0+${BLOCK}`);
   await client.write(AT, block(1));
   await client.write(AT, block(2));
@@ -284,7 +266,7 @@ test('reads are never answered by a leg that missed the write', async () => {
 });
 
 test('injected faults are named by activate and by status', async () => {
-  await newMirror(2);
+  mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   await mirror.activate('--inject', '0:read:eio@1M+4k');
   const { attention, health } = await mirror.status();
   expect(health).toBe('ok');
@@ -294,7 +276,7 @@ test('injected faults are named by activate and by status', async () => {
 });
 
 test('events, hooks, status and why name the cause of a failure', async () => {
-  await newMirror(2);
+  mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   const said = path.join(mirror.directory, 'said');
   const hook = `leg-failed=echo "$MIRRORCTL_ERROR $MIRRORCTL_ACTION" > ${said}`;
   await mirror.activate('--inject', `1:write:enospc@${AT}+4k`, '--on', hook);
@@ -312,7 +294,14 @@ test('events, hooks, status and why name the cause of a failure', async () => {
 });
 
 test('a log that fails names the cause and what follows from it', async () => {
-  await newMirror(2, '--on-log-failure', 'readonly');
+  mirror = await ScratchMirror.create(
+    scratchDirectory(),
+    2,
+    'zero',
+    '--nosync',
+    '--on-log-failure',
+    'readonly',
+  );
   const client = await activate('log:write:delay=0x2', 'log:write:enospc');
   await failure(client.write(AT, block(1)));
   const said =

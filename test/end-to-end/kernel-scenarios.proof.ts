@@ -22,24 +22,7 @@ const BLOCK = 4 * KIB;
 
 let mirror: ScratchMirror;
 
-async function newMirror(
-  legCount: number,
-  content: 'zero' | 'random',
-  ...flags: string[]
-): Promise<void> {
-  const directory = scratchDirectory();
-  const legs = Array.from({ length: legCount }, (_, leg) =>
-    makeFile(path.join(directory, `${leg}.img`), SIZE, content),
-  );
-  mirror = new ScratchMirror(directory, legs);
-  await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--yes', ...flags);
-}
-
-async function activate(...faults: string[]): Promise<NbdClient> {
-  await mirror.activate(...faults.flatMap((fault) => ['--inject', fault]));
-  return mirror.connect();
-}
-
+const activate = (...faults: string[]) => mirror.serve(faults);
 const block = (value: number) => Buffer.alloc(BLOCK, value);
 const onLeg = (leg: number, at = AT) => byteAt(mirror.legs[leg] ?? '', at);
 
@@ -63,7 +46,7 @@ function expectCleanMeansEqual(): void {
 
 describe('a leg that fails writes', () => {
   test('is replaced while clients write, and the new leg is complete', async () => {
-    await newMirror(2, 'zero', '--nosync');
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
     const client = await activate('1:write:eio');
     await client.write(AT, block(1));
     await client.write(0, block(2));
@@ -80,7 +63,7 @@ describe('a leg that fails writes', () => {
   });
 
   test('receives the region that it missed after the next activation', async () => {
-    await newMirror(2, 'zero', '--nosync');
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
     const client = await activate('1:write:eio');
     await client.write(AT, block(1));
     expect([await mirror.dm(), mirror.logBits(1)]).toEqual(['7/8 AD A', 'f7']);
@@ -96,7 +79,13 @@ describe('a leg that fails writes', () => {
   });
 
   test('causes no event without handle_errors, and later writes go to the other leg alone', async () => {
-    await newMirror(2, 'zero', '--nosync', '--no-handle-errors');
+    mirror = await ScratchMirror.create(
+      scratchDirectory(),
+      2,
+      'zero',
+      '--nosync',
+      '--no-handle-errors',
+    );
     const client = await activate('1:write:eiox1', '1:write:eio');
     await mirror.do('recovery', 'pause', 'm');
     await client.write(AT, block(1));
@@ -113,7 +102,7 @@ describe('a leg that fails writes', () => {
   });
 
   test('causes an event with keep_log, and other regions are written on both legs', async () => {
-    await newMirror(2, 'zero', '--nosync', '--keep-log');
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync', '--keep-log');
     const client = await activate(`1:write:eio@${AT}+${BLOCK}`);
     await client.write(AT, block(1));
     await client.write(0, block(2));
@@ -124,7 +113,7 @@ describe('a leg that fails writes', () => {
   });
 
   test('is removed from three while clients write, and the others are in sync', async () => {
-    await newMirror(3, 'zero', '--nosync');
+    mirror = await ScratchMirror.create(scratchDirectory(), 3, 'zero', '--nosync');
     const client = await activate('2:write:eio');
     await client.write(AT, block(1));
     expect([await mirror.dm(), mirror.logBits(1)]).toEqual(['7/8 AAD A', 'f7']);
@@ -139,7 +128,9 @@ describe('a leg that fails writes', () => {
 });
 
 describe('a region out of sync', () => {
-  beforeEach(() => newMirror(2, 'zero', '--nosync'));
+  beforeEach(async () => {
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  });
 
   test('is written on the primary alone, and its bit is still 0 when the mirror has stopped', async () => {
     const client = await activate('1:write:eiox1');
@@ -176,7 +167,13 @@ describe('a region out of sync', () => {
 
 describe('the log', () => {
   test('that fails without any feature makes the next activation copy everything; a kernel would not', async () => {
-    await newMirror(2, 'zero', '--nosync', '--no-handle-errors');
+    mirror = await ScratchMirror.create(
+      scratchDirectory(),
+      2,
+      'zero',
+      '--nosync',
+      '--no-handle-errors',
+    );
     const client = await activate('log:write:delay=0x2', 'log:any:eio');
     await client.write(0, block(1));
     expect([await mirror.dm(), mirror.logBits(1)]).toEqual(['8/8 AA D', 'ff']);
@@ -187,7 +184,7 @@ describe('the log', () => {
   });
 
   test('that is slow: no leg is written before the mark is on disk', async () => {
-    await newMirror(2, 'zero', '--nosync');
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
     const client = await activate(
       'log:write:delay=0x2',
       'log:write:delay=500',
@@ -215,7 +212,7 @@ describe('the log', () => {
 
 describe('a discard', () => {
   test('leaves the region in sync, it reads as zeroes, and the log is clean after a stop', async () => {
-    await newMirror(2, 'random', '--source', '0');
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random', '--source', '0');
     const client = await activate();
     await mirror.inSync();
     await client.trim(AT, REGION);
@@ -226,7 +223,7 @@ describe('a discard', () => {
   });
 
   test('that a leg fails leaves the region out of sync; a kernel calls it in sync', async () => {
-    await newMirror(2, 'zero', '--nosync');
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
     const client = await activate('1:any:eio');
     await client.trim(AT, BLOCK);
     expect([(await mirror.dm()).slice(0, 3), mirror.logBits(1)]).toEqual(['7/8', 'f7']);
@@ -236,7 +233,7 @@ describe('a discard', () => {
 
 describe('initial recovery', () => {
   test('onto a leg that fails leaves all regions out of sync, also without handle_errors', async () => {
-    await newMirror(2, 'random', '--no-handle-errors');
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random', '--no-handle-errors');
     await activate('1:write:eio').then((client) => client.close());
     await expect.poll(() => mirror.dm(), WAIT_LIMIT).toBe('0/8 AS A');
     expect(mirror.logBits(1)).toBe('00');
@@ -248,7 +245,7 @@ describe('initial recovery', () => {
   });
 
   test('the mirror can be stopped after a flush failed during recovery', async () => {
-    await newMirror(2, 'random');
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
     const client = await activate('1:flush:eio');
     await Promise.all(
       [...Array(REGIONS).keys()].map((region) => client.write(region * REGION, block(region + 1))),
@@ -264,7 +261,7 @@ describe('initial recovery', () => {
   });
 
   test('legs are equal in all regions that the log calls clean, after each of four kills', async () => {
-    await newMirror(2, 'random');
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
     for (let life = 1; life <= 4; life += 1) {
       const client = await activate(`1:write:delay=${5 * life}`);
       const writes = [...Array(REGIONS).keys()].map((region) =>

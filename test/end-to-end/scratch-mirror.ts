@@ -81,6 +81,21 @@ export class ScratchMirror {
   readonly legs: readonly string[];
   readonly stateDir: string;
 
+  /** Creates `m` on new legs of 8 regions of 512 KiB. `flags`: further ones of `create`. */
+  static async create(
+    directory: string,
+    legCount: number,
+    content: 'random' | 'zero',
+    ...flags: string[]
+  ): Promise<ScratchMirror> {
+    const legs = Array.from({ length: legCount }, (_, leg) =>
+      makeFile(path.join(directory, `${leg}.img`), 4 * MIB, content),
+    );
+    const mirror = new ScratchMirror(directory, legs);
+    await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--yes', ...flags);
+    return mirror;
+  }
+
   constructor(
     directory: string,
     legs: readonly string[],
@@ -170,6 +185,12 @@ export class ScratchMirror {
   async activate(...words: string[]): Promise<void> {
     onTestFinished(async () => void (await this.run('deactivate', this.name, '--yes')));
     await this.do('activate', this.name, '--detach', ...words);
+  }
+
+  /** Activates with injected faults, and connects a client. */
+  async serve(faults: readonly string[] = [], ...words: string[]): Promise<NbdClient> {
+    await this.activate(...words, ...faults.flatMap((fault) => ['--inject', fault]));
+    return this.connect();
   }
 
   async inSync(): Promise<void> {
