@@ -7,17 +7,10 @@ import { existsSync, rmSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import path from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
-import { checkDriver } from '../../src/attach/kernel-device.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { describeUnless } from '../storage/scratch-devices.ts';
+import { noFuse } from './no-fuse.ts';
 import { byteAt, KIB, MIB, ScratchMirror } from './scratch-mirror.ts';
-
-const noFuse = (() => {
-  if (checkDriver() === null) return 'attach uses the nbd driver of the kernel';
-  const missing = ['nbdfuse', 'nbdkit'].find((name) => spawnSync(name, ['--version']).error);
-  if (missing !== undefined) return `needs ${missing}`;
-  return existsSync('/dev/fuse') ? null : 'needs /dev/fuse';
-})();
 
 let mirror: ScratchMirror;
 let device: string;
@@ -45,13 +38,6 @@ describeUnless(noFuse)('attach', () => {
     await mirror.do('detach', 'm');
     expect(await mirror.status()).toMatchObject({ active: false, attached: null });
     expect(existsSync(device)).toBe(false);
-  });
-
-  test('a mirror that was active before stays active after detach', async () => {
-    await mirror.activate();
-    await mirror.do('attach', 'm');
-    await mirror.do('detach', 'm');
-    expect((await mirror.status()).active).toBe(true);
   });
 
   test('detach and then attach work after the file was unmounted and removed', async () => {

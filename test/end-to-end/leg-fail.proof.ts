@@ -104,19 +104,6 @@ describe('a leg that is taken offline', () => {
     expect(mirror.legsAreEqual()).toBe(true);
   });
 
-  test('can be taken offline and cleared while the mirror is inactive', async () => {
-    await mirror.do('leg', 'fail', 'm', '1');
-    await mirror.activate();
-    expect(await stateOfLeg(1)).toBe('out');
-    await write(2, 5);
-    await mirror.do('deactivate', 'm');
-    expect(await mirror.do('leg', 'clear', 'm', '1')).toContain('at the next activation');
-    await mirror.activate();
-    await mirror.inSync();
-    await mirror.do('deactivate', 'm');
-    expect([mirror.legsAreEqual(), byteAt(legs[1], 2 * REGION)]).toEqual([true, 5]);
-  });
-
   test('that is the last one is refused', async () => {
     await mirror.activate();
     await mirror.do('leg', 'fail', 'm', '1');

@@ -9,24 +9,34 @@ import { MIRRORCTL } from './scratch-mirror.ts';
 export class ServedLeg {
   readonly file: string;
   uri = '';
+  /** All that its processes have printed on stderr. */
+  messages = '';
   readonly #words: readonly string[];
   #process: ChildProcess | null = null;
 
-  /** `words`: the command, by default `mirrorctl leg serve`. */
-  constructor(file: string, words: readonly string[] = [MIRRORCTL, 'leg', 'serve', file]) {
+  /** `words`: the command, by default `mirrorctl leg serve`. `atEnd` decides when it is killed. */
+  constructor(
+    file: string,
+    words: readonly string[] = [MIRRORCTL, 'leg', 'serve', file],
+    atEnd: (kill: () => Promise<void>) => void = onTestFinished,
+  ) {
     this.file = file;
     this.#words = words;
-    onTestFinished(() => this.kill());
+    atEnd(() => this.kill());
   }
 
   /** Resolves when the leg is served. */
   async start(): Promise<this> {
     const [program = '', ...words] = this.#words;
     const server = spawn(program, words, {
-      stdio: ['ignore', 'pipe', 'inherit'],
+      stdio: ['ignore', 'pipe', 'pipe'],
       env: { ...process.env, MIRRORCTL_STATE_DIR: `${path.dirname(this.file)}/server` },
     });
     this.#process = server;
+    server.stderr.on('data', (text) => {
+      this.messages += text;
+      process.stderr.write(text);
+    });
     const [line] = await once(server.stdout, 'data');
     this.uri = /^serving (\S+)/.exec(String(line))?.[1] ?? '';
     return this;

@@ -1,0 +1,35 @@
+/** All scenarios, for mirrors with a disk log, and the proof that they leave out no command. */
+import { expect } from 'vitest';
+import { COMMANDS } from '../../src/cli/command-table.ts';
+import { noFuse } from '../end-to-end/no-fuse.ts';
+import { testUnless } from '../storage/scratch-devices.ts';
+import { runScenarios } from './run-scenarios.ts';
+import { SCENARIOS } from './scenarios.ts';
+import { Scene } from './scene.ts';
+import { holds, SETTINGS } from './setting.ts';
+
+await runScenarios(
+  SCENARIOS,
+  SETTINGS.filter((setting) => holds('disk log', setting)),
+);
+
+/** What they do depends on neither the log nor the legs, so tests of their own suffice. */
+const TESTED_ELSEWHERE = [
+  / --(plain|progress|tui|no-tui|tls-certificates)$/,
+  /^attach --mount$/,
+  /^import --(lvm|lv|read-write)$/,
+  /^log \w+ --(?!dry-run)/,
+];
+
+// Without nbdfuse, no scenario attaches the mirror.
+testUnless(noFuse)('each command with --dry-run was run, with each of its flags', async () => {
+  const wanted: string[] = [];
+  for (const { name, load } of COMMANDS) {
+    const { changes, flags } = (await load()).command;
+    if (changes)
+      wanted.push(...['dry-run', ...Object.keys(flags)].map((one) => `${name} --${one}`));
+  }
+  const isCovered = (one: string) =>
+    Scene.used.has(one) || TESTED_ELSEWHERE.some((pattern) => pattern.test(one));
+  expect(wanted.filter((one) => !isCovered(one))).toEqual([]);
+});

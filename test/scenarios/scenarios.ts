@@ -1,0 +1,531 @@
+/**
+ * What users do with a mirror. Each scenario runs with each kind of log and leg, on an active and on
+ * an inactive mirror (run-scenarios.ts). `scene.do` also checks the dry run of each command, and
+ * after each scenario the data is verified on the export and on the legs.
+ */
+import { randomBytes } from 'node:crypto';
+import { copyFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import path from 'node:path';
+import { expect } from 'vitest';
+import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { noFuse } from '../end-to-end/no-fuse.ts';
+import { MIB } from '../end-to-end/scratch-mirror.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import type { Scene } from './scene.ts';
+import { REGION, REGIONS } from './scene.ts';
+
+export interface Scenario {
+  /** If the scenario can meet a limit: the command and flags, as docs/limits.md names them. */
+  readonly name: string;
+  /** The settings in which it means something, such as `remote legs, active`; default: all. */
+  readonly only?: string;
+  /** Why it cannot run on this machine. */
+  readonly unless?: string | null;
+  run(scene: Scene): Promise<void>;
+}
+
+const EPERM = /error 1$/;
+const EIO = /error 5$/;
+
+const scenario = (name: string, run: Scenario['run']): Scenario => ({ name, run });
+const only = (condition: string, scenarios: readonly Scenario[]): Scenario[] =>
+  scenarios.map((one) => ({ ...one, only: condition }));
+
+const USING = [
+  scenario('write, zero and trim', async (scene) => {
+    await scene.write();
+    await scene.withClient(async (client) => {
+      await client.zero(REGION - 512, 1024);
+      await client.trim(3 * REGION, REGION);
+    });
+    scene.data.fill(0, REGION - 512, REGION + 512).fill(0, 3 * REGION, 4 * REGION);
+  }),
+  scenario('activate', async (scene) => {
+    await scene.do('activate m --detach');
+  }),
+  scenario('deactivate', async (scene) => {
+    await scene.do('deactivate m');
+    expect((await scene.status()).active).toBe(false);
+  }),
+  scenario('wait', async (scene) => {
+    await scene.do('wait m --until in-sync --timeout 60');
+  }),
+  {
+    ...scenario('attach', async (scene) => {
+      const { device } = await scene.json('attach m');
+      const file = await open(device, 'r+');
+      await file.write(scene.data.fill(7, 0, 512), 0, 512, 0);
+      expect((await file.readFile()).equals(scene.data)).toBe(true);
+      await file.close();
+      await scene.do('detach m');
+      expect((await scene.status()).active).toBe(scene.is('active'));
+      expect(existsSync(device)).toBe(false);
+    }),
+    unless: noFuse,
+  },
+];
+
+const FAILURES = [
+  ...only('active', [
+    scenario('the daemon is killed while a write has reached only one leg', async (scene) => {
+      const primary = await scene.primary();
+      await scene.deactivate();
+      await scene.do(`activate m --detach --inject ${1 - primary}:zero:hang`);
+      await scene.waitUntil('in-sync');
+      await scene.write(5);
+      const lost = scene.withClient((client) => client.zero(5 * REGION, 512)).catch(() => {});
+      await expect.poll(() => scene.staleRegions(scene.legs[primary]), WAIT_LIMIT).toEqual([5]);
+      await scene.mirror.kill();
+      await lost;
+      scene.data.fill(0, 5 * REGION, 5 * REGION + 512);
+      expect(scene.staleRegions(scene.legs[1 - primary])).toEqual([5]);
+    }),
+  ]),
+  ...only('remote legs, active', [
+    scenario('the server of a leg is killed, and returns', async (scene) => {
+      const bringBack = await scene.lose(scene.legs[1]);
+      await Promise.all([scene.write(), bringBack()]);
+    }),
+  ]),
+  scenario('a leg is lost, and returns', async (scene) => {
+    const lost = scene.legs[1 - (await scene.primary())];
+    await scene.deactivate();
+    const bringBack = await scene.lose(lost);
+    const refused = { answer: scene.is('local legs') ? 'LEG_NOT_FOUND' : 'LEG_UNREACHABLE' };
+    await expect(scene.do('activate m --detach --degraded no')).rejects.toMatchObject(refused);
+    await scene.do('activate m --detach');
+    await scene.write(2);
+    expect([(await scene.status()).health, scene.staleRegions(lost)]).toEqual(['degraded', [2]]);
+    if (scene.is('inactive')) await scene.deactivate();
+    await bringBack();
+    // A remote leg returns by itself.
+    if (scene.is('local legs, active')) await scene.do(`leg clear m ${lost}`);
+  }),
+  scenario('the primary is lost, and replaced', async (scene) => {
+    const lost = scene.legs[await scene.primary()];
+    await scene.deactivate();
+    const bringBack = await scene.lose(lost);
+    // A core log does not record that the other leg is in sync.
+    const source = scene.legs.find((leg) => leg !== lost);
+    await scene.do(`activate m --detach ${scene.is('core log') ? `--source ${source} --yes` : ''}`);
+    await scene.write();
+    if (scene.is('inactive')) await scene.deactivate();
+    await scene.do(`leg replace m ${lost} ${scene.spare} --yes`);
+    await scene.verify();
+    await bringBack();
+  }),
+];
+
+const CHANGES = [
+  scenario('leg fail', async (scene) => {
+    const failed = scene.legs[await scene.primary()];
+    await scene.do(`leg fail m ${failed}`);
+    await scene.write(4);
+    const { health, legs } = await scene.status();
+    expect([health, legs.find((leg) => leg.path === failed)?.state]).toEqual(['degraded', 'out']);
+    expect(scene.staleRegions(failed)).toEqual([4]);
+    const { stdout } = await scene.do(`leg clear m ${failed}`);
+    expect(stdout.includes('at the next activation')).toBe(scene.is('inactive'));
+  }),
+  scenario('leg add', async (scene) => {
+    const added = scene.spare;
+    await scene.do(`leg add m ${added} --yes`);
+    await scene.whileActive(async () => {
+      await scene.write();
+      await scene.waitUntil('healthy');
+    });
+    expect(scene.staleRegions(added)).toEqual([]);
+    await scene.do(`leg remove m ${scene.legs[0]}`);
+    await scene.whileActive(async () => {
+      await scene.waitUntil('healthy');
+      await scene.write(6);
+      expect(scene.staleRegions(scene.legs[0])).toEqual([6]);
+      await scene.verify();
+    });
+  }),
+  scenario('leg replace', async (scene) => {
+    const [kept, added] = [scene.legs[1], scene.spare];
+    await scene.do(`leg replace m 0 ${added} --yes`);
+    await scene.verify();
+    expect(scene.legs.toSorted()).toEqual([kept, added].sort());
+  }),
+  scenario('leg set --primary', async (scene) => {
+    const other = 1 - (await scene.primary());
+    await scene.do(`leg set m ${other} --primary`);
+    await scene.verify();
+    expect(await scene.primary()).toBe(other);
+  }),
+  scenario('leg set --prefer', async (scene) => {
+    const other = 1 - (await scene.primary());
+    await scene.do(`leg set m ${other} --prefer`);
+    await scene.whileActive(async () => expect(await legsThatAreRead(scene)).toEqual([other]));
+    expect((await scene.json(`leg set m ${other} --no-prefer`)).plan.readPolicy).toBe('queue');
+  }),
+  scenario('resize', async (scene) => {
+    await scene.do('resize m 1536k');
+    const primary = readFileSync(scene.fileOf(scene.legs[await scene.primary()]));
+    scene.data = Buffer.concat([scene.data, primary.subarray(scene.data.length, 1.5 * MIB)]);
+    await scene.write(REGIONS + 1);
+  }),
+  scenario('resize --yes', async (scene) => {
+    await scene.do(`resize m ${scene.data.length - REGION} --yes`);
+    scene.data = scene.data.subarray(0, -REGION);
+  }),
+  scenario('resize --grow-legs', async (scene) => {
+    await scene.do('resize m 3M --grow-legs');
+    expect(scene.legs.map((leg) => statSync(scene.fileOf(leg)).size)).toEqual([3 * MIB, 3 * MIB]);
+    await scene.do(`resize m ${scene.data.length} --yes`);
+  }),
+  scenario('recovery pause', async (scene) => {
+    const other = 1 - (await scene.primary());
+    await scene.do('recovery pause m');
+    await scene.do(`leg fail m ${other}`);
+    await scene.write(8);
+    await scene.do(`leg clear m ${other}`);
+    await expect.poll(async () => (await scene.status()).activity, WAIT_LIMIT).toBe('paused');
+    expect(scene.staleRegions(scene.legs[other])).toEqual([8]);
+    await scene.do('recovery resume m');
+  }),
+  scenario('recovery resume', async (scene) => {
+    await scene.do('recovery resume m');
+  }),
+  scenario('recovery throttle', async (scene) => {
+    await scene.do('recovery throttle m 20MiB/s');
+    expect((await scene.status()).recovery.throttle).toEqual({ bytesPerSecond: 20 * MIB });
+    await scene.do('recovery throttle m');
+  }),
+];
+
+const CHECKS = [
+  scenario('check', async (scene) => {
+    const { exitCode, stdout } = await scene.do('check m --restart --json --progress none');
+    const tally = { compared: scene.data.length / REGION, different: 0 };
+    expect([exitCode, JSON.parse(stdout)]).toMatchObject([0, { tally }]);
+  }),
+  scenario('check --regions', async (scene) => {
+    expect((await scene.json('check m --regions 3-5')).tally.compared).toBe(3);
+  }),
+  scenario('check --list', async (scene) => {
+    await scene.whileActive(() => scene.do('check m --regions 0'));
+    expect(await scene.json('check m --list')).toMatchObject({ end: 1, differing: [] });
+  }),
+  scenario('check --list --regions', async (scene) => {
+    await scene.whileActive(async () => {
+      await scene.do('check m --regions 0');
+      await scene.do('check m --list --regions 0');
+    });
+  }),
+  scenario('check --list --repair', async (scene) => {
+    await scene.do('check m --list --repair --from 0');
+  }),
+  scenario('check --repair', async (scene) => {
+    const damaged = await scene.primary();
+    if (scene.is('active')) {
+      scene.overwrite(scene.legs[damaged], 9 * REGION, randomBytes(512));
+      expect((await scene.do('check m')).exitCode).toBe(1);
+      expect((await scene.status()).mismatchedRegions).toBe(1);
+    }
+    await scene.do(`check m --repair --from ${1 - damaged} --yes`);
+    expect((await scene.status()).mismatchedRegions).toBe(0);
+  }),
+  scenario('check --no-wait', async (scene) => {
+    const state = async () => (await scene.status()).check?.state;
+    await scene.do('check m --no-wait --throttle 1KiB/s');
+    await scene.do('check m --pause');
+    expect(await state()).toBe('paused');
+    await scene.do('check m --resume --no-wait');
+    expect(await state()).toBe('running');
+    await scene.do('check m --stop');
+    expect(await state()).toBe('stopped');
+    await expect(scene.do('check m --stop')).rejects.toMatchObject({ answer: 'CHECK_UNKNOWN' });
+  }),
+  ...only(
+    'inactive',
+    ['--pause', '--resume', '--stop'].map((flag) =>
+      scenario(`check ${flag}`, async (scene) => void (await scene.do(`check m ${flag}`))),
+    ),
+  ),
+];
+
+const OBSERVING = [
+  scenario('status, list, show and scan', async (scene) => {
+    const status = { name: 'm', active: scene.is('active'), sizeBytes: scene.data.length };
+    expect((await scene.json('status m')).mirrors).toMatchObject([status]);
+    expect((await scene.do('list')).stdout).toMatch(/^m /m);
+    for (const command of ['status m', 'show m', `scan ${scene.legs[0]}`]) {
+      expect((await scene.do(command)).stdout).toContain(path.basename(scene.legs[0]));
+    }
+  }),
+  scenario('table', async (scene) => {
+    expect((await scene.do('table m')).stdout).toContain(`0 ${scene.data.length / 512} mirror`);
+  }),
+  scenario('regions', async (scene) => {
+    expect((await scene.do('regions m')).stdout).toMatch(/\d/);
+  }),
+  scenario('why', async (scene) => {
+    expect((await scene.do('why m 3')).stdout).toContain('region 3');
+  }),
+  scenario('events', async (scene) => {
+    expect((await scene.do('events m')).stdout).toContain('activated');
+  }),
+];
+
+const LOG_COMMANDS = [
+  scenario('log dump', async (scene) => {
+    expect((await scene.json('log dump m')).regionCount).toBe(scene.data.length / REGION);
+  }),
+  scenario('log dump --live', async (scene) => {
+    expect((await scene.json('log dump --live m')).regionCount).toBe(scene.data.length / REGION);
+  }),
+  scenario('log explain', async (scene) => {
+    expect((await scene.do('log explain m')).stdout).toContain('magic');
+  }),
+  scenario('log history', async (scene) => {
+    expect((await scene.json('log history m')).records).not.toEqual([]);
+  }),
+  scenario('log diff', async (scene) => {
+    expect((await scene.do('log diff m --at 1 1')).exitCode).toBe(0);
+  }),
+  scenario('log verify', async (scene) => {
+    expect((await scene.do('log verify m')).exitCode).toBe(0);
+  }),
+  scenario('log verify --legs', async (scene) => {
+    expect((await scene.json('log verify m --legs')).level).toBe('legs');
+  }),
+  scenario('log edit', async (scene) => {
+    await scene.do('log edit m --set-dirty 2,5 --yes');
+    expect((await scene.do('activate m --detach')).stderr).toContain(' 2 of ');
+  }),
+  scenario('log repair', async (scene) => {
+    await scene.do('log repair m --init-log --yes');
+    expect((await scene.json('log dump m')).cleanRegions).toBe(0);
+  }),
+  scenario('log reattach', async (scene) => {
+    await scene.do('log reattach m');
+    expect((await scene.status()).log.state).toBe('alive');
+  }),
+  ...only('disk log', [
+    scenario('log restore', async (scene) => {
+      const dump = path.join(scene.mirror.directory, 'dump.json');
+      copyFileSync(scene.mirror.logFile, path.join(scene.mirror.directory, 'copy.log'));
+      await scene.do(`log edit copy.log --set-dirty 0-${scene.data.length / REGION - 1} --yes`);
+      writeFileSync(dump, (await scene.do('log dump copy.log --json')).stdout);
+      await scene.do(`log restore ${dump} ${scene.mirror.logFile} --yes`);
+      expect((await scene.json('log dump m')).cleanRegions).toBe(0);
+    }),
+  ]),
+  ...only('disk log, inactive', [
+    scenario('log rebuild', async (scene) => {
+      const geometry = `--size ${scene.data.length} --region-size ${REGION}`;
+      const legs = scene.legs.join(' ');
+      await scene.do(`log rebuild new.log ${legs} ${geometry} --mark equal-clean`);
+      expect((await scene.json('log dump new.log')).dirtyRegions).toBe(0);
+    }),
+  ]),
+];
+
+const ACTIVATING = only('inactive', [
+  scenario('activate --listen --io --io-timeout --on', async (scene) => {
+    const [socket, mark] = ['own.sock', 'run/mark'].map(
+      (name) => `${scene.mirror.stateDir}/${name}`,
+    );
+    const flags = `--listen unix:${socket} --io fs --io-timeout 50 --detach`.split(' ');
+    await scene.do(['activate', 'm', ...flags, '--on', `activated=touch ${mark}`]);
+    (await NbdClient.connect({ path: socket }, 'm')).close();
+    expect((await scene.status()).io.backend).toBe('fs');
+    await expect.poll(() => existsSync(mark), WAIT_LIMIT).toBe(true);
+    await scene.deactivate();
+  }),
+  scenario('activate --tls-psk', async (scene) => {
+    const keys = path.join(scene.mirror.directory, 'keys.psk');
+    writeFileSync(keys, `user:${randomBytes(32).toString('hex')}\n`, { mode: 0o600 });
+    await scene.do(`activate m --detach --tls-psk ${keys}`);
+  }),
+  scenario('activate --read-only', async (scene) => {
+    await scene.do('activate m --detach --read-only');
+    await expect(scene.write()).rejects.toThrow(EPERM);
+    await scene.deactivate();
+  }),
+  scenario('activate --source', async (scene) => {
+    const other = 1 - (await scene.primary());
+    await scene.do(`activate m --detach --source ${other} --yes`);
+    expect(await scene.primary()).toBe(other);
+  }),
+  scenario('activate --init-log', async (scene) => {
+    expect((await scene.do('activate m --detach --init-log')).stderr).toMatch(
+      / (\d+) of \1 regions/,
+    );
+  }),
+  scenario('activate --accept-log', async (scene) => {
+    // As the kernel would write them.
+    if (!scene.is('etcd')) for (const leg of scene.legs) scene.overwrite(leg, 0, scene.data);
+    await scene.do('activate m --detach --accept-log');
+  }),
+  scenario('activate --degraded yes', async (scene) => {
+    await scene.do('activate m --detach --degraded yes');
+  }),
+  scenario('activate --direct', async (scene) => {
+    await scene.do('activate m --detach --direct');
+    expect((await scene.status()).io.backendReason).toContain('bypassing the page cache');
+  }),
+  scenario('activate --compare', async (scene) => {
+    const primary = await scene.primary();
+    const writtenAt = () => statSync(scene.fileOf(scene.legs[1 - primary])).mtimeMs;
+    const before = writtenAt();
+    const all = scene.is('disk log') ? '--init-log' : '';
+    await scene.do(`activate m --detach --compare ${all}`);
+    await scene.waitUntil('in-sync');
+    expect(writtenAt()).toBe(before);
+  }),
+  scenario('activate --inject', async (scene) => {
+    const failing = 1 - (await scene.primary());
+    await scene.do(`activate m --detach --inject ${failing}:write:eio`);
+    await scene.write(7);
+    expect(scene.staleRegions(scene.legs[failing])).toEqual([7]);
+    await scene.deactivate();
+  }),
+  scenario('activate --inject log', async (scene) => {
+    await scene.do('activate m --detach --inject log:write:delay=1');
+  }),
+  ...['--standby', '--take-over', '--shared'].map((flag) =>
+    scenario(`activate ${flag}`, async (scene) => {
+      await scene.do(`activate m --detach ${flag}`);
+      expect((await scene.status()).nodes).toMatchObject([{ local: true, alive: true }]);
+    }),
+  ),
+]);
+
+const DEFINING = [
+  ...only('inactive', [
+    scenario('create', async (scene) => {
+      await scene.remove();
+      scene.overwrite(scene.legs[1], 0, randomBytes(scene.data.length));
+      await scene.create('');
+    }),
+    scenario('create --source --sync', async (scene) => {
+      await scene.remove();
+      scene.overwrite(scene.legs[0], 0, randomBytes(scene.data.length));
+      await scene.create('--source 1 --sync');
+    }),
+    scenario('create --nosync', async (scene) => {
+      await scene.create('--nosync');
+      expect((await scene.do('activate m --detach')).stderr).toContain('nothing to copy');
+    }),
+    scenario('create --read-only', async (scene) => {
+      await scene.create('--nosync --read-only');
+      await scene.activate();
+      await expect(scene.write()).rejects.toThrow(EPERM);
+      await scene.deactivate();
+      await scene.do('activate m --detach --read-write');
+      await scene.deactivate();
+    }),
+    scenario('create --read-policy', async (scene) => {
+      await scene.create('--nosync --read-policy round-robin');
+      await scene.activate();
+      expect(await legsThatAreRead(scene)).toEqual([0, 1]);
+    }),
+    scenario('create --no-handle-errors', async (scene) => {
+      await scene.create('--nosync --no-handle-errors');
+      await scene.do('activate m --detach --inject 0:write:eio@0+512x1');
+      await expect(scene.write(0)).rejects.toThrow(EIO);
+      expect(await scene.primary()).toBe(0);
+      await scene.write(0);
+      await scene.deactivate();
+    }),
+    scenario('create --hold-on-failure', async (scene) => {
+      await scene.create('--nosync --hold-on-failure');
+      await scene.do('activate m --detach --inject 1:write:eio');
+      const written = scene.write();
+      const attention = async () => (await scene.status()).attention.status;
+      await expect.poll(attention, WAIT_LIMIT).toContain('blocked');
+      await scene.mirror.do('leg', 'fail', 'm', '1');
+      await written;
+      await scene.deactivate();
+      await scene.do('leg clear m 1');
+    }),
+    ...['--keep-log', '--on-log-failure readonly'].map((flags) =>
+      scenario(`create ${flags.split(' ')[0]}`, async (scene) => {
+        await scene.create(`--nosync ${flags}`);
+        await scene.verify();
+        await scene.deactivate();
+        await scene.do('activate m --detach --inject log:write:delay=0x2 --inject log:write:eio');
+        await expect(scene.write()).rejects.toThrow(EIO);
+        await scene.mirror.kill();
+      }),
+    ),
+    scenario('create --init-log', async (scene) => {
+      await scene.remove();
+      writeFileSync(scene.mirror.logFile, randomBytes(4096));
+      await scene
+        .create('--init-log')
+        .finally(() => scene.is('disk log') || rmSync(scene.mirror.logFile));
+    }),
+    scenario('create --accept-log', async (scene) => {
+      if (scene.is('disk log')) {
+        await scene.verify();
+        await scene.deactivate();
+        await scene.do('remove m --keep-log');
+        scene.data = scene.data.subarray(0, -REGION);
+      }
+      expect((await scene.create('--accept-log')).stdout).toContain('nothing to copy');
+    }),
+    scenario('remove --keep-log', async (scene) => {
+      await scene.do('remove m --keep-log --yes');
+      if (scene.is('etcd')) await scene.do(`import m ${scene.etcdUri}`);
+      else expect(existsSync(scene.mirror.logFile)).toBe(true);
+    }),
+  ]),
+  ...only('disk log or core log, inactive', [
+    scenario('create --from-table', async (scene) => {
+      const table = (await scene.do('table m')).stdout.replace(/^m: /, '');
+      await scene.do(`remove m --yes ${scene.is('disk log') ? '--keep-log' : ''}`);
+      await scene.do(['create', 'm', '--from-table', table, '--yes']);
+    }),
+  ]),
+  ...only('inactive', [
+    scenario('import', async (scene) => {
+      await scene.verify();
+      await scene.deactivate();
+      rmSync(scene.mirror.stateDir, { recursive: true });
+      await scene.do(`import m ${scene.is('etcd') ? scene.etcdUri : scene.legs.join(' ')}`);
+    }),
+  ]),
+  ...only(
+    'etcd, inactive',
+    ['--lvm', '--lv home', '--read-write'].map((flags) =>
+      scenario(`import ${flags.split(' ')[0]}`, async (scene) => {
+        await scene.do('remove m --keep-log');
+        await scene.do(`import m ${scene.etcdUri} ${flags}`);
+      }),
+    ),
+  ),
+  scenario('remove', async (scene) => {
+    await scene.do('remove m --yes');
+    expect((await scene.json('list')).mirrors).toEqual([]);
+    expect(existsSync(scene.mirror.logFile)).toBe(false);
+  }),
+];
+
+export const SCENARIOS: readonly Scenario[] = [
+  ...USING,
+  ...OBSERVING,
+  ...LOG_COMMANDS,
+  ...FAILURES,
+  ...CHANGES,
+  ...CHECKS,
+  ...ACTIVATING,
+  ...DEFINING,
+];
+
+/** Gives each leg other data behind the mirror's back, and looks whose data clients get. */
+async function legsThatAreRead(scene: Scene): Promise<number[]> {
+  await scene.waitUntil('in-sync');
+  for (const [index, leg] of scene.legs.entries()) scene.overwrite(leg, 0, Buffer.of(index));
+  const read = new Set<number>();
+  await scene.withClient(async (client) => {
+    for (let count = 0; count < 8; count += 1) read.add((await client.read(0, 512))[0]);
+  });
+  await scene.write(0);
+  return [...read].sort();
+}

@@ -1,0 +1,315 @@
+/**
+ * The mirror `m` in one setting, and the data that it must have. It has two legs in sync before each
+ * scenario, and must be able to get there afterwards. A third leg is spare.
+ */
+import { randomFillSync } from 'node:crypto';
+import { closeSync, openSync, readFileSync, renameSync, writeSync } from 'node:fs';
+import path from 'node:path';
+import { expect } from 'vitest';
+import { findCommand } from '../../src/cli/args/find-command.ts';
+import { COMMANDS } from '../../src/cli/command-table.ts';
+import type { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
+import type { MirrorStatus } from '../../src/control/protocol/mirror-status.ts';
+import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import type { EtcdCluster } from '../cluster/etcd-cluster.ts';
+import type { Ran } from '../end-to-end/scratch-mirror.ts';
+import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { ServedLeg } from '../end-to-end/served-leg.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { answerOf, LimitMet } from './limits.ts';
+import type { Setting } from './setting.ts';
+import { holds } from './setting.ts';
+import type { Snapshot } from './snapshot.ts';
+import { differences, snapshotFiles, snapshotKeys } from './snapshot.ts';
+
+export const REGION = 64 * KIB;
+export const REGIONS = 16;
+/** Legs have room for a larger mirror. */
+const LEG_BYTES = 2 * MIB;
+const BLOCK = 4 * KIB;
+/** A failed wait reports more than the time limit of the test would. */
+const WAIT_SECONDS = '60';
+/** What a daemon may write at any time, such as a cleared region or a late event. */
+const WRITTEN_BY_DAEMON = /^(?!state\/m\.json$|etcd m\/(table|primary)$|status$|\w\.img$)/;
+/** A leg server records the end of a session after the daemon has ended. */
+const WRITTEN_BY_SERVER = /^server\//;
+const DRY_RUNS_MAX = 10;
+
+export interface Etcd {
+  readonly cluster: EtcdCluster;
+  readonly client: EtcdClient;
+}
+
+export class Scene {
+  /** Each command with each of its flags that any scene has run, such as `leg set --primary`. */
+  static readonly used = new Set<string>();
+  readonly mirror = new ScratchMirror(scratchDirectory(), []);
+  /** What the export and all legs must contain. */
+  data: Buffer = Buffer.alloc(0);
+  /** The legs, as the last verification found them. */
+  legs: readonly string[] = [];
+  readonly #setting: Setting;
+  readonly #etcd: Etcd | null;
+  /** By path or URI. */
+  readonly #files = new Map<string, string>();
+  readonly #servers = new Map<string, ServedLeg>();
+  readonly #kills: (() => Promise<void>)[] = [];
+  #isVerified = false;
+  /** Created and activated without special options, so the next scenario can use it. */
+  #isDefault = { create: false, activate: true };
+  #writes = 0;
+
+  constructor(setting: Setting, etcd: Etcd | null) {
+    this.#setting = setting;
+    this.#etcd = etcd;
+  }
+
+  is(condition: string): boolean {
+    return holds(condition, this.#setting);
+  }
+
+  get spare(): string {
+    return [...this.#files.keys()].find((leg) => !this.legs.includes(leg)) ?? '';
+  }
+
+  get etcdUri(): string {
+    return this.#etcd?.cluster.uri ?? '';
+  }
+
+  /** Brings the mirror into the state in which each scenario begins. */
+  async prepare(): Promise<void> {
+    const isNew = this.#files.size === 0;
+    if (isNew) await this.#makeLegs();
+    if (!this.#isDefault.create) await this.create('--nosync');
+    this.#isDefault.create = true;
+    if (isNew) await this.verify();
+    if (this.is('inactive') || !this.#isDefault.activate) await this.deactivate();
+    if (this.is('active')) await this.activate();
+  }
+
+  async #makeLegs(): Promise<void> {
+    const log = this.#etcd === null ? [] : ['--log', this.etcdUri];
+    const legs = ['a.img', 'b.img', 'c.img'].map(async (name) => {
+      const file = makeFile(path.join(this.mirror.directory, name), LEG_BYTES, 'zero');
+      if (this.is('local legs')) return { leg: file, file };
+      const words = [MIRRORCTL, 'leg', 'serve', file, ...log];
+      const server = await new ServedLeg(file, words, (kill) => this.#kills.push(kill)).start();
+      this.#servers.set(server.uri, server);
+      return { leg: server.uri, file };
+    });
+    for (const { leg, file } of await Promise.all(legs)) this.#files.set(leg, file);
+    this.legs = [...this.#files.keys()].slice(0, 2);
+    this.data = randomFillSync(Buffer.alloc(REGIONS * REGION));
+    for (const leg of this.legs) this.overwrite(leg, 0, this.data);
+  }
+
+  /** Defines the mirror anew, on the same legs. */
+  async create(flags: string): Promise<Ran> {
+    await this.remove();
+    const log = {
+      'disk log': `--log ${this.mirror.logFile}`,
+      'core log': '--log core',
+      etcd: `--log ${this.etcdUri}`,
+    };
+    const geometry = `--size ${this.data.length} --region-size ${REGION}`;
+    const legs = this.legs.join(' ');
+    return await this.do(`create m ${legs} ${log[this.#setting[0]]} ${geometry} --yes ${flags}`);
+  }
+
+  async remove(): Promise<void> {
+    this.#isDefault.create = false;
+    if (!(await this.#exists())) return;
+    await this.deactivate();
+    await this.do('remove m --yes');
+  }
+
+  /** Does nothing if the mirror is active. */
+  async activate(): Promise<void> {
+    if (await this.#isActive()) return;
+    await this.mirror.do('activate', 'm', '--detach');
+    this.#isDefault.activate = true;
+    await this.waitUntil('idle');
+  }
+
+  async deactivate(): Promise<void> {
+    if (await this.#isActive()) await this.mirror.do('deactivate', 'm', '--yes');
+  }
+
+  /** Runs `action` with an active mirror, and deactivates it if it was inactive before. */
+  async whileActive<Value>(action: () => Promise<Value>): Promise<Value> {
+    const wasActive = await this.#isActive();
+    await this.activate();
+    const value = await action();
+    if (!wasActive) await this.deactivate();
+    return value;
+  }
+
+  /**
+   * Runs a command, and throws `LimitMet` if it is refused or warns. If it has `--dry-run`, that
+   * runs first; it must change nothing, and give the same answer.
+   */
+  async do(line: string | readonly string[]): Promise<Ran> {
+    const words = typeof line === 'string' ? line.split(' ').filter((word) => word !== '') : line;
+    const found = findCommand(words, COMMANDS);
+    if (found.kind !== 'command') throw new Error(`no command: ${line}`);
+    const { name, load } = found.entry;
+    const { changes } = (await load()).command;
+    const flags = words.filter((word) => word.startsWith('--'));
+    for (const flag of [...flags, ...(changes ? ['--dry-run'] : [])]) {
+      Scene.used.add(`${name} ${flag}`);
+    }
+    const predicted = changes ? await this.#dryRun(words) : null;
+    const ran = await this.mirror.run(...words);
+    const answer = answerOf(ran);
+    if (predicted !== null) {
+      const both = `${line}: dry run\n${predicted.stderr}\nand command\n${ran.stderr}\n`;
+      expect(answerOf(predicted), both).toBe(answer);
+      if (ran.exitCode === 0) this.#noteChange(name);
+    }
+    if (answer !== null) throw new LimitMet(words.join(' '), answer, ran);
+    return ran;
+  }
+
+  #noteChange(command: string): void {
+    // A check that finds nothing changes nothing.
+    if (command !== 'check') this.#isVerified = false;
+    if (command === 'activate') this.#isDefault.activate = false;
+    if (command === 'remove') this.#isDefault.create = false;
+  }
+
+  /** The document that a command prints with `--json`. */
+  async json(line: string) {
+    return JSON.parse((await this.do(`${line} --json`)).stdout);
+  }
+
+  /** A daemon or server may have made a change. A dry run that made it would make it each time. */
+  async #dryRun(words: readonly string[]): Promise<Ran> {
+    const writers = [WRITTEN_BY_SERVER, ...((await this.#isActive()) ? [WRITTEN_BY_DAEMON] : [])];
+    for (let attempt = 1; ; attempt += 1) {
+      const before = await this.#snapshot();
+      const ran = await this.mirror.run(...words, '--dry-run');
+      const changed = differences(before, await this.#snapshot());
+      const mayBeOthers = changed.every((name) => writers.some((one) => one.test(name)));
+      if (changed.length > 0 && mayBeOthers && attempt < DRY_RUNS_MAX) continue;
+      expect(changed, `${words.join(' ')} --dry-run has changed ${changed}`).toEqual([]);
+      return ran;
+    }
+  }
+
+  async #snapshot(): Promise<Snapshot> {
+    const keys = this.#etcd === null ? {} : await snapshotKeys(this.#etcd.client);
+    const files = snapshotFiles(this.mirror.directory);
+    if (!(await this.#exists())) return { ...files, ...keys };
+    // What a daemon keeps only in memory.
+    const { pid, legs, recovery, check } = await this.status();
+    const { paused, throttle } = recovery;
+    const primary = legs.findIndex((leg) => leg.primary);
+    const status = JSON.stringify([pid, primary, paused, throttle, check?.state]);
+    return { ...files, ...keys, status };
+  }
+
+  status(): Promise<MirrorStatus> {
+    return this.mirror.status();
+  }
+
+  async primary(): Promise<number> {
+    return (await this.status()).legs.findIndex((leg) => leg.primary);
+  }
+
+  async #exists(): Promise<boolean> {
+    return (await this.json('list')).mirrors.length > 0;
+  }
+
+  async #isActive(): Promise<boolean> {
+    return (await this.#exists()) && (await this.status()).active;
+  }
+
+  async waitUntil(state: 'in-sync' | 'idle' | 'healthy'): Promise<void> {
+    await this.mirror.do('wait', 'm', '--until', state, '--timeout', WAIT_SECONDS);
+  }
+
+  /** Activates the mirror for the time of `use` if necessary. */
+  withClient<Value>(use: (client: NbdClient) => Promise<Value>): Promise<Value> {
+    return this.whileActive(async () => {
+      const client = await this.mirror.connect();
+      return await use(client).finally(() => client.close());
+    });
+  }
+
+  /** Writes and flushes a block of new data; by default each time in another region. */
+  async write(region = this.#writes++ % REGIONS): Promise<void> {
+    const block = randomFillSync(Buffer.alloc(BLOCK));
+    this.#isVerified = false;
+    await this.withClient(async (client) => {
+      await client.write(region * REGION, block);
+      await client.flush();
+    });
+    block.copy(this.data, region * REGION);
+  }
+
+  /** Writes to the file of a leg, without the mirror. */
+  overwrite(leg: string, offset: number, bytes: Uint8Array): void {
+    this.#isVerified = false;
+    const fd = openSync(this.fileOf(leg), 'r+');
+    writeSync(fd, bytes, 0, bytes.length, offset);
+    closeSync(fd);
+  }
+
+  fileOf(leg: string): string {
+    return this.#files.get(leg) ?? '';
+  }
+
+  /** The regions in which the file of a leg does not have the data of the mirror. */
+  staleRegions(leg: string): number[] {
+    return differingRegions(readFileSync(this.fileOf(leg)), this.data);
+  }
+
+  /** Moves its file away, or kills its server. Returns the function that brings it back. */
+  async lose(leg: string): Promise<() => Promise<unknown>> {
+    const server = this.#servers.get(leg);
+    const move = (from: string, to: string) => {
+      renameSync(from, to);
+      this.#files.set(leg, to);
+    };
+    if (server !== undefined) await server.kill();
+    else move(leg, `${leg}.away`);
+    return async () => (server === undefined ? move(`${leg}.away`, leg) : server.start());
+  }
+
+  /** The mirror gets healthy, accepts a write, and has all data on the export and on both legs. */
+  async verify(): Promise<void> {
+    if (!this.#isVerified) {
+      if (!(await this.#exists())) await this.create('--nosync');
+      await this.activate();
+      await this.waitUntil('in-sync');
+      await this.waitUntil('healthy');
+      await this.write();
+      const read = await this.withClient(async (client) => {
+        expect(client.sizeBytes).toBe(this.data.length);
+        return Buffer.from(await client.read(0, this.data.length));
+      });
+      expect(differingRegions(read, this.data), 'regions of the export').toEqual([]);
+      this.legs = (await this.status()).legs.map((leg) => leg.path);
+    }
+    expect(
+      this.legs.map((leg) => this.staleRegions(leg)),
+      'regions of legs',
+    ).toEqual([[], []]);
+    for (const { messages } of this.#servers.values()) expect(messages).not.toContain('set back');
+    this.#isVerified = true;
+  }
+
+  async close(): Promise<void> {
+    await this.mirror.run('detach', 'm', '--yes');
+    await this.mirror.run('deactivate', 'm', '--yes');
+    await Promise.all(this.#kills.map((kill) => kill()));
+    await this.#etcd?.cluster.clear();
+  }
+}
+
+function differingRegions(found: Buffer, wanted: Buffer): number[] {
+  const regions = Array.from({ length: wanted.length / REGION }, (_, region) => region);
+  const part = (bytes: Buffer, region: number) =>
+    bytes.subarray(region * REGION, (region + 1) * REGION);
+  return regions.filter((region) => !part(found, region).equals(part(wanted, region)));
+}
