@@ -237,7 +237,7 @@ export class Scene {
   }
 
   /** Writes and flushes a block of new data; by default each time in another region. */
-  async write(region = this.#writes++ % REGIONS): Promise<void> {
+  async write(region = this.#writes++ % (this.data.length / REGION)): Promise<void> {
     const block = randomFillSync(Buffer.alloc(BLOCK));
     this.#isVerified = false;
     await this.withClient(async (client) => {
