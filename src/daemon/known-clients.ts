@@ -11,12 +11,13 @@ import type { FromGate, ToGate } from '../nbd/server/client-gate.ts';
 import type { Peer } from '../nbd/server/peer.ts';
 import type { Attachment } from '../state/attachment-file.ts';
 import { readAttachment, writeAttachment } from '../state/attachment-file.ts';
-import { findStartTicks, readClients, writeClients } from '../state/clients-file.ts';
+import { exists, findStartTicks, readClients, writeClients } from '../state/clients-file.ts';
 import type { StatePaths } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { Admission, ClientIdentity, KnownClient } from '../state/schema/waiting-clients.ts';
 import {
   admit,
+  afterArrival,
   afterGap,
   afterNewWriter,
   isSameClient,
@@ -90,7 +91,7 @@ export class KnownClients {
     const { port1, port2 } = new MessageChannel();
     this.#report = report;
     port1.on('message', (message: FromGate) => {
-      if (message.kind === 'wrote') this.#handleNewWriter();
+      if (message.kind === 'wrote') this.#handleNewWriter(message.id);
       else if (message.kind === 'closed') this.#handleClosed(message.id, message.hasLeft);
       else {
         const admission = this.#admit(message.id, identify(message.peer));
@@ -106,8 +107,7 @@ export class KnownClients {
     if (admission === 'refused') return admission;
     const isConnected = this.#isConnected(arriving);
     this.#connections.set(id, arriving);
-    if (!isConnected)
-      this.#update([...this.#except(arriving), { ...arriving, state: 'connected' }]);
+    if (!isConnected) this.#update(afterArrival(this.#clients, arriving));
     return admission;
   }
 
@@ -118,9 +118,9 @@ export class KnownClients {
     if (closed && hasLeft && !this.#isConnected(closed)) this.#update(this.#except(closed));
   }
 
-  #handleNewWriter(): void {
-    const before = this.#clients;
-    const after = afterNewWriter(before);
+  #handleNewWriter(id: number): void {
+    const before = this.#clients.filter(exists);
+    const after = afterNewWriter(before, this.#connections.get(id) as ClientIdentity);
     const ended = after.filter((client) => !before.includes(client));
     if (ended.length === 0) return;
     this.#update(after);

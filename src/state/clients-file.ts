@@ -27,6 +27,8 @@ const client = object<KnownClient>({
   startTicks: nullable(count),
   command: nullable(text),
   state: oneOf(...CLIENT_STATES),
+  gapsSinceFirst: count,
+  gapsSinceLast: count,
 });
 const stored = versioned(
   FORMATS.clients,
@@ -70,7 +72,7 @@ export function findStartTicks(pid: number): number | null {
 }
 
 /** True if that is unknown. */
-function exists(known: KnownClient): boolean {
+export function exists(known: KnownClient): boolean {
   if (known.pid === null) return true;
   try {
     process.kill(known.pid, 0);

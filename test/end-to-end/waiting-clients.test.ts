@@ -94,6 +94,30 @@ testUnless(missing('qemu-io'))(
   },
 );
 
+testUnless(missing('qemu-io'))(
+  'a new client ends a waiting one by writing, also after a restart and on a second connection',
+  async () => {
+    const mirror = await createMirror();
+    const options = `driver=nbd,path=${mirror.stateDir}/run/m.nbd,export=m,reconnect-delay=60`;
+    await mirror.activate();
+    const waiting = execa('qemu-io', ['--image-opts', options], { reject: false });
+    onTestFinished(() => void waiting.kill());
+    waiting.stdin.write('write -P 1 0 4k\n');
+    await expect.poll(() => byteAt(mirror.legs[1], 0), WAIT_LIMIT).toBe(1);
+    await mirror.kill();
+    await mirror.activate();
+    await connect(mirror);
+    await mirror.kill();
+    await mirror.activate();
+    await connect(mirror);
+    await (await connect(mirror)).write(0, block(2));
+    waiting.stdin.end('write -P 9 0 4k\n');
+    const { stdout } = await waiting;
+    expect(byteAt(mirror.legs[0], 0)).toBe(2);
+    expect(stdout).toContain('write failed');
+  },
+);
+
 test('a client that has disconnected is forgotten', async () => {
   const mirror = await createMirror();
   await mirror.activate();

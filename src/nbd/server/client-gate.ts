@@ -11,7 +11,7 @@ import type { Peer } from './peer.ts';
 export type FromGate =
   | { readonly kind: 'arrived'; readonly id: number; readonly peer: Peer }
   /** The first write of a watched connection. */
-  | { readonly kind: 'wrote' }
+  | { readonly kind: 'wrote'; readonly id: number }
   | { readonly kind: 'closed'; readonly id: number; readonly hasLeft: boolean };
 
 export interface ToGate {
@@ -44,10 +44,10 @@ export function gateClients(served: NbdExport, port: MessagePort): ExportSet {
         connections.set(client, { id: nextId, admission: null });
         post({ kind: 'arrived', id: nextId, peer: client.peer });
       }
-      const admission = connections.get(client)?.admission ?? null;
+      const { id, admission } = connections.get(client) as Connection;
       if (admission === null) return 'later';
       if (admission === 'served') return served;
-      if (admission === 'watched') return watch(served, () => post({ kind: 'wrote' }));
+      if (admission === 'watched') return watch(served, () => post({ kind: 'wrote', id }));
       return withSubmit(served, (request) => request.done('stale'));
     },
     disconnected: (client) => {

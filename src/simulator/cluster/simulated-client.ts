@@ -5,7 +5,7 @@
  */
 import type { Joined } from '../../cluster/rules/join-and-rejoin.ts';
 import { all, find, partOf } from '../../cluster/rules/transaction.ts';
-import { admit, afterGap } from '../../state/schema/waiting-clients.ts';
+import { admit, afterArrival, afterGap } from '../../state/schema/waiting-clients.ts';
 import { violate } from '../violation.ts';
 import { REGION_BLOCKS } from './simulated-leg.ts';
 import type { ClusterParts, ClusterRequest } from './simulated-node.ts';
@@ -124,10 +124,7 @@ export class SimulatedClient {
 
   /** Another daemon serves. Returns the requests to repeat; none if a new client replaces this one. */
   reconnect(joined: Joined<true>): Iterable<ClusterRequest> {
-    const waiting = afterGap(
-      [{ ...PROCESS, state: 'connected' }],
-      joined.contents.gap !== 'unwritten',
-    );
+    const waiting = afterGap(afterArrival([], PROCESS), joined.contents.gap !== 'unwritten');
     if (this.#hasConnected && admit(waiting, PROCESS) !== 'refused') {
       this.#parts.network.count('client continues');
       this.checkContinuation(joined);

@@ -25,6 +25,9 @@ export interface ClientIdentity {
 
 export interface KnownClient extends ClientIdentity {
   readonly state: (typeof CLIENT_STATES)[number];
+  /** The gaps since it was connected for the first time, and for the last time. */
+  readonly gapsSinceFirst: number;
+  readonly gapsSinceLast: number;
 }
 
 export function isSameClient(one: ClientIdentity, other: ClientIdentity): boolean {
@@ -38,13 +41,43 @@ export function afterGap(clients: readonly KnownClient[], isWritten: boolean): K
   return clients.map((client) => ({
     ...client,
     state: isWritten || client.state === 'stale' ? 'stale' : 'waiting',
+    gapsSinceFirst: client.gapsSinceFirst + 1,
+    gapsSinceLast: client.gapsSinceLast + 1,
   }));
 }
 
+export function afterArrival(
+  clients: readonly KnownClient[],
+  arriving: ClientIdentity,
+): KnownClient[] {
+  const gapsSinceFirst = findClient(clients, arriving)?.gapsSinceFirst ?? 0;
+  const others = clients.filter((client) => !isSameClient(client, arriving));
+  return [...others, { ...arriving, state: 'connected', gapsSinceFirst, gapsSinceLast: 0 }];
+}
+
+function findClient(
+  clients: readonly KnownClient[],
+  wanted: ClientIdentity,
+): KnownClient | undefined {
+  return clients.find((client) => isSameClient(client, wanted));
+}
+
+/** The clients that have been waiting since before `writer` was connected for the first time. */
+function findOvertaken(clients: readonly KnownClient[], writer: ClientIdentity): KnownClient[] {
+  const gaps = findClient(clients, writer)?.gapsSinceFirst ?? 0;
+  return clients.filter(
+    ({ state, pid, gapsSinceLast }) => state === 'waiting' && pid !== null && gapsSinceLast > gaps,
+  );
+}
+
 /** A client that was not connected before the gap has written, while others still wait. */
-export function afterNewWriter(clients: readonly KnownClient[]): KnownClient[] {
+export function afterNewWriter(
+  clients: readonly KnownClient[],
+  writer: ClientIdentity,
+): KnownClient[] {
+  const overtaken = findOvertaken(clients, writer);
   return clients.map((client) =>
-    client.state === 'waiting' && client.pid !== null ? { ...client, state: 'stale' } : client,
+    overtaken.includes(client) ? { ...client, state: 'stale' } : client,
   );
 }
 
@@ -56,8 +89,6 @@ export const needsQuestion = ({ state, pid }: KnownClient): boolean =>
 export type Admission = 'served' | 'watched' | 'refused';
 
 export function admit(clients: readonly KnownClient[], arriving: ClientIdentity): Admission {
-  const known = clients.find((client) => isSameClient(client, arriving));
-  if (known !== undefined) return known.state === 'stale' ? 'refused' : 'served';
-  const isAwaited = ({ state, pid }: KnownClient): boolean => state === 'waiting' && pid !== null;
-  return clients.some(isAwaited) ? 'watched' : 'served';
+  if (findClient(clients, arriving)?.state === 'stale') return 'refused';
+  return findOvertaken(clients, arriving).length > 0 ? 'watched' : 'served';
 }
