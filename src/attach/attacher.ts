@@ -88,13 +88,16 @@ async function keepFuseFile(
   ];
   const nbdfuse = spawn('nbdfuse', [file, '[', ...server, ']'], { stdio: 'inherit' });
   const ended = once(nbdfuse, 'exit');
-  await Promise.race([ended, hasContent(file)]).catch((cause: unknown) => {
-    const message = `cannot run nbdfuse: ${(cause as Error).message}`;
-    const hint = 'install nbdfuse and nbdkit (Debian: libnbd-bin, nbdkit)';
-    throw new MirrorError('IO_UNAVAILABLE', message, {}, hint, cause);
-  });
-  if (nbdfuse.exitCode !== null) {
-    const message = `nbdfuse ended with exit code ${nbdfuse.exitCode}`;
+  const waiting = new AbortController();
+  await Promise.race([ended, hasContent(file, waiting.signal)])
+    .finally(() => waiting.abort())
+    .catch((cause: unknown) => {
+      const message = `cannot run nbdfuse: ${(cause as Error).message}`;
+      const hint = 'install nbdfuse and nbdkit (Debian: libnbd-bin, nbdkit)';
+      throw new MirrorError('IO_UNAVAILABLE', message, {}, hint, cause);
+    });
+  if (nbdfuse.exitCode !== null || nbdfuse.signalCode !== null) {
+    const message = `nbdfuse ended with ${nbdfuse.signalCode ?? `exit code ${nbdfuse.exitCode}`}`;
     throw new MirrorError('NBD_CLIENT_FAILED', message, {}, `read ${messagesPath(paths, name)}`);
   }
   const nbdkit = Number(readFileSync(pidFile, 'utf8'));
@@ -111,6 +114,6 @@ async function keepFuseFile(
 }
 
 /** Resolves when nbdfuse provides the file. */
-async function hasContent(file: string): Promise<void> {
-  while (statSync(file).size === 0) await setTimeout(CHECK_EVERY_MS);
+async function hasContent(file: string, signal: AbortSignal): Promise<void> {
+  while (statSync(file).size === 0) await setTimeout(CHECK_EVERY_MS, null, { signal });
 }

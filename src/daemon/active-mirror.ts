@@ -12,11 +12,9 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import type { EndReason } from '../cluster/rules/join-and-commit.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
-import type { MirrorEvent } from '../engine/effect.ts';
 import { MirrorError } from '../errors.ts';
 import { InvariantBroken } from '../invariant.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
@@ -39,6 +37,7 @@ import { Reload } from './reload.ts';
 import { HistoryWriter } from './status/history-writer.ts';
 import { NOTHING_TO_ADD } from './status/store-status.ts';
 import type { Tenure, TenureHost } from './tenure.ts';
+import { untilLimit } from './time-limit.ts';
 import { WorkerClient } from './worker/worker-client.ts';
 import type {
   DeactivationReport,
@@ -78,7 +77,8 @@ class ActiveMirror {
   readonly #worker: WorkerClient;
   readonly #reload: Reload;
   readonly #requests: RequestHandler;
-  readonly #logResults = new LogResults();
+  /** Those who wait for the event that tells whether the log could be reattached. */
+  readonly #logResults = new Set<(isReattached: boolean) => void>();
   #stopReport: StopReport | null = null;
   /** What `stop` found out before it stopped the worker; null: not called yet. */
   #badLegs: Promise<readonly string[]> | null = null;
@@ -166,9 +166,14 @@ class ActiveMirror {
   }
 
   async #reattachLog(): Promise<boolean> {
-    const result = this.#logResults.next();
-    const { logFailed } = await this.#worker.run({ command: 'reattachLog' });
-    return !logFailed || (await result) === 'logReattached';
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    this.#logResults.add(resolve);
+    try {
+      const { logFailed } = await this.#worker.run({ command: 'reattachLog' });
+      return !logFailed || (await untilLimit(REATTACH_MS_MAX, () => promise)) === true;
+    } finally {
+      this.#logResults.delete(resolve);
+    }
   }
 
   /** An error ends the mirror. */
@@ -214,7 +219,9 @@ class ActiveMirror {
   }
 
   #handleEvent({ event, failure, problem }: Extract<FromWorker, { kind: 'event' }>): void {
-    this.#logResults.handle(event);
+    if (event.event === 'logReattached' || event.event === 'logFailed') {
+      for (const settle of this.#logResults) settle(event.event === 'logReattached');
+    }
     const what = this.#reload.check.handleEvent(event, failure);
     if (what !== null) this.#report(withConnectionProblem(what, problem, this.definition.name));
     this.#history?.handleEvent(event);
@@ -288,26 +295,4 @@ function withDefaultSocket({ paths, name, listen }: ActivationRequest): readonly
     existsSync(path.dirname(address.unix)) &&
     real(address.unix) === real(unix);
   return listen.some(isDefault) ? listen : [...listen, { unix }];
-}
-
-type LogResult = 'logReattached' | 'logFailed';
-
-/** Waits for the event that tells whether the log could be reattached. */
-class LogResults {
-  #pending: ((result: LogResult) => void)[] = [];
-
-  /** `logFailed` after `REATTACH_MS_MAX` without an event. */
-  next(): Promise<LogResult> {
-    const { promise, resolve } = Promise.withResolvers<LogResult>();
-    this.#pending.push(resolve);
-    return Promise.race([
-      promise,
-      setTimeout(REATTACH_MS_MAX, 'logFailed' as const, { ref: false }),
-    ]);
-  }
-
-  handle({ event }: MirrorEvent): void {
-    if (event !== 'logReattached' && event !== 'logFailed') return;
-    for (const settle of this.#pending.splice(0)) settle(event);
-  }
 }

@@ -5,7 +5,7 @@
  *
  *   the engine's session ends ─▶ join again ─▶ load ─▶ serve
  */
-import { setTimeout } from 'node:timers/promises';
+
 import type { EndReason } from '../../cluster/rules/join-and-commit.ts';
 import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
 import type { RegionFacts } from '../../control/protocol/region-facts.ts';
@@ -17,6 +17,7 @@ import { notice } from '../../daemon/events/event-text.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import type { Obstacle, StoreStatus } from '../../daemon/status/store-status.ts';
 import type { Tenure, TenureHost } from '../../daemon/tenure.ts';
+import { untilLimit } from '../../daemon/time-limit.ts';
 import type { EngineStart } from '../../daemon/worker/worker-messages.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import { MirrorError } from '../../errors.ts';
@@ -104,7 +105,7 @@ export class EtcdTenure implements Tenure {
   }
 
   async readStatus(): Promise<StoreStatus> {
-    await Promise.race([this.#rejoining, setTimeout(STATUS_WAIT_MS, null, { ref: false })]);
+    await untilLimit(STATUS_WAIT_MS, () => this.#rejoining);
     const wasRejoining = this.#rejoining !== null;
     const { client, others } = this.#session;
     const nodes = client.port.problem === null ? await others.read() : [];

@@ -22,6 +22,7 @@ import { all, find, partOf } from '../../cluster/rules/transaction.ts';
 import type { LoadedSession } from '../../cluster/run-log-client.ts';
 import { SharedNode } from '../../cluster/run-log-client.ts';
 import type { ActivationWait } from '../../daemon/activation-wait.ts';
+import { untilLimit } from '../../daemon/time-limit.ts';
 import { MirrorError } from '../../errors.ts';
 import type { AvailableDevices } from '../../legs/open-legs.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
@@ -255,9 +256,11 @@ export class SharedSession {
     const mirror = this.#name;
     // A machine that takes over ends this session before it begins its own.
     await setTimeout(EXPLAIN_MS);
-    const read = this.stored.commit({ reads: [all('alone'), all('sess/')] }).catch(() => null);
-    const [alone, other] =
-      (await Promise.race([read, setTimeout(EXPLAIN_MS, null)]))?.entries ?? [];
+    const reads = [all('alone'), all('sess/')];
+    const read = await untilLimit(EXPLAIN_MS, (limit) =>
+      this.stored.commit({ reads }, mirror, limit).catch(() => null),
+    );
+    const [alone, other] = read?.entries ?? [];
     const node = nodeName(this.#paths);
     const cause =
       alone?.key === 'alone' && other !== undefined && partOf(other) !== node

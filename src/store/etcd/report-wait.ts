@@ -36,13 +36,17 @@ export async function reportUntil<Value>(
     session.client.port.commit({ ...NOTHING, compares, puts }, () => {});
   };
   let listed: string | null = null;
-  const result = joined.then((value) => ({ value }));
+  // Not a race in each round: `joined` would keep all of them, and a standby waits for months.
+  const ended = new AbortController();
+  const end = (): void => ended.abort();
+  joined.then(end, end);
   for (;;) {
-    const ended = await Promise.race([result, setTimeout(POLL_MS, null)]);
-    if (ended !== null) {
+    await setTimeout(POLL_MS, null, { signal: ended.signal }).catch(() => {});
+    if (ended.signal.aborted) {
+      const value = await joined;
       // The key stays, so that a transaction that etcd processes late cannot create it again.
       if (listed !== null) list('', []);
-      return ended.value;
+      return value;
     }
     wait.signal.throwIfAborted();
     const cause = findCause(session);

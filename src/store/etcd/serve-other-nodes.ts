@@ -12,6 +12,7 @@ import { all } from '../../cluster/rules/transaction.ts';
 import { decodeRequest, encodeAnswer, encodeError } from '../../control/protocol/messages.ts';
 import { notice } from '../../daemon/events/event-text.ts';
 import type { TenureHost } from '../../daemon/tenure.ts';
+import { untilLimit } from '../../daemon/time-limit.ts';
 import { MirrorError } from '../../errors.ts';
 import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
 import type { EventFile } from '../../state/event-file.ts';
@@ -82,7 +83,9 @@ export class OtherNodes {
 
   /** All nodes, with this one; none if etcd does not answer in time. */
   async read(): Promise<readonly NodeSummary[]> {
-    const read = await untilLimit((limit) => this.#stored.read(limit).catch(() => null));
+    const read = await untilLimit(WAIT_MS_MAX, (limit) =>
+      this.#stored.read(limit).catch(() => null),
+    );
     const found = read?.log.nodes() ?? [];
     this.standbys = read?.log.standbys() ?? [];
     this.marked = found.flatMap(({ node, marks }) => (node === this.node ? [] : marks));
@@ -93,7 +96,7 @@ export class OtherNodes {
     this.#isClosed = true;
     this.#closed.resolve();
     // The caller closes the connections to etcd next, which ends what is still in progress.
-    await untilLimit(() => this.#published);
+    await untilLimit(WAIT_MS_MAX, () => this.#published);
   }
 
   #handle(changes: readonly Change[], host: OtherNodesHost): void {
@@ -140,13 +143,6 @@ export class OtherNodes {
   async #put(put: Put): Promise<void> {
     await this.#stored.commit({ puts: [put] }).catch(() => {});
   }
-}
-
-/** Null after `WAIT_MS_MAX`; then `wait` is told to stop. */
-function untilLimit<Value>(wait: (limit: AbortSignal) => Promise<Value>): Promise<Value | null> {
-  const limit = new AbortController();
-  const timer = setTimeout(WAIT_MS_MAX, null, { ref: false, signal: limit.signal });
-  return Promise.race([wait(limit.signal), timer]).finally(() => limit.abort());
 }
 
 /** An event in the log of `node`, as other machines show it. */
