@@ -3,7 +3,7 @@
  * scenario, and must be able to get there afterwards. A third leg is spare.
  */
 import { randomFillSync } from 'node:crypto';
-import { closeSync, openSync, readFileSync, renameSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync, renameSync, writeSync } from 'node:fs';
 import path from 'node:path';
 import { expect } from 'vitest';
 import { findCommand } from '../../src/cli/args/find-command.ts';
@@ -11,6 +11,7 @@ import { COMMANDS } from '../../src/cli/command-table.ts';
 import type { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
 import type { MirrorStatus } from '../../src/control/protocol/mirror-status.ts';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { findDaemon } from '../../src/state/mirror-lock.ts';
 import type { EtcdCluster } from '../cluster/etcd-cluster.ts';
 import type { Ran } from '../end-to-end/scratch-mirror.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
@@ -31,8 +32,8 @@ const BLOCK = 4 * KIB;
 const WAIT_SECONDS = '60';
 /** What a daemon may write at any time, such as a cleared region or a late event. */
 const WRITTEN_BY_DAEMON = /^(?!state\/m\.json$|etcd m\/(table|primary)$|status$|\w\.img$)/;
-/** A leg server records the end of a session after the daemon has ended. */
-const WRITTEN_BY_SERVER = /^server\//;
+/** After a deactivation, a leg server records it, and the daemon prints its last message. */
+const WRITTEN_LATE = /^(server\/|state\/m\.messages)/;
 const DRY_RUNS_MAX = 10;
 
 export interface Etcd {
@@ -118,26 +119,26 @@ export class Scene {
 
   async remove(): Promise<void> {
     this.#isDefault.create = false;
-    if (!(await this.#exists())) return;
+    if (!this.#exists()) return;
     await this.deactivate();
     await this.do('remove m --yes');
   }
 
   /** Does nothing if the mirror is active. */
   async activate(): Promise<void> {
-    if (await this.#isActive()) return;
+    if (this.#isActive()) return;
     await this.mirror.do('activate', 'm', '--detach');
     this.#isDefault.activate = true;
     await this.waitUntil('idle');
   }
 
   async deactivate(): Promise<void> {
-    if (await this.#isActive()) await this.mirror.do('deactivate', 'm', '--yes');
+    if (this.#isActive()) await this.mirror.do('deactivate', 'm', '--yes');
   }
 
   /** Runs `action` with an active mirror, and deactivates it if it was inactive before. */
   async whileActive<Value>(action: () => Promise<Value>): Promise<Value> {
-    const wasActive = await this.#isActive();
+    const wasActive = this.#isActive();
     await this.activate();
     const value = await action();
     if (!wasActive) await this.deactivate();
@@ -184,7 +185,7 @@ export class Scene {
 
   /** A daemon or server may have made a change. A dry run that made it would make it each time. */
   async #dryRun(words: readonly string[]): Promise<Ran> {
-    const writers = [WRITTEN_BY_SERVER, ...((await this.#isActive()) ? [WRITTEN_BY_DAEMON] : [])];
+    const writers = [WRITTEN_LATE, ...(this.#isActive() ? [WRITTEN_BY_DAEMON] : [])];
     for (let attempt = 1; ; attempt += 1) {
       const before = await this.#snapshot();
       const ran = await this.mirror.run(...words, '--dry-run');
@@ -199,7 +200,7 @@ export class Scene {
   async #snapshot(): Promise<Snapshot> {
     const keys = this.#etcd === null ? {} : await snapshotKeys(this.#etcd.client);
     const files = snapshotFiles(this.mirror.directory);
-    if (!(await this.#exists())) return { ...files, ...keys };
+    if (!this.#isActive()) return { ...files, ...keys };
     // What a daemon keeps only in memory.
     const { pid, legs, recovery, check } = await this.status();
     const { paused, throttle } = recovery;
@@ -216,12 +217,14 @@ export class Scene {
     return (await this.status()).legs.findIndex((leg) => leg.primary);
   }
 
-  async #exists(): Promise<boolean> {
-    return (await this.json('list')).mirrors.length > 0;
+  // These two avoid `status`, which examines the legs.
+  #exists(): boolean {
+    return existsSync(path.join(this.mirror.stateDir, 'm.json'));
   }
 
-  async #isActive(): Promise<boolean> {
-    return (await this.#exists()) && (await this.status()).active;
+  #isActive(): boolean {
+    const { stateDir } = this.mirror;
+    return findDaemon({ stateDir, runtimeDir: path.join(stateDir, 'run') }, 'm') !== null;
   }
 
   async waitUntil(state: 'in-sync' | 'idle' | 'healthy'): Promise<void> {
@@ -279,7 +282,7 @@ export class Scene {
   /** The mirror gets healthy, accepts a write, and has all data on the export and on both legs. */
   async verify(): Promise<void> {
     if (!this.#isVerified) {
-      if (!(await this.#exists())) await this.create('--nosync');
+      if (!this.#exists()) await this.create('--nosync');
       await this.activate();
       await this.waitUntil('in-sync');
       await this.waitUntil('healthy');
