@@ -24,7 +24,7 @@ export interface JoinHost<Refusal> {
   /** The client whose transactions are committed from now on. */
   createClient(options: SessionOptions): LogClient;
   /** Commits them until `isReached`, or until the client has ended. */
-  commitUntil(isReached: () => boolean): Steps<void>;
+  commitUntil(isReached: () => boolean): Steps<unknown>;
   /** Returns the legs that do not admit `owner`. Meanwhile the client runs until it is ready. */
   attachLegs(stored: StoredTable, owner: string): Steps<ReadonlyMap<number, Refusal>>;
   /** No usable leg can replace the primary. Throws if the node does not wait for it. */

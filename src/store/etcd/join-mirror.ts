@@ -1,11 +1,7 @@
 /**
  * The main thread's part of a machine's session in the shared log. It prepares each table of the
- * engine worker, at the activation and whenever the log contradicts the engine:
- *
- *   join ─┬─▶ remove dead nodes ────────┬─▶ replace an unusable primary ─▶ load ─▶ engine worker
- *         └─▶ each leg admits this node ┘
- *
- * A node whose lease has ended takes another one, and continues if nothing was written meanwhile.
+ * engine worker: carries out the rules for joining (cluster/rules/join-and-rejoin.ts), and explains
+ * why they fail.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -13,8 +9,9 @@ import { setTimeout } from 'node:timers/promises';
 import { findEtcdAccess, LEASE_MS_MAX } from '../../cluster/etcd/etcd-access.ts';
 import { SessionClient } from '../../cluster/lease-client.ts';
 import { restoreError } from '../../cluster/lease-messages.ts';
-import type { EndReason, JoinMode, SessionOptions } from '../../cluster/rules/join-and-commit.ts';
-import { mayRejoin } from '../../cluster/rules/join-and-commit.ts';
+import type { EndReason, JoinMode } from '../../cluster/rules/join-and-commit.ts';
+import type { Joined, JoinFailure, JoinHost, Steps } from '../../cluster/rules/join-and-rejoin.ts';
+import { JoinLoop } from '../../cluster/rules/join-and-rejoin.ts';
 import type { LogClient, LogContents } from '../../cluster/rules/log-client.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
 import { ownerOf } from '../../cluster/rules/owner-name.ts';
@@ -39,6 +36,7 @@ import { StoredMirror } from './stored-mirror.ts';
 
 const POLL_MS = 250;
 const EXPLAIN_MS = 1_000;
+const WRITTEN = 'its session had ended, and others have written since';
 
 /** Legs that cannot be reached are `missing`; the engine worker keeps trying to connect them. */
 export interface SharedTable extends AvailableDevices {
@@ -47,7 +45,7 @@ export interface SharedTable extends AvailableDevices {
   readonly contents: LogContents;
   readonly session: LoadedSession;
   /** The previous session had ended with its lease. */
-  readonly isAfterGap?: true;
+  readonly isAfterGap?: true | undefined;
 }
 
 export class SharedSession {
@@ -67,8 +65,7 @@ export class SharedSession {
   #waitsForPrimary: boolean;
   readonly #paths: StatePaths;
   readonly #name: string;
-  /** The `id` of the current session. */
-  #id: string | undefined;
+  readonly #loop: JoinLoop<MirrorError>;
   #isClosed = false;
 
   /**
@@ -89,7 +86,8 @@ export class SharedSession {
       await session.stored.read();
       wait.signal.throwIfAborted();
       const refused = mode === 'standby' ? [] : [whenRefused(client)];
-      const joined = Promise.race([session.#joinFirst(), ...refused]);
+      const first = session.#join(session.#loop.joinFirst(LEASE_MS_MAX));
+      const joined = Promise.race([first, ...refused]);
       session.table = await reportUntil(joined, session, wait);
       writeDefinition(paths, session.table.definition);
     } catch (error) {
@@ -113,6 +111,7 @@ export class SharedSession {
     this.#waitsForPrimary = mode === 'standby';
     this.#paths = paths;
     this.#name = known.name;
+    this.#loop = new JoinLoop(nodeName(paths), mode, this.#createJoinHost());
   }
 
   /** The revision from which other machines see this one. */
@@ -122,45 +121,13 @@ export class SharedSession {
 
   /** The session of the engine worker has ended. Throws NODE_FENCED, and the errors of `open`. */
   async rejoin(reason: EndReason): Promise<SharedTable> {
-    const { stored, contents } = this.table;
-    const failed = reason === 'primaryFailed' ? [stored.legs[contents.primary] ?? ''] : [];
-    const joined = mayRejoin(reason) ? await this.#join(this.mode, failed) : 'sessionLost';
-    this.table = typeof joined === 'string' ? await this.#joinAfterGap() : joined;
-    return this.table;
-  }
-
-  async #joinFirst(): Promise<SharedTable> {
-    // A machine that has died counts as active until its lease ends.
-    for (const end = performance.now() + LEASE_MS_MAX; ; await setTimeout(POLL_MS)) {
-      const joined = await this.#join(this.mode, []);
-      if (typeof joined !== 'string') return joined;
-      if (joined === 'isActive') {
-        if (performance.now() >= end) throw activeError(this.#name, this.joining?.waitsFor ?? '');
-      } else if (!(await this.#replaceEndedLease()) && this.mode !== 'standby') {
-        throw await this.#fencedError();
-      }
+    const next = await this.#join(this.#loop.rejoin(this.table, reason));
+    if (next.isAfterGap && next.definition.sizeBytes < this.table.definition.sizeBytes) {
+      closeDevices(next.devices);
+      throw await this.#fencedError(WRITTEN);
     }
-  }
-
-  /** Throws NODE_FENCED unless the clients may repeat their requests. */
-  async #joinAfterGap(): Promise<SharedTable> {
-    const before = this.table.definition;
-    // A session that has ended before its lease was ended on purpose.
-    while (await this.#replaceEndedLease()) {
-      const joined = await this.#join(this.mode === 'shared' ? 'shared' : 'exclusive', []);
-      if (joined === 'isActive') break;
-      if (joined === 'sessionLost') continue;
-      const isShrunk = joined.definition.sizeBytes < before.sizeBytes;
-      if (joined.contents.gap === 'unwritten' && !isShrunk) return { ...joined, isAfterGap: true };
-      closeDevices(joined.devices);
-      throw await this.#fencedError('its session had ended, and others have written since');
-    }
-    throw await this.#fencedError();
-  }
-
-  #replaceEndedLease(): Promise<boolean> {
-    this.#id = undefined;
-    return this.client.replaceEndedLease();
+    this.table = next;
+    return next;
   }
 
   /**
@@ -187,59 +154,58 @@ export class SharedSession {
     await this.client.close();
   }
 
-  /** `failed`: legs that should not stay the primary, even if they can be reached. */
-  async #join(
-    mode: JoinMode,
-    failed: readonly string[],
-  ): Promise<SharedTable | 'isActive' | 'sessionLost'> {
-    for (;;) {
-      const options = { node: nodeName(this.#paths), mode, id: randomUUID(), replaces: this.#id };
-      const node = new SharedNode(this.client.port, options);
-      this.joining = node.client;
-      await node.runUntil(() => node.client.table !== null);
-      const table = await this.#load(node, options, failed);
-      if (table !== null) return table;
-      const { endReason } = node.client;
-      if (endReason === 'noMirror') throw this.stored.unknownError();
-      if (endReason === 'sessionLost' || endReason === 'isActive') return endReason;
-      await setTimeout(POLL_MS);
-    }
-  }
-
-  /** Null if the session has not begun, or has ended. */
-  async #load(
-    node: SharedNode,
-    options: SessionOptions,
-    failed: readonly string[],
-  ): Promise<SharedTable | null> {
-    const { client } = node;
-    const stored = client.table;
-    if (stored === null) return null;
-    this.#id = options.id;
+  async #join(steps: Steps<Joined<MirrorError> | JoinFailure>): Promise<SharedTable> {
+    let next = steps.next();
+    while (next.done !== true) next = steps.next(await next.value);
+    if (next.value === 'noMirror') throw this.stored.unknownError();
+    if (next.value === 'isActive') throw activeError(this.#name, this.joining?.waitsFor ?? '');
+    if (next.value === 'sessionLost') throw await this.#fencedError();
+    if (next.value === 'written') throw await this.#fencedError(WRITTEN);
+    const { options, owner, stored, contents, missing, isAfterGap } = next.value;
     const definition = this.stored.definitionIn(stored);
-    const owner = ownerOf(stored, client.owner);
-    const load = () => node.runUntil(() => client.phase === 'ready');
-    for (;;) {
-      const [missing] = await Promise.all([attachLegs(definition, owner), load()]);
-      refuseSetBack(definition, stored, missing);
-      // The servers of the legs may have changed the log before they admitted this node.
-      client.loadAgain([...failed, ...stored.legs.filter((_, leg) => missing.has(leg))]);
-      if (!(await load())) return null;
-      const { contents } = client;
-      const error = missing.get(contents.primary);
-      if (error === undefined) {
-        this.obstacle = null;
-        const devices = devicesOf(definition, stored, owner);
-        const session = { options, snapshot: contents.snapshot };
-        return { stored, definition, contents, session, devices, missing };
-      }
-      const path = definition.legs[contents.primary]?.path ?? '';
-      await this.#awaitPrimary(error, { leg: contents.primary, path });
-    }
+    const devices = devicesOf(definition, stored, ownerOf(stored, owner));
+    const session = { options, snapshot: contents.snapshot };
+    this.obstacle = null;
+    return { stored, definition, contents, session, devices, missing, isAfterGap };
   }
 
-  /** Waits before the next attempt, or throws if this node does not wait. */
-  async #awaitPrimary(cause: MirrorError, leg: EventFields): Promise<void> {
+  #createJoinHost(): JoinHost<MirrorError> {
+    let node: SharedNode;
+    return {
+      now: () => performance.now(),
+      newId: randomUUID,
+      createClient: (options) => {
+        node = new SharedNode(this.client.port, options);
+        this.joining = node.client;
+        return node.client;
+      },
+      commitUntil: (isReached) => awaited(node.runUntil(isReached)),
+      attachLegs: (stored, owner) => awaited(this.#attachLegs(node, stored, owner)),
+      reportPrimary: ({ stored, contents: { primary: leg } }, cause) => {
+        const path = this.stored.definitionIn(stored).legs[leg]?.path ?? '';
+        this.#reportPrimary(cause, { leg, path });
+      },
+      replaceEndedLease: () => awaited(this.client.replaceEndedLease()),
+      pause: () => awaited(setTimeout(POLL_MS)),
+    };
+  }
+
+  async #attachLegs(
+    node: SharedNode,
+    stored: StoredTable,
+    owner: string,
+  ): Promise<Map<number, MirrorError>> {
+    const definition = this.stored.definitionIn(stored);
+    const [missing] = await Promise.all([
+      attachLegs(definition, ownerOf(stored, owner)),
+      node.runUntil(() => node.client.phase === 'ready'),
+    ]);
+    refuseSetBack(definition, stored, missing);
+    return missing;
+  }
+
+  /** Throws if this node does not wait for the primary. */
+  #reportPrimary(cause: MirrorError, leg: EventFields): void {
     const obstacle = noPrimaryError(this.#name, cause, leg);
     const { code, message, hint } = obstacle;
     if (!this.#waitsForPrimary) {
@@ -247,7 +213,6 @@ export class SharedSession {
     }
     if (this.obstacle === null) this.onObstacle(message, leg);
     this.obstacle = obstacle;
-    await setTimeout(POLL_MS);
   }
 
   async #fencedError(
@@ -271,6 +236,11 @@ export class SharedSession {
     const hint = `to use it here again: mirrorctl activate ${mirror}${flag}`;
     return new MirrorError('NODE_FENCED', message, { mirror }, hint);
   }
+}
+
+/** `SharedSession.#join` resumes the generator with the result. */
+function* awaited<Result>(promise: Promise<Result>): Steps<Result> {
+  return (yield promise) as Result;
 }
 
 /** Refused transactions are repeated, but only a standby waits for that before it is active. */
