@@ -224,7 +224,9 @@ function copySeconds([tool = '', ...words]: readonly string[]): number {
 }
 
 function startEngine(state: string, ...words: string[]) {
-  return spawn(MIRRORCTL, ['activate', 'm', '--init-log', '--state-dir', state, ...words], {
+  // The other tools have written to the second leg meanwhile.
+  const copyAll = ['--source', '0', '--yes'];
+  return spawn(MIRRORCTL, ['activate', 'm', ...copyAll, '--state-dir', state, ...words], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
 }
