@@ -19,6 +19,7 @@ import { readAttachment, writeAttachment } from '../state/attachment-file.ts';
 import { findStartTicks, readClients } from '../state/clients-file.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { fuseDiskPath, messagesPath, nbdSocketPath } from '../state/paths.ts';
+import { ATTACHED_DEVICE } from '../state/schema/waiting-clients.ts';
 import { checkDriver, keepKernelDevice } from './kernel-device.ts';
 
 /** The name of the device in /dev and for the driver. */
@@ -43,13 +44,13 @@ export async function keepAttached(
     link(devicePath(name), `../nbd${index}`);
     isReady(devicePath(name));
   };
-  const mustEnd = (): boolean => endsAsStale(paths, name, process.pid);
+  const mustEnd = (): boolean => endsAsStale(paths, name, ATTACHED_DEVICE);
   await keepKernelDevice(kernelName(name), address, name, connected, mustEnd);
   // Another mirror may get the number of the device.
   rmSync(devicePath(name), { force: true });
 }
 
-/** Records it, if only the process `client` is known to be stale (state/schema/waiting-clients.ts). */
+/** Records it, if only the pid `client` is known to be stale (state/schema/waiting-clients.ts). */
 function endsAsStale(paths: StatePaths, name: string, client: number): boolean {
   try {
     const attachment = readAttachment(paths, name);

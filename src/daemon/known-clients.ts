@@ -11,11 +11,19 @@ import type { FromGate, ToGate } from '../nbd/server/client-gate.ts';
 import type { Peer } from '../nbd/server/peer.ts';
 import type { Attachment } from '../state/attachment-file.ts';
 import { readAttachment, writeAttachment } from '../state/attachment-file.ts';
-import { exists, findStartTicks, readClients, writeClients } from '../state/clients-file.ts';
+import {
+  findAttachedClient,
+  findStartTicks,
+  readClients,
+  withoutEnded,
+  writeClients,
+} from '../state/clients-file.ts';
+import { findDaemon } from '../state/mirror-lock.ts';
 import type { StatePaths } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { Admission, ClientIdentity, KnownClient } from '../state/schema/waiting-clients.ts';
 import {
+  ATTACHED_DEVICE,
   admit,
   afterArrival,
   afterGap,
@@ -67,12 +75,10 @@ export class KnownClients {
   get refusals(): Notice[] {
     const stale = this.#clients.filter(({ state, pid }) => state === 'stale' && pid !== null);
     const device = this.#staleAttachment?.device;
-    // One of the processes is that of the device.
-    const texts = stale.length > Number(device !== undefined) ? [formatStale(stale)] : [];
-    if (device !== undefined) {
-      texts.push(`${device} ends, because others have written meanwhile; detach and attach it`);
-    }
-    return texts.map((text) => notice('client-refused', 'warning', text));
+    const isDevice = ({ pid, command }: KnownClient): boolean =>
+      pid === ATTACHED_DEVICE || command === 'nbdkit';
+    if (device === undefined) return refusalsOf(stale);
+    return [...refusalsOf(stale.filter((client) => !isDevice(client))), deviceRefusal(device)];
   }
 
   /**
@@ -94,12 +100,23 @@ export class KnownClients {
       if (message.kind === 'wrote') this.#handleNewWriter(message.id);
       else if (message.kind === 'closed') this.#handleClosed(message.id, message.hasLeft);
       else {
-        const admission = this.#admit(message.id, identify(message.peer));
+        const admission = this.#admit(message.id, this.#identify(message.peer));
         port1.postMessage({ id: message.id, admission } satisfies ToGate);
       }
     });
     port1.unref();
     return port2;
+  }
+
+  /** A client reconnects from another port, and the attached device through another attacher. */
+  #identify({ address, pid, command }: Peer): ClientIdentity {
+    const { name } = this.#mirror;
+    const isAttacher = pid !== null && pid === findDaemon(this.#paths, name, 'attach')?.pid;
+    const attached = isAttacher ? findAttachedClient(this.#paths, name) : null;
+    const host = address?.slice(0, address.lastIndexOf(':')) ?? null;
+    return (
+      attached ?? { host, pid, startTicks: pid === null ? null : findStartTicks(pid), command }
+    );
   }
 
   #admit(id: number, arriving: ClientIdentity): Admission {
@@ -119,12 +136,12 @@ export class KnownClients {
   }
 
   #handleNewWriter(id: number): void {
-    const before = this.#clients.filter(exists);
+    const before = withoutEnded(this.#paths, this.#mirror.name, this.#clients);
     const after = afterNewWriter(before, this.#connections.get(id) as ClientIdentity);
     const ended = after.filter((client) => !before.includes(client));
     if (ended.length === 0) return;
     this.#update(after);
-    this.#report(notice('client-refused', 'warning', formatStale(ended)));
+    for (const what of refusalsOf(ended)) this.#report(what);
   }
 
   #isConnected(client: ClientIdentity): boolean {
@@ -153,12 +170,6 @@ export class KnownClients {
   }
 }
 
-/** A client reconnects from another port. */
-function identify({ address, pid, command }: Peer): ClientIdentity {
-  const host = address?.slice(0, address.lastIndexOf(':')) ?? null;
-  return { host, pid, startTicks: pid === null ? null : findStartTicks(pid), command };
-}
-
 function describe(clients: readonly ClientIdentity[]): string {
   return formatClients(
     clients.map(({ host, pid, command }) => ({
@@ -169,6 +180,15 @@ function describe(clients: readonly ClientIdentity[]): string {
   );
 }
 
-function formatStale(clients: readonly ClientIdentity[]): string {
-  return `requests of ${describe(clients)} fail, because others have written while it was waiting; restart it`;
+function refusalsOf(clients: readonly ClientIdentity[]): Notice[] {
+  return clients.map((client) => {
+    if (client.pid === ATTACHED_DEVICE) return deviceRefusal(client.command ?? '');
+    const text = `requests of ${describe([client])} fail, because others have written while it was waiting; restart it`;
+    return notice('client-refused', 'warning', text);
+  });
+}
+
+function deviceRefusal(device: string): Notice {
+  const text = `${device} ends, because others have written meanwhile; detach and attach it`;
+  return notice('client-refused', 'warning', text);
 }

@@ -99,7 +99,8 @@ async function attach(
   // The activation may have found that out.
   refuseStale(mirror);
   const before = readAttachment(paths, name);
-  const done = { device, mountPoint: null, ...before, activated: activated || !!before?.activated };
+  const fresh = { device, mountPoint: null, attachedAt: Date.now() };
+  const done = { ...(before ?? fresh), activated: activated || !!before?.activated };
   writeAttachment(paths, name, done);
   try {
     // If the attacher was killed, a new one takes the device over.

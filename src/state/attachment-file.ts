@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { FORMATS, versioned } from '../formats.ts';
 import type { ValueOf } from '../json-reader.ts';
-import { flag, nullable, object, optional, text } from '../json-reader.ts';
+import { count, flag, nullable, object, optional, text } from '../json-reader.ts';
 import { readJsonFile } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 import { attachmentPath } from './paths.ts';
@@ -22,8 +22,11 @@ const attachment = object({
   activated: flag,
   /** Others have written while the device was waiting, so it must not be connected again. */
   stale: optional(flag),
+  /** In milliseconds since 1970; tells the device from that of an earlier `attach`. */
+  attachedAt: optional(count),
 });
-export type Attachment = Omit<ValueOf<typeof attachment>, 'bootId' | 'stale'> & {
+export type Attachment = Omit<ValueOf<typeof attachment>, 'bootId' | 'stale' | 'attachedAt'> & {
+  readonly attachedAt?: number;
   readonly stale?: true;
 };
 
@@ -34,8 +37,14 @@ export function readAttachment(paths: StatePaths, name: string): Attachment | nu
     versioned(FORMATS.attachment, attachment),
   );
   if (found?.bootId !== bootId()) return null;
-  const { device, mountPoint, activated, stale } = found;
-  return { device, mountPoint, activated, ...(stale && { stale }) };
+  const { device, mountPoint, activated, stale, attachedAt } = found;
+  return {
+    device,
+    mountPoint,
+    activated,
+    ...(stale && { stale }),
+    ...(attachedAt && { attachedAt }),
+  };
 }
 
 export function writeAttachment(paths: StatePaths, name: string, done: Attachment): void {

@@ -7,12 +7,12 @@ import { MirrorError } from '../errors.ts';
 import { FORMATS, versioned } from '../formats.ts';
 import { count, listOf, nullable, object, oneOf, text } from '../json-reader.ts';
 import { quoted } from '../printable.ts';
-import { bootId } from './attachment-file.ts';
+import { bootId, readAttachment } from './attachment-file.ts';
 import { isOfLaterVersion, readJsonFile } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 import { clientsPath } from './paths.ts';
-import type { KnownClient } from './schema/waiting-clients.ts';
-import { CLIENT_STATES, isSameClient } from './schema/waiting-clients.ts';
+import type { ClientIdentity, KnownClient } from './schema/waiting-clients.ts';
+import { ATTACHED_DEVICE, CLIENT_STATES, isSameClient } from './schema/waiting-clients.ts';
 import { removeFile, replaceFile } from './write-file.ts';
 
 export interface ClientsFile {
@@ -42,7 +42,8 @@ export function readClients(paths: StatePaths, name: string): ClientsFile | null
     const found = readJsonFile(file, stored);
     if (found === null) return null;
     const isSameBoot = found.bootId === bootId();
-    const clients = found.clients.filter((one) => one.host !== null || (isSameBoot && exists(one)));
+    const possible = found.clients.filter(({ host }) => host !== null || isSameBoot);
+    const clients = withoutEnded(paths, name, possible);
     return clients.length === 0 ? null : { uuid: found.uuid, clients };
   } catch (error) {
     if (!(error instanceof MirrorError) || error.code !== 'REGISTRY_INVALID') throw error;
@@ -54,7 +55,7 @@ export function readClients(paths: StatePaths, name: string): ClientsFile | null
 
 /** Throws STATE_WRITE_FAILED. */
 export function writeClients(paths: StatePaths, name: string, file: ClientsFile): void {
-  const clients = file.clients.filter(exists);
+  const clients = withoutEnded(paths, name, file.clients);
   const content = { schema: FORMATS.clients.schema, uuid: file.uuid, bootId: bootId(), clients };
   if (clients.length === 0) removeFile(clientsPath(paths, name));
   else replaceFile(clientsPath(paths, name), `${JSON.stringify(content)}\n`);
@@ -71,8 +72,28 @@ export function findStartTicks(pid: number): number | null {
   }
 }
 
+/** Null: the mirror is not attached. */
+export function findAttachedClient(paths: StatePaths, name: string): ClientIdentity | null {
+  const attachment = readAttachment(paths, name);
+  if (attachment === null) return null;
+  const { device, attachedAt = 0 } = attachment;
+  return { host: null, pid: ATTACHED_DEVICE, startTicks: attachedAt, command: device };
+}
+
+export function withoutEnded(
+  paths: StatePaths,
+  name: string,
+  clients: readonly KnownClient[],
+): KnownClient[] {
+  return clients.filter((known) => {
+    if (known.pid !== ATTACHED_DEVICE) return exists(known);
+    const attached = findAttachedClient(paths, name);
+    return attached !== null && isSameClient(known, attached);
+  });
+}
+
 /** True if that is unknown. */
-export function exists(known: KnownClient): boolean {
+function exists(known: KnownClient): boolean {
   if (known.pid === null) return true;
   try {
     process.kill(known.pid, 0);

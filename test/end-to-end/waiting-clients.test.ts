@@ -4,6 +4,8 @@ import path from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { writeAttachment } from '../../src/state/attachment-file.ts';
+import { lockMirror } from '../../src/state/mirror-lock.ts';
 import { freePorts } from '../cluster/free-ports.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { missing, testUnless } from '../storage/scratch-devices.ts';
@@ -154,3 +156,27 @@ test('the socket that attach uses exists besides --listen, and is not announced'
   await (await connect(mirror)).write(0, block(2));
   expect((await mirror.status()).exports).toEqual([`nbd+unix:///m?socket=${other}`]);
 });
+
+testUnless(missing('qemu-io'))(
+  'an attached block device stays the same client when its attacher is replaced',
+  async () => {
+    const mirror = await createMirror();
+    const paths = { stateDir: mirror.stateDir, runtimeDir: path.join(mirror.stateDir, 'run') };
+    const attachment = { device: '/dev/mirrorctl/m', mountPoint: null, activated: false };
+    writeAttachment(paths, 'm', { ...attachment, attachedAt: 1 });
+    // With this lock the process of the test plays the attacher.
+    const lock = lockMirror(paths, 'm', 'attach');
+    onTestFinished(() => lock.release());
+    await leaveWaiting(mirror, 'kill');
+    expect(JSON.parse(readFileSync(clientsFile(mirror), 'utf8')).clients).toMatchObject([
+      { pid: 0 },
+    ]);
+    await mirror.activate();
+    const uri = `nbd+unix:///m?socket=${paths.runtimeDir}/m.nbd`;
+    await execa('qemu-io', ['-f', 'raw', '-c', 'write -P 3 0 4k', uri]);
+    await expectRefused(mirror, 3);
+    expect(await mirror.do('events', 'm')).toContain('/dev/mirrorctl/m ends');
+    writeAttachment(paths, 'm', { ...attachment, attachedAt: 2 });
+    await (await connect(mirror)).write(0, block(4));
+  },
+);

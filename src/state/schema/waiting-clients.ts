@@ -13,6 +13,12 @@
 
 export const CLIENT_STATES = ['connected', 'waiting', 'stale'] as const;
 
+/**
+ * The `pid` of the attached block device, which outlives the processes that connect it. Its
+ * `startTicks` are the time of `attach`.
+ */
+export const ATTACHED_DEVICE = 0;
+
 export interface ClientIdentity {
   /** Null for a unix socket. */
   readonly host: string | null;
