@@ -44,6 +44,8 @@ export class ActiveChanges {
   readonly #host: TenureHost;
   readonly #committer: ChangeCommitter;
   #isRunning = false;
+  /** The latest change that the administrator has not asked for. */
+  #automatic: Promise<unknown> = Promise.resolve();
 
   constructor(files: StateAndLabels, host: TenureHost) {
     this.#files = files;
@@ -58,8 +60,10 @@ export class ActiveChanges {
     throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, 'try again');
   }
 
+  /** Waits for an automatic change, but is refused during another one of the administrator. */
   async change(request: ChangeRequest, dryRun: boolean): Promise<ChangePlan> {
     const { change } = request;
+    if (this.#isRunning) await this.#automatic;
     return await this.#alone(async () => {
       const returning = change.change === 'clearLeg' ? await this.#findReturning(change.leg) : null;
       const { table, stateFile } = this.#files;
@@ -125,7 +129,9 @@ export class ActiveChanges {
 
   /** Makes a change without a request of the administrator, unless another one is in progress. */
   async #attempt(change: () => Promise<void>): Promise<void> {
-    await this.#alone(change).catch(expected);
+    if (this.#isRunning) return;
+    this.#automatic = this.#alone(change).catch(expected);
+    await this.#automatic;
   }
 
   async #alone<Value>(change: () => Promise<Value>): Promise<Value> {

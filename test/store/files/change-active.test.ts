@@ -3,6 +3,7 @@
  */
 import { renameSync } from 'node:fs';
 import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { viewBytes, viewOf } from '../../../src/control/protocol/engine-counters.ts';
 import type { EngineSnapshot } from '../../../src/daemon/worker/worker-messages.ts';
@@ -18,7 +19,8 @@ import { scratchDirectory } from '../../scratch-directory.ts';
 import { HOME, stateFileOf } from '../../state/example-definition.ts';
 import { scratchFile } from '../../storage/scratch-devices.ts';
 
-test('further changes are refused while a change is in progress', async () => {
+/** No change gets further than to its first snapshot before `answer` is called. */
+function heldChanges() {
   const view = viewOf(new SharedArrayBuffer(viewBytes(regionCount(128))), regionCount(128));
   const table = { definition: HOME, devices: [], missing: new Map(), view };
   const paths = { stateDir: '/nowhere', runtimeDir: '/nowhere' };
@@ -31,14 +33,36 @@ test('further changes are refused while a change is in progress', async () => {
   });
   const leg = { path: '/data/none.img', offsetBytes: HOME.sizeBytes };
   const change = { change: 'removeLeg', leg } as const;
-  reload.refuseIfRunning();
-  const changed = reload.change({ change, growLegs: false }, false);
-  expect(() => reload.refuseIfRunning()).toThrow('another change of home is in progress');
   const all = [0, 1].map(legIndex);
   const known = { primary: legIndex(0), online: all, inSync: all, heldWrites: 0 };
-  snapshot.resolve(known as unknown as EngineSnapshot);
+  return {
+    reload,
+    removeUnknownLeg: () => reload.change({ change, growLegs: false }, false),
+    answer: () => snapshot.resolve(known as unknown as EngineSnapshot),
+  };
+}
+
+test('further changes are refused while a change is in progress', async () => {
+  const { reload, removeUnknownLeg, answer } = heldChanges();
+  reload.refuseIfRunning();
+  const changed = removeUnknownLeg();
+  expect(() => reload.refuseIfRunning()).toThrow('another change of home is in progress');
+  await reload.finishReplacement();
+  await expect(removeUnknownLeg()).rejects.toMatchObject({ code: 'MIRROR_BUSY' });
+  answer();
   await expect(changed).rejects.toMatchObject({ code: 'LEG_NOT_FOUND' });
   expect(() => reload.refuseIfRunning()).not.toThrow();
+});
+
+test('a change of the administrator waits for the end of a replacement', async () => {
+  const { reload, removeUnknownLeg, answer } = heldChanges();
+  // The worker repeats its request.
+  const finished = [reload.finishReplacement(), reload.finishReplacement()];
+  const changed = removeUnknownLeg().catch((error: unknown) => error);
+  await setImmediate();
+  answer();
+  expect(await changed).toMatchObject({ code: 'LEG_NOT_FOUND' });
+  await Promise.all(finished);
 });
 
 test.each([
