@@ -4,14 +4,20 @@ import { askDaemon, requireAnswer } from '../control/client.ts';
 import type { ControlRequest } from '../control/protocol/messages.ts';
 import type { WaitingActivation } from '../control/protocol/waiting-activation.ts';
 import { MirrorError } from '../errors.ts';
+import { findDaemon } from '../state/mirror-lock.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { waitingSocketPath } from '../state/paths.ts';
 
 const ANSWER_MS_MAX = 10_000;
 
+interface NamedMirror {
+  readonly paths: StatePaths;
+  readonly name: string;
+}
+
 /** Null if no activation waits. */
 export async function askWaiting(
-  { paths, name }: { readonly paths: StatePaths; readonly name: string },
+  { paths, name }: NamedMirror,
   request: ControlRequest = { ask: 'status' },
 ): Promise<WaitingActivation | null> {
   const socket = waitingSocketPath(paths, name);
@@ -22,4 +28,15 @@ export async function askWaiting(
     if (error instanceof MirrorError && error.code === 'ENGINE_UNREACHABLE') return null;
     throw error;
   }
+}
+
+/** A waiting activation has locked the mirror, but does not serve it. Throws MIRROR_ACTIVE. */
+export async function refuseWaiting({ paths, name }: NamedMirror): Promise<void> {
+  const waiting = findDaemon(paths, name) && (await askWaiting({ paths, name }));
+  if (waiting === null) return;
+  const { standby, pid, reason } = waiting;
+  const subject = standby ? `${name} waits as a standby` : `an activation of ${name} waits`;
+  const message = `${subject} in process ${pid}, ${reason}`;
+  const hint = `to end the wait: mirrorctl deactivate ${name}`;
+  throw new MirrorError('MIRROR_ACTIVE', message, { mirror: name, pid }, hint);
 }

@@ -25,7 +25,7 @@ import type { NamedChange } from '../state/schema/named-change.ts';
 import type { MirrorStore, PreparedActivation } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
 import type { PlannedActivation } from './activate-mirror.ts';
-import { askWaiting } from './ask-waiting.ts';
+import { askWaiting, refuseWaiting } from './ask-waiting.ts';
 import type { PlannedAttachment } from './attach-mirror.ts';
 import type { PlannedMirrorChange } from './change-mirror.ts';
 import type { MirrorCheck } from './check-legs.ts';
@@ -110,6 +110,7 @@ export class Mirror implements MirrorAccess {
     inherited?: MirrorLock,
   ): Promise<PreparedActivation> {
     const store = await this.store();
+    if (inherited === undefined) await refuseWaiting(this);
     const lock = inherited ?? lockMirror(this.paths, this.name, 'activate');
     try {
       return await store.prepareActivation(request, lock);
@@ -121,6 +122,7 @@ export class Mirror implements MirrorAccess {
 
   /** Starts a daemon in the background. `flags`: those of `mirrorctl activate`. */
   async activate(flags: readonly string[], onWaiting?: (note: string) => void): Promise<Serving> {
+    await refuseWaiting(this);
     const { startCommand } = await import('./activate-mirror.ts');
     return await startCommand(this, 'activate', flags, onWaiting);
   }
@@ -135,6 +137,7 @@ export class Mirror implements MirrorAccess {
     directory: string | null,
     confirmed: boolean,
   ): Promise<PlannedAttachment> {
+    await refuseWaiting(this);
     return await (await import('./attach-mirror.ts')).prepareAttachment(this, directory, confirmed);
   }
 
@@ -151,6 +154,7 @@ export class Mirror implements MirrorAccess {
   }
 
   async prepareRemoval(keepsLog: boolean): Promise<PlannedRemoval> {
+    await refuseWaiting(this);
     return await (await import('./remove-mirror.ts')).prepareRemoval(this, keepsLog);
   }
 
