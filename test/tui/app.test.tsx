@@ -1,7 +1,7 @@
 /** Keys and dialogs of the dashboard, without its map. */
 import assert from 'node:assert/strict';
 import { expect, test, vi } from 'vitest';
-import type { MirrorStatus } from '../../src/control/protocol/mirror-status.ts';
+import type { MirrorStatus, ObservedStatus } from '../../src/control/protocol/mirror-status.ts';
 import type { ListedMirror } from '../../src/tui/overlays/state-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { renderApp } from './render-dashboard.tsx';
@@ -178,7 +178,7 @@ test('after a mirror was created, its activation is offered, and then it is show
   expect(directory.ran).toEqual(['create m1 x.img /srv/old.img --size 1G', 'activate m1 --detach']);
 });
 
-function listed(name: string, status: Partial<MirrorStatus> = {}): ListedMirror {
+function listed(name: string, status: Partial<ObservedStatus> = {}): ListedMirror {
   return { name, status: { ...new ScriptedEngine(100, status).status, name } };
 }
 
@@ -215,6 +215,18 @@ test('the list agrees with the header: the same numbers, and RECOVERING for a re
   const screen = await app.until(/Mirrors[\s\S]*NAME[\s\S]*m1/);
   expect.soft(screen).toMatch(/[|] m0 +OK +idle +100 %/);
   expect.soft(screen).toMatch(/[|] m1 +RECOVERING +recovering +50\.0 %/);
+});
+
+test('the list shows a standby, also if it is the open mirror', async () => {
+  const engine = new ScriptedEngine(100);
+  const cause = { kind: 'machine', name: 'host1', reason: '', action: '' } as const;
+  const standby = { waiting: { pid: 7, standby: true, ...cause } };
+  const directory = new ScriptedDirectory([engine], [listed('m0', standby), listed('m1', standby)]);
+  const { app } = openApp(engine, directory);
+  await app.until(/OK/);
+  app.press('M');
+  const screen = await app.until(/Mirrors[\s\S]*NAME[\s\S]*m1/);
+  expect(screen.match(/m[01] +OK +standby .* waits for host1/g)).toHaveLength(2);
 });
 
 test('another mirror opened from a frozen dashboard is not frozen', async () => {

@@ -1,4 +1,5 @@
 /** The list of mirrors in the state directory. */
+import { printable } from '../../printable.ts';
 import { formatBytes } from '../../sizes.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { formatEta, formatPercent, shortenLegPaths, UNKNOWN } from '../format-values.ts';
@@ -13,9 +14,12 @@ export function visibleMirrors(
   // The list is read less often than the open mirror, whose row must agree with the other panels.
   const { status, connection } = watch.snapshot;
   const open = watch.source.kind === 'live' && connection !== 'failed' ? status : null;
-  const current = mirrors.map((one) =>
-    one.name === open?.name ? { name: one.name, status: open } : one,
-  );
+  const current = mirrors.map((one) => {
+    if (one.name !== open?.name) return one;
+    // No daemon reports an activation that waits.
+    const waiting = ('status' in one && one.status.waiting) || null;
+    return { name: one.name, status: { ...open, waiting } };
+  });
   return onlyProblems ? current.filter(hasProblem) : current;
 }
 
@@ -85,16 +89,20 @@ function cellsOf(mirror: ListedMirror): readonly string[] {
   if ('fault' in mirror) return [mirror.name, 'INVALID', '', '', '', '', mirror.fault.message];
   const { name, health, activity, active, sizeBytes, recovery, attention, legs } = mirror.status;
   const { doneRegions, totalRegions, etaSeconds } = recovery;
+  const { waiting } = mirror.status;
+  const doing = active ? activity : 'not active';
+  const details = [
+    ...(waiting ? [`waits for ${printable(waiting.name)}`] : []),
+    attention.status === '' ? `${legs.length} legs` : attention.status,
+  ];
   return [
     name,
     onlyRecovers(mirror.status) ? 'RECOVERING' : health.toUpperCase(),
-    active ? activity : 'not active',
+    waiting ? (waiting.standby ? 'standby' : 'waiting') : doing,
     doneRegions === null ? UNKNOWN : formatPercent(doneRegions / Math.max(1, totalRegions)),
     active && activity === 'recovering' ? formatEta(etaSeconds) : '',
     formatBytes(sizeBytes),
-    attention.status === ''
-      ? `${legs.length} legs`
-      : shortenLegPaths(attention.status, mirror.status),
+    shortenLegPaths(details.join('; '), mirror.status),
   ];
 }
 

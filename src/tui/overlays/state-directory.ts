@@ -2,13 +2,13 @@
  * What the dashboard can read and do beyond watching one mirror. cli/screen/ implements it with
  * `Mirror`, and words plans and results as the commands do.
  */
-import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { MirrorStatus, ObservedStatus } from '../../control/protocol/mirror-status.ts';
 import type { NamedChange } from '../../state/schema/named-change.ts';
 import type { Source } from '../watch/mirror-watch.ts';
 
 /** A mirror's status, or why it cannot be read. */
 export type ListedMirror =
-  | { readonly name: string; readonly status: MirrorStatus }
+  | { readonly name: string; readonly status: MirrorStatus & Partial<ObservedStatus> }
   | { readonly name: string; readonly fault: { readonly message: string } };
 
 /** `size` and `limit` are as the user has typed them; empty: none. */
