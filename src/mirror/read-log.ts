@@ -6,6 +6,7 @@ import type { LogExcerpt, MirrorFacts } from '../dirty-log/inspect/log-excerpt.t
 import { excerptBytes } from '../dirty-log/inspect/log-excerpt.ts';
 import { RegionBitset } from '../dirty-log/region-bitset.ts';
 import { MirrorError } from '../errors.ts';
+import { findOnlineLegs } from '../legs/examine-legs.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import type { StatePaths } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
@@ -30,7 +31,7 @@ export async function dumpMirrorLog(mirror: MirrorAccess): Promise<LogDump> {
     if (!isEngineMissing(error) || mirror.isActiveHere()) throw error;
   }
   const { name, log } = definition;
-  if (log.type === 'disk') return dumpLogFile(log.path, 0, facts);
+  if (log.type === 'disk') return dumpLogFile(log.path, 0, await withLegFacts(facts, definition));
   const place = logPlaceOf(log);
   if (place !== null) return dumpLog(inMemory(place, await encodeStoredLog(mirror)), facts);
   const message = `${name} has a core log, which exists only while the mirror is active`;
@@ -90,6 +91,16 @@ export function logFactsOf(paths: StatePaths, definition: MirrorDefinition): Mir
   const { name, sizeBytes, regionSizeBytes, readOnly } = definition;
   const source = `the definition of ${name}`;
   return { sizeBytes, regionSizeBytes, source, readOnly, ...stateFactsOf(paths, definition) };
+}
+
+/** Examines the legs only before the first activation; afterwards the log decides. */
+export async function withLegFacts(
+  facts: MirrorFacts,
+  definition: MirrorDefinition,
+): Promise<MirrorFacts> {
+  if (facts.stateFile !== null || definition.hasRun === true) return facts;
+  const found = await findOnlineLegs(definition);
+  return { ...facts, areLegsEmpty: found.every((leg) => leg?.isEmpty) };
 }
 
 /** Reads what an activation uses besides the log. An unreadable state file counts as missing. */

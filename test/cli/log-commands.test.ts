@@ -97,6 +97,15 @@ describe('given the name of a mirror, the command uses', () => {
     define('m1', { type: 'core' });
     const { code, aside } = await bench.log('dump', 'm1');
     expect([code, aside]).toEqual([66, expect.stringContaining('[LOG_NOT_FOUND]')]);
+    expect(aside).toMatch(/has a core log.*: mirrorctl log dump --live m1\n$/);
+  });
+
+  test('its legs before the first activation, which does not copy empty ones', async () => {
+    await bench.run('create', 'f', 'f1.img', 'f2.img', '--size', '8M');
+    const predict = async () => (await bench.json('dump', 'f')).report.mirrorctlOnResume;
+    expect(await predict()).toBe('copies nothing, because the legs are empty');
+    fs.writeFileSync(bench.at('f1.img'), 'data', { flag: 'r+' });
+    expect(await predict()).toContain('copies 16 regions');
   });
 });
 

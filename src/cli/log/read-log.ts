@@ -27,7 +27,7 @@ import {
 import type { LogExcerpt, MirrorFacts } from '../../dirty-log/inspect/log-excerpt.ts';
 import { examine, excerptBytes } from '../../dirty-log/inspect/log-excerpt.ts';
 import { MirrorError } from '../../errors.ts';
-import { readExcerpt, readLiveExcerpt } from '../../mirror/read-log.ts';
+import { readExcerpt, readLiveExcerpt, withLegFacts } from '../../mirror/read-log.ts';
 import { isNbdUri, parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { parseSize } from '../../sizes.ts';
 import { findDefinition, readDefinition } from '../../state/definition-file.ts';
@@ -75,7 +75,10 @@ export async function readLogInput(
   const facts =
     definition === null
       ? mirrorFacts(flags)
-      : factsOfMirror(flags, statePathsFor(environment, flags), definition);
+      : await withLegFacts(
+          factsOfMirror(flags, statePathsFor(environment, flags), definition),
+          definition,
+        );
   const givenBlock = blockSizeFrom(flags);
   const file = await openPlace(place, (start) =>
     excerptBytes(start, givenBlock ?? byteCount(SECTOR_BYTES), facts),
@@ -164,13 +167,14 @@ function noLog(word: string): MirrorError {
 
 function logOf({ name, log }: MirrorDefinition): Pick<LogPlace, 'shown' | 'path'> {
   if (log.type === 'disk') return { shown: log.path, path: log.path };
-  const hint = `while ${name} is active, add --live ${name}`;
-  throw new MirrorError(
-    'LOG_NOT_FOUND',
-    `${name} has a core log, which exists only while the mirror is active`,
-    { mirror: name },
-    hint,
-  );
+  const live = `while ${name} is active: mirrorctl log dump --live ${name}`;
+  if (log.type === 'core') {
+    const message = `${name} has a core log, which exists only while the mirror is active`;
+    throw new MirrorError('LOG_NOT_FOUND', message, { mirror: name }, live);
+  }
+  const message = `the log of ${name} is in etcd, not in a file`;
+  const hint = `to see what it records: mirrorctl regions ${name}; ${live}`;
+  throw new MirrorError('LOG_NOT_FOUND', message, { mirror: name }, hint);
 }
 
 function blockSizeFrom(flags: Flags): ByteCount | null {

@@ -51,6 +51,8 @@ export interface MirrorFacts {
   readonly source: string | null;
   /** Other inputs of the next activation. */
   readonly intents: Pick<LogArea, 'syncIntent' | 'logIntent' | 'remembered'>;
+  /** True if the mirror was never active, and no leg has data. */
+  readonly areLegsEmpty?: boolean;
   /** True if an activation does not write. */
   readonly readOnly: boolean;
   /** Contents of the state file; null without one. */

@@ -55,7 +55,7 @@ export function predictResume(
   log: ExaminedLog,
   regions: RegionCount | null,
   regionBytes: ByteCount,
-  { intents, readOnly }: Pick<MirrorFacts, 'intents' | 'readOnly'>,
+  { intents, readOnly, areLegsEmpty }: Pick<MirrorFacts, 'intents' | 'readOnly' | 'areLegsEmpty'>,
 ): ResumePrediction {
   if (regions === null)
     return {
@@ -67,6 +67,9 @@ export function predictResume(
   const belief = decideResume({ path, bytes, blockBytes, geometry, ...intents });
   if (!belief.ok) return { copies: null, words: `refuses the log: ${belief.error.message}` };
   const { basis, bitsKept, restClean } = belief.value;
+  if (areLegsEmpty && (basis === 'empty' || basis === 'init')) {
+    return { copies: regionCount(0), words: 'copies nothing, because the legs are empty' };
+  }
   const copies = restClean ? regionCount(0) : copyingDirty(log, regions, bitsKept);
   const source = `${formatRegions(copies)} from the primary`;
   if (copies === 0) return { copies, words: `${BASIS_TEXTS[basis]}copies nothing` };
