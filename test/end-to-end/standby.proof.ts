@@ -55,12 +55,34 @@ test('all machines list a standby, and `deactivate` on its machine ends it', asy
   expect(JSON.parse(await second.do('list', '--json')).mirrors).toMatchObject([{ waiting }]);
   await expect.poll(() => first.do('status', 'm'), WAIT_LIMIT).toContain(`; ${HOST} standby`);
   expect(await second.run('recovery', 'pause', 'm')).toMatchObject({ exitCode: 0 });
+  for (const line of ['activate m', 'activate m --detach', 'remove m -n', 'attach m -n']) {
+    const { stderr } = await second.run(...line.split(' '));
+    expect.soft(stderr, line).toMatch(/m waits as a standby in process \d+.*MIRROR_ACTIVE/);
+  }
   expect(await second.do('deactivate', 'm', '--dry-run')).toContain('would end the standby');
 
   expect(await second.do('deactivate', 'm')).toContain('no longer waits');
   expect((await command).exitCode).toBe(130);
   expect(readdirSync(path.join(second.stateDir, 'run'))).toEqual([]);
   expect(await first.status()).toMatchObject({ active: true, waiting: null, standbys: [] });
+});
+
+test('a dry run says that it would cut off the other machine, or wait for it', async () => {
+  const { first, second } = await activeMirror();
+  const predict = async (flag) => (await second.run('activate', 'm', flag, '-n')).stderr;
+  expect.soft(await predict('--take-over')).toContain(`m: would cut off ${HOST}`);
+  expect.soft(await predict('--standby')).toContain('m: would wait until no other machine uses it');
+  await first.do('deactivate', 'm');
+  expect(await predict('--take-over')).not.toContain('would cut off');
+});
+
+test('`log dump` says that the log is in etcd, and names commands that show it', async () => {
+  const { second } = await activeMirror();
+  const { stderr } = await second.run('log', 'dump', 'm');
+  expect(stderr).toContain('the log of m is in etcd');
+  const hints = [...stderr.matchAll(/: mirrorctl ([^;]+)/g)].map(([, line]) => line);
+  expect(hints).toEqual(['regions m', 'log dump --live m']);
+  for (const line of hints) await second.do(...line.split(' '));
 });
 
 test('a standby names the leg that it waits for, and activates the mirror with it', async () => {

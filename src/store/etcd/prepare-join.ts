@@ -23,8 +23,9 @@ import type { PreparedActivation } from '../mirror-store.ts';
 import { allowWrites, resetSharedLog } from './change-table.ts';
 import { EtcdTenure } from './etcd-tenure.ts';
 import { activeError, noPrimaryError, SharedSession } from './join-mirror.ts';
-import { nodeName } from './node-name.ts';
+import { hostOf, nodeName } from './node-name.ts';
 import { planFromLog } from './plan-from-log.ts';
+import { activeOn } from './report-wait.ts';
 import { StoredMirror } from './stored-mirror.ts';
 
 export async function prepareJoin(
@@ -107,7 +108,20 @@ async function predict(
   const plan = planFromLog(definition, legIndex(primary), copied);
   const reason = named === null ? plan.reason : 'the source was named';
   const isReadOnly = request.readOnly ?? definition.readOnly;
-  return describeActivation(definition, { ...plan, reason }, isReadOnly, missing);
+  return [
+    ...predictOtherNodes(request, log),
+    ...describeActivation(definition, { ...plan, reason }, isReadOnly, missing),
+  ];
+}
+
+function predictOtherNodes(request: ActivationRequest, log: LogSummary): string[] {
+  const { name, mode, paths } = request;
+  const others = log.nodes().filter(({ node, isAlive }) => isAlive && node !== nodeName(paths));
+  const [first] = others;
+  if (first === undefined) return [];
+  if (mode === 'standby') return [`${name}: would wait ${activeOn(first.node).reason}`];
+  if (mode !== 'takeOver') return [];
+  return others.map(({ node }) => `${name}: would cut off ${hostOf(node)}; its clients get errors`);
 }
 
 async function findMissingLegs(definition: MirrorDefinition): Promise<Map<number, MirrorError>> {
