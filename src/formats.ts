@@ -29,8 +29,8 @@ export interface Format {
 export const FORMATS = {
   definition: { schema: 'mirrorctl.mirror/1' },
   stateFile: {
-    schema: 'mirrorctl.sidecar/4',
-    migrations: { 1: addIdentities, 2: addPlaces, 3: addGenerations },
+    schema: 'mirrorctl.sidecar/5',
+    migrations: { 1: addIdentities, 2: addPlaces, 3: addGenerations, 4: addLineage },
   },
   checkReport: { schema: 'mirrorctl.check/1' },
   event: { schema: 'mirrorctl.event/1', mayLackSchema: true },
@@ -134,4 +134,9 @@ function addGenerations(stateFile: Document): Document {
     stamp: null,
   }));
   return { ...stateFile, generation: 0, logHash: null, legs };
+}
+
+/** The labels of version 4 name no activation either, so only their numbers are compared. */
+function addLineage(stateFile: Document): Document {
+  return { ...stateFile, activation: '', ancestors: [] };
 }

@@ -35,6 +35,8 @@ test.each([
     uuid: UUID,
     primary: 1,
     generation: 0,
+    activation: '',
+    ancestors: [],
     logHash: null,
     legs: [
       { ...PLACES[0], ...unknown, uuid: `${UUID.slice(0, -2)}00`, missesSince: 3 },

@@ -11,7 +11,7 @@
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
-import { isOtherStamp } from '../engine/activation/recognize-legs.ts';
+import { compareStamps } from '../engine/activation/judge-leg.ts';
 import type { DataPath } from '../legs/data-path.ts';
 import { openDataPath } from '../legs/data-path.ts';
 import { recognizeDevice } from '../legs/local-leg.ts';
@@ -199,7 +199,7 @@ function nextState(
     known !== null &&
     known.id !== '' &&
     known.sizeBytes <= sizeBytes &&
-    !isOtherStamp(known.stamp, legStamp(stat));
+    compareStamps(known.stamp, legStamp(stat)) !== 'other';
   const { id, owner } = isSame ? known : { id: randomUUID(), owner: null };
   const life = isSame && known.bootId === bootId ? known.life : randomUUID();
   const seen = isSame && known.seen !== undefined ? { seen: known.seen } : {};

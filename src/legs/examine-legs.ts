@@ -3,7 +3,8 @@
  * they hold that would be lost.
  */
 
-import type { FoundLeg } from '../engine/activation/recognize-legs.ts';
+import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
+import type { FoundLeg, Verdict } from '../engine/activation/judge-leg.ts';
 import { followOfflineLegs } from '../engine/activation/recognize-legs.ts';
 import { expected, MirrorError } from '../errors.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
@@ -75,25 +76,47 @@ export interface ContentLoss {
   readonly text: string;
 }
 
+/** What an activation overwrites. */
+export function findPlannedLosses(
+  definition: MirrorDefinition,
+  { overwritten, verdicts }: Pick<ActivationPlan, 'overwritten' | 'verdicts'>,
+  found: readonly (FoundLeg | null)[],
+): Promise<ContentLoss[]> {
+  const explanations = verdicts.map((verdict, leg) =>
+    verdict?.kind === 'diverged' ? explainDivergence(definition.name, leg, verdict) : null,
+  );
+  return findLosses(definition, overwritten, found, explanations);
+}
+
+/** Continues the sentence about the loss of a leg. */
+export function explainDivergence(mirror: string, leg: number, { reason }: Verdict): string {
+  return `it may have the only copy of some writes, because it ${reason}; to look at it first: mirrorctl activate ${mirror} --read-only --source ${leg}`;
+}
+
 /** Only what the administrator has not yet agreed to lose. */
 export async function findLosses(
   { legs, sizeBytes }: Legs,
   overwritten: readonly LegIndex[],
   found: readonly (FoundLeg | null)[],
+  explanations: readonly (string | null)[] = [],
 ): Promise<ContentLoss[]> {
   const losses = overwritten.map(async (leg) => {
     const { path, offsetBytes, mayOverwrite } = legs[leg] as LegDefinition;
-    const { identity = null, label = null, labelFault } = found[leg] ?? {};
+    const { identity = null } = found[leg] ?? {};
     if (identity === null || identity === mayOverwrite) return [];
     const content = await openLeg({ path, offsetBytes, lengthBytes: sizeBytes }).readContent();
     if (content.kind === 'empty') return [];
-    const origin =
-      label === null ? labelFault && `it ${labelFault.text}` : `a leg of mirror ${label.name}`;
-    const owner = origin === undefined ? '' : ` (${origin})`;
+    const owner = describeOwner(found[leg] as FoundLeg);
     const text = `leg ${path} holds ${describeContent(content)}${owner}, which will be overwritten`;
-    return [{ place: { path, offsetBytes }, identity, text }];
+    const why = explanations[leg] ? `; ${explanations[leg]}` : '';
+    return [{ place: { path, offsetBytes }, identity, text: text + why }];
   });
   return (await Promise.all(losses)).flat();
+}
+
+function describeOwner({ label, labelFault }: FoundLeg): string {
+  if (label !== null) return ` (a leg of mirror ${label.name})`;
+  return labelFault === undefined ? '' : ` (it ${labelFault.text})`;
 }
 
 /** Null without losses. */

@@ -3,7 +3,7 @@
  * disk of this machine (local-leg.ts), or an export of a server (remote/remote-leg.ts); choose-leg.ts
  * decides that, once.
  */
-import type { FoundLeg } from '../engine/activation/recognize-legs.ts';
+import type { FoundLeg } from '../engine/activation/judge-leg.ts';
 import type { DeviceContent } from '../storage/open/device-content.ts';
 import type { DeviceIdentity } from '../storage/open/device-identity.ts';
 

@@ -1,7 +1,7 @@
 /** A leg that is a file or disk of this machine. */
 import fs from 'node:fs';
 import { promisify } from 'node:util';
-import type { FoundLeg } from '../engine/activation/recognize-legs.ts';
+import type { FoundLeg } from '../engine/activation/judge-leg.ts';
 import { MirrorError } from '../errors.ts';
 import { LaterVersion } from '../formats.ts';
 import { JsonFault } from '../json-reader.ts';

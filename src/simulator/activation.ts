@@ -5,7 +5,7 @@
 import type { ActivationPlan, PlanInput } from '../engine/activation/activation-plan.ts';
 import { planActivation } from '../engine/activation/activation-plan.ts';
 import { optionsOfActivation } from '../engine/activation/engine-options.ts';
-import type { FoundLeg } from '../engine/activation/recognize-legs.ts';
+import type { FoundLeg } from '../engine/activation/judge-leg.ts';
 import { isMissing, recordLostData } from '../engine/activation/recognize-legs.ts';
 import { createStateFile } from '../engine/activation/record-order.ts';
 import type { LegMask } from '../engine/leg-mask.ts';

@@ -388,6 +388,7 @@ function initialStateFile(
   const unknown = { generation: null, stamp: null };
   return {
     ...{ schema: STATE_FILE_SCHEMA, uuid, session: 1, generation: 1, open: false },
+    ...{ activation: '', ancestors: [] },
     primary: legIndex(0),
     legs: legs.map(({ path, offsetBytes }, leg) => {
       const missesSince = leg === 0 ? null : 1;

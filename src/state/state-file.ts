@@ -32,6 +32,7 @@ import type { StatePaths } from './paths.ts';
 import { makeDirectory, stateFilePath } from './paths.ts';
 import type { LegPlace, MirrorDefinition } from './schema/definition.ts';
 import { isSameLeg } from './schema/definition.ts';
+import { generationReader } from './schema/leg-label.ts';
 import type { LegRecord, StateFile } from './schema/state-file.ts';
 import { NEVER_IN_SYNC, STATE_FILE_SCHEMA } from './schema/state-file.ts';
 import { replaceFile } from './write-file.ts';
@@ -42,6 +43,8 @@ const stateFileReader = object<StateFile>(
     uuid: matching(UUID_PATTERN, 'a UUID'),
     session: count,
     generation: count,
+    activation: text,
+    ancestors: listOf(generationReader),
     open: flag,
     primary: leg,
     legs: listOf(

@@ -79,7 +79,7 @@ describe('given the name of a mirror, the command uses', () => {
     });
     const stateFile = {
       ...{ schema: STATE_FILE_SCHEMA, uuid: UUID, session: 3, open: true, primary: 0 },
-      ...{ generation: 2, logHash: null },
+      ...{ generation: 2, activation: '', ancestors: [], logHash: null },
       ...{ legs: [leg('a.img', null), leg('b.img', 2)], logTrusted: false },
       ...{ sizeBytes: 128 << 19, regionSizeBytes: 1 << 19, regionCount: 128 },
     };

@@ -2,6 +2,7 @@
  * Legs, log and state directory that are exchanged, restored from a backup or written while the
  * mirror is inactive. The next activation recognizes that, or refuses to guess.
  */
+import { execFileSync } from 'node:child_process';
 import {
   copyFileSync,
   cpSync,
@@ -18,6 +19,7 @@ import { findOnlineLegs } from '../../src/legs/examine-legs.ts';
 import { readDefinition } from '../../src/state/definition-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { attachLoop, noLoopDevices, testUnless } from '../storage/scratch-devices.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
 import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
@@ -148,4 +150,55 @@ test('remove erases the labels, so the files can be legs of another mirror', asy
   expect(await labels()).toEqual([definition.uuid, definition.uuid]);
   await mirror.do('remove', 'm');
   expect(await labels()).toEqual([null, null]);
+});
+
+async function writeAndStop(mirror: ScratchMirror, byte: number, ...flags: string[]) {
+  await mirror.activate(...flags);
+  const client = await mirror.connect();
+  await client.write(0, Buffer.alloc(4 * KIB, byte));
+  client.close();
+  await mirror.do('deactivate', 'm', '--yes');
+}
+
+test('a backup with the current label is not read after a crash, and is repaired', async () => {
+  const mirror = await newFiles();
+  const [primary] = mirror.legs;
+  await mirror.activate();
+  execFileSync('cp', ['-a', primary, `${primary}.backup`]);
+  const client = await mirror.connect();
+  await client.write(0, Buffer.alloc(4 * KIB, NEW));
+  client.close();
+  await expect.poll(async () => (await mirror.status()).dirtyRegions, WAIT_LIMIT).toBe(0);
+  await mirror.kill();
+  renameSync(`${primary}.backup`, primary);
+  expect(await plan(mirror)).toContain(`leg ${primary} is a copy of the leg`);
+  await mirror.activate();
+  expect(await firstByte(mirror)).toBe(NEW);
+  await mirror.inSync();
+  expect(mirror.legsAreEqual()).toBe(true);
+});
+
+test('a half that has run alone can be looked at, and is overwritten only after a question', async () => {
+  const mirror = await newFiles();
+  const [first, second] = mirror.legs;
+  cpSync(mirror.stateDir, `${mirror.stateDir}.snapshot`, { recursive: true });
+  renameSync(first, `${first}.away`);
+  await writeAndStop(mirror, NEW);
+  rmSync(mirror.stateDir, { recursive: true });
+  renameSync(`${mirror.stateDir}.snapshot`, mirror.stateDir);
+  renameSync(second, `${second}.away`);
+  renameSync(`${first}.away`, first);
+  await writeAndStop(mirror, 0xbb);
+  renameSync(`${second}.away`, second);
+  const question = /used apart from the other legs.*--read-only --source 1 \[CONFIRMATION_NEEDED/;
+  expect((await mirror.run('activate', 'm', '--detach')).stderr).toMatch(question);
+  await mirror.activate('--read-only', '--source', '1');
+  expect(await firstByte(mirror)).toBe(NEW);
+  await mirror.do('deactivate', 'm', '--yes');
+  rmSync(mirror.stateDir, { recursive: true });
+  expect((await mirror.run('import', 'm', first, second)).stderr).toMatch(question);
+  await mirror.do('import', 'm', first, second, '--yes');
+  await mirror.activate();
+  await mirror.inSync();
+  expect(readFileSync(second)[0]).toBe(0xbb);
 });

@@ -14,7 +14,7 @@ import { scratchDirectory } from '../scratch-directory.ts';
 const SIZE = 1024 * 1024;
 const LABEL = {
   ...{ generation: 3, mirror: 'm', name: 'm0', leg: 'b', legs: ['a', 'b'] },
-  ...{ sizeBytes: SIZE, regionSizeBytes: 4096 },
+  ...{ sizeBytes: SIZE, regionSizeBytes: 4096, activation: '', ancestors: [], medium: null },
 };
 
 let directory: string;

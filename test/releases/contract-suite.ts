@@ -49,12 +49,10 @@ export const CONTRADICTIONS: readonly Contradiction[] = [
     lost: /: event deactivated: \.kind=good$/,
     reason: 'a deactivation with a missing or failed leg is a bad event',
   },
-  {
-    release: '1c6773b',
-    lost: /: \.sidecar\.schema=/,
-    reason: 'the state file has a later version, with all keys of the earlier one',
-  },
 ];
+
+/** `show` prints the state file in its current version, which has all keys of the earlier ones. */
+const STATE_FILE_VERSION = /: \.(sidecar|stateFile)\.schema=/;
 
 export function testScenes(build: Build, scenes: readonly Scene[]): void {
   for (const scene of scenes) {
@@ -65,7 +63,9 @@ export function testScenes(build: Build, scenes: readonly Scene[]): void {
       for (const release of RELEASES.filter((one) => canPlay(one, scene))) {
         const recorded = readRecorded(release, scene);
         expect(recorded.size, `subjects recorded of ${release}`).toBeGreaterThan(0);
-        const lost = findLost(recorded, current).filter((fact) => !isContradicted(release, fact));
+        const lost = findLost(recorded, current)
+          .filter((fact) => !STATE_FILE_VERSION.test(fact))
+          .filter((fact) => !isContradicted(release, fact));
         expect.soft(lost, `lost since ${release}`).toEqual([]);
       }
     });

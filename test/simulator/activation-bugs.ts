@@ -3,7 +3,7 @@
  * withholds from the real rules what they need to detect one of the faults in offline-fault.ts.
  */
 import type { PlanInput } from '../../src/engine/activation/activation-plan.ts';
-import type { FoundLeg } from '../../src/engine/activation/recognize-legs.ts';
+import type { FoundLeg } from '../../src/engine/activation/judge-leg.ts';
 import { recognizeLegs } from '../../src/engine/activation/recognize-legs.ts';
 import { ACTIVATION_RULES } from '../../src/simulator/activation.ts';
 import { REAL_ENGINE } from '../../src/simulator/simulation.ts';
@@ -61,6 +61,7 @@ const withNewestGeneration: Change = ({ found, stateFile }) => ({
   stateFile: {
     ...stateFile,
     generation: Math.max(...found.map((leg) => leg?.label?.generation ?? 0)),
+    ancestors: [stateFile, ...stateFile.ancestors, ...found.flatMap((leg) => leg?.label ?? [])],
   },
 });
 

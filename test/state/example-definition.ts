@@ -45,6 +45,7 @@ export function stateFileOf(
   const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
   return {
     ...{ schema: STATE_FILE_SCHEMA, uuid, session: 1, generation: 1, open: false },
+    ...{ activation: '', ancestors: [] },
     ...{ primary: legIndex(0), legs: legs.map((leg, number) => recordOf(leg, number)) },
     ...{ logTrusted: true, logHash: null, sizeBytes, regionSizeBytes, regionCount, ...edit },
   };

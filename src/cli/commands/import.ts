@@ -12,6 +12,7 @@ import type { LvmImport, LvmPlace } from '../../dirty-log/foreign/lvm-mirrors.ts
 import { describePlan } from '../../engine/activation/activation-plan.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
+import { formatLosses } from '../../legs/examine-legs.ts';
 import { refusePlainLegs } from '../../legs/leg-address.ts';
 import {
   importMirror,
@@ -137,10 +138,11 @@ async function importLegs(
   refusePlainLegs(options.legs, flags.has('plain'));
   const mirror = await prepareCreation(paths, options);
   const dryRun = flags.has('dry-run');
-  const loss =
+  const lack =
     missingLegs > 0
       ? `${words.length} of ${words.length + missingLegs} legs are given; newer data on the others will not be used`
       : null;
+  const loss = [lack, formatLosses(mirror.losses)].filter(Boolean).join('; ') || null;
   if (!dryRun) {
     await confirmLoss(environment, flags, loss);
     await mirror.apply();

@@ -17,10 +17,11 @@ import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { MirrorDefinition, SyncIntent } from '../../state/schema/definition.ts';
 import type { StateFile } from '../../state/schema/state-file.ts';
-import { NEVER_IN_SYNC } from '../../state/schema/state-file.ts';
 import type { LegIndex } from '../../units.ts';
 import { byteCount, legIndex, regionIndex } from '../../units.ts';
-import type { FoundLeg, RecognizedLegs } from './recognize-legs.ts';
+import type { FoundLeg, Verdict } from './judge-leg.ts';
+import { HAS_LOST_DATA, IS_COPY } from './judge-leg.ts';
+import type { RecognizedLegs } from './recognize-legs.ts';
 import { isMissing, recognizeLegs } from './recognize-legs.ts';
 
 export const HINT_SOURCE = 'to copy everything from one leg, add --source LEG';
@@ -52,6 +53,8 @@ export interface ActivationPlan {
   /** The input of `DiskLog.resume`; null for a core log. */
   readonly area: Omit<LogArea, 'geometry'> | null;
   readonly syncIntent: SyncIntent;
+  /** Null for a missing leg. */
+  readonly verdicts: readonly (Verdict | null)[];
   /** The primary can only be one if the administrator named it. */
   readonly blank: readonly LegIndex[];
   /** Legs that lose their present content, because it is not the mirror's or another was named. */
@@ -77,11 +80,8 @@ export interface PlanInput {
 export function planActivation(input: PlanInput): ActivationPlan {
   const { definition, source } = input;
   const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
-  // With `--accept-log` the log is right about whatever was written since, as after a kernel's use.
-  const isAccepted = definition.logIntent === 'accept';
-  const found = input.found.map((leg) => leg && { ...leg, stamp: isAccepted ? null : leg.stamp });
-  const legs = recognizeLegs(definition, input.stateFile, found);
-  const { stateFile } = legs;
+  const legs = recognizeLegs(definition, input.stateFile, input.found);
+  const { stateFile, verdicts } = legs;
   const isStateLost = checkStateLost(input);
   if (source === null) refuseContradictions(input, legs);
   const primary = chooseSource(input, legs);
@@ -92,7 +92,7 @@ export function planActivation(input: PlanInput): ActivationPlan {
       ? 'sync'
       : effectiveIntent(definition, stateFile);
   const { basis, area, syncIntent, ...estimate } = planLog(input, stateFile, geometry, intent);
-  const blank = basis === 'no-data' ? [] : legs.blank;
+  const blank = basis === 'no-data' ? [] : legs.blank.filter((leg) => !isVouched(input, legs, leg));
   const copied = blank.filter((leg) => leg !== primary);
   const isComplete = estimate.copyRegions === geometry.regionCount;
   const { copyRegions, copyBytes } = copied.length > 0 ? wholeMirror(geometry) : estimate;
@@ -107,11 +107,12 @@ export function planActivation(input: PlanInput): ActivationPlan {
     copyRegions,
     copyBytes,
     reason:
-      formatBlankReason(input, copied) ??
+      formatBlankReason(input, legs, copied) ??
       (isStateLost ? formatStateLost(input) : null) ??
       formatReason(basis, { isDistrusted, isNamed: source !== null, wasActive }),
     area,
     syncIntent,
+    verdicts,
     blank,
     overwritten: findOverwritten(input, legs, isComplete ? null : copied).filter(
       (leg) => leg !== primary,
@@ -197,7 +198,8 @@ function refuseContradictions(
 ): void {
   const { name, logIntent, legs } = definition;
   if (contradictions.length > 0) {
-    const message = `${name}: ${contradictions.join('; ')}`;
+    const look = `to look at a leg first: mirrorctl activate ${name} --read-only --source LEG`;
+    const message = `${name}: ${contradictions.join('; ')}; ${look}`;
     const path = legs[newest ?? -1]?.path;
     const hint =
       path === undefined
@@ -218,7 +220,8 @@ function refuseContradictions(
 function chooseSource(input: PlanInput, legs: RecognizedLegs): LegIndex {
   const { definition, source, confirmed } = input;
   if (source === null) return findPrimary(input, legs);
-  if (legs.blank.includes(source) && !confirmed) throw blankSource(input, source);
+  const isBlank = legs.blank.includes(source) && !isVouched(input, legs, source);
+  if (isBlank && !confirmed) throw blankSource(input, legs, source);
   const missesSince = legs.stateFile?.legs[source]?.missesSince ?? null;
   if (missesSince === null || confirmed) return source;
   const path = definition.legs[source]?.path ?? '';
@@ -230,8 +233,15 @@ function chooseSource(input: PlanInput, legs: RecognizedLegs): LegIndex {
   );
 }
 
+/** A leg with the label or identity of its record may be the source if the administrator names it. */
+function isVouched({ source }: PlanInput, { verdicts }: RecognizedLegs, leg: LegIndex): boolean {
+  const kind = verdicts[leg]?.kind;
+  return leg === source && (kind === 'unproved' || kind === 'diverged');
+}
+
 /** The current primary, or a leg that can replace it. */
-function findPrimary(input: PlanInput, { stateFile, blank }: RecognizedLegs): LegIndex {
+function findPrimary(input: PlanInput, legs: RecognizedLegs): LegIndex {
+  const { stateFile, blank } = legs;
   const { definition, found } = input;
   const primary = stateFile?.primary ?? definition.source;
   const isUsable = (leg: LegIndex) => !isMissing(found[leg]) && !blank.includes(leg);
@@ -240,38 +250,46 @@ function findPrimary(input: PlanInput, { stateFile, blank }: RecognizedLegs): Le
     ({ missesSince }, leg) => missesSince === null && isUsable(legIndex(leg)),
   );
   if (definition.handleErrors && target !== undefined && target >= 0) return legIndex(target);
-  if (blank.includes(primary)) throw blankSource(input, primary);
+  if (blank.includes(primary)) throw blankSource(input, legs, primary);
   return primary;
 }
 
-function blankSource(input: PlanInput, leg: LegIndex): MirrorError {
+function blankSource(input: PlanInput, legs: RecognizedLegs, leg: LegIndex): MirrorError {
   const path = input.definition.legs[leg]?.path ?? '';
-  return new MirrorError(
-    'CONFIRMATION_NEEDED',
-    `leg ${path} is the source, but ${formatBlank(input, leg)}`,
-    { leg, path },
-    input.source === leg
-      ? 'to copy from it anyway, add --yes'
-      : `restore the original; ${HINT_SOURCE}`,
-  );
-}
-
-function formatBlankReason(input: PlanInput, [leg]: readonly LegIndex[]): string | null {
-  if (leg === undefined) return null;
-  return `leg ${input.definition.legs[leg]?.path} ${formatBlank(input, leg)}`;
-}
-
-function formatBlank({ definition, found, stateFile }: PlanInput, leg: LegIndex): string {
-  if (definition.legs[leg]?.stage === 'joining') return 'is new';
-  const fault = found[leg]?.labelFault;
-  if (fault !== undefined) return fault.text;
-  const record = stateFile?.legs[leg];
-  if (record?.identity?.startsWith('boot ')) {
-    return 'cannot be recognized: it has no serial number and no space for a label';
+  const message = `leg ${path} is the source, but ${formatBlank(input, legs, leg)}`;
+  const facts = { leg, path };
+  if (input.source === leg) {
+    return new MirrorError(
+      'CONFIRMATION_NEEDED',
+      message,
+      facts,
+      'to copy from it anyway, add --yes',
+    );
   }
-  return found[leg]?.isShort || record?.missesSince === NEVER_IN_SYNC
-    ? 'has lost a part of its data'
-    : 'is another file or device than before, or was changed';
+  const hint = `restore the original; ${HINT_SOURCE}`;
+  const verdict = legs.verdicts[leg];
+  if (verdict?.kind !== 'unproved')
+    return new MirrorError('CONFIRMATION_NEEDED', message, facts, hint);
+  const accept = verdict.reason === IS_COPY ? '; if all copies are exact, add --accept-log' : '';
+  return new MirrorError('LEG_CHANGED', message, facts, hint + accept);
+}
+
+function formatBlankReason(
+  input: PlanInput,
+  legs: RecognizedLegs,
+  [leg]: readonly LegIndex[],
+): string | null {
+  if (leg === undefined) return null;
+  return `leg ${input.definition.legs[leg]?.path} ${formatBlank(input, legs, leg)}`;
+}
+
+function formatBlank(
+  { definition }: PlanInput,
+  { verdicts }: RecognizedLegs,
+  leg: LegIndex,
+): string {
+  if (definition.legs[leg]?.stage === 'joining') return 'is new';
+  return verdicts[leg]?.reason ?? HAS_LOST_DATA;
 }
 
 function logAreaOf(

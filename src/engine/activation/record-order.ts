@@ -19,6 +19,7 @@ import { RegionGeometry } from '../../region-geometry.ts';
 import { clearJoining } from '../../state/schema/change-definition.ts';
 import type { LegDefinition, MirrorDefinition } from '../../state/schema/definition.ts';
 import type { LegLabel } from '../../state/schema/leg-label.ts';
+import { ancestorsAfter } from '../../state/schema/lineage.ts';
 import type { LegRecord, StateFile } from '../../state/schema/state-file.ts';
 import { NEVER_IN_SYNC, STATE_FILE_SCHEMA } from '../../state/schema/state-file.ts';
 import type { LegIndex } from '../../units.ts';
@@ -26,7 +27,7 @@ import { legIndex } from '../../units.ts';
 import type { PersistentState } from '../effect.ts';
 import { has } from '../leg-mask.ts';
 import type { ActivationPlan } from './activation-plan.ts';
-import type { FoundLeg } from './recognize-legs.ts';
+import type { FoundLeg } from './judge-leg.ts';
 import { isMissing } from './recognize-legs.ts';
 
 /** Durable before the next one begins. */
@@ -41,25 +42,30 @@ export type SessionWrites = Generator<SessionWrite, void, readonly LegIndex[]>;
 
 /**
  * By how much the generation increases if the administrator names the source: more than any leg that
- * is missing at present can be ahead. So it is not taken for a newer one when it returns.
+ * is missing at present can be ahead. So it is not taken for the newest one when it returns.
  */
 const DECISION = 1_000_000;
 
 /**
  * The state file before the log is written: valid with the previous content of the log, too.
- * `newUuid` returns another one with each call.
+ * `newUuid` returns another one with each call. `activation`: see `nameActivation`.
  */
 export function createStateFile(
   definition: MirrorDefinition,
   plan: ActivationPlan,
   found: readonly (FoundLeg | null)[],
   newUuid: () => string,
+  activation: string = newUuid(),
 ): StateFile {
   const { session, primary, blank, stateFile } = plan;
   const { uuid } = definition;
   const labels = found.map((leg) => (leg?.label?.mirror === uuid ? leg.label.generation : 0));
+  const named = plan.isNamed ? found[primary]?.label : null;
+  const parents = [stateFile, named?.mirror === uuid ? named : null].filter((one) => one != null);
+  const held = stateFile?.legs.map(({ generation }) => generation) ?? [];
   return {
-    ...{ schema: STATE_FILE_SCHEMA, uuid, session, primary },
+    ...{ schema: STATE_FILE_SCHEMA, uuid, session, primary, activation },
+    ancestors: ancestorsAfter(parents, held),
     generation: Math.max(stateFile?.generation ?? 0, ...labels) + (plan.isNamed ? DECISION : 1),
     open: stateFile?.open ?? false,
     legs: definition.legs.map((place, index) => {
@@ -170,12 +176,14 @@ function dueLabels(
   stateFile: StateFile,
 ): Map<LegIndex, LegLabel> {
   const uuids = stateFile.legs.map((record) => record.uuid);
-  const mirror = { mirror: uuid, name, sizeBytes, regionSizeBytes };
+  const { activation, ancestors } = stateFile;
+  const mirror = { mirror: uuid, name, sizeBytes, regionSizeBytes, activation, ancestors };
   const due = stateFile.legs.flatMap((record, index): [LegIndex, LegLabel][] => {
     const isInSync = record.missesSince === null;
     const generation = isInSync ? stateFile.generation : (record.generation ?? 0);
     if (generation === record.generation) return [];
-    return [[legIndex(index), { ...mirror, generation, leg: record.uuid, legs: uuids }]];
+    const leg = { generation, leg: record.uuid, legs: uuids, medium: record.identity };
+    return [[legIndex(index), { ...mirror, ...leg }]];
   });
   return new Map(due);
 }

@@ -1,17 +1,20 @@
 /**
  * Restores the state file of a mirror from the labels of its legs, if the state directory is lost.
  *
- * Legs with the highest generation missed no acknowledged write. The others did, so they are out of
- * sync in every region. The log of the last session is unknown: a new log makes the next activation
+ * Legs with the highest generation missed no acknowledged write. The others did, or have diverged,
+ * so they are out of sync in every region. The log of the last session is unknown: a new log makes the next activation
  * copy everything from one of the newest legs.
  */
 
 import { RegionGeometry } from '../../region-geometry.ts';
-import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import type { LegLabel } from '../../state/schema/leg-label.ts';
-import type { StateFile } from '../../state/schema/state-file.ts';
+import { descendsFrom } from '../../state/schema/lineage.ts';
+import type { LegRecord, StateFile } from '../../state/schema/state-file.ts';
 import { STATE_FILE_SCHEMA } from '../../state/schema/state-file.ts';
 import { legIndex } from '../../units.ts';
+import type { FoundLeg } from './judge-leg.ts';
+import { compareMedia } from './judge-leg.ts';
 
 /** Labels do not contain the number of the session. */
 const LAST_SESSION = 1;
@@ -20,17 +23,29 @@ const LAST_SESSION = 1;
 export function restoreStateFile(
   definition: MirrorDefinition,
   labels: readonly LegLabel[],
+  found: readonly (FoundLeg | null)[],
 ): StateFile {
   const { uuid, legs, sizeBytes, regionSizeBytes } = definition;
-  const newest = Math.max(...labels.map(({ generation }) => generation));
+  const newest = labels.reduce((one, other) => (other.generation > one.generation ? other : one));
+  const { generation, activation, ancestors } = newest;
+  const isInSync = (label: LegLabel): boolean => descendsFrom(label, newest);
+  // If all legs were copied to another place, none is better proved than the others.
+  const hasOriginal = labels.some(
+    (label, leg) =>
+      isInSync(label) && compareMedia(label.medium, found[leg]?.identity ?? null) === 'same',
+  );
+  const records = labels.map((label, leg): LegRecord => {
+    const { path, offsetBytes } = legs[leg] as LegPlace;
+    const missesSince = isInSync(label) ? null : LAST_SESSION;
+    const evidence = { identity: hasOriginal ? label.medium : null, stamp: null };
+    const known = { uuid: label.leg, generation: label.generation, missesSince };
+    return { path, offsetBytes, ...known, ...evidence };
+  });
   return {
-    ...{ schema: STATE_FILE_SCHEMA, uuid, session: LAST_SESSION, generation: newest, open: true },
-    primary: legIndex(labels.findIndex(({ generation }) => generation === newest)),
-    legs: labels.map(({ leg, generation }, index) => {
-      const { path, offsetBytes } = legs[index] as (typeof legs)[0];
-      const missesSince = generation === newest ? null : LAST_SESSION;
-      return { path, offsetBytes, uuid: leg, generation, missesSince, identity: null, stamp: null };
-    }),
+    ...{ schema: STATE_FILE_SCHEMA, uuid, session: LAST_SESSION, open: true },
+    ...{ generation, activation, ancestors },
+    primary: legIndex(labels.indexOf(newest)),
+    legs: records,
     ...{ logTrusted: true, logHash: null, sizeBytes, regionSizeBytes },
     regionCount: RegionGeometry.of(sizeBytes, regionSizeBytes).regionCount,
   };

@@ -8,7 +8,7 @@
  */
 
 import { open } from 'node:fs/promises';
-import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
+import type { FoundLeg } from '../../engine/activation/judge-leg.ts';
 import { MirrorError } from '../../errors.ts';
 import { FORMATS, HINT_UPGRADE, LaterVersion, versioned } from '../../formats.ts';
 import type { ValueOf } from '../../json-reader.ts';

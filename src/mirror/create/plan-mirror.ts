@@ -14,13 +14,13 @@ import { existsSync } from 'node:fs';
 import { logImageBytes } from '../../dirty-log/disk-format.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import { planActivation } from '../../engine/activation/activation-plan.ts';
-import { UNRECOGNIZABLE } from '../../engine/activation/recognize-legs.ts';
+import { UNRECOGNIZABLE } from '../../engine/activation/judge-leg.ts';
 import { restoreStateFile } from '../../engine/activation/restore-state.ts';
 import { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
 import { heldLeg, openLeg } from '../../legs/choose-leg.ts';
 import type { ContentLoss } from '../../legs/examine-legs.ts';
-import { findLosses, findOnlineLegs } from '../../legs/examine-legs.ts';
+import { findOnlineLegs, findPlannedLosses } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
 import { openLegs } from '../../legs/open-legs.ts';
 import { quoted } from '../../printable.ts';
@@ -114,12 +114,13 @@ export async function planMirror(paths: StatePaths, options: CreateOptions): Pro
   });
   const { labels } = options;
   const input = {
-    stateFile: labels === null ? null : restoreStateFile(definition, labels),
+    stateFile: labels === null ? null : restoreStateFile(definition, labels, found),
     ...{ definition, source: null, confirmed: false, found, log: logContent },
   };
   const firstActivation = planActivation(input);
-  const overwritten = options.readOnly ? [] : firstActivation.overwritten;
-  const losses = await findLosses(definition, overwritten, found);
+  const losses = options.readOnly
+    ? []
+    : await findPlannedLosses(definition, firstActivation, found);
   return { definition, makes, input, firstActivation, losses };
 }
 

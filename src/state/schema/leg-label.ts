@@ -4,19 +4,29 @@
  * leg is recognized under another path and without the state directory.
  *
  *   mirrorctl-leg/1         12 {"mirror":"…","leg":"…", …}
- *                   generation   the rest rarely changes
+ *                   generation
  *
- * The generation of the mirror increases with each activation, and before a write is acknowledged
- * that a leg misses. It is then written to all legs that are in sync. So of two legs the one with
- * the lower generation has missed writes or is an older copy.
+ * Each new generation of the mirror (lineage.ts) is written to all legs that are in sync. All that
+ * changes with it has a fixed width, so a label can still be read if only some of its sectors were
+ * written.
  */
 import { FORMATS, versionOf } from '../../formats.ts';
 import type { Reader } from '../../json-reader.ts';
-import { count, JsonFault, listOf, object, readJson, text } from '../../json-reader.ts';
+import {
+  converted,
+  count,
+  JsonFault,
+  listOf,
+  nullable,
+  object,
+  readJson,
+  text,
+  withDefault,
+} from '../../json-reader.ts';
+import type { Generation, Lineage } from './lineage.ts';
 
-export interface LegLabel {
-  /** The generation in which the leg was last known to be in sync; 0: never. */
-  readonly generation: number;
+/** `generation`: the one in which the leg was last known to be in sync; 0: never. */
+export interface LegLabel extends Lineage {
   /** The uuid and name of the mirror. */
   readonly mirror: string;
   readonly name: string;
@@ -26,22 +36,57 @@ export interface LegLabel {
   readonly legs: readonly string[];
   readonly sizeBytes: number;
   readonly regionSizeBytes: number;
+  /** The identity of the file or disk on which it was written, to tell a copy without a store. */
+  readonly medium: string | null;
 }
 
 const PATTERN = /^\S+ +(\d{1,15}) (\{.*\})$/;
-/** The generation has a fixed width, so a new one changes few bytes of a block. */
 const GENERATION_WIDTH = 16;
+/** Each one is `ACTIVATION/GENERATION`, padded with blanks. */
+const ANCESTOR_WIDTH = 46;
+const ANCESTORS_MAX = 16;
 
+export const generationReader: Reader<Generation> = object({ generation: count, activation: text });
+
+/** mirrorctl 0.1 neither writes nor reads the keys with a default. */
 const details = {
-  ...{ mirror: text, name: text, leg: text, legs: listOf(text) },
-  ...{ sizeBytes: count, regionSizeBytes: count },
+  mirror: text,
+  name: text,
+  leg: text,
+  legs: listOf(text),
+  sizeBytes: count,
+  regionSizeBytes: count,
+  activation: withDefault(text, ''),
+  medium: withDefault(nullable(text), null),
 };
 
 /** For a label in a JSON document. */
-export const legLabel: Reader<LegLabel> = object({ generation: count, ...details });
+export const legLabel: Reader<LegLabel> = object({
+  ...details,
+  generation: count,
+  ancestors: withDefault(listOf(generationReader), []),
+});
 
-export function encodeLabel({ generation, ...rest }: LegLabel): string {
-  return `${FORMATS.label.schema} ${`${generation}`.padStart(GENERATION_WIDTH)} ${JSON.stringify(rest)}`;
+const storedDetails = object({
+  ...details,
+  ancestors: withDefault(converted(text, parseAncestors), []),
+});
+
+export function encodeLabel({ generation, activation, ancestors, ...rest }: LegLabel): string {
+  const list = ancestors
+    .slice(0, ANCESTORS_MAX)
+    .map((one) => `${one.activation}/${one.generation}`.padEnd(ANCESTOR_WIDTH))
+    .join('')
+    .padEnd(ANCESTORS_MAX * ANCESTOR_WIDTH);
+  const json = JSON.stringify({ activation, ...rest, ancestors: list });
+  return `${FORMATS.label.schema} ${`${generation}`.padStart(GENERATION_WIDTH)} ${json}`;
+}
+
+function parseAncestors(list: string): Generation[] {
+  return [...list.matchAll(/(\S*)\/(\d{1,15})(?= )/g)].map(([, activation = '', number]) => ({
+    generation: Number(number),
+    activation,
+  }));
 }
 
 /** Returns the fault of a label that is damaged or of a later version. */
@@ -50,7 +95,7 @@ export function decodeLabel(label: string): LegLabel | JsonFault {
     versionOf(FORMATS.label, label.split(' ', 1)[0], '');
     const [, generation, json = ''] = PATTERN.exec(label) ?? [];
     if (generation === undefined) return new JsonFault('', 'is damaged');
-    return { generation: Number(generation), ...readJson(json, object(details, 'ignore')) };
+    return { generation: Number(generation), ...readJson(json, storedDetails) };
   } catch (fault) {
     if (fault instanceof JsonFault) return fault;
     throw fault;

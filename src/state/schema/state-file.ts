@@ -24,6 +24,7 @@
 import { FORMATS } from '../../formats.ts';
 import type { ByteCount, LegIndex, RegionCount } from '../../units.ts';
 import type { LegPlace } from './definition.ts';
+import type { Lineage } from './lineage.ts';
 
 export const STATE_FILE_SCHEMA = FORMATS.stateFile.schema;
 
@@ -40,8 +41,8 @@ export interface LegRecord extends LegPlace {
    */
   readonly missesSince: number | null;
   /**
-   * Identifies the file or device that was last opened for this leg, if it has no label. Null
-   * before the first activation.
+   * Identifies the file or device that was last opened for this leg. Null before the first
+   * activation.
    */
   readonly identity: string | null;
   /**
@@ -51,14 +52,12 @@ export interface LegRecord extends LegPlace {
   readonly stamp: string | null;
 }
 
-export interface StateFile {
+export interface StateFile extends Lineage {
   readonly schema: typeof STATE_FILE_SCHEMA;
   /** The definition's uuid. */
   readonly uuid: string;
   /** Counts activations, from 1. */
   readonly session: number;
-  /** See schema/leg-label.ts. */
-  readonly generation: number;
   /** True while the mirror is active and after a crash, false after a deactivation. */
   readonly open: boolean;
   /** Index in `legs`. */

@@ -18,6 +18,7 @@ export function planFromLog(
     stateFile: null,
     area: null,
     syncIntent: null,
+    verdicts: [],
     blank: [],
     overwritten: [],
     copyRegions,

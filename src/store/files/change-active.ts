@@ -9,7 +9,7 @@ import { counterOf } from '../../control/protocol/engine-counters.ts';
 import type { ActiveTable } from '../../daemon/active-table.ts';
 import { changeNotice, formatEvent, replacedNotice } from '../../daemon/events/event-text.ts';
 import type { TenureHost } from '../../daemon/tenure.ts';
-import { isReturningLeg } from '../../engine/activation/recognize-legs.ts';
+import { isProved, judgeLeg } from '../../engine/activation/judge-leg.ts';
 import { expected, MirrorError } from '../../errors.ts';
 import { findOnlineLegs } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
@@ -219,7 +219,9 @@ export class ActiveChanges {
     const [found = null] = await findOnlineLegs({ legs: [place], sizeBytes: definition.sizeBytes });
     // A copy of the open file has its label, too, but not what was written since.
     const isCopy = isOpen && device.kind !== 'block';
-    const isBlank = found && (isCopy || !isReturningLeg(this.#files.stateFile, leg, found));
+    const { stateFile } = this.#files;
+    const verdict = found && judgeLeg(stateFile, stateFile.legs[leg] ?? null, found);
+    const isBlank = verdict && (isCopy || !isProved(verdict));
     return { leg: place, isBlank };
   }
 

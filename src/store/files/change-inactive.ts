@@ -15,12 +15,10 @@ import type {
   LengthenedFile,
 } from '../../control/protocol/change-plan.ts';
 import { planNextActivation } from '../../engine/activation/activation-plan.ts';
-import type { FoundLeg, RecognizedLegs } from '../../engine/activation/recognize-legs.ts';
-import {
-  isMissing,
-  isReturningLeg,
-  recognizeLegs,
-} from '../../engine/activation/recognize-legs.ts';
+import type { FoundLeg } from '../../engine/activation/judge-leg.ts';
+import { isProved } from '../../engine/activation/judge-leg.ts';
+import type { RecognizedLegs } from '../../engine/activation/recognize-legs.ts';
+import { isMissing, recognizeLegs } from '../../engine/activation/recognize-legs.ts';
 import { MirrorError } from '../../errors.ts';
 import type { ContentLoss } from '../../legs/examine-legs.ts';
 import {
@@ -104,8 +102,8 @@ async function readMirror(
     syncState: findSyncState(definition, legs, found),
     // What was written to a leg while it was offline is unknown, so it then gets a complete copy.
     isBlank: async (leg) => {
-      const returned = found[leg] ?? null;
-      return stateFile !== null && returned !== null && !isReturningLeg(stateFile, leg, returned);
+      const verdict = legs.verdicts[leg] ?? null;
+      return stateFile !== null && verdict !== null && !isProved(verdict);
     },
     estimateCopy: (next) => estimateCopy(next, definition.sizeBytes),
   };

@@ -11,14 +11,14 @@ import { createTable } from '../../daemon/active-table.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import { planActivation } from '../../engine/activation/activation-plan.ts';
-import type { FoundLeg } from '../../engine/activation/recognize-legs.ts';
+import type { FoundLeg } from '../../engine/activation/judge-leg.ts';
 import { recordLostData } from '../../engine/activation/recognize-legs.ts';
 import { createStateFile } from '../../engine/activation/record-order.ts';
 import type { MirrorError } from '../../errors.ts';
 import { heldLeg } from '../../legs/choose-leg.ts';
 import {
-  findLosses,
   findOnlineLegs,
+  findPlannedLosses,
   formatLosses,
   locateOfflineLegs,
 } from '../../legs/examine-legs.ts';
@@ -29,6 +29,7 @@ import { isOfLaterVersion } from '../../state/json-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import { findLegIndex } from '../../state/schema/change-definition.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { nameActivation } from '../../state/schema/lineage.ts';
 import { readStateFile, writeStateFile } from '../../state/state-file.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
@@ -55,7 +56,7 @@ export async function prepareActivation(
     const input = await completeInput(request, stored, available, !isReadOnly && !request.dryRun);
     const plan = planActivation(input);
     refuseWithoutSource(plan, missing, request.degraded);
-    const losses = await findLosses(definition, isReadOnly ? [] : plan.overwritten, input.found);
+    const losses = isReadOnly ? [] : await findPlannedLosses(definition, plan, input.found);
     // Legs that were written while the mirror was inactive are refused without one of these options.
     const isWritten = plan.isNamed || definition.logIntent === 'accept';
     const gap = isWritten ? 'written' : 'unwritten';
@@ -66,10 +67,11 @@ export async function prepareActivation(
       acquire: async () => {
         clients.commit();
         const table = createTable({ definition, devices, missing });
-        const stateFile = createStateFile(definition, plan, input.found, randomUUID);
+        const activation = nameActivation(new Date().toISOString(), randomUUID());
+        const stateFile = createStateFile(definition, plan, input.found, randomUUID, activation);
         const files = new StateAndLabels(request.paths, isReadOnly, table, stateFile);
         await files.open(plan);
-        return new FileTenure(request, plan, files, clients, lock);
+        return new FileTenure(withComparison(request, plan), plan, files, clients, lock);
       },
       close: () => {
         closeDevices(devices);
@@ -104,7 +106,7 @@ async function readStored(request: ActivationRequest): Promise<StoredInput> {
 
 /** Adds what the legs and the log say. */
 async function completeInput(
-  { paths, name, degraded, confirmed }: ActivationRequest,
+  { paths, name, degraded, confirmed, readOnly }: ActivationRequest,
   stored: StoredInput,
   available: AvailableDevices,
   mayWrite: boolean,
@@ -119,7 +121,7 @@ async function completeInput(
   if (degraded === 'no' && missingLeg !== undefined) throw missingLeg;
   const logDevice = available.devices[definition.legs.length];
   const log = logDevice === undefined ? null : readLogArea(definition, logDevice);
-  return { ...stored, stateFile, log, found, confirmed };
+  return { ...stored, stateFile, log, found, confirmed: confirmed || readOnly === true };
 }
 
 function recognizeOpenLegs(
@@ -135,6 +137,12 @@ function recognizeOpenLegs(
     return short && { ...short, isShort: true };
   });
   return Promise.all(found);
+}
+
+/** Most blocks of a copy are right, so recovery writes only those that differ. */
+function withComparison(request: ActivationRequest, plan: ActivationPlan): ActivationRequest {
+  const hasCopy = plan.blank.some((leg) => plan.verdicts[leg]?.kind === 'unproved');
+  return hasCopy ? { ...request, io: { ...request.io, comparesCopies: true } } : request;
 }
 
 /** Without the source, only regions that are clean in the log can be read. */

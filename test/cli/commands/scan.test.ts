@@ -17,6 +17,9 @@ const DETAILS = {
   legs: ['a', 'b'],
   sizeBytes: MIB,
   regionSizeBytes: 4096,
+  activation: '',
+  ancestors: [],
+  medium: null,
 };
 
 /** A file that was a leg of `home`. */

@@ -9,7 +9,7 @@ import {
 } from '../../../src/dirty-log/disk-format.ts';
 import type { PlanInput } from '../../../src/engine/activation/activation-plan.ts';
 import { planActivation } from '../../../src/engine/activation/activation-plan.ts';
-import { UNRECOGNIZABLE } from '../../../src/engine/activation/recognize-legs.ts';
+import { UNRECOGNIZABLE } from '../../../src/engine/activation/judge-leg.ts';
 import { RegionGeometry } from '../../../src/region-geometry.ts';
 import { byteCount, legIndex } from '../../../src/units.ts';
 import { HOME, recordOf, stateFileOf } from '../../state/example-definition.ts';

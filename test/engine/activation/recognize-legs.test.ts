@@ -1,11 +1,8 @@
 /** Which leg is at which path, and what it holds, from labels, identities and stamps. */
 import { describe, expect, test } from 'vitest';
-import type { FoundLeg } from '../../../src/engine/activation/recognize-legs.ts';
-import {
-  recognizeLegs,
-  recordLostData,
-  UNRECOGNIZABLE,
-} from '../../../src/engine/activation/recognize-legs.ts';
+import type { FoundLeg } from '../../../src/engine/activation/judge-leg.ts';
+import { UNRECOGNIZABLE } from '../../../src/engine/activation/judge-leg.ts';
+import { recognizeLegs, recordLostData } from '../../../src/engine/activation/recognize-legs.ts';
 import type { LegRecord, StateFile } from '../../../src/state/schema/state-file.ts';
 import { NEVER_IN_SYNC } from '../../../src/state/schema/state-file.ts';
 import { legIndex } from '../../../src/units.ts';
@@ -28,7 +25,16 @@ function state(edits: readonly Partial<LegRecord>[] = []): StateFile {
 function leg(number: number, edit: Partial<FoundLeg> = {}, generation = GENERATION): FoundLeg {
   const uuid = recordOf({ path: '', offsetBytes: HOME.sizeBytes }, number).uuid;
   const { sizeBytes, regionSizeBytes, name } = HOME;
-  const label = { generation, mirror: HOME.uuid, name, leg: uuid, legs: [] };
+  const label = {
+    generation,
+    mirror: HOME.uuid,
+    name,
+    leg: uuid,
+    legs: [],
+    activation: '',
+    ancestors: [],
+    medium: null,
+  };
   return {
     label: { ...label, sizeBytes, regionSizeBytes },
     ...{ identity: `disk ${number}`, stamp: 'file 1', isEmpty: false, isShort: false, ...edit },
@@ -38,7 +44,7 @@ function leg(number: number, edit: Partial<FoundLeg> = {}, generation = GENERATI
 const withoutLabel = (number: number) => leg(number, { label: null });
 
 test('legs that are as the state file describes them are known', () => {
-  expect(recognizeLegs(HOME, state(), [leg(0), leg(1)])).toEqual({
+  expect(recognizeLegs(HOME, state(), [leg(0), leg(1)])).toMatchObject({
     ...{ stateFile: state(), blank: [], members: [0, 1], contradictions: [], newest: null },
   });
 });
@@ -68,6 +74,7 @@ describe('a leg is blank', () => {
     ['if it was created again, so its label is gone', withoutLabel(1), {}],
     ['if it was never in sync', leg(1), { missesSince: NEVER_IN_SYNC }],
     ['if it had missed writes and was changed', leg(1, { stamp: 'file 2' }), { missesSince: 1 }],
+    ['if it is an older copy', leg(1, {}, 6), {}],
     ['if it had missed writes and is an older copy', leg(1, {}, 6), { missesSince: 1 }],
   ])('%s', (_, found, record) => {
     const result = recognizeLegs(HOME, state([{}, record]), [leg(0), found]);
@@ -85,13 +92,12 @@ describe('a leg is blank', () => {
 describe('it is a contradiction', () => {
   test.each<[string, FoundLeg, Partial<LegRecord>]>([
     ['was changed after', leg(1, { stamp: 'file 2' }), {}],
-    ['was replaced by an older copy', leg(1, {}, 6), {}],
     ['was used after the state file', leg(1, {}, 8), {}],
     ['was used after the state file', leg(1, {}, 8), { missesSince: 1 }],
   ])('if a leg %s', (text, found, record) => {
     const result = recognizeLegs(HOME, state([{}, record]), [leg(0), found]);
     expect(result.contradictions).toEqual([expect.stringContaining(`/data/b.img ${text}`)]);
-    expect(result.blank).toEqual([]);
+    expect(result.members).toEqual([0]);
   });
 
   test('if a leg that joined the mirror later was used after the state file was written', () => {
@@ -177,4 +183,64 @@ test('every order of three legs is recognized', () => {
     expect(stateFile?.legs.map(({ missesSince }) => missesSince ?? 0)).toEqual(order);
     expect(stateFile?.primary).toBe(legIndex(order.indexOf(0)));
   }
+});
+
+describe('a leg with its label', () => {
+  const verdictOf = (found, record = {}) =>
+    recognizeLegs(HOME, state([{}, record]), [leg(0), found]).verdicts[1]?.kind;
+  const crashed = { stamp: null };
+  const apart = (found) => ({ ...found, label: { ...found.label, activation: 'other' } });
+
+  test.each([
+    ['current', 'a copy with the same stamp', leg(1, { identity: 'disk 9' }), {}],
+    ['unproved', 'a copy after a crash', leg(1, { identity: 'disk 9' }), crashed],
+    ['unproved', 'a copy with another stamp', leg(1, { identity: 'disk 9', stamp: 'file 2' }), {}],
+    ['diverged', 'the same number from another activation', apart(leg(1)), { missesSince: 1 }],
+    ['diverged', 'written while it was behind', leg(1, { stamp: 'file 2' }), { missesSince: 1 }],
+    [
+      'current',
+      'a disk without a serial number after a restart',
+      leg(1, { identity: 'boot B:4' }),
+      { ...crashed, identity: 'boot A:3' },
+    ],
+    [
+      'unproved',
+      'another disk without a serial number',
+      leg(1, { identity: 'boot A:4' }),
+      { ...crashed, identity: 'boot A:3' },
+    ],
+  ])('is %s: %s', (kind, _, found, record) => {
+    expect(verdictOf(found, record)).toBe(kind);
+  });
+
+  test('is preferred to its copy, although the copy has its path', () => {
+    const copy = leg(0, { identity: 'disk 9', stamp: 'file 2' });
+    const { stateFile, blank } = recognizeLegs(HOME, state(), [copy, leg(0)]);
+    expect({ primary: stateFile?.primary, blank }).toEqual({ primary: 1, blank: [0] });
+  });
+
+  test('is not proposed as the newest if another one has gone on separately', () => {
+    expect(recognizeLegs(HOME, state(), [leg(0, {}, 9), apart(leg(1, {}, 8))]).newest).toBeNull();
+  });
+});
+
+describe('after a crash, legs without labels whose inodes have other numbers', () => {
+  const file = (inode) => ({ ...UNRECOGNIZABLE, identity: `file ${inode} 0` });
+  const known = (missesSince) =>
+    state(
+      [null, missesSince].map((missed, number) => {
+        return { generation: null, stamp: null, identity: `file ${number} 0`, missesSince: missed };
+      }),
+    );
+
+  test('keep their names', () => {
+    const { stateFile, blank, contradictions } = recognizeLegs(HOME, known(1), [file(7), file(8)]);
+    expect([stateFile?.primary, blank, contradictions]).toEqual([0, [], []]);
+  });
+
+  test('are a contradiction only if an exchange would make a stale leg the source', () => {
+    const exchanged = [file(1), file(0)];
+    expect(recognizeLegs(HOME, known(null), exchanged).contradictions).toEqual([]);
+    expect(recognizeLegs(HOME, known(1), exchanged).contradictions).toHaveLength(1);
+  });
 });

@@ -1,7 +1,7 @@
 /** What a session records, and in which order. */
 import { describe, expect, test } from 'vitest';
 import type { ActivationPlan } from '../../../src/engine/activation/activation-plan.ts';
-import type { FoundLeg } from '../../../src/engine/activation/recognize-legs.ts';
+import type { FoundLeg } from '../../../src/engine/activation/judge-leg.ts';
 import type { SessionWrite, SessionWrites } from '../../../src/engine/activation/record-order.ts';
 import {
   applyState,
@@ -13,6 +13,7 @@ import {
 import type { LegMask } from '../../../src/engine/leg-mask.ts';
 import { maskOf, NO_LEGS } from '../../../src/engine/leg-mask.ts';
 import { RegionGeometry } from '../../../src/region-geometry.ts';
+import { NO_LINEAGE } from '../../../src/state/schema/lineage.ts';
 import type { StateFile } from '../../../src/state/schema/state-file.ts';
 import { NEVER_IN_SYNC } from '../../../src/state/schema/state-file.ts';
 import type { LegIndex } from '../../../src/units.ts';
@@ -32,7 +33,16 @@ function found(number: number, generation: number): FoundLeg {
   const { name, uuid, sizeBytes, regionSizeBytes } = HOME;
   const leg = stateFile().legs[number]?.uuid ?? '';
   return {
-    label: { name, mirror: uuid, leg, legs: [], generation, sizeBytes, regionSizeBytes },
+    label: {
+      ...NO_LINEAGE,
+      name,
+      mirror: uuid,
+      leg,
+      legs: [],
+      generation,
+      sizeBytes,
+      regionSizeBytes,
+    },
     ...{ identity: `disk ${number}`, stamp: 'file 1', isEmpty: false, isShort: false },
   };
 }

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { planActivation } from '../../../src/engine/activation/activation-plan.ts';
-import { UNRECOGNIZABLE } from '../../../src/engine/activation/recognize-legs.ts';
+import { UNRECOGNIZABLE } from '../../../src/engine/activation/judge-leg.ts';
 import {
   applyState,
   createStateFile,
@@ -17,7 +17,8 @@ import { HOME } from '../../state/example-definition.ts';
 
 const labelOf = (leg: string, generation: number) => {
   const { uuid, name, sizeBytes, regionSizeBytes } = HOME;
-  return { mirror: uuid, name, leg, legs: ['x', 'y'], generation, sizeBytes, regionSizeBytes };
+  const lineage = { generation, activation: '', ancestors: [], medium: null };
+  return { mirror: uuid, name, leg, legs: ['x', 'y'], ...lineage, sizeBytes, regionSizeBytes };
 };
 
 /** The plan of the next activation if the legs have these generations. */
@@ -25,7 +26,7 @@ function planAfterLoss(...generations: readonly number[]) {
   const labels = generations.map((generation, leg) => labelOf(`leg ${leg}`, generation));
   return planActivation({
     ...{ definition: HOME, log: null, source: null, confirmed: false },
-    stateFile: restoreStateFile(HOME, labels),
+    stateFile: restoreStateFile(HOME, labels, []),
     found: labels.map((label) => ({ ...UNRECOGNIZABLE, label })),
   });
 }
@@ -89,6 +90,7 @@ describe('after a crash at any moment', () => {
     const { legs, primary } = restoreStateFile(
       definition,
       LEGS.map((leg) => labels.get(leg) as LegLabel),
+      [],
     );
     const inSync = LEGS.filter((leg) => legs[leg]?.missesSince === null);
     expect(complete).toEqual(expect.arrayContaining([...inSync, primary]));

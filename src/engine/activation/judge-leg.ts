@@ -1,0 +1,188 @@
+/**
+ * Judges what is found in the place of a leg, by what the store has recorded of it. Every way into a
+ * mirror uses this one function.
+ *
+ * A label says what a leg was, and a copy has the same label. Only the identity of the medium or an
+ * unchanged stamp says that it still is (storage/open/leg-identity.ts).
+ *
+ *   verdict   evidence                                       consequence
+ *   ───────── ────────────────────────────────────────────── ────────────────────────────────────────
+ *   current   this leg; the same medium, or unchanged        used, under whatever name
+ *   behind    the same, but it has missed writes             receives what it missed
+ *   unproved  its label, but a copy, or an older state       compared with a proved leg, and repaired
+ *   diverged  a generation or a write that the store lacks   overwritten only after a question
+ *   foreign   other data, with another label or none         overwritten only after a question
+ *   blank     nothing, or nothing of value                   filled
+ */
+import type { LegLabel } from '../../state/schema/leg-label.ts';
+import type { Lineage } from '../../state/schema/lineage.ts';
+import { descendsFrom, describeGeneration } from '../../state/schema/lineage.ts';
+import type { LegRecord } from '../../state/schema/state-file.ts';
+import { NEVER_IN_SYNC } from '../../state/schema/state-file.ts';
+
+/** What is found at the path of a leg. */
+export interface FoundLeg {
+  readonly label: LegLabel | null;
+  /** The leg has a label that cannot be read. `text`: for example `has a label that is damaged`. */
+  readonly labelFault?: { readonly text: string; readonly isLater: boolean } | undefined;
+  /** See `LegRecord`. */
+  readonly identity: string | null;
+  readonly stamp: string | null;
+  /** The range of the leg certainly reads as zeroes. */
+  readonly isEmpty: boolean;
+  /** Too short for the mirror, so it cannot be used and has lost data. */
+  readonly isShort: boolean;
+}
+
+/** A file or device of which nothing is known. */
+export const UNRECOGNIZABLE: FoundLeg = {
+  label: null,
+  identity: null,
+  stamp: null,
+  isEmpty: false,
+  isShort: false,
+};
+
+/** What a store knows of a mirror. */
+export interface KnownMirror extends Lineage {
+  readonly uuid: string;
+}
+
+/** What a store knows of a leg. */
+export type KnownLeg = Omit<LegRecord, 'path' | 'offsetBytes'>;
+
+export interface Verdict {
+  readonly kind: 'current' | 'behind' | 'unproved' | 'diverged' | 'foreign' | 'blank';
+  /** Continues `leg PATH …`; empty for a leg that is current or behind. */
+  readonly reason: string;
+  /**
+   * Only for `unproved`: nothing but weak evidence speaks against the leg, so it counts as the leg if
+   * no other one is better proved.
+   */
+  readonly isDoubtful?: true;
+}
+
+export const IS_COPY = 'is a copy of the leg';
+export const HAS_LOST_DATA = 'has lost a part of its data';
+
+/** `known`: null if the store has no record that could be of this leg. */
+export function judgeLeg(mirror: KnownMirror, known: KnownLeg | null, found: FoundLeg): Verdict {
+  const { label, labelFault } = found;
+  // A later mirrorctl has used the leg, so it may have the newest data.
+  if (labelFault?.isLater) return { kind: 'diverged', reason: labelFault.text };
+  if (label?.mirror === mirror.uuid && !descendsFrom(mirror, label)) {
+    return { kind: 'diverged', reason: describeDivergence(mirror, label) };
+  }
+  if (known === null || !mayBeLeg(mirror.uuid, known, found)) {
+    const reason = labelFault?.text ?? describeStranger(known);
+    return { kind: found.isEmpty ? 'blank' : 'foreign', reason };
+  }
+  if (found.isShort || known.missesSince === NEVER_IN_SYNC) {
+    return { kind: 'blank', reason: HAS_LOST_DATA };
+  }
+  const proved = known.missesSince === null ? 'current' : 'behind';
+  return findLackOfProof(known, found) ?? { kind: proved, reason: '' };
+}
+
+/** True if the leg needs no more than the writes that it has missed. */
+export const isProved = ({ kind }: Verdict): boolean => kind === 'current' || kind === 'behind';
+
+function findLackOfProof(known: KnownLeg, found: FoundLeg): Verdict | null {
+  if (found.label !== null && found.label.generation < (known.generation ?? 0)) {
+    return { kind: 'unproved', reason: 'was replaced by an older copy' };
+  }
+  const stamp = compareStamps(known.stamp, found.stamp);
+  if (stamp === 'same') return null;
+  const medium = compareMedia(known.identity, found.identity);
+  if (medium === 'other') return { kind: 'unproved', reason: IS_COPY };
+  if (stamp === 'other') {
+    return { kind: 'diverged', reason: 'was changed after the mirror was deactivated' };
+  }
+  // A file that is created again may get the same inode number.
+  const mayBeNew = medium === 'alike' && found.label === null && found.isEmpty;
+  if (medium !== 'unlike' && !mayBeNew) return null;
+  return { kind: 'unproved', reason: 'may be another file than before', isDoubtful: true };
+}
+
+/**
+ * True if the evidence says that `found` is this leg or a copy of it, wherever it is. A leg that had a
+ * label is recognized only by it, because without one it was created again. The label of a short disk
+ * is not found: its place depends on the size.
+ */
+export function isLegOf(mirror: string, known: KnownLeg, found: FoundLeg): boolean {
+  const { label, identity, stamp } = found;
+  if (label?.mirror === mirror && label.leg === known.uuid) return true;
+  if (!mayLackLabel(mirror, known, found)) return false;
+  const medium = compareMedia(known.identity, identity);
+  const isWeak = medium === 'alike' || medium === 'unlike';
+  return isWeak ? compareStamps(known.stamp, stamp) === 'same' : medium === 'same';
+}
+
+/** Like `isLegOf`, in the place of this leg: where inode numbers are weak evidence, the place decides. */
+export function isKnownAs(mirror: string, known: KnownLeg, found: FoundLeg): boolean {
+  if (isLegOf(mirror, known, found)) return true;
+  const medium = compareMedia(known.identity, found.identity);
+  return mayLackLabel(mirror, known, found) && (medium === 'alike' || medium === 'unlike');
+}
+
+/** Before its first activation, any file or device in its place is the leg. */
+function mayBeLeg(mirror: string, known: KnownLeg, found: FoundLeg): boolean {
+  const wasNeverSeen = known.identity === null && !known.generation;
+  return (wasNeverSeen && known.missesSince !== NEVER_IN_SYNC) || isKnownAs(mirror, known, found);
+}
+
+function mayLackLabel(mirror: string, known: KnownLeg, { label, isShort }: FoundLeg): boolean {
+  if (label !== null && label.mirror !== mirror) return false;
+  return known.generation === null || (isShort && label === null);
+}
+
+/**
+ * `alike`, `unlike`: by inode numbers without a time of birth. Some file systems give them out anew
+ * at each mount, and others reuse them.
+ */
+export function compareMedia(
+  recorded: string | null,
+  found: string | null,
+): 'same' | 'other' | 'alike' | 'unlike' | 'unknown' {
+  if (recorded === null || found === null) return 'unknown';
+  // A loop device over a whole file is that file.
+  const [one = '', other = ''] = [recorded, found].map((name) => name.replace(/ from 0$/, ''));
+  const isWeak = [one, other].every((name) => WITHOUT_BIRTH.test(name));
+  if (isWeak) return one === other ? 'alike' : 'unlike';
+  if (one === other) return 'same';
+  // A disk without a serial number can be told from others only until the system restarts.
+  const boot = TEMPORARY.exec(one)?.[0];
+  return boot === undefined || other.startsWith(boot) ? 'other' : 'unknown';
+}
+
+const WITHOUT_BIRTH = /^file \d+ 0( |$)/;
+const TEMPORARY = /^boot [^:]*:/;
+
+/** False if the identity cannot prove the medium after a restart of the system. */
+export function isLasting(identity: string | null): boolean {
+  return identity !== null && !WITHOUT_BIRTH.test(identity) && !TEMPORARY.test(identity);
+}
+
+/** Stamps are `SCOPE VALUE`; those of different scopes cannot be compared. */
+export function compareStamps(
+  recorded: string | null,
+  found: string | null,
+): 'same' | 'other' | 'unknown' {
+  if (recorded === null || found === null) return 'unknown';
+  if (recorded === found) return 'same';
+  return recorded.split(' ')[0] === found.split(' ')[0] ? 'other' : 'unknown';
+}
+
+function describeDivergence(mirror: KnownMirror, label: LegLabel): string {
+  const isLater = mirror.generation === 0 || descendsFrom(label, mirror);
+  const when = isLater ? 'after the state file was written' : 'apart from the other legs';
+  const other = mirror.generation === 0 ? '' : `, the mirror ${describeGeneration(mirror)}`;
+  return `was used ${when}: it has ${describeGeneration(label)}${other}`;
+}
+
+function describeStranger(known: KnownLeg | null): string {
+  if (known?.generation === null && TEMPORARY.test(known.identity ?? '')) {
+    return 'cannot be recognized: it has no serial number and no space for a label';
+  }
+  return 'is another file or device than before, or was changed';
+}
