@@ -19,12 +19,13 @@ const MIRRORCTL = path.resolve(import.meta.dirname, '../../bin/mirrorctl');
 const SIZE = 4 * MIB;
 const STRACE = ['-f', '-o', '/dev/null', '-e', 'trace=fsync'];
 /** More than any change needs. */
-const WRITES_MAX = 24;
+const WRITES_MAX = 26;
 /**
  * Before it serves, the first activation replaces the state file and the definition, then twice the
- * state file and once the definition (engine/activation/record-order.ts).
+ * state file and once the definition (engine/activation/record-order.ts). The list of clients is
+ * written and removed for the one that writes.
  */
-const FIRST_WRITE = 6;
+const FIRST_WRITE = 8;
 
 const missing = straceMissing();
 if (missing !== null) console.log(`skipped: crashes between writes (${missing})`);
