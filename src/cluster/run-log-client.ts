@@ -9,8 +9,8 @@ import { setTimeout } from 'node:timers/promises';
 import type { Engine } from '../engine/engine.ts';
 import type { Input } from '../engine/input.ts';
 import type { SessionPort } from './lease-client.ts';
-import type { SessionOptions } from './rules/join-and-commit.ts';
 import { LogClient } from './rules/log-client.ts';
+import type { SessionOptions } from './rules/node-session.ts';
 import type { Answer } from './rules/transaction.ts';
 
 /** Plain data, which can be sent to other threads. */

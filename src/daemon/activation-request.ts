@@ -1,5 +1,5 @@
 /** What the administrator asks of an activation. */
-import type { JoinMode } from '../cluster/rules/join-and-commit.ts';
+import type { JoinMode } from '../cluster/rules/node-session.ts';
 import type { IoOptions } from '../legs/data-path.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
 import type { StatePaths } from '../state/paths.ts';

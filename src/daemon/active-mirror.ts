@@ -12,7 +12,7 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
-import type { EndReason } from '../cluster/rules/join-and-commit.ts';
+import type { EndReason } from '../cluster/rules/node-session.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
 import { MirrorError } from '../errors.ts';

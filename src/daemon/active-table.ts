@@ -4,7 +4,7 @@ import { viewBytes, viewOf } from '../control/protocol/engine-counters.ts';
 import type { MirrorError } from '../errors.ts';
 import { findOfflineLegs } from '../legs/open-legs.ts';
 import { RegionGeometry } from '../region-geometry.ts';
-import { previousLegs } from '../state/schema/change-definition.ts';
+import { previousLegs } from '../state/schema/change-rules.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import { legIndex } from '../units.ts';

@@ -4,7 +4,7 @@ import { formatClients } from '../control/format-clients.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
 import type { ConnectedClient, MirrorStatus } from '../control/protocol/mirror-status.ts';
 import type { RegionFacts } from '../control/protocol/region-facts.ts';
-import { stateRuns } from '../engine/region/region-state.ts';
+import { stateRuns } from '../engine/region/region-transitions.ts';
 import { MirrorError } from '../errors.ts';
 import { PathWatch } from '../legs/path-target.ts';
 import { quoted } from '../printable.ts';

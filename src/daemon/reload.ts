@@ -7,7 +7,7 @@
  * The engine is drained for a change of this machine, and abandoned if a shared log contradicts it.
  * The tenure commits. The check, the region map and the history continue with the new table.
  */
-import type { LegSyncState } from '../state/schema/change-definition.ts';
+import type { LegSyncState } from '../state/schema/change-rules.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import { closeDevices } from '../storage/open/open-device.ts';
 import { ActiveCheck } from './check/active-check.ts';

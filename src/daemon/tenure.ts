@@ -5,14 +5,14 @@
  *
  *   start ─▶ begin ─▶ writeState, change, rejoin … ─▶ stopWaiting ─▶ recordEnd ─▶ release
  */
-import type { EndReason } from '../cluster/rules/join-and-commit.ts';
+import type { EndReason } from '../cluster/rules/node-session.ts';
 import type { ChangePlan, ChangeRequest } from '../control/protocol/change-plan.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
 import type { RegionFacts } from '../control/protocol/region-facts.ts';
 import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
 import type { MirrorEvent, PersistentState } from '../engine/effect.ts';
 import type { MirrorError } from '../errors.ts';
-import type { LegSyncState } from '../state/schema/change-definition.ts';
+import type { LegSyncState } from '../state/schema/change-rules.ts';
 import type { EngineEvent } from '../state/schema/event.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import type { LegIndex } from '../units.ts';

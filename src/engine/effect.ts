@@ -18,7 +18,7 @@ import type { LegFault } from './leg-set.ts';
 /** `retry`: the request was not carried out and is to be submitted again. */
 export type ReplyOutcome = 'ok' | 'ioError' | 'noSpace' | 'retry';
 
-/** The engine's part of the state file (state/schema/state-file.ts). */
+/** The engine's part of the state file (state/schema/recorded-state.ts). */
 export interface PersistentState {
   readonly primary: LegIndex;
   /** Legs that are out of sync in at least one region, or would be after a power failure. */

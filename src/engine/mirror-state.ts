@@ -24,7 +24,7 @@ import { has, legsOf, maskOf, NO_LEGS, union, without } from './leg-mask.ts';
 import type { LegFault } from './leg-set.ts';
 import { LegSet } from './leg-set.ts';
 import { RegionHash } from './region/region-hash.ts';
-import { REGION_STATES } from './region/region-state.ts';
+import { REGION_STATES } from './region/region-transitions.ts';
 import type { SyncMap } from './region/sync-map.ts';
 import { DesyncHistory, DifferingRegions } from './region/sync-map.ts';
 import type { WritePiece } from './write/write-request.ts';

@@ -14,8 +14,8 @@ import type { LegReport } from '../legs/remote/ask-server.ts';
 import { REPORT_BYTES } from '../legs/remote/ask-server.ts';
 import type { BlockOutcome, BlockRequest, Extent, NbdExport } from '../nbd/server/nbd-export.ts';
 import { decodeLabel } from '../state/schema/leg-label.ts';
-import type { LegRange } from '../storage/open/leg-label.ts';
-import { eraseLabel, LABEL_BYTES, writeLabel } from '../storage/open/leg-label.ts';
+import type { LegRange } from '../storage/open/label-place.ts';
+import { eraseLabel, LABEL_BYTES, writeLabel } from '../storage/open/label-place.ts';
 
 export class LabelExport implements NbdExport {
   readonly exportName: string;

@@ -25,16 +25,16 @@ import { LegEnds } from '../storage/leg-ends.ts';
 import type { DeviceContent } from '../storage/open/device-content.ts';
 import { readContent } from '../storage/open/device-content.ts';
 import { readSysfs } from '../storage/open/device-identity.ts';
+import { labelPosition, labelReserve } from '../storage/open/label-place.ts';
 import { legIdentity, legStamp } from '../storage/open/leg-identity.ts';
-import { labelPosition, labelReserve } from '../storage/open/leg-label.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import { closeDevices, openDevices } from '../storage/open/open-device.ts';
 import type { ByteCount } from '../units.ts';
 import { byteCount, legIndex } from '../units.ts';
 import { DataExport } from './data-export.ts';
-import { LegGuard } from './etcd-guard.ts';
 import { LabelExport } from './label-export.ts';
 import { LegExports } from './leg-owners.ts';
+import { LegGuard } from './run-leg-fencing.ts';
 
 export interface LegServerOptions {
   /** See `legPaths`. */

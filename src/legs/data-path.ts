@@ -11,7 +11,7 @@ import { getSystemErrorName } from 'node:util';
 import type { IoName } from '../control/protocol/mirror-status.ts';
 import { MirrorError } from '../errors.ts';
 import { socketStream } from '../nbd/client/socket-stream.ts';
-import type { TransportFactory } from '../nbd/server/nbd-session.ts';
+import type { TransportFactory } from '../nbd/server/client-connection.ts';
 import type { PayloadPool } from '../nbd/server/payload-buffers.ts';
 import { HeapPayloadPool } from '../nbd/server/payload-buffers.ts';
 import { ringTransports } from '../nbd/server/ring-transport.ts';

@@ -9,7 +9,7 @@ import { followOfflineLegs } from '../engine/activation/recognize-legs.ts';
 import { expected, MirrorError } from '../errors.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
 import { isSameLeg } from '../state/schema/definition.ts';
-import type { StateFile } from '../state/schema/state-file.ts';
+import type { StateFile } from '../state/schema/recorded-state.ts';
 import { describeContent } from '../storage/open/device-content.ts';
 import type { LegIndex } from '../units.ts';
 import { openLeg } from './choose-leg.ts';

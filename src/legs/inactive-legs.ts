@@ -15,7 +15,7 @@ import { TimedBackend } from '../storage/timed-backend.ts';
 import type { ByteCount, LegIndex } from '../units.ts';
 import { openDataPath } from './data-path.ts';
 import { openLegs } from './open-legs.ts';
-import { RemoteLegs } from './remote/interruptions.ts';
+import { RemoteLegs } from './remote/lost-connections.ts';
 import { RemoteBackend } from './remote/remote-backend.ts';
 
 const LIMIT_MS = 30_000;

@@ -16,7 +16,7 @@ import type { DeviceContent } from '../storage/open/device-content.ts';
 import { describeHolder, loopDevicesOver } from '../storage/open/device-holders.ts';
 import { statOf } from '../storage/open/device-identity.ts';
 import { isLockedElsewhere } from '../storage/open/file-locks.ts';
-import { labelledOffsets } from '../storage/open/leg-label.ts';
+import { labelledOffsets } from '../storage/open/label-place.ts';
 import type { Disk } from '../storage/open/list-disks.ts';
 import { listDisks } from '../storage/open/list-disks.ts';
 import type { PeekedDevice } from '../storage/open/peek-device.ts';

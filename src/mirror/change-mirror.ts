@@ -6,7 +6,7 @@ import type { ContentLoss } from '../legs/examine-legs.ts';
 import { findLosses, findOnlineLegs, formatLosses } from '../legs/examine-legs.ts';
 import { parseLeg, refusePlainLegs, resolveLeg } from '../legs/leg-address.ts';
 import { formatRegions } from '../sizes.ts';
-import type { MirrorChange } from '../state/schema/change-definition.ts';
+import type { MirrorChange } from '../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
 import { isSameLeg } from '../state/schema/definition.ts';
 import type { LegName, NamedChange } from '../state/schema/named-change.ts';

@@ -2,7 +2,7 @@
 
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
 import type { RegionFacts } from '../control/protocol/region-facts.ts';
-import type { RegionState } from '../engine/region/region-state.ts';
+import type { RegionState } from '../engine/region/region-transitions.ts';
 import { formatDuration, formatRegions } from '../sizes.ts';
 import type { CheckReport } from '../state/schema/check-report.ts';
 

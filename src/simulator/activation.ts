@@ -13,7 +13,7 @@ import { has, maskOfLegs, NO_LEGS } from '../engine/leg-mask.ts';
 import type { EngineOptions } from '../engine/mirror-state.ts';
 import { MirrorError } from '../errors.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
-import type { StateFile } from '../state/schema/state-file.ts';
+import type { StateFile } from '../state/schema/recorded-state.ts';
 import type { LegIndex } from '../units.ts';
 import { legIndex } from '../units.ts';
 import type { Oracle } from './oracle.ts';

@@ -4,7 +4,7 @@
  */
 import type { Engine } from '../engine/engine.ts';
 import { has } from '../engine/leg-mask.ts';
-import { REGION_STATES } from '../engine/region/region-state.ts';
+import { REGION_STATES } from '../engine/region/region-transitions.ts';
 import type { LegIndex, RegionIndex } from '../units.ts';
 import type { Scenario } from './scenario.ts';
 import { violate } from './violation.ts';

@@ -13,7 +13,7 @@
 import type { Effect, MirrorEvent, PersistentState } from '../engine/effect.ts';
 import type { Engine } from '../engine/engine.ts';
 import { has, legsOf } from '../engine/leg-mask.ts';
-import type { StateFile } from '../state/schema/state-file.ts';
+import type { StateFile } from '../state/schema/recorded-state.ts';
 import type { LegIndex, RegionIndex } from '../units.ts';
 import { legIndex } from '../units.ts';
 import type { Clients } from './clients.ts';

@@ -4,7 +4,7 @@
  */
 import type { LegMask } from '../engine/leg-mask.ts';
 import { has } from '../engine/leg-mask.ts';
-import type { StateFile } from '../state/schema/state-file.ts';
+import type { StateFile } from '../state/schema/recorded-state.ts';
 import type { LegIndex } from '../units.ts';
 import { legIndex } from '../units.ts';
 import { isCurrent } from './activation.ts';

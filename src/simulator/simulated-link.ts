@@ -2,15 +2,15 @@
  * Simulates the connection to a leg on another machine, and its server. The rules are the real ones
  * (nbd/reconnect/reconnect-rules.ts).
  *
- *   operation ─▶ LegSession ─▶ command at the server ──reply──▶ next command, or the operation ends
- *                                   └──the connection ends──▶ LegSession repeats the command;
+ *   operation ─▶ ReconnectRules ─▶ command at the server ──reply──▶ next command, or the operation ends
+ *                                   └──the connection ends──▶ ReconnectRules repeats the command;
  *                                                             the server may also carry out the first one
  *
  * The server grants the next attachment only after the commands of earlier ones have ended.
  */
 import { invariant } from '../invariant.ts';
 import type { LegCommand, SessionEffect } from '../nbd/reconnect/reconnect-rules.ts';
-import { LegSession } from '../nbd/reconnect/reconnect-rules.ts';
+import { ReconnectRules } from '../nbd/reconnect/reconnect-rules.ts';
 import type { RemoteOperation } from './operations.ts';
 import { sectorFilter } from './operations.ts';
 import type { LinkTraits } from './scenario.ts';
@@ -24,7 +24,7 @@ interface Command {
 
 export class SimulatedLink {
   readonly #traits: LinkTraits;
-  readonly #session = new LegSession();
+  readonly #session = new ReconnectRules();
   readonly #operations = new Map<number, RemoteOperation>();
   readonly #ids = new Map<RemoteOperation, number>();
   #nextId = 0;

@@ -6,10 +6,10 @@
  * A file is replaced atomically. A replacement that failed or was interrupted may have taken effect
  * or not, so `SimulatedStorage.records` lists what the next process may find.
  */
-import type { SessionWrite, SessionWrites } from '../engine/activation/record-order.ts';
+import type { RecordWrite, RecordWrites } from '../engine/activation/record-order.ts';
 import type { Input, IoOutcome } from '../engine/input.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
-import type { StateFile } from '../state/schema/state-file.ts';
+import type { StateFile } from '../state/schema/recorded-state.ts';
 import type { LegIndex } from '../units.ts';
 import type { Records, SimulatedStorage } from './simulated-storage.ts';
 
@@ -45,7 +45,7 @@ export class SessionOperation {
   readonly isRefused = false;
   readonly write = null;
   readonly #session: Session;
-  readonly #createWrites: (known: KnownRecords) => SessionWrites;
+  readonly #createWrites: (known: KnownRecords) => RecordWrites;
   /** What was known when the operation began; null while it waits for an earlier one. */
   #before: KnownRecords | null = null;
   /** The answers to the writes that were carried out. */
@@ -54,7 +54,7 @@ export class SessionOperation {
   constructor(
     name: SessionOperation['name'],
     session: Session,
-    createWrites: (known: KnownRecords) => SessionWrites,
+    createWrites: (known: KnownRecords) => RecordWrites,
   ) {
     this.name = name;
     this.#session = session;
@@ -112,12 +112,12 @@ export class SessionOperation {
     storage.records = [...storage.records, ...this.possibleRecords];
   }
 
-  #next(): SessionWrite | null {
+  #next(): RecordWrite | null {
     return this.#writeAfter(this.#answers);
   }
 
   /** Null after the last write. */
-  #writeAfter(answers: readonly (readonly LegIndex[])[]): SessionWrite | null {
+  #writeAfter(answers: readonly (readonly LegIndex[])[]): RecordWrite | null {
     this.#before ??= this.#session.known;
     const writes = this.#createWrites(this.#before);
     let next = writes.next([]);
@@ -125,7 +125,7 @@ export class SessionOperation {
     return next.done === true ? null : next.value;
   }
 
-  #carryOut(write: SessionWrite): void {
+  #carryOut(write: RecordWrite): void {
     const { storage, known } = this.#session;
     const labelled = this.#labelledBy(write);
     if (write.kind === 'flushLeg') {
@@ -138,14 +138,14 @@ export class SessionOperation {
     this.#answers.push(labelled);
   }
 
-  #labelledBy(write: SessionWrite): readonly LegIndex[] {
+  #labelledBy(write: RecordWrite): readonly LegIndex[] {
     return write.kind === 'labels' ? [...write.labels.keys()].filter(this.#session.canLabel) : [];
   }
 }
 
 function recordsAfter(
   records: Records,
-  write: SessionWrite,
+  write: RecordWrite,
   labelled: readonly LegIndex[],
 ): Records {
   switch (write.kind) {

@@ -1,6 +1,6 @@
 /**
  * Reads and writes the state file STATE_DIR/NAME.state.json; its content is described in
- * schema/state-file.ts. Its legs are matched with those of the definition:
+ * schema/recorded-state.ts. Its legs are matched with those of the definition:
  *
  *   definition   a  b  d          result   a      b      d
  *   state file      b  a  c                known  known  never in sync      c is dropped
@@ -33,8 +33,8 @@ import { makeDirectory, stateFilePath } from './paths.ts';
 import type { LegPlace, MirrorDefinition } from './schema/definition.ts';
 import { isSameLeg } from './schema/definition.ts';
 import { generationReader } from './schema/leg-label.ts';
-import type { LegRecord, StateFile } from './schema/state-file.ts';
-import { NEVER_IN_SYNC, STATE_FILE_SCHEMA } from './schema/state-file.ts';
+import type { LegRecord, StateFile } from './schema/recorded-state.ts';
+import { NEVER_IN_SYNC, STATE_FILE_SCHEMA } from './schema/recorded-state.ts';
 import { replaceFile } from './write-file.ts';
 
 const stateFileReader = object<StateFile>(

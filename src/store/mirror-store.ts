@@ -16,7 +16,7 @@ import type { ContentLoss } from '../legs/examine-legs.ts';
 import type { EventFile } from '../state/event-file.ts';
 import type { MirrorLock } from '../state/mirror-lock.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
-import type { StateFile } from '../state/schema/state-file.ts';
+import type { StateFile } from '../state/schema/recorded-state.ts';
 
 export interface MirrorStore {
   /** False: the legs admit only machines that have activated the mirror. */

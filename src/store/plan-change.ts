@@ -4,7 +4,7 @@
  *
  *   active   (files/change-active.ts)   ─┐
  *   inactive (files/change-inactive.ts) ─┼─▶ planChange ─▶ shown ─▶ committed by the store
- *   in etcd  (etcd/change-table.ts)     ─┘
+ *   in etcd  (etcd/change-shared-mirror.ts)     ─┘
  *
  * They differ only in what they know: an active mirror has devices open and knows which leg misses
  * which region; on disk the log has one bit per region for all legs.
@@ -14,11 +14,11 @@ import type { ChangePlan, ChangeRequest, LengthenedFile } from '../control/proto
 import { maskOfLegs } from '../engine/leg-mask.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import { formatBytes } from '../sizes.ts';
-import type { LegSyncState, MirrorChange } from '../state/schema/change-definition.ts';
-import { changeDefinition, findLegIndex, previousLegs } from '../state/schema/change-definition.ts';
+import type { LegSyncState, MirrorChange } from '../state/schema/change-rules.ts';
+import { changeDefinition, findLegIndex, previousLegs } from '../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
 import { isSameLeg } from '../state/schema/definition.ts';
-import type { StateFile } from '../state/schema/state-file.ts';
+import type { StateFile } from '../state/schema/recorded-state.ts';
 import { addedLeg } from '../state/state-file.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import type { LegIndex, RegionIndex } from '../units.ts';

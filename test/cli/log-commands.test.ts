@@ -5,7 +5,7 @@ import { execa } from 'execa';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { MirrorDefinition } from '../../src/state/schema/definition.ts';
 import { DEFINITION_SCHEMA } from '../../src/state/schema/definition.ts';
-import { STATE_FILE_SCHEMA } from '../../src/state/schema/state-file.ts';
+import { STATE_FILE_SCHEMA } from '../../src/state/schema/recorded-state.ts';
 import { byteCount, legIndex } from '../../src/units.ts';
 import { unpacked } from '../dirty-log/inspect/lvm-fixtures.ts';
 import { LogBench } from './log-bench.ts';

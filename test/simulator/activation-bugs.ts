@@ -8,7 +8,7 @@ import { recognizeLegs } from '../../src/engine/activation/recognize-legs.ts';
 import { ACTIVATION_RULES } from '../../src/simulator/activation.ts';
 import { REAL_ENGINE } from '../../src/simulator/simulation.ts';
 import type { OfflineFault } from '../../src/simulator/simulation-event.ts';
-import type { LegRecord, StateFile } from '../../src/state/schema/state-file.ts';
+import type { LegRecord, StateFile } from '../../src/state/schema/recorded-state.ts';
 import type { PlantedBug } from './planted-bugs.ts';
 
 /** Returns what the rules are given instead. */

@@ -22,7 +22,7 @@ import type {
   SessionEffect,
   SessionInput,
 } from '../../src/nbd/reconnect/reconnect-rules.ts';
-import { LegSession } from '../../src/nbd/reconnect/reconnect-rules.ts';
+import { ReconnectRules } from '../../src/nbd/reconnect/reconnect-rules.ts';
 import { Fence } from '../../src/simulator/fence.ts';
 import { WriteOperation } from '../../src/simulator/operations.ts';
 import type { Scenario } from '../../src/simulator/scenario.ts';
@@ -429,12 +429,12 @@ type SendEffect = Extract<SessionEffect, { kind: 'send' }>;
 function plantSession(
   change: (effect: SessionEffect, input: SessionInput) => SessionEffect | null,
 ): () => void {
-  const { step } = LegSession.prototype;
-  LegSession.prototype.step = function (input) {
+  const { step } = ReconnectRules.prototype;
+  ReconnectRules.prototype.step = function (input) {
     const effects = step.call(this, input);
     return effects.flatMap((effect) => change(effect, input) ?? []);
   };
-  return () => Object.assign(LegSession.prototype, { step });
+  return () => Object.assign(ReconnectRules.prototype, { step });
 }
 
 /** The server receives commands of another kind in place of those that `isReplaced` selects. */
@@ -505,7 +505,7 @@ const FLUSH_FAILS_IN_SWEEP: RecordedRun = {
   ],
 };
 
-/** Each breaks one of the three rules of `engine/region/region-state.ts`. */
+/** Each breaks one of the three rules of `engine/region/region-transitions.ts`. */
 const BROKEN_RULES: readonly PlantedBug[] = [
   {
     name: 'rule 1 broken: writes to regions out of sync are not marked',

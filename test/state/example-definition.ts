@@ -3,8 +3,8 @@
 import { RegionGeometry } from '../../src/region-geometry.ts';
 import type { LegPlace, MirrorDefinition } from '../../src/state/schema/definition.ts';
 import { DEFINITION_SCHEMA } from '../../src/state/schema/definition.ts';
-import type { LegRecord, StateFile } from '../../src/state/schema/state-file.ts';
-import { STATE_FILE_SCHEMA } from '../../src/state/schema/state-file.ts';
+import type { LegRecord, StateFile } from '../../src/state/schema/recorded-state.ts';
+import { STATE_FILE_SCHEMA } from '../../src/state/schema/recorded-state.ts';
 import { byteCount, legIndex } from '../../src/units.ts';
 
 export const HOME: MirrorDefinition = {

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { listMirrors, writeDefinition } from '../../src/state/definition-file.ts';
 import type { StatePaths } from '../../src/state/paths.ts';
 import type { LegDefinition } from '../../src/state/schema/definition.ts';
-import { NEVER_IN_SYNC } from '../../src/state/schema/state-file.ts';
+import { NEVER_IN_SYNC } from '../../src/state/schema/recorded-state.ts';
 import { readStateFile, writeStateFile } from '../../src/state/state-file.ts';
 import { byteCount, legIndex } from '../../src/units.ts';
 import { scratchDirectory } from '../scratch-directory.ts';

@@ -14,7 +14,7 @@ import type { PanelProps } from '../../src/tui/panels/panel.tsx';
 import { DEFAULT_THEME } from '../../src/tui/theme.ts';
 import type { Snapshot, Source } from '../../src/tui/watch/mirror-watch.ts';
 import { MirrorWatch } from '../../src/tui/watch/mirror-watch.ts';
-import { RegionMap } from '../../src/tui/watch/region-map.ts';
+import { RegionMap } from '../../src/tui/watch/region-map-copy.ts';
 import { RUNNING } from '../control/protocol/mirror-status-example.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { ScriptedEngine, stoppedClock } from './scripted-engine.ts';

@@ -14,7 +14,7 @@ import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { PLAIN_FLAG } from '../args/parse-values.ts';
 import { usageError } from '../args/usage-errors.ts';
-import { changeMirror } from '../change/change-mirror.ts';
+import { changeMirror } from '../change/confirm-change.ts';
 import type { Argument, Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 

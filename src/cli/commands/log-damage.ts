@@ -11,8 +11,8 @@ import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
+import { LOG_ARGUMENT, readLogInput } from '../log/log-input.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
-import { LOG_ARGUMENT, readLogInput } from '../log/read-log.ts';
 import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {

@@ -8,15 +8,15 @@ import type { Flags } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { AT_FLAG, readLogAt } from '../log/log-at-time.ts';
-import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
-import type { LogInput } from '../log/read-log.ts';
+import type { LogInput } from '../log/log-input.ts';
 import {
   LIVE_FLAG,
   LOG_ARGUMENT,
   LOG_UNLESS_LIVE,
   readLogInput,
   readLogOrLive,
-} from '../log/read-log.ts';
+} from '../log/log-input.ts';
+import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
 import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {

@@ -13,9 +13,9 @@ import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { DUMP_FORMATS, formatDump } from '../log/dump-formats.ts';
 import { AT_FLAG, readThen } from '../log/log-at-time.ts';
+import type { LogInput } from '../log/log-input.ts';
+import { LIVE_FLAG, LOG_UNLESS_LIVE, readLogOrLive } from '../log/log-input.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
-import type { LogInput } from '../log/read-log.ts';
-import { LIVE_FLAG, LOG_UNLESS_LIVE, readLogOrLive } from '../log/read-log.ts';
 
 export const command: Command = {
   args: [LOG_UNLESS_LIVE],

@@ -11,8 +11,8 @@ import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import { changeLog } from '../log/change-log.ts';
 import { LEGS_ARGUMENT, provenRuns } from '../log/compare-with-log.ts';
+import { LOG_ARGUMENT, readLogInput } from '../log/log-input.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
-import { LOG_ARGUMENT, readLogInput } from '../log/read-log.ts';
 
 export const command: Command = {
   args: [

@@ -4,8 +4,8 @@ import { examine } from '../../dirty-log/inspect/log-excerpt.ts';
 import { describeExplanation, explainLog } from '../../dirty-log/inspect/log-explain.ts';
 import { EXIT } from '../../errors.ts';
 import type { Command } from '../command.ts';
+import { LIVE_FLAG, LOG_UNLESS_LIVE, readLogOrLive } from '../log/log-input.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
-import { LIVE_FLAG, LOG_UNLESS_LIVE, readLogOrLive } from '../log/read-log.ts';
 import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {

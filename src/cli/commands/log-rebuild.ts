@@ -1,7 +1,7 @@
 /** `mirrorctl log rebuild NEW LEG LEG…`: creates a log by comparing the legs. */
 
 import { encodeLog } from '../../dirty-log/disk-format.ts';
-import type { LegComparison } from '../../dirty-log/inspect/leg-comparison.ts';
+import type { LegComparison } from '../../dirty-log/inspect/legs-against-log.ts';
 import { examine } from '../../dirty-log/inspect/log-excerpt.ts';
 import { RegionBitset } from '../../dirty-log/region-bitset.ts';
 import { EXIT, MirrorError } from '../../errors.ts';

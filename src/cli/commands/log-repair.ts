@@ -1,7 +1,7 @@
 /** `mirrorctl log repair LOG [--legs [LEG…]]`: corrects a log with as few changes as possible. */
 
 import path from 'node:path';
-import type { VerdictRun } from '../../dirty-log/inspect/leg-comparison.ts';
+import type { VerdictRun } from '../../dirty-log/inspect/legs-against-log.ts';
 import type { ExaminedLog } from '../../dirty-log/inspect/log-excerpt.ts';
 import { examine } from '../../dirty-log/inspect/log-excerpt.ts';
 import { planRepair } from '../../dirty-log/inspect/log-repair.ts';
@@ -12,9 +12,9 @@ import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { changeLog } from '../log/change-log.ts';
 import { compareWithLog, LEGS_ARGUMENT, provenRuns } from '../log/compare-with-log.ts';
+import type { LogInput } from '../log/log-input.ts';
+import { LOG_ARGUMENT, readLogInput } from '../log/log-input.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
-import type { LogInput } from '../log/read-log.ts';
-import { LOG_ARGUMENT, readLogInput } from '../log/read-log.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
 
 export const command: Command = {

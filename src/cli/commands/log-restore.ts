@@ -9,7 +9,7 @@ import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
 import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import type { Command } from '../command.ts';
 import { changeLog } from '../log/change-log.ts';
-import { readLogBytes } from '../log/read-log.ts';
+import { readLogBytes } from '../log/log-input.ts';
 import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {

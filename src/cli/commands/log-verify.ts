@@ -21,9 +21,9 @@ import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import type { ComparedLegs } from '../log/compare-legs.ts';
 import { compareWithLog, LEGS_ARGUMENT } from '../log/compare-with-log.ts';
+import type { LogInput } from '../log/log-input.ts';
+import { LIVE_FLAG, LOG_UNLESS_LIVE, readLogOrLive } from '../log/log-input.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
-import type { LogInput } from '../log/read-log.ts';
-import { LIVE_FLAG, LOG_UNLESS_LIVE, readLogOrLive } from '../log/read-log.ts';
 import { printAnswer } from '../output/print-answer.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
 

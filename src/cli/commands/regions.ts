@@ -4,8 +4,8 @@
  */
 
 import type { RegionRun } from '../../control/protocol/messages.ts';
-import type { RegionState } from '../../engine/region/region-state.ts';
-import { REGION_STATES } from '../../engine/region/region-state.ts';
+import type { RegionState } from '../../engine/region/region-transitions.ts';
+import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import { EXIT } from '../../errors.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { MIRROR } from '../args/common-arguments.ts';

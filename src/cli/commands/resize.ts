@@ -3,7 +3,7 @@
 import { parseSize } from '../../sizes.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
-import { changeMirror } from '../change/change-mirror.ts';
+import { changeMirror } from '../change/confirm-change.ts';
 import type { Command } from '../command.ts';
 
 export const command: Command = {

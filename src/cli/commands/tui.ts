@@ -14,8 +14,8 @@ import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { hasScreenReader, requireTerminal } from '../environment.ts';
+import { readLogInput } from '../log/log-input.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
-import { readLogInput } from '../log/read-log.ts';
 import { exportPicture, PICTURE_FLAGS, refusePictureFlags } from '../screen/export-picture.ts';
 import { openScreen } from '../screen/open-screen.ts';
 

@@ -22,7 +22,7 @@ import { usageError } from '../args/usage-errors.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 import { printAnswer } from '../output/print-answer.ts';
-import type { LogPlace } from './read-log.ts';
+import type { LogPlace } from './log-input.ts';
 
 export const LOG_CHANGE_SCHEMA = 'mirrorctl.log-change/1';
 

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { fstatSync, readFileSync } from 'node:fs';
 import { inferGeometry } from '../../dirty-log/inspect/infer-geometry.ts';
-import { LegComparison, sampledRegions } from '../../dirty-log/inspect/leg-comparison.ts';
+import { LegComparison, sampledRegions } from '../../dirty-log/inspect/legs-against-log.ts';
 import type { ExaminedLog, MirrorFacts } from '../../dirty-log/inspect/log-excerpt.ts';
 import type { ReceiptSubject, VerifyReceipt } from '../../dirty-log/inspect/verify-receipt.ts';
 import {

@@ -4,7 +4,7 @@
  */
 
 import { statSync } from 'node:fs';
-import type { VerdictRun } from '../../dirty-log/inspect/leg-comparison.ts';
+import type { VerdictRun } from '../../dirty-log/inspect/legs-against-log.ts';
 import type { ExaminedLog } from '../../dirty-log/inspect/log-excerpt.ts';
 import type { ReceiptSubject } from '../../dirty-log/inspect/verify-receipt.ts';
 import { subjectChange } from '../../dirty-log/inspect/verify-receipt.ts';
@@ -18,7 +18,7 @@ import type { Argument } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { Progress } from '../output/progress.ts';
 import type { ComparedLegs, ComparisonOptions } from './compare-legs.ts';
-import type { LogInput } from './read-log.ts';
+import type { LogInput } from './log-input.ts';
 
 export const LEGS_ARGUMENT: Argument = {
   name: 'LEG',

@@ -17,7 +17,7 @@ import {
 import { usageError } from '../args/usage-errors.ts';
 import { formatTableLine } from '../dm/table-line.ts';
 import { pngImage } from '../output/png-image.ts';
-import type { LogInput } from './read-log.ts';
+import type { LogInput } from './log-input.ts';
 
 /** The text format lists at most this many ranges; --json lists all. */
 const RUNS_SHOWN_MAX = 20;

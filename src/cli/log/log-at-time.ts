@@ -19,8 +19,8 @@ import { parseTime } from '../args/parse-values.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
+import type { LogInput } from './log-input.ts';
 import { factsOfMirror } from './mirror-facts.ts';
-import type { LogInput } from './read-log.ts';
 
 export const AT_FLAG: Readonly<Record<'at', Flag>> = {
   at: {

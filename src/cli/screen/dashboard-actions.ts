@@ -13,7 +13,7 @@ import { parseSize } from '../../sizes.ts';
 import type { NamedChange } from '../../state/schema/named-change.ts';
 import type { MirrorRequest, Operation, Outcome } from '../../tui/overlays/state-directory.ts';
 import { parseThrottle } from '../args/parse-values.ts';
-import { formatChange } from '../change/change-mirror.ts';
+import { formatChange } from '../change/confirm-change.ts';
 import {
   formatCheckControl,
   formatCheckPlan,

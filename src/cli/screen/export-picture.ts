@@ -9,7 +9,7 @@ import type { Flags } from '../args/parse-arguments.ts';
 import { invalidFlag, usageError } from '../args/usage-errors.ts';
 import type { Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
-import { readLogInput } from '../log/read-log.ts';
+import { readLogInput } from '../log/log-input.ts';
 import { printAnswer } from '../output/print-answer.ts';
 
 export const PICTURE_FLAGS = {

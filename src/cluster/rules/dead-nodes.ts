@@ -9,13 +9,13 @@
 import type { LegMask } from '../../engine/leg-mask.ts';
 import { maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
 import type { LegIndex } from '../../units.ts';
-import type { NodeSession } from './join-and-commit.ts';
 import { parseRegions } from './keys-and-chunks.ts';
+import type { NodeSession } from './node-session.ts';
 import type { Answer, Progress } from './transaction.ts';
 import { all, ask, find, findAll, key, ownerOfSession, partOf } from './transaction.ts';
 import { putWrote } from './writes-in-gap.ts';
 
-/** A leg that writes no `seen` for so long serves no node whose session has ended (leg-admission.ts). */
+/** A leg that writes no `seen` for so long serves no node whose session has ended (leg-fencing.ts). */
 export const SILENCE = 5_500;
 
 interface Death {

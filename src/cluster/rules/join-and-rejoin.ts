@@ -9,10 +9,11 @@
  * The host does all that takes time, in generators. The daemon's yield promises, the simulator's yield
  * until their result is there; the rules only pass on what is yielded.
  */
-import type { EndReason, JoinMode, SessionOptions } from './join-and-commit.ts';
-import { mayRejoin } from './join-and-commit.ts';
+
 import type { LogClient, LogContents } from './log-client.ts';
 import type { StoredTable } from './log-view.ts';
+import type { EndReason, JoinMode, SessionOptions } from './node-session.ts';
+import { mayRejoin } from './node-session.ts';
 
 export type Steps<Result> = Generator<unknown, Result, unknown>;
 

@@ -1,7 +1,7 @@
 /**
  * A node's part in the shared log: joins the nodes of a mirror, ends the marks of dead ones, loads the
  * log, and writes what the engine decides. It performs no I/O: the caller commits the transactions from
- * `take` and passes the answers to `ended`. It may commit them twice, and late (join-and-commit.ts).
+ * `take` and passes the answers to `ended`. It may commit them twice, and late (node-session.ts).
  *
  *   join ─▶ remove dead nodes ─▶ load ─▶ ready: write log and state ─▶ ended
  *            wait until all legs have cut them off
@@ -24,11 +24,11 @@ import { SyncMap } from '../../engine/region/sync-map.ts';
 import { invariant } from '../../invariant.ts';
 import type { LegIndex, RegionCount, RegionIndex } from '../../units.ts';
 import { DeadNodes } from './dead-nodes.ts';
-import type { EndReason, SessionOptions } from './join-and-commit.ts';
-import { NodeSession } from './join-and-commit.ts';
 import { chunkOf } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
 import { LogWriter, regionsOf } from './marks-and-claims.ts';
+import type { EndReason, SessionOptions } from './node-session.ts';
+import { NodeSession } from './node-session.ts';
 import { StateRecord } from './primary-and-debts.ts';
 import type { RegionFact } from './shared-log.ts';
 import { SharedLog } from './shared-log.ts';

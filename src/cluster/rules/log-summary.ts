@@ -1,9 +1,9 @@
 /** The shared log at one revision, for commands that show or change a mirror without a session. */
 import { invariant } from '../../invariant.ts';
 import type { RegionIndex } from '../../units.ts';
-import type { StoredPrimary } from './join-and-commit.ts';
 import { CHUNK_REGIONS, Chunk, parseRegions } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
+import type { StoredPrimary } from './node-session.ts';
 import type { Answer, Compare, KeyRange } from './transaction.ts';
 import {
   all,

@@ -7,9 +7,9 @@
  */
 import type { SharedChanges } from '../../dirty-log/dirty-log.ts';
 import type { RegionIndex } from '../../units.ts';
-import type { NodeSession } from './join-and-commit.ts';
 import { chunkOf, formatRegions, parseRegions } from './keys-and-chunks.ts';
 import type { Writes } from './log-view.ts';
+import type { NodeSession } from './node-session.ts';
 import type { Answer, Compare, Progress } from './transaction.ts';
 import { all, key, OPERATIONS_MAX } from './transaction.ts';
 import { putWrote } from './writes-in-gap.ts';

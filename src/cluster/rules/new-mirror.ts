@@ -1,8 +1,8 @@
 /** Creates the keys of a mirror in the shared log. */
 import type { LegIndex } from '../../units.ts';
-import type { StoredPrimary } from './join-and-commit.ts';
 import { CHUNK_REGIONS, Chunk } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
+import type { StoredPrimary } from './node-session.ts';
 import type { Transaction } from './transaction.ts';
 import { all, isMissing, key, OPERATIONS_MAX } from './transaction.ts';
 

@@ -10,7 +10,7 @@ import type { LegMask } from '../../engine/leg-mask.ts';
 import { has, maskOf, NO_LEGS, without } from '../../engine/leg-mask.ts';
 import type { LegIndex } from '../../units.ts';
 import { SILENCE } from './dead-nodes.ts';
-import type { NodeSession, StoredPrimary } from './join-and-commit.ts';
+import type { NodeSession, StoredPrimary } from './node-session.ts';
 import type { Entry, Progress, Transaction } from './transaction.ts';
 import { ask, find, isComplete, isUnchanged, key, partOf } from './transaction.ts';
 

@@ -8,10 +8,10 @@
  * has marked, which are not copied until its session has ended.
  */
 
-import type { NodeSession, StoredPrimary } from './join-and-commit.ts';
 import { CHUNK_REGIONS } from './keys-and-chunks.ts';
 import type { LogSummary } from './log-summary.ts';
 import type { StoredTable } from './log-view.ts';
+import type { NodeSession, StoredPrimary } from './node-session.ts';
 import type { Entry, Progress, Put, Transaction } from './transaction.ts';
 import { all, ask, find, isComplete, isMissing, isUnchanged, key, partOf } from './transaction.ts';
 

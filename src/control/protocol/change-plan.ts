@@ -4,7 +4,7 @@
  */
 import type { ValueOf } from '../../json-reader.ts';
 import { count, flag, listOf, nullable, object, oneOf, text } from '../../json-reader.ts';
-import type { MirrorChange } from '../../state/schema/change-definition.ts';
+import type { MirrorChange } from '../../state/schema/change-rules.ts';
 
 export interface ChangeRequest {
   readonly change: MirrorChange;

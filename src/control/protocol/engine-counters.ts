@@ -61,7 +61,7 @@ export interface EngineView {
   readonly legs: Float64Array;
   /** Legs that are out of sync in each region, bit i for leg i. */
   readonly missing: Uint16Array;
-  /** Indices of `REGION_STATES` (engine/region/region-state.ts). */
+  /** Indices of `REGION_STATES` (engine/region/region-transitions.ts). */
   readonly states: Uint8Array;
   readonly writes: Uint8Array;
   readonly differing: Uint8Array;

@@ -9,7 +9,7 @@
  * is refused, so that newer clients notice it.
  */
 
-import { REGION_STATES } from '../../engine/region/region-state.ts';
+import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import type { MirrorErrorCode } from '../../errors.ts';
 import { EXIT_CODE_OF, MirrorError } from '../../errors.ts';
 import type { Reader, ValueOf } from '../../json-reader.ts';
@@ -27,7 +27,7 @@ import {
   text,
   withDefault,
 } from '../../json-reader.ts';
-import { mirrorChange } from '../../state/schema/change-definition.ts';
+import { mirrorChange } from '../../state/schema/change-rules.ts';
 import { checkReport } from '../../state/schema/check-report.ts';
 import { engineEvent } from '../../state/schema/event.ts';
 import { throttle } from '../../state/schema/throttle.ts';

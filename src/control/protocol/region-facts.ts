@@ -1,5 +1,5 @@
 /** What the engine knows about one region: the answer to `why`. */
-import { REGION_STATES } from '../../engine/region/region-state.ts';
+import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import type { ValueOf } from '../../json-reader.ts';
 import {
   amount,

@@ -2,7 +2,7 @@
  * What monitoring tools poll: changes of the region map, and counters. The map is read ten times a
  * second and may be long, so its runs are validated in one pass instead of item by item.
  */
-import { REGION_STATES } from '../../engine/region/region-state.ts';
+import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import type { Reader, ValueOf } from '../../json-reader.ts';
 import { amount, converted, count, JsonFault, listOf, object } from '../../json-reader.ts';
 import { LEG_COUNT_MAX } from '../../units.ts';

@@ -8,8 +8,8 @@ import type { ActivationPlan } from '../../engine/activation/activation-plan.ts'
 import type { MirrorEvent } from '../../engine/effect.ts';
 import type { MirrorError } from '../../errors.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
-import type { MirrorChange } from '../../state/schema/change-definition.ts';
-import { findLegIndex } from '../../state/schema/change-definition.ts';
+import type { MirrorChange } from '../../state/schema/change-rules.ts';
+import { findLegIndex } from '../../state/schema/change-rules.ts';
 import type { CheckTally } from '../../state/schema/check-report.ts';
 import { hasPassed } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';

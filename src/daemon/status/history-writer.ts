@@ -14,7 +14,7 @@ import type { HistoryMoment } from '../../dirty-log/inspect/log-history.ts';
 import { RegionBitset } from '../../dirty-log/region-bitset.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import type { MirrorEvent } from '../../engine/effect.ts';
-import { REGION_STATES } from '../../engine/region/region-state.ts';
+import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import { attempt } from '../../errors.ts';
 import { encodeBits, HistoryFile } from '../../state/history-file.ts';
 import type { StatePaths } from '../../state/paths.ts';

@@ -14,7 +14,7 @@ import {
   TIMED,
 } from '../../control/protocol/engine-counters.ts';
 import type { ControlAnswer } from '../../control/protocol/messages.ts';
-import { REGION_STATES } from '../../engine/region/region-state.ts';
+import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import { legIndex } from '../../units.ts';
 import { ChangedValues } from './changed-values.ts';
 

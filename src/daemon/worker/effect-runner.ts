@@ -29,7 +29,7 @@ import type { Input, IoOutcome } from '../../engine/input.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
 import { maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
 import type { LegFault } from '../../engine/leg-set.ts';
-import { REGION_STATES, stateRuns } from '../../engine/region/region-state.ts';
+import { REGION_STATES, stateRuns } from '../../engine/region/region-transitions.ts';
 import type { BlockRequest, Extent, NbdExport } from '../../nbd/server/nbd-export.ts';
 import { allocationExtents } from '../../nbd/server/nbd-export.ts';
 import { SlotTable } from '../../slot-table.ts';

@@ -3,7 +3,7 @@ import type { Engine } from '../../engine/engine.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
 import { has, legsOf, NO_LEGS, union, without } from '../../engine/leg-mask.ts';
 import { describeRegion } from '../../engine/region/region-details.ts';
-import type { LegSyncState } from '../../state/schema/change-definition.ts';
+import type { LegSyncState } from '../../state/schema/change-rules.ts';
 import type { RegionIndex } from '../../units.ts';
 import type { LegAvailability } from './leg-availability.ts';
 import type { EngineSnapshot, RegionReading } from './worker-messages.ts';

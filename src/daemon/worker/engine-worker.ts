@@ -20,7 +20,7 @@ import { gateClients } from '../../nbd/server/client-gate.ts';
 import type { BlockRequest } from '../../nbd/server/nbd-export.ts';
 import { REQUEST_DEFAULTS } from '../../nbd/server/nbd-export.ts';
 import { NbdListener } from '../../nbd/server/nbd-listener.ts';
-import { findReplacedLeg } from '../../state/schema/change-definition.ts';
+import { findReplacedLeg } from '../../state/schema/change-rules.ts';
 import { FaultPlan } from '../../storage/faults/faulty-backend.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import { describeEngine, findSyncState, readRegion } from './engine-snapshot.ts';

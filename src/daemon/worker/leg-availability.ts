@@ -5,7 +5,7 @@
 import { has } from '../../engine/leg-mask.ts';
 import type { Lifecycle } from '../../engine/lifecycle.ts';
 import type { DataPath } from '../../legs/data-path.ts';
-import { RemoteLegs } from '../../legs/remote/interruptions.ts';
+import { RemoteLegs } from '../../legs/remote/lost-connections.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { ioError } from '../../storage/syscalls/io-error.ts';

@@ -5,7 +5,7 @@
 import { performance } from 'node:perf_hooks';
 import type { MessagePort } from 'node:worker_threads';
 import { SessionPort } from '../../cluster/lease-client.ts';
-import type { EndReason } from '../../cluster/rules/join-and-commit.ts';
+import type { EndReason } from '../../cluster/rules/node-session.ts';
 import type { SharedEngine, Unanswered } from '../../cluster/rules/shared-engine.ts';
 import { createSharedEngine, Handover } from '../../cluster/rules/shared-engine.ts';
 import { SharedNode } from '../../cluster/run-log-client.ts';

@@ -7,7 +7,7 @@ import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
-import type { LegSyncState } from '../../state/schema/change-definition.ts';
+import type { LegSyncState } from '../../state/schema/change-rules.ts';
 import type {
   EngineCommand,
   EngineSnapshot,

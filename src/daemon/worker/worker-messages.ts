@@ -23,7 +23,7 @@
  * `id` pairs an answer with its message.
  */
 import type { MessagePort } from 'node:worker_threads';
-import type { EndReason } from '../../cluster/rules/join-and-commit.ts';
+import type { EndReason } from '../../cluster/rules/node-session.ts';
 import type { LoadedSession } from '../../cluster/run-log-client.ts';
 import type {
   ConnectedClient,
@@ -39,7 +39,7 @@ import type { RegionDetails } from '../../engine/region/region-details.ts';
 import type { MirrorErrorCode } from '../../errors.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
-import type { LegSyncState } from '../../state/schema/change-definition.ts';
+import type { LegSyncState } from '../../state/schema/change-rules.ts';
 import type { CheckTally } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { Throttle } from '../../state/schema/throttle.ts';

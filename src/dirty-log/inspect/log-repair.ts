@@ -29,7 +29,7 @@ import {
   logImageBytes,
 } from '../disk-format.ts';
 import type { RegionBitset } from '../region-bitset.ts';
-import type { Verdict, VerdictRun } from './leg-comparison.ts';
+import type { Verdict, VerdictRun } from './legs-against-log.ts';
 import type { ExaminedLog } from './log-excerpt.ts';
 import { paddingSetAt } from './log-verify.ts';
 import type { RegionSpan } from './region-ranges.ts';

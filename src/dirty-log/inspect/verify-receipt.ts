@@ -22,8 +22,8 @@ import {
 } from '../../json-reader.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { byteCount } from '../../units.ts';
-import type { LegDifference, VerdictRun } from './leg-comparison.ts';
-import { VERDICTS } from './leg-comparison.ts';
+import type { LegDifference, VerdictRun } from './legs-against-log.ts';
+import { VERDICTS } from './legs-against-log.ts';
 
 export const VERIFY_RECEIPT_SCHEMA = FORMATS.receipt.schema;
 

@@ -16,7 +16,7 @@ import { MirrorError } from '../../errors.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { MirrorDefinition, SyncIntent } from '../../state/schema/definition.ts';
-import type { StateFile } from '../../state/schema/state-file.ts';
+import type { StateFile } from '../../state/schema/recorded-state.ts';
 import type { LegIndex } from '../../units.ts';
 import { byteCount, legIndex, regionIndex } from '../../units.ts';
 import type { FoundLeg, Verdict } from './judge-leg.ts';

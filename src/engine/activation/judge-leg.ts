@@ -17,8 +17,8 @@
 import type { LegLabel } from '../../state/schema/leg-label.ts';
 import type { Lineage } from '../../state/schema/lineage.ts';
 import { descendsFrom, describeGeneration } from '../../state/schema/lineage.ts';
-import type { LegRecord } from '../../state/schema/state-file.ts';
-import { NEVER_IN_SYNC } from '../../state/schema/state-file.ts';
+import type { LegRecord } from '../../state/schema/recorded-state.ts';
+import { NEVER_IN_SYNC } from '../../state/schema/recorded-state.ts';
 
 /** What is found at the path of a leg. */
 export interface FoundLeg {

@@ -8,8 +8,8 @@
  */
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { descendsFrom, NO_LINEAGE } from '../../state/schema/lineage.ts';
-import type { LegRecord, StateFile } from '../../state/schema/state-file.ts';
-import { NEVER_IN_SYNC } from '../../state/schema/state-file.ts';
+import type { LegRecord, StateFile } from '../../state/schema/recorded-state.ts';
+import { NEVER_IN_SYNC } from '../../state/schema/recorded-state.ts';
 import type { LegIndex } from '../../units.ts';
 import { legIndex } from '../../units.ts';
 import type { FoundLeg, KnownMirror, Verdict } from './judge-leg.ts';

@@ -16,12 +16,12 @@
  */
 import { invariant } from '../../invariant.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
-import { clearJoining } from '../../state/schema/change-definition.ts';
+import { clearJoining } from '../../state/schema/change-rules.ts';
 import type { LegDefinition, MirrorDefinition } from '../../state/schema/definition.ts';
 import type { LegLabel } from '../../state/schema/leg-label.ts';
 import { ancestorsAfter } from '../../state/schema/lineage.ts';
-import type { LegRecord, StateFile } from '../../state/schema/state-file.ts';
-import { NEVER_IN_SYNC, STATE_FILE_SCHEMA } from '../../state/schema/state-file.ts';
+import type { LegRecord, StateFile } from '../../state/schema/recorded-state.ts';
+import { NEVER_IN_SYNC, STATE_FILE_SCHEMA } from '../../state/schema/recorded-state.ts';
 import type { LegIndex } from '../../units.ts';
 import { legIndex } from '../../units.ts';
 import type { PersistentState } from '../effect.ts';
@@ -31,14 +31,14 @@ import type { FoundLeg } from './judge-leg.ts';
 import { isMissing } from './recognize-legs.ts';
 
 /** Durable before the next one begins. */
-export type SessionWrite =
+export type RecordWrite =
   | { readonly kind: 'flushLeg'; readonly leg: LegIndex }
   | { readonly kind: 'stateFile'; readonly stateFile: StateFile }
   | { readonly kind: 'labels'; readonly labels: ReadonlyMap<LegIndex, LegLabel> }
   | { readonly kind: 'definition'; readonly definition: MirrorDefinition };
 
 /** The answer to `labels` are the legs whose labels were written; the others are ignored. */
-export type SessionWrites = Generator<SessionWrite, void, readonly LegIndex[]>;
+export type RecordWrites = Generator<RecordWrite, void, readonly LegIndex[]>;
 
 /**
  * By how much the generation increases if the administrator names the source: more than any leg that
@@ -108,7 +108,7 @@ export function* openSession(
   definition: MirrorDefinition,
   stateFile: StateFile,
   { primary, isNamed, syncIntent }: Pick<ActivationPlan, 'primary' | 'isNamed' | 'syncIntent'>,
-): SessionWrites {
+): RecordWrites {
   // The previous process may have died before it flushed what recovery had copied to this leg.
   if (isNamed) yield { kind: 'flushLeg', leg: primary };
   yield { kind: 'stateFile', stateFile };
@@ -130,7 +130,7 @@ export function* beginSession(
   stateFile: StateFile,
   state: PersistentState,
   missing: readonly LegIndex[],
-): SessionWrites {
+): RecordWrites {
   const legs = stateFile.legs.map((record, leg) => ({
     ...record,
     // Now the log contains what these legs lack.
@@ -156,7 +156,7 @@ function sizeOfLog({ sizeBytes, regionSizeBytes, regionCount }: StateFile): LogS
 }
 
 /** Also labels the legs that are in sync, if the generation has increased. */
-export function* saveStateFile(definition: MirrorDefinition, stateFile: StateFile): SessionWrites {
+export function* saveStateFile(definition: MirrorDefinition, stateFile: StateFile): RecordWrites {
   yield { kind: 'stateFile', stateFile };
   const labels = dueLabels(definition, stateFile);
   if (labels.size === 0) return;
@@ -220,7 +220,7 @@ export function* endSession(
   stateFile: StateFile,
   stamps: readonly (string | null | undefined)[],
   logHash: string | null,
-): SessionWrites {
+): RecordWrites {
   const legs = stateFile.legs.map((record, leg) => {
     const stamp = stamps[leg];
     return stamp === undefined ? record : { ...record, stamp };

@@ -21,8 +21,8 @@
  */
 import { failInvariant, invariant } from '../../invariant.ts';
 import type { RegionCount, RegionIndex } from '../../units.ts';
-import type { RegionEvent, RegionState, RegionTransition } from './region-state.ts';
-import { REGION_STATES, transitionFrom } from './region-state.ts';
+import type { RegionEvent, RegionState, RegionTransition } from './region-transitions.ts';
+import { REGION_STATES, transitionFrom } from './region-transitions.ts';
 
 const NUMBER_OF_STATE = Object.fromEntries(
   REGION_STATES.map((state, number) => [state, number]),

@@ -1,7 +1,7 @@
 /**
- * A leg on another machine: carries out the effects of its `LegSession`.
+ * A leg on another machine: carries out the effects of its `ReconnectRules`.
  *
- *   submit ─▶ request ─▶ LegSession.step ─▶ send ─▶ NbdConnection ─▶ server
+ *   submit ─▶ request ─▶ ReconnectRules.step ─▶ send ─▶ NbdConnection ─▶ server
  *                              ▲                         │
  *                              └── replied, disconnected ┘
  *
@@ -33,7 +33,7 @@ import type {
   SessionEffect,
   SessionInput,
 } from '../../nbd/reconnect/reconnect-rules.ts';
-import { CONNECTIONS_MAX, LegSession } from '../../nbd/reconnect/reconnect-rules.ts';
+import { CONNECTIONS_MAX, ReconnectRules } from '../../nbd/reconnect/reconnect-rules.ts';
 import { limitSilence } from '../../nbd/server/peer.ts';
 import type { Done, LogWrite, Operation } from '../../storage/backend.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
@@ -95,7 +95,7 @@ export class LegConnections {
   readonly #owner: string | null;
   readonly #io: RemoteIo;
   readonly #host: RemoteLegHost;
-  readonly #session: LegSession;
+  readonly #session: ReconnectRules;
   readonly #pending = new Map<number, Pending>();
   #nextId = 0;
   readonly #connections: (NbdConnection | null)[] = Array.from(
@@ -118,7 +118,7 @@ export class LegConnections {
 
   /** `attachment`: higher than all numbers that this process has used for the leg. */
   constructor(device: OpenDevice, attachment: number, io: RemoteIo, host: RemoteLegHost) {
-    this.#session = new LegSession(attachment);
+    this.#session = new ReconnectRules(attachment);
     this.uri = parseNbdUri(device.path);
     this.#device = device;
     this.#owner = device.identity.owner ?? null;

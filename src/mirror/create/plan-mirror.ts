@@ -41,7 +41,7 @@ import type { LegLabel } from '../../state/schema/leg-label.ts';
 import { describeContent } from '../../storage/open/device-content.ts';
 import type { DeviceRequest, OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
-import { logImage, readLogArea } from '../../store/files/read-log.ts';
+import { logImage, readLogArea } from '../../store/files/read-log-device.ts';
 import type { ByteCount } from '../../units.ts';
 import { byteCount, legIndex, SECTOR_BYTES } from '../../units.ts';
 import type { NewFile } from './new-files.ts';

@@ -88,7 +88,7 @@ const RETRY_MS_MIN = 20;
 const RETRY_MS_MAX = 1_000;
 const ESHUTDOWN = 108;
 
-export class LegSession {
+export class ReconnectRules {
   readonly #unanswered = new Map<number, Unanswered>();
   /** For each connection: the bytes in flight; null: it is not connected. */
   readonly #inFlight: (number | null)[] = Array.from({ length: CONNECTIONS_MAX }, () => null);

@@ -71,7 +71,7 @@ export interface NbdExport {
   batch?(submitAll: () => void): void;
   /** base:allocation: bit 0 hole, bit 1 reads as zeroes. Returns 1 to `extentsMax` extents. */
   allocation(offset: number, length: number, extentsMax: number): Extent[];
-  /** mirrorctl:regions: the state numbers of engine/region/region-state.ts. */
+  /** mirrorctl:regions: the state numbers of engine/region/region-transitions.ts. */
   regionStates(offset: number, length: number, extentsMax: number): Extent[];
 }
 

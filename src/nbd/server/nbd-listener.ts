@@ -2,7 +2,7 @@
  * The NBD server of one mirror: listens on unix and TCP sockets and creates a session for each
  * connection.
  *
- *   listen(unix:… | tcp:…) ──▶ net.Server ──connection──▶ Transport ⇄ NbdSession ──▶ mirror
+ *   listen(unix:… | tcp:…) ──▶ net.Server ──connection──▶ Transport ⇄ ClientConnection ──▶ mirror
  *
  * All sessions share one memory budget. `close` lets them complete their requests in flight, and
  * disconnects clients that are still connected after `graceMs`.
@@ -16,10 +16,10 @@ import type { SocketFile } from '../../sockets/unix-socket.ts';
 import { listenOnUnixSocket, startListening, tryUnixSocket } from '../../sockets/unix-socket.ts';
 import type { NbdTlsOptions } from '../protocol/nbd-uri.ts';
 import { formatNbdUri } from '../protocol/nbd-uri.ts';
+import type { ClientConnection, TransportFactory } from './client-connection.ts';
 import type { MemoryLimits } from './memory-budget.ts';
 import { MEMORY_LIMITS, MemoryBudget } from './memory-budget.ts';
 import type { ExportSet } from './nbd-export.ts';
-import type { NbdSession, TransportFactory } from './nbd-session.ts';
 import type { Peer } from './peer.ts';
 import { identifyPeer, limitSilence } from './peer.ts';
 import { socketTransports } from './socket-transport.ts';
@@ -50,7 +50,7 @@ export class NbdListener {
   readonly #budget: MemoryBudget;
   readonly #transports: TransportFactory;
   readonly #addresses: BoundAddress[] = [];
-  readonly #sessions = new Set<NbdSession>();
+  readonly #sessions = new Set<ClientConnection>();
   /** Called when the last connection is closed. */
   readonly #idleCallbacks: (() => void)[] = [];
   readonly #stallTimer: NodeJS.Timeout;
@@ -119,7 +119,7 @@ export class NbdListener {
     this.#onConnectionCount(this.#sessions.size);
   }
 
-  #remove(session: NbdSession): void {
+  #remove(session: ClientConnection): void {
     this.#sessions.delete(session);
     this.#onConnectionCount(this.#sessions.size);
     if (this.#sessions.size === 0) for (const resolve of this.#idleCallbacks.splice(0)) resolve();

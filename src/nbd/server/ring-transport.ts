@@ -9,8 +9,8 @@
 import type { ConnectionParts, SendBatch } from '../../storage/uring/ring-connection.ts';
 import { RingConnection } from '../../storage/uring/ring-connection.ts';
 import type { RingLoop } from '../../storage/uring/ring-loop.ts';
-import type { SessionParts, TransportFactory } from './nbd-session.ts';
-import { NbdSession } from './nbd-session.ts';
+import type { SessionParts, TransportFactory } from './client-connection.ts';
+import { ClientConnection } from './client-connection.ts';
 import { descriptorOf } from './peer.ts';
 import { socketTransports } from './socket-transport.ts';
 import type { Transport } from './transport.ts';
@@ -26,7 +26,7 @@ export function ringTransports(ring: ConnectionParts): TransportFactory {
 }
 
 class RingTransport implements Transport {
-  readonly session: NbdSession;
+  readonly session: ClientConnection;
   readonly #loop: RingLoop;
   readonly #connection: RingConnection;
   #isPaused = false;
@@ -39,7 +39,7 @@ class RingTransport implements Transport {
       drained: () => (this.#isEnding ? this.destroy() : this.session.process()),
       closed: () => this.session.connectionClosed(),
     });
-    this.session = new NbdSession(parts, this, ring.memory, null);
+    this.session = new ClientConnection(parts, this, ring.memory, null);
     this.#receive();
   }
 

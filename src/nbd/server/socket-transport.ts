@@ -7,8 +7,8 @@
 
 import type { Socket } from 'node:net';
 import type { SendBatch } from '../../storage/uring/ring-connection.ts';
-import type { SessionParts, TransportFactory } from './nbd-session.ts';
-import { NbdSession } from './nbd-session.ts';
+import type { SessionParts, TransportFactory } from './client-connection.ts';
+import { ClientConnection } from './client-connection.ts';
 import type { PayloadPool } from './payload-buffers.ts';
 import { HeapPayloadPool } from './payload-buffers.ts';
 import type { TlsSource } from './tls-server.ts';
@@ -24,7 +24,7 @@ export function socketTransports(
 }
 
 class SocketTransport implements Transport {
-  readonly session: NbdSession;
+  readonly session: ClientConnection;
   readonly #visitNow: () => void;
   #socket: Socket;
 
@@ -38,7 +38,7 @@ class SocketTransport implements Transport {
     this.#socket = socket;
     this.#visitNow = visitNow;
     const startTls = tls === null ? null : () => this.#startTls(tls);
-    this.session = new NbdSession(parts, this, pool, startTls);
+    this.session = new ClientConnection(parts, this, pool, startTls);
     // A TLS socket closes the socket below it.
     socket.on('close', () => {
       // It may still have data, but the session releases its window.

@@ -1,7 +1,8 @@
 /** Checks the invariants of several nodes on one log (../PROMISES.md) against etcd and the legs. */
-import type { StoredPrimary } from '../../cluster/rules/join-and-commit.ts';
+
 import { Chunk, parseRegions } from '../../cluster/rules/keys-and-chunks.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
+import type { StoredPrimary } from '../../cluster/rules/node-session.ts';
 import type { Transaction } from '../../cluster/rules/transaction.ts';
 import { all, ownerOfSession } from '../../cluster/rules/transaction.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';

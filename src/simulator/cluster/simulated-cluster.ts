@@ -2,8 +2,9 @@
  * Simulates several machines that share a mirror, from one seed: chooses requests, faults and the order
  * of messages. ../PROMISES.md lists the faults and what is checked.
  */
-import type { JoinMode } from '../../cluster/rules/join-and-commit.ts';
+
 import { createMirror } from '../../cluster/rules/new-mirror.ts';
+import type { JoinMode } from '../../cluster/rules/node-session.ts';
 import { changeTable } from '../../cluster/rules/table-change.ts';
 import { all } from '../../cluster/rules/transaction.ts';
 import { EMPTY_TALLY } from '../../state/schema/check-report.ts';

@@ -3,10 +3,11 @@
  * (cluster/rules/join-and-rejoin.ts), the real lifecycle (engine/lifecycle.ts), and the real handover
  * from one engine to the next (cluster/rules/shared-engine.ts).
  */
-import type { JoinMode } from '../../cluster/rules/join-and-commit.ts';
+
 import type { Joined, JoinFailure, JoinHost, Steps } from '../../cluster/rules/join-and-rejoin.ts';
 import { JoinLoop } from '../../cluster/rules/join-and-rejoin.ts';
 import { LogClient } from '../../cluster/rules/log-client.ts';
+import type { JoinMode } from '../../cluster/rules/node-session.ts';
 import type { Unanswered } from '../../cluster/rules/shared-engine.ts';
 import { Handover } from '../../cluster/rules/shared-engine.ts';
 import type { LifecycleAction } from '../../engine/lifecycle.ts';

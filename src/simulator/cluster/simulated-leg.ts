@@ -1,13 +1,13 @@
 /**
  * Simulates a leg on another machine: a device with a cache, the real rules of its server
- * (cluster/rules/leg-admission.ts), and the operations of all nodes that have reached it.
+ * (cluster/rules/leg-fencing.ts), and the operations of all nodes that have reached it.
  *
  *   sent ──admitted──▶ started ──▶ performed ──▶ answered
  *
  * An operation that its node has given up may still be performed, until the leg cuts the node off or
  * the node attaches again.
  */
-import { LegFence } from '../../cluster/rules/leg-admission.ts';
+import { LegFence } from '../../cluster/rules/leg-fencing.ts';
 import type { LegIndex } from '../../units.ts';
 import { SimulatedDevice } from '../simulated-device.ts';
 import type { SimulatedNetwork } from './simulated-network.ts';

@@ -22,7 +22,7 @@ import type {
   PreparedChange,
   PreparedRemoval,
 } from '../mirror-store.ts';
-import { prepareTableChange } from './change-table.ts';
+import { prepareTableChange } from './change-shared-mirror.ts';
 import { nodeName } from './node-name.ts';
 import { NodesInEtcd } from './other-machines.ts';
 import { planFromLog } from './plan-from-log.ts';

@@ -1,12 +1,12 @@
 /**
- * The tenure of a mirror whose log is in etcd: a session there (join-mirror.ts). The engine worker
+ * The tenure of a mirror whose log is in etcd: a session there (shared-session.ts). The engine worker
  * writes the log and the state itself. A change from any machine, and a failure of the primary, take
  * the same way:
  *
  *   the engine's session ends ─▶ join again ─▶ load ─▶ serve
  */
 
-import type { EndReason } from '../../cluster/rules/join-and-commit.ts';
+import type { EndReason } from '../../cluster/rules/node-session.ts';
 import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
 import type { RegionFacts } from '../../control/protocol/region-facts.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
@@ -28,8 +28,7 @@ import type { EngineEvent } from '../../state/schema/event.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
 import type { LegIndex } from '../../units.ts';
 import { describeActivation } from '../describe-activation.ts';
-import { finishReplacement, prepareTableChange } from './change-table.ts';
-import type { SharedSession } from './join-mirror.ts';
+import { finishReplacement, prepareTableChange } from './change-shared-mirror.ts';
 import { planFromLog } from './plan-from-log.ts';
 import {
   problemNotice,
@@ -39,6 +38,7 @@ import {
   reportStandbys,
   withUsers,
 } from './report-nodes.ts';
+import type { SharedSession } from './shared-session.ts';
 
 /** Most tables are replaced within this time, so `status` rather waits than reports the old one. */
 const STATUS_WAIT_MS = 1_000;

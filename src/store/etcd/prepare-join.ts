@@ -14,18 +14,18 @@ import { MirrorError } from '../../errors.ts';
 import { examineLegs } from '../../legs/examine-legs.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
-import { findLegIndex } from '../../state/schema/change-definition.ts';
+import { findLegIndex } from '../../state/schema/change-rules.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
 import { legIndex } from '../../units.ts';
 import { describeActivation, joinLosses } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
-import { allowWrites, resetSharedLog } from './change-table.ts';
+import { allowWrites, resetSharedLog } from './change-shared-mirror.ts';
 import { EtcdTenure } from './etcd-tenure.ts';
-import { activeError, noPrimaryError, SharedSession } from './join-mirror.ts';
 import { hostOf, nodeName } from './node-name.ts';
 import { planFromLog } from './plan-from-log.ts';
 import { activeOn } from './report-wait.ts';
+import { activeError, noPrimaryError, SharedSession } from './shared-session.ts';
 import { StoredMirror } from './stored-mirror.ts';
 
 export async function prepareJoin(

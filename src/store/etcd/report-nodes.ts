@@ -8,8 +8,8 @@ import { notice } from '../../daemon/events/event-text.ts';
 import type { StoreStatus } from '../../daemon/status/store-status.ts';
 import type { MirrorError } from '../../errors.ts';
 import type { RegionIndex } from '../../units.ts';
-import type { SharedTable } from './join-mirror.ts';
 import { hostOf } from './node-name.ts';
+import type { SharedTable } from './shared-session.ts';
 
 /**
  * `local`: the node of this machine. A machine is listed once, also while it still has the marks of

@@ -30,7 +30,7 @@ import { RegionGeometry } from '../../region-geometry.ts';
 import { definitionReader } from '../../state/definition-reader.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
-import { refuseShortLeg, refuseTwice } from './attach-legs.ts';
+import { refuseShortLeg, refuseTwice } from './open-shared-legs.ts';
 
 const CALL_MS_MAX = 10_000;
 

@@ -14,12 +14,12 @@ import { expected, MirrorError } from '../../errors.ts';
 import { findOnlineLegs } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
 import { findPathTarget } from '../../legs/path-target.ts';
-import type { LegSyncState, MirrorChange } from '../../state/schema/change-definition.ts';
+import type { LegSyncState, MirrorChange } from '../../state/schema/change-rules.ts';
 import {
   changeDefinition,
   findLegIndex,
   findReplacedLeg,
-} from '../../state/schema/change-definition.ts';
+} from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';

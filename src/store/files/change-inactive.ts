@@ -34,11 +34,11 @@ import { deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-
 import { readDefinition, writeDefinition } from '../../state/definition-file.ts';
 import { lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
-import type { LegSyncState, MirrorChange } from '../../state/schema/change-definition.ts';
-import { previousLegs } from '../../state/schema/change-definition.ts';
+import type { LegSyncState, MirrorChange } from '../../state/schema/change-rules.ts';
+import { previousLegs } from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
-import type { StateFile } from '../../state/schema/state-file.ts';
+import type { StateFile } from '../../state/schema/recorded-state.ts';
 import { matchLegs, readStateFile, writeStateFile } from '../../state/state-file.ts';
 import { statOf } from '../../storage/open/device-identity.ts';
 import { legStamp } from '../../storage/open/leg-identity.ts';
@@ -50,7 +50,7 @@ import { growFiles, growLog, growLogImage } from '../grow-devices.ts';
 import type { PreparedChange } from '../mirror-store.ts';
 import type { ChangeableMirror, CopyEstimate, NextMirror, PlannedChange } from '../plan-change.ts';
 import { planChange } from '../plan-change.ts';
-import { readLogArea } from './read-log.ts';
+import { readLogArea } from './read-log-device.ts';
 
 /** Locks the mirror and its devices until `close`. */
 export async function prepareInactiveChange(

@@ -22,12 +22,8 @@ import { heldLeg } from '../../legs/choose-leg.ts';
 import { eraseLabels } from '../../legs/examine-legs.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
-import type { LegSyncState } from '../../state/schema/change-definition.ts';
-import {
-  changeDefinition,
-  clearJoining,
-  previousLegs,
-} from '../../state/schema/change-definition.ts';
+import type { LegSyncState } from '../../state/schema/change-rules.ts';
+import { changeDefinition, clearJoining, previousLegs } from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
 import { matchLegs } from '../../state/state-file.ts';

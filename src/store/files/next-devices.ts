@@ -5,7 +5,7 @@
 import type { ActiveTable } from '../../daemon/active-table.ts';
 import { heldLeg, openLeg } from '../../legs/choose-leg.ts';
 import { deviceRequests, findOfflineLegs, openLegs, refuseOverlap } from '../../legs/open-legs.ts';
-import { previousLegs } from '../../state/schema/change-definition.ts';
+import { previousLegs } from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
 import type { DeviceRequest, OpenDevice } from '../../storage/open/open-device.ts';

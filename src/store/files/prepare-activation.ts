@@ -27,7 +27,7 @@ import { deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-
 import { readDefinition } from '../../state/definition-file.ts';
 import { isOfLaterVersion } from '../../state/json-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
-import { findLegIndex } from '../../state/schema/change-definition.ts';
+import { findLegIndex } from '../../state/schema/change-rules.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { nameActivation } from '../../state/schema/lineage.ts';
 import { readStateFile, writeStateFile } from '../../state/state-file.ts';
@@ -36,7 +36,7 @@ import { closeDevices } from '../../storage/open/open-device.ts';
 import { describeActivation, joinLosses } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { FileTenure } from './file-tenure.ts';
-import { readLogArea } from './read-log.ts';
+import { readLogArea } from './read-log-device.ts';
 import { StateAndLabels } from './state-and-labels.ts';
 
 type StoredInput = Pick<PlanInput, 'definition' | 'stateFile' | 'isStateDamaged' | 'source'>;

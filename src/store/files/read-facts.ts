@@ -13,7 +13,7 @@ import { readStateFile } from '../../state/state-file.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
 import { byteCount, regionIndex } from '../../units.ts';
 import type { MirrorFacts } from '../mirror-store.ts';
-import { readLogArea } from './read-log.ts';
+import { readLogArea } from './read-log-device.ts';
 
 export async function readFacts(
   paths: StatePaths,

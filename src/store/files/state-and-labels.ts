@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import type { ActiveTable } from '../../daemon/active-table.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import { HINT_SOURCE } from '../../engine/activation/activation-plan.ts';
-import type { SessionWrites } from '../../engine/activation/record-order.ts';
+import type { RecordWrites } from '../../engine/activation/record-order.ts';
 import {
   applyState,
   beginSession,
@@ -24,12 +24,12 @@ import type { StatePaths } from '../../state/paths.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import type { LegLabel } from '../../state/schema/leg-label.ts';
 import { encodeLabel } from '../../state/schema/leg-label.ts';
-import type { StateFile } from '../../state/schema/state-file.ts';
+import type { StateFile } from '../../state/schema/recorded-state.ts';
 import { writeStateFile } from '../../state/state-file.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import type { LegIndex } from '../../units.ts';
 import { legIndex } from '../../units.ts';
-import { readLogArea } from './read-log.ts';
+import { readLogArea } from './read-log-device.ts';
 
 export class StateAndLabels {
   readonly paths: StatePaths;
@@ -109,13 +109,13 @@ export class StateAndLabels {
   }
 
   /** Waits for the writes of earlier calls, then calls `create`. */
-  carryOut(create: () => SessionWrites): Promise<void> {
+  carryOut(create: () => RecordWrites): Promise<void> {
     const ended = this.#lastWrites.then(() => this.#carryOut(create()));
     this.#lastWrites = ended.catch(() => {});
     return ended;
   }
 
-  async #carryOut(writes: SessionWrites): Promise<void> {
+  async #carryOut(writes: RecordWrites): Promise<void> {
     let labelled: readonly LegIndex[] = [];
     for (let next = writes.next(labelled); next.done !== true; next = writes.next(labelled)) {
       const write = next.value;

@@ -4,8 +4,8 @@ import { formatCount } from '../../sizes.ts';
 import { baseName, UNKNOWN } from '../format-values.ts';
 import { APPEARANCE_LABELS } from '../panels/region-detail.ts';
 import { countRegions } from '../watch/region-counts.ts';
-import type { RegionAppearance } from '../watch/region-map.ts';
-import { REGION_APPEARANCES } from '../watch/region-map.ts';
+import type { RegionAppearance } from '../watch/region-map-copy.ts';
+import { REGION_APPEARANCES } from '../watch/region-map-copy.ts';
 import { HEAD_COLOUR, missingColour } from './map-colours.ts';
 
 export interface LegendItem {

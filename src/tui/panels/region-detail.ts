@@ -7,8 +7,8 @@ import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { CLEAN_BITS_OFFSET } from '../../dirty-log/disk-format.ts';
 import { formatCount } from '../../sizes.ts';
 import { baseName, formatElapsed } from '../format-values.ts';
-import type { RegionAppearance, RegionMap } from '../watch/region-map.ts';
-import { REGION_APPEARANCES } from '../watch/region-map.ts';
+import type { RegionAppearance, RegionMap } from '../watch/region-map-copy.ts';
+import { REGION_APPEARANCES } from '../watch/region-map-copy.ts';
 
 export const APPEARANCE_LABELS: Readonly<Record<RegionAppearance, string>> = {
   clean: 'clean',

@@ -4,8 +4,8 @@ import type { Dashboard } from '../dashboard.ts';
 import { openActionMenu, openThrottleForm } from '../overlays/action-menu.ts';
 import type { MirrorAction } from '../overlays/mirror-actions.ts';
 import { deactivate, pauseOrResumeRecovery } from '../overlays/mirror-actions.ts';
-import type { RegionAppearance } from '../watch/region-map.ts';
-import { REGION_APPEARANCES } from '../watch/region-map.ts';
+import type { RegionAppearance } from '../watch/region-map-copy.ts';
+import { REGION_APPEARANCES } from '../watch/region-map-copy.ts';
 
 export interface KeyCommand {
   /** As typed after `:`. */

@@ -28,7 +28,7 @@ import { colourCode, glyphOf, glyphStyles } from '../map/map-colours.ts';
 import { Painter } from '../map/painter.ts';
 import { conditionOf } from '../mirror-condition.ts';
 import { DEFAULT_THEME } from '../theme.ts';
-import type { RegionMap } from '../watch/region-map.ts';
+import type { RegionMap } from '../watch/region-map-copy.ts';
 import type { LegSample } from '../watch/sample.ts';
 
 export const COLUMNS_MIN = 60;

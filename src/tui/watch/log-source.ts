@@ -8,7 +8,7 @@ import type { ControlAnswer, ControlRequest } from '../../control/protocol/messa
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { NO_IO } from '../../control/protocol/mirror-status.ts';
 import type { LogDump } from '../../dirty-log/inspect/log-dump.ts';
-import { REGION_STATES } from '../../engine/region/region-state.ts';
+import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import { MirrorError } from '../../errors.ts';
 import { quoted } from '../../printable.ts';
 import type { Source } from './mirror-watch.ts';

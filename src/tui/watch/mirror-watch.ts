@@ -21,8 +21,8 @@ import { MirrorError } from '../../errors.ts';
 import { printableValue } from '../../printable.ts';
 import type { EngineEvent } from '../../state/schema/event.ts';
 import { countRegions } from './region-counts.ts';
-import type { RegionMapListener } from './region-map.ts';
-import { RegionMap } from './region-map.ts';
+import type { RegionMapListener } from './region-map-copy.ts';
+import { RegionMap } from './region-map-copy.ts';
 import type { Sample } from './sample.ts';
 import { calculateSample } from './sample.ts';
 

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { writeAttachment } from '../../../src/state/attachment-file.ts';
 import { readDefinition } from '../../../src/state/definition-file.ts';
-import type { LegRecord, StateFile } from '../../../src/state/schema/state-file.ts';
+import type { LegRecord, StateFile } from '../../../src/state/schema/recorded-state.ts';
 import { writeStateFile } from '../../../src/state/state-file.ts';
 import { legIndex } from '../../../src/units.ts';
 import { RUNNING } from '../../control/protocol/mirror-status-example.ts';

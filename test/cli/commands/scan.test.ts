@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import type { LegLabel } from '../../../src/state/schema/leg-label.ts';
 import { encodeLabel } from '../../../src/state/schema/leg-label.ts';
 import { identityOf } from '../../../src/storage/open/device-identity.ts';
-import { writeLabel } from '../../../src/storage/open/leg-label.ts';
+import { writeLabel } from '../../../src/storage/open/label-place.ts';
 import { attachLoop, missing, noLoopDevices, testUnless } from '../../storage/scratch-devices.ts';
 import { Bench } from '../run-command.ts';
 

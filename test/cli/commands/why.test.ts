@@ -7,7 +7,7 @@ import { appendEvent } from '../../../src/state/event-file.ts';
 import { checkPath } from '../../../src/state/paths.ts';
 import type { CheckReport } from '../../../src/state/schema/check-report.ts';
 import { EMPTY_TALLY } from '../../../src/state/schema/check-report.ts';
-import type { LegRecord } from '../../../src/state/schema/state-file.ts';
+import type { LegRecord } from '../../../src/state/schema/recorded-state.ts';
 import { writeStateFile } from '../../../src/state/state-file.ts';
 import { RUNNING } from '../../control/protocol/mirror-status-example.ts';
 import { recordOf, stateFileOf } from '../../state/example-definition.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { SILENCE } from '../../../src/cluster/rules/dead-nodes.ts';
-import { LegFence } from '../../../src/cluster/rules/leg-admission.ts';
+import { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
 import { LogClient } from '../../../src/cluster/rules/log-client.ts';
 import type { RegionIndex } from '../../../src/units.ts';
 import { LogNode, LogScene } from './log-scene.ts';

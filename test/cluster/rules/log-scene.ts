@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { SILENCE } from '../../../src/cluster/rules/dead-nodes.ts';
-import type { JoinMode } from '../../../src/cluster/rules/join-and-commit.ts';
-import type { LegFence } from '../../../src/cluster/rules/leg-admission.ts';
+import type { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
 import { LogClient } from '../../../src/cluster/rules/log-client.ts';
 import { createMirror } from '../../../src/cluster/rules/new-mirror.ts';
+import type { JoinMode } from '../../../src/cluster/rules/node-session.ts';
 import type { SharedLog } from '../../../src/cluster/rules/shared-log.ts';
 import type { Input } from '../../../src/engine/input.ts';
 import { NO_LEGS } from '../../../src/engine/leg-mask.ts';

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { LegComparison } from '../../../src/dirty-log/inspect/leg-comparison.ts';
+import { LegComparison } from '../../../src/dirty-log/inspect/legs-against-log.ts';
 import type { DamageKind } from '../../../src/dirty-log/inspect/log-damage.ts';
 import { DAMAGE_KINDS, damageLog } from '../../../src/dirty-log/inspect/log-damage.ts';
 import { examine, NO_FACTS } from '../../../src/dirty-log/inspect/log-excerpt.ts';

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import type { FoundLeg } from '../../../src/engine/activation/judge-leg.ts';
 import { UNRECOGNIZABLE } from '../../../src/engine/activation/judge-leg.ts';
 import { recognizeLegs, recordLostData } from '../../../src/engine/activation/recognize-legs.ts';
-import type { LegRecord, StateFile } from '../../../src/state/schema/state-file.ts';
-import { NEVER_IN_SYNC } from '../../../src/state/schema/state-file.ts';
+import type { LegRecord, StateFile } from '../../../src/state/schema/recorded-state.ts';
+import { NEVER_IN_SYNC } from '../../../src/state/schema/recorded-state.ts';
 import { legIndex } from '../../../src/units.ts';
 import { HOME, recordOf, stateFileOf } from '../../state/example-definition.ts';
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ActivationPlan } from '../../../src/engine/activation/activation-plan.ts';
 import type { FoundLeg } from '../../../src/engine/activation/judge-leg.ts';
-import type { SessionWrite, SessionWrites } from '../../../src/engine/activation/record-order.ts';
+import type { RecordWrite, RecordWrites } from '../../../src/engine/activation/record-order.ts';
 import {
   applyState,
   beginSession,
@@ -14,8 +14,8 @@ import type { LegMask } from '../../../src/engine/leg-mask.ts';
 import { maskOf, NO_LEGS } from '../../../src/engine/leg-mask.ts';
 import { RegionGeometry } from '../../../src/region-geometry.ts';
 import { NO_LINEAGE } from '../../../src/state/schema/lineage.ts';
-import type { StateFile } from '../../../src/state/schema/state-file.ts';
-import { NEVER_IN_SYNC } from '../../../src/state/schema/state-file.ts';
+import type { StateFile } from '../../../src/state/schema/recorded-state.ts';
+import { NEVER_IN_SYNC } from '../../../src/state/schema/recorded-state.ts';
 import type { LegIndex } from '../../../src/units.ts';
 import { legIndex } from '../../../src/units.ts';
 import { HOME, recordOf, stateFileOf } from '../../state/example-definition.ts';
@@ -60,15 +60,15 @@ const create = (plan: ActivationPlan, legs: readonly (FoundLeg | null)[]) =>
   createStateFile(HOME, plan, legs, () => 'new');
 
 /** Carries out the writes; labels can be written on `legs`. */
-function writesOf(writes: SessionWrites, legs: readonly LegIndex[] = [A, B]): SessionWrite[] {
-  const all: SessionWrite[] = [];
+function writesOf(writes: RecordWrites, legs: readonly LegIndex[] = [A, B]): RecordWrite[] {
+  const all: RecordWrite[] = [];
   for (let next = writes.next([]); next.done !== true; next = writes.next(legs)) {
     all.push(next.value);
   }
   return all;
 }
 
-const kindsOf = (writes: readonly SessionWrite[]) => writes.map(({ kind }) => kind);
+const kindsOf = (writes: readonly RecordWrite[]) => writes.map(({ kind }) => kind);
 const stateWith = (missing: LegMask) => {
   return { primary: A, missing, hasLostPrimary: false, logTrusted: true };
 };
@@ -119,7 +119,7 @@ describe('the generation', () => {
   test('increases before a write is acknowledged that a leg misses', () => {
     const writes = writesOf(saveStateFile(HOME, applyState(stateFile(), stateWith(maskOf(B)))));
     expect(kindsOf(writes)).toEqual(['stateFile', 'labels', 'stateFile']);
-    const [first, labels, last] = writes as [SessionWrite, SessionWrite, SessionWrite];
+    const [first, labels, last] = writes as [RecordWrite, RecordWrite, RecordWrite];
     const generation = GENERATION + 1;
     expect(first).toMatchObject({
       stateFile: { generation, legs: [{ generation: GENERATION }, {}] },

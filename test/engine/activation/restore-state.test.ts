@@ -10,7 +10,7 @@ import {
 import { restoreStateFile } from '../../../src/engine/activation/restore-state.ts';
 import { maskOfLegs } from '../../../src/engine/leg-mask.ts';
 import type { LegLabel } from '../../../src/state/schema/leg-label.ts';
-import type { StateFile } from '../../../src/state/schema/state-file.ts';
+import type { StateFile } from '../../../src/state/schema/recorded-state.ts';
 import type { LegIndex } from '../../../src/units.ts';
 import { byteCount, legIndex } from '../../../src/units.ts';
 import { HOME } from '../../state/example-definition.ts';

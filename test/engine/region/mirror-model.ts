@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { RegionHash } from '../../../src/engine/region/region-hash.ts';
-import type { RegionState } from '../../../src/engine/region/region-state.ts';
-import { REGION_STATES } from '../../../src/engine/region/region-state.ts';
+import type { RegionState } from '../../../src/engine/region/region-transitions.ts';
+import { REGION_STATES } from '../../../src/engine/region/region-transitions.ts';
 import type { RegionIndex } from '../../../src/units.ts';
 import { regionIndex } from '../../../src/units.ts';
 

@@ -1,19 +1,19 @@
 /** What a single request leads to. The simulator checks interruptions (planted-bugs.ts). */
 import { expect, test } from 'vitest';
 import type { LegRequest, LegServer } from '../../../src/nbd/reconnect/reconnect-rules.ts';
-import { LegSession } from '../../../src/nbd/reconnect/reconnect-rules.ts';
+import { ReconnectRules } from '../../../src/nbd/reconnect/reconnect-rules.ts';
 
 const MIB = 1024 * 1024;
 const SERVER: LegServer = { life: 'one', hasMultiConn: false, hasFua: true, hasWriteZeroes: true };
 
-function attach(session: LegSession, server: Partial<LegServer> = {}, connection = 0) {
+function attach(session: ReconnectRules, server: Partial<LegServer> = {}, connection = 0) {
   const place = { attachment: session.attachment, connection };
   return session.step({ kind: 'connected', place, server: { ...SERVER, ...server } });
 }
 
 /** Returns the commands that the server receives until the request ends. */
 function commandsOf(request: LegRequest, server: Partial<LegServer>) {
-  const session = new LegSession();
+  const session = new ReconnectRules();
   session.start();
   attach(session, server);
   const commands = [];
@@ -46,10 +46,10 @@ test('a server that cannot write zeroes receives them as data, in parts', () => 
 });
 
 test('further connections are used only if the server allows it and the first one is busy', () => {
-  const session = new LegSession();
+  const session = new ReconnectRules();
   session.start();
   expect(attach(session)).toEqual([]);
-  const multi = new LegSession();
+  const multi = new ReconnectRules();
   multi.start();
   expect(attach(multi, { hasMultiConn: true })).toHaveLength(3);
   attach(multi, { hasMultiConn: true }, 2);
@@ -59,7 +59,7 @@ test('further connections are used only if the server allows it and the first on
 });
 
 test('a request that a stopping server refuses is repeated after the next attachment', () => {
-  const session = new LegSession();
+  const session = new ReconnectRules();
   session.start();
   attach(session);
   session.step({ kind: 'request', id: 1, request: { kind: 'flush', length: 0, fua: false } });
@@ -69,7 +69,7 @@ test('a request that a stopping server refuses is repeated after the next attach
 });
 
 test('failed attempts to connect are repeated after growing pauses of at most a second', () => {
-  const session = new LegSession();
+  const session = new ReconnectRules();
   let effects = session.start();
   const delays = Array.from({ length: 9 }, () => {
     const connect = effects.find((effect) => effect.kind === 'connect');

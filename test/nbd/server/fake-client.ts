@@ -3,9 +3,9 @@
  * unless it has paused the transport. Replies count as unsent while the client does not read.
  */
 import assert from 'node:assert/strict';
+import { ClientConnection } from '../../../src/nbd/server/client-connection.ts';
 import { MEMORY_LIMITS, MemoryBudget } from '../../../src/nbd/server/memory-budget.ts';
 import { singleExport } from '../../../src/nbd/server/nbd-export.ts';
-import { NbdSession } from '../../../src/nbd/server/nbd-session.ts';
 import type { PayloadBuffer, PayloadPool } from '../../../src/nbd/server/payload-buffers.ts';
 import { HeapPayloadPool } from '../../../src/nbd/server/payload-buffers.ts';
 import type { Transport } from '../../../src/nbd/server/transport.ts';
@@ -111,7 +111,7 @@ export class FakeClient {
   readonly budget: MemoryBudget;
   readonly transport = new FakeTransport();
   readonly payloadPool = new CountingPool();
-  readonly session: NbdSession;
+  readonly session: ClientConnection;
   readonly readLengths = new Map<number, number>();
   /** Sent by the client, but not received by the session, which has paused. */
   readonly undelivered: Uint8Array[] = [];
@@ -125,7 +125,7 @@ export class FakeClient {
       budget: this.budget,
       onClose: () => {},
     };
-    this.session = new NbdSession(parts, this.transport, this.payloadPool, null);
+    this.session = new ClientConnection(parts, this.transport, this.payloadPool, null);
     assert.equal(this.takeSent().length, GREETING_BYTES);
     if (options.handshake === false) return;
     this.send(Buffer.from([0, 0, 0, 3]));

@@ -5,10 +5,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import type { TransportFactory } from '../../../src/nbd/server/client-connection.ts';
 import { MEMORY_LIMITS } from '../../../src/nbd/server/memory-budget.ts';
 import { singleExport } from '../../../src/nbd/server/nbd-export.ts';
 import { NbdListener } from '../../../src/nbd/server/nbd-listener.ts';
-import type { TransportFactory } from '../../../src/nbd/server/nbd-session.ts';
 import { MemoryMirror } from './memory-mirror.ts';
 
 const LIMITS = { ...MEMORY_LIMITS, totalBytesMax: 1024 * 1024, connectionsMax: 3 };

@@ -9,7 +9,7 @@ import { viewBytes, viewOf } from '../../../src/control/protocol/engine-counters
 import type { EngineSnapshot } from '../../../src/daemon/worker/worker-messages.ts';
 import { NO_LEGS } from '../../../src/engine/leg-mask.ts';
 import { deviceRequests } from '../../../src/legs/open-legs.ts';
-import type { StateFile } from '../../../src/state/schema/state-file.ts';
+import type { StateFile } from '../../../src/state/schema/recorded-state.ts';
 import { readStateFile } from '../../../src/state/state-file.ts';
 import { openDevices } from '../../../src/storage/open/open-device.ts';
 import { ActiveChanges } from '../../../src/store/files/change-active.ts';

@@ -6,7 +6,7 @@ import { halfBlockStyles } from '../../../src/tui/map/map-colours.ts';
 import { MapView, panWindow, zoomWindow } from '../../../src/tui/map/map-view.ts';
 import { Painter } from '../../../src/tui/map/painter.ts';
 import { DEFAULT_THEME } from '../../../src/tui/theme.ts';
-import { RegionMap } from '../../../src/tui/watch/region-map.ts';
+import { RegionMap } from '../../../src/tui/watch/region-map-copy.ts';
 
 const TRUE_COLOUR = 16_777_216;
 const REGIONS = 16_000;

@@ -10,7 +10,7 @@ import {
   removeColours,
   summaryLine,
 } from '../../../src/tui/wallboard/wallboard-content.ts';
-import { RegionMap } from '../../../src/tui/watch/region-map.ts';
+import { RegionMap } from '../../../src/tui/watch/region-map-copy.ts';
 import { RUNNING } from '../../control/protocol/mirror-status-example.ts';
 
 test('the boxes cover the screen without overlaps at every size', () => {

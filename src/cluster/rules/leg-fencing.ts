@@ -16,9 +16,9 @@
  *   what it has written to `seen`, and serves no node if it finds an older value there.
  */
 import type { RegionIndex } from '../../units.ts';
-import type { StoredPrimary } from './join-and-commit.ts';
 import { Chunk, parseRegions } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
+import type { StoredPrimary } from './node-session.ts';
 import type { Answer, Compare, Entry, Progress, Put, Transaction } from './transaction.ts';
 import {
   all,

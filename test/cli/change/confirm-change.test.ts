@@ -13,7 +13,7 @@ import {
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { readDefinition, writeDefinition } from '../../../src/state/definition-file.ts';
 import type { MirrorDefinition } from '../../../src/state/schema/definition.ts';
-import type { StateFile } from '../../../src/state/schema/state-file.ts';
+import type { StateFile } from '../../../src/state/schema/recorded-state.ts';
 import { readStateFile, writeStateFile } from '../../../src/state/state-file.ts';
 import { closeDevices, openDevices } from '../../../src/storage/open/open-device.ts';
 import { byteCount } from '../../../src/units.ts';

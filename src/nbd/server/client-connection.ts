@@ -72,12 +72,12 @@ export interface SessionParts {
   readonly exports: ExportSet;
   readonly budget: MemoryBudget;
   readonly peer: Peer;
-  readonly onClose: (session: NbdSession) => void;
+  readonly onClose: (session: ClientConnection) => void;
 }
 
 type Stage = 'handshake' | 'transmission' | 'draining' | 'ended' | 'closed';
 
-export class NbdSession implements MemoryUser, ReplyHandler, ExportClient {
+export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient {
   readonly peer: Peer;
   readonly input: ReceiveWindow;
   hasLeft = false;
@@ -489,4 +489,4 @@ export type TransportFactory = (
   socket: Socket,
   tls: TlsSource | null,
   parts: SessionParts,
-) => NbdSession | null;
+) => ClientConnection | null;

@@ -10,7 +10,7 @@
  *   mismatch     in sync, but a check found that its legs differ
  */
 import type { MapChanges, ValueRuns } from '../../control/protocol/region-map.ts';
-import { REGION_STATES } from '../../engine/region/region-state.ts';
+import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 
 /** From good to bad. */
 export const REGION_APPEARANCES = [

@@ -7,12 +7,12 @@ import {
   REGION_TRANSITIONS,
   stateRuns,
   transitionFrom,
-} from '../../../src/engine/region/region-state.ts';
+} from '../../../src/engine/region/region-transitions.ts';
 import { InvariantBroken } from '../../../src/invariant.ts';
 
 describe('transition table', () => {
   const source = readFileSync(
-    new URL('../../../src/engine/region/region-state.ts', import.meta.url),
+    new URL('../../../src/engine/region/region-transitions.ts', import.meta.url),
     'utf8',
   );
   const legend = /^ \* {3}①.*$/m.exec(source)?.[0] ?? '';

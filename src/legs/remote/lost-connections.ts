@@ -25,7 +25,7 @@ interface Entry {
 const REPORTED_MS_MIN = 1_000;
 
 interface RemoteLegsHost {
-  /** Called before requests are repeated: the leg has lost writes, or may have (see `LegSession`). */
+  /** Called before requests are repeated: the leg has lost writes, or may have (see `ReconnectRules`). */
   cacheLost(leg: LegIndex, isCertain: boolean): void;
   /** Not called for a leg that was offline. */
   reconnected(leg: LegIndex, afterMs: number, connection: RemoteLegStatus): void;

@@ -20,17 +20,17 @@ import { MirrorError } from '../../errors.ts';
 import { examineLegs } from '../../legs/examine-legs.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
-import type { LegSyncState, MirrorChange } from '../../state/schema/change-definition.ts';
+import type { LegSyncState, MirrorChange } from '../../state/schema/change-rules.ts';
 import {
   clearJoining,
   findLegIndex,
   findReplacedLeg,
   previousLegs,
-} from '../../state/schema/change-definition.ts';
+} from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { legIndex } from '../../units.ts';
 import { estimateFromMap, planChange } from '../plan-change.ts';
-import { refuseTwice } from './attach-legs.ts';
+import { refuseTwice } from './open-shared-legs.ts';
 import { activeOn } from './report-wait.ts';
 import type { StoredMirror } from './stored-mirror.ts';
 

@@ -1,12 +1,12 @@
 /** Definitions after changes, and the changes that are refused. */
 import { describe, expect, test } from 'vitest';
-import type { MirrorChange } from '../../../src/state/schema/change-definition.ts';
+import type { MirrorChange } from '../../../src/state/schema/change-rules.ts';
 import {
   changeDefinition,
   clearJoining,
   findReplacedLeg,
   previousLegs,
-} from '../../../src/state/schema/change-definition.ts';
+} from '../../../src/state/schema/change-rules.ts';
 import type { LegDefinition, MirrorDefinition } from '../../../src/state/schema/definition.ts';
 import type { LegIndex } from '../../../src/units.ts';
 import { byteCount, legIndex } from '../../../src/units.ts';

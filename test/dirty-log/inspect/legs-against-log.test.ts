@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { VerdictRun } from '../../../src/dirty-log/inspect/leg-comparison.ts';
+import type { VerdictRun } from '../../../src/dirty-log/inspect/legs-against-log.ts';
 import {
   bytesOfRun,
   differenceIn,
   joined,
   LegComparison,
   sampledRegions,
-} from '../../../src/dirty-log/inspect/leg-comparison.ts';
+} from '../../../src/dirty-log/inspect/legs-against-log.ts';
 import { legFindings } from '../../../src/dirty-log/inspect/log-verify.ts';
 import { RegionBitset } from '../../../src/dirty-log/region-bitset.ts';
 import { RegionGeometry } from '../../../src/region-geometry.ts';

@@ -1,5 +1,5 @@
 /**
- * Runs the rules of cluster/rules/leg-admission.ts against etcd, in the server of a leg.
+ * Runs the rules of cluster/rules/leg-fencing.ts against etcd, in the server of a leg.
  * The server asks etcd itself, so a node is cut off although it does not know yet that its session
  * has ended.
  *
@@ -10,7 +10,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { prefixOf } from '../cluster/etcd/etcd-access.ts';
 import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
-import { LegFence } from '../cluster/rules/leg-admission.ts';
+import { LegFence } from '../cluster/rules/leg-fencing.ts';
 import type { StoredTable } from '../cluster/rules/log-view.ts';
 import { mirrorOf, NO_ETCD } from '../cluster/rules/owner-name.ts';
 import type { Answer, Transaction } from '../cluster/rules/transaction.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { LegFence } from '../../../src/cluster/rules/leg-admission.ts';
+import { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
 import type { LogNode } from './log-scene.ts';
 import { LogScene } from './log-scene.ts';
 
