@@ -158,11 +158,6 @@ export function compareMedia(
 const WITHOUT_BIRTH = /^file \d+ 0( |$)/;
 const TEMPORARY = /^boot [^:]*:/;
 
-/** False if the identity cannot prove the medium after a restart of the system. */
-export function isLasting(identity: string | null): boolean {
-  return identity !== null && !WITHOUT_BIRTH.test(identity) && !TEMPORARY.test(identity);
-}
-
 /** Stamps are `SCOPE VALUE`; those of different scopes cannot be compared. */
 export function compareStamps(
   recorded: string | null,
