@@ -24,6 +24,7 @@ import {
   withDefault,
 } from '../../json-reader.ts';
 import type { Generation, Lineage } from './lineage.ts';
+import { UNREPORTED } from './lineage.ts';
 
 /** `generation`: the one in which the leg was last known to be in sync; 0: never. */
 export interface LegLabel extends Lineage {
@@ -64,6 +65,7 @@ const details = {
 export const legLabel: Reader<LegLabel> = object({
   ...details,
   generation: count,
+  activation: withDefault(text, UNREPORTED),
   ancestors: withDefault(listOf(generationReader), []),
 });
 

@@ -21,13 +21,18 @@ export interface Lineage extends Generation {
 
 export const NO_LINEAGE: Lineage = { generation: 0, activation: '', ancestors: [] };
 
+/** A leg server of mirrorctl 0.1 stores the activation in the label, but does not report it. */
+export const UNREPORTED = '?';
+
 /** Besides those that legs still have. */
 const ANCESTORS_KEPT = 64;
 
 /** True also for the same generation. Generation 0 has no data, so all descend from it. */
 export function descendsFrom(lineage: Lineage, { generation, activation }: Generation): boolean {
-  const contains = (last: Generation): boolean =>
-    last.activation === activation && generation <= last.generation;
+  const contains = (last: Generation): boolean => {
+    const isUnreported = last.activation === UNREPORTED || activation === UNREPORTED;
+    return (isUnreported || last.activation === activation) && generation <= last.generation;
+  };
   return generation === 0 || [lineage, ...lineage.ancestors].some(contains);
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decodeLabel, encodeLabel } from '../../../src/state/schema/leg-label.ts';
+import { decodeLabel, encodeLabel, legLabel } from '../../../src/state/schema/leg-label.ts';
 import { ancestorsAfter, descendsFrom, nameActivation } from '../../../src/state/schema/lineage.ts';
 
 const uuid = '01234567-89ab-cdef-0123-456789abcdef';
@@ -34,4 +34,10 @@ test('old generations are forgotten, unless a leg still has them', () => {
     Array.from({ length: 100 }).reduce((one) => activateAgain(one, held), FIRST);
   expect(descendsFrom(after([]), FIRST)).toBe(false);
   expect(descendsFrom(after([1]), FIRST)).toBe(true);
+});
+
+test('a label as a leg server of 0.1 reports it is judged by its number alone', () => {
+  const { activation: _, ancestors: __, medium: ___, ...reported } = FIRST;
+  expect(descendsFrom(activateAgain(FIRST), legLabel(reported, ''))).toBe(true);
+  expect(descendsFrom(FIRST, legLabel({ ...reported, generation: 2 }, ''))).toBe(false);
 });
