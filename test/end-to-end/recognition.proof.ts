@@ -202,3 +202,17 @@ test('a half that has run alone can be looked at, and is overwritten only after 
   await mirror.inSync();
   expect(readFileSync(second)[0]).toBe(0xbb);
 });
+
+test('a resize does not make a backup count as the leg', async () => {
+  const mirror = await newFiles();
+  const [, second] = mirror.legs;
+  await mirror.activate();
+  execFileSync('cp', ['-a', second, `${second}.backup`]);
+  const client = await mirror.connect();
+  await client.write(0, Buffer.alloc(4 * KIB, NEW));
+  client.close();
+  await mirror.do('deactivate', 'm', '--yes');
+  renameSync(`${second}.backup`, second);
+  await mirror.do('resize', 'm', '8M', '--grow-legs');
+  expect(await plan(mirror)).toContain('LEG_CHANGED');
+});

@@ -270,7 +270,8 @@ function blankSource(input: PlanInput, legs: RecognizedLegs, leg: LegIndex): Mir
   const verdict = legs.verdicts[leg];
   if (verdict?.kind !== 'unproved')
     return new MirrorError('CONFIRMATION_NEEDED', message, facts, hint);
-  const accept = verdict.reason === IS_COPY ? '; if all copies are exact, add --accept-log' : '';
+  const mayBeExact = verdict.reason === IS_COPY || verdict.isDoubtful;
+  const accept = mayBeExact ? '; if the legs have exactly their data, add --accept-log' : '';
   return new MirrorError('LEG_CHANGED', message, facts, hint + accept);
 }
 

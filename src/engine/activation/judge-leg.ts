@@ -88,20 +88,26 @@ export function judgeLeg(mirror: KnownMirror, known: KnownLeg | null, found: Fou
 export const isProved = ({ kind }: Verdict): boolean => kind === 'current' || kind === 'behind';
 
 function findLackOfProof(known: KnownLeg, found: FoundLeg): Verdict | null {
-  if (found.label !== null && found.label.generation < (known.generation ?? 0)) {
-    return { kind: 'unproved', reason: 'was replaced by an older copy' };
-  }
   const stamp = compareStamps(known.stamp, found.stamp);
-  if (stamp === 'same') return null;
   const medium = compareMedia(known.identity, found.identity);
-  if (medium === 'other') return { kind: 'unproved', reason: IS_COPY };
-  if (stamp === 'other') {
+  const isOlder = found.label !== null && found.label.generation < (known.generation ?? 0);
+  // A copy that was modified after the leg may have been mounted.
+  const isBackup = (isOlder || medium === 'other') && isModifiedEarlier(found.stamp, known.stamp);
+  if (stamp === 'other' && !isBackup) {
     return { kind: 'diverged', reason: 'was changed after the mirror was deactivated' };
   }
+  if (isOlder) return { kind: 'unproved', reason: 'was replaced by an older copy' };
+  return stamp === 'same' ? null : doubtMedium(medium, found);
+}
+
+function doubtMedium(medium: ReturnType<typeof compareMedia>, found: FoundLeg): Verdict | null {
+  // A disk without a serial number gets another identity when it is attached again.
+  const isOther = medium === 'other' && !TEMPORARY.test(found.identity ?? '');
+  if (isOther) return { kind: 'unproved', reason: IS_COPY };
   // A file that is created again may get the same inode number.
   const mayBeNew = medium === 'alike' && found.label === null && found.isEmpty;
-  if (medium !== 'unlike' && !mayBeNew) return null;
-  return { kind: 'unproved', reason: 'may be another file than before', isDoubtful: true };
+  if (medium !== 'unlike' && medium !== 'other' && !mayBeNew) return null;
+  return { kind: 'unproved', reason: 'may be another file or disk than before', isDoubtful: true };
 }
 
 /**
@@ -166,6 +172,11 @@ export function compareStamps(
   if (recorded === null || found === null) return 'unknown';
   if (recorded === found) return 'same';
   return recorded.split(' ')[0] === found.split(' ')[0] ? 'other' : 'unknown';
+}
+
+function isModifiedEarlier(stamp: string | null, than: string | null): boolean {
+  const [one, other] = [stamp, than].map((text) => /^file \d+:(\d+)$/.exec(text ?? '')?.[1]);
+  return one !== undefined && other !== undefined && BigInt(one) < BigInt(other);
 }
 
 function describeDivergence(mirror: KnownMirror, label: LegLabel): string {

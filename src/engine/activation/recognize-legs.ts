@@ -121,7 +121,7 @@ function assignRecords(stateFile: StateFile, found: Found): number[] {
   const pairs = stateFile.legs.flatMap((known, record) =>
     found.flatMap((leg, place) => {
       if (leg === null || !isLegOf(stateFile.uuid, known, leg)) return [];
-      const isCopy = judgeLeg(stateFile, known, leg).kind === 'unproved';
+      const isCopy = !isProved(judgeLeg(stateFile, known, leg));
       return [{ record, place, rank: 2 * Number(isCopy) + Number(place !== record) }];
     }),
   );
@@ -136,7 +136,7 @@ function assignRecords(stateFile: StateFile, found: Found): number[] {
 }
 
 /**
- * A doubtful leg is believed if no leg in sync is better proved, so that legs on a file system without
+ * A doubtful leg is believed if no other one is better proved, so that legs on a file system without
  * labels and lasting inode numbers can be activated. `isAccepted`: copies are believed then, too.
  */
 function resolveDoubts(
@@ -145,14 +145,15 @@ function resolveDoubts(
   found: Found,
   isAccepted: boolean,
 ): readonly (Verdict | null)[] {
-  if (verdicts.some((verdict) => verdict?.kind === 'current')) return verdicts;
+  const better = isAccepted ? ['current'] : ['current', 'behind'];
+  if (verdicts.some((verdict) => better.includes(verdict?.kind ?? ''))) return verdicts;
   const isDoubtful = (leg: number): boolean => {
     const isOlder = (found[leg]?.label?.generation ?? 0) < (records[leg]?.generation ?? 0);
     const verdict = verdicts[leg];
     return verdict?.kind === 'unproved' && (verdict.isDoubtful ?? (isAccepted && !isOlder));
   };
   const isInSync = (leg: number): boolean => records[leg]?.missesSince === null;
-  const hasData = found.some((leg, index) => isDoubtful(index) && isInSync(index) && !leg?.isEmpty);
+  const hasData = found.some((leg, index) => isDoubtful(index) && !leg?.isEmpty);
   return verdicts.map((verdict, leg) => {
     if (!isDoubtful(leg) || (hasData && found[leg]?.isEmpty)) return verdict;
     return { kind: isInSync(leg) ? 'current' : 'behind', reason: '' };

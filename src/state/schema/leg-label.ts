@@ -44,8 +44,9 @@ export interface LegLabel extends Lineage {
 const PATTERN = /^\S+ +(\d{1,15}) (\{.*\})$/;
 const GENERATION_WIDTH = 16;
 /** Each one is `ACTIVATION/GENERATION`, padded with blanks. */
-const ANCESTOR_WIDTH = 46;
-const ANCESTORS_MAX = 16;
+const ANCESTOR_WIDTH = 40;
+/** An attribute of a file must fit into one block, which may have 1 KiB. */
+const ANCESTORS_MAX = 8;
 
 export const generationReader: Reader<Generation> = object({ generation: count, activation: text });
 
@@ -77,7 +78,7 @@ const storedDetails = object({
 export function encodeLabel({ generation, activation, ancestors, ...rest }: LegLabel): string {
   const list = ancestors
     .slice(0, ANCESTORS_MAX)
-    .map((one) => `${one.activation}/${one.generation}`.padEnd(ANCESTOR_WIDTH))
+    .map((one) => `${one.activation}/${one.generation} `.padEnd(ANCESTOR_WIDTH))
     .join('')
     .padEnd(ANCESTORS_MAX * ANCESTOR_WIDTH);
   const json = JSON.stringify({ activation, ...rest, ancestors: list });

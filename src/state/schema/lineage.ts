@@ -15,7 +15,7 @@ export interface Generation {
 }
 
 export interface Lineage extends Generation {
-  /** The last generation of earlier activations, the latest first. Old ones are forgotten. */
+  /** The last generation of earlier activations: those that legs have, then the latest others. */
   readonly ancestors: readonly Generation[];
 }
 
@@ -49,7 +49,8 @@ export function ancestorsAfter(
     (one, index) => all.findIndex(({ activation }) => activation === one.activation) === index,
   );
   const needed = held.map((number) => lasts.findLast((last) => last.generation >= (number ?? 0)));
-  return lasts.filter((last, index) => index < ANCESTORS_KEPT || needed.includes(last));
+  const others = lasts.filter((last) => !needed.includes(last));
+  return [...lasts.filter((last) => needed.includes(last)), ...others.slice(0, ANCESTORS_KEPT)];
 }
 
 /** `time`: RFC 3339. `random`: at least 8 hexadecimal digits. All identifiers have one length. */

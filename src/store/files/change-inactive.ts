@@ -72,7 +72,7 @@ export async function prepareInactiveChange(
       return devices;
     };
     const planned = await planChange({ ...mirror, openDevices }, request);
-    const apply: PreparedChange['apply'] = (losses) => commit(paths, definition, planned, losses);
+    const apply: PreparedChange['apply'] = (losses) => commit(paths, mirror, planned, losses);
     return { plan: planned.plan, isActive: false, throttledSeconds: null, apply, close };
   } catch (error) {
     close();
@@ -80,11 +80,16 @@ export async function prepareInactiveChange(
   }
 }
 
+interface InactiveMirror extends Omit<ChangeableMirror, 'openDevices'> {
+  /** The legs that hold exactly what the mirror has written to them. */
+  readonly proved: readonly LegPlace[];
+}
+
 async function readMirror(
   paths: StatePaths,
   name: string,
   change: MirrorChange,
-): Promise<Omit<ChangeableMirror, 'openDevices'>> {
+): Promise<InactiveMirror> {
   const defined = readDefinition(paths, name);
   refuseChange(defined, change);
   const read = readStateFile(paths, defined);
@@ -98,6 +103,7 @@ async function readMirror(
   return {
     definition,
     stateFile,
+    proved: definition.legs.filter((_, leg) => !legs.blank.includes(legIndex(leg))),
     refuseLegsInUse: (next) => refuseLegsInUse(paths, next),
     syncState: findSyncState(definition, legs, found),
     // What was written to a leg while it was offline is unknown, so it then gets a complete copy.
@@ -111,7 +117,7 @@ async function readMirror(
 
 async function commit(
   paths: StatePaths,
-  before: MirrorDefinition,
+  { definition: before, proved }: InactiveMirror,
   planned: PlannedChange,
   losses: readonly ContentLoss[],
 ): Promise<ChangePlan> {
@@ -119,7 +125,8 @@ async function commit(
   growFiles(devices, fileGrowth);
   const log = devices[definition.legs.length];
   if (log !== undefined && logGrowth !== null) growLog(log, logGrowth);
-  if (stateFile !== null) writeStateFile(paths, definition.name, sealAgain(stateFile, planned));
+  if (stateFile !== null)
+    writeStateFile(paths, definition.name, sealAgain(stateFile, planned, proved));
   writeDefinition(paths, agreeToLose(definition, losses));
   const isRemoved = (leg: LegPlace) => !definition.legs.some((one) => isSameLeg(one, leg));
   await eraseLabels({ ...definition, legs: before.legs.filter(isRemoved) });
@@ -150,6 +157,7 @@ function withClearedLeg(definition: MirrorDefinition, change: MirrorChange): Mir
 function sealAgain(
   stateFile: StateFile,
   { definition, devices, fileGrowth }: PlannedChange,
+  proved: readonly LegPlace[],
 ): StateFile {
   const isLonger = (path: string) => fileGrowth.some((file) => file.path === path);
   const log = devices[definition.legs.length];
@@ -158,7 +166,8 @@ function sealAgain(
     ...stateFile,
     logHash: hasHash ? readLogArea(definition, log).hash : null,
     legs: stateFile.legs.map((record) => {
-      const stat = isLonger(record.path) && record.stamp !== null ? statOf(record.path) : null;
+      const isSealed = record.stamp !== null && proved.some((leg) => isSameLeg(leg, record));
+      const stat = isLonger(record.path) && isSealed ? statOf(record.path) : null;
       return stat === null ? record : { ...record, stamp: legStamp(stat) };
     }),
   };

@@ -189,12 +189,20 @@ describe('a leg with its label', () => {
   const verdictOf = (found, record = {}) =>
     recognizeLegs(HOME, state([{}, record]), [leg(0), found]).verdicts[1]?.kind;
   const crashed = { stamp: null };
+  const sealed = { stamp: 'file 8:5' };
   const apart = (found) => ({ ...found, label: { ...found.label, activation: 'other' } });
 
   test.each([
     ['current', 'a copy with the same stamp', leg(1, { identity: 'disk 9' }), {}],
     ['unproved', 'a copy after a crash', leg(1, { identity: 'disk 9' }), crashed],
-    ['unproved', 'a copy with another stamp', leg(1, { identity: 'disk 9', stamp: 'file 2' }), {}],
+    ['unproved', 'a backup', leg(1, { identity: 'disk 9', stamp: 'file 8:4' }, 6), sealed],
+    [
+      'diverged',
+      'a copy written later',
+      leg(1, { identity: 'disk 9', stamp: 'file 8:10' }),
+      sealed,
+    ],
+    ['diverged', 'a backup written later', leg(1, { stamp: 'file 8:10' }, 6), sealed],
     ['diverged', 'the same number from another activation', apart(leg(1)), { missesSince: 1 }],
     ['diverged', 'written while it was behind', leg(1, { stamp: 'file 2' }), { missesSince: 1 }],
     [
@@ -213,8 +221,14 @@ describe('a leg with its label', () => {
     expect(verdictOf(found, record)).toBe(kind);
   });
 
+  test('is believed if all disks, which have no serial numbers, were attached again', () => {
+    const known = state([0, 1].map((number) => ({ ...crashed, identity: `boot A:${number}` })));
+    const found = [0, 1].map((number) => leg(number, { identity: `boot A:${number + 2}` }));
+    expect(recognizeLegs(HOME, known, found).blank).toEqual([]);
+  });
+
   test('is preferred to its copy, although the copy has its path', () => {
-    const copy = leg(0, { identity: 'disk 9', stamp: 'file 2' });
+    const copy = leg(0, { identity: 'disk 9', stamp: null });
     const { stateFile, blank } = recognizeLegs(HOME, state(), [copy, leg(0)]);
     expect({ primary: stateFile?.primary, blank }).toEqual({ primary: 1, blank: [0] });
   });
@@ -236,6 +250,13 @@ describe('after a crash, legs without labels whose inodes have other numbers', (
   test('keep their names', () => {
     const { stateFile, blank, contradictions } = recognizeLegs(HOME, known(1), [file(7), file(8)]);
     expect([stateFile?.primary, blank, contradictions]).toEqual([0, [], []]);
+  });
+
+  test('are not believed if another leg has kept its number, or has the only data', () => {
+    expect(recognizeLegs(HOME, known(1), [file(7), file(1)]).blank).toEqual([0]);
+    expect(recognizeLegs(HOME, known(1), [{ ...file(7), isEmpty: true }, file(8)]).blank).toEqual([
+      0,
+    ]);
   });
 
   test('are a contradiction only if an exchange would make a stale leg the source', () => {

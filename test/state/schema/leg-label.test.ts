@@ -19,7 +19,7 @@ test('a label can be read if only its first sectors were replaced by those of th
   for (let label = FIRST, count = 0; count < 20; count += 1) {
     const next = activateAgain(label);
     const [before, after] = [label, next].map(encodeLabel);
-    expect(decodeLabel(after)).toEqual({ ...next, ancestors: next.ancestors.slice(0, 16) });
+    expect(decodeLabel(after)).toEqual({ ...next, ancestors: next.ancestors.slice(0, 8) });
     for (let end = 512; end < after.length; end += 512) {
       const { generation, activation } = next;
       const torn = after.slice(0, end) + before.slice(end);
@@ -33,11 +33,16 @@ test('old generations are forgotten, unless a leg still has them', () => {
   const after = (held) =>
     Array.from({ length: 100 }).reduce((one) => activateAgain(one, held), FIRST);
   expect(descendsFrom(after([]), FIRST)).toBe(false);
-  expect(descendsFrom(after([1]), FIRST)).toBe(true);
+  expect(descendsFrom(decodeLabel(encodeLabel(after([1]))), FIRST)).toBe(true);
 });
 
 test('a label as a leg server of 0.1 reports it is judged by its number alone', () => {
   const { activation: _, ancestors: __, medium: ___, ...reported } = FIRST;
   expect(descendsFrom(activateAgain(FIRST), legLabel(reported, ''))).toBe(true);
   expect(descendsFrom(FIRST, legLabel({ ...reported, generation: 2 }, ''))).toBe(false);
+});
+
+test('the label of seven legs fits into an attribute of ext4 with blocks of 1 KiB', () => {
+  const label = { ...FIRST, legs: FIRST.legs.slice(2), medium: `file ${2 ** 31} ${10n ** 18n}` };
+  expect(encodeLabel(label).length).toBeLessThan(950);
 });
