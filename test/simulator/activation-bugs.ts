@@ -8,6 +8,7 @@ import { recognizeLegs } from '../../src/engine/activation/recognize-legs.ts';
 import { ACTIVATION_RULES } from '../../src/simulator/activation.ts';
 import { REAL_ENGINE } from '../../src/simulator/simulation.ts';
 import type { OfflineFault } from '../../src/simulator/simulation-event.ts';
+import { UNREPORTED } from '../../src/state/schema/lineage.ts';
 import type { LegRecord, StateFile } from '../../src/state/schema/recorded-state.ts';
 import type { PlantedBug } from './planted-bugs.ts';
 
@@ -32,7 +33,12 @@ const changedLegs =
 
 /** As if every copy of a leg were the current one. */
 const withCurrentLabels = changedLegs((leg, { uuid, generation }) => {
-  const label = leg.label && { ...leg.label, leg: uuid, generation: generation ?? 0 };
+  const label = leg.label && {
+    ...leg.label,
+    leg: uuid,
+    generation: generation ?? 0,
+    activation: UNREPORTED,
+  };
   return { ...leg, label, stamp: null };
 });
 
@@ -72,7 +78,11 @@ const withExchangedGenerations: Change = ({ found, stateFile }) => {
   const sum = Math.max(...generations) + Math.min(...generations);
   return {
     found: found.map((leg) => {
-      const label = leg?.label && { ...leg.label, generation: sum - leg.label.generation };
+      const label = leg?.label && {
+        ...leg.label,
+        generation: sum - leg.label.generation,
+        activation: UNREPORTED,
+      };
       return leg && { ...leg, label: label ?? null };
     }),
   };

@@ -724,6 +724,7 @@ const FLUSH_BUGS: readonly PlantedBug[] = [
     name: 'failed flush of a leg ignored',
     violations: ['legs differ in sync', 'flush without effect'],
     seedsMin: 10,
+    overrides: FLUSHES_FAIL,
     createEngine: ignoresFailures('legFlushEnded'),
   },
   {
