@@ -119,7 +119,9 @@ describe.each(PLACES)('a log in $kind', ({ kind, words }) => {
       const whole = verb === 'diff' ? [verb, ...rest, ...place] : [verb, ...place, ...rest];
       const ran =
         kind === 'standard input' ? runMirrorctl('log', ...whole) : await bench.log(...whole);
-      expect([0, 1], ran.aside).toContain(ran.code);
+      // Like the command, the dry run refuses a log that a daemon has locked.
+      const isLocked = verb === 'edit' && kind.startsWith('a running');
+      expect(isLocked ? [75] : [0, 1], ran.aside).toContain(ran.code);
       expect(fingerprints()).toEqual(before);
       expect(memory.bytes.toString('hex')).toBe(exported);
     },

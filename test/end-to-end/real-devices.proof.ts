@@ -6,6 +6,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   copyFileSync,
+  existsSync,
   readFileSync,
   rmSync,
   statfsSync,
@@ -156,6 +157,9 @@ describe('a file system that is full', () => {
     const mirror = new ScratchMirror(directory, legs, path.join(small, 'state'));
     await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--nosync');
     await activate(mirror).then((client) => client.close());
+    // Its removal would free space.
+    const clients = path.join(mirror.stateDir, 'm.clients');
+    await expect.poll(() => existsSync(clients), WAIT_LIMIT).toBe(false);
     fill(small);
     expect(await mirror.run('deactivate', 'm')).toMatchObject({
       exitCode: 74,
