@@ -119,9 +119,14 @@ function describeOwner({ label, labelFault }: FoundLeg): string {
   return labelFault === undefined ? '' : ` (it ${labelFault.text})`;
 }
 
+/** Sentences without full stop as one; null if there are none. */
+export function joinLosses(...losses: readonly (string | null)[]): string | null {
+  return losses.filter((loss) => loss !== null).join('; ') || null;
+}
+
 /** Null without losses. */
 export function formatLosses(losses: readonly ContentLoss[]): string | null {
-  return losses.length === 0 ? null : losses.map(({ text }) => text).join('; ');
+  return joinLosses(...losses.map(({ text }) => text));
 }
 
 /** Records the answer, so that the activation need not ask again. */

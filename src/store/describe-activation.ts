@@ -20,8 +20,3 @@ export function describeActivation(
     ...[...missing.values()].map(({ message }) => `${definition.name}: degraded: ${message}`),
   ];
 }
-
-/** Sentences without full stop as one; null if there are none. */
-export function joinLosses(...losses: readonly (string | null)[]): string | null {
-  return losses.filter((loss) => loss !== null).join('; ') || null;
-}

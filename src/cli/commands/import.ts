@@ -12,7 +12,7 @@ import type { LvmImport, LvmPlace } from '../../dirty-log/foreign/lvm-mirrors.ts
 import { describePlan } from '../../engine/activation/activation-plan.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
-import { formatLosses } from '../../legs/examine-legs.ts';
+import { formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import { refusePlainLegs } from '../../legs/leg-address.ts';
 import {
   importMirror,
@@ -142,7 +142,7 @@ async function importLegs(
     missingLegs > 0
       ? `${words.length} of ${words.length + missingLegs} legs are given; newer data on the others will not be used`
       : null;
-  const loss = [lack, formatLosses(mirror.losses)].filter(Boolean).join('; ') || null;
+  const loss = joinLosses(lack, formatLosses(mirror.losses));
   if (!dryRun) {
     await confirmLoss(environment, flags, loss);
     await mirror.apply();

@@ -12,6 +12,7 @@ import {
   isComplete,
   isUnchanged,
   key,
+  nodeOf,
   ownerOfSession,
   partOf,
 } from './transaction.ts';
@@ -65,7 +66,7 @@ export class LogSummary {
     const owners = new Set([...alive, ...findAll(this.look, 'seq/').map(partOf)]);
     const claims = findAll(this.look, 'chunk/').flatMap(({ value }) => Chunk.claimsIn(value));
     return [...owners].map((owner) => ({
-      node: owner.slice(0, owner.lastIndexOf('.')),
+      node: nodeOf(owner),
       isAlive: alive.includes(owner),
       hasDebts: findAll(this.look, 'debt/').some((debt) => debt.key.endsWith(`/${owner}`)),
       marks: findAll(this.look, 'mark/')

@@ -129,6 +129,9 @@ export function partOf({ key: name }: KeyRange): string {
 export const ownerOfSession = (session: Entry): string =>
   `${partOf(session)}.${session.modRevision}`;
 
+/** `NODE` of `NODE.T`. */
+export const nodeOf = (owner: string): string => owner.slice(0, owner.lastIndexOf('.'));
+
 /** The leg has all acknowledged writes, so it may become the primary. */
 export const isComplete = (leg: string): Compare[] => [
   isMissing(all(`lacks/${leg}/`)),

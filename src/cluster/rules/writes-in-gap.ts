@@ -9,7 +9,7 @@
 import { Chunk } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
 import type { Answer, Entry, KeyRange, Put } from './transaction.ts';
-import { all, find, findAll, partOf } from './transaction.ts';
+import { all, find, findAll, nodeOf, partOf } from './transaction.ts';
 
 /** `unknown`: the log has no record of this node. */
 export type Gap = 'unwritten' | 'written' | 'unknown';
@@ -17,9 +17,6 @@ export type Gap = 'unwritten' | 'written' | 'unknown';
 const EVENTS = 'nodes/event/';
 const PREFIXES = ['present/', 'wrote/', 'mark/', 'chunk/', 'sess/', EVENTS];
 export const GAP_KEYS: readonly KeyRange[] = PREFIXES.map(all);
-
-/** `NODE` of `NODE.T`. */
-export const nodeOf = (owner: string): string => owner.slice(0, owner.lastIndexOf('.'));
 
 /** Belongs into each transaction that deletes a mark of `owner`, or a claim under which it may have written. */
 export const putWrote = (owner: string): Put => ({ key: `wrote/${nodeOf(owner)}`, value: '' });

@@ -47,7 +47,7 @@ export interface RecognizedLegs {
   readonly verdicts: readonly (Verdict | null)[];
   /** They need a complete copy, and are not read until then. */
   readonly blank: readonly LegIndex[];
-  /** Legs that hold nothing but what the mirror has written, so nobody is asked about them. */
+  /** Legs that hold nothing but what the mirror has written, so overwriting them needs no question. */
   readonly members: readonly LegIndex[];
   /** Sentences without a full stop. */
   readonly contradictions: readonly string[];

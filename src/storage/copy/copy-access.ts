@@ -4,7 +4,7 @@
  *   leg-copier.ts, leg-comparer.ts ─▶ descriptor-access.ts   blocks a copy worker; local legs only
  *                                  └▶ backend-copier.ts      the mirror's backend; also remote legs
  *
- * Their steps are generators, not async functions: a copy worker runs them to the end at once, and
+ * Their steps are generators, not async functions: a copy worker runs them to the end synchronously, and
  * the engine's thread would notice a resolved promise late (ring-loop.ts).
  */
 import type { LegIndex } from '../../units.ts';
@@ -63,7 +63,7 @@ export function carryOut<Result>(
     let next = steps.next(results);
     while (next.done !== true) {
       const errors = next.value.map((): IoError | null => null);
-      // One more for this loop, so that operations that end at once do not nest calls.
+      // One more for this loop, so that operations that end synchronously do not nest calls.
       let left = errors.length + 1;
       for (const [place, operation] of next.value.entries()) {
         access.submit(operation, (error) => {

@@ -11,14 +11,14 @@ import type { ActivationWait } from '../../daemon/activation-wait.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import type { Tenure } from '../../daemon/tenure.ts';
 import { MirrorError } from '../../errors.ts';
-import { examineLegs } from '../../legs/examine-legs.ts';
+import { examineLegs, joinLosses } from '../../legs/examine-legs.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import { findLegIndex } from '../../state/schema/change-rules.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
 import { legIndex } from '../../units.ts';
-import { describeActivation, joinLosses } from '../describe-activation.ts';
+import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { allowWrites, resetSharedLog } from './change-shared-mirror.ts';
 import { EtcdTenure } from './etcd-tenure.ts';
@@ -49,7 +49,7 @@ export async function prepareJoin(
   const clientsAfter = (after: Gap): KnownClients =>
     new KnownClients(paths, definition, readOnly ?? definition.readOnly, after);
   // Nobody can be asked when a standby takes over, and until then the other machine may write.
-  const isWaiting = request.mode === 'standby' && findOtherNode(request, log) !== undefined;
+  const isWaiting = request.mode === 'standby' && findOtherNodes(request, log).length > 0;
   const { question } = clientsAfter(isWaiting ? 'written' : gap);
   const isConfirmed = request.confirmed || question !== null;
   return {
@@ -115,8 +115,8 @@ async function predict(
 }
 
 function predictOtherNodes(request: ActivationRequest, log: LogSummary): string[] {
-  const { name, mode, paths } = request;
-  const others = log.nodes().filter(({ node, isAlive }) => isAlive && node !== nodeName(paths));
+  const { name, mode } = request;
+  const others = findOtherNodes(request, log);
   const [first] = others;
   if (first === undefined) return [];
   if (mode === 'standby') return [`${name}: would wait ${activeOn(first.node).reason}`];
@@ -148,13 +148,13 @@ function predictPrimary(
   throw new MirrorError(code, `${name} cannot be activated: ${message}`, facts, hint);
 }
 
-function findOtherNode({ paths }: ActivationRequest, log: LogSummary): NodeSummary | undefined {
-  return log.nodes().find(({ node, isAlive }) => isAlive && node !== nodeName(paths));
+function findOtherNodes({ paths }: ActivationRequest, log: LogSummary): NodeSummary[] {
+  return log.nodes().filter(({ node, isAlive }) => isAlive && node !== nodeName(paths));
 }
 
 function refuseOtherNodes(request: ActivationRequest, log: LogSummary): void {
   const { name, mode, source } = request;
-  const other = findOtherNode(request, log);
+  const [other] = findOtherNodes(request, log);
   const isExclusive = find(log.look, 'alone') !== undefined;
   const isRefused = source !== null || mode === 'exclusive' || (mode === 'shared' && isExclusive);
   if (other !== undefined && isRefused) throw activeError(name, other.node);

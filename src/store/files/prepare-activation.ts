@@ -20,6 +20,7 @@ import {
   findOnlineLegs,
   findPlannedLosses,
   formatLosses,
+  joinLosses,
   locateOfflineLegs,
 } from '../../legs/examine-legs.ts';
 import type { AvailableDevices } from '../../legs/open-legs.ts';
@@ -33,7 +34,7 @@ import { nameActivation } from '../../state/schema/lineage.ts';
 import { readStateFile, writeStateFile } from '../../state/state-file.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
-import { describeActivation, joinLosses } from '../describe-activation.ts';
+import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { FileTenure } from './file-tenure.ts';
 import { readLogArea } from './read-log-device.ts';
