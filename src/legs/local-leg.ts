@@ -1,6 +1,5 @@
 /** A leg that is a file or disk of this machine. */
 import fs from 'node:fs';
-import { promisify } from 'node:util';
 import type { FoundLeg } from '../engine/activation/judge-leg.ts';
 import { MirrorError } from '../errors.ts';
 import { LaterVersion } from '../formats.ts';
@@ -17,6 +16,7 @@ import { eraseLabel, labelReserve, readLabel, writeLabel } from '../storage/open
 import { legIdentity, legStamp } from '../storage/open/leg-identity.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import { peekDevice } from '../storage/open/peek-device.ts';
+import { flushAside } from '../storage/open/side-flush.ts';
 import { formatErrno } from '../storage/syscalls/io-error.ts';
 import { SECTOR_BYTES } from '../units.ts';
 import type { HeldLeg, Leg, LegExtent, LegFacts } from './leg.ts';
@@ -62,7 +62,7 @@ export class HeldLocalLeg implements HeldLeg {
 
   constructor(device: OpenDevice, range: ContentRange) {
     this.#device = device;
-    this.#range = { fd: device.fd, identity: device.identity, ...range };
+    this.#range = { ...device, ...range };
   }
 
   async recognize(): Promise<FoundLeg> {
@@ -93,7 +93,7 @@ export class HeldLocalLeg implements HeldLeg {
   }
 
   flush(): Promise<void> {
-    return promisify(fs.fsync)(this.#device.fd);
+    return flushAside(this.#device);
   }
 
   #stat(): fs.BigIntStats {

@@ -18,6 +18,7 @@ import { RegionGeometry } from '../region-geometry.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import { statOf } from '../storage/open/device-identity.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
+import { flushAsideSync } from '../storage/open/side-flush.ts';
 import { formatErrno } from '../storage/syscalls/io-error.ts';
 import type { RegionCount, RegionIndex } from '../units.ts';
 import { regionIndex } from '../units.ts';
@@ -62,11 +63,11 @@ export function growFiles(
   }
 }
 
-function growFile({ path, fd }: OpenDevice, sizeBytes: number): void {
+function growFile(device: OpenDevice, sizeBytes: number): void {
+  const { path, fd } = device;
   try {
     if (fs.fstatSync(fd).size >= sizeBytes) return;
-    fs.ftruncateSync(fd, sizeBytes);
-    fs.fsyncSync(fd);
+    flushAsideSync(device, () => fs.ftruncateSync(fd, sizeBytes));
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
     const message = `cannot extend ${path} to ${sizeBytes} bytes: ${formatErrno(code)}`;
@@ -114,8 +115,7 @@ export function growLog(device: OpenDevice, growth: LogGrowth): void {
     const image = new Uint8Array(logImageBytes(growth.regionCount, device.blockBytes));
     fs.readSync(device.fd, image, 0, image.length, 0);
     const written = growLogImage(image, { ...growth, bytes: 0 });
-    fs.writeSync(device.fd, written, 0, image.length, 0);
-    fs.fdatasyncSync(device.fd);
+    flushAsideSync(device, () => fs.writeSync(device.fd, written, 0, image.length, 0));
   } catch (cause) {
     const { path } = device;
     const { code } = cause as NodeJS.ErrnoException;

@@ -32,6 +32,7 @@ import type {
 } from '../backend.ts';
 import { END_OF_DEVICE } from '../backend.ts';
 import type { OpenDevice } from '../open/open-device.ts';
+import { withSideFailures } from '../open/side-flush.ts';
 import {
   fadviseAsync,
   preadNowait,
@@ -146,7 +147,10 @@ class FsDevice {
     this.#device = device;
     this.#limit = limit;
     this.#zeroing = zeroing;
-    this.#durable = new DurableWrites(traits.obeysSync, (done) => this.#sync(done));
+    this.#durable = new DurableWrites(
+      traits.obeysSync,
+      withSideFailures(device, (done) => this.#sync(done)),
+    );
     this.#writesSync = writesSync;
     this.#readsSync = traits.inMemory || nowaitReads;
   }

@@ -10,16 +10,16 @@
  * The device may use direct I/O, so whole blocks are read and written, from and to aligned memory.
  */
 import fs from 'node:fs';
-import { promisify } from 'node:util';
 import { pageAlignedBuffer, withErrno } from '../syscalls/file-calls.ts';
 import { libc } from '../syscalls/libc.ts';
 import type { DeviceIdentity } from './device-identity.ts';
 import { backingFileOf, identityOf, statOf } from './device-identity.ts';
 import { blockDeviceSize } from './device-properties.ts';
+import type { FlushedDevice } from './side-flush.ts';
+import { flushAside, pathOfDescriptor } from './side-flush.ts';
 
 /** The part of an open device that a leg uses. */
-export interface LegRange {
-  readonly fd: number;
+export interface LegRange extends FlushedDevice {
   readonly identity: DeviceIdentity;
   readonly offsetBytes: number;
   readonly lengthBytes: number;
@@ -74,14 +74,13 @@ export async function writeLabel(range: LegRange, label: string): Promise<boolea
     if (readLabel(range) === null && !isFree(place)) return false;
     const bytes = pageAlignedBuffer(LABEL_BYTES);
     bytes.set(text);
-    fs.writeSync(place.fd, bytes, 0, LABEL_BYTES, place.position);
-    await promisify(fs.fsync)(place.fd);
+    await flushAside(range, () => fs.writeSync(place.fd, bytes, 0, LABEL_BYTES, place.position));
     return true;
   }
   const { file, attribute } = place;
   if (withErrno(libc().setxattr(file, attribute, text, text.length, 0)) < 0) return false;
-  const handle = await fs.promises.open(file, fs.constants.O_RDONLY);
-  await handle.sync().finally(() => handle.close());
+  // An attribute is not in the page cache, so no error of it can be missed.
+  await flushAside(range, () => {}, file);
   return true;
 }
 
@@ -120,10 +119,10 @@ export function eraseLabel(range: LegRange): void {
 function placeOf({ fd, identity, offsetBytes, lengthBytes }: LegRange): LabelPlace | null {
   const { kind, id, storage, storageOffset } = identity;
   const attribute = attributeAt(storageOffset + offsetBytes);
-  if (kind === 'file') return { file: `/proc/self/fd/${fd}`, attribute };
+  if (kind === 'file') return { file: pathOfDescriptor(fd), attribute };
   const file = backingFileOf(id.slice('block '.length));
   const stat = file === null ? null : statOf(file);
-  if (file !== null && stat !== null && identityOf(stat)?.id === storage)
+  if (file !== null && stat?.isFile() && identityOf(stat)?.id === storage)
     return { file, attribute };
   const size = blockDeviceSize(fd);
   if (typeof size === 'number') return null;

@@ -35,6 +35,8 @@ import { backingFileOf, findOverlap, identityAt, identityOf } from './device-ide
 import type { FileSystemTraits } from './device-properties.ts';
 import { BLOCK_DEVICE_TRAITS, blockDeviceSize, fileSystemOf } from './device-properties.ts';
 import { checkLocking, isLockedElsewhere, lockFile } from './file-locks.ts';
+import type { SideFlushes } from './side-flush.ts';
+import { newSideFlushes } from './side-flush.ts';
 
 /** `write` excludes all other users, `read` excludes writers, `peek` takes no lock. */
 export type DeviceAccess = 'write' | 'read' | 'peek';
@@ -54,7 +56,7 @@ export interface OpenDevice {
   readonly path: string;
   readonly kind: DeviceIdentity['kind'];
   /**
-   * All operations use this one open file. A request in flight keeps it open, and with it its lock,
+   * All reads and writes use this one open file. A request in flight keeps it open, and with it its lock,
    * even after this process has ended. So the next one cannot write before that request has ended.
    * For a remote leg /dev/null, so that the number identifies the device.
    */
@@ -68,6 +70,7 @@ export interface OpenDevice {
   readonly traits: FileSystemTraits;
   /** Supports reads that fail instead of waiting for the disk. */
   readonly nowaitReads: boolean;
+  readonly sideFlushes: SideFlushes;
 }
 
 const FILE_BLOCK_BYTES = 512;
@@ -155,7 +158,8 @@ function openLocal(request: DeviceRequest, identity: DeviceIdentity): OpenDevice
     const traits = kind === 'file' ? fileSystemOf(`/proc/self/fd/${fd}`) : BLOCK_DEVICE_TRAITS;
     const sizes = kind === 'file' ? fileSizes(fd) : blockSizes(request, fd);
     const nowaitReads = supportsNowait(fd);
-    return { path, kind, fd, isWritable, ...sizes, identity, traits, nowaitReads };
+    const sideFlushes = newSideFlushes();
+    return { path, kind, fd, isWritable, ...sizes, identity, traits, nowaitReads, sideFlushes };
   } catch (error) {
     fs.closeSync(fd);
     throw error;
@@ -252,6 +256,7 @@ export function missingDevice(path: string): OpenDevice {
     identity: { kind: 'file', id, storage: id, storageOffset: 0 },
     traits: { name: 'absent', mayStall: false, inMemory: false, obeysSync: true },
     nowaitReads: false,
+    sideFlushes: newSideFlushes(),
   };
 }
 

@@ -28,6 +28,7 @@ import { writeError } from '../files/fs-backend.ts';
 import { readUnaligned, writeUnaligned } from '../files/unaligned-io.ts';
 import type { DirectAccess } from '../open/direct-io.ts';
 import type { OpenDevice } from '../open/open-device.ts';
+import { withSideFailures } from '../open/side-flush.ts';
 import { fadviseAsync } from '../syscalls/file-calls.ts';
 import type { RingCalls } from '../syscalls/io-uring-calls.ts';
 import type { NativeMemory, NativeSlot } from '../syscalls/native-memory.ts';
@@ -85,9 +86,8 @@ export class RingDevice {
     this.#writesSync = !traits.mayStall && direct === null;
     this.#cost = cost;
     this.#readsSync = (traits.inMemory || nowaitReads) && direct === null;
-    this.#durable = new DurableWrites(traits.obeysSync, (done) => {
-      this.#begin(TRANSFER.flush, NO_RANGE, done);
-    });
+    const flush = withSideFailures(device, (done) => this.#begin(TRANSFER.flush, NO_RANGE, done));
+    this.#durable = new DurableWrites(traits.obeysSync, flush);
     this.#pair = parts.memory.take(PAIR_BYTES);
     const { buffer, byteOffset } = this.#pair.data(PAIR_BYTES);
     this.#pairView = new DataView(buffer, byteOffset, PAIR_BYTES);

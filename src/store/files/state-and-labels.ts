@@ -3,8 +3,8 @@
  * of engine/activation/record-order.ts. All methods are durable when they return.
  */
 
-import { setTimeout } from 'node:timers/promises';
 import type { ActiveTable } from '../../daemon/active-table.ts';
+import { untilLimit } from '../../daemon/time-limit.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import { HINT_SOURCE } from '../../engine/activation/activation-plan.ts';
 import type { RecordWrites } from '../../engine/activation/record-order.ts';
@@ -157,11 +157,11 @@ const LABEL_MS_MAX = 5_000;
 
 /** False if the operation fails, or does not end in time. */
 async function withinLimit(operation: (limit: AbortSignal) => Promise<unknown>): Promise<boolean> {
-  const limit = new AbortController();
-  const timer = setTimeout(LABEL_MS_MAX, false, { signal: limit.signal }).catch(() => false);
-  const ended = operation(limit.signal).then(
-    (result) => result !== false,
-    () => false,
+  const result = await untilLimit(LABEL_MS_MAX, (limit) =>
+    operation(limit).then(
+      (value) => value !== false,
+      () => false,
+    ),
   );
-  return Promise.race([ended, timer]).finally(() => limit.abort());
+  return result === true;
 }
