@@ -19,7 +19,7 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   'dirty-log': [],
   'nbd/protocol': [],
   engine: ['dirty-log', 'nbd/protocol', 'state/schema'],
-  'cluster/rules': ['dirty-log', 'engine'],
+  'cluster/rules': ['dirty-log', 'engine', 'state/schema'],
   'control/protocol': ['engine', 'state/schema'],
   'nbd/reconnect': [],
   'nbd/client': ['nbd/protocol'],

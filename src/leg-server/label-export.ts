@@ -2,7 +2,8 @@
  * The export `NAME:leg`, through which a mirror on another host recognizes the leg:
  *
  *   read    JSON text, then zeroes (`LegReport`)
- *   write   at offset 0: the label of the leg; an empty text removes it
+ *   write   at offset 0: the label of the leg; an empty text removes it; `adopt ID` makes
+ *           it the leg that its label names (`ADOPT`)
  *   flush   makes the data of the leg durable
  *
  * The answers come from the functions that a mirror uses for its local legs.
@@ -11,11 +12,17 @@
 import { FORMATS } from '../formats.ts';
 import { JsonFault } from '../json-reader.ts';
 import type { LegReport } from '../legs/remote/ask-server.ts';
-import { REPORT_BYTES } from '../legs/remote/ask-server.ts';
+import { ADOPT, REPORT_BYTES } from '../legs/remote/ask-server.ts';
 import type { BlockOutcome, BlockRequest, Extent, NbdExport } from '../nbd/server/nbd-export.ts';
 import { decodeLabel } from '../state/schema/leg-label.ts';
 import type { LegRange } from '../storage/open/label-place.ts';
 import { eraseLabel, LABEL_BYTES, writeLabel } from '../storage/open/label-place.ts';
+
+interface LabelHost {
+  report(): LegReport;
+  /** False if the leg cannot be that one. */
+  adopt(id: string): boolean;
+}
 
 export class LabelExport implements NbdExport {
   readonly exportName: string;
@@ -23,13 +30,13 @@ export class LabelExport implements NbdExport {
   readonly readOnly = false;
   readonly #range: LegRange;
   readonly #data: NbdExport;
-  readonly #report: () => LegReport;
+  readonly #host: LabelHost;
 
-  constructor(data: NbdExport, range: LegRange, report: () => LegReport) {
+  constructor(data: NbdExport, range: LegRange, host: LabelHost) {
     this.exportName = `${data.exportName}:leg`;
     this.#data = data;
     this.#range = range;
-    this.#report = report;
+    this.#host = host;
   }
 
   submit(request: BlockRequest): void {
@@ -63,7 +70,7 @@ export class LabelExport implements NbdExport {
   #read(offset: number, into: Uint8Array): BlockOutcome {
     const text = Buffer.alloc(REPORT_BYTES);
     try {
-      text.write(JSON.stringify({ schema: FORMATS.legReport.schema, ...this.#report() }));
+      text.write(JSON.stringify({ schema: FORMATS.legReport.schema, ...this.#host.report() }));
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === undefined) throw error;
       return 'ioError';
@@ -80,6 +87,8 @@ export class LabelExport implements NbdExport {
         eraseLabel(this.#range);
         return 'ok';
       }
+      if (label.startsWith(ADOPT))
+        return this.#host.adopt(label.slice(ADOPT.length)) ? 'ok' : 'ioError';
       if (decodeLabel(label) instanceof JsonFault) return 'ioError';
       return (await writeLabel(this.#range, label)) ? 'ok' : 'noSpace';
     } catch (error) {

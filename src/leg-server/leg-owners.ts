@@ -12,11 +12,13 @@
  *     └─ requests of closed connections run ───▶ waits until they have ended, then asks again
  *
  * So after a reconnect no earlier write can reach the leg, and the owner may repeat the requests that
- * were not answered.
+ * were not answered. Any NBD client becomes the owner only with its first write, so that a look with
+ * `nbdinfo` or a backup changes nothing.
  *
  * With a guard, the owners are the nodes with a session in the shared log of the mirror, and several may
  * be connected. The rules for connections then apply to each owner alone.
  */
+import { mirrorOfOwner } from '../cluster/rules/owner-name.ts';
 import { META_CONTEXTS } from '../nbd/protocol/constants.ts';
 import type { ExportInfo } from '../nbd/protocol/handshake.ts';
 import type { BlockRequest, ExportClient, ExportSet, NbdExport } from '../nbd/server/nbd-export.ts';
@@ -26,18 +28,23 @@ import type { Peer } from '../nbd/server/peer.ts';
 interface Attachment {
   readonly owner: string;
   readonly number: number;
+  readonly isMirror: boolean;
 }
 
 /** See `LegGuard`. */
 export interface OwnerGuard {
   admits(owner: string): boolean;
   admitsRead(owner: string): boolean;
+  /** Called for each request of an admitted owner that is no read. */
+  noteUse(): void;
   whenKnown(owner: string): Promise<void>;
   refusalOf(owner: string): string;
 }
 
 /** Only mirrors have regions. */
 const LEG_CONTEXTS = META_CONTEXTS.filter(({ name }) => name === 'base:allocation');
+/** Requests that change no data. */
+const READS: readonly BlockRequest['verb'][] = ['read', 'cache', 'flush'];
 const OWNED = /^([^/]+)\/([!-.0-~]{1,256})\/(\d{1,15})$/;
 
 export class LegExports implements ExportSet {
@@ -54,7 +61,7 @@ export class LegExports implements ExportSet {
   /** Null: any client may use the leg, one at a time. */
   guard: OwnerGuard | null = null;
 
-  /** `changeOwner` is called before a client may use the data, unless it was the last owner. */
+  /** Without a guard, `changeOwner` is called before a mirror uses the data, or another client writes. */
   constructor(data: NbdExport, labels: NbdExport, changeOwner: (owner: string) => void) {
     this.#data = data;
     this.#labels = labels;
@@ -94,14 +101,30 @@ export class LegExports implements ExportSet {
       this.#waiting.add(client);
       return 'later';
     }
-    if (!this.#latest.has(asked.owner)) {
-      if (this.guard === null) this.#latest.clear();
-      this.#changeOwner(asked.owner);
-    }
+    const { owner, isMirror } = asked;
+    const { guard } = this;
     this.#waiting.delete(client);
     this.#clients.set(client, asked);
-    this.#latest.set(asked.owner, asked.number);
-    return this.guard === null ? this.#data : this.#guarded(asked.owner, client, this.guard);
+    if (guard !== null) {
+      this.#latest.set(owner, asked.number);
+      return this.#guarded(owner, client, guard);
+    }
+    if (isMirror) {
+      this.#own(asked);
+      return this.#data;
+    }
+    return this.#withSubmit((request) => {
+      if (!READS.includes(request.verb)) this.#own(asked);
+      this.#data.submit(request);
+    });
+  }
+
+  #own({ owner, number }: Attachment): void {
+    if (!this.#latest.has(owner)) {
+      this.#latest.clear();
+      this.#changeOwner(owner);
+    }
+    this.#latest.set(owner, number);
   }
 
   /** Closes earlier connections. Returns false while requests of closed connections are in flight. */
@@ -138,18 +161,26 @@ export class LegExports implements ExportSet {
 
   /** Also checks each request, because this process may have been stopped since the last look. */
   #guarded(owner: string, client: ExportClient, guard: OwnerGuard): NbdExport {
+    return this.#withSubmit((request) => {
+      const isRead = request.verb === 'read';
+      if (!(isRead ? guard.admitsRead(owner) : guard.admits(owner))) {
+        request.done('shuttingDown');
+        client.disconnect();
+        return;
+      }
+      if (!isRead) guard.noteUse();
+      this.#data.submit(request);
+    });
+  }
+
+  #withSubmit(submit: (request: BlockRequest) => void): NbdExport {
     const data = this.#data;
     const { exportName, sizeBytes, readOnly } = data;
     return {
-      ...{ exportName, sizeBytes, readOnly },
-      submit: (request: BlockRequest) => {
-        const isAdmitted = request.verb === 'read' ? guard.admitsRead(owner) : guard.admits(owner);
-        if (isAdmitted) data.submit(request);
-        else {
-          request.done('shuttingDown');
-          client.disconnect();
-        }
-      },
+      exportName,
+      sizeBytes,
+      readOnly,
+      submit,
       allocation: (offset, length, extentsMax) => data.allocation(offset, length, extentsMax),
       regionStates: () => [],
     };
@@ -168,6 +199,7 @@ export class LegExports implements ExportSet {
 
   #refusalOf({ owner, number }: Attachment): string | null {
     if (this.guard?.admits(owner) === false) return this.guard.refusalOf(owner);
+    if (this.guard === null && mirrorOfOwner(owner) !== null) return 'it is served without --log';
     for (const [{ usesExport }, other] of this.#clients) {
       const isOther = other.owner !== owner && this.#excludes(other.owner, owner);
       if (usesExport && isOther) return `the leg is in use by ${other.owner}`;
@@ -184,7 +216,7 @@ function describe({ exportName, sizeBytes, readOnly }: NbdExport, description: s
 /** The connections of other clients are not numbered, so that they may open several. */
 function attachmentFor(name: string, { address, pid, command }: Peer): Attachment {
   const [, , owner, number] = OWNED.exec(name) ?? [];
-  if (owner !== undefined) return { owner, number: Number(number) };
+  if (owner !== undefined) return { owner, number: Number(number), isMirror: true };
   const host = address?.replace(/:\d+$/, '');
-  return { owner: host ?? `${command ?? 'process'} (${pid})`, number: 0 };
+  return { owner: host ?? `${command ?? 'process'} (${pid})`, number: 0, isMirror: false };
 }

@@ -11,21 +11,26 @@
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
-import { compareStamps } from '../engine/activation/judge-leg.ts';
+import { judgeServedData } from '../cluster/rules/served-data.ts';
+import type { FoundLeg } from '../engine/activation/judge-leg.ts';
+import { UNRECOGNIZABLE } from '../engine/activation/judge-leg.ts';
 import type { DataPath } from '../legs/data-path.ts';
 import { openDataPath } from '../legs/data-path.ts';
 import { recognizeDevice } from '../legs/local-leg.ts';
 import type { LegReport } from '../legs/remote/ask-server.ts';
+import { REQUEST_DEFAULTS } from '../nbd/server/nbd-export.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
 import { NbdListener } from '../nbd/server/nbd-listener.ts';
 import type { StatePaths } from '../state/paths.ts';
+import type { LegLabel } from '../state/schema/leg-label.ts';
+import { encodeLabel } from '../state/schema/leg-label.ts';
 import type { ServedLeg } from '../state/served-leg-file.ts';
 import { readServedLeg, writeServedLeg } from '../state/served-leg-file.ts';
 import { LegEnds } from '../storage/leg-ends.ts';
 import type { DeviceContent } from '../storage/open/device-content.ts';
 import { readContent } from '../storage/open/device-content.ts';
 import { readSysfs } from '../storage/open/device-identity.ts';
-import { labelPosition, labelReserve } from '../storage/open/label-place.ts';
+import { labelPosition, labelReserve, writeLabel } from '../storage/open/label-place.ts';
 import { legIdentity, legStamp } from '../storage/open/leg-identity.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import { closeDevices, openDevices } from '../storage/open/open-device.ts';
@@ -55,11 +60,13 @@ export class LegServer {
   readonly #device: OpenDevice;
   readonly #dataPath: DataPath;
   readonly #ends: LegEnds;
+  readonly #data: DataExport;
   readonly #exports: LegExports;
   readonly #listener: NbdListener;
   readonly #guard: LegGuard | null;
   readonly #failure = Promise.withResolvers<never>();
   #state: ServedLeg;
+  #hasLabelFailed = false;
 
   /**
    * Throws the errors of `openDevices`, a `FileError` or STATE_WRITE_FAILED. Tests replace the
@@ -85,17 +92,16 @@ export class LegServer {
       ...{ name, sizeBytes: this.sizeBytes, ends: this.#ends },
       backend: this.#dataPath.openBackend([leg], null),
       hasFastZeroes: device.kind === 'file' && !device.traits.mayStall,
-      handleLostCache: () => this.#beginLife(this.#state.owner),
+      handleLostCache: () => this.#beginLife(),
     });
-    const labels = new LabelExport(data, this.#range, () => this.#report());
-    const changeOwner = (owner: string) => {
-      // With a shared log, the log knows what earlier owners have not flushed.
-      if (this.#guard !== null || owner === this.#state.owner) return;
-      const { seen: _, ...rest } = this.#state;
-      this.#state = { ...rest, id: randomUUID() };
-      this.#beginLife(owner);
-    };
-    this.#exports = new LegExports(data, labels, changeOwner);
+    this.#data = data;
+    const labels = new LabelExport(data, this.#range, {
+      report: () => this.#report(),
+      adopt: (id) => this.#adopt(id),
+    });
+    this.#exports = new LegExports(data, labels, (owner) => {
+      if (owner !== this.#state.owner) this.#becomeData(randomUUID(), owner);
+    });
     const { id, life, seen } = this.#state;
     this.#guard =
       options.etcd &&
@@ -103,6 +109,8 @@ export class LegServer {
         options.etcd,
         { leg: id, life, seen },
         {
+          examine: () => unlessFailing(() => this.#examine()),
+          writeLabel: (label) => this.#writeLabel(label),
           cutOffOthers: (isMember) => this.#exports.cutOffOthers(isMember),
           recordSeen: (log) => this.#record({ ...this.#state, seen: log }),
           report: (problem) => this.onProblem(problem),
@@ -126,8 +134,7 @@ export class LegServer {
   async close(): Promise<void> {
     const seen = this.#guard?.seen;
     if (seen !== undefined) this.#record({ ...this.#state, seen });
-    this.#guard?.close();
-    await this.#listener.close();
+    await (this.#guard?.close((lastLabel) => this.#settle(lastLabel)) ?? this.#listener.close());
     this.#options.etcd?.close();
     this.#dataPath.close();
     this.#ends.close();
@@ -138,6 +145,48 @@ export class LegServer {
     closeDevices([this.#device]);
   }
 
+  /** Resolves with the stamp of the leg; null if it cannot be flushed. */
+  async #settle(lastLabel: () => Promise<void>): Promise<string | null> {
+    await this.#listener.close();
+    await lastLabel();
+    const outcome = await new Promise((done) => {
+      const flush = { verb: 'flush', offset: 0, length: 0, abandonBuffers: () => {} } as const;
+      this.#data.submit({ ...REQUEST_DEFAULTS, ...flush, done });
+    });
+    return outcome === 'ok' ? legStamp(fs.fstatSync(this.#device.fd, { bigint: true })) : null;
+  }
+
+  #examine(): FoundLeg {
+    return { ...recognizeDevice(this.#range), isShort: this.#ends.isShort(legIndex(0)) };
+  }
+
+  /** Its flush may have met the failure of a cached write, which a later process would not learn of. */
+  async #writeLabel(label: LegLabel): Promise<boolean> {
+    const isWritten = await writeLabel(this.#range, encodeLabel(label)).catch(() => null);
+    // Each life begins with a label, so one that fails again begins no further life.
+    if (isWritten === null && !this.#hasLabelFailed) this.#beginLife();
+    this.#hasLabelFailed = isWritten === null;
+    return isWritten === true;
+  }
+
+  get #isNew(): boolean {
+    return this.#state.owner === null && (this.#guard?.seen ?? this.#state.seen) === undefined;
+  }
+
+  /** A mirror has found this file or disk where it expects the leg `id`; its log judges it then. */
+  #adopt(id: string): boolean {
+    if (id === this.#state.id) return true;
+    if (this.#guard === null || !this.#isNew || this.#examine().label?.leg !== id) return false;
+    this.#becomeData(id, null);
+    return true;
+  }
+
+  #becomeData(id: string, owner: string | null): void {
+    const { seen: _, ...rest } = this.#state;
+    this.#record({ ...rest, id, life: randomUUID(), owner });
+    this.#guard?.becomeLeg(id, this.#state.life);
+  }
+
   get #range() {
     const { fd, identity } = this.#device;
     return { fd, identity, offsetBytes: 0, lengthBytes: this.sizeBytes };
@@ -146,7 +195,7 @@ export class LegServer {
   #report(): LegReport {
     const { owner } = this.#exports;
     const { path } = this.#options;
-    const found = { ...recognizeDevice(this.#range), isShort: this.#ends.isShort(legIndex(0)) };
+    const found = this.#examine();
     // Reading it would delay the requests of a client.
     const content: DeviceContent =
       owner === null
@@ -159,14 +208,15 @@ export class LegServer {
       owner,
       id: this.#guard === null ? null : id,
       mirror: this.#guard?.seen?.mirror.split(':')[0] ?? null,
+      isNew: this.#isNew,
       sizeBytes: this.sizeBytes,
       found,
       content,
     };
   }
 
-  #beginLife(owner: string | null): void {
-    this.#record({ ...this.#state, life: randomUUID(), owner });
+  #beginLife(): void {
+    this.#record({ ...this.#state, life: randomUUID() });
     this.#guard?.beginLife(this.#state.life);
   }
 
@@ -195,14 +245,24 @@ function nextState(
   const reservesLabel =
     known?.reservesLabel ?? labelReserve({ fd, identity: device, offsetBytes: 0 }, deviceBytes) > 0;
   const sizeBytes = wantedBytes ?? (reservesLabel ? labelPosition(deviceBytes) : deviceBytes);
-  const isSame =
-    known !== null &&
-    known.id !== '' &&
-    known.sizeBytes <= sizeBytes &&
-    compareStamps(known.stamp, legStamp(stat)) !== 'other';
-  const { id, owner } = isSame ? known : { id: randomUUID(), owner: null };
-  const life = isSame && known.bootId === bootId ? known.life : randomUUID();
-  const seen = isSame && known.seen !== undefined ? { seen: known.seen } : {};
-  const rest = { stamp: null, owner, bootId, identity, sizeBytes, reservesLabel };
-  return { schema: 1, id, ...seen, life, ...rest };
+  const range = { fd, identity: device, offsetBytes: 0, lengthBytes: sizeBytes };
+  const found = { ...unlessFailing(() => recognizeDevice(range)), identity, stamp: legStamp(stat) };
+  const continuity = judgeServedData(before, found, sizeBytes);
+  const now = { schema: 1, stamp: null, bootId, identity, sizeBytes, reservesLabel } as const;
+  if (before === null || continuity === 'changed' || continuity === 'unknown') {
+    const owner = continuity === 'changed' ? 'another program' : null;
+    return { ...now, id: randomUUID(), life: randomUUID(), owner };
+  }
+  const isCached = continuity === 'same' && before.bootId === bootId;
+  return { ...before, ...now, life: isCached ? before.life : randomUUID() };
+}
+
+/** A disk whose label cannot be read proves nothing. */
+function unlessFailing(examine: () => FoundLeg): FoundLeg {
+  try {
+    return examine();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === undefined) throw error;
+    return { ...UNRECOGNIZABLE, labelFault: { text: 'cannot be read', isLater: false } };
+  }
 }

@@ -4,17 +4,22 @@
  * has ended.
  *
  * A node connects as `MIRROR:UUID:NODE.T`, so the server knows in which log to look. It changes to
- * another log only if the table there has this leg.
+ * another log only if the table there has this leg, and that of the previous mirror no longer has.
  */
 
+import { randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { prefixOf } from '../cluster/etcd/etcd-access.ts';
 import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
-import { LegFence } from '../cluster/rules/leg-fencing.ts';
-import type { StoredTable } from '../cluster/rules/log-view.ts';
-import { mirrorOf, NO_ETCD } from '../cluster/rules/owner-name.ts';
+import { LegFence, tableIn } from '../cluster/rules/leg-fencing.ts';
+import type { LegGenerations } from '../cluster/rules/leg-proof.ts';
+import { labelKey } from '../cluster/rules/leg-proof.ts';
+import { mirrorOf, mirrorOfOwner, NO_ETCD } from '../cluster/rules/owner-name.ts';
 import type { Answer, Transaction } from '../cluster/rules/transaction.ts';
-import { find, key, NOTHING } from '../cluster/rules/transaction.ts';
+import { isAsIn, key, NOTHING } from '../cluster/rules/transaction.ts';
+import type { FoundLeg } from '../engine/activation/judge-leg.ts';
+import type { LegLabel } from '../state/schema/leg-label.ts';
+import { nameActivation } from '../state/schema/lineage.ts';
 
 const RUN_MS = 200;
 const POLL_MS = 50;
@@ -27,8 +32,13 @@ const KNOWN_MS_MAX = 5_000;
  * time, so that it learns the reason before it gives up.
  */
 const LATE_MS = 2_000;
+/** Without the stamp, the leg is still recognized by its file or disk. */
+const END_MS_MAX = 1_000;
 
 interface LegGuardHost {
+  examine(): FoundLeg;
+  /** Durable when it resolves. False: the leg has no place for a label, or has failed. */
+  writeLabel(label: LegLabel): Promise<boolean>;
   /**
    * Closes the connections of all other owners. Returns false while requests of them are in flight.
    */
@@ -54,6 +64,8 @@ interface GuardOptions {
   readonly seen: SeenLog | undefined;
 }
 
+const nameOf = (mirror: string): string => mirror.slice(0, mirror.indexOf(':'));
+
 export class LegGuard {
   readonly #client: EtcdClient;
   readonly #host: LegGuardHost;
@@ -66,8 +78,9 @@ export class LegGuard {
   #fence: LegFence | null = null;
   /** Why etcd cannot be used. */
   #problem: string | null = null;
-  /** `MIRROR:UUID` of the latest client whose table lacks this leg. */
-  #foreign: string | null = null;
+  /** `MIRROR:UUID` of the latest client whose log must not have this leg, and why. */
+  #foreign: { readonly mirror: string; readonly reason: string } | null = null;
+  #labelWrite: Promise<void> = Promise.resolve();
   /** `NODE.T` by owner, so that no request has to take the name of its owner apart. */
   #members: ReadonlyMap<string, string> = new Map();
 
@@ -86,15 +99,22 @@ export class LegGuard {
     return this.#fence?.admitsRead(this.#members.get(owner) ?? '', performance.now()) === true;
   }
 
+  noteUse(): void {
+    this.#fence?.generations?.noteUse();
+  }
+
   /** Resolves when the owner is admitted, or after a while. */
   async whenKnown(owner: string): Promise<void> {
-    const mirror = /^([^:]+:[^:]+):[^:]+$/.exec(owner)?.[1];
-    if (mirror === undefined) return;
+    const mirror = mirrorOfOwner(owner);
+    if (mirror === null) return;
     const beganAt = performance.now();
     const mayWait = (): boolean =>
       performance.now() - beganAt < (this.#problem === null ? KNOWN_MS_MAX : LATE_MS);
     if (mirror !== this.#mirror && !(await this.#changeTo(mirror))) return;
-    while (!this.admits(owner) && !this.#fence?.isSetBack && mayWait()) {
+    const earlier = this.#fence?.refusal ?? null;
+    const isRefused = (): boolean =>
+      this.#fence?.isSetBack === true || ![null, earlier].includes(this.#fence?.refusal ?? null);
+    while (!this.admits(owner) && !isRefused() && mayWait()) {
       this.#fence?.lookSoon();
       this.#run();
       await setTimeout(POLL_MS, null, { ref: false });
@@ -102,15 +122,26 @@ export class LegGuard {
   }
 
   async #changeTo(mirror: string): Promise<boolean> {
-    const read = { ...NOTHING, reads: [key('table')] };
-    const answer = await this.#commit(mirror, read, AbortSignal.timeout(KNOWN_MS_MAX / 2));
-    const [entry] = answer?.entries ?? [];
-    if (entry === undefined) return false;
-    const table: StoredTable = JSON.parse(entry.value);
-    if (mirrorOf(table) !== mirror) return false;
-    if (!table.legs.includes(this.#options.leg)) {
-      this.#foreign = mirror;
+    const { leg } = this.#options;
+    const limit = AbortSignal.timeout(KNOWN_MS_MAX / 2);
+    const readTable = (of: string): Promise<Answer | null> =>
+      this.#commit(of, { ...NOTHING, reads: [key('table')] }, limit);
+    const answer = await readTable(mirror);
+    const table = answer && tableIn(answer);
+    if (table === null || mirrorOf(table) !== mirror) return false;
+    const refuse = (reason: string): false => {
+      this.#foreign = { mirror, reason };
       return false;
+    };
+    if (!table.legs.includes(leg)) {
+      return refuse('it has another file, or its data was changed by others');
+    }
+    const previous = this.seen?.mirror ?? mirror;
+    if (nameOf(previous) !== nameOf(mirror)) {
+      const other = await readTable(previous);
+      if (other === null) return false;
+      if (tableIn(other)?.legs.includes(leg))
+        return refuse(`it belongs to mirror ${nameOf(previous)}`);
     }
     this.#foreign = null;
     if (mirror === this.#mirror) return true;
@@ -125,14 +156,13 @@ export class LegGuard {
     transaction: Transaction,
     signal = this.#closed.signal,
   ): Promise<Answer | null> {
-    const [name = ''] = mirror.split(':');
     const lateAt = performance.now() + LATE_MS;
     const onFailure = (reason: string): void => {
       if (performance.now() >= lateAt) this.#setProblem(`${NO_ETCD}: ${reason}`);
     };
     try {
       const limits = { timeoutMs: Infinity, signal, onFailure };
-      const answer = await this.#client.commit(transaction, prefixOf(name), 0, limits);
+      const answer = await this.#client.commit(transaction, prefixOf(nameOf(mirror)), 0, limits);
       this.#setProblem(null);
       return answer;
     } catch (error) {
@@ -152,6 +182,14 @@ export class LegGuard {
     if (this.#fence !== null) this.#fence = this.#createFence();
   }
 
+  /** The data has another identifier from now on, so the log of the next node is checked again. */
+  becomeLeg(leg: string, life: string): void {
+    this.#options = { leg, life, seen: undefined };
+    this.#mirror = '';
+    this.#fence = null;
+    this.#members = new Map();
+  }
+
   /** Undefined if no node has used the leg yet. */
   get seen(): SeenLog | undefined {
     const fence = this.#fence;
@@ -159,10 +197,43 @@ export class LegGuard {
     return { mirror: this.#mirror, revision: fence.seen, primary: fence.primary };
   }
 
-  close(): void {
+  /**
+   * Admits no node any more. `settle` resolves with the stamp of the leg, once all requests have ended
+   * and are durable; null: there is none.
+   */
+  async close(settle: (lastLabel: () => Promise<void>) => Promise<string | null>): Promise<void> {
+    const generations = this.#fence?.generations ?? null;
     clearInterval(this.#timer);
     this.#closed.abort();
     this.#fence = null;
+    const stamp = await settle(async () => {
+      await this.#labelWrite;
+      if (generations !== null) await this.#writeLabel(generations, Infinity);
+    });
+    if (generations !== null) await this.#recordEnd(generations, stamp);
+  }
+
+  async #recordEnd(generations: LegGenerations, stamp: string | null): Promise<void> {
+    const limit = AbortSignal.timeout(END_MS_MAX);
+    const record = labelKey(this.#options.leg);
+    const reads = [key('table'), record];
+    const look = await this.#commit(this.#mirror, { ...NOTHING, reads }, limit);
+    const table = look && tableIn(look);
+    if (look === null || table === null || !generations.learn(look, table)) return;
+    const puts = generations.record(look.revision, stamp);
+    const compares = [isAsIn(look, record.key)];
+    await this.#commit(this.#mirror, { ...NOTHING, compares, puts }, limit);
+  }
+
+  #writeLabel(generations: LegGenerations, now: number): Promise<void> {
+    const label = generations.takeLabel(now);
+    if (label === null) return this.#labelWrite;
+    // After that of an earlier life.
+    this.#labelWrite = this.#labelWrite.then(async () => {
+      generations.labelEnded(await this.#host.writeLabel(label));
+      this.#run();
+    });
+    return this.#labelWrite;
   }
 
   /** Why the owner is not admitted. */
@@ -172,16 +243,23 @@ export class LegGuard {
       return `etcd was set back: this leg has seen revision ${revision} with the primary ${primary}`;
     }
     if (this.#problem !== null) return this.#problem;
-    if (owner.startsWith(`${this.#foreign}:`)) {
-      return 'it has another file, or its data was changed by others';
-    }
+    const mirror = mirrorOfOwner(owner);
+    if (mirror === this.#foreign?.mirror) return this.#foreign.reason;
+    const verdict = mirror === this.#mirror ? this.#fence?.refusal : null;
+    if (verdict) return `it ${verdict.reason}`;
     return `${owner} has no session for a mirror with this leg, or etcd does not answer the server`;
   }
 
   #createFence(): LegFence {
     const { leg, life, seen } = this.#options;
     const revision = seen?.mirror === this.#mirror ? seen.revision : 0;
-    return new LegFence({ leg, life, seen: revision });
+    return new LegFence({
+      leg,
+      life,
+      seen: revision,
+      examine: () => this.#host.examine(),
+      nameActivation: () => nameActivation(new Date().toISOString(), randomUUID()),
+    });
   }
 
   #recordSeen({ isSetBack }: LegFence): void {
@@ -204,6 +282,7 @@ export class LegGuard {
       this.#problem === null ? this.#members.has(owner) : this.admits(owner);
     if (this.#host.cutOffOthers(mayStay)) fence.cutOff();
     const transaction = fence.take(performance.now());
+    if (fence.generations !== null) void this.#writeLabel(fence.generations, performance.now());
     if (transaction === null) return;
     void this.#commitFor(fence, transaction);
   }
@@ -211,7 +290,7 @@ export class LegGuard {
   /** While that fails, the fence does not look at the sessions, so it soon admits no node. */
   async #commitFor(fence: LegFence, transaction: Transaction): Promise<void> {
     // The table has the version of all keys.
-    const reads = [...transaction.reads, key('table')];
+    const reads = [...transaction.reads.filter((read) => read.key !== 'table'), key('table')];
     // Otherwise it belongs to an earlier life or mirror.
     while (this.#fence === fence) {
       const answer = await this.#commit(this.#mirror, { ...transaction, reads });
@@ -219,8 +298,8 @@ export class LegGuard {
       if (answer !== null) {
         fence.ended(answer, performance.now());
         // `remove` deletes all keys, too.
-        const table = find(answer, 'table');
-        const exists = table !== undefined && mirrorOf(JSON.parse(table.value)) === this.#mirror;
+        const table = tableIn(answer);
+        const exists = table !== null && mirrorOf(table) === this.#mirror;
         if (fence.isSetBack && exists) this.#host.report(this.refusalOf(''));
         this.#recordSeen(fence);
         this.#run();

@@ -22,8 +22,12 @@ export interface LegFacts {
   readonly found: FoundLeg | null;
   /** The client that its server admits at present; null: none. */
   readonly client: string | null;
-  /** Null unless its server asks etcd who may use it. `mirror`: the last one that did. */
-  readonly guard: { readonly id: string; readonly mirror: string | null } | null;
+  /** Null unless its server asks etcd who may use it. See `LegReport`. */
+  readonly guard: {
+    readonly id: string;
+    readonly mirror: string | null;
+    readonly isNew: boolean;
+  } | null;
 }
 
 /** A leg that is not locked, so other programs may use it. No call waits longer than seconds. */

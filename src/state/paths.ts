@@ -122,7 +122,7 @@ export function checkMirrorName(name: string): void {
 }
 
 /** `x.state` is invalid: its definition would have the file name of the state file of `x`. */
-function isMirrorName(name: string): boolean {
+export function isMirrorName(name: string): boolean {
   return MIRROR_NAME_PATTERN.test(name) && !name.endsWith('.state');
 }
 

@@ -5,8 +5,8 @@
  * finds another life after a reconnect must assume that its unflushed writes are lost.
  *
  * `id` changes when the leg has data that its last owner has not written: it is another file or disk,
- * another client could write to it, or a program wrote to the file while it was not served. With a
- * shared log, all machines of the mirror count as one owner.
+ * another client has taken it, or a program wrote to the file while it was not served
+ * (cluster/rules/served-data.ts). With a shared log, all machines of the mirror count as one owner.
  */
 
 import { FORMATS, versioned } from '../formats.ts';
@@ -41,7 +41,7 @@ const reader = object(
     seen: optional(
       object({ mirror: text, revision: count, primary: withDefault(text, '') }, 'refuse'),
     ),
-    /** The last client that could write to the leg. */
+    /** Who could write to the leg last, without a shared log. */
     owner: nullable(text),
     /** Of the system start: cached writes do not survive it. */
     bootId: text,

@@ -127,6 +127,7 @@ describe('a leg with a guard', () => {
   const guard = {
     admits: (owner: string) => sessions.has(owner),
     admitsRead: (owner: string) => sessions.has(owner),
+    noteUse: () => {},
     whenKnown: async () => {},
     refusalOf: (owner: string) => `${owner} has no session in etcd for a mirror with this leg`,
   };

@@ -162,13 +162,27 @@ describe('the life of a leg', () => {
     expect(await changesLife(replace)).toBe(true);
   });
 
-  test('ends when another client has used it', async () => {
+  test.each([
+    ['continues when another client has only read it', false],
+    ['ends when another client has written it', true],
+  ])('%s', async (_, writes) => {
     const intrude = async () => {
       await serve();
-      (await NbdClient.connect(address(), 'b')).close();
+      const client = await NbdClient.connect(address(), 'b');
+      await (writes ? client.write(0, Buffer.alloc(1)) : client.read(0, 1));
+      await client.flush();
+      client.close();
       await expect.poll(async () => (await report()).owner).toBeNull();
     };
-    expect(await changesLife(intrude)).toBe(true);
+    expect(await changesLife(intrude)).toBe(writes);
+  });
+
+  test('continues when a node of a shared log asks a server without that log', async () => {
+    const ask = async () => {
+      await serve();
+      await expect(connect('b/m:uuid:host.1/1')).rejects.toThrow('served without --log');
+    };
+    expect(await changesLife(ask)).toBe(false);
   });
 
   test('ends when a flush fails', async () => {

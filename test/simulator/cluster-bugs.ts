@@ -194,6 +194,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'region claimed although another node has marked it',
+    isRare: true,
     violations: ['node writes during a copy'],
     isShared: true,
     changeAnswer: (answer, transaction) =>

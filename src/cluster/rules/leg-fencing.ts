@@ -12,22 +12,25 @@
  * - when the leg may have lost unflushed writes (another life), all regions that were marked or torn
  *   are missing on it before it serves a node. If it was the primary, another leg becomes the primary
  *   first;
+ * - no node is served before the leg is proved (leg-proof.ts). A copy or an older state lacks all
+ *   regions; other data is not served until the administrator takes it in;
  * - an etcd that was set back, for example restored from a snapshot, has lost marks. The leg remembers
  *   what it has written to `seen`, and serves no node if it finds an older value there.
  */
-import type { RegionIndex } from '../../units.ts';
-import { Chunk, parseRegions } from './keys-and-chunks.ts';
+import type { FoundLeg, Verdict } from '../../engine/activation/judge-leg.ts';
+import { isProved } from '../../engine/activation/judge-leg.ts';
+import type { LossOutcome } from './leg-loss.ts';
+import { LegLoss, lossKeys } from './leg-loss.ts';
+import { judgeSharedLeg, LegGenerations, labelKey, proofKeys } from './leg-proof.ts';
 import type { StoredTable } from './log-view.ts';
 import type { StoredPrimary } from './node-session.ts';
-import type { Answer, Compare, Entry, Progress, Put, Transaction } from './transaction.ts';
+import type { Answer, Progress, Transaction } from './transaction.ts';
 import {
   all,
   ask,
   find,
   findAll,
-  isComplete,
-  isMissing,
-  isUnchanged,
+  isAsIn,
   key,
   ownerOfSession,
   partOf,
@@ -44,6 +47,10 @@ export interface LegFenceOptions {
   readonly life: string;
   /** `LegFence.seen` from before the server was restarted. */
   readonly seen?: number;
+  /** What the server has now. */
+  examine(): FoundLeg;
+  /** Another name with each call; see `nameActivation`. */
+  nameActivation(): string;
 }
 
 export class LegFence {
@@ -60,6 +67,8 @@ export class LegFence {
   #seen: number;
   #primary: string | null = null;
   #isSetBack = false;
+  #refusal: Verdict | null = null;
+  #generations: LegGenerations | null = null;
 
   constructor(options: LegFenceOptions) {
     this.#options = options;
@@ -79,6 +88,16 @@ export class LegFence {
   /** The log has lost changes. Only the administrator can say which leg is right. */
   get isSetBack(): boolean {
     return this.#isSetBack;
+  }
+
+  /** Why the leg is not served; another object after each look. Null: it was not refused. */
+  get refusal(): Verdict | null {
+    return this.#refusal;
+  }
+
+  /** The caller writes their labels. Null while the leg is not accepted. */
+  get generations(): LegGenerations | null {
+    return this.#generations;
   }
 
   /** Returns the next transaction; null if there is none or one is in flight. */
@@ -102,7 +121,7 @@ export class LegFence {
     this.#isCutOff = true;
   }
 
-  /** Looks at the sessions soon, because one of them may have changed. */
+  /** Looks at the sessions soon, because a node asks for the leg. */
   lookSoon(): void {
     this.#isLookWanted = true;
   }
@@ -119,44 +138,58 @@ export class LegFence {
   }
 
   *#run(): Progress<never> {
-    while (!(yield* this.#start())) yield* this.#pause();
     for (;;) {
-      yield* this.#look();
-      yield* this.#pause();
+      const generations = yield* this.#start();
+      if (generations !== null) yield* this.#serve(generations);
+      // A leg and its copy must not take the record from each other while no node wants them.
+      const isUnwanted = generations !== null || this.#refusal !== null;
+      yield* this.#pause(isUnwanted ? Infinity : LOOK_INTERVAL);
     }
   }
 
-  *#pause(): Progress<void> {
-    const until = this.#now + LOOK_INTERVAL;
+  /** Ends when the record of the leg is no longer this server's. */
+  *#serve(generations: LegGenerations): Progress<void> {
+    this.#generations = generations;
+    while (!generations.hasBegun) yield null;
+    while (yield* this.#look(generations)) yield* this.#pause(LOOK_INTERVAL);
+    this.#generations = null;
+    this.#members = new Set();
+  }
+
+  *#pause(interval: number): Progress<void> {
+    const until = this.#now + interval;
     do yield null;
     while (this.#now < until && !this.#isLookWanted);
     this.#isLookWanted = false;
   }
 
-  *#look(): Progress<void> {
+  *#look(generations: LegGenerations): Progress<boolean> {
     const beganAt = this.#now;
-    const seen = `seen/${this.#options.leg}`;
-    const look = yield* ask({ reads: [all('sess/'), all('seq/'), key('primary'), key(seen)] });
-    const primary = find(look, 'primary');
-    // The mirror was removed.
-    if (primary === undefined) return;
+    const { leg } = this.#options;
+    const seen = `seen/${leg}`;
+    const reads = [all('sess/'), all('seq/'), key('table'), key('primary'), ...proofKeys(leg)];
+    const look = yield* ask({ reads });
+    const [table, primary] = [tableIn(look), find(look, 'primary')];
+    if (table === null || primary === undefined) return false;
     this.#compareSeen(look);
+    if (!generations.learn(look, table)) return false;
     const stored: StoredPrimary = JSON.parse(primary.value);
     this.#members = new Set(findAll(look, 'sess/').map(ownerOfSession));
     // Each transaction of a node proves that it knows the primary.
     const outdated = findAll(look, 'seq/').filter((seq) => seq.modRevision < primary.modRevision);
-    this.#outdated = new Set(stored.leg === this.#options.leg ? [] : outdated.map(partOf));
+    this.#outdated = new Set(stored.leg === leg ? [] : outdated.map(partOf));
     this.#isCutOff = false;
     while (!this.#isCutOff) yield null;
     const { isCommitted } = yield* ask({
-      compares: [isAsIn(look, seen)],
-      puts: [{ key: seen, value: String(look.revision) }],
+      compares: [seen, labelKey(leg).key].map((name) => isAsIn(look, name)),
+      puts: [{ key: seen, value: String(look.revision) }, ...generations.record(look.revision)],
     });
     // Otherwise an earlier attempt was committed; the next look finds its value.
-    if (!isCommitted) return;
+    if (!isCommitted) return true;
     this.#seen = look.revision;
     this.#primary = stored.leg;
     this.#lookedAt = beganAt;
+    return true;
   }
 
   #compareSeen(look: Answer): void {
@@ -164,102 +197,33 @@ export class LegFence {
     if (Number(found) < this.#seen) this.#isSetBack = true;
   }
 
-  /** Returns false if that is not possible yet. */
-  *#start(): Progress<boolean> {
-    const { leg, life } = this.#options;
-    const lifeKey = `life/${leg}`;
-    const reads = ['table', 'primary', lifeKey, `seen/${leg}`].map(key);
-    const look = yield* ask({ reads: [...reads, all('mark/'), all('chunk/')] });
+  /** Null if that is not possible yet. */
+  *#start(): Progress<LegGenerations | null> {
+    const { leg, life, examine, nameActivation } = this.#options;
+    const look = yield* ask({ reads: [...lossKeys(leg), ...proofKeys(leg)] });
     this.#compareSeen(look);
-    if (this.#isSetBack) return false;
-    const table = find(look, 'table');
-    const primary = find(look, 'primary');
-    if (table === undefined || primary === undefined || !hasLeg(table, leg)) return false;
-    if (find(look, lifeKey)?.value === life) return true;
-    const stored: StoredTable = JSON.parse(table.value);
-    const open = openRegions(look, stored);
-    // A transaction that etcd processes late must have no effect once the life is recorded.
-    const compares = ['primary', 'table', lifeKey].map((name) => isAsIn(look, name));
-    const newLife = { key: lifeKey, value: life };
-    // Until its life is recorded, the leg cannot become the primary.
-    const debt = { key: `debt/${leg}/restart`, value: '' };
-    const { leg: current }: StoredPrimary = JSON.parse(primary.value);
-    if (current === leg && open.size > 0) {
-      if (yield* this.#handOver(stored.legs, compares, debt)) return false;
-      // No leg is complete: what was not flushed is lost.
-      const lost: StoredPrimary = { leg, hasLostData: true };
-      const puts = [
-        newLife,
-        { key: 'primary', value: JSON.stringify(lost) },
-        { key: 'loss', value: leg },
-      ];
-      return (yield* ask({ compares, puts, deletes: [key(debt.key)] })).isCommitted;
-    }
-    const indebted = yield* ask({ compares, puts: [debt] });
-    if (!indebted.isCommitted) return false;
-    for (const [number, regions] of open) {
-      if (!(yield* this.#addMissing(look, number, regions, stored))) return false;
-    }
-    return (yield* ask({ compares, puts: [newLife], deletes: [key(debt.key)] })).isCommitted;
-  }
-
-  /** Makes a leg the primary that has all acknowledged writes. Returns false if there is none. */
-  *#handOver(legs: readonly string[], compares: readonly Compare[], debt: Put): Progress<boolean> {
-    for (const leg of legs.filter((one) => one !== this.#options.leg)) {
-      const stored: StoredPrimary = { leg };
-      const { isCommitted } = yield* ask({
-        compares: [...compares, ...isComplete(leg)],
-        puts: [{ key: 'primary', value: JSON.stringify(stored) }, debt],
-      });
-      if (isCommitted) return true;
-    }
-    return false;
-  }
-
-  *#addMissing(
-    look: Answer,
-    number: number,
-    regions: ReadonlySet<RegionIndex>,
-    table: StoredTable,
-  ): Progress<boolean> {
-    const { leg } = this.#options;
-    const entry = find(look, `chunk/${number}`);
-    const chunk = Chunk.parse(number, entry?.value ?? null, table);
-    for (const region of regions) chunk.addMissing(region, 2 ** table.legs.indexOf(leg));
-    const name = `chunk/${number}`;
-    const { isCommitted } = yield* ask({
-      compares: ['table', `life/${leg}`, name].map((one) => isAsIn(look, one)),
-      puts: [
-        { key: name, value: chunk.format(table.legs) },
-        { key: `lacks/${leg}/${number}`, value: '' },
-      ],
-    });
-    return isCommitted;
+    const table = tableIn(look);
+    if (this.#isSetBack || !table?.legs.includes(leg)) return null;
+    const found = examine();
+    const verdict = judgeSharedLeg(look, table, leg, found);
+    const loss = new LegLoss(look, table, leg, life);
+    const outcome = yield* recordLoss(loss, verdict);
+    this.#refusal = outcome === 'refused' ? verdict : null;
+    if (outcome !== 'recorded') return null;
+    const generations = new LegGenerations(look, table, leg, found, nameActivation());
+    const compares = ['table', labelKey(leg).key].map((name) => isAsIn(look, name));
+    return (yield* ask({ compares, puts: [generations.put] })).isCommitted ? generations : null;
   }
 }
 
-function isAsIn(look: Answer, name: string): Compare {
-  const entry = find(look, name);
-  return entry === undefined ? isMissing(key(name)) : isUnchanged(entry);
+function* recordLoss(loss: LegLoss, verdict: Verdict): Progress<LossOutcome> {
+  if (isProved(verdict)) return yield* loss.ofCache();
+  if (verdict.kind !== 'unproved') return 'refused';
+  const outcome = yield* loss.ofAllRegions();
+  return outcome === 'refused' && verdict.isDoubtful ? yield* loss.ofCache() : outcome;
 }
 
-function hasLeg({ value }: Entry, leg: string): boolean {
-  const { legs }: StoredTable = JSON.parse(value);
-  return legs.includes(leg);
-}
-
-/** For each chunk: the regions that any node has marked, and torn ones. */
-function openRegions(look: Answer, table: StoredTable): Map<number, Set<RegionIndex>> {
-  const open = new Map<number, Set<RegionIndex>>();
-  for (const entry of look.entries) {
-    const [kind] = entry.key.split('/');
-    if (kind !== 'mark' && kind !== 'chunk') continue;
-    const number = Number(partOf(entry));
-    const regions =
-      kind === 'mark'
-        ? parseRegions(entry.value)
-        : Chunk.parse(number, entry.value, table).openRegions();
-    if (regions.length > 0) open.set(number, new Set([...(open.get(number) ?? []), ...regions]));
-  }
-  return open;
+/** Null: the mirror was removed. */
+export function tableIn(look: Answer): StoredTable | null {
+  return JSON.parse(find(look, 'table')?.value ?? 'null');
 }

@@ -21,7 +21,7 @@ export const STANDBY_KEYS = all('nodes/standby/');
 
 export const SUMMARY_KEYS: readonly KeyRange[] = [
   ...['table', 'primary', 'alone'].map(key),
-  ...['sess/', 'seq/', 'mark/', 'chunk/', 'lacks/', 'debt/', 'seen/'].map(all),
+  ...['sess/', 'seq/', 'mark/', 'chunk/', 'lacks/', 'debt/', 'seen/', 'label/'].map(all),
   STANDBY_KEYS,
 ];
 

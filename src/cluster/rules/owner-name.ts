@@ -10,6 +10,10 @@ export function mirrorOf({ definition, generation }: StoredTable): string {
 /** The name of a session on the servers of the legs. */
 export const ownerOf = (table: StoredTable, session: string) => `${mirrorOf(table)}:${session}`;
 
+/** `MIRROR:UUID` of an owner; null: it is not a node of a shared log. */
+export const mirrorOfOwner = (owner: string): string | null =>
+  /^([^:]+:[^:]+):[^:]+$/.exec(owner)?.[1] ?? null;
+
 /** Begins the refusal of a server that cannot look at the sessions. */
 export const NO_ETCD = 'the server cannot use etcd';
 

@@ -13,6 +13,7 @@ import {
   JsonFault,
   listOf,
   matching,
+  nullable,
   object,
   optional,
   readJson,
@@ -20,6 +21,7 @@ import {
   text,
 } from '../../json-reader.ts';
 import { quoted } from '../../printable.ts';
+import { generationReader } from '../../state/schema/leg-label.ts';
 import { LEG_COUNT_MAX, LEG_COUNT_MIN } from '../../units.ts';
 import { CHUNK_REGIONS } from './keys-and-chunks.ts';
 import type { Answer, Change, KeyRange } from './transaction.ts';
@@ -43,6 +45,16 @@ const table = versioned(
 );
 
 const primary = object({ leg: legId, hasLostData: optional(flag) }, 'refuse');
+
+const label = object({
+  mirror: text,
+  generation: count,
+  activation: text,
+  ancestors: listOf(generationReader),
+  written: nullable(count),
+  identity: nullable(text),
+  stamp: nullable(text),
+});
 
 /** A list such as `0-3,7` of regions in one chunk. */
 function regionsOf(chunk: number): Reader<string> {
@@ -68,6 +80,7 @@ function readValue(key: string, value: string): void {
   const [kind] = key.split('/');
   if (key === 'table') readJson(value, table);
   else if (key === 'primary') readJson(value, primary);
+  else if (kind === 'label') readJson(value, label);
   else if (kind === 'chunk') readJson(value, chunkOf(Number(partOf({ key }))));
   else if (kind === 'mark') regionsOf(Number(partOf({ key })))(value, '');
   else if (kind === 'seq' || kind === 'seen' || /^lacks\/.*\/from$/.test(key)) number(value, '');

@@ -9,6 +9,7 @@
  */
 
 import { CHUNK_REGIONS } from './keys-and-chunks.ts';
+import { labelKey } from './leg-proof.ts';
 import type { LogSummary } from './log-summary.ts';
 import type { StoredTable } from './log-view.ts';
 import type { NodeSession, StoredPrimary } from './node-session.ts';
@@ -18,6 +19,8 @@ import { all, ask, find, isComplete, isMissing, isUnchanged, key, partOf } from 
 export interface TableChange {
   readonly table: StoredTable;
   readonly primary: string;
+  /** Legs that get a complete copy, whatever they hold; they may have been in the table before. */
+  readonly added: readonly string[];
   /** Legs that the administrator has taken offline. */
   readonly offline: readonly string[];
   /** If the mirror grows: the first region with additional bytes. */
@@ -39,10 +42,10 @@ const putPrimary = (stored: StoredPrimary): Put => ({
  * writes, or if a mirror that shrinks is in use or not in sync.
  */
 export function changeTable(before: LogSummary, change: TableChange): Transaction {
-  const { table, primary, offline, growsFrom, shrinks } = change;
+  const { table, primary, added, offline, growsFrom, shrinks } = change;
   const isMoved = primary !== before.primary;
   const lacking = table.legs.flatMap((leg): Put[] => {
-    const from = before.table.legs.includes(leg) ? growsFrom : 0;
+    const from = added.includes(leg) ? 0 : growsFrom;
     if (from === null || leg === primary) return [];
     const earlier = Number(find(before.look, lacksFrom(leg))?.value ?? from);
     return [{ key: lacksFrom(leg), value: String(Math.min(from, earlier)) }];
@@ -59,6 +62,7 @@ export function changeTable(before: LogSummary, change: TableChange): Transactio
     puts: [putTable(table), ...(isMoved ? move : []), ...lacking, ...offline.map(offlineDebt)],
     deletes: [
       ...removed.flatMap((leg) => [all(`lacks/${leg}/`), all(`debt/${leg}/`)]),
+      ...[...removed, ...added].map(labelKey),
       ...online.map((leg) => key(offlineDebt(leg).key)),
     ],
     reads: [key('table')],

@@ -110,6 +110,12 @@ export const isUnchanged = ({ key: name, modRevision }: Entry): Compare => ({
   equals: modRevision,
 });
 
+/** The key is as in `look`, which has read it. */
+export function isAsIn(look: Answer, name: string): Compare {
+  const entry = find(look, name);
+  return entry === undefined ? isMissing(key(name)) : isUnchanged(entry);
+}
+
 export function find({ entries }: Answer, name: string): Entry | undefined {
   return entries.find((entry) => entry.key === name);
 }

@@ -1,6 +1,6 @@
 /**
  * Judges what is found in the place of a leg, by what the store has recorded of it. Every way into a
- * mirror with a state file uses this one function; with a log in etcd, the server of the leg decides.
+ * mirror uses this one function; with a log in etcd, the server of the leg calls it.
  *
  * A label says what a leg was, and a copy has the same label. Only the identity of the medium or an
  * unchanged stamp says that it still is (storage/open/leg-identity.ts).

@@ -50,6 +50,8 @@ const legReport = object({
   id: withDefault(nullable(text), null),
   /** The mirror in etcd that has used the leg last; null: none. */
   mirror: withDefault(nullable(text), null),
+  /** The server has no record of who has used this file or disk, so only its label can tell. */
+  isNew: withDefault(flag, false),
   found: foundLeg,
   /** Undetermined while a client uses the leg. */
   content: deviceContent,
@@ -64,16 +66,19 @@ export interface ServerAnswer {
 
 /** The size of the export NAME:leg, in every version: it tells the export from the data. */
 export const REPORT_BYTES = 64 * 1024;
+/** Written to NAME:leg before the identifier that the leg has in a shared log. */
+export const ADOPT = 'adopt ';
 const CALL_MS_MAX = 10_000;
 /** The server waits for etcd for 5 seconds before it refuses a node. */
-const ATTACH_MS_MAX = 5_500;
+export const ATTACH_MS_MAX = 5_500;
 
 /** Throws LEG_UNREACHABLE, as all functions of this module. */
-export function readRemoteLeg(uri: string): Promise<ServerAnswer> {
-  return withLeg(uri, async ({ sizeBytes }, report) => ({
+export function readRemoteLeg(uri: string, limitMs = CALL_MS_MAX): Promise<ServerAnswer> {
+  const answer = async ({ sizeBytes }: NbdClient, report: LegReport | null) => ({
     sizeBytes: report?.sizeBytes ?? sizeBytes,
     report,
-  }));
+  });
+  return withLeg(uri, answer, undefined, limitMs);
 }
 
 /** An empty label erases it. False: the server stores no labels. */
@@ -147,9 +152,10 @@ async function withLeg<Value>(
   uri: string,
   use: (client: NbdClient, report: LegReport | null) => Promise<Value>,
   signal?: AbortSignal,
+  limitMs = CALL_MS_MAX,
 ): Promise<Value> {
   const limit = new AbortController();
-  const timer = setTimeout(() => limit.abort(), CALL_MS_MAX);
+  const timer = setTimeout(() => limit.abort(), limitMs);
   signal?.addEventListener('abort', () => limit.abort());
   const connect = async (suffix: string): Promise<NbdClient> => {
     const parsed = parseNbdUri(uri);
@@ -164,7 +170,7 @@ async function withLeg<Value>(
     control?.close();
     return await use(await connect(''), null);
   } catch (cause) {
-    const silence = new Error(`no answer for ${CALL_MS_MAX / 1000} seconds`);
+    const silence = new Error(`no answer for ${limitMs / 1000} seconds`);
     throw unreachable(uri, limit.signal.aborted ? silence : (cause as Error));
   } finally {
     clearTimeout(timer);

@@ -35,7 +35,7 @@ export class RemoteLeg implements Leg {
   }
 
   examine(): Promise<LegFacts> {
-    return examine(this.#extent.path);
+    return examineRemoteLeg(this.#extent.path);
   }
 
   /** Of other servers a sparse copy is examined. */
@@ -67,7 +67,7 @@ export class HeldRemoteLeg implements HeldLeg {
   }
 
   async recognize(): Promise<FoundLeg> {
-    return (await examine(this.#device.path)).found;
+    return (await examineRemoteLeg(this.#device.path)).found;
   }
 
   identity(): string | null {
@@ -97,13 +97,17 @@ export class HeldRemoteLeg implements HeldLeg {
   }
 }
 
-async function examine(uri: string): Promise<LegFacts & { readonly found: FoundLeg }> {
-  const { sizeBytes, report } = await readRemoteLeg(uri);
+/** Throws LEG_UNREACHABLE. */
+export async function examineRemoteLeg(
+  uri: string,
+  limitMs?: number,
+): Promise<LegFacts & { readonly found: FoundLeg }> {
+  const { sizeBytes, report } = await readRemoteLeg(uri, limitMs);
   return {
     sizeBytes,
     found: report?.found ?? { ...UNRECOGNIZABLE, identity: foreignIdentity(uri, sizeBytes) },
     client: report?.owner ?? null,
-    guard: report?.id ? { id: report.id, mirror: report.mirror } : null,
+    guard: report?.id ? { id: report.id, mirror: report.mirror, isNew: report.isNew } : null,
   };
 }
 

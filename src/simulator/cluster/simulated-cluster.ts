@@ -66,7 +66,7 @@ export class SimulatedCluster {
     const legs = this.legs.map(({ id }) => id);
     const isInSync = this.network.random.chance(0.5);
     const mirror = {
-      definition: 'm0',
+      definition: JSON.stringify({ name: 'm0', uuid: 'u0' }),
       legs,
       regionCount: FIRST_REGIONS,
       source: legIndex(0),
@@ -207,7 +207,7 @@ export class SimulatedCluster {
     const change = changeTable(before, {
       table: { ...before.table, regionCount: regionCount + Number(grows) },
       primary: grows ? before.primary : primary.id,
-      ...{ offline: [], growsFrom: grows ? regionCount : null, shrinks: false },
+      ...{ added: [], offline: [], growsFrom: grows ? regionCount : null, shrinks: false },
     });
     network.commit(change, { id: 'administrator' }, () => network.count('change'));
   }

@@ -8,6 +8,8 @@
  * the node attaches again.
  */
 import { LegFence } from '../../cluster/rules/leg-fencing.ts';
+import type { FoundLeg } from '../../engine/activation/judge-leg.ts';
+import { UNRECOGNIZABLE } from '../../engine/activation/judge-leg.ts';
 import type { LegIndex } from '../../units.ts';
 import { SimulatedDevice } from '../simulated-device.ts';
 import type { SimulatedNetwork } from './simulated-network.ts';
@@ -35,6 +37,8 @@ export class SimulatedLeg {
   /** Until then its machine is switched off or unreachable. */
   upAt = 0;
   operations: LegOperation[] = [];
+  #found: FoundLeg = { ...UNRECOGNIZABLE, identity: 'disk' };
+  #activations = 0;
 
   constructor(index: LegIndex, contents: number[]) {
     this.index = index;
@@ -59,6 +63,7 @@ export class SimulatedLeg {
     const { owner, isRead } = operation;
     const { fence } = this;
     operation.isStarted = isRead ? fence.admitsRead(owner, now) : fence.admits(owner, now);
+    if (operation.isStarted && !isRead) fence.generations?.noteUse();
     return operation.isStarted;
   }
 
@@ -71,6 +76,11 @@ export class SimulatedLeg {
     if (!this.isUp(network.now)) return;
     this.cutOff();
     const { fence } = this;
+    const label = fence.generations?.takeLabel(network.now) ?? null;
+    if (label !== null) {
+      this.#found = { ...this.#found, label };
+      fence.generations?.labelEnded(true);
+    }
     const transaction = fence.take(network.now);
     if (transaction === null) return;
     network.commit(transaction, this, (answer) => {
@@ -99,6 +109,12 @@ export class SimulatedLeg {
   }
 
   #createFence(seen = 0): LegFence {
-    return new LegFence({ leg: this.id, life: `life${this.life}`, seen });
+    return new LegFence({
+      leg: this.id,
+      life: `life${this.life}`,
+      seen,
+      examine: () => this.#found,
+      nameActivation: () => `start${++this.#activations}`,
+    });
   }
 }

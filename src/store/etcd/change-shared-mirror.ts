@@ -16,9 +16,10 @@ import { find, findAll } from '../../cluster/rules/transaction.ts';
 import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
 import type { ActivationWait } from '../../daemon/activation-wait.ts';
 import { formatChange } from '../../daemon/events/event-text.ts';
-import { MirrorError } from '../../errors.ts';
-import { examineLegs } from '../../legs/examine-legs.ts';
+import { isProved } from '../../engine/activation/judge-leg.ts';
+import { expected, MirrorError } from '../../errors.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
+import { examineRemoteLeg } from '../../legs/remote/remote-leg.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import type { LegSyncState, MirrorChange } from '../../state/schema/change-rules.ts';
 import {
@@ -30,7 +31,9 @@ import {
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { legIndex } from '../../units.ts';
 import { estimateFromMap, planChange } from '../plan-change.ts';
-import { refuseTwice } from './open-shared-legs.ts';
+import type { SharedLegs } from './examine-shared-legs.ts';
+import { examineSharedLegs, refuseTwice, servedIn } from './examine-shared-legs.ts';
+import { adoptLeg } from './open-shared-legs.ts';
 import { activeOn } from './report-wait.ts';
 import type { StoredMirror } from './stored-mirror.ts';
 
@@ -48,7 +51,7 @@ export interface PreparedTableChange {
 interface Before {
   readonly log: LogSummary;
   readonly definition: MirrorDefinition;
-  readonly syncState: LegSyncState;
+  readonly legs: SharedLegs;
 }
 
 /** Changes nothing. Throws the errors of `planChange` and of `StoredMirror`. */
@@ -64,25 +67,26 @@ export async function prepareTableChange(
     const message = `the log of ${definition.name} is in etcd, so ${effect}`;
     throw new MirrorError('USAGE', message, {}, `mirrorctl status ${definition.name}`);
   }
-  const syncState = await findSyncState(log, definition);
-  return await prepareFrom(stored, { log, definition, syncState }, change);
+  const legs = await examineSharedLegs(log, definition);
+  return await prepareFrom(stored, { log, definition, legs }, change);
 }
 
 /** Removes a leg whose replacement is in sync, if there is one. */
 export async function finishReplacement(stored: StoredMirror): Promise<void> {
   const { log, definition } = await stored.read();
-  const syncState = await findSyncState(log, definition);
-  const leg = findReplacedLeg(definition, syncState.inSync);
+  const legs = await examineSharedLegs(log, definition);
+  const leg = findReplacedLeg(definition, syncStateOf(log, legs).inSync);
   if (leg === null) return;
   const change = { change: 'removeLeg', leg } as const;
-  await (await prepareFrom(stored, { log, definition, syncState }, change)).apply();
+  await (await prepareFrom(stored, { log, definition, legs }, change)).apply();
 }
 
 async function prepareFrom(
   stored: StoredMirror,
-  { log, definition: before, syncState }: Before,
+  { log, definition: before, legs }: Before,
   change: Exclude<MirrorChange, { readonly change: 'reattachLog' }>,
 ): Promise<PreparedTableChange> {
+  const syncState = syncStateOf(log, legs);
   const { definition, plan } = await planChange(
     {
       definition: before,
@@ -90,10 +94,10 @@ async function prepareFrom(
       // The copies of other definitions may be out of date; `identifyLeg` asks etcd.
       refuseLegsInUse: () => {},
       syncState,
-      // A server that reports another identifier has other data.
       isBlank: async (leg) => {
-        const id = await stored.identifyLeg(before.legs[leg]?.path ?? '', before.sizeBytes);
-        return id !== log.table.legs[leg];
+        await stored.identifyLeg(before.legs[leg]?.path ?? '', before.sizeBytes);
+        const verdict = legs.verdicts[leg] ?? null;
+        return verdict === null || !isProved(verdict);
       },
       // Each node attaches the legs when it has loaded the table.
       openDevices: async () => [],
@@ -113,10 +117,24 @@ async function prepareFrom(
     isActive: nodes.length > 0,
     apply: async () => {
       const isSame = isDeepStrictEqual(definition, { ...before, source: syncState.primary });
+      await stored.claimLegs(table, next.added);
       if (!isSame) await commit(stored, log, { ...next, table });
+      if (change.change === 'clearLeg')
+        await adoptReturning(next, definition, change.leg).catch(expected);
       return clearJoining(definition);
     },
   };
+}
+
+/** Daemons that keep their table do not ask the server again which leg it has. */
+async function adoptReturning(
+  { table }: TableChange,
+  definition: MirrorDefinition,
+  place: LegPlace,
+): Promise<void> {
+  const served = servedIn(await examineRemoteLeg(place.path));
+  const leg = findLegIndex(definition, place);
+  if (served !== null) await adoptLeg(place.path, served, table.legs[leg] ?? '');
 }
 
 /** Makes a mirror writable that was created read-only, for all later activations. */
@@ -148,22 +166,19 @@ export async function resetSharedLog(
     const active = log.nodes().find(({ isAlive }) => isAlive);
     if (active !== undefined) await wait.report(activeOn(active.node));
     wait.signal.throwIfAborted();
-    if ((await stored.commit(resetLog(log, { ...log.table, legs, generation }, id))).isCommitted)
-      return;
+    const table = { ...log.table, legs, generation };
+    if (active === undefined) await stored.claimLegs(table, [id]);
+    if ((await stored.commit(resetLog(log, table, id))).isCommitted) return;
     await setTimeout(POLL_MS);
   }
   const message = 'the source cannot be named while another machine uses the mirror';
   throw new MirrorError('MIRROR_ACTIVE', message, {}, 'deactivate it on all machines');
 }
 
-async function findSyncState(log: LogSummary, definition: MirrorDefinition): Promise<LegSyncState> {
+function syncStateOf(log: LogSummary, { verdicts, missing }: SharedLegs): LegSyncState {
   const ids = log.table.legs;
-  const legs = definition.legs.filter(({ offline }) => offline === undefined);
-  const served = (await examineLegs({ ...definition, legs })).map((facts) =>
-    facts instanceof MirrorError ? null : facts.guard?.id,
-  );
-  const online = definition.legs.flatMap((leg, index) =>
-    served[legs.indexOf(leg)] === ids[index] ? [legIndex(index)] : [],
+  const online = verdicts.flatMap((verdict, leg) =>
+    verdict !== null && isProved(verdict) && !missing.has(leg) ? [legIndex(leg)] : [],
   );
   const primary = legIndex(ids.indexOf(log.primary));
   const inSync = online.filter((leg) => leg === primary || log.isComplete(ids[leg] ?? ''));
@@ -191,6 +206,7 @@ async function nextTable(
   return {
     table: { ...log.table, definition: JSON.stringify(clearJoining(next)), legs, regionCount },
     primary: legs[next.source] ?? '',
+    added: legs.filter((_, leg) => previous[leg] === null),
     offline: legs.filter((_, leg) => next.legs[leg]?.offline !== undefined),
     growsFrom: grows ? Math.floor(before.sizeBytes / regionSizeBytes) : null,
     shrinks: sizeBytes < before.sizeBytes,

@@ -5,7 +5,7 @@
 
 import type { ChangeRequest } from '../../control/protocol/change-plan.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
-import { accept, MirrorError, reject } from '../../errors.ts';
+import { accept, attempt, expected, MirrorError, reject } from '../../errors.ts';
 import { examineLegs, faultsIn } from '../../legs/examine-legs.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
@@ -23,9 +23,11 @@ import type {
   PreparedRemoval,
 } from '../mirror-store.ts';
 import { prepareTableChange } from './change-shared-mirror.ts';
+import type { SharedLegs } from './examine-shared-legs.ts';
+import { examineSharedLegs } from './examine-shared-legs.ts';
 import { nodeName } from './node-name.ts';
 import { NodesInEtcd } from './other-machines.ts';
-import { planFromLog } from './plan-from-log.ts';
+import { planFromLog, predictActivation } from './plan-from-log.ts';
 import { reportNodes, reportStandbys } from './report-nodes.ts';
 import { inUseError, StoredMirror } from './stored-mirror.ts';
 
@@ -49,29 +51,41 @@ export class EtcdStore implements MirrorStore {
   }
 
   async read(): Promise<MirrorFacts> {
-    const facts = await this.#readLog().catch((error: unknown) => {
-      if (!(error instanceof MirrorError)) throw error;
+    const stateFile = accept(null);
+    const looked = await this.#look().catch(expected);
+    if (looked instanceof MirrorError) {
       const readCleanRegions = (): never => {
-        throw error;
+        throw looked;
       };
       const definition = this.#known;
-      return { definition, plan: reject(error), primary: null, nodes: [], readCleanRegions };
-    });
-    const faults = faultsIn(facts.definition, await examineLegs(facts.definition));
-    return { ...facts, faults, stateFile: accept(null) };
-  }
-
-  async #readLog(): Promise<Omit<MirrorFacts, 'faults' | 'stateFile'>> {
-    const { log, definition } = await this.#look();
-    const copied = log.outOfSync();
+      const faults = faultsIn(definition, await examineLegs(definition));
+      const plan = reject(looked);
+      return { definition, faults, stateFile, plan, primary: null, nodes: [], readCleanRegions };
+    }
+    const { log, definition } = looked;
+    const legs = await examineSharedLegs(log, definition);
+    const faults = faultsIn(definition, legs.examined).map(
+      (fault, leg) => fault ?? describeFault(definition, legs, leg),
+    );
+    const predicted = attempt(() => predictActivation(log, definition, legs, null));
     const primary = legIndex(log.table.legs.indexOf(log.primary));
+    const copied = log.outOfSync();
+    // A fault of the primary says why the mirror cannot be activated.
+    const plan = predicted.ok
+      ? predicted.value
+      : planFromLog(definition, primary, copied.filter((mask) => mask !== 0).length);
     return {
       definition,
-      plan: accept(planFromLog(definition, primary, copied.filter((legs) => legs !== 0).length)),
-      primary,
+      faults: faults.with(
+        primary,
+        faults[primary] ?? (predicted.ok ? null : (legs.verdicts[primary]?.reason ?? null)),
+      ),
+      stateFile,
+      plan: accept(plan),
+      primary: plan.primary,
       nodes: reportNodes(log.nodes(), nodeName(this.#paths)),
       standbys: reportStandbys(log.standbys(), nodeName(this.#paths)),
-      readCleanRegions: () => (region) => copied[region] === 0,
+      readCleanRegions: () => (region) => plan.blank.length === 0 && copied[region] === 0,
     };
   }
 
@@ -138,4 +152,12 @@ export class EtcdStore implements MirrorStore {
     const apply = () => StoredMirror.with(this.#known, (stored) => stored.remove());
     return { removed: [this.#uri], forgetsPrimary: true, apply };
   }
+}
+
+function describeFault(
+  { legs }: MirrorDefinition,
+  { missing }: SharedLegs,
+  leg: number,
+): string | null {
+  return missing.get(leg)?.message.replace(`leg ${legs[leg]?.path} `, '') ?? null;
 }

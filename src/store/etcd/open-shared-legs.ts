@@ -1,32 +1,77 @@
 /** Attaches and checks the legs of a mirror whose log is in etcd. */
 
+import type { ServedFacts } from '../../cluster/rules/locate-legs.ts';
+import { describeOtherLeg, legOf, locateLegs } from '../../cluster/rules/locate-legs.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
 import { SET_BACK } from '../../cluster/rules/owner-name.ts';
-import { MirrorError } from '../../errors.ts';
+import { expected, MirrorError } from '../../errors.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
-import { attachRemoteLeg } from '../../legs/remote/ask-server.ts';
-import { remoteDevice } from '../../legs/remote/remote-leg.ts';
+import {
+  ADOPT,
+  ATTACH_MS_MAX,
+  attachRemoteLeg,
+  writeRemoteLabel,
+} from '../../legs/remote/ask-server.ts';
+import { examineRemoteLeg, remoteDevice } from '../../legs/remote/remote-leg.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { missingDevice } from '../../storage/open/open-device.ts';
+import { refuseShortLeg, servedIn, unguardedError, unprovedError } from './examine-shared-legs.ts';
+import type { StoredMirror } from './stored-mirror.ts';
 
-/** Returns the errors of the legs that are offline or do not admit `owner`. */
+/**
+ * Returns the errors of the legs that are offline or do not admit `owner`. If legs have exchanged their
+ * addresses, it commits a table that says so, which ends the session of the caller.
+ */
 export async function attachLegs(
-  definition: MirrorDefinition,
+  stored: StoredMirror,
+  table: StoredTable,
   owner: string,
 ): Promise<Map<number, MirrorError>> {
+  const definition = stored.definitionIn(table);
   const missing = findOfflineLegs(definition);
+  const served: (ServedFacts | null)[] = definition.legs.map(() => null);
+  const attach = async (path: string, leg: number): Promise<void> => {
+    const facts = servedIn(await examineRemoteLeg(path, ATTACH_MS_MAX));
+    if (facts === null) throw unguardedError(path, etcdUriOf(definition) ?? '');
+    served[leg] = facts;
+    const other = legOf(table, facts);
+    if (other >= 0 && other !== leg) throw unprovedError(definition, leg, describeOtherLeg(other));
+    if (other === leg) await adoptLeg(path, facts, table.legs[leg] ?? '');
+    refuseShortLeg(path, await attachRemoteLeg(path, owner), definition.sizeBytes);
+  };
   const attachments = definition.legs.map(async ({ path }, leg) => {
-    if (missing.has(leg)) return;
-    try {
-      refuseShortLeg(path, await attachRemoteLeg(path, owner), definition.sizeBytes);
-    } catch (error) {
-      if (!(error instanceof MirrorError)) throw error;
-      missing.set(leg, error);
-    }
+    const error = missing.has(leg) ? undefined : await attach(path, leg).catch(expected);
+    if (error !== undefined) missing.set(leg, error);
   });
   await Promise.all(attachments);
+  await followExchange(stored, table, locateLegs(table, served));
   return missing;
+}
+
+/** Tells the server which leg it has, if it knows that only from the label. */
+export async function adoptLeg(path: string, facts: ServedFacts, id: string): Promise<void> {
+  if (facts.id !== id) await writeRemoteLabel(path, ADOPT + id);
+}
+
+async function followExchange(
+  stored: StoredMirror,
+  table: StoredTable,
+  places: readonly number[],
+): Promise<void> {
+  if (places.every((place, leg) => place === leg)) return;
+  const before = stored.definitionIn(table);
+  const legs = before.legs.map((leg, index) => ({
+    ...leg,
+    path: before.legs[places[index] ?? index]?.path ?? leg.path,
+  }));
+  const definition = JSON.stringify({ ...before, legs });
+  const next = { ...table, definition, change: 'legs have exchanged their addresses' };
+  await stored.commit({
+    compares: [{ key: 'table', target: 'value', equals: JSON.stringify(table) }],
+    puts: [{ key: 'table', value: JSON.stringify(next) }],
+  });
 }
 
 /** One leg that has noticed is enough: the log cannot say which of the others is complete. */
@@ -59,20 +104,4 @@ export function devicesOf(
     if (offline !== undefined) return missingDevice(path);
     return remoteDevice(path, { sizeBytes, owner, data: stored.legs[leg] ?? '' });
   });
-}
-
-export function refuseShortLeg(path: string, sizeBytes: number, wantedBytes: number): void {
-  if (sizeBytes >= wantedBytes) return;
-  const message = `leg ${path} has ${sizeBytes} bytes, but ${wantedBytes} are needed`;
-  const hint =
-    'extend its file or device while it is served, then restart its server with the new size';
-  throw new MirrorError('LEG_TOO_SMALL', message, { path, sizeBytes, wantedBytes }, hint);
-}
-
-/** Two URIs may lead to the same server. `ids`: of the legs. */
-export function refuseTwice({ legs }: MirrorDefinition, ids: readonly string[]): void {
-  const same = legs.filter((_, leg) => ids.filter((id) => id === ids[leg]).length > 1);
-  if (same.length === 0) return;
-  const message = `${same.map(({ path }) => path).join(' and ')} are the same leg`;
-  throw new MirrorError('LEG_GIVEN_TWICE', message, {}, 'name different legs');
 }

@@ -1,8 +1,15 @@
 /** Plans the activation of a mirror whose log is in etcd: that log alone decides what is copied. */
+
+import type { LogSummary } from '../../cluster/rules/log-summary.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
+import type { Verdict } from '../../engine/activation/judge-leg.ts';
+import { MirrorError } from '../../errors.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { LegIndex } from '../../units.ts';
+import { legIndex } from '../../units.ts';
+import type { SharedLegs } from './examine-shared-legs.ts';
+import { noPrimaryError, unprovedError } from './examine-shared-legs.ts';
 
 export function planFromLog(
   { legs, sizeBytes, regionSizeBytes }: MirrorDefinition,
@@ -25,4 +32,53 @@ export function planFromLog(
     copyBytes: Math.min(copyRegions * regionSizeBytes, sizeBytes),
     reason: 'according to the log in etcd',
   };
+}
+
+/**
+ * What the next activation will do if nothing changes until then. `named`: the leg of `--source`.
+ * Throws the error of a primary that no leg can replace.
+ */
+export function predictActivation(
+  log: LogSummary,
+  definition: MirrorDefinition,
+  legs: SharedLegs,
+  named: LegIndex | null,
+): ActivationPlan {
+  const { regionCount } = log.table;
+  if (named !== null) {
+    return { ...planFromLog(definition, named, regionCount), reason: 'the source was named' };
+  }
+  const { verdicts, missing } = legs;
+  const primary = predictPrimary(log, definition, legs);
+  const blank = verdicts.flatMap((verdict, leg) =>
+    verdict?.kind === 'unproved' && leg !== primary && !missing.has(leg) ? [legIndex(leg)] : [],
+  );
+  const [copy] = blank;
+  if (copy === undefined) {
+    const copied = log.outOfSync().filter((mask) => mask !== 0).length;
+    return { ...planFromLog(definition, primary, copied), verdicts };
+  }
+  const reason = `leg ${definition.legs[copy]?.path} ${verdicts[copy]?.reason}`;
+  return { ...planFromLog(definition, primary, regionCount), verdicts, blank, reason };
+}
+
+/** A leg that has all acknowledged writes replaces a primary that is missing or not proved. */
+function predictPrimary(
+  log: LogSummary,
+  definition: MirrorDefinition,
+  { verdicts, missing }: SharedLegs,
+): LegIndex {
+  const { legs } = log.table;
+  const primary = legs.indexOf(log.primary);
+  const isUsable = (leg: number): boolean =>
+    !missing.has(leg) && verdicts[leg]?.kind !== 'unproved';
+  if (isUsable(primary)) return legIndex(primary);
+  const other = legs.findIndex((id, leg) => log.isComplete(id) && isUsable(leg));
+  if (other >= 0) return legIndex(other);
+  const verdict = verdicts[primary] as Verdict;
+  if (!missing.has(primary) && verdict.isDoubtful) return legIndex(primary);
+  const { name } = definition;
+  const cause = missing.get(primary) ?? unprovedError(definition, primary, verdict);
+  const { code, message, facts, hint } = noPrimaryError(name, cause, {});
+  throw new MirrorError(code, `${name} cannot be activated: ${message}`, facts, hint);
 }

@@ -11,21 +11,21 @@ import type { ActivationWait } from '../../daemon/activation-wait.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import type { Tenure } from '../../daemon/tenure.ts';
 import { MirrorError } from '../../errors.ts';
-import { examineLegs, joinLosses } from '../../legs/examine-legs.ts';
+import { joinLosses } from '../../legs/examine-legs.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import { findLegIndex } from '../../state/schema/change-rules.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
-import { legIndex } from '../../units.ts';
 import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { allowWrites, resetSharedLog } from './change-shared-mirror.ts';
 import { EtcdTenure } from './etcd-tenure.ts';
+import { examineSharedLegs } from './examine-shared-legs.ts';
 import { hostOf, nodeName } from './node-name.ts';
-import { planFromLog } from './plan-from-log.ts';
+import { predictActivation } from './plan-from-log.ts';
 import { activeOn } from './report-wait.ts';
-import { activeError, noPrimaryError, SharedSession } from './shared-session.ts';
+import { activeError, SharedSession } from './shared-session.ts';
 import { StoredMirror } from './stored-mirror.ts';
 
 export async function prepareJoin(
@@ -97,20 +97,19 @@ async function predict(
   definition: MirrorDefinition,
 ): Promise<string[]> {
   refuseOtherNodes(request, log);
-  const missing = await findMissingLegs(definition);
+  const legs = await examineSharedLegs(log, definition);
+  const named = request.source && findLegIndex(definition, request.source);
+  // The source is taken as it is.
+  const isTaken = (leg: number): boolean => leg === named && legs.verdicts[leg] !== null;
+  const missing = new Map([...legs.missing].filter(([leg]) => !isTaken(leg)));
   const [missingLeg] = missing.values();
   if (request.degraded === 'no' && missingLeg !== undefined) throw missingLeg;
-  const named = request.source && findLegIndex(definition, request.source);
   if (named !== null && missing.has(named)) throw missing.get(named);
-  const primary = named ?? predictPrimary(request.name, log, missing);
-  const copied =
-    named === null ? log.outOfSync().filter((mask) => mask !== 0).length : log.table.regionCount;
-  const plan = planFromLog(definition, legIndex(primary), copied);
-  const reason = named === null ? plan.reason : 'the source was named';
+  const plan = predictActivation(log, definition, legs, named);
   const isReadOnly = request.readOnly ?? definition.readOnly;
   return [
     ...predictOtherNodes(request, log),
-    ...describeActivation(definition, { ...plan, reason }, isReadOnly, missing),
+    ...describeActivation(definition, plan, isReadOnly, missing),
   ];
 }
 
@@ -122,30 +121,6 @@ function predictOtherNodes(request: ActivationRequest, log: LogSummary): string[
   if (mode === 'standby') return [`${name}: would wait ${activeOn(first.node).reason}`];
   if (mode !== 'takeOver') return [];
   return others.map(({ node }) => `${name}: would cut off ${hostOf(node)}; its clients get errors`);
-}
-
-async function findMissingLegs(definition: MirrorDefinition): Promise<Map<number, MirrorError>> {
-  const missing = findOfflineLegs(definition);
-  for (const [leg, facts] of (await examineLegs(definition)).entries()) {
-    if (facts instanceof MirrorError && !missing.has(leg)) missing.set(leg, facts);
-  }
-  return missing;
-}
-
-/** A leg that has all acknowledged writes replaces a missing primary. */
-function predictPrimary(
-  name: string,
-  log: LogSummary,
-  missing: ReadonlyMap<number, MirrorError>,
-): number {
-  const { legs } = log.table;
-  const primary = legs.indexOf(log.primary);
-  const cause = missing.get(primary);
-  if (cause === undefined) return primary;
-  const other = legs.findIndex((id, leg) => log.isComplete(id) && !missing.has(leg));
-  if (other >= 0) return other;
-  const { code, message, facts, hint } = noPrimaryError(name, cause, {});
-  throw new MirrorError(code, `${name} cannot be activated: ${message}`, facts, hint);
 }
 
 function findOtherNodes({ paths }: ActivationRequest, log: LogSummary): NodeSummary[] {

@@ -28,6 +28,7 @@ import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
 import type { EventFields } from '../../state/schema/event.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
+import { noPrimaryError } from './examine-shared-legs.ts';
 import { hostOf, nodeName } from './node-name.ts';
 import { attachLegs, devicesOf, refuseSetBack } from './open-shared-legs.ts';
 import { reportUntil } from './report-wait.ts';
@@ -197,7 +198,7 @@ export class SharedSession {
   ): Promise<Map<number, MirrorError>> {
     const definition = this.stored.definitionIn(stored);
     const [missing] = await Promise.all([
-      attachLegs(definition, ownerOf(stored, owner)),
+      attachLegs(this.stored, stored, ownerOf(stored, owner)),
       node.runUntil(() => node.client.phase === 'ready'),
     ]);
     refuseSetBack(definition, stored, missing);
@@ -251,17 +252,6 @@ function whenRefused({ port }: SessionClient): Promise<never> {
       if (isRefusal) reject(restoreError(problem));
     };
   });
-}
-
-/** `cause`: the error of the primary. */
-export function noPrimaryError(name: string, cause: MirrorError, leg: EventFields): MirrorError {
-  const hint = `bring it back; if it is lost, continue with older data: deactivate on all machines, then mirrorctl activate ${name} --source LEG`;
-  return new MirrorError(
-    cause.code,
-    `${cause.message}; no other usable leg has all data`,
-    leg,
-    hint,
-  );
 }
 
 export function activeError(mirror: string, node: string): MirrorError {

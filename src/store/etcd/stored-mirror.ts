@@ -9,6 +9,8 @@ import { findEtcdAccess, prefixOf } from '../../cluster/etcd/etcd-access.ts';
 import { EtcdClient } from '../../cluster/etcd/etcd-client.ts';
 import type { WatchHandlers } from '../../cluster/etcd/etcd-watch.ts';
 import { EtcdWatch } from '../../cluster/etcd/etcd-watch.ts';
+import { tableIn } from '../../cluster/rules/leg-fencing.ts';
+import { sharedLabel } from '../../cluster/rules/leg-proof.ts';
 import { LogSummary, SUMMARY_KEYS } from '../../cluster/rules/log-summary.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
 import { createMirror } from '../../cluster/rules/new-mirror.ts';
@@ -22,15 +24,20 @@ import {
   key,
   NOTHING,
 } from '../../cluster/rules/transaction.ts';
-import { MirrorError } from '../../errors.ts';
+import { expected, MirrorError } from '../../errors.ts';
 import { FORMATS } from '../../formats.ts';
 import { JsonFault, readJson } from '../../json-reader.ts';
 import { openLeg } from '../../legs/choose-leg.ts';
+import { writeRemoteLabel } from '../../legs/remote/ask-server.ts';
+import { examineRemoteLeg } from '../../legs/remote/remote-leg.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { definitionReader } from '../../state/definition-reader.ts';
+import { isMirrorName } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
-import { refuseShortLeg, refuseTwice } from './open-shared-legs.ts';
+import { encodeLabel } from '../../state/schema/leg-label.ts';
+import { NO_LINEAGE } from '../../state/schema/lineage.ts';
+import { refuseShortLeg, refuseTwice, unguardedError } from './examine-shared-legs.ts';
 
 const CALL_MS_MAX = 10_000;
 
@@ -109,6 +116,7 @@ export class StoredMirror {
     const legs = await this.identifyLegs(definition);
     const { schema } = FORMATS.sharedLog;
     const table = { schema, definition: JSON.stringify(definition), legs, regionCount };
+    await this.claimLegs(table, legs);
     for (const one of createMirror({ ...table, source, isInSync })) await this.commit(one);
     // Also if the last comparison was false, because an earlier attempt was successful.
     await this.refuseExisting(JSON.stringify(table));
@@ -140,19 +148,36 @@ export class StoredMirror {
   async identifyLeg(path: string, sizeBytes: number): Promise<string> {
     const leg = openLeg({ path, offsetBytes: 0, lengthBytes: sizeBytes });
     const facts = leg.isToBeCreated() ? null : await leg.examine();
-    if (!facts?.guard) {
-      const message = `leg ${path} cannot be shared: no server cuts off machines that must not write it`;
-      const hint = `serve it on its machine: mirrorctl leg serve PATH --log ${this.#uri}`;
-      throw new MirrorError('LEG_UNGUARDED', message, { path }, hint);
-    }
+    if (!facts?.guard) throw unguardedError(path, this.#uri);
     refuseShortLeg(path, facts.sizeBytes, sizeBytes);
-    const { id, mirror } = facts.guard;
-    if (mirror === null || mirror === this.#known.name) return id;
-    const [entry] = (await this.commit({ reads: [key('table')] }, mirror)).entries;
-    const table: StoredTable | null = JSON.parse(entry?.value ?? 'null');
-    if (!table?.legs.includes(id)) return id;
-    const hint = `use another leg, or free it: mirrorctl leg remove ${mirror} ${table.legs.indexOf(id)}`;
-    throw new MirrorError('LEG_FOREIGN', `leg ${path} belongs to mirror ${mirror}`, { path }, hint);
+    const { id } = facts.guard;
+    const { name = '' } = facts.found?.label ?? {};
+    // The label says so from the creation of a mirror on; the server only once it was activated.
+    for (const mirror of new Set([facts.guard.mirror ?? '', name])) {
+      if (mirror === this.#known.name || !isMirrorName(mirror)) continue;
+      const table = tableIn(await this.commit({ reads: [key('table')] }, mirror));
+      if (!table?.legs.includes(id)) continue;
+      const hint = `use another leg, or free it: mirrorctl leg remove ${mirror} ${table.legs.indexOf(id)}`;
+      throw new MirrorError(
+        'LEG_FOREIGN',
+        `leg ${path} belongs to mirror ${mirror}`,
+        { path },
+        hint,
+      );
+    }
+    return id;
+  }
+
+  /** Labels the legs that `table` takes in, before it is committed. Some have no place for a label. */
+  async claimLegs(table: StoredTable, ids: readonly string[]): Promise<void> {
+    const { legs, uuid } = this.definitionIn(table);
+    const claims = ids.map(async (id) => {
+      const path = legs[table.legs.indexOf(id)]?.path ?? '';
+      const { label, identity } = (await examineRemoteLeg(path)).found;
+      if (label?.mirror === uuid && label.leg === id) return;
+      await writeRemoteLabel(path, encodeLabel(sharedLabel(table, id, NO_LINEAGE, identity)));
+    });
+    await Promise.all(claims.map((claim) => claim.catch(expected)));
   }
 
   /** Throws MIRROR_ACTIVE if a machine uses the mirror. */

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
+import type { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
 import type { LogNode } from './log-scene.ts';
 import { LogScene } from './log-scene.ts';
 
@@ -9,7 +9,7 @@ beforeEach(() => {
 });
 
 function startFence(leg: string, life = 'first'): LegFence {
-  const fence = new LegFence({ leg, life });
+  const fence = scene.createFence(leg, life);
   scene.runFence(fence);
   return fence;
 }
@@ -88,7 +88,7 @@ describe('a leg that may have lost unflushed writes', () => {
   });
 
   test('makes another leg the primary first', () => {
-    const fence = new LegFence({ leg: 'a', life: 'next' });
+    const fence = scene.createFence('a', 'next');
     scene.runFence(fence);
     scene.now += 1_000;
     scene.runFence(fence);
@@ -97,7 +97,7 @@ describe('a leg that may have lost unflushed writes', () => {
   });
 
   test('is not read by a node that does not know that another leg has become the primary', () => {
-    const fence = new LegFence({ leg: 'a', life: 'next' });
+    const fence = scene.createFence('a', 'next');
     const look = () => {
       scene.now += 1_000;
       scene.runFence(fence);

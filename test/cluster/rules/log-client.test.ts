@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import { SILENCE } from '../../../src/cluster/rules/dead-nodes.ts';
-import { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
 import { LogClient } from '../../../src/cluster/rules/log-client.ts';
 import type { RegionIndex } from '../../../src/units.ts';
 import { LogNode, LogScene } from './log-scene.ts';
@@ -83,7 +82,7 @@ describe('a node that joins', () => {
 
   test('waits until the previous primary refuses reads, also if another node has moved it', () => {
     const scene = new LogScene();
-    const fence = new LegFence({ leg: 'a', life: 'x' });
+    const fence = scene.createFence('a', 'x');
     const [reader, mover] = [scene.join('host1', 'shared'), scene.join('host2', 'shared')];
     scene.runFence(fence);
     mover.client.loadAgain(['a']);
@@ -107,7 +106,7 @@ describe('a node that joins', () => {
 describe('the marks of a dead node', () => {
   test('stay until all legs have cut it off; then their regions are torn', () => {
     const scene = new LogScene();
-    const fences = ['a', 'b'].map((leg) => new LegFence({ leg, life: 'x' }));
+    const fences = ['a', 'b'].map((leg) => scene.createFence(leg, 'x'));
     for (const fence of fences) scene.runFence(fence);
     const dead = scene.join('host1').mark(1, 2, 5);
     dead.die();
@@ -195,7 +194,7 @@ describe('a region', () => {
     const scene = new LogScene({ isInSync: false });
     const node = scene.join('host1');
     node.claim(4);
-    scene.runFence(new LegFence({ leg: 'b', life: 'next' }));
+    scene.runFence(scene.createFence('b', 'next'));
     node.log.complete(region(4), 0);
     const news = [{ region: 4, outOfSync: 0b10, isComplete: false }];
     expect(node.write()).toMatchObject([{ kind: 'logNews', news }, { kind: 'logWriteEnded' }]);

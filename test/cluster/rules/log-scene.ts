@@ -2,11 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { SILENCE } from '../../../src/cluster/rules/dead-nodes.ts';
-import type { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
+import { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
 import { LogClient } from '../../../src/cluster/rules/log-client.ts';
 import { createMirror } from '../../../src/cluster/rules/new-mirror.ts';
 import type { JoinMode } from '../../../src/cluster/rules/node-session.ts';
 import type { SharedLog } from '../../../src/cluster/rules/shared-log.ts';
+import type { FoundLeg } from '../../../src/engine/activation/judge-leg.ts';
+import { UNRECOGNIZABLE } from '../../../src/engine/activation/judge-leg.ts';
 import type { Input } from '../../../src/engine/input.ts';
 import { NO_LEGS } from '../../../src/engine/leg-mask.ts';
 import { SimulatedEtcd } from '../../../src/simulator/cluster/simulated-etcd.ts';
@@ -18,10 +20,14 @@ const TRANSACTIONS_MAX = 1_000;
 export class LogScene {
   readonly etcd = new SimulatedEtcd();
   now = 0;
+  /** What the server of each leg has. */
+  readonly media: Record<string, FoundLeg> = {};
   #clients = 0;
+  #starts = 0;
 
   constructor({ regionCount = 8, isInSync = true } = {}) {
-    const mirror = { definition: 'm0', legs: LEGS, regionCount, isInSync, source: 0 as LegIndex };
+    const definition = JSON.stringify({ name: 'm0', uuid: 'u0' });
+    const mirror = { definition, legs: LEGS, regionCount, isInSync, source: 0 as LegIndex };
     for (const transaction of createMirror(mirror)) {
       assert(this.etcd.commit(transaction, '')?.isCommitted);
     }
@@ -55,16 +61,27 @@ export class LogScene {
   }
 
   /** Commits all transactions of a leg. */
+  createFence(leg: string, life: string): LegFence {
+    this.media[leg] ??= { ...UNRECOGNIZABLE, identity: `disk ${leg}` };
+    const examine = () => this.media[leg] as FoundLeg;
+    return new LegFence({ leg, life, examine, nameActivation: () => `start${++this.#starts}` });
+  }
+
   runFence(fence: LegFence): void {
-    let left = TRANSACTIONS_MAX;
-    for (let next = fence.take(this.now); next !== null; next = fence.take(this.now)) {
-      left -= 1;
-      assert(left > 0, 'the leg does not come to rest');
+    for (let left = TRANSACTIONS_MAX; left > 0; left -= 1) {
+      const label = fence.generations?.takeLabel(this.now);
+      if (label) {
+        this.media[label.leg] = { ...(this.media[label.leg] as FoundLeg), label };
+        fence.generations?.labelEnded(true);
+      }
+      const next = fence.take(this.now);
+      if (next === null) return;
       const answer = this.etcd.commit(next, '');
       assert(answer);
       fence.ended(answer, this.now);
       fence.cutOff();
     }
+    assert.fail('the leg does not come to rest');
   }
 }
 

@@ -8,7 +8,8 @@ type Changes = Partial<TableChange['table'] & Omit<TableChange, 'table'>>;
 function change(scene: LogScene, changes: Changes): boolean | undefined {
   const before = scene.etcd.summary();
   const { legs = before.table.legs, regionCount = before.table.regionCount } = changes;
-  const same = { primary: before.primary, offline: [], growsFrom: null, shrinks: false };
+  const added = legs.filter((leg) => !before.table.legs.includes(leg));
+  const same = { primary: before.primary, added, offline: [], growsFrom: null, shrinks: false };
   const next = { ...same, ...changes, table: { ...before.table, legs, regionCount } };
   return scene.etcd.commit(changeTable(before, next), '')?.isCommitted;
 }

@@ -1,0 +1,183 @@
+/**
+ * Proves that the server of a leg has the data which the shared log expects there. The key `label/LEG`
+ * is to the leg what its record in a state file is, and judge-leg.ts decides in the same way.
+ *
+ * Several machines may write, so the server keeps the label. It begins a generation when it starts,
+ * while the leg is written, and when it ends:
+ *
+ *   announced in etcd ─▶ label written ─▶ recorded in etcd, and the next one announced
+ *
+ * So no label is newer than etcd, and none is older than its record, unless one of them was set back.
+ */
+import type { FoundLeg, Verdict } from '../../engine/activation/judge-leg.ts';
+import { compareMedia, judgeLeg } from '../../engine/activation/judge-leg.ts';
+import type { LegLabel } from '../../state/schema/leg-label.ts';
+import type { Lineage } from '../../state/schema/lineage.ts';
+import { ancestorsAfter, NO_LINEAGE } from '../../state/schema/lineage.ts';
+import type { StoredTable } from './log-view.ts';
+import { mirrorOf } from './owner-name.ts';
+import type { Answer, KeyRange, Put } from './transaction.ts';
+import { find, key } from './transaction.ts';
+
+/** The value of the key `label/LEG`. Its lineage is that of the announced generation. */
+export interface StoredLabel extends Lineage {
+  /** See `mirrorOf`. After a reset of the log, the record no longer applies. */
+  readonly mirror: string;
+  /** The generation that the label has at least; null: the leg has no label. */
+  readonly written: number | null;
+  readonly identity: string | null;
+  /** Null unless the server has ended in order. */
+  readonly stamp: string | null;
+}
+
+/** While a leg is written. A snapshot of its host from the last interval cannot be told from the leg. */
+const GENERATION_MS = 10_000;
+/** The record is read every second. A backup from before these starts of the server counts as diverged. */
+const ANCESTORS_MAX = 16;
+
+export const labelKey = (leg: string): { readonly key: string } => key(`label/${leg}`);
+
+/** What `judgeSharedLeg` needs. */
+export const proofKeys = (leg: string): KeyRange[] => [labelKey(leg), key(`seen/${leg}`)];
+
+export function judgeSharedLeg(
+  look: Answer,
+  table: StoredTable,
+  leg: string,
+  found: FoundLeg,
+): Verdict {
+  const uuid = uuidOf(table);
+  const record = recordIn(look, table, leg);
+  const known = { uuid: leg, missesSince: null, generation: null, identity: null, stamp: null };
+  if (record !== null) {
+    const { written: generation, identity } = record;
+    const stamp = isStampValid(look, leg, record, found) ? record.stamp : null;
+    return judgeLeg({ ...record, uuid }, { ...known, generation, identity, stamp }, found);
+  }
+  // mirrorctl 0.1 has served legs without a record, whatever label they had from earlier mirrors.
+  const isTakenOver = !find(look, labelKey(leg).key) && find(look, `seen/${leg}`) !== undefined;
+  const isOthers = found.label !== null && found.label.mirror !== uuid && !isTakenOver;
+  const mirror = { ...(ownLabel(table, found) ?? NO_LINEAGE), uuid };
+  return judgeLeg(mirror, isOthers ? null : known, found);
+}
+
+function isStampValid(look: Answer, leg: string, record: StoredLabel, found: FoundLeg): boolean {
+  const revisionOf = (name: string): number => find(look, name)?.modRevision ?? 0;
+  // A server of mirrorctl 0.1 has had the leg since.
+  if (revisionOf(`seen/${leg}`) > revisionOf(labelKey(leg).key)) return false;
+  // Files are extended while they are served; the server notices other changes itself.
+  const isExtended = sizeIn(found.stamp) > sizeIn(record.stamp);
+  return !isExtended || compareMedia(record.identity, found.identity) === 'other';
+}
+
+const sizeIn = (stamp: string | null): number => Number(/^file (\d+):/.exec(stamp ?? '')?.[1]);
+
+export const uuidOf = ({ definition }: StoredTable): string => JSON.parse(definition).uuid;
+
+function ownLabel(table: StoredTable, { label }: FoundLeg): LegLabel | null {
+  return label?.mirror === uuidOf(table) ? label : null;
+}
+
+function recordIn(look: Answer, table: StoredTable, leg: string): StoredLabel | null {
+  const record: StoredLabel | null = JSON.parse(find(look, labelKey(leg).key)?.value ?? 'null');
+  return record?.mirror === mirrorOf(table) ? record : null;
+}
+
+/** With `NO_LINEAGE`, it only says to which mirror the leg belongs. */
+export function sharedLabel(
+  table: StoredTable,
+  leg: string,
+  { generation, activation, ancestors }: Lineage,
+  medium: string | null,
+): LegLabel {
+  const { uuid: mirror, name, sizeBytes, regionSizeBytes } = JSON.parse(table.definition);
+  const { legs } = table;
+  const lineage = { generation, activation, ancestors };
+  return { mirror, name, sizeBytes, regionSizeBytes, leg, legs, medium, ...lineage };
+}
+
+/** The generations of a leg from the moment at which its server has accepted it. */
+export class LegGenerations {
+  readonly #leg: string;
+  #table: StoredTable;
+  #record: StoredLabel;
+  /** The generation that the label has. */
+  #written: number | null;
+  #isWriting = false;
+  /** When the last label was begun; null: none yet. */
+  #beganAt: number | null = null;
+  #isUsed = false;
+
+  /** `activation`: see `nameActivation`. The caller commits `put` before it takes a label. */
+  constructor(look: Answer, table: StoredTable, leg: string, found: FoundLeg, activation: string) {
+    const label = ownLabel(table, found);
+    const parent = recordIn(look, table, leg) ?? label ?? NO_LINEAGE;
+    this.#leg = leg;
+    this.#table = table;
+    this.#written = label?.leg === leg ? label.generation : null;
+    this.#record = {
+      mirror: mirrorOf(table),
+      activation,
+      // Revisions make the generations of different legs comparable, if etcd is lost.
+      generation: Math.max(look.revision, parent.generation + 1),
+      ancestors: ancestorsAfter([parent], [this.#written]).slice(0, ANCESTORS_MAX),
+      written: this.#written,
+      identity: found.identity,
+      stamp: null,
+    };
+  }
+
+  get put(): Put {
+    return this.#putOf(this.#record);
+  }
+
+  /** The first label was written, or cannot be. */
+  get hasBegun(): boolean {
+    return this.#beganAt !== null && !this.#isWriting;
+  }
+
+  /** A node has written or flushed the leg. */
+  noteUse(): void {
+    this.#isUsed = true;
+  }
+
+  /** Null: none is due. The caller makes it durable, then calls `labelEnded`. */
+  takeLabel(now: number): LegLabel | null {
+    const isDue = this.#beganAt === null || (this.#isUsed && now - this.#beganAt >= GENERATION_MS);
+    if (!isDue || this.#isWriting || this.#written === this.#record.generation) return null;
+    this.#isWriting = true;
+    this.#beganAt = now;
+    this.#isUsed = false;
+    return sharedLabel(this.#table, this.#leg, this.#record, this.#record.identity);
+  }
+
+  labelEnded(isWritten: boolean): void {
+    this.#isWriting = false;
+    if (isWritten) this.#written = this.#record.generation;
+  }
+
+  /**
+   * False if the record is no longer this one's: the leg was removed or taken in anew, another server
+   * has it, or this host was set back with its memory.
+   */
+  learn(look: Answer, table: StoredTable): boolean {
+    const record = recordIn(look, table, this.#leg);
+    if (record?.activation !== this.#record.activation) return false;
+    if ((record.written ?? 0) > (this.#written ?? 0)) return false;
+    this.#table = table;
+    this.#record = record;
+    return true;
+  }
+
+  /** What is committed after `learn`, unless the record has changed. `stamp`: the server ends. */
+  record(revision: number, stamp: string | null = null): Put[] {
+    const written = this.#written;
+    if (written === this.#record.written && stamp === null) return [];
+    const generation = Math.max(revision, this.#record.generation + 1);
+    return [this.#putOf({ ...this.#record, written, generation, stamp })];
+  }
+
+  #putOf(record: StoredLabel): Put {
+    return { ...labelKey(this.#leg), value: JSON.stringify(record) };
+  }
+}

@@ -1,0 +1,105 @@
+/** Examines the legs of a mirror in etcd without a session: what their servers would decide. */
+import type { ServedFacts } from '../../cluster/rules/locate-legs.ts';
+import { judgeServedLeg, locateLegs } from '../../cluster/rules/locate-legs.ts';
+import type { LogSummary } from '../../cluster/rules/log-summary.ts';
+import type { Verdict } from '../../engine/activation/judge-leg.ts';
+import { isProved } from '../../engine/activation/judge-leg.ts';
+import { MirrorError } from '../../errors.ts';
+import type { ExaminedLegs } from '../../legs/examine-legs.ts';
+import { examineLegs } from '../../legs/examine-legs.ts';
+import type { LegFacts } from '../../legs/leg.ts';
+import { findOfflineLegs } from '../../legs/open-legs.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
+import type { EventFields } from '../../state/schema/event.ts';
+
+/** By the index of the leg, also if it has exchanged its address with another one. */
+export interface SharedLegs {
+  readonly examined: ExaminedLegs;
+  /** Null: the server cannot be asked. */
+  readonly verdicts: readonly (Verdict | null)[];
+  /** Legs that are offline, or that their servers do not serve. */
+  readonly missing: ReadonlyMap<number, MirrorError>;
+}
+
+export async function examineSharedLegs(
+  log: LogSummary,
+  definition: MirrorDefinition,
+): Promise<SharedLegs> {
+  const atAddresses = await examineLegs(definition);
+  const places = locateLegs(log.table, atAddresses.map(servedIn));
+  const examined = places.map((place) => atAddresses[place] as ExaminedLegs[number]);
+  const verdicts = examined.map(servedIn).map((served, leg) => {
+    return served && judgeServedLeg(log.look, log.table, leg, served);
+  });
+  const missing = findOfflineLegs(definition);
+  for (const [leg, facts] of examined.entries()) {
+    const error = missing.get(leg) ?? findRefusal(definition, leg, facts, verdicts[leg] ?? null);
+    if (error !== null) missing.set(leg, error);
+  }
+  return { examined, verdicts, missing };
+}
+
+function findRefusal(
+  definition: MirrorDefinition,
+  leg: number,
+  facts: LegFacts | MirrorError,
+  verdict: Verdict | null,
+): MirrorError | null {
+  if (facts instanceof MirrorError) return facts;
+  const path = definition.legs[leg]?.path ?? '';
+  if (verdict === null) return unguardedError(path, etcdUriOf(definition) ?? '');
+  const isServed = isProved(verdict) || verdict.kind === 'unproved';
+  return isServed ? null : unprovedError(definition, leg, verdict);
+}
+
+/** Null: the server cannot be reached, or has no `--log`. */
+export function servedIn(facts: LegFacts | MirrorError): ServedFacts | null {
+  if (facts instanceof MirrorError || facts.guard === null || facts.found === null) return null;
+  const { id, isNew } = facts.guard;
+  return { id, isNew, isInUse: facts.client !== null, found: facts.found };
+}
+
+export function unguardedError(path: string, etcdUri: string): MirrorError {
+  const message = `leg ${path} cannot be shared: no server cuts off machines that must not write it`;
+  const hint = `serve it on its machine: mirrorctl leg serve PATH --log ${etcdUri}`;
+  return new MirrorError('LEG_UNGUARDED', message, { path }, hint);
+}
+
+export function unprovedError(
+  { name, legs }: MirrorDefinition,
+  leg: number,
+  { reason }: Verdict,
+): MirrorError {
+  const path = legs[leg]?.path ?? '';
+  const hint = `to use what is there now: mirrorctl leg clear ${name} ${leg}`;
+  return new MirrorError('LEG_UNREACHABLE', `leg ${path} ${reason}`, { path }, hint);
+}
+
+export function refuseShortLeg(path: string, sizeBytes: number, wantedBytes: number): void {
+  if (sizeBytes >= wantedBytes) return;
+  const message = `leg ${path} has ${sizeBytes} bytes, but ${wantedBytes} are needed`;
+  const hint =
+    'extend its file or device while it is served, then restart its server with the new size';
+  throw new MirrorError('LEG_TOO_SMALL', message, { path, sizeBytes, wantedBytes }, hint);
+}
+
+/** Two URIs may lead to the same server. `ids`: of the legs. */
+export function refuseTwice({ legs }: MirrorDefinition, ids: readonly string[]): void {
+  const same = legs.filter((_, leg) => ids.filter((id) => id === ids[leg]).length > 1);
+  if (same.length === 0) return;
+  const message = `${same.map(({ path }) => path).join(' and ')} are the same leg`;
+  throw new MirrorError('LEG_GIVEN_TWICE', message, {}, 'name different legs');
+}
+
+/** `cause`: the error of the primary. */
+export function noPrimaryError(name: string, cause: MirrorError, leg: EventFields): MirrorError {
+  const first = cause.code === 'LEG_UNGUARDED' ? cause.hint : 'bring it back';
+  const hint = `${first}; if it is lost, continue with older data: deactivate on all machines, then mirrorctl activate ${name} --source LEG`;
+  return new MirrorError(
+    cause.code,
+    `${cause.message}; no other usable leg has all data`,
+    leg,
+    hint,
+  );
+}
