@@ -15,7 +15,7 @@ import path from 'node:path';
 import type { EndReason } from '../cluster/rules/node-session.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
-import { MirrorError } from '../errors.ts';
+import { expected, MirrorError } from '../errors.ts';
 import { InvariantBroken } from '../invariant.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
 import { nbdSocketPath } from '../state/paths.ts';
@@ -32,7 +32,9 @@ import {
   startNotices,
   stopNotice,
   withConnectionProblem,
+  writtenNotice,
 } from './events/event-text.ts';
+import { LegWatch } from './leg-watch.ts';
 import { Reload } from './reload.ts';
 import { HistoryWriter } from './status/history-writer.ts';
 import { NOTHING_TO_ADD } from './status/store-status.ts';
@@ -68,6 +70,7 @@ class ActiveMirror {
   /** Resolves when the mirror is deactivated; rejects after an unexpected error. */
   readonly stopped = this.#stopped.promise;
   exports: readonly string[] = [];
+  readonly legWatch: LegWatch;
   readonly #tenure: Tenure;
   readonly #onEvent: (notice: Notice) => void;
   readonly #hooks: EventHooks;
@@ -110,6 +113,10 @@ class ActiveMirror {
     });
     this.#worker = worker;
     this.#reload = new Reload({ tenure, worker, history, report });
+    this.legWatch = new LegWatch(tenure, {
+      command: (command) => this.#failOn(worker.run(command).catch(expected)),
+      report,
+    });
     this.#requests = new RequestHandler(this, tenure, worker, this.#events, this.#reload);
   }
 
@@ -153,6 +160,7 @@ class ActiveMirror {
       serving: this.serving,
       snapshot: () => this.#worker.run({ command: 'snapshot' }),
       acceptFailure: (leg) => this.#worker.run({ command: 'acceptFailure', leg }),
+      refuseExposed: (leg) => this.legWatch.refuseExposed(leg),
       reattachLog: () => this.#reattachLog(),
       drain: () => this.#reload.drain(),
       reload: (load, loaded) => this.#reload.load(load, loaded),
@@ -218,11 +226,15 @@ class ActiveMirror {
     }
   }
 
-  #handleEvent({ event, failure, problem }: Extract<FromWorker, { kind: 'event' }>): void {
+  #handleEvent(message: Extract<FromWorker, { kind: 'event' }>): void {
+    const { event, failure, problem, writtenBy } = message;
     if (event.event === 'logReattached' || event.event === 'logFailed') {
       for (const settle of this.#logResults) settle(event.event === 'logReattached');
     }
-    const what = this.#reload.check.handleEvent(event, failure);
+    const what =
+      event.event === 'legLostData' && writtenBy !== null
+        ? writtenNotice(event.leg, writtenBy, this.definition)
+        : this.#reload.check.handleEvent(event, failure);
     if (what !== null) this.#report(withConnectionProblem(what, problem, this.definition.name));
     this.#history?.handleEvent(event);
   }
@@ -236,6 +248,7 @@ class ActiveMirror {
     const { error } = this.#reload.check;
     if (error !== null) this.#report(notice('record-unreadable', 'warning', error.message));
     this.#serving.resolve();
+    this.#failOn(this.legWatch.run());
     await this.#reload.resumeCheck();
   }
 
@@ -245,7 +258,7 @@ class ActiveMirror {
     this.#onEvent(what);
   }
 
-  #failOn(step: Promise<void>): void {
+  #failOn(step: Promise<unknown>): void {
     step.catch((error: unknown) => this.#fail(error));
   }
 
@@ -259,6 +272,7 @@ class ActiveMirror {
   /** Releases everything, after a deactivation or an error, and then settles the promises. */
   async #handleExit(): Promise<void> {
     const badLegs = (await this.#badLegs) ?? [];
+    this.legWatch.close();
     const report = this.#stopReport === null ? null : { ...this.#stopReport, badLegs };
     try {
       if (report?.logClean) await this.#tenure.recordEnd();

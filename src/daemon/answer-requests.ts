@@ -6,11 +6,11 @@ import type { ConnectedClient, MirrorStatus } from '../control/protocol/mirror-s
 import type { RegionFacts } from '../control/protocol/region-facts.ts';
 import { stateRuns } from '../engine/region/region-transitions.ts';
 import { MirrorError } from '../errors.ts';
-import { PathWatch } from '../legs/path-target.ts';
 import { quoted } from '../printable.ts';
 import { regionCount } from '../units.ts';
 import type { EventLog } from './events/event-log.ts';
 import { RECOVERY_NOTICES } from './events/event-text.ts';
+import type { LegWatch } from './leg-watch.ts';
 import type { Reload } from './reload.ts';
 import { reportRegion } from './status/region-report.ts';
 import { reportStatus } from './status/status-report.ts';
@@ -26,6 +26,7 @@ const DISCONNECT_POLL_MS = 10;
 interface ServedMirror {
   readonly exports: readonly string[];
   readonly isStopping: boolean;
+  readonly legWatch: LegWatch;
   stop(): Promise<DeactivationReport>;
 }
 
@@ -35,7 +36,6 @@ export class RequestHandler {
   readonly #worker: WorkerClient;
   readonly #events: EventLog;
   readonly #reload: Reload;
-  readonly #pathWatch = new PathWatch();
 
   constructor(
     mirror: ServedMirror,
@@ -54,6 +54,8 @@ export class RequestHandler {
   /** `known`: replaces what the store would say. */
   async status(known?: StoreStatus): Promise<MirrorStatus> {
     const store = known ?? (await this.#tenure.readStatus());
+    // Before the snapshot, which then shows what the look has caused.
+    const findings = await this.#mirror.legWatch.look();
     const snapshot = await this.#worker.run({ command: 'snapshot' });
     const { table, request, isReadOnly } = this.#tenure;
     const { check } = this.#reload;
@@ -67,7 +69,7 @@ export class RequestHandler {
         exports: this.#mirror.exports,
         readOnly: isReadOnly,
         store,
-        targets: await this.#pathWatch.targets(table.devices),
+        ...findings,
         faults: request.io.faults.map(({ text }) => text),
         check: check.reportAt(snapshot),
         checkError: check.error,
@@ -166,7 +168,7 @@ export class RequestHandler {
       throw new MirrorError('CONFIRMATION_NEEDED', message, { mirror: name }, hint);
     }
     const { inSync } = await this.#worker.run({ command: 'snapshot' });
-    const targets = await this.#pathWatch.targets(this.#tenure.table.devices);
+    const { targets } = await this.#mirror.legWatch.look();
     if (inSync.length === 0 || inSync.some((leg) => targets[leg]?.isDeleted !== true)) return;
     const message = `the legs of ${name} that are in sync were deleted; their data would be lost`;
     const hint = `copy it first: nbdcopy ${quoted(this.#mirror.exports[0] ?? '')} FILE; to delete it, add --yes`;

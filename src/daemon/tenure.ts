@@ -13,7 +13,9 @@ import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
 import type { MirrorEvent, PersistentState } from '../engine/effect.ts';
 import type { MirrorError } from '../errors.ts';
 import type { LegSyncState } from '../state/schema/change-rules.ts';
+import type { LegPlace } from '../state/schema/definition.ts';
 import type { EngineEvent } from '../state/schema/event.ts';
+import type { OtherUse } from '../state/schema/recorded-state.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import type { LegIndex } from '../units.ts';
 import type { ActivationRequest } from './activation-request.ts';
@@ -47,6 +49,8 @@ export interface Tenure {
   begin(state: PersistentState): Promise<void>;
   /** False if the state could not be written; then the engine must not acknowledge the write. */
   writeState(state: PersistentState): Promise<boolean>;
+  /** For a local leg. Durable before any later `writeState`. See `withOtherUse`. */
+  recordOtherUse(leg: LegPlace, use: OtherUse | null): void;
   /** An event of this machine was recorded. */
   recorded(event: EngineEvent): void;
   /** Resolves within seconds, also if the store does not answer. */
@@ -81,6 +85,8 @@ export interface TenureHost {
    * recovery tries again.
    */
   acceptFailure(leg: LegIndex): Promise<EngineSnapshot>;
+  /** Looks at the legs now. Throws LEG_LOCKED if a loop device can write to this one. */
+  refuseExposed(leg: LegIndex): Promise<void>;
   /** Writes the log again on its current device. False if that fails. */
   reattachLog(): Promise<boolean>;
   /** See reload.ts. */

@@ -4,10 +4,12 @@
  * descriptor still refers to the old one.
  */
 import type { Stats } from 'node:fs';
-import { fstat } from 'node:fs';
+import { existsSync, fstat } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import type { DeviceIdentity } from '../storage/open/device-identity.ts';
+import { backingFileOf, readSysfs } from '../storage/open/device-identity.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 
 export interface PathTarget {
@@ -47,9 +49,16 @@ export class PathWatch {
 }
 
 /** Waits for the file system. */
-export async function findPathTarget({ path, fd, kind }: OpenDevice): Promise<PathTarget> {
+export async function findPathTarget({
+  path,
+  fd,
+  kind,
+  identity,
+}: OpenDevice): Promise<PathTarget> {
   // The engine worker notices if a server serves another leg.
   if (kind === 'remote') return UNCHANGED;
+  const loss = kind === 'block' ? findDiskLoss(identity) : null;
+  if (loss !== null) return loss;
   let isDeleted = false;
   try {
     const opened = await promisify(fstat)(fd);
@@ -59,6 +68,16 @@ export async function findPathTarget({ path, fd, kind }: OpenDevice): Promise<Pa
     // Also without permission or with a broken file system, the path does not lead to the device.
     return { leadsTo: 'gone', isDeleted };
   }
+}
+
+/** The node in /dev may outlive its disk, for example in a container. */
+function findDiskLoss({ id, storage }: DeviceIdentity): PathTarget | null {
+  const number = id.slice('block '.length);
+  const isDeleted = storage.startsWith('file ') && backingFileOf(number)?.endsWith(' (deleted)');
+  if (isDeleted) return { leadsTo: 'gone', isDeleted };
+  const sectors = readSysfs(`/sys/dev/block/${number}/size`);
+  const isRemoved = sectors === null ? existsSync('/sys/dev/block') : sectors === '0';
+  return isRemoved ? { leadsTo: 'gone', isDeleted: false } : null;
 }
 
 function isSameDevice(one: Stats, other: Stats): boolean {

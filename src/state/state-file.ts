@@ -20,6 +20,7 @@ import {
   nullable,
   object,
   oneOf,
+  optional,
   text,
 } from '../json-reader.ts';
 import { identityOf, statOf } from '../storage/open/device-identity.ts';
@@ -52,6 +53,7 @@ const stateFileReader = object<StateFile>(
         {
           ...{ ...legPlace, uuid: matching(UUID_PATTERN, 'a UUID'), generation: nullable(count) },
           ...{ missesSince: nullable(count), identity: nullable(text), stamp: nullable(text) },
+          otherUse: optional(object({ by: text, isSure: flag })),
         },
         'refuse',
       ),

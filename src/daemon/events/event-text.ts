@@ -209,6 +209,16 @@ export function stopNotice({ logClean, outOfSync, badLegs }: DeactivationReport)
   return notice('deactivated', logClean && legs === '' ? 'good' : 'bad', text, fields);
 }
 
+export function writtenNotice(
+  leg: number,
+  writer: string,
+  { name, legs }: MirrorDefinition,
+): Notice {
+  const { path = '' } = legs[leg] ?? {};
+  const text = `leg ${path}: was written through ${writer}; now offline`;
+  return notice('leg-written', 'bad', text, { leg, path, action: `mirrorctl status ${name}` });
+}
+
 export function stateFailedNotice({ message, hint, facts }: MirrorError): Notice {
   const { path = '', errno = '' } = facts;
   const fields = { path: String(path), error: String(errno), action: hint };

@@ -1,7 +1,8 @@
 /**
  * Determines why a leg of an active mirror is not a good copy, and what to do about it:
  *
- *   missing, or taken offline ─▶ path leads elsewhere ─▶ does not respond ─▶ failed operations
+ *   missing, or taken offline ─▶ written by others ─▶ path leads elsewhere ─▶ does not respond
+ *     ─▶ failed operations ─▶ under a loop device
  *
  * The first that applies is reported.
  */
@@ -11,6 +12,7 @@ import { LEG_STATE_OF_LETTER } from '../../control/protocol/mirror-status.ts';
 import type { MirrorError } from '../../errors.ts';
 import type { PathTarget } from '../../legs/path-target.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
+import type { LoopUse } from '../../storage/open/loop-watch.ts';
 import { formatErrno, isNoSpace } from '../../storage/syscalls/io-error.ts';
 import { ABANDONED } from '../../storage/timed-backend.ts';
 import type { EngineSnapshot } from '../worker/worker-messages.ts';
@@ -35,6 +37,8 @@ interface LegFacts {
   /** Why the leg could not be opened; null: it is open. */
   readonly missing: MirrorError | null;
   readonly leadsTo: PathTarget['leadsTo'];
+  readonly loop: LoopUse | null;
+  readonly isPrimary: boolean;
   readonly leg: EngineSnapshot['legs'][number];
 }
 
@@ -44,7 +48,7 @@ const TARGET_TEXT = {
 } as const;
 
 export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
-  const { missing, leadsTo, leg } = facts;
+  const { missing, leadsTo, loop, leg } = facts;
   const { mirror, index, path } = place;
   const clear = `mirrorctl leg clear ${mirror} ${index}`;
   const replace = `mirrorctl leg replace ${mirror} ${index} NEW`;
@@ -56,15 +60,41 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
     const action = `restore ${path}, then: ${clear}; to replace it: ${replace}`;
     return { state: 'missing', letter: 'D', cause, action };
   }
-  if (leadsTo !== 'same') {
-    const cause = TARGET_TEXT[leadsTo];
-    const action =
-      leadsTo === 'other'
-        ? `to use the new one: ${clear}`
-        : `put it back; to replace it: ${replace}`;
-    return { state: 'missing', letter: 'D', cause, usesOld: true, action };
-  }
-  return leg.isOffline ? offlineProblem(place, leg) : failureProblem(place, leg);
+  if (leg.writtenBy !== null) return writtenProblem(place, leg.writtenBy, facts.isPrimary);
+  if (leadsTo !== 'same') return targetProblem(place, leadsTo);
+  if (leg.isOffline) return offlineProblem(place, leg);
+  return failureProblem(place, leg) ?? (loop && loopProblem(place, loop));
+}
+
+export function targetProblem({ mirror, index }: LegPlace, leadsTo: 'other' | 'gone'): LegProblem {
+  const action =
+    leadsTo === 'other'
+      ? `to use the new one: mirrorctl leg clear ${mirror} ${index}`
+      : `put it back; to replace it: mirrorctl leg replace ${mirror} ${index} NEW`;
+  return { state: 'missing', letter: 'D', cause: TARGET_TEXT[leadsTo], usesOld: true, action };
+}
+
+export function loopProblem({ mirror, index }: LegPlace, { text, path }: LoopUse): LegProblem {
+  const action = `unmount it, or: losetup -d ${path}; to look at a leg, take it offline first: mirrorctl leg fail ${mirror} ${index}`;
+  return { state: 'alive', letter: 'A', cause: `is under ${text}`, action };
+}
+
+/** `isPrimary`: it still is, because no other leg could replace it. */
+function writtenProblem(
+  { mirror, index }: LegPlace,
+  writer: string,
+  isPrimary: boolean,
+): LegProblem {
+  const next = isPrimary
+    ? `to continue with a leg as it is: mirrorctl deactivate ${mirror} && mirrorctl activate ${mirror} --source LEG --yes`
+    : `to overwrite the leg: mirrorctl leg clear ${mirror} ${index}`;
+  const action = `save what was written there, and unmount or detach the loop device; ${next}`;
+  return {
+    state: 'out',
+    letter: 'D',
+    cause: `is offline: it was written through ${writer}`,
+    action,
+  };
 }
 
 type LegState = LegFacts['leg'];

@@ -13,20 +13,20 @@ import type {
   MirrorStatus,
 } from '../../control/protocol/mirror-status.ts';
 import type { MirrorError } from '../../errors.ts';
-import type { PathTarget } from '../../legs/path-target.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
 import { checkStatusOf } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { logPlaceOf } from '../../state/schema/definition.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
+import type { Findings } from '../leg-watch.ts';
 import type { EngineSnapshot } from '../worker/worker-messages.ts';
 import type { LegProblem } from './leg-problem.ts';
 import { findLegProblem } from './leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
 import type { StoreStatus } from './store-status.ts';
 
-export interface StatusInput {
+export interface StatusInput extends Findings {
   readonly definition: MirrorDefinition;
   readonly regionCount: number;
   readonly pid: number;
@@ -37,8 +37,6 @@ export interface StatusInput {
   /** The errors of missing legs, by leg index. */
   readonly missing: ReadonlyMap<number, MirrorError>;
   readonly store: StoreStatus;
-  /** Where the paths of the legs lead now, then that of the log if it is on disk. */
-  readonly targets: readonly PathTarget[];
   readonly view: EngineView;
   readonly check: CheckReport | null;
   /** Why the last check is unknown. */
@@ -156,7 +154,7 @@ function withFaults(faults: readonly string[], { status, action }: Attention): A
 
 /** For each leg why it is not a good copy; null: it is. */
 function findProblems(
-  { definition, missing, targets }: StatusInput,
+  { definition, missing, targets, loops }: StatusInput,
   snapshot: EngineSnapshot,
 ): readonly (LegProblem | null)[] {
   return definition.legs.map(({ path }, index) => {
@@ -165,7 +163,8 @@ function findProblems(
     const place = { mirror: definition.name, index, path };
     const error = missing.get(index) ?? null;
     const leadsTo = targets[index]?.leadsTo ?? 'same';
-    return findLegProblem(place, { missing: error, leadsTo, leg });
+    const [loop, isPrimary] = [loops[index] ?? null, index === snapshot.primary];
+    return findLegProblem(place, { missing: error, leadsTo, loop, isPrimary, leg });
   });
 }
 

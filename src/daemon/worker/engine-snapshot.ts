@@ -10,7 +10,7 @@ import type { EngineSnapshot, RegionReading } from './worker-messages.ts';
 
 export function describeEngine(
   engine: Engine,
-  { failures, remoteLegs }: LegAvailability,
+  { failures, remoteLegs, writers }: LegAvailability,
 ): Omit<EngineSnapshot, 'clients' | 'backend' | 'backendReason'> {
   const { state, recovery, check, logHasFailed } = engine;
   const { syncMap, regionHash, legs, geometry } = state;
@@ -28,6 +28,7 @@ export function describeEngine(
       failure: failures.last(leg),
       missedRegions: syncMap.outOfSyncCount(leg),
       connection: remoteLegs.statusOf(leg),
+      writtenBy: writers[leg] ?? null,
     })),
     blockedWrites: engine.blockedWrites,
     logFailed: logHasFailed,

@@ -88,7 +88,8 @@ class EngineWorker {
       ...{ copyOptions: { compares: io.comparesCopies }, direct: io.direct },
       handleEvent: (event) => {
         const problem = ('leg' in event && remoteLegs.statusOf(event.leg)?.problem) || null;
-        this.#post({ kind: 'event', event, failure: failures.causeOf(event), problem });
+        const writtenBy = ('leg' in event && this.#legs.writers[event.leg]) || null;
+        this.#post({ kind: 'event', event, failure: failures.causeOf(event), problem, writtenBy });
       },
       handleStopped: (logClean, outOfSync) => {
         this.#stopReport = { logClean, outOfSync };
@@ -211,6 +212,9 @@ class EngineWorker {
         runner.feed({ kind: 'acceptLegFailure', leg: command.leg });
         this.#legs.feedIfOnline(command.leg);
         break;
+      case 'barLeg':
+        this.#legs.bar(command.fd, command.offsetBytes, command.writer);
+        break;
       case 'throttleRecovery':
       case 'throttleCheck':
         runner.feed({ kind: command.command, throttle: command.throttle });
@@ -297,12 +301,16 @@ class EngineWorker {
     await before.close();
     // The servers of the legs have ended all operations of an abandoned engine.
     const { abandonsEngines } = before.keeper;
-    const continued = abandonsEngines ? known.map(() => null) : known;
+    // A leg that is added anew on its open device stays fenced while its earlier operations last.
+    const continued = known.map((old, leg) => {
+      if (abandonsEngines) return null;
+      return old ?? this.#legs.findLeg(legs[leg]?.fd, definition.legs[leg]?.offsetBytes) ?? null;
+    });
     if (!abandonsEngines) this.#legs.reportUnused([...legs, log]);
     const keeper = before.keeper.next(load, this.#unanswered.splice(0));
     carryOver(before.keeper.view, keeper.view, known);
     this.#context.faults.rearrange(known);
-    this.#legs.failures.rearrange(known);
+    this.#legs.rearrange(known);
     const isOtherLog = log?.fd !== before.log?.fd;
     this.#table = new LiveTable(
       { definition, legs, log, known: continued, isOtherLog, keeper },

@@ -1,6 +1,6 @@
 /**
  * Tells the engine which legs it can use: legs exceed their time limit, are interrupted, lose their
- * cache or are shortened, and return. That state outlives the tables.
+ * cache, are shortened or written by others, and return. That state outlives the tables.
  */
 import { has } from '../../engine/leg-mask.ts';
 import type { Lifecycle } from '../../engine/lifecycle.ts';
@@ -26,6 +26,8 @@ export class LegAvailability {
   readonly timed: TimedBackend;
   readonly remoteLegs: RemoteLegs;
   readonly failures = new FailureCauses();
+  /** For each leg what else has written to it; such a leg stays offline. */
+  writers: (string | null)[] = [];
   readonly #host: LegsHost;
 
   constructor(path: DataPath, timeoutMs: number, host: LegsHost) {
@@ -59,8 +61,14 @@ export class LegAvailability {
   setMissing(missing: readonly LegIndex[]): void {
     for (const leg of this.#legs) {
       if (missing.includes(leg)) this.remoteLegs.setMissing(leg);
-      else this.timed.setOnline(leg);
+      else if (!this.writers[leg]) this.timed.setOnline(leg);
     }
+  }
+
+  /** Leg i of the next table was leg `known[i]`; null: it is new. */
+  rearrange(known: readonly (LegIndex | null)[]): void {
+    this.failures.rearrange(known);
+    this.writers = known.map((old) => (old === null ? null : (this.writers[old] ?? null)));
   }
 
   /** Legs may have gone offline or online while no engine was running. */
@@ -91,17 +99,32 @@ export class LegAvailability {
     this.timed.setOffline(leg);
   }
 
+  /** It is unknown what `writer` has changed, so the leg is treated like one that has lost data. */
+  bar(fd: number, offsetBytes: number, writer: string): void {
+    const leg = this.findLeg(fd, offsetBytes);
+    if (leg === undefined || this.writers[leg]) return;
+    this.writers[leg] = writer;
+    this.#host.table().runner.feed({ kind: 'legLostData', leg });
+    this.timed.setOffline(leg);
+  }
+
+  /** Indices change with the table. */
+  findLeg(fd: number | undefined, offsetBytes: number | undefined): LegIndex | undefined {
+    const { legs, definition } = this.#host.table();
+    return this.#legs.find((leg) => {
+      return legs[leg]?.fd === fd && definition.legs[leg]?.offsetBytes === offsetBytes;
+    });
+  }
+
   /** Gives a short leg its size again. It stays offline if that fails. */
   restore(leg: LegIndex): void {
+    if (this.writers[leg]) return;
     const { ends, legs, definition } = this.#host.table();
     const [fd, offset] = [legs[leg]?.fd, definition.legs[leg]?.offsetBytes];
     ends.lengthen(leg, (error) => {
-      const table = this.#host.table();
-      // The index may have changed meanwhile.
-      const restored = this.#legs.find((other) => {
-        return table.legs[other]?.fd === fd && table.definition.legs[other]?.offsetBytes === offset;
-      });
-      if (restored === undefined || this.failures.outcomeOf(restored, error) !== 'ok') return;
+      const restored = this.findLeg(fd, offset);
+      if (restored === undefined || this.writers[restored]) return;
+      if (this.failures.outcomeOf(restored, error) !== 'ok') return;
       this.timed.setOnline(restored);
       // After a change of the mirror it was online already, but not for the engine.
       this.feedIfOnline(restored);

@@ -92,6 +92,8 @@ export interface EngineSnapshot extends LegSyncState {
     readonly missedRegions: number;
     /** Null: a local leg. */
     readonly connection: LegConnection | null;
+    /** See `barLeg`; null: nothing but the mirror has written to it. */
+    readonly writtenBy: string | null;
   }[];
   readonly logFailed: boolean;
   readonly logFailure: string | null;
@@ -137,6 +139,13 @@ export type EngineCommand =
   | { readonly command: 'resumeRecovery' }
   /** Writes are no longer blocked because the leg failed, and recovery tries again. */
   | { readonly command: 'acceptFailure'; readonly leg: LegIndex }
+  /** `writer` has written to the leg. It is out of sync everywhere, and offline until it is added anew. */
+  | {
+      readonly command: 'barLeg';
+      readonly fd: number;
+      readonly offsetBytes: number;
+      readonly writer: string;
+    }
   /**
    * Writes the whole log on its current device again; writes wait meanwhile. Snapshots contain
    * `logFailed` until that has succeeded.
@@ -208,6 +217,8 @@ export type FromWorker =
       readonly failure: string | null;
       /** Why the leg of the event is not connected. */
       readonly problem: string | null;
+      /** As in the snapshot, for the leg of the event. */
+      readonly writtenBy: string | null;
     }
   /** The server of a remote leg is connected again after an interruption. */
   | {

@@ -17,7 +17,7 @@
 import type { LegLabel } from '../../state/schema/leg-label.ts';
 import type { Lineage } from '../../state/schema/lineage.ts';
 import { descendsFrom, describeGeneration } from '../../state/schema/lineage.ts';
-import type { LegRecord } from '../../state/schema/recorded-state.ts';
+import type { LegRecord, OtherUse } from '../../state/schema/recorded-state.ts';
 import { NEVER_IN_SYNC } from '../../state/schema/recorded-state.ts';
 
 /** What is found at the path of a leg. */
@@ -77,6 +77,10 @@ export function judgeLeg(mirror: KnownMirror, known: KnownLeg | null, found: Fou
     const reason = labelFault?.text ?? describeStranger(known);
     return { kind: found.isEmpty ? 'blank' : 'foreign', reason };
   }
+  return known.otherUse === undefined ? judgeOwnLeg(known, found) : judgeOtherUse(known.otherUse);
+}
+
+function judgeOwnLeg(known: KnownLeg, found: FoundLeg): Verdict {
   if (found.isShort || known.missesSince === NEVER_IN_SYNC) {
     return { kind: 'blank', reason: HAS_LOST_DATA };
   }
@@ -86,6 +90,11 @@ export function judgeLeg(mirror: KnownMirror, known: KnownLeg | null, found: Fou
 
 /** True if the leg needs no more than the writes that it has missed. */
 export const isProved = ({ kind }: Verdict): boolean => kind === 'current' || kind === 'behind';
+
+function judgeOtherUse({ by, isSure }: OtherUse): Verdict {
+  const reason = `${isSure ? 'was' : 'may have been'} written through ${by} while the mirror was active`;
+  return { kind: 'diverged', reason };
+}
 
 function findLackOfProof(known: KnownLeg, found: FoundLeg): Verdict | null {
   const stamp = compareStamps(known.stamp, found.stamp);

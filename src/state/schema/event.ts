@@ -37,6 +37,14 @@ export const EVENT_NAMES = [
    * be copied to it.
    */
   'leg-lost-data',
+  /** The file of a leg was deleted, renamed or replaced, or its disk removed. */
+  'leg-gone',
+  /** A loop device covers a leg, but has not written to it. */
+  'leg-exposed',
+  /** What `leg-gone` or `leg-exposed` has reported is over. */
+  'leg-undisturbed',
+  /** A loop device has written to a leg, which is offline until `leg clear`. */
+  'leg-written',
   /** The host of a remote leg was restarted, or the connection to it was: see the text. */
   'leg-lost-cache',
   /** A range that could not be read from a leg is rewritten from another leg. */

@@ -24,6 +24,7 @@
 import { FORMATS } from '../../formats.ts';
 import type { ByteCount, LegIndex, RegionCount } from '../../units.ts';
 import type { LegPlace } from './definition.ts';
+import { isSameLeg } from './definition.ts';
 import type { Lineage } from './lineage.ts';
 
 export const STATE_FILE_SCHEMA = FORMATS.stateFile.schema;
@@ -50,6 +51,24 @@ export interface LegRecord extends LegPlace {
    * system does not provide one.
    */
   readonly stamp: string | null;
+  /** Something else could write to the leg while the mirror was using it. */
+  readonly otherUse?: OtherUse | undefined;
+}
+
+export interface OtherUse {
+  /** For example `loop device /dev/loop3`. */
+  readonly by: string;
+  /** It has written. */
+  readonly isSure: boolean;
+}
+
+/** `use`: null if it has ended without a write. A write stays recorded until the leg is replaced. */
+export function withOtherUse(stateFile: StateFile, leg: LegPlace, use: OtherUse | null): StateFile {
+  const index = stateFile.legs.findIndex((record) => isSameLeg(record, leg));
+  const record = stateFile.legs[index];
+  if (record === undefined || record.otherUse?.isSure) return stateFile;
+  const changed = { ...record, otherUse: use ?? undefined };
+  return { ...stateFile, legs: stateFile.legs.map((one) => (one === record ? changed : one)) };
 }
 
 export interface StateFile extends Lineage {

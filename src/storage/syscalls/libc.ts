@@ -84,13 +84,16 @@ interface Libc {
     address: Uint8Array,
     addressSize: number,
   ) => number;
+  readonly read: (fd: number, into: Uint8Array, size: number) => number;
+  readonly inotifyInit: (flags: number) => number;
+  readonly inotifyAdd: Deferrable<(fd: number, path: string, mask: number) => number>;
   readonly mlock2: (start: number, size: number, flags: number) => number;
   readonly prctl: (option: number, one: number, two: number, three: number, four: number) => number;
 }
 
 /**
- * `async` runs the call in libuv's thread pool. All arguments are numbers; the caller must reference
- * memory whose address it passes.
+ * `async` runs the call in libuv's thread pool. All arguments are numbers or strings; the caller must
+ * reference memory whose address it passes.
  */
 type Deferrable<Call extends (...args: never[]) => number> = Call & {
   readonly async: (...args: [...Parameters<Call>, CallEnded]) => void;
@@ -117,6 +120,9 @@ const SIGNATURES = {
   socket: 'int socket(int, int, int)',
   bind: 'int bind(int, const void *, uint32_t)',
   sendto: 'int64_t sendto(int, const void *, size_t, int, const void *, uint32_t)',
+  read: 'int64_t read(int, void *, size_t)',
+  inotifyInit: 'int inotify_init1(int)',
+  inotifyAdd: 'int inotify_add_watch(int, const char *, uint32_t)',
   mlock2: 'int mlock2(uintptr_t, size_t, unsigned int)',
   prctl: 'int prctl(int, unsigned long, unsigned long, unsigned long, unsigned long)',
 } as const;

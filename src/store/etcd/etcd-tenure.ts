@@ -21,6 +21,7 @@ import { untilLimit } from '../../daemon/time-limit.ts';
 import type { EngineStart } from '../../daemon/worker/worker-messages.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import { MirrorError } from '../../errors.ts';
+import { InvariantBroken } from '../../invariant.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
@@ -135,6 +136,10 @@ export class EtcdTenure implements Tenure {
     const { plan, apply } = await prepareTableChange(this.#session.stored, request);
     if (!dryRun) await apply();
     return plan;
+  }
+
+  recordOtherUse(): void {
+    throw new InvariantBroken('a mirror with a shared log has no local legs');
   }
 
   refuseWhileChanging(): void {

@@ -212,7 +212,9 @@ export class ActiveChanges {
     const { definition, devices, missing } = this.#files.table;
     const leg = findLegIndex(definition, place);
     const device = devices[leg] as OpenDevice;
-    const { connection } = (await this.#host.snapshot()).legs[leg] ?? {};
+    await this.#host.refuseExposed(leg);
+    const { connection, writtenBy = null } = (await this.#host.snapshot()).legs[leg] ?? {};
+    if (writtenBy !== null) return { leg: place, isBlank: true };
     const isOpen = !missing.has(leg);
     const isConnected = connection?.connected !== false;
     if (isOpen && isConnected && (await findPathTarget(device)).leadsTo === 'same') return null;

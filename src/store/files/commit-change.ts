@@ -168,12 +168,15 @@ export class ChangeCommitter {
       if (next.devices.includes(device)) continue;
       const isRemoved = (leg: LegPlace) => !next.definition.legs.some((one) => isSameLeg(one, leg));
       const legs = definition.legs.filter((leg, at) => devices[at] === device && isRemoved(leg));
+      const hasOtherUse = this.#files.stateFile.legs.some((record) => {
+        return record.otherUse !== undefined && legs.some((leg) => isSameLeg(leg, record));
+      });
       this.#host.closeWhenUnused(device, async () => {
         const erased = eraseLabels({ ...definition, legs });
         this.erased = Promise.allSettled([this.erased, erased]);
         await erased;
         const mark = contentMarkOf(device);
-        if (mark !== null) this.#removedLegs.add(mark);
+        if (mark !== null && !hasOtherUse) this.#removedLegs.add(mark);
       });
     }
   }

@@ -10,11 +10,15 @@ import type { StoreStatus } from '../../daemon/status/store-status.ts';
 import { NOTHING_TO_ADD } from '../../daemon/status/store-status.ts';
 import type { Tenure, TenureHost } from '../../daemon/tenure.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
+import type { RecordWrites } from '../../engine/activation/record-order.ts';
 import type { PersistentState } from '../../engine/effect.ts';
-import { MirrorError } from '../../errors.ts';
+import { expected, MirrorError } from '../../errors.ts';
 import { InvariantBroken } from '../../invariant.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
+import type { LegPlace } from '../../state/schema/definition.ts';
 import type { EngineEvent } from '../../state/schema/event.ts';
+import type { OtherUse } from '../../state/schema/recorded-state.ts';
+import { withOtherUse } from '../../state/schema/recorded-state.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
 import { ActiveChanges } from './change-active.ts';
 import type { StateAndLabels } from './state-and-labels.ts';
@@ -83,6 +87,25 @@ export class FileTenure implements Tenure {
     const isWritten = await this.#files.writeState(state);
     this.#reportWriteError();
     return isWritten;
+  }
+
+  recordOtherUse(leg: LegPlace, use: OtherUse | null): void {
+    if (this.isReadOnly) return;
+    const files = this.#files;
+    function* record(): RecordWrites {
+      const stateFile = withOtherUse(files.stateFile, leg, use);
+      if (stateFile === files.stateFile) return;
+      // If this write fails, the next one includes it.
+      files.stateFile = stateFile;
+      yield { kind: 'stateFile', stateFile };
+    }
+    files
+      .carryOut(record)
+      .catch((error: unknown) => {
+        files.writeError = expected(error);
+        this.#reportWriteError();
+      })
+      .catch(this.#host.fail);
   }
 
   recorded({ event }: EngineEvent): void {

@@ -1,0 +1,157 @@
+/**
+ * Looks at the local legs of an active mirror each second, and for each status. The server of a remote
+ * leg looks at that one itself.
+ *
+ *   found                               the leg                    recorded for the next activation
+ *   ─────────────────────────────────── ────────────────────────── ────────────────────────────────
+ *   its path leads elsewhere            stays in use               no
+ *   under a read-only loop device       stays in use               no
+ *   under a writable one                stays in use               until that is detached
+ *   the loop device has written         offline until `leg clear`  yes
+ *
+ * Each is an event. A written leg is not used even if no other one is complete: it is unknown where
+ * it is wrong, and recovery would spread that.
+ */
+import { setTimeout } from 'node:timers/promises';
+import { MirrorError } from '../errors.ts';
+import { LOOK_EVERY_MS, OtherUsers } from '../legs/other-users.ts';
+import type { PathTarget } from '../legs/path-target.ts';
+import { PathWatch } from '../legs/path-target.ts';
+import type { LegDefinition } from '../state/schema/definition.ts';
+import type { LoopUse } from '../storage/open/loop-watch.ts';
+import type { OpenDevice } from '../storage/open/open-device.ts';
+import type { Notice } from './events/event-text.ts';
+import { notice } from './events/event-text.ts';
+import type { LegPlace } from './status/leg-problem.ts';
+import { loopProblem, targetProblem } from './status/leg-problem.ts';
+import type { Tenure } from './tenure.ts';
+import type { EngineCommand } from './worker/worker-messages.ts';
+
+interface WatchHost {
+  /** Does not wait for the engine, which may be loading a table. */
+  command(command: EngineCommand): void;
+  report(notice: Notice): void;
+}
+
+/** By the indices of the current table. */
+export interface Findings {
+  /** Where the paths of the legs lead, then that of the log if it is on disk. */
+  readonly targets: readonly PathTarget[];
+  readonly loops: readonly (LoopUse | null)[];
+}
+
+interface Finding {
+  readonly leadsTo: PathTarget['leadsTo'];
+  readonly loop: LoopUse | null;
+}
+
+const NOTHING: Finding = { leadsTo: 'same', loop: null };
+
+export class LegWatch {
+  readonly #tenure: Tenure;
+  readonly #host: WatchHost;
+  readonly #paths = new PathWatch();
+  readonly #users = new OtherUsers();
+  /** The previous finding for each leg, by its device and offset. */
+  readonly #known = new WeakMap<OpenDevice, Map<number, Finding>>();
+  #lastLook: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(tenure: Tenure, host: WatchHost) {
+    this.#tenure = tenure;
+    this.#host = host;
+  }
+
+  /** Resolves after `close`. */
+  async run(): Promise<void> {
+    while (!this.#isClosed) {
+      await this.look();
+      await setTimeout(LOOK_EVERY_MS, null, { ref: false });
+    }
+  }
+
+  /** Also acts on what it finds. Does not wait long for legs that hang. */
+  look(): Promise<Findings> {
+    const found = this.#lastLook.then(() => this.#look());
+    this.#lastLook = found.catch(() => {});
+    return found;
+  }
+
+  /** Throws LEG_LOCKED. */
+  async refuseExposed(leg: number): Promise<void> {
+    const loop = (await this.look()).loops[leg];
+    if (!loop?.isAttached || !loop.isWritable) return;
+    const { path = '' } = this.#tenure.table.definition.legs[leg] ?? {};
+    const hint = `unmount it, or: losetup -d ${loop.path}; then try again`;
+    const facts = { path, holder: loop.path };
+    throw new MirrorError('LEG_LOCKED', `leg ${path} is under ${loop.text}`, facts, hint);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#users.close();
+  }
+
+  async #look(): Promise<Findings> {
+    const before = this.#tenure.table;
+    const local = before.devices.filter(({ kind }, at) => {
+      return kind !== 'remote' && !before.missing.has(at);
+    });
+    const [found] = await Promise.all([
+      this.#paths.targets(before.devices),
+      local.length === 0 || this.#isClosed ? null : this.#users.look(local),
+    ]);
+    // A change may have loaded another table meanwhile.
+    const { definition, devices, missing } = this.#tenure.table;
+    const targets = devices.map((device): PathTarget => {
+      return found[before.devices.indexOf(device)] ?? { leadsTo: 'same', isDeleted: false };
+    });
+    const loops = definition.legs.map(({ path, offsetBytes }, index) => {
+      const device = devices[index] as OpenDevice;
+      if (missing.has(index) || !local.includes(device) || this.#isClosed) return null;
+      const loop = this.#users.findUse(device, { offsetBytes, lengthBytes: definition.sizeBytes });
+      const finding = { leadsTo: (targets[index] as PathTarget).leadsTo, loop };
+      const known = this.#known.get(device) ?? new Map<number, Finding>();
+      const previous = known.get(offsetBytes) ?? NOTHING;
+      this.#known.set(device, known.set(offsetBytes, finding));
+      this.#protect(device, { path, offsetBytes }, previous.loop, loop);
+      this.#report({ mirror: definition.name, index, path }, previous, finding);
+      return loop;
+    });
+    return { targets, loops };
+  }
+
+  #protect(
+    { fd }: OpenDevice,
+    leg: LegDefinition,
+    previous: LoopUse | null,
+    loop: LoopUse | null,
+  ): void {
+    if (loop?.hasWritten) {
+      const { offsetBytes } = leg;
+      this.#host.command({ command: 'barLeg', fd, offsetBytes, writer: loop.text });
+      this.#tenure.recordOtherUse(leg, { by: loop.text, isSure: true });
+    } else if ((loop?.isWritable ?? false) !== (previous?.isWritable ?? false)) {
+      this.#tenure.recordOtherUse(leg, loop?.isWritable ? { by: loop.text, isSure: false } : null);
+    }
+  }
+
+  /** The engine reports a written leg, when it has taken it offline. */
+  #report(place: LegPlace, previous: Finding, { leadsTo, loop }: Finding): void {
+    const { index: leg, path } = place;
+    if (leadsTo !== 'same' && leadsTo !== previous.leadsTo) {
+      const { cause, action } = targetProblem(place, leadsTo);
+      this.#host.report(notice('leg-gone', 'bad', `leg ${path}: ${cause}`, { leg, path, action }));
+    }
+    if (loop !== null && !loop.hasWritten && loop.path !== previous.loop?.path) {
+      const { cause, action } = loopProblem(place, loop);
+      const fields = { leg, path, device: loop.path, action };
+      this.#host.report(notice('leg-exposed', 'warning', `leg ${path}: ${cause}`, fields));
+    }
+    const hadProblem = previous.leadsTo !== 'same' || previous.loop?.hasWritten === false;
+    if (hadProblem && leadsTo === 'same' && loop === null) {
+      const text = `leg ${path}: at its path, and under no loop device`;
+      this.#host.report(notice('leg-undisturbed', 'good', text, { leg, path }));
+    }
+  }
+}

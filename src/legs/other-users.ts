@@ -1,0 +1,72 @@
+/**
+ * Finds out whether others can write to the open legs of this machine, or have done so. Locks and
+ * O_EXCL exclude all that respect them, which loop devices do not.
+ *
+ * A loop device that comes and goes between two looks leaves two traces: it has written, and a
+ * writer has closed the leg. A leg counts as written if both appear together.
+ */
+import { setTimeout } from 'node:timers/promises';
+import type { DeviceRange } from '../storage/open/device-identity.ts';
+import { backingFileOf } from '../storage/open/device-identity.ts';
+import type { LoopUse } from '../storage/open/loop-watch.ts';
+import { LoopWatch } from '../storage/open/loop-watch.ts';
+import type { OpenDevice } from '../storage/open/open-device.ts';
+import { ClosedWriters } from '../storage/syscalls/closed-writers.ts';
+
+/** The pause between looks, and so the time for which a leg that others have written may be read. */
+export const LOOK_EVERY_MS = 1_000;
+/** A file system that hangs must not delay what else a look finds. */
+const ANSWER_MS_MAX = 500;
+/** The kernel closes the backing file a moment after the loop device is gone. */
+const CLOSE_MS_MAX = 2 * LOOK_EVERY_MS;
+
+export class OtherUsers {
+  readonly #loops = new LoopWatch();
+  readonly #writers = new ClosedWriters();
+  /** The numbers of `ClosedWriters` for each device. */
+  readonly #watches = new WeakMap<OpenDevice, number[]>();
+  #devices: readonly OpenDevice[] = [];
+  #closed: ReadonlySet<number> = new Set();
+  #unseen: { readonly path: string; readonly atMs: number } | null = null;
+
+  /** One call at a time. `devices`: all that are in use. */
+  async look(devices: readonly OpenDevice[]): Promise<void> {
+    this.#devices = devices;
+    // Before the loop devices, so that their counters include what a closed writer has done.
+    this.#closed = this.#writers.take();
+    const limit = new AbortController();
+    await Promise.race([
+      Promise.all([this.#loops.look(), ...devices.map((device) => this.#watch(device))]),
+      setTimeout(ANSWER_MS_MAX, null, { signal: limit.signal }).catch(() => {}),
+    ]);
+    limit.abort();
+    const [[path], atMs] = [this.#loops.unseenWriters, performance.now()];
+    if (path !== undefined) this.#unseen = { path, atMs };
+    else if (atMs - (this.#unseen?.atMs ?? atMs) > CLOSE_MS_MAX) this.#unseen = null;
+  }
+
+  /** As of the last look. */
+  findUse(device: OpenDevice, range: Omit<DeviceRange, 'identity'>): LoopUse | null {
+    if (!this.#devices.includes(device)) return null;
+    const own = this.#devices.map(({ identity }) => identity);
+    const use = this.#loops.findUse({ ...range, identity: device.identity }, own);
+    const wasClosed = this.#watches.get(device)?.some((watch) => this.#closed.has(watch));
+    if (use?.hasWritten || !wasClosed || this.#unseen === null) return use;
+    const { path } = this.#unseen;
+    const text = `loop device ${path} (attached for a moment)`;
+    return { text, path, isWritable: true, hasWritten: true, isAttached: false };
+  }
+
+  close(): void {
+    this.#writers.close();
+  }
+
+  async #watch(device: OpenDevice): Promise<void> {
+    if (this.#watches.has(device)) return;
+    this.#watches.set(device, []);
+    const { kind, id } = device.identity;
+    const backing = kind === 'block' ? backingFileOf(id.slice('block '.length)) : null;
+    const files = [`/proc/self/fd/${device.fd}`, ...(backing === null ? [] : [backing])];
+    this.#watches.set(device, await Promise.all(files.map((file) => this.#writers.add(file))));
+  }
+}
