@@ -188,8 +188,7 @@ export class LegServer {
   }
 
   get #range() {
-    const { fd, identity } = this.#device;
-    return { fd, identity, offsetBytes: 0, lengthBytes: this.sizeBytes };
+    return { ...this.#device, offsetBytes: 0, lengthBytes: this.sizeBytes };
   }
 
   #report(): LegReport {
