@@ -83,14 +83,19 @@ export function findPlannedLosses(
   found: readonly (FoundLeg | null)[],
 ): Promise<ContentLoss[]> {
   const explanations = verdicts.map((verdict, leg) =>
-    verdict?.kind === 'diverged' ? explainDivergence(definition.name, leg, verdict) : null,
+    verdict?.kind === 'diverged'
+      ? explainDivergence(
+          verdict,
+          `mirrorctl activate ${definition.name} --read-only --source ${leg}`,
+        )
+      : null,
   );
   return findLosses(definition, overwritten, found, explanations);
 }
 
-/** Continues the sentence about the loss of a leg. */
-export function explainDivergence(mirror: string, leg: number, { reason }: Verdict): string {
-  return `it may have the only copy of some writes, because it ${reason}; to look at it first: mirrorctl activate ${mirror} --read-only --source ${leg}`;
+/** Continues the sentence about the loss of a leg. `command` shows its data. */
+export function explainDivergence({ reason }: Verdict, command: string): string {
+  return `it may have the only copy of some writes, because it ${reason}; to look at it first: ${command}`;
 }
 
 /** Only what the administrator has not yet agreed to lose. */

@@ -4,6 +4,7 @@ import { isIP } from 'node:net';
 import path from 'node:path';
 import { MirrorError } from '../errors.ts';
 import { isNbdUri, parseNbdUri } from '../nbd/protocol/nbd-uri.ts';
+import { quoted } from '../printable.ts';
 import { parseSize } from '../sizes.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
 import { isSameLeg } from '../state/schema/definition.ts';
@@ -58,8 +59,15 @@ export function findLeg(
     return word === String(at) || known === resolvePlace(cwd, word);
   });
   if (index >= 0) return index;
+  throw legNotFound({ name, legs }, word);
+}
+
+export function legNotFound(
+  { name, legs }: Pick<MirrorDefinition, 'name' | 'legs'>,
+  word: string,
+): MirrorError {
   const hint = `its legs: ${legs.map((leg, at) => `${at} ${leg.path}`).join(', ')}`;
-  throw new MirrorError('LEG_NOT_FOUND', `${name} has no leg ${word}`, { leg: word }, hint);
+  return new MirrorError('LEG_NOT_FOUND', `${name} has no leg ${word}`, { leg: word }, hint);
 }
 
 /** `word` is an index or a path, with an offset if several legs are on one device. */
@@ -69,6 +77,18 @@ export function resolveLeg(definition: MirrorDefinition, word: string, cwd: stri
   const { path, offsetBytes } =
     exact ?? (definition.legs[findLeg(definition, word, cwd)] as LegPlace);
   return { path, offsetBytes };
+}
+
+/** A leg as it is typed in a command. */
+export function formatLeg({ path: file, offsetBytes }: LegPlace): string {
+  return quoted(offsetBytes === 0 ? file : `${file}@${offsetBytes}`);
+}
+
+/** A command that makes the data of a leg readable without its mirror, and does not write to it. */
+export function commandToRead({ path: file, offsetBytes }: LegPlace): string {
+  if (isNbdUri(file)) return `nbdcopy ${quoted(file)} copy.img`;
+  const offset = offsetBytes === 0 ? '' : ` --offset ${offsetBytes}`;
+  return `losetup --find --show --read-only${offset} ${quoted(file)}`;
 }
 
 /** `b.img`, or `host2/b` for a URI. */

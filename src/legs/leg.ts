@@ -22,6 +22,8 @@ export interface LegFacts {
   readonly found: FoundLeg | null;
   /** The client that its server admits at present; null: none. */
   readonly client: string | null;
+  /** Null unless `leg serve` serves it; see `life` and `id` in state/served-leg-file.ts. */
+  readonly server: { readonly life: string; readonly data: string } | null;
   /** Null unless its server asks etcd who may use it. See `LegReport`. */
   readonly guard: {
     readonly id: string;
@@ -48,7 +50,7 @@ export interface Leg {
 export interface HeldLeg {
   /** Throws LEG_UNREACHABLE. */
   recognize(): Promise<FoundLeg>;
-  /** See `LegRecord.identity`; null if the label suffices. */
+  /** See `LegRecord.identity`. */
   identity(): string | null;
   /** Changes with every write; null: that cannot be known. */
   contentMark(): string | null;

@@ -4,11 +4,13 @@
  */
 
 import { MirrorError } from '../errors.ts';
+import { isNbdUri, parseNbdUri } from '../nbd/protocol/nbd-uri.ts';
 import { findValidDefinition, listMirrors } from '../state/definition-file.ts';
 import type { StatePaths } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import { findOverlap } from '../storage/open/device-identity.ts';
 import { openLeg } from './choose-leg.ts';
+import { isOneLeg, locateLeg } from './remote/same-leg.ts';
 
 /** A range of a file or device: a leg or the log. */
 interface UsedRange {
@@ -30,16 +32,38 @@ export interface RangeInUse extends UsedRange {
 }
 
 /** Throws LEG_GIVEN_TWICE and names the other mirror. */
-export function refuseLegsInUse(paths: StatePaths, definition: Devices): void {
-  const inUse = rangesInUse(paths).filter(({ mirror }) => mirror.name !== definition.name);
+export async function refuseLegsInUse(paths: StatePaths, definition: Devices): Promise<void> {
+  const all = rangesInUse(paths);
+  const inUse = all.filter(({ mirror }) => mirror.name !== definition.name);
   for (const { role, path, ...range } of usedRanges(definition)) {
-    const shared = inUse.find((used) => overlaps({ role, path, ...range }, used));
+    const isNewAddress = isNbdUri(path) && !all.some((used) => used.path === path);
+    const shared = isNewAddress
+      ? await findOtherAddress(path, inUse)
+      : inUse.find((used) => overlaps({ role, path, ...range }, used));
     if (shared === undefined) continue;
     const mirror = shared.mirror.name;
     const message = `${role} ${path} is in use: it is ${shared.role} ${shared.path} of mirror ${mirror}`;
     const hint = `choose another ${role}; to free it: mirrorctl remove ${mirror}`;
     throw new MirrorError('LEG_GIVEN_TWICE', message, { path, mirror }, hint);
   }
+}
+
+/** The range that is the export `uri` under another address. */
+async function findOtherAddress(
+  uri: string,
+  inUse: readonly RangeInUse[],
+): Promise<RangeInUse | undefined> {
+  if (inUse.length === 0) return undefined;
+  const leg = await locateLeg(uri, true);
+  // `leg serve` has one export, which is also its default. Other servers are not waited for.
+  const mayBeSame = (other: string): boolean => {
+    const names = [uri, other].map((text) => parseNbdUri(text).exportName);
+    return leg.isReported && (names[0] === names[1] || names.includes(''));
+  };
+  const others = await Promise.all(
+    inUse.map(({ path }) => locateLeg(path, isNbdUri(path) && mayBeSame(path))),
+  );
+  return inUse[others.findIndex((other) => isOneLeg(leg, other))];
 }
 
 /** The legs and logs of all mirrors. */

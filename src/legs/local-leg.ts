@@ -43,7 +43,7 @@ export class LocalLeg implements Leg {
       ...recognizeDevice({ ...device, offsetBytes, lengthBytes }),
       isShort: device.identity.kind === 'file' && sizeBytes < offsetBytes + lengthBytes,
     }));
-    return { sizeBytes, found, client: null, guard: null };
+    return { sizeBytes, found, client: null, server: null, guard: null };
   }
 
   async readContent(): Promise<DeviceContent> {

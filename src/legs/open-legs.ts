@@ -23,6 +23,7 @@ import { byteCount } from '../units.ts';
 import { openLeg } from './choose-leg.ts';
 import type { Admission } from './remote/remote-leg.ts';
 import { askForAdmission, remoteDevice } from './remote/remote-leg.ts';
+import { refuseSameLeg } from './remote/same-leg.ts';
 
 const MISSING: ReadonlySet<MirrorErrorCode> = new Set([
   'LEG_NOT_FOUND',
@@ -82,6 +83,12 @@ export async function openAvailable(
       isNbdUri(request.path) && !missing.has(index) ? askForAdmission(request) : null,
     ),
   );
+  const legs = requests.flatMap(({ path }, index) => {
+    const answer = admissions[index];
+    if (missing.has(index) || answer?.status !== 'fulfilled') return [];
+    return [{ path, mayAsk: answer.value?.owner != null }];
+  });
+  await refuseSameLeg(legs);
   for (;;) {
     try {
       return { devices: openExcept(missing, requests, admissions), missing };

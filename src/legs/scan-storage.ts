@@ -183,6 +183,28 @@ function describeRefusal(file: string): string | null {
   }
 }
 
+/** A leg of a known mirror, or a copy of one, under a name that the mirror does not have. */
+export interface MovedLeg {
+  readonly mirror: string;
+  readonly path: string;
+  readonly offsetBytes: number;
+}
+
+/** Only for mirrors that have a leg that is remote or does not exist. */
+export function findMovedLegs(paths: StatePaths, devices: readonly ScannedDevice[]): MovedLeg[] {
+  const lacking = rangesInUse(paths).filter(
+    ({ role, path: file }) => role === 'leg' && statOf(file) === null,
+  );
+  return devices
+    .filter(({ usedBy }) => usedBy === null)
+    .flatMap(({ path: file, labels }) =>
+      labels.flatMap(({ label, offsetBytes }) => {
+        const mirror = lacking.find((leg) => leg.mirror.uuid === label.mirror)?.mirror.name;
+        return mirror === undefined ? [] : [{ mirror, path: file, offsetBytes }];
+      }),
+    );
+}
+
 /** A mirror that the state directory does not know, as the labels of its legs describe it. */
 export interface UnknownMirror extends Pick<LegLabel, 'name' | 'sizeBytes'> {
   readonly uuid: string;

@@ -101,7 +101,7 @@ const readPolicy = matching(
 ) as Reader<ReadPolicy>;
 
 const legChange = object(
-  { change: oneOf('removeLeg', 'failLeg', 'clearLeg', 'setPrimary'), leg: legName },
+  { change: oneOf('removeLeg', 'failLeg', 'setPrimary'), leg: legName },
   'refuse',
 );
 
@@ -113,7 +113,7 @@ export const namedChange: Reader<NamedChange> = tagged('change', {
   ),
   removeLeg: legChange,
   failLeg: legChange,
-  clearLeg: legChange,
+  clearLeg: object({ change: oneOf('clearLeg'), leg: legName, plain: isSet }, 'refuse'),
   setPrimary: legChange,
   setReads: object({ change: oneOf('setReads'), readPolicy }, 'refuse'),
   resize: object({ change: oneOf('resize'), sizeBytes: count, growLegs: isSet }, 'refuse'),

@@ -3,16 +3,22 @@
 import fs from 'node:fs';
 import type { ChangePlan } from '../control/protocol/change-plan.ts';
 import type { ContentLoss } from '../legs/examine-legs.ts';
-import { findLosses, findOnlineLegs, formatLosses } from '../legs/examine-legs.ts';
-import { parseLeg, refusePlainLegs, resolveLeg } from '../legs/leg-address.ts';
+import {
+  explainDivergence,
+  findLosses,
+  findOnlineLegs,
+  formatLosses,
+} from '../legs/examine-legs.ts';
+import { commandToRead } from '../legs/leg-address.ts';
 import { formatRegions } from '../sizes.ts';
 import type { MirrorChange } from '../state/schema/change-rules.ts';
-import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
-import { isSameLeg } from '../state/schema/definition.ts';
-import type { LegName, NamedChange } from '../state/schema/named-change.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { NamedChange } from '../state/schema/named-change.ts';
 import { byteCount, legIndex } from '../units.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
+import type { ResolvedChange } from './resolve-change.ts';
+import { resolveChange } from './resolve-change.ts';
 
 /** An inactive mirror stays locked until `close`. */
 export interface PlannedMirrorChange {
@@ -35,13 +41,16 @@ export async function prepareChange(
 ): Promise<PlannedMirrorChange> {
   const store = await mirror.store();
   const definition = await store.readDefinition();
-  const change = resolveChange(mirror, definition, named);
+  const resolved = await resolveChange(mirror, definition, named);
+  const { change } = resolved;
   const request = { change, growLegs: named.change === 'resize' && named.growLegs === true };
   const { plan, isActive, throttledSeconds, apply, close } = await store.prepareChange(request);
   try {
-    const losses = await findLossesOf(change, plan);
+    const losses = await findLossesOf(resolved, plan);
     const reason =
-      change.change === 'setPrimary' ? await withMismatches(mirror, plan) : plan.reason;
+      change.change === 'setPrimary'
+        ? await withMismatches(mirror, plan)
+        : withVerdict(resolved, plan);
     return {
       definition,
       change,
@@ -68,55 +77,28 @@ async function withMismatches(mirror: MirrorAccess, plan: ChangePlan): Promise<s
   return plan.copyRegions === 0 ? differ : `${plan.reason}; ${differ}`;
 }
 
-/** Throws LEG_NOT_FOUND, NOT_PERMITTED, SIZE_MALFORMED or USAGE. */
-function resolveChange(
-  { surroundings: { cwd, now } }: MirrorAccess,
-  definition: MirrorDefinition,
-  named: NamedChange,
-): MirrorChange {
-  const known = (leg: LegName): LegPlace => resolveLeg(definition, String(leg), cwd);
-  const added = (word: string, isPlainAllowed = false): LegPlace => {
-    const leg = parseLeg(word, cwd);
-    refusePlainLegs([leg], isPlainAllowed);
-    return leg;
-  };
-  switch (named.change) {
-    case 'addLeg':
-      return { change: 'addLeg', leg: added(named.leg, named.plain) };
-    case 'replaceLeg': {
-      const [leg, by] = [known(named.leg), added(named.by, named.plain)];
-      // Another disk under the same name replaces the leg as `leg clear` takes it in.
-      return isSameLeg(leg, by)
-        ? { change: 'clearLeg', leg, isBlank: false }
-        : { change: 'replaceLeg', leg, by };
-    }
-    case 'failLeg':
-      return { change: 'failLeg', leg: known(named.leg), at: now().toISOString(), uuid: null };
-    case 'clearLeg':
-      return { change: 'clearLeg', leg: known(named.leg), isBlank: false };
-    case 'removeLeg':
-    case 'setPrimary':
-      return { change: named.change, leg: known(named.leg) };
-    case 'setReads':
-      if (named.readPolicy.startsWith('leg:')) known(named.readPolicy.slice('leg:'.length));
-      return named;
-    case 'resize':
-      return { change: 'resize', sizeBytes: byteCount(named.sizeBytes) };
-    case 'reattachLog':
-      return named;
-  }
+/** A leg that has moved is not new, also if all its regions are copied. */
+function withVerdict({ change, incoming }: ResolvedChange, { reason }: ChangePlan): string {
+  const cause = change.change === 'moveLeg' ? incoming?.verdict?.reason : '';
+  return cause && reason.endsWith(' is new') ? `it ${cause}` : reason;
 }
 
 /** The content of the leg that the change adds. */
-async function findLossesOf(change: MirrorChange, plan: ChangePlan): Promise<ContentLoss[]> {
-  if (!('leg' in change) || plan.isFormerLeg) return [];
-  const leg = change.change === 'replaceLeg' ? change.by : change.leg;
+async function findLossesOf(
+  { change, incoming }: ResolvedChange,
+  plan: ChangePlan,
+): Promise<ContentLoss[]> {
+  if (incoming === null || plan.isFormerLeg) return [];
+  const { place, verdict } = incoming;
   const isAdded = plan.legs.some(({ path, offsetBytes, stage }) => {
-    return stage === 'joining' && path === leg.path && offsetBytes === leg.offsetBytes;
+    return stage === 'joining' && path === place.path && offsetBytes === place.offsetBytes;
   });
-  if (!isAdded) return [];
-  const next = { legs: [leg], sizeBytes: byteCount(plan.sizeBytes) };
-  return await findLosses(next, [legIndex(0)], await findOnlineLegs(next));
+  // As at an activation, a copy in the place of its leg is repaired without a question.
+  if (!isAdded || (change.change === 'moveLeg' && verdict?.kind === 'unproved')) return [];
+  const next = { legs: [place], sizeBytes: byteCount(plan.sizeBytes) };
+  const why =
+    verdict?.kind === 'diverged' ? explainDivergence(verdict, commandToRead(place)) : null;
+  return await findLosses(next, [legIndex(0)], await findOnlineLegs(next), [why]);
 }
 
 function longer(one: number | null, other: number | null): number | null {

@@ -118,8 +118,12 @@ export function matchLegs(
   stateFile: StateFile,
 ): StateFile {
   const recorded = stateFile.legs[stateFile.primary];
-  const primary = legs.findIndex((one) => recorded !== undefined && isSameLeg(one, recorded));
-  if (primary < 0) {
+  const places = stateFile.legs.filter(({ uuid }) => uuid === recorded?.uuid);
+  const indices = [recorded, ...places].map((place) =>
+    legs.findIndex((one) => place !== undefined && isSameLeg(one, place)),
+  );
+  const primary = indices.find((index) => index >= 0);
+  if (primary === undefined) {
     throw new JsonFault('primary', `is ${recorded?.path}, which is not a leg of the mirror`);
   }
   const records = legs.map(({ path, offsetBytes }): LegRecord => {
@@ -127,6 +131,14 @@ export function matchLegs(
     return stateFile.legs.find((one) => isSameLeg(one, place)) ?? addedLeg(place);
   });
   return { ...stateFile, primary: legIndex(primary), legs: records };
+}
+
+/** With the record of a moved leg at both places, it is valid for the old and the new definition. */
+export function withSecondPlace(stateFile: StateFile, from: LegPlace, to: LegPlace): StateFile {
+  const { path, offsetBytes } = to;
+  const moved = stateFile.legs.filter((record) => isSameLeg(record, from));
+  const copies = moved.map((record) => ({ ...record, path, offsetBytes }));
+  return { ...stateFile, legs: [...stateFile.legs, ...copies] };
 }
 
 /** The record of a leg that has none: it is out of sync in every region. */

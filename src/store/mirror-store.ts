@@ -11,11 +11,12 @@ import type { ActivationRequest } from '../daemon/activation-request.ts';
 import type { ActivationWait } from '../daemon/activation-wait.ts';
 import type { Tenure } from '../daemon/tenure.ts';
 import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
+import type { Verdict } from '../engine/activation/judge-leg.ts';
 import type { MirrorError, Result } from '../errors.ts';
 import type { ContentLoss } from '../legs/examine-legs.ts';
 import type { EventFile } from '../state/event-file.ts';
 import type { MirrorLock } from '../state/mirror-lock.ts';
-import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
 import type { StateFile } from '../state/schema/recorded-state.ts';
 
 export interface MirrorStore {
@@ -33,9 +34,19 @@ export interface MirrorStore {
   create(definition: MirrorDefinition, isInSync: boolean): Promise<void>;
   /** The result owns `lock`. After an error, the caller releases it. */
   prepareActivation(request: ActivationRequest, lock: MirrorLock): Promise<PreparedActivation>;
+  /** Which leg the file, disk or export at `place` is, or is a copy of. Null: none, or unreadable. */
+  recognizeLeg?(place: LegPlace): Promise<RecognizedLeg | null>;
   prepareChange(request: ChangeRequest): Promise<PreparedChange>;
   /** What is removed besides the files of this machine. The caller has locked the mirror. */
   prepareRemoval(facts: MirrorFacts, keepsLog: boolean): PreparedRemoval;
+}
+
+export interface RecognizedLeg {
+  /** As in the definition. Null: it has a label of the mirror, but of none of its present legs. */
+  readonly leg: LegPlace | null;
+  readonly verdict: Verdict;
+  /** The leg is also at its place in the definition, and is not offline. */
+  readonly isInPlace: boolean;
 }
 
 /** What the next activation will find. */

@@ -15,11 +15,16 @@ import { maskOfLegs } from '../engine/leg-mask.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import { formatBytes } from '../sizes.ts';
 import type { LegSyncState, MirrorChange } from '../state/schema/change-rules.ts';
-import { changeDefinition, findLegIndex, previousLegs } from '../state/schema/change-rules.ts';
+import {
+  changeDefinition,
+  findLegIndex,
+  previousLegs,
+  withMovedLeg,
+} from '../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
 import { isSameLeg } from '../state/schema/definition.ts';
 import type { StateFile } from '../state/schema/recorded-state.ts';
-import { addedLeg } from '../state/state-file.ts';
+import { addedLeg, withSecondPlace } from '../state/state-file.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import type { LegIndex, RegionIndex } from '../units.ts';
 import type { LogGrowth } from './grow-devices.ts';
@@ -33,9 +38,9 @@ export interface ChangeableMirror {
   readonly stateFile: StateFile | null;
   readonly syncState: LegSyncState;
   /** Throws if another mirror uses a part of the legs of `next`. */
-  refuseLegsInUse(next: MirrorDefinition): void;
-  /** For `clearLeg`: true if what is at the path of the leg does not have its data. */
-  isBlank(leg: LegIndex): Promise<boolean>;
+  refuseLegsInUse(next: MirrorDefinition): void | Promise<void>;
+  /** For `clearLeg` and `moveLeg`: true if what is at `place` does not have the data of the leg. */
+  isBlank(leg: LegIndex, place: LegPlace): Promise<boolean>;
   /** The devices of `next`: its legs, then its log if that is on disk. The caller closes them. */
   openDevices(
     next: MirrorDefinition,
@@ -46,6 +51,8 @@ export interface ChangeableMirror {
 
 /** The mirror after the change. */
 export interface NextMirror {
+  /** The previous definition, but with a moved leg at its new place: for `previousLegs`. */
+  readonly before: MirrorDefinition;
   readonly definition: MirrorDefinition;
   /** Still with the legs of the previous definition, so that it is valid for both. */
   readonly stateFile: StateFile | null;
@@ -70,18 +77,21 @@ export async function planChange(
   mirror: ChangeableMirror,
   { change: asked, growLegs }: ChangeRequest,
 ): Promise<PlannedChange> {
-  const { definition: before, stateFile } = mirror;
+  const { stateFile } = mirror;
+  const before = withMovedLeg(mirror.definition, asked);
   const change = await completeChange(mirror, asked);
-  const definition = changeDefinition(before, change, mirror.syncState);
+  const definition = changeDefinition(mirror.definition, change, mirror.syncState);
   const isLarger = definition.sizeBytes > before.sizeBytes;
   const hasAddedLeg = previousLegs(before, definition).includes(null);
-  if (isLarger || hasAddedLeg) mirror.refuseLegsInUse(definition);
+  if (isLarger || hasAddedLeg || change.change === 'moveLeg')
+    await mirror.refuseLegsInUse(definition);
   const fileGrowth = isLarger ? planFileGrowth(definition, growLegs) : [];
   const devices = await mirror.openDevices(definition, fileGrowth);
   const log = devices[definition.legs.length];
   const next: NextMirror = {
+    before,
     definition,
-    stateFile: stateFile === null ? null : withNextPrimary(stateFile, before, definition),
+    stateFile: stateFile && nextStateFile(stateFile, change, before, definition),
     devices,
     fileGrowth,
     logGrowth: log === undefined ? null : planLogGrowth(before, definition, log),
@@ -95,29 +105,35 @@ async function completeChange(
   { definition, stateFile, isBlank }: ChangeableMirror,
   change: MirrorChange,
 ): Promise<MirrorChange> {
+  if (change.change === 'moveLeg') {
+    return { ...change, isBlank: await isBlank(findLegIndex(definition, change.leg), change.to) };
+  }
   if (change.change !== 'failLeg' && change.change !== 'clearLeg') return change;
   const leg = findLegIndex(definition, change.leg);
   return change.change === 'failLeg'
     ? { ...change, uuid: stateFile?.legs[leg]?.uuid ?? null }
-    : { ...change, isBlank: await isBlank(leg) };
+    : { ...change, isBlank: await isBlank(leg, change.leg) };
 }
 
 /**
  * `stateFile` with the primary of `next`, and without the record of a leg whose file or device is
- * another one now; valid for both definitions.
+ * another one now; valid for both definitions. `before`: see `NextMirror`.
  */
-export function withNextPrimary(
+export function nextStateFile(
   stateFile: StateFile,
+  change: MirrorChange,
   before: MirrorDefinition,
   next: MirrorDefinition,
 ): StateFile {
   const previous = previousLegs(before, next);
   const isReplaced = (place: LegPlace) =>
     next.legs.some((leg, index) => previous[index] === null && isSameLeg(leg, place));
+  const { legs } =
+    change.change === 'moveLeg' ? withSecondPlace(stateFile, change.leg, change.to) : stateFile;
   return {
     ...stateFile,
     primary: previous[next.source] ?? stateFile.primary,
-    legs: stateFile.legs.map((record) => (isReplaced(record) ? addedLeg(record) : record)),
+    legs: legs.map((record) => (isReplaced(record) ? addedLeg(record) : record)),
   };
 }
 

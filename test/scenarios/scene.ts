@@ -3,7 +3,15 @@
  * scenario, and must be able to get there afterwards. A third leg is spare.
  */
 import { randomFillSync } from 'node:crypto';
-import { closeSync, existsSync, openSync, readFileSync, renameSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  symlinkSync,
+  writeSync,
+} from 'node:fs';
 import path from 'node:path';
 import { expect } from 'vitest';
 import { findCommand } from '../../src/cli/args/find-command.ts';
@@ -277,6 +285,27 @@ export class Scene {
     if (server !== undefined) await server.kill();
     else move(leg, `${leg}.away`);
     return async () => (server === undefined ? move(`${leg}.away`, leg) : server.start());
+  }
+
+  /** Renames its file, or gives its server another address. Returns the new path or URI. */
+  rename(leg: string): string {
+    const [file, server] = [this.fileOf(leg), this.#servers.get(leg)];
+    const name = path.basename(file, '.img');
+    const other = name === name.toUpperCase() ? name.toLowerCase() : name.toUpperCase();
+    const socket = path.join(scratchDirectory(), 'socket');
+    const next = server
+      ? leg.replace(/socket=.*/, `socket=${socket}`)
+      : path.join(path.dirname(file), `${other}.img`);
+    if (server) {
+      symlinkSync(new URL(leg).searchParams.get('socket') ?? '', socket);
+      this.#servers.set(next, server);
+    } else {
+      renameSync(file, next);
+    }
+    this.#files.delete(leg);
+    this.#files.set(next, server ? file : next);
+    this.#isVerified = false;
+    return next;
   }
 
   /** The mirror gets healthy, accepts a write, and has all data on the export and on both legs. */

@@ -48,9 +48,9 @@ export function formatChange(outcome: Outcome): string[] {
   return [`${definition.name}: ${printable(formatResult(outcome))}`];
 }
 
-/** The list of legs stays the same, so one line says everything. */
+/** The legs stay the same, so one line says everything. */
 function isSwitch({ change }: MirrorChange): boolean {
-  return change === 'failLeg' || change === 'clearLeg';
+  return change === 'failLeg' || change === 'clearLeg' || change === 'moveLeg';
 }
 
 interface Outcome extends PlannedMirrorChange {
@@ -105,6 +105,7 @@ function formatResult({ definition: { name }, change, plan, isActive, dryRun }: 
   if (change.change === 'failLeg') {
     return `leg ${change.leg.path} ${verb} offline until leg clear; it is ${formatOfflineCopy(plan)}`;
   }
+  if (change.change === 'moveLeg') return formatMove(change, plan, isActive, dryRun);
   if (change.change === 'clearLeg') {
     const amount = `${formatRegions(copyRegions, regionCount)} (${formatBytes(copyBytes)})`;
     const copy = copyRegions === 0 ? 'nothing to copy' : `recovery copies ${amount} to it`;
@@ -115,6 +116,20 @@ function formatResult({ definition: { name }, change, plan, isActive, dryRun }: 
   return isActive
     ? `changed; recovery is running: mirrorctl wait ${name} --until in-sync`
     : `changed; the next activation copies: mirrorctl activate ${name}`;
+}
+
+function formatMove(
+  { leg, to }: Extract<MirrorChange, { change: 'moveLeg' }>,
+  plan: ChangePlan,
+  isActive: boolean,
+  dryRun: boolean,
+): string {
+  const { copyRegions, regionCount, copyBytes, reason, loss } = plan;
+  const moved = `leg ${leg.path} ${dryRun ? 'would be' : 'is now'} ${to.path}`;
+  if (copyRegions === 0) return `${moved}; nothing to copy`;
+  const amount = `${formatRegions(copyRegions, regionCount)} (${formatBytes(copyBytes)})`;
+  const copy = `${isActive ? 'recovery' : 'the next activation'} repairs ${amount}: ${reason}`;
+  return `${moved}; ${copy}${dryRun && loss !== null ? `; ${loss}` : ''}`;
 }
 
 function formatOfflineCopy({ isCompleteCopy }: ChangePlan): string {

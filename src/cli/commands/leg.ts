@@ -51,18 +51,24 @@ export const legFail: Command = {
 };
 
 export const legClear: Command = {
-  args: [MIRROR, LEG],
-  flags: {},
+  args: [MIRROR, { ...LEG, help: 'path, URI or index of the leg, or its new path or URI' }],
+  flags: { plain: PLAIN_FLAG },
   changes: true,
   losesData: true,
   examples: [
     { words: 'mirrorctl leg clear m0 b.img', does: 'bring b.img online and copy what it missed' },
+    { words: 'mirrorctl leg clear m0 /dev/sdc', does: 'use the leg that is now named /dev/sdc' },
   ],
   notes: [
     'Use it after `leg fail`, when a missing leg is back, when another disk was inserted under the same name, and when the cause of an I/O error is fixed: regions whose copy failed are retried immediately.',
     'A leg gets what it missed. Another file or device, or one that was written meanwhile, gets a complete copy; if it holds data, the command asks first.',
+    'If a leg has another path, device name, port or host, give the new one: its label says which leg it is. If several legs have moved, run the command for each.',
   ],
-  run: changeLeg('clearLeg'),
+  run(environment, input, flags) {
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const [leg, plain] = [input.one('LEG'), flags.has('plain')];
+    return changeMirror(environment, flags, mirror, { change: 'clearLeg', leg, plain });
+  },
 };
 
 export const legAdd: Command = {
@@ -113,6 +119,7 @@ export const legReplace: Command = {
   notes: [
     'The old leg stays in use until the new one is in sync; then it is detached, its data intact. A leg that is missing or offline is detached immediately. After a crash, the next activation continues the replacement.',
     'Until the old leg is detached, both count as legs, of which there are at most nine. To cancel the replacement, use `leg remove` with the new leg. To wait for its end, use `wait NAME --until in-sync`.',
+    'If NEW is the same leg under another name, it gets only what it missed, as with `leg clear`.',
   ],
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
@@ -146,7 +153,7 @@ export const legSet: Command = {
   },
 };
 
-function changeLeg(change: 'failLeg' | 'clearLeg' | 'removeLeg'): Command['run'] {
+function changeLeg(change: 'failLeg' | 'removeLeg'): Command['run'] {
   return (environment, input, flags) => {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     return changeMirror(environment, flags, mirror, { change, leg: input.one('LEG') });

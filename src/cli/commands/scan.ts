@@ -23,14 +23,18 @@ export const command: Command = {
   ],
   notes: [
     'In the last column, `free` means that there is no data and no user. Without an entry there is data, which mirrorctl overwrites only after a confirmation.',
-    'Legs carry labels. If the state directory does not know their mirror, for example after its loss, `scan` prints the command that defines it again.',
+    'Legs carry labels. If the state directory does not know their mirror, for example after its loss, `scan` prints the command that defines it again. For a leg that has another name now, it prints the command that takes it back.',
     'In a directory, files named *.img, *.image, *.raw or *.disk are listed, and legs with labels. The content of block devices is complete only for users who may read them.',
     'With --json, `devices` has the keys path, type (as in lsblk, or file), sizeBytes, model, serial, content (kind: empty, known, data or undetermined; type, usage, label and uuid as blkid reports them), labels (the legs on the device), usedBy and free. `mirrors` lists those that the state directory does not know.',
   ],
 
   async run(environment, input, flags) {
-    const { findUnknownMirrors, isFree, scanStorage } = await import('../../legs/scan-storage.ts');
-    const { formatDevices, formatUnknownMirror } = await import('../scan/format-devices.ts');
+    const { findMovedLegs, findUnknownMirrors, isFree, scanStorage } = await import(
+      '../../legs/scan-storage.ts'
+    );
+    const { formatDevices, formatMovedLeg, formatUnknownMirror } = await import(
+      '../scan/format-devices.ts'
+    );
     const paths = statePathsFor(environment, flags);
     const files = input.all('PATH').map((word) => resolvePlace(environment.cwd, word));
     const scanned = await scanStorage(paths, files, environment.cwd);
@@ -38,7 +42,8 @@ export const command: Command = {
     const mirrors = findUnknownMirrors(scanned);
     const documents = devices.map((device) => ({ ...device, free: isFree(device) }));
     const document = { schema: 'mirrorctl.scan/1', devices: documents, mirrors };
-    const lines = [...formatDevices(devices), ...mirrors.flatMap(formatUnknownMirror)];
+    const moved = findMovedLegs(paths, devices).map(formatMovedLeg);
+    const lines = [...formatDevices(devices), ...moved, ...mirrors.flatMap(formatUnknownMirror)];
     printAnswer(environment, flags, document, lines);
     return EXIT.ok;
   },

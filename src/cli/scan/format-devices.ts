@@ -1,11 +1,17 @@
 /** Describes scanned devices in columns, and the mirrors whose legs were found on them. */
 
-import type { FoundLabel, ScannedDevice, UnknownMirror } from '../../legs/scan-storage.ts';
+import { formatLeg } from '../../legs/leg-address.ts';
+import type {
+  FoundLabel,
+  MovedLeg,
+  ScannedDevice,
+  UnknownMirror,
+} from '../../legs/scan-storage.ts';
 import { isFree } from '../../legs/scan-storage.ts';
 import { printable, quoted } from '../../printable.ts';
 import { formatBytes } from '../../sizes.ts';
 import { describeContent } from '../../storage/open/device-content.ts';
-import { LEG_COUNT_MIN } from '../../units.ts';
+import { byteCount, LEG_COUNT_MIN } from '../../units.ts';
 import type { Alignment } from '../output/text-layout.ts';
 import { tableLines } from '../output/text-layout.ts';
 
@@ -34,6 +40,11 @@ function cellsOf(device: ScannedDevice): string[] {
 
 function describeLabel({ label, isKnown }: FoundLabel): string {
   return isKnown ? `was a leg of ${label.name}` : `leg of ${label.name}, not defined here`;
+}
+
+export function formatMovedLeg({ mirror, path, offsetBytes }: MovedLeg): string {
+  const leg = formatLeg({ path, offsetBytes: byteCount(offsetBytes) });
+  return printable(`if ${mirror} misses this leg: mirrorctl leg clear ${mirror} ${leg}`);
 }
 
 /** The command that defines the mirror again. */

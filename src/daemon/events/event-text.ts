@@ -273,6 +273,8 @@ export function formatChange(change: DefinitionChange): string {
       return `leg ${change.leg.path}: taken offline by the administrator`;
     case 'clearLeg':
       return `leg ${change.leg.path}: cleared by the administrator`;
+    case 'moveLeg':
+      return `leg ${change.leg.path}: is now ${change.to.path}`;
     case 'setPrimary':
       return `leg ${change.leg.path}: made the primary`;
     case 'setReads':

@@ -57,7 +57,7 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
     const { message, code } = missing;
     const cause = message.startsWith(prefix) ? message.slice(prefix.length) : message;
     if (code === 'LEG_OFFLINE') return { state: 'out', letter: 'D', cause, action: clear };
-    const action = `restore ${path}, then: ${clear}; to replace it: ${replace}`;
+    const action = `restore ${path}, then: ${clear}; ${actionIfMoved(mirror)}; to replace it: ${replace}`;
     return { state: 'missing', letter: 'D', cause, action };
   }
   if (leg.writtenBy !== null) return writtenProblem(place, leg.writtenBy, facts.isPrimary);
@@ -66,11 +66,14 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
   return failureProblem(place, leg) ?? (loop && loopProblem(place, loop));
 }
 
+const actionIfMoved = (mirror: string): string =>
+  `if it has another name or address: mirrorctl leg clear ${mirror} NEW`;
+
 export function targetProblem({ mirror, index }: LegPlace, leadsTo: 'other' | 'gone'): LegProblem {
   const action =
     leadsTo === 'other'
       ? `to use the new one: mirrorctl leg clear ${mirror} ${index}`
-      : `put it back; to replace it: mirrorctl leg replace ${mirror} ${index} NEW`;
+      : `put it back; ${actionIfMoved(mirror)}; to replace it: mirrorctl leg replace ${mirror} ${index} NEW`;
   return { state: 'missing', letter: 'D', cause: TARGET_TEXT[leadsTo], usesOld: true, action };
 }
 
@@ -114,7 +117,7 @@ function offlineProblem(place: LegPlace, leg: LegState): LegProblem {
 export function actionAfterDisconnect({ mirror, index, path }: LegPlace, problem: string): string {
   return problem.includes(NO_ETCD)
     ? `let its server use etcd again; then ${path} returns by itself`
-    : `when ${path} can be reached and is as before, it returns by itself; to use what is there now: mirrorctl leg clear ${mirror} ${index}`;
+    : `when ${path} can be reached and is as before, it returns by itself; to use what is there now: mirrorctl leg clear ${mirror} ${index}; ${actionIfMoved(mirror)}`;
 }
 
 function failureProblem(place: LegPlace, leg: LegState): LegProblem | null {

@@ -28,6 +28,7 @@ export function describeEngine(
       failure: failures.last(leg),
       missedRegions: syncMap.outOfSyncCount(leg),
       connection: remoteLegs.statusOf(leg),
+      servedData: remoteLegs.dataOf(leg),
       writtenBy: writers[leg] ?? null,
     })),
     blockedWrites: engine.blockedWrites,

@@ -314,7 +314,7 @@ class EngineWorker {
     const isOtherLog = log?.fd !== before.log?.fd;
     this.#table = new LiveTable(
       { definition, legs, log, known: continued, isOtherLog, keeper },
-      this.#context,
+      load.comparesCopies ? { ...this.#context, copyOptions: { compares: true } } : this.#context,
     );
     const { runner } = this.#table;
     this.#legs.setMissing(missing);

@@ -72,6 +72,8 @@ export interface TableLoad {
   readonly known: readonly (LegIndex | null)[];
   /** Their devices are stand-ins, or legs of a shared log that are not connected yet. */
   readonly missing: readonly LegIndex[];
+  /** A leg is a copy of the right one, so recovery writes only blocks that differ. */
+  readonly comparesCopies?: boolean;
   /** After `sessionEnded`: the next session. */
   readonly session?: LoadedSession;
   readonly view: SharedArrayBuffer;
@@ -92,6 +94,8 @@ export interface EngineSnapshot extends LegSyncState {
     readonly missedRegions: number;
     /** Null: a local leg. */
     readonly connection: LegConnection | null;
+    /** What the server of a remote leg called its data when it was last connected. */
+    readonly servedData?: string | null;
     /** See `barLeg`; null: nothing but the mirror has written to it. */
     readonly writtenBy: string | null;
   }[];

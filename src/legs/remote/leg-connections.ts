@@ -133,6 +133,11 @@ export class LegConnections {
     return this.#session.attachment;
   }
 
+  /** Identifies the data that the server had when the leg was last attached. */
+  get data(): string | null {
+    return this.#data;
+  }
+
   get isAttached(): boolean {
     return this.#session.isAttached;
   }

@@ -61,8 +61,12 @@ export class RemoteLegs {
 
   /** Their operations would never end, and they would compete with a new connection to the leg. */
   #closeLostLegs(): void {
-    for (const { index, leg } of this.#entries.values()) {
-      if (index === null && !leg.isAttached) void leg.close();
+    for (const entry of this.#entries.values()) {
+      const { index, leg, unfence } = entry;
+      if (index !== null || leg.isAttached) continue;
+      entry.unfence = null;
+      // The leg may continue under another address.
+      void leg.close().then(unfence);
     }
   }
 
@@ -95,6 +99,11 @@ export class RemoteLegs {
   statusOf(leg: LegIndex): RemoteLegStatus | null {
     const entry = [...this.#entries.values()].find(({ index }) => index === leg);
     return entry?.leg.status ?? null;
+  }
+
+  /** See `LegConnections.data`; null also for a local leg. */
+  dataOf(leg: LegIndex): string | null {
+    return [...this.#entries.values()].find(({ index }) => index === leg)?.leg.data ?? null;
   }
 
   /**

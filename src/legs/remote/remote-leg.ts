@@ -71,8 +71,8 @@ export class HeldRemoteLeg implements HeldLeg {
   }
 
   identity(): string | null {
-    const { path: uri, sizeBytes } = this.#device;
-    return this.hasStamp ? null : foreignIdentity(uri, sizeBytes);
+    const { path: uri, sizeBytes, identity } = this.#device;
+    return this.hasStamp ? (identity.medium ?? null) : foreignIdentity(uri, sizeBytes);
   }
 
   contentMark(): null {
@@ -107,6 +107,7 @@ export async function examineRemoteLeg(
     sizeBytes,
     found: report?.found ?? { ...UNRECOGNIZABLE, identity: foreignIdentity(uri, sizeBytes) },
     client: report?.owner ?? null,
+    server: report && { life: report.life, data: report.data },
     guard: report?.id ? { id: report.id, mirror: report.mirror, isNew: report.isNew } : null,
   };
 }
@@ -128,7 +129,7 @@ function foreignIdentity(uri: string, sizeBytes: number): string {
 const OWNER = `${os.hostname()}.${process.pid}.${randomBytes(4).toString('hex')}`;
 
 /** What the engine worker needs to connect a leg; see `DeviceIdentity`. */
-export interface Admission extends Pick<DeviceIdentity, 'owner' | 'data'> {
+export interface Admission extends Pick<DeviceIdentity, 'owner' | 'data' | 'medium'> {
   readonly sizeBytes: number;
 }
 
@@ -144,7 +145,11 @@ export async function askForAdmission(request: DeviceRequest): Promise<Admission
   if (request.offsetBytes + (request.lengthBytes ?? 1) > sizeBytes) {
     throw tooSmallError(request, sizeBytes);
   }
-  return { sizeBytes, owner: report === null ? null : OWNER };
+  return {
+    sizeBytes,
+    owner: report === null ? null : OWNER,
+    medium: report?.found.identity ?? null,
+  };
 }
 
 export function remoteDevice(uri: string, { sizeBytes, ...names }: Admission): OpenDevice {

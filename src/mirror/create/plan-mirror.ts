@@ -107,7 +107,7 @@ export async function planMirror(paths: StatePaths, options: CreateOptions): Pro
   const makesLog = log.type === 'disk' && !existsSync(log.path);
   const makes = [...images, ...(makesLog ? [{ ...newLog, path: log.path }] : [])];
   checkNewFiles(makes, paths.stateDir);
-  refuseLegsInUse(paths, definition);
+  await refuseLegsInUse(paths, definition);
   const logContent = await readDevices(definition, makes, geometry);
   const found = (await findOnlineLegs(definition)).map((leg, index) => {
     return missing.includes(options.legs[index] as LegDefinition) ? MADE_BY_CREATE : leg;

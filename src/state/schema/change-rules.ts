@@ -7,6 +7,7 @@
  *                     ─▶ a n c          then b is removed. An offline leg is replaced immediately.
  *   fail     a b c    ─▶ a b c          b is `offline` now, and keeps the data of this moment
  *   clear    a b c    ─▶ a b c          b is used again; `joining` if another file or device is there
+ *   move     a b c    ─▶ a n c          b is at n now, and is cleared there
  *
  * Invariant: a leg that is in sync in every region remains, and the primary is such a leg. Which
  * legs are in sync is an input: the engine knows it, without an engine the state file does.
@@ -44,6 +45,8 @@ export const mirrorChange = tagged('change', {
    * in a request it is false.
    */
   clearLeg: object({ change: oneOf('clearLeg'), leg, isBlank: flag }),
+  /** `clearLeg` of a leg that has another path or address. */
+  moveLeg: object({ change: oneOf('moveLeg'), leg, to: leg, isBlank: flag }),
   setPrimary: object({ change: oneOf('setPrimary'), leg }),
   setReads: object({ change: oneOf('setReads'), readPolicy }),
   resize: object({ change: oneOf('resize'), sizeBytes: bytes }),
@@ -69,6 +72,10 @@ export function changeDefinition(
   change: MirrorChange,
   syncState: LegSyncState,
 ): MirrorDefinition {
+  if (change.change === 'moveLeg') {
+    const clear = { change: 'clearLeg', leg: change.to, isBlank: change.isBlank } as const;
+    return changeDefinition(withMovedLeg(definition, change), clear, syncState);
+  }
   const legs = changeLegs(definition, change, syncState.online);
   const source = choosePrimary(definition, change, legs, syncState);
   const sizeBytes = change.change === 'resize' ? change.sizeBytes : definition.sizeBytes;
@@ -78,9 +85,24 @@ export function changeDefinition(
   return { ...definition, legs, sizeBytes, readPolicy: reads, source };
 }
 
+/** The definition with the leg of `moveLeg` at its new place; for other changes, the same one. */
+export function withMovedLeg(definition: MirrorDefinition, change: MirrorChange): MirrorDefinition {
+  if (change.change !== 'moveLeg') return definition;
+  const moved = findLeg(definition, change.leg);
+  const { path, offsetBytes } = joiningLeg(definition, change.to);
+  const legs = definition.legs.map((leg) => (leg === moved ? { ...leg, path, offsetBytes } : leg));
+  return { ...definition, legs };
+}
+
+/** Where the leg of `clearLeg` or `moveLeg` is used afterwards; null for other changes. */
+export function clearedPlace(change: MirrorChange): LegPlace | null {
+  if (change.change === 'moveLeg') return change.to;
+  return change.change === 'clearLeg' ? change.leg : null;
+}
+
 /**
  * For each leg of `after`, its index in `before`; null for an added leg, and for one whose file or
- * device is another one now.
+ * device is another one now. After `moveLeg`, `before` is the result of `withMovedLeg`.
  */
 export function previousLegs(
   before: Pick<MirrorDefinition, 'legs'>,

@@ -13,7 +13,9 @@ export type NamedChange =
       readonly by: string;
       readonly plain?: boolean | undefined;
     }
-  | { readonly change: 'removeLeg' | 'failLeg' | 'clearLeg' | 'setPrimary'; readonly leg: LegName }
+  | { readonly change: 'removeLeg' | 'failLeg' | 'setPrimary'; readonly leg: LegName }
+  /** `leg` may also be the new path or address of a leg. */
+  | { readonly change: 'clearLeg'; readonly leg: LegName; readonly plain?: boolean | undefined }
   | { readonly change: 'setReads'; readonly readPolicy: ReadPolicy }
   | {
       readonly change: 'resize';

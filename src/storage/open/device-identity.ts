@@ -25,6 +25,8 @@ export interface DeviceIdentity {
    * `mirrorctl leg serve`, so the leg has no label.
    */
   readonly owner?: string | null;
+  /** Of an open remote leg: the `LegRecord.identity` that its server has reported. */
+  readonly medium?: string | null;
   /** Of a leg in a shared log: the identifier that its server must report. */
   readonly data?: string;
 }

@@ -87,7 +87,7 @@ async function prepareFrom(
   change: Exclude<MirrorChange, { readonly change: 'reattachLog' }>,
 ): Promise<PreparedTableChange> {
   const syncState = syncStateOf(log, legs);
-  const { definition, plan } = await planChange(
+  const planned = await planChange(
     {
       definition: before,
       stateFile: null,
@@ -101,12 +101,13 @@ async function prepareFrom(
       },
       // Each node attaches the legs when it has loaded the table.
       openDevices: async () => [],
-      estimateCopy: (next) => estimateFromMap(before, log.outOfSync(), next.definition),
+      estimateCopy: (next) => estimateFromMap(next.before, log.outOfSync(), next.definition),
     },
     // No leg is a file of this machine.
     { change, growLegs: false },
   );
-  const next = await nextTable(stored, log, before, definition);
+  const { definition, plan } = planned;
+  const next = await nextTable(stored, log, planned.before, definition);
   if (next.shrinks) refuseShrinking(log, before);
   const table = { ...next.table, change: formatChange(change) };
   const nodes = log.nodes().filter(({ isAlive }) => isAlive);

@@ -11,14 +11,16 @@ import { changeNotice, formatEvent, replacedNotice } from '../../daemon/events/e
 import type { TenureHost } from '../../daemon/tenure.ts';
 import { isProved, judgeLeg } from '../../engine/activation/judge-leg.ts';
 import { expected, MirrorError } from '../../errors.ts';
-import { findOnlineLegs } from '../../legs/examine-legs.ts';
+import { examineLegs, findOnlineLegs } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
 import { findPathTarget } from '../../legs/path-target.ts';
 import type { LegSyncState, MirrorChange } from '../../state/schema/change-rules.ts';
 import {
   changeDefinition,
+  clearedPlace,
   findLegIndex,
   findReplacedLeg,
+  withMovedLeg,
 } from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
@@ -32,11 +34,13 @@ import { ChangeCommitter } from './commit-change.ts';
 import { openNextDevices } from './next-devices.ts';
 import type { StateAndLabels } from './state-and-labels.ts';
 
-/** The leg of `clearLeg`, if its file or device must be opened because it is not in use. */
+/** The leg of `clearLeg` or `moveLeg`, if its file or device must be opened because it is not in use. */
 interface ReturningLeg {
   readonly leg: LegPlace;
   /** Null: it cannot be examined. */
   readonly isBlank: boolean | null;
+  /** It is not proved, but has the label of the leg, so most of its blocks are right. */
+  readonly isCopy?: boolean;
 }
 
 export class ActiveChanges {
@@ -65,7 +69,7 @@ export class ActiveChanges {
     const { change } = request;
     if (this.#isRunning) await this.#automatic;
     return await this.#alone(async () => {
-      const returning = change.change === 'clearLeg' ? await this.#findReturning(change.leg) : null;
+      const returning = await this.#findReturning(change);
       const { table, stateFile } = this.#files;
       const plan = await this.#carryOut(request, returning, dryRun);
       if (!dryRun) this.#reportChange(change, table.definition, stateFile.primary);
@@ -113,9 +117,9 @@ export class ActiveChanges {
       await this.#attempt(async () => {
         // The administrator may have taken it offline while its server was asked.
         if (!this.#isUnreachable(leg)) return;
-        const returning = await this.#findReturning(leg);
-        if (returning?.isBlank !== false) return;
         const change = { change: 'clearLeg', leg, isBlank: false } as const;
+        const returning = await this.#findReturning(change);
+        if (returning?.isBlank !== false) return;
         await this.#carryOut({ change, growLegs: false }, returning, false);
       });
     }
@@ -167,64 +171,76 @@ export class ActiveChanges {
           isBlank: async () => returning?.isBlank === true,
           openDevices: async (next) => {
             refuseChange(table, change, next);
-            devices = await openNextDevices(table, next, replacesLog, returning?.leg ?? null);
+            const moved = movedTable(table, change, returning === null);
+            devices = await openNextDevices(moved, next, replacesLog, returning?.leg ?? null);
+            if (returning?.isBlank === null) throw notExamined(returning.leg);
             return devices;
           },
-          estimateCopy: (next) =>
-            estimateFromMap(table.definition, table.view.missing, next.definition),
+          estimateCopy: (next) => estimateFromMap(next.before, table.view.missing, next.definition),
         },
         request,
       );
       // Throws if the mirror was deactivated, and has closed its devices, while servers were asked.
       await this.#host.snapshot();
-      const added = devices.filter((device) => !table.devices.includes(device));
+      const added = devices.filter((device) => !isAmong(table.devices, device));
       const isFormerLeg = added.some((device) => this.#committer.isFormerLeg(device));
       if (dryRun) return { ...planned.plan, isFormerLeg };
-      return await this.#apply(planned, returning !== null || replacesLog, adjust);
+      return await this.#apply(planned, returning, replacesLog, adjust);
     } finally {
       const inUse = [...table.devices, ...this.#files.table.devices];
-      closeDevices(devices.filter((device) => !inUse.includes(device)));
+      closeDevices(devices.filter((device) => !isAmong(inUse, device)));
     }
   }
 
   /** A leg or log that keeps its device needs no other table. */
   async #apply(
     planned: PlannedChange,
-    hasOtherDevice: boolean,
+    returning: ReturningLeg | null,
+    replacesLog: boolean,
     adjust: (syncState: LegSyncState) => LegSyncState,
   ): Promise<ChangePlan> {
     const { change, plan } = planned;
     const { definition } = this.#files.table;
+    const hasOtherDevice = returning !== null || replacesLog;
     growFiles(planned.devices, planned.fileGrowth);
     if (change.change === 'clearLeg' && !hasOtherDevice) {
       await this.#host.acceptFailure(findLegIndex(definition, change.leg));
     } else if (change.change === 'reattachLog' && !hasOtherDevice) {
       if (!(await this.#host.reattachLog())) throw await this.#committer.logNotWritten();
     } else {
-      const suspended = await this.#committer.exchange(planned, adjust);
+      const suspended = await this.#committer.exchange(planned, adjust, returning?.isCopy);
       return { ...plan, isCompleteCopy: isCompleteCopy(definition, change, suspended) };
     }
     return plan;
   }
 
-  /** Null: the leg is in use. */
-  async #findReturning(place: LegPlace): Promise<ReturningLeg | null> {
+  /** Null: the change is another one, or the open device of the leg is at its place. */
+  async #findReturning(change: MirrorChange): Promise<ReturningLeg | null> {
+    const place = clearedPlace(change);
+    if (place === null || !('leg' in change)) return null;
     const { definition, devices, missing } = this.#files.table;
-    const leg = findLegIndex(definition, place);
+    const leg = findLegIndex(definition, change.leg);
     const device = devices[leg] as OpenDevice;
     await this.#host.refuseExposed(leg);
-    const { connection, writtenBy = null } = (await this.#host.snapshot()).legs[leg] ?? {};
+    const { legs } = await this.#host.snapshot();
+    const { connection, servedData, writtenBy = null } = legs[leg] ?? {};
     if (writtenBy !== null) return { leg: place, isBlank: true };
     const isOpen = !missing.has(leg);
-    const isConnected = connection?.connected !== false;
-    if (isOpen && isConnected && (await findPathTarget(device)).leadsTo === 'same') return null;
-    const [found = null] = await findOnlineLegs({ legs: [place], sizeBytes: definition.sizeBytes });
-    // A copy of the open file has its label, too, but not what was written since.
-    const isCopy = isOpen && device.kind !== 'block';
+    const isThere = connection?.connected !== false && (await isOpenAt(device, place.path));
+    if (isOpen && isThere && place.offsetBytes === change.leg.offsetBytes) return null;
+    const [facts] = await examineLegs({ ...definition, legs: [place] });
+    if (facts === undefined || facts instanceof MirrorError || facts.found === null) {
+      return { leg: place, isBlank: null };
+    }
+    // A leg that is open has no stamp, but its server knows whether others could write to it.
+    const isWritten = isOpen && connection != null && facts.server?.data !== servedData;
     const { stateFile } = this.#files;
-    const verdict = found && judgeLeg(stateFile, stateFile.legs[leg] ?? null, found);
-    const isBlank = verdict && (isCopy || !isProved(verdict));
-    return { leg: place, isBlank };
+    const verdict = judgeLeg(stateFile, stateFile.legs[leg] ?? null, facts.found);
+    return {
+      leg: place,
+      isBlank: isWritten || !isProved(verdict),
+      isCopy: verdict.kind === 'unproved',
+    };
   }
 
   /**
@@ -250,6 +266,29 @@ export class ActiveChanges {
       inSync: inSync.filter((leg) => leg !== failed),
     });
   }
+}
+
+/** With the leg of `moveLeg` at its new place. `keepsDevice`: it stays open under the new name. */
+function movedTable(table: ActiveTable, change: MirrorChange, keepsDevice: boolean): ActiveTable {
+  const definition = withMovedLeg(table.definition, change);
+  if (change.change !== 'moveLeg' || !keepsDevice) return { ...table, definition };
+  const device = table.devices[findLegIndex(table.definition, change.leg)] as OpenDevice;
+  const renamed = { ...device, path: change.to.path };
+  const devices = table.devices.map((one) => (one === device ? renamed : one));
+  return { ...table, definition, devices };
+}
+
+/** The leg has appeared between its examination and its opening. */
+function notExamined({ path }: LegPlace): MirrorError {
+  return new MirrorError('MIRROR_BUSY', `leg ${path} could not be examined`, { path }, 'try again');
+}
+
+const isAmong = (devices: readonly OpenDevice[], { fd }: OpenDevice): boolean =>
+  devices.some((device) => device.fd === fd);
+
+async function isOpenAt(device: OpenDevice, path: string): Promise<boolean> {
+  if (device.kind === 'remote') return device.path === path;
+  return (await findPathTarget({ ...device, path })).leadsTo === 'same';
 }
 
 /** True if the path of an open device leads to another file, for example after a remount. */

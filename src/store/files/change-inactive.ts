@@ -19,7 +19,7 @@ import type { FoundLeg } from '../../engine/activation/judge-leg.ts';
 import { isProved } from '../../engine/activation/judge-leg.ts';
 import type { RecognizedLegs } from '../../engine/activation/recognize-legs.ts';
 import { isMissing, recognizeLegs } from '../../engine/activation/recognize-legs.ts';
-import { MirrorError } from '../../errors.ts';
+import { attempt, MirrorError } from '../../errors.ts';
 import type { ContentLoss } from '../../legs/examine-legs.ts';
 import {
   agreeToLose,
@@ -31,11 +31,12 @@ import {
 } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
 import { deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
+import { RegionGeometry } from '../../region-geometry.ts';
 import { readDefinition, writeDefinition } from '../../state/definition-file.ts';
 import { lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { LegSyncState, MirrorChange } from '../../state/schema/change-rules.ts';
-import { previousLegs } from '../../state/schema/change-rules.ts';
+import { findLegIndex, previousLegs } from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
 import type { StateFile } from '../../state/schema/recorded-state.ts';
@@ -98,6 +99,11 @@ async function readMirror(
   const definition = await locateOfflineLegs(defined, read.value, examined);
   const seen = withClearedLeg(definition, change);
   const found = onlineLegsIn(seen, examined);
+  const isMove = change.change === 'moveLeg';
+  if (isMove) {
+    const [moved = null] = await findOnlineLegs({ ...definition, legs: [change.to] });
+    found[findLegIndex(definition, change.leg)] = moved;
+  }
   const legs = recognizeLegs(seen, read.value, found);
   const { stateFile } = legs;
   return {
@@ -109,19 +115,21 @@ async function readMirror(
     // What was written to a leg while it was offline is unknown, so it then gets a complete copy.
     isBlank: async (leg) => {
       const verdict = legs.verdicts[leg] ?? null;
+      // The activation compares a copy. So all legs can be moved, also if none of them is proved.
+      if (isMove && verdict?.kind === 'unproved') return false;
       return stateFile !== null && verdict !== null && !isProved(verdict);
     },
-    estimateCopy: (next) => estimateCopy(next, definition.sizeBytes),
+    estimateCopy: (next) => estimateCopy(next, definition.sizeBytes, isMove),
   };
 }
 
 async function commit(
   paths: StatePaths,
-  { definition: before, proved }: InactiveMirror,
+  { proved }: InactiveMirror,
   planned: PlannedChange,
   losses: readonly ContentLoss[],
 ): Promise<ChangePlan> {
-  const { definition, stateFile, devices, fileGrowth, logGrowth } = planned;
+  const { before, definition, stateFile, devices, fileGrowth, logGrowth } = planned;
   growFiles(devices, fileGrowth);
   const log = devices[definition.legs.length];
   if (log !== undefined && logGrowth !== null) growLog(log, logGrowth);
@@ -143,9 +151,9 @@ function refuseChange({ name, readOnly }: MirrorDefinition, { change }: MirrorCh
   throw new MirrorError('ENGINE_UNREACHABLE', `${name} is not active`, { mirror: name }, hint);
 }
 
-/** The leg of `clearLeg` can be examined again. */
+/** The leg of `clearLeg` or `moveLeg` can be examined again. */
 function withClearedLeg(definition: MirrorDefinition, change: MirrorChange): MirrorDefinition {
-  if (change.change !== 'clearLeg') return definition;
+  if (change.change !== 'clearLeg' && change.change !== 'moveLeg') return definition;
   const cleared = definition.legs.map((leg) => {
     const { offline: _, ...rest } = leg;
     return isSameLeg(leg, change.leg) ? rest : leg;
@@ -189,7 +197,7 @@ function findSyncState(
   return { primary, online, inSync };
 }
 
-/** As at an activation, existing legs may be missing, unless the mirror grows. */
+/** As at an activation, existing legs may be missing, unless they move or the mirror grows. */
 async function openNextDevices(
   before: MirrorDefinition,
   next: MirrorDefinition,
@@ -207,10 +215,14 @@ async function openNextDevices(
   return (await openAvailable(requests, mayBeMissing, findOfflineLegs(next))).devices;
 }
 
-/** What the next activation will copy. `sizeBytes`: before the change, as files are extended later. */
+/**
+ * What the next activation will copy. `sizeBytes`: before the change, as files are extended later.
+ * `mayBeRefused`: legs move one at a time, so the activation may need further ones.
+ */
 async function estimateCopy(
   { definition, stateFile, devices, logGrowth }: NextMirror,
   sizeBytes: ByteCount,
+  mayBeRefused: boolean,
 ): Promise<CopyEstimate> {
   const nextStateFile = stateFile === null ? null : matchLegs(definition, stateFile);
   const device = devices[definition.legs.length];
@@ -219,11 +231,19 @@ async function estimateCopy(
     area === null || logGrowth === null
       ? area
       : { ...area, bytes: growLogImage(area.bytes, logGrowth) };
-  const { copyRegions, copyBytes, sourcePath, reason } = planNextActivation({
-    definition,
-    stateFile: nextStateFile,
-    log,
-    found: await findOnlineLegs({ ...definition, sizeBytes }),
-  });
-  return { copyRegions, copyBytes, sourcePath, reason };
+  const found = await findOnlineLegs({ ...definition, sizeBytes });
+  const plan = attempt(() =>
+    planNextActivation({ definition, stateFile: nextStateFile, log, found }),
+  );
+  if (plan.ok) {
+    const { copyRegions, copyBytes, sourcePath, reason } = plan.value;
+    return { copyRegions, copyBytes, sourcePath, reason };
+  }
+  if (!mayBeRefused) throw plan.error;
+  return {
+    copyRegions: RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes).regionCount,
+    copyBytes: definition.sizeBytes,
+    sourcePath: definition.legs[definition.source]?.path ?? '',
+    reason: plan.error.message,
+  };
 }

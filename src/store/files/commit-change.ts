@@ -23,7 +23,12 @@ import { eraseLabels } from '../../legs/examine-legs.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
 import type { LegSyncState } from '../../state/schema/change-rules.ts';
-import { changeDefinition, clearJoining, previousLegs } from '../../state/schema/change-rules.ts';
+import {
+  changeDefinition,
+  clearJoining,
+  previousLegs,
+  withMovedLeg,
+} from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
 import { matchLegs } from '../../state/state-file.ts';
@@ -31,7 +36,7 @@ import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import { growLog } from '../grow-devices.ts';
 import type { PlannedChange } from '../plan-change.ts';
-import { withNextPrimary } from '../plan-change.ts';
+import { nextStateFile } from '../plan-change.ts';
 import type { StateAndLabels } from './state-and-labels.ts';
 
 export class ChangeCommitter {
@@ -56,11 +61,13 @@ export class ChangeCommitter {
   async exchange(
     planned: PlannedChange,
     adjust: (syncState: LegSyncState) => LegSyncState,
+    comparesCopies = false,
   ): Promise<LegSyncState> {
     const { change } = planned;
     const host = this.#host;
     const before = this.#files.table;
     const { name } = before.definition;
+    const moved = { ...before, definition: withMovedLeg(before.definition, change) };
     const suspended = await host.drain();
     if (suspended === null) {
       const message = `${name} cannot be changed now: requests in flight take too long`;
@@ -71,15 +78,15 @@ export class ChangeCommitter {
     try {
       // The primary may have changed since the plan.
       const definition = changeDefinition(before.definition, change, adjust(suspended));
-      next = createNextTable(before, definition, planned.devices);
-      await this.#stampOfflineLegs(before, next);
-      this.#commit(before, next, planned);
+      next = createNextTable(moved, definition, planned.devices);
+      await this.#stampOfflineLegs(moved, next);
+      this.#commit(moved, next, planned);
     } catch (error) {
       const definition = { ...before.definition, source: suspended.primary };
       await this.#resume(before, createNextTable(before, definition, before.devices));
       throw error;
     }
-    const isLogWritten = await this.#resume(before, next);
+    const isLogWritten = await this.#resume(moved, next, comparesCopies);
     if (change.change === 'reattachLog') {
       if (!isLogWritten) throw await this.logNotWritten();
       const text = 'dirty log: replaced by another file and written';
@@ -104,22 +111,25 @@ export class ChangeCommitter {
   }
 
   /** The engine is stopped, and its state is durable. */
-  #commit(before: ActiveTable, next: ActiveTable, { logGrowth }: PlannedChange): void {
+  #commit(before: ActiveTable, next: ActiveTable, { change, logGrowth }: PlannedChange): void {
     const files = this.#files;
     const log = before.devices[before.definition.legs.length];
     files.isLogWritten &&= next.devices[next.definition.legs.length] === log;
     if (log !== undefined && logGrowth !== null) growLog(log, logGrowth);
-    files.writeStateFile(withNextPrimary(files.stateFile, before.definition, next.definition));
+    files.writeStateFile(
+      nextStateFile(files.stateFile, change, before.definition, next.definition),
+    );
     writeDefinition(files.paths, this.#withAgreement(next));
   }
 
   /** False if the log could not be written; the state file then says so. */
-  async #resume(before: ActiveTable, next: ActiveTable): Promise<boolean> {
+  async #resume(before: ActiveTable, next: ActiveTable, comparesCopies = false): Promise<boolean> {
     const host = this.#host;
     this.#retireDevices(before, next);
     this.#files.table = next;
     this.#files.stateFile = matchLegs(next.definition, this.#files.stateFile);
-    const { logWritten } = await host.reload(loadOf(before, next), async (resumed) => {
+    const load = { ...loadOf(before, next), comparesCopies };
+    const { logWritten } = await host.reload(load, async (resumed) => {
       try {
         await this.#recordResumed(next, resumed);
       } catch (error) {
@@ -165,7 +175,7 @@ export class ChangeCommitter {
 
   #retireDevices({ definition, devices }: ActiveTable, next: ActiveTable): void {
     for (const device of new Set(devices)) {
-      if (next.devices.includes(device)) continue;
+      if (next.devices.some(({ fd }) => fd === device.fd)) continue;
       const isRemoved = (leg: LegPlace) => !next.definition.legs.some((one) => isSameLeg(one, leg));
       const legs = definition.legs.filter((leg, at) => devices[at] === device && isRemoved(leg));
       const hasOtherUse = this.#files.stateFile.legs.some((record) => {

@@ -15,7 +15,7 @@ import type { MirrorLock } from '../../state/mirror-lock.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { controlSocketPath } from '../../state/paths.ts';
-import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import type {
   MirrorFacts,
   MirrorStore,
@@ -23,7 +23,9 @@ import type {
   PreparedActivation,
   PreparedChange,
   PreparedRemoval,
+  RecognizedLeg,
 } from '../mirror-store.ts';
+import { recognizeLegAt } from './moved-legs.ts';
 import { readFacts } from './read-facts.ts';
 
 /** The daemon finishes requests in flight and flushes the legs before it changes the mirror. */
@@ -79,6 +81,10 @@ export class FileStore implements MirrorStore {
     }
     const { prepareActivation } = await import('./prepare-activation.ts');
     return await prepareActivation(request, lock);
+  }
+
+  recognizeLeg(place: LegPlace): Promise<RecognizedLeg | null> {
+    return recognizeLegAt(this.#paths, this.#definition, place);
   }
 
   /** An active mirror is changed by its daemon, an inactive one by this process. */

@@ -5,6 +5,7 @@
 import type { ActiveTable } from '../../daemon/active-table.ts';
 import { heldLeg, openLeg } from '../../legs/choose-leg.ts';
 import { deviceRequests, findOfflineLegs, openLegs, refuseOverlap } from '../../legs/open-legs.ts';
+import { refuseSameLeg } from '../../legs/remote/same-leg.ts';
 import { previousLegs } from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
@@ -13,7 +14,7 @@ import { missingDevice, tooSmallError } from '../../storage/open/open-device.ts'
 
 /**
  * The devices of `next`: open ones for the legs that stay, newly opened ones for the others, and
- * stand-ins for legs that are missing or offline. `returning`: the leg of `clearLeg`.
+ * stand-ins for legs that are missing or offline. `returning`: the leg of `clearLeg` or `moveLeg`.
  */
 export async function openNextDevices(
   { definition, devices, missing }: ActiveTable,
@@ -60,6 +61,15 @@ async function openAddedDevices(
 ): Promise<readonly OpenDevice[]> {
   const devices = open.map(({ device }) => device);
   refuseOverlap([...open.map(({ request }) => request), ...requests], devices);
+  if (requests.length > 0) {
+    await refuseSameLeg([
+      ...open.map(({ request: { path }, device }) => ({
+        path,
+        mayAsk: device.identity.owner != null,
+      })),
+      ...requests.map(({ path }) => ({ path, mayAsk: true })),
+    ]);
+  }
   const known = requests.map((request) => {
     const id = openLeg({ ...request, lengthBytes: 0 }).identify()?.id;
     return devices.find(({ identity }) => identity.id === id) ?? null;

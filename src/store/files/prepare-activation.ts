@@ -1,6 +1,6 @@
 /**
  * Prepares the activation of a mirror whose facts are in files. Writes nothing, except to the state
- * file if a leg has lost data:
+ * file if a leg has lost data, and the new names of disks:
  *
  *   read definition and state file ─▶ open legs and log ─▶ recognize the legs ─▶ plan
  */
@@ -25,7 +25,7 @@ import {
 } from '../../legs/examine-legs.ts';
 import type { AvailableDevices } from '../../legs/open-legs.ts';
 import { deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
-import { readDefinition } from '../../state/definition-file.ts';
+import { readDefinition, writeDefinition } from '../../state/definition-file.ts';
 import { isOfLaterVersion } from '../../state/json-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import { findLegIndex } from '../../state/schema/change-rules.ts';
@@ -37,6 +37,7 @@ import { closeDevices } from '../../storage/open/open-device.ts';
 import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { FileTenure } from './file-tenure.ts';
+import { followDisks } from './moved-legs.ts';
 import { readLogArea } from './read-log-device.ts';
 import { StateAndLabels } from './state-and-labels.ts';
 
@@ -47,7 +48,7 @@ export async function prepareActivation(
   request: ActivationRequest,
   lock: MirrorLock,
 ): Promise<PreparedActivation> {
-  const stored = await readStored(request);
+  const { stored, notes } = await readStored(request);
   const { definition } = stored;
   const isReadOnly = request.readOnly ?? definition.readOnly;
   const requests = deviceRequests(definition, isReadOnly ? 'read' : 'write');
@@ -63,7 +64,11 @@ export async function prepareActivation(
     const gap = isWritten ? 'written' : 'unwritten';
     const clients = new KnownClients(request.paths, definition, isReadOnly, gap);
     return {
-      notes: [...describeActivation(definition, plan, isReadOnly, missing), ...clients.notes],
+      notes: [
+        ...notes,
+        ...describeActivation(definition, plan, isReadOnly, missing),
+        ...clients.notes,
+      ],
       loss: joinLosses(formatLosses(losses), clients.question),
       acquire: async () => {
         clients.commit();
@@ -72,7 +77,7 @@ export async function prepareActivation(
         const stateFile = createStateFile(definition, plan, input.found, randomUUID, activation);
         const files = new StateAndLabels(request.paths, isReadOnly, table, stateFile);
         await files.open(plan);
-        return new FileTenure(withComparison(request, plan), plan, files, clients, lock);
+        return new FileTenure(withComparison(request, plan, input), plan, files, clients, lock);
       },
       close: () => {
         closeDevices(devices);
@@ -89,20 +94,29 @@ export async function prepareActivation(
  * Throws REGISTRY_INVALID or NOT_PERMITTED for an unreadable state file, unless the administrator
  * has named the source. That does not replace a file of a later version.
  */
-async function readStored(request: ActivationRequest): Promise<StoredInput> {
+async function readStored(
+  request: ActivationRequest,
+): Promise<{ readonly stored: StoredInput; readonly notes: readonly string[] }> {
   const { paths, name, source, logIntent } = request;
   const defined = readDefinition(paths, name);
   const read = readStateFile(paths, defined);
   if (!read.ok && (source === null || isOfLaterVersion(read.error))) throw read.error;
-  const stateFile = read.ok ? read.value : null;
+  const recorded = read.ok ? read.value : null;
+  const located = await locateOfflineLegs(defined, recorded);
+  const { definition: followed, bridge, stateFile, notes } = await followDisks(located, recorded);
+  if (bridge !== null && !request.dryRun && !(request.readOnly ?? defined.readOnly)) {
+    writeStateFile(paths, name, bridge);
+    writeDefinition(paths, followed);
+  }
   const definition: MirrorDefinition = {
-    ...(await locateOfflineLegs(defined, stateFile)),
+    ...followed,
     logIntent: logIntent ?? defined.logIntent,
     // An unreadable state file may have said that the log is not trusted.
     syncIntent: read.ok ? defined.syncIntent : 'sync',
   };
   const isStateDamaged = !read.ok;
-  return { definition, stateFile, isStateDamaged, source: source && findLegIndex(defined, source) };
+  const named = source && findLegIndex(defined, source);
+  return { stored: { definition, stateFile, isStateDamaged, source: named }, notes };
 }
 
 /** Adds what the legs and the log say. */
@@ -141,8 +155,12 @@ function recognizeOpenLegs(
 }
 
 /** Most blocks of a copy are right, so recovery writes only those that differ. */
-function withComparison(request: ActivationRequest, plan: ActivationPlan): ActivationRequest {
-  const hasCopy = plan.blank.some((leg) => plan.verdicts[leg]?.kind === 'unproved');
+function withComparison(
+  request: ActivationRequest,
+  { blank }: ActivationPlan,
+  { definition, found }: PlanInput,
+): ActivationRequest {
+  const hasCopy = blank.some((leg) => found[leg]?.label?.mirror === definition.uuid);
   return hasCopy ? { ...request, io: { ...request.io, comparesCopies: true } } : request;
 }
 

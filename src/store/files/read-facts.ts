@@ -13,15 +13,23 @@ import { readStateFile } from '../../state/state-file.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
 import { byteCount, regionIndex } from '../../units.ts';
 import type { MirrorFacts } from '../mirror-store.ts';
+import { followDisks } from './moved-legs.ts';
 import { readLogArea } from './read-log-device.ts';
 
 export async function readFacts(
   paths: StatePaths,
   defined: MirrorDefinition,
 ): Promise<MirrorFacts> {
-  const examined = await examineLegs(defined);
-  const read = readStateFile(paths, defined);
-  const definition = await locateOfflineLegs(defined, read.ok ? read.value : null, examined);
+  const stored = readStateFile(paths, defined);
+  const recorded = stored.ok ? stored.value : null;
+  const atOldNames = await examineLegs(defined);
+  const followed = await followDisks(
+    await locateOfflineLegs(defined, recorded, atOldNames),
+    recorded,
+  );
+  const { definition } = followed;
+  const read = stored.ok ? accept(followed.stateFile) : stored;
+  const examined = followed.bridge === null ? atOldNames : await examineLegs(definition);
   const found = onlineLegsIn(definition, examined);
   const plan = read.ok
     ? attempt(() =>

@@ -1,0 +1,56 @@
+/**
+ * Looks for legs among the disks of this machine, because a disk may return under another name. A
+ * disk is opened only if its identity says that it may be the leg: others may sleep or hang.
+ */
+import fs from 'node:fs';
+import type { FoundLeg } from '../engine/activation/judge-leg.ts';
+import { compareMedia, isLegOf, isProved, judgeLeg } from '../engine/activation/judge-leg.ts';
+import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
+import type { LegRecord, StateFile } from '../state/schema/recorded-state.ts';
+import { statOf } from '../storage/open/device-identity.ts';
+import { legIdentity } from '../storage/open/leg-identity.ts';
+import { findOnlineLegs } from './examine-legs.ts';
+
+const BLOCK_DEVICES = '/sys/class/block';
+
+/** False for an image file: a loop device over it belongs to another program. */
+export function isOfDisk({ identity, path }: LegRecord): boolean {
+  return identity !== null && path.startsWith('/') && !/^file \d+ \d+$/.test(identity);
+}
+
+/** The only disk that is proved to be the leg of `record`; null: there is none, or several. */
+export async function findRenamedDisk(
+  { sizeBytes }: MirrorDefinition,
+  stateFile: StateFile,
+  record: LegRecord,
+): Promise<LegPlace | null> {
+  const legs = listCandidates(record).map((path) => ({ path, offsetBytes: record.offsetBytes }));
+  const found = await findOnlineLegs({ legs, sizeBytes });
+  const isLeg = (leg: FoundLeg | null | undefined): boolean =>
+    leg != null &&
+    isLegOf(stateFile.uuid, record, leg) &&
+    isProved(judgeLeg(stateFile, record, leg));
+  const [only = null, ...others] = legs.filter((_, index) => isLeg(found[index]));
+  return others.length === 0 ? only : null;
+}
+
+function listCandidates({ identity }: LegRecord): string[] {
+  const names = fs.existsSync(BLOCK_DEVICES) ? fs.readdirSync(BLOCK_DEVICES) : [];
+  return names.flatMap((name) => {
+    // The kernel writes `!` for a `/` in the name of a device.
+    const path = `/dev/${name.replaceAll('!', '/')}`;
+    const stat = statOf(path);
+    if (!stat?.isBlockDevice()) return [];
+    const found = legIdentity(stat);
+    // Without serial numbers only the label can tell.
+    const isUnnamed = [identity, found].every((one) => one?.startsWith('boot '));
+    return compareMedia(identity, found) === 'same' || (isUnnamed && isHardware(name))
+      ? [path]
+      : [];
+  });
+}
+
+/** False for NBD, loop and dm devices, which may be waiting for this mirror. */
+function isHardware(name: string): boolean {
+  return ['device', '../device'].some((link) => fs.existsSync(`${BLOCK_DEVICES}/${name}/${link}`));
+}

@@ -1,0 +1,155 @@
+/**
+ * Turns a change as it was named into one with the places of its legs. A new path or address may lead
+ * to a leg that the mirror has already; then that leg moves there:
+ *
+ *   command           at NEW is                      the leg is still in its place   it is not
+ *   ───────────────── ────────────────────────────── ─────────────────────────────── ─────────
+ *   clear NEW         a leg                          moved                           moved
+ *                     a copy, or it has diverged     refused                         moved
+ *   replace OLD NEW   OLD                            moved                           moved
+ *                     a copy, or it has diverged     replaced                        moved
+ *   add, replace      another leg                    overwritten                     refused
+ */
+
+import type { Verdict } from '../engine/activation/judge-leg.ts';
+import { isProved } from '../engine/activation/judge-leg.ts';
+import { attempt, MirrorError } from '../errors.ts';
+import {
+  formatLeg,
+  legNotFound,
+  parseLeg,
+  refusePlainLegs,
+  resolveLeg,
+} from '../legs/leg-address.ts';
+import type { MirrorChange } from '../state/schema/change-rules.ts';
+import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
+import { isSameLeg } from '../state/schema/definition.ts';
+import type { LegName, NamedChange } from '../state/schema/named-change.ts';
+import type { RecognizedLeg } from '../store/mirror-store.ts';
+import { byteCount } from '../units.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+
+export interface ResolvedChange {
+  readonly change: MirrorChange;
+  /** The leg that the change takes in. `verdict`: null if it has never been one of this mirror. */
+  readonly incoming: { readonly place: LegPlace; readonly verdict: Verdict | null } | null;
+}
+
+type TakingChange = Extract<NamedChange, { change: 'addLeg' | 'replaceLeg' | 'clearLeg' }>;
+
+/** Throws LEG_NOT_FOUND, LEG_GIVEN_TWICE, NOT_PERMITTED, SIZE_MALFORMED or USAGE. */
+export async function resolveChange(
+  mirror: MirrorAccess,
+  definition: MirrorDefinition,
+  named: NamedChange,
+): Promise<ResolvedChange> {
+  const { cwd, now } = mirror.surroundings;
+  const known = (leg: LegName): LegPlace => resolveLeg(definition, String(leg), cwd);
+  const only = (change: MirrorChange): ResolvedChange => ({ change, incoming: null });
+  switch (named.change) {
+    case 'addLeg':
+    case 'replaceLeg':
+    case 'clearLeg':
+      return await resolveIncoming(mirror, definition, named);
+    case 'failLeg':
+      return only({
+        change: 'failLeg',
+        leg: known(named.leg),
+        at: now().toISOString(),
+        uuid: null,
+      });
+    case 'removeLeg':
+    case 'setPrimary':
+      return only({ change: named.change, leg: known(named.leg) });
+    case 'setReads':
+      if (named.readPolicy.startsWith('leg:')) known(named.readPolicy.slice('leg:'.length));
+      return only(named);
+    case 'resize':
+      return only({ change: 'resize', sizeBytes: byteCount(named.sizeBytes) });
+    case 'reattachLog':
+      return only(named);
+  }
+}
+
+async function resolveIncoming(
+  mirror: MirrorAccess,
+  definition: MirrorDefinition,
+  named: TakingChange,
+): Promise<ResolvedChange> {
+  const { cwd } = mirror.surroundings;
+  const leg = findNamedLeg(definition, named, cwd);
+  const word = named.change === 'replaceLeg' ? named.by : String(named.leg);
+  const isKnown = named.change === 'clearLeg' && leg !== null;
+  const place = isKnown ? leg : parseLeg(word, cwd);
+  if (!isKnown) refusePlainLegs([place], named.plain === true);
+  const found = (await (await mirror.store()).recognizeLeg?.(place)) ?? null;
+  const incoming = { place, verdict: found?.verdict ?? null };
+  if (named.change !== 'clearLeg' || isKnown) {
+    return { change: chooseChange(definition, leg, place, found), incoming };
+  }
+  const moved = movedLeg(found);
+  if (moved === null) throw notALeg(definition, place, found) ?? legNotFound(definition, word);
+  return { change: { change: 'moveLeg', leg: moved, to: place, isBlank: false }, incoming };
+}
+
+/** Null: a leg is added, or `leg clear` is given a new place. */
+function findNamedLeg(
+  definition: MirrorDefinition,
+  { change, leg }: TakingChange,
+  cwd: string,
+): LegPlace | null {
+  if (change === 'addLeg') return null;
+  const known = attempt(() => resolveLeg(definition, String(leg), cwd));
+  if (known.ok) return known.value;
+  if (change === 'clearLeg') return null;
+  throw known.error;
+}
+
+/** What is at `place` takes the place of `leg`; null: it is added. */
+function chooseChange(
+  definition: MirrorDefinition,
+  leg: LegPlace | null,
+  place: LegPlace,
+  found: RecognizedLeg | null,
+): MirrorChange {
+  // Another disk under the same name replaces the leg as `leg clear` takes it in.
+  if (leg !== null && isSameLeg(leg, place)) return { change: 'clearLeg', leg, isBlank: false };
+  const moved = movedLeg(found);
+  if (leg !== null && moved !== null && isSameLeg(leg, moved)) {
+    return { change: 'moveLeg', leg, to: place, isBlank: false };
+  }
+  refuseMovedLeg(definition, place, found);
+  return leg === null ? { change: 'addLeg', leg: place } : { change: 'replaceLeg', leg, by: place };
+}
+
+/** Only a proved leg takes over from one that is still in its place. */
+function movedLeg(found: RecognizedLeg | null): LegPlace | null {
+  return found !== null && (isProved(found.verdict) || !found.isInPlace) ? found.leg : null;
+}
+
+/** Null unless it is a copy of a leg that is in its place. */
+function notALeg(
+  { name }: MirrorDefinition,
+  place: LegPlace,
+  found: RecognizedLeg | null,
+): MirrorError | null {
+  if (!found?.leg) return null;
+  const { path } = place;
+  const message = `${path} is a copy of leg ${found.leg.path}, which is still there`;
+  const hint = `to use the copy instead: mirrorctl leg replace ${name} ${formatLeg(found.leg)} ${formatLeg(place)}`;
+  return new MirrorError('LEG_NOT_FOUND', message, { leg: path }, hint);
+}
+
+/** It may be the only leg that has all data. */
+function refuseMovedLeg(
+  { name, legs }: MirrorDefinition,
+  place: LegPlace,
+  found: RecognizedLeg | null,
+): void {
+  if (!found?.leg || found.isInPlace || !isProved(found.verdict)) return;
+  if (legs.some((leg) => isSameLeg(leg, place))) return;
+  const { path } = place;
+  const message = `${path} is already a leg of ${name}: it was ${found.leg.path}`;
+  const hint = `to use it under its new name: mirrorctl leg clear ${name} ${formatLeg(place)}`;
+  throw new MirrorError('LEG_GIVEN_TWICE', message, { path }, hint);
+}
