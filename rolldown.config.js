@@ -111,14 +111,7 @@ function noticeOf(name) {
   return `${name} ${version}, license: ${license}\n\n${texts.length > 0 ? texts.join('\n') : named}`;
 }
 
-export default defineConfig({
-  input: {
-    index: 'src/index.ts',
-    'cli/start': 'src/cli/start.ts',
-    'cli/chunks/engine-worker': 'src/daemon/worker/engine-worker.ts',
-    'cli/chunks/copy-worker': 'src/storage/copy/copy-worker.ts',
-    'cli/chunks/lease-worker': 'src/cluster/lease-worker.ts',
-  },
+const COMMON = {
   platform: 'node',
   external: ['koffi', '@resvg/resvg-js', 'react-devtools-core', 'pty.js', 'term.js'],
   transform: {
@@ -131,6 +124,15 @@ export default defineConfig({
       'process.env.NODE_ENV': '"production"',
       __dirname: 'import.meta.dirname',
     },
+  },
+};
+
+const PROGRAM = {
+  ...COMMON,
+  input: {
+    index: 'src/index.ts',
+    'cli/start': 'src/cli/start.ts',
+    'cli/chunks/lease-worker': 'src/cluster/lease-worker.ts',
   },
   plugins: [changePackages, addFiles, addDeclarations],
   output: {
@@ -145,4 +147,16 @@ export default defineConfig({
       ],
     },
   },
-});
+};
+
+/** Each activation starts three of these threads. Shared chunks would make them load the commands. */
+const WORKERS = ['src/daemon/worker/engine-worker.ts', 'src/storage/copy/copy-worker.ts'].map(
+  (input) => ({
+    ...COMMON,
+    input,
+    treeshake: { moduleSideEffects: 'no-external' },
+    output: { dir: 'dist/cli/chunks', codeSplitting: false },
+  }),
+);
+
+export default defineConfig([PROGRAM, ...WORKERS]);
