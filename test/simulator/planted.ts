@@ -23,8 +23,8 @@ const { positionals } = parseArgs({ allowPositionals: true });
 const seeds = Number(positionals[0] ?? SEEDS_DEFAULT);
 
 /** Without the bug, any violation is a false alarm. */
-function hasFalseAlarm({ overrides = {}, seedsMin }: PlantedBug): boolean {
-  for (let seed = 1; seed <= seeds && seedsMin > 0; seed += 1) {
+function hasFalseAlarm({ overrides = {} }: PlantedBug): boolean {
+  for (let seed = 1; seed <= seeds; seed += 1) {
     if (simulate({ seed, length: LENGTH, overrides }).failure !== null) return true;
   }
   return false;
@@ -66,7 +66,10 @@ for (const bug of CLUSTER_BUGS) {
   if (seed === null) undetected += 1;
 }
 
-const falseAlarms = PLANTED_BUGS.filter(hasFalseAlarm);
+// Without their bugs, entries with the same overrides have the same runs.
+const seeded = PLANTED_BUGS.filter(({ seedsMin }) => seedsMin > 0);
+const alike = Map.groupBy(seeded, ({ overrides = {} }) => JSON.stringify(overrides));
+const falseAlarms = [...alike.values()].filter(([bug]) => hasFalseAlarm(bug)).flat();
 for (const { name } of falseAlarms) console.log(`violation without the bug: ${name}`);
 console.log(
   `${allBugs.length - undetected} of ${allBugs.length} planted bugs detected; ${falseAlarms.length} false alarms`,
