@@ -56,6 +56,20 @@ export function attachLoop(file: string, ...options: string[]): string {
   return device;
 }
 
+/** A loop device that is like a disk without a serial number: its backing file is deleted. */
+export function growingDisk(directory: string, sizeBytes: number) {
+  const file = scratchFile(directory, 'growing-disk', sizeBytes);
+  const device = attachLoop(file);
+  const fd = fs.openSync(file, 'r+');
+  atEnd(() => fs.closeSync(fd));
+  fs.unlinkSync(file);
+  const enlarge = (bytes: number): void => {
+    fs.ftruncateSync(fd, bytes);
+    execFileSync('losetup', ['--set-capacity', device]);
+  };
+  return { path: device, enlarge };
+}
+
 /** Why file systems cannot be mounted; null: they can. */
 export const noMounts: string | null = (() => {
   if (process.getuid?.() !== 0) return 'needs root';

@@ -3,18 +3,26 @@
  *
  *   file            extended attribute user.mirrorctl; for a leg that starts later, with its offset
  *   loop device     the same attribute of the backing file
- *   other devices   the last 4 KiB, if they lie after the mirror and nothing uses them
+ *   other devices   the last 4 KiB, if they lie after the mirror and nothing uses them (disk-label.ts)
  *
  * A leg without such a place has no label. The content is described in state/schema/leg-label.ts.
- *
- * The device may use direct I/O, so whole blocks are read and written, from and to aligned memory.
  */
-import fs from 'node:fs';
-import { pageAlignedBuffer, withErrno } from '../syscalls/file-calls.ts';
+import { EOPNOTSUPP, withErrno } from '../syscalls/file-calls.ts';
 import { libc } from '../syscalls/libc.ts';
 import type { DeviceIdentity } from './device-identity.ts';
 import { backingFileOf, identityOf, statOf } from './device-identity.ts';
 import { blockDeviceSize } from './device-properties.ts';
+import type { LabelledDisk } from './disk-label.ts';
+import {
+  BLOCK_BYTES,
+  eraseDiskLabels,
+  findDiskLabel,
+  fitDiskLabel,
+  hasRoomForLabel,
+  isZero,
+  LABEL_MAGIC,
+  writeDiskLabel,
+} from './disk-label.ts';
 import type { FlushedDevice } from './side-flush.ts';
 import { flushAside, pathOfDescriptor } from './side-flush.ts';
 
@@ -22,30 +30,24 @@ import { flushAside, pathOfDescriptor } from './side-flush.ts';
 export interface LegRange extends FlushedDevice {
   readonly identity: DeviceIdentity;
   readonly offsetBytes: number;
+  /** 0: unknown. */
   readonly lengthBytes: number;
 }
 
-/** The space at the end of a device, and the maximum length of a label. */
-export const LABEL_BYTES = 4096;
+/** The space at the end of a disk, and the maximum length of a label. */
+export const LABEL_BYTES: number = BLOCK_BYTES;
 
-/** Every label starts with it, so that no other content is overwritten. */
-const MAGIC = 'mirrorctl-leg/';
-
-type LabelPlace =
-  | { readonly file: string; readonly attribute: string }
-  | { readonly fd: number; readonly position: number };
+type LabelPlace = { readonly file: string; readonly attribute: string } | LabelledDisk;
 
 /** Null: the leg has no label. */
 export function readLabel(range: LegRange): string | null {
   const place = placeOf(range);
   if (place === null) return null;
-  const bytes = pageAlignedBuffer(LABEL_BYTES);
-  const length =
-    'fd' in place
-      ? fs.readSync(place.fd, bytes, 0, LABEL_BYTES, place.position)
-      : withErrno(libc().getxattr(place.file, place.attribute, bytes, LABEL_BYTES));
+  if ('fd' in place) return findDiskLabel(place)?.text ?? null;
+  const bytes = Buffer.alloc(LABEL_BYTES);
+  const length = withErrno(libc().getxattr(place.file, place.attribute, bytes, LABEL_BYTES));
   const [label = ''] = bytes.toString('utf8', 0, Math.max(0, length)).split('\0');
-  return length > 0 && label.startsWith(MAGIC) ? label : null;
+  return label.startsWith(LABEL_MAGIC) ? label : null;
 }
 
 /** The offsets at which labelled legs may start. */
@@ -65,18 +67,15 @@ export function labelledOffsets(device: Pick<LegRange, 'fd' | 'identity'>): numb
 /** The maximum of Linux. */
 const ATTRIBUTE_NAMES_BYTES = 64 * 1024;
 
-/** Durable when it resolves. False: the leg has no place for a label. */
+/**
+ * Durable when it resolves. False: the leg has no place for a label. A failed flush also fails the
+ * next flush of the backend.
+ */
 export async function writeLabel(range: LegRange, label: string): Promise<boolean> {
   const place = placeOf(range);
   const text = Buffer.from(label);
   if (place === null || text.length > LABEL_BYTES) return false;
-  if ('fd' in place) {
-    if (readLabel(range) === null && !isFree(place)) return false;
-    const bytes = pageAlignedBuffer(LABEL_BYTES);
-    bytes.set(text);
-    await flushAside(range, () => fs.writeSync(place.fd, bytes, 0, LABEL_BYTES, place.position));
-    return true;
-  }
+  if ('fd' in place) return await writeDiskLabel(place, label);
   const { file, attribute } = place;
   if (withErrno(libc().setxattr(file, attribute, text, text.length, 0)) < 0) return false;
   // An attribute is not in the page cache, so no error of it can be missed.
@@ -85,19 +84,47 @@ export async function writeLabel(range: LegRange, label: string): Promise<boolea
 }
 
 /**
+ * Prepares the leg for a mirror of `nextBytes`; durable when it returns. A label on a disk moves out
+ * of the mirror, or is erased if the mirror fills the disk. A label that a client wrote to a part that
+ * is given up does not become that of the leg.
+ */
+export function fitLabel(range: LegRange, nextBytes: number): void {
+  const place = placeOf(range);
+  if (place !== null && 'fd' in place) fitDiskLabel(place, nextBytes);
+}
+
+/** True if `fitLabel` erases the label. */
+export function losesLabel(range: LegRange, nextBytes: number): boolean {
+  const place = placeOf(range);
+  return place !== null && 'fd' in place && place.last < nextBytes && readLabel(range) !== null;
+}
+
+/** Why the leg cannot have a label; null: it can. Writes nothing. */
+export function findLabelObstacle(range: LegRange): LabelObstacle | null {
+  const place = placeOf(range);
+  if (place === null) return 'offset';
+  if (!('fd' in place)) return hasAttributes(place.file) ? null : 'fileSystem';
+  if (place.last < range.lengthBytes) return 'diskFull';
+  return hasRoomForLabel(place) ? null : 'endInUse';
+}
+
+export type LabelObstacle = 'fileSystem' | 'offset' | 'diskFull' | 'endInUse';
+
+/** Of a file or directory. */
+export function hasAttributes(file: string): boolean {
+  return withErrno(libc().getxattr(file, ATTRIBUTE, Buffer.alloc(1), 0)) !== EOPNOTSUPP;
+}
+
+/**
  * The bytes that a new mirror leaves free for a label at the end of a disk that is empty or has a
  * label; else 0.
  */
 export function labelReserve(device: Omit<LegRange, 'lengthBytes'>, sizeBytes: number): number {
-  const range = { ...device, lengthBytes: 0 };
-  const place = placeOf(range);
+  const place = placeOf({ ...device, lengthBytes: 0 });
   if (place === null || !('fd' in place)) return 0;
-  if (readLabel(range) !== null) return sizeBytes - place.position;
-  if (!isFree(place)) return 0;
-  // File systems, volume managers and encryption have their signatures there.
-  const start = pageAlignedBuffer(SIGNATURE_BYTES);
-  fs.readSync(place.fd, start, 0, start.length, 0);
-  return start.every((byte) => byte === 0) ? sizeBytes - place.position : 0;
+  // File systems, volume managers and encryption have their signatures at the start.
+  const isEmpty = isZero(place, 0, SIGNATURE_BYTES) && isZero(place, place.last);
+  return isEmpty || findDiskLabel(place) !== null ? sizeBytes - place.last : 0;
 }
 
 const SIGNATURE_BYTES = 256 * 1024;
@@ -109,14 +136,14 @@ export function labelPosition(sizeBytes: number): number {
 
 /** Removes the label, if there is one. */
 export function eraseLabel(range: LegRange): void {
-  const place = readLabel(range) === null ? null : placeOf(range);
+  const place = placeOf(range);
   if (place === null) return;
-  if ('fd' in place)
-    fs.writeSync(place.fd, pageAlignedBuffer(LABEL_BYTES), 0, LABEL_BYTES, place.position);
-  else libc().removexattr(place.file, place.attribute);
+  if ('fd' in place) eraseDiskLabels(place);
+  else if (readLabel(range) !== null) libc().removexattr(place.file, place.attribute);
 }
 
-function placeOf({ fd, identity, offsetBytes, lengthBytes }: LegRange): LabelPlace | null {
+function placeOf(range: LegRange): LabelPlace | null {
+  const { fd, identity, offsetBytes } = range;
   const { kind, id, storage, storageOffset } = identity;
   const attribute = attributeAt(storageOffset + offsetBytes);
   if (kind === 'file') return { file: pathOfDescriptor(fd), attribute };
@@ -125,21 +152,12 @@ function placeOf({ fd, identity, offsetBytes, lengthBytes }: LegRange): LabelPla
   if (file !== null && stat?.isFile() && identityOf(stat)?.id === storage)
     return { file, attribute };
   const size = blockDeviceSize(fd);
-  if (typeof size === 'number') return null;
-  const position = labelPosition(size.sizeBytes);
-  return offsetBytes === 0 && lengthBytes <= position ? { fd, position } : null;
+  if (typeof size === 'number' || offsetBytes !== 0 || size.sizeBytes < LABEL_BYTES) return null;
+  return { ...range, last: labelPosition(size.sizeBytes) };
 }
 
 const ATTRIBUTE = 'user.mirrorctl';
 
 function attributeAt(offset: number): string {
   return offset === 0 ? ATTRIBUTE : `${ATTRIBUTE}.${offset}`;
-}
-
-/** A partition table may describe what follows the mirror, so the space is not free then. */
-function isFree({ fd, position }: { readonly fd: number; readonly position: number }): boolean {
-  const [first, last] = [pageAlignedBuffer(LABEL_BYTES), pageAlignedBuffer(LABEL_BYTES)];
-  fs.readSync(fd, first, 0, first.length, 0);
-  fs.readSync(fd, last, 0, last.length, position);
-  return first.readUInt16BE(510) !== 0x55aa && last.every((byte) => byte === 0);
 }

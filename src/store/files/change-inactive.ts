@@ -51,6 +51,7 @@ import { growFiles, growLog, growLogImage } from '../grow-devices.ts';
 import type { PreparedChange } from '../mirror-store.ts';
 import type { ChangeableMirror, CopyEstimate, NextMirror, PlannedChange } from '../plan-change.ts';
 import { planChange } from '../plan-change.ts';
+import { fitLabels } from './fit-labels.ts';
 import { readLogArea } from './read-log-device.ts';
 
 /** Locks the mirror and its devices until `close`. */
@@ -129,12 +130,18 @@ async function commit(
   planned: PlannedChange,
   losses: readonly ContentLoss[],
 ): Promise<ChangePlan> {
-  const { before, definition, stateFile, devices, fileGrowth, logGrowth } = planned;
+  const { before, definition, devices, fileGrowth, logGrowth } = planned;
   growFiles(devices, fileGrowth);
   const log = devices[definition.legs.length];
   if (log !== undefined && logGrowth !== null) growLog(log, logGrowth);
-  if (stateFile !== null)
-    writeStateFile(paths, definition.name, sealAgain(stateFile, planned, proved));
+  const resized = {
+    ...planned,
+    definition: before,
+    isProved: (leg: number) => proved.some((one) => isSameLeg(one, before.legs[leg] as LegPlace)),
+    writeStateFile: (stateFile: StateFile) => writeStateFile(paths, definition.name, stateFile),
+  };
+  const stateFile = fitLabels(resized, definition.sizeBytes);
+  if (stateFile !== null) resized.writeStateFile(sealAgain(stateFile, planned, proved));
   writeDefinition(paths, agreeToLose(definition, losses));
   const isRemoved = (leg: LegPlace) => !definition.legs.some((one) => isSameLeg(one, leg));
   await eraseLabels({ ...definition, legs: before.legs.filter(isRemoved) });

@@ -31,12 +31,14 @@ import {
 } from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
+import type { StateFile } from '../../state/schema/recorded-state.ts';
 import { matchLegs } from '../../state/state-file.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import { growLog } from '../grow-devices.ts';
 import type { PlannedChange } from '../plan-change.ts';
 import { nextStateFile } from '../plan-change.ts';
+import { fitLabels } from './fit-labels.ts';
 import type { StateAndLabels } from './state-and-labels.ts';
 
 export class ChangeCommitter {
@@ -116,9 +118,14 @@ export class ChangeCommitter {
     const log = before.devices[before.definition.legs.length];
     files.isLogWritten &&= next.devices[next.definition.legs.length] === log;
     if (log !== undefined && logGrowth !== null) growLog(log, logGrowth);
-    files.writeStateFile(
-      nextStateFile(files.stateFile, change, before.definition, next.definition),
-    );
+    const resized = {
+      ...before,
+      stateFile: files.stateFile,
+      isProved: (leg: number) => !before.missing.has(leg),
+      writeStateFile: (stateFile: StateFile) => files.writeStateFile(stateFile),
+    };
+    const fitted = fitLabels(resized, next.definition.sizeBytes) ?? files.stateFile;
+    files.writeStateFile(nextStateFile(fitted, change, before.definition, next.definition));
     writeDefinition(files.paths, this.#withAgreement(next));
   }
 

@@ -4,11 +4,24 @@ import path from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { identityOf } from '../../../src/storage/open/device-identity.ts';
 import type { LegRange } from '../../../src/storage/open/label-place.ts';
-import { eraseLabel, readLabel, writeLabel } from '../../../src/storage/open/label-place.ts';
+import {
+  eraseLabel,
+  fitLabel,
+  labelPosition,
+  readLabel,
+  writeLabel,
+} from '../../../src/storage/open/label-place.ts';
 import { legIdentity, legStamp } from '../../../src/storage/open/leg-identity.ts';
 import { setDirect } from '../../../src/storage/syscalls/file-calls.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
-import { attachLoop, noLoopDevices, scratchFile, testUnless } from '../scratch-devices.ts';
+import {
+  attachLoop,
+  describeUnless,
+  growingDisk,
+  noLoopDevices,
+  scratchFile,
+  testUnless,
+} from '../scratch-devices.ts';
 
 const MIB = 2 ** 20;
 const LABEL = 'mirrorctl-leg/1 {"name":"größer"}';
@@ -100,6 +113,72 @@ testUnless(noLoopDevices)('a disk without free space after the mirror has no lab
   fs.writeSync(partitioned.fd, Buffer.from([0x55, 0xaa]), 0, 2, 510);
   expect(await writeLabel(partitioned, LABEL)).toBe(false);
   expect([whole, used, partitioned].map(readLabel)).toEqual([null, null, null]);
+});
+
+describeUnless(noLoopDevices)('the label of an enlarged disk', () => {
+  const GIB = 2 ** 30;
+  const startAt = ({ fd }: LegRange, position: number) => {
+    const block = Buffer.alloc(4096);
+    fs.readSync(fd, block, 0, block.length, position);
+    return block.toString().split('\0')[0];
+  };
+  async function enlarged(sizeBytes: number, nextBytes: number): Promise<LegRange> {
+    const disk = growingDisk(directory, sizeBytes);
+    const range = openRange(disk.path);
+    expect(await writeLabel(range, LABEL)).toBe(true);
+    disk.enlarge(nextBytes);
+    return range;
+  }
+
+  test.each([
+    ['directly after the mirror', MIB + 4096],
+    ['at an odd size nearby', 9 * MIB + 5 * 4096 + 512],
+    ['at the end of a partition', 100 * MIB - 33 * 512],
+    ['at a round size far away', 200 * GIB],
+  ])('is found %s, and moves to the end when it is written', async (_, sizeBytes) => {
+    const range = await enlarged(sizeBytes, 300 * GIB);
+    expect(readLabel(range)).toBe(LABEL);
+    expect(await writeLabel(range, `${LABEL} 2`)).toBe(true);
+    expect(startAt(range, 300 * GIB - 4096)).toBe(`${LABEL} 2`);
+    expect(startAt(range, labelPosition(sizeBytes))).toBe('');
+  });
+
+  test('is found as mirrorctl 0.1 wrote it', () => {
+    const range = openRange(growingDisk(directory, 4 * MIB).path);
+    fs.writeSync(range.fd, LABEL, 2 * MIB - 4096);
+    expect(readLabel(range)).toBe(LABEL);
+  });
+
+  test('is found without the size of the mirror', async () => {
+    expect(readLabel({ ...(await enlarged(2 * MIB, 4 * MIB)), lengthBytes: 0 })).toBe(LABEL);
+  });
+
+  test('stays if the new end holds data, until the mirror needs its place', async () => {
+    const range = await enlarged(2 * MIB, 4 * MIB);
+    fs.writeSync(range.fd, 'data', 4 * MIB - 4096);
+    expect(await writeLabel(range, `${LABEL} 2`)).toBe(true);
+    expect([readLabel(range), startAt(range, 4 * MIB - 4096)]).toEqual([`${LABEL} 2`, 'data']);
+    fitLabel(range, 3 * MIB);
+    expect(readLabel({ ...range, lengthBytes: 3 * MIB })).toBe(`${LABEL} 2`);
+    expect(startAt(range, 2 * MIB - 4096)).toBe('');
+  });
+
+  test('is not confused with one that a client wrote, also after the mirror shrinks', async () => {
+    const inner = await enlarged(2 * MIB, 4 * MIB);
+    const outer = { ...inner, lengthBytes: 2 * MIB };
+    expect(readLabel(outer)).toBeNull();
+    fitLabel(outer, MIB);
+    expect(readLabel({ ...outer, lengthBytes: MIB })).toBeNull();
+  });
+
+  test('is not confused with that of a volume on the disk', async () => {
+    const volume = await enlarged(2 * MIB, 2 * MIB);
+    const disk = openRange(growingDisk(directory, 4 * MIB).path);
+    const bytes = Buffer.alloc(2 * MIB);
+    fs.readSync(volume.fd, bytes, 0, bytes.length, 0);
+    for (const start of [MIB, 2 * MIB]) fs.writeSync(disk.fd, bytes, 0, bytes.length, start);
+    expect(readLabel(disk)).toBeNull();
+  });
 });
 
 test('a file keeps its identity when it is renamed, and a copy has another', () => {
