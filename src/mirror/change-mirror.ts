@@ -10,6 +10,7 @@ import {
   formatLosses,
 } from '../legs/examine-legs.ts';
 import { commandToRead } from '../legs/leg-address.ts';
+import { findLostProtection, findMissingProtection } from '../legs/missing-protection.ts';
 import { formatRegions } from '../sizes.ts';
 import type { MirrorChange } from '../state/schema/change-rules.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
@@ -27,6 +28,8 @@ export interface PlannedMirrorChange {
   /** With the places of the legs that were named. */
   readonly change: MirrorChange;
   readonly plan: ChangePlan;
+  /** What cannot be detected for a leg after the change; sentences without full stop. */
+  readonly missingProtection: readonly string[];
   readonly isActive: boolean;
   /** A lower bound for the duration of the copy; null: unknown. */
   readonly seconds: number | null;
@@ -55,6 +58,7 @@ export async function prepareChange(
       definition,
       change,
       plan: { ...plan, reason, loss: plan.loss ?? formatLosses(losses) },
+      missingProtection: await findUnprotected(definition, change),
       isActive,
       seconds: longer(estimateSeconds(plan.sourcePath, plan.copyBytes), throttledSeconds),
       apply: async () => {
@@ -67,6 +71,16 @@ export async function prepareChange(
     close();
     throw error;
   }
+}
+
+async function findUnprotected(
+  { legs, sizeBytes }: MirrorDefinition,
+  change: MirrorChange,
+): Promise<readonly string[]> {
+  if (change.change === 'addLeg') return await findMissingProtection([change.leg], sizeBytes);
+  if (change.change === 'replaceLeg') return await findMissingProtection([change.by], sizeBytes);
+  if (change.change !== 'resize') return [];
+  return await findLostProtection(legs, sizeBytes, change.sizeBytes);
 }
 
 /** Regions in which the legs differ count as in sync, but another primary has other data there. */

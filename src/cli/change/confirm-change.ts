@@ -33,6 +33,9 @@ export async function changeMirror(
       environment.printError(`${formatPlan(planned, false).map(printable).join('\n')}\n`);
     }
     if (!dryRun) await confirmLoss(environment, flags, planned.plan.loss);
+    for (const line of planned.missingProtection) {
+      environment.printError(`${planned.definition.name}: ${printable(line)}\n`);
+    }
     const outcome = { ...planned, plan: dryRun ? planned.plan : await planned.apply(), dryRun };
     printAnswer(environment, flags, documentOf(outcome), formatChange(outcome));
     return EXIT.ok;

@@ -133,6 +133,9 @@ export const command: Command = {
       for (const warning of mirror.warnings) environment.printError(`${name}: ${warning}\n`);
       await mirror.apply();
     }
+    for (const line of mirror.missingProtection) {
+      environment.printError(`${name}: ${printable(line)}\n`);
+    }
     const document = { dryRun, schema: 'mirrorctl.create/1', ...documentOf(mirror) };
     printAnswer(environment, flags, document, formatMirror(mirror, dryRun).map(printable));
     return EXIT.ok;

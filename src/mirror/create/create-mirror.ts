@@ -1,6 +1,7 @@
 /** Creates a mirror, or defines one on this machine that another machine has created. */
 import { MirrorError } from '../../errors.ts';
 import { agreeToLose } from '../../legs/examine-legs.ts';
+import { findMissingProtection } from '../../legs/missing-protection.ts';
 import { findDefinition, writeDefinition } from '../../state/definition-file.ts';
 import { lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
@@ -14,6 +15,8 @@ import { planMirror } from './plan-mirror.ts';
 
 export interface PlannedCreation extends NewMirror {
   readonly warnings: readonly string[];
+  /** What cannot be detected for the legs; sentences without full stop. */
+  readonly missingProtection: readonly string[];
   /**
    * After an error no new file remains. The caller has accepted `losses`, so the first activation does
    * not ask again.
@@ -41,7 +44,8 @@ export async function prepareCreation(
       }),
     );
   };
-  return { ...mirror, warnings: await store.prepareCreation(), apply };
+  const missingProtection = await findMissingProtection(definition.legs, definition.sizeBytes);
+  return { ...mirror, warnings: await store.prepareCreation(), missingProtection, apply };
 }
 
 /** Copies the definition of a mirror from the etcd at `uri`. */

@@ -23,9 +23,35 @@ const TEMPORARY = 'boot ';
 
 /** Null: neither a regular file nor a block device. */
 export function legIdentity(stat: BigIntStats): string | null {
-  // Not the device number of the file system: it may change when the system starts.
-  if (stat.isFile()) return `file ${stat.ino} ${stat.birthtimeNs}`;
+  if (stat.isFile()) return fileIdentity(stat);
   return stat.isBlockDevice() ? diskIdentity(`/sys/dev/block/${deviceNumber(stat.rdev)}`) : null;
+}
+
+/** Without the device number of the file system: it may change when the system starts. */
+export function fileIdentity({ dev, ino, birthtimeNs }: BigIntStats): string {
+  const isWeak = birthtimeNs !== 0n && RENUMBERING.test(fileSystemType(dev));
+  return `file ${ino} ${birthtimeNs}${isWeak ? ' renumbered' : ''}`;
+}
+
+/** They have times of birth, but may give out inode numbers anew at each mount. */
+const RENUMBERING = /^(vfat|msdos|exfat|fuse)/;
+
+/** Empty if it is unknown. See proc_pid_mountinfo(5). */
+function fileSystemType(dev: bigint): string {
+  const line = new RegExp(`^\\d+ \\d+ ${deviceNumber(dev)} .* - (\\S+)`, 'm');
+  return line.exec(readSysfs('/proc/self/mountinfo') ?? '')?.[1] ?? '';
+}
+
+/** True for a disk without a serial number. */
+export function isTemporary(identity: string | null): boolean {
+  return identity?.startsWith(TEMPORARY) ?? false;
+}
+
+/** True if it tells the file or disk from all others, also after a restart. */
+export function isLasting(identity: string | null): boolean {
+  return (
+    identity !== null && !isTemporary(identity) && !/^file \d+ (0|\d+ renumbered)\b/.test(identity)
+  );
 }
 
 function diskIdentity(directory: string): string {

@@ -1,0 +1,92 @@
+/**
+ * Tells the administrator what cannot be detected for a new leg, because it can have no label or has
+ * no lasting identity. Nothing is written to find that out.
+ */
+import path from 'node:path';
+import { expected } from '../errors.ts';
+import { isNbdUri } from '../nbd/protocol/nbd-uri.ts';
+import type { LegPlace } from '../state/schema/definition.ts';
+import { statOf } from '../storage/open/device-identity.ts';
+import type { LabelObstacle } from '../storage/open/label-place.ts';
+import { findLabelObstacle, hasAttributes, losesLabel } from '../storage/open/label-place.ts';
+import { fileIdentity, isLasting, isTemporary, legIdentity } from '../storage/open/leg-identity.ts';
+import { peekDevice } from '../storage/open/peek-device.ts';
+import type { LegExtent } from './leg.ts';
+import { readRemoteLeg } from './remote/ask-server.ts';
+
+/** A sentence without full stop for each leg that lacks something. */
+export async function findMissingProtection(
+  legs: readonly LegPlace[],
+  lengthBytes: number,
+): Promise<string[]> {
+  const found = legs.map(async (leg) => {
+    const lack = isNbdUri(leg.path) ? await ofRemote(leg.path) : ofLocal({ ...leg, lengthBytes });
+    return lack === null ? [] : [`leg ${leg.path} ${lack}`];
+  });
+  return (await Promise.all(found)).flat();
+}
+
+/** The same for the disks that lose their labels if the mirror grows to `nextBytes`. */
+export function findLostProtection(
+  legs: readonly LegPlace[],
+  lengthBytes: number,
+  nextBytes: number,
+): Promise<string[]> {
+  const isFilled = ({ path: file, offsetBytes }: LegPlace) =>
+    peekDevice(file, 'r', (disk) => losesLabel({ ...disk, offsetBytes, lengthBytes }, nextBytes));
+  return findMissingProtection(legs.filter(isFilled), nextBytes);
+}
+
+const NO_SERIAL_NUMBER =
+  'has no serial number, so after a restart of its system a clone is not told from it; give the disk a serial number, or keep clones away from it';
+
+async function ofRemote(uri: string): Promise<string | null> {
+  const answer = await readRemoteLeg(uri).catch(expected);
+  if (answer instanceof Error) return null;
+  if (answer.report !== null) {
+    return isTemporary(answer.report.found.identity) ? NO_SERIAL_NUMBER : null;
+  }
+  return 'is on a server that stores no label, so other or older data of the same size at this address is not noticed; to avoid that, serve it with mirrorctl leg serve';
+}
+
+function ofLocal({ path: file, offsetBytes, lengthBytes }: LegExtent): string | null {
+  const stat = statOf(file);
+  if (stat === null) return ofNewFile(path.dirname(file));
+  const identity = legIdentity(stat);
+  const obstacle = peekDevice(file, 'r', (device) =>
+    findLabelObstacle({ ...device, offsetBytes, lengthBytes }),
+  );
+  if (obstacle !== null) return describeObstacle(obstacle, identity);
+  return isTemporary(identity) ? NO_SERIAL_NUMBER : null;
+}
+
+function ofNewFile(directory: string): string | null {
+  const stat = statOf(directory);
+  if (stat === null || hasAttributes(directory)) return null;
+  return describeObstacle('fileSystem', fileIdentity(stat));
+}
+
+const OBSTACLES: Readonly<Record<LabelObstacle, readonly [cause: string, remedy: string]>> = {
+  fileSystem: ['its file system has no extended attributes', 'use one such as ext4 or XFS'],
+  offset: ['it does not start at the beginning of the disk', 'use a partition'],
+  diskFull: ['the mirror fills the disk', 'choose a size that leaves the last 4 KiB free'],
+  endInUse: [
+    'the disk has a partition table, or data in its last 4 KiB',
+    'use an empty disk or partition',
+  ],
+};
+
+function describeObstacle(obstacle: LabelObstacle, identity: string | null): string {
+  const [cause, remedy] = OBSTACLES[obstacle];
+  const lack = `has no place for a label (${cause})`;
+  return `${lack}${describeConsequence(identity)}; to avoid that, ${remedy}`;
+}
+
+function describeConsequence(identity: string | null): string {
+  if (isTemporary(identity)) {
+    return ' and no serial number, so it is not recognized after a restart of the system, and must be copied again';
+  }
+  return isLasting(identity)
+    ? ', so scan and import do not find it, and an older state of it may not be noticed'
+    : ' and no lasting identity, so scan and import do not find it, and another file in its place may not be noticed';
+}
