@@ -103,18 +103,23 @@ function findLackOfProof(known: KnownLeg, found: FoundLeg): Verdict | null {
   // A copy that was modified after the leg may have been mounted.
   const isBackup = (isOlder || medium === 'other') && isModifiedEarlier(found.stamp, known.stamp);
   if (stamp === 'other' && !isBackup) {
+    // By its weak identity it may be the leg, but it has nothing to lose.
+    const isWeak = medium === 'alike' || medium === 'unlike';
+    if (isWeak && isNewFile(found)) return { kind: 'blank', reason: HAS_LOST_DATA };
     return { kind: 'diverged', reason: 'was changed after the mirror was deactivated' };
   }
   if (isOlder) return { kind: 'unproved', reason: 'was replaced by an older copy' };
   return stamp === 'same' ? null : doubtMedium(medium, found);
 }
 
+const isNewFile = ({ label, isEmpty }: FoundLeg): boolean => label === null && isEmpty;
+
 function doubtMedium(medium: ReturnType<typeof compareMedia>, found: FoundLeg): Verdict | null {
   // A disk without a serial number gets another identity when it is attached again.
   const isOther = medium === 'other' && !TEMPORARY.test(found.identity ?? '');
   if (isOther) return { kind: 'unproved', reason: IS_COPY };
   // A file that is created again may get the same inode number.
-  const mayBeNew = medium === 'alike' && found.label === null && found.isEmpty;
+  const mayBeNew = medium === 'alike' && isNewFile(found);
   if (medium !== 'unlike' && medium !== 'other' && !mayBeNew) return null;
   return { kind: 'unproved', reason: 'may be another file or disk than before', isDoubtful: true };
 }

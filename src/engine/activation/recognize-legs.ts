@@ -13,7 +13,14 @@ import { NEVER_IN_SYNC } from '../../state/schema/recorded-state.ts';
 import type { LegIndex } from '../../units.ts';
 import { legIndex } from '../../units.ts';
 import type { FoundLeg, KnownMirror, Verdict } from './judge-leg.ts';
-import { compareMedia, isKnownAs, isLegOf, isProved, judgeLeg } from './judge-leg.ts';
+import {
+  compareMedia,
+  compareStamps,
+  isKnownAs,
+  isLegOf,
+  isProved,
+  judgeLeg,
+} from './judge-leg.ts';
 
 type Found = readonly (FoundLeg | null)[];
 type Recognizable = Pick<MirrorDefinition, 'uuid' | 'legs' | 'logIntent'>;
@@ -121,6 +128,7 @@ function assignRecords(stateFile: StateFile, found: Found): number[] {
   const pairs = stateFile.legs.flatMap((known, record) =>
     found.flatMap((leg, place) => {
       if (leg === null || !isLegOf(stateFile.uuid, known, leg)) return [];
+      if (place !== record && seemsToStay(stateFile.legs[place], known, leg)) return [];
       const isCopy = !isProved(judgeLeg(stateFile, known, leg));
       return [{ record, place, rank: 2 * Number(isCopy) + Number(place !== record) }];
     }),
@@ -136,6 +144,18 @@ function assignRecords(stateFile: StateFile, found: Found): number[] {
 }
 
 /**
+ * Legs that are written together often have one stamp. So a leg without a label that has the stamp of
+ * `other` remains the leg of its path, if its inode number agrees or both are in sync.
+ */
+function seemsToStay(own: LegRecord | undefined, other: LegRecord, leg: FoundLeg): boolean {
+  if (own?.generation !== null || leg.label !== null) return false;
+  if (compareStamps(own.stamp, leg.stamp) === 'other') return false;
+  const medium = compareMedia(own.identity, leg.identity);
+  const areEqual = own.missesSince === null && other.missesSince === null;
+  return medium === 'alike' || (medium === 'unlike' && areEqual);
+}
+
+/**
  * A doubtful leg is believed if no other one is better proved, so that legs on a file system without
  * labels and lasting inode numbers can be activated. `isAccepted`: copies are believed then, too.
  */
@@ -145,15 +165,30 @@ function resolveDoubts(
   found: Found,
   isAccepted: boolean,
 ): readonly (Verdict | null)[] {
-  const better = isAccepted ? ['current'] : ['current', 'behind'];
-  if (verdicts.some((verdict) => better.includes(verdict?.kind ?? ''))) return verdicts;
+  const mediumOf = (leg: number, record: number): ReturnType<typeof compareMedia> =>
+    compareMedia(records[record]?.identity ?? null, found[leg]?.identity ?? null);
+  const isBetter = (verdict: Verdict | null, leg: number): boolean => {
+    if (verdict === null || !isProved(verdict)) return false;
+    const isCurrent = verdict.kind === 'current';
+    // If this leg has another inode number too, a new number says nothing against the others. They are
+    // still compared with it, if their labels allow that without a question.
+    if (mediumOf(leg, leg) === 'unlike') return isCurrent && found[leg]?.label !== null;
+    return isCurrent || !isAccepted;
+  };
+  if (verdicts.some(isBetter)) return verdicts;
   const isDoubtful = (leg: number): boolean => {
     const isOlder = (found[leg]?.label?.generation ?? 0) < (records[leg]?.generation ?? 0);
     const verdict = verdicts[leg];
-    return verdict?.kind === 'unproved' && (verdict.isDoubtful ?? (isAccepted && !isOlder));
+    if (verdict?.kind !== 'unproved') return false;
+    // The disk of another leg is certainly not this one.
+    const isCopy =
+      !verdict.isDoubtful || records.some((_, other) => mediumOf(leg, other) === 'same');
+    return !isCopy || (isAccepted && !isOlder);
   };
   const isInSync = (leg: number): boolean => records[leg]?.missesSince === null;
-  const hasData = found.some((leg, index) => isDoubtful(index) && !leg?.isEmpty);
+  const hasData = verdicts.some((verdict, leg) => {
+    return verdict !== null && (isDoubtful(leg) || isProved(verdict)) && !found[leg]?.isEmpty;
+  });
   return verdicts.map((verdict, leg) => {
     if (!isDoubtful(leg) || (hasData && found[leg]?.isEmpty)) return verdict;
     return { kind: isInSync(leg) ? 'current' : 'behind', reason: '' };
@@ -178,17 +213,24 @@ function findPossibleExchanges(
   records: readonly LegRecord[],
   found: Found,
 ): string[] {
-  const stale = records.filter(({ missesSince }) => missesSince !== null);
+  const hasNumberOf = (leg: number, { identity }: LegRecord): boolean =>
+    compareMedia(identity, found[leg]?.identity ?? null) === 'alike';
   return records.flatMap((record, index) => {
     const leg = found[index];
-    if (!leg || record.missesSince !== null || isLegOf(uuid, record, leg)) return [];
-    if (record.generation !== null || compareMedia(record.identity, leg.identity) !== 'unlike') {
-      return [];
-    }
-    const other = stale.find(({ identity }) => compareMedia(identity, leg.identity) === 'alike');
+    if (!leg || record.missesSince !== null || record.generation !== null) return [];
+    if (compareMedia(record.identity, leg.identity) !== 'unlike') return [];
+    const other = records.find((stale, place) => {
+      // A write that fails also sets the time of modification, so both may have one stamp.
+      const isToldApart = isLegOf(uuid, record, leg) && !isLegOf(uuid, stale, leg);
+      if (stale.missesSince === null || isToldApart) return false;
+      return hasNumberOf(index, stale) || hasNumberOf(place, record);
+    });
     if (other === undefined) return [];
+    const change = hasNumberOf(index, other)
+      ? `now has the inode number of ${other.path}, which had not`
+      : `${other.path}, which had not, now has its inode number`;
     return [
-      `leg ${record.path} had all data, but now has the inode number of ${other.path}, which had not; their file system cannot tell whether they were exchanged`,
+      `leg ${record.path} had all data, but ${change}; their file system cannot tell whether they were exchanged`,
     ];
   });
 }

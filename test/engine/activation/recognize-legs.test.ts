@@ -265,3 +265,53 @@ describe('after a crash, legs without labels whose inodes have other numbers', (
     expect(recognizeLegs(HOME, known(1), exchanged).contradictions).toHaveLength(1);
   });
 });
+
+describe('with weak evidence', () => {
+  const inode = (number: number): string => `file ${number} 0`;
+  const record = (number: number, edit: Partial<LegRecord> = {}): Partial<LegRecord> => ({
+    generation: null,
+    identity: inode(number),
+    ...edit,
+  });
+  const file = (number: number, edit: Partial<FoundLeg> = {}): FoundLeg =>
+    leg(0, { label: null, identity: inode(number), ...edit });
+  const crashed = { stamp: null };
+  const stale = { missesSince: 1 };
+
+  test.each([
+    ['both have one stamp', [file(1), file(0)]],
+    ['only one has kept its inode number', [file(7), file(0)]],
+  ])('exchanged names of unequal legs are a contradiction if %s', (_, found) => {
+    const { contradictions } = recognizeLegs(HOME, state([record(0), record(1, stale)]), found);
+    expect(contradictions).toEqual([expect.stringContaining('whether they were exchanged')]);
+  });
+
+  test('a leg is not taken for a missing one because it has its stamp', () => {
+    const known = state([record(0, crashed), record(1, stale)]);
+    const { verdicts } = recognizeLegs(HOME, known, [file(0), null]);
+    expect(verdicts[0]?.kind).toBe('current');
+  });
+
+  test('untouched legs are used if all have new inode numbers, and only one has a stamp', () => {
+    const known = state([record(0, crashed), record(1, stale)]);
+    const found = [file(7, { stamp: 'file 2' }), file(8)];
+    expect(recognizeLegs(HOME, known, found)).toMatchObject({ blank: [], contradictions: [] });
+  });
+
+  test('an empty file is not used beside an outdated leg with data', () => {
+    const known = state([record(0, crashed), record(1, stale)]);
+    const found = [file(7, { stamp: 'file 2', isEmpty: true }), file(8)];
+    expect(recognizeLegs(HOME, known, found).blank).toEqual([0]);
+  });
+
+  test('a file that was created again is filled without a question', () => {
+    const found = [file(0), file(1, { stamp: 'file 2', isEmpty: true })];
+    const result = recognizeLegs(HOME, state([record(0), record(1)]), found);
+    expect(result).toMatchObject({ blank: [1], contradictions: [] });
+  });
+
+  test('a copy on the disk of the other leg is not believed', () => {
+    const known = state([0, 1].map((disk) => ({ identity: `boot 1:${disk}`, stamp: null })));
+    expect(recognizeLegs(HOME, known, [leg(0, { identity: 'boot 1:1' }), null]).blank).toEqual([0]);
+  });
+});
