@@ -44,8 +44,13 @@ export async function openNextDevices(
     const isMissing = offline.has(place) || missing.has(previous[place] ?? -1);
     return device === null || isMissing ? [] : [{ request, device }];
   });
+  // A leg that others have written returns on the device that is still open and locked.
+  const held = devices.filter(({ kind }, leg) => {
+    const place = definition.legs[leg];
+    return kind !== 'remote' && place && returning !== null && isSameLeg(place, returning);
+  });
   const added = requests.filter((_, place) => kept[place] === null);
-  const opened = await openAddedDevices(added, open);
+  const opened = await openAddedDevices(added, open, held);
   return requests.map((request, place) => {
     return kept[place] ?? (opened[added.indexOf(request)] as OpenDevice);
   });
@@ -58,6 +63,7 @@ export async function openNextDevices(
 async function openAddedDevices(
   requests: readonly DeviceRequest[],
   open: readonly { readonly request: DeviceRequest; readonly device: OpenDevice }[],
+  held: readonly OpenDevice[],
 ): Promise<readonly OpenDevice[]> {
   const devices = open.map(({ device }) => device);
   refuseOverlap([...open.map(({ request }) => request), ...requests], devices);
@@ -72,7 +78,7 @@ async function openAddedDevices(
   }
   const known = requests.map((request) => {
     const id = openLeg({ ...request, lengthBytes: 0 }).identify()?.id;
-    return devices.find(({ identity }) => identity.id === id) ?? null;
+    return [...devices, ...held].find(({ identity }) => identity.id === id) ?? null;
   });
   // Files in use may be too short: they are extended later.
   for (const { request, device } of open) {
