@@ -149,14 +149,19 @@ const PROGRAM = {
   },
 };
 
-/** Each activation starts three of these threads. Shared chunks would make them load the commands. */
-const WORKERS = ['src/daemon/worker/engine-worker.ts', 'src/storage/copy/copy-worker.ts'].map(
-  (input) => ({
-    ...COMMON,
-    input,
-    treeshake: { moduleSideEffects: 'no-external' },
-    output: { dir: 'dist/cli/chunks', codeSplitting: false },
-  }),
-);
+/**
+ * Each activation starts three of these threads, and udev a probe for most disks. Shared chunks would
+ * make them load the commands.
+ */
+const WORKERS = [
+  'src/daemon/worker/engine-worker.ts',
+  'src/storage/copy/copy-worker.ts',
+  'src/cli/udev-probe.ts',
+].map((input) => ({
+  ...COMMON,
+  input,
+  treeshake: { moduleSideEffects: 'no-external' },
+  output: { dir: 'dist/cli/chunks', codeSplitting: false },
+}));
 
 export default defineConfig([PROGRAM, ...WORKERS]);

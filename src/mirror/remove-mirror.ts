@@ -19,6 +19,7 @@ import {
 } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import { removeFile } from '../state/write-file.ts';
+import { announceDisks } from '../storage/open/announce-disks.ts';
 import { inactiveStatus } from './inactive-status.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -53,6 +54,7 @@ export async function prepareRemoval(
       apply: async () => {
         await stored.apply();
         for (const file of files) removeFile(file);
+        announceDisks(facts.definition.legs.map(({ path }) => path));
       },
       close: () => lock.release(),
     };

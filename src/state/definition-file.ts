@@ -7,6 +7,7 @@
  */
 import { readdirSync } from 'node:fs';
 import { attempt, MirrorError } from '../errors.ts';
+import { announceDisks } from '../storage/open/announce-disks.ts';
 import { definitionReader } from './definition-reader.ts';
 import { cannotRead } from './file-errors.ts';
 import { readJsonFile } from './json-file.ts';
@@ -54,8 +55,13 @@ export function findValidDefinition(paths: StatePaths, name: string): MirrorDefi
   return found.ok ? found.value : null;
 }
 
-/** Durable when it returns. The caller has locked the mirror. Throws STATE_WRITE_FAILED. */
+/**
+ * Durable when it returns. The caller has locked the mirror. udev learns of the previous and the
+ * present legs. Throws STATE_WRITE_FAILED.
+ */
 export function writeDefinition(paths: StatePaths, definition: MirrorDefinition): void {
   makeDirectory(paths.stateDir);
+  const before = findValidDefinition(paths, definition.name)?.legs ?? [];
   replaceFile(definitionPath(paths, definition.name), `${JSON.stringify(definition, null, 2)}\n`);
+  announceDisks([...before, ...definition.legs].map(({ path }) => path));
 }

@@ -1,0 +1,101 @@
+/**
+ * Tells udev whether a block device is a leg (packaging/udev/63-mirrorctl-find.rules). That is asked
+ * for most disks while the system starts, so one block is read, and no path outside /dev and the state
+ * directory is touched.
+ *
+ * A wrong yes could hide a disk that the system needs. So the name of a disk counts only if it cannot
+ * have passed to another one.
+ */
+import type fs from 'node:fs';
+import os from 'node:os';
+import { attempt } from '../errors.ts';
+import { JsonFault } from '../json-reader.ts';
+import { findValidDefinition, listMirrors } from '../state/definition-file.ts';
+import type { StatePaths } from '../state/paths.ts';
+import { definitionPath, legPaths } from '../state/paths.ts';
+import { decodeLabel } from '../state/schema/leg-label.ts';
+import { readServedLeg } from '../state/served-leg-file.ts';
+import { readStateFile } from '../state/state-file.ts';
+import { deviceNumber, readSysfs, statOf } from '../storage/open/device-identity.ts';
+import { labelPosition, readLabel } from '../storage/open/label-place.ts';
+import { legIdentity } from '../storage/open/leg-identity.ts';
+import { peekDevice } from '../storage/open/peek-device.ts';
+import { SECTOR_BYTES } from '../units.ts';
+
+interface ProbedDisk {
+  readonly stat: fs.BigIntStats;
+  readonly identity: string | null;
+  /** The position of a label. */
+  readonly labelAt: number;
+  /** Links that belong to this disk whatever its name in the kernel is. They may not exist yet. */
+  readonly lastingLinks: readonly string[];
+}
+
+const LASTING_LINK = /^\/dev\/(disk\/by-(id|partuuid)|mapper)\//;
+/** Partitions and volumes begin at least this far into their disk. */
+const NESTED_BYTES_MIN = 2 ** 20;
+
+/** `links`: those that udev has given the device so far. */
+export function isLegDisk(paths: StatePaths, device: string, links: readonly string[]): boolean {
+  const stat = statOf(device);
+  if (!stat?.isBlockDevice()) return false;
+  const sectors = Number(readSysfs(`/sys/dev/block/${deviceNumber(stat.rdev)}/size`));
+  if (sectors === 0) return false;
+  const disk: ProbedDisk = {
+    stat,
+    identity: legIdentity(stat),
+    labelAt: labelPosition(sectors * SECTOR_BYTES),
+    lastingLinks: links.filter((link) => LASTING_LINK.test(link)),
+  };
+  return (
+    someName(paths, (name) => isLegOfMirror(paths, name, disk)) ||
+    someName(legPaths(paths), (name) => isServedWithoutLabel(legPaths(paths), name, disk)) ||
+    hasLabel(device, disk)
+  );
+}
+
+/** A damaged file must not keep the others from being read. */
+function someName(paths: StatePaths, matches: (name: string) => boolean): boolean {
+  const names = attempt(() => listMirrors(paths));
+  return (names.ok ? names.value : []).some((name) => {
+    const result = attempt(() => matches(name));
+    return result.ok && result.value;
+  });
+}
+
+function isLegOfMirror(paths: StatePaths, name: string, disk: ProbedDisk): boolean {
+  const definition = findValidDefinition(paths, name);
+  if (!definition?.legs.some(({ path }) => path.startsWith('/dev/'))) return false;
+  const read = readStateFile(paths, definition);
+  const records = read.ok ? read.value?.legs : undefined;
+  const definedMs = statOf(definitionPath(paths, name))?.mtimeMs ?? 0n;
+  const isDefinedSinceStart = Number(definedMs) > Date.now() - os.uptime() * 1000;
+  return definition.legs.some(({ path, offsetBytes }, leg) => {
+    // Before a leg with an offset, the disk has other content.
+    if (offsetBytes !== 0 || !path.startsWith('/dev/')) return false;
+    const identity = records?.[leg]?.identity ?? null;
+    if (identity === disk.identity) return true;
+    if (identity !== null && !identity.startsWith('boot ')) return false;
+    if (disk.lastingLinks.includes(path)) return true;
+    return identity === null && isDefinedSinceStart && statOf(path)?.rdev === disk.stat.rdev;
+  });
+}
+
+/** The file of a server outlives the mirror, so a disk that has room for a label is left to that. */
+function isServedWithoutLabel(paths: StatePaths, name: string, disk: ProbedDisk): boolean {
+  const served = readServedLeg(paths, name);
+  const isDisk = served?.identity === disk.identity && !disk.identity?.startsWith('file ');
+  return isDisk && (served?.sizeBytes ?? 0) > disk.labelAt;
+}
+
+function hasLabel(device: string, { labelAt, identity }: ProbedDisk): boolean {
+  // With this length, the label of an enlarged disk is not searched for: that takes seconds.
+  const range = { offsetBytes: 0, lengthBytes: labelAt };
+  const text = peekDevice(device, 'r', (opened) => readLabel({ ...opened, ...range }));
+  if (text === null) return false;
+  const label = decodeLabel(text);
+  if (label instanceof JsonFault) return true;
+  // The last block of a disk may also be that of a partition or volume on it.
+  const fillsDisk = labelAt - label.sizeBytes < NESTED_BYTES_MIN;
+  return fillsDisk || label.medium !== null || identity?.startsWith('file ') === true;
+}
