@@ -1,6 +1,6 @@
 /**
  * Looks at the local legs of an active mirror each second, and for each status. The server of a remote
- * leg looks at that one itself.
+ * leg looks at that one itself (leg-server/served-leg-watch.ts), and is asked now and then.
  *
  *   found                               the leg                    recorded for the next activation
  *   ─────────────────────────────────── ────────────────────────── ────────────────────────────────
@@ -13,10 +13,12 @@
  * it is wrong, and recovery would spread that.
  */
 import { setTimeout } from 'node:timers/promises';
-import { MirrorError } from '../errors.ts';
+import { expected, MirrorError } from '../errors.ts';
 import { LOOK_EVERY_MS, OtherUsers } from '../legs/other-users.ts';
 import type { PathTarget } from '../legs/path-target.ts';
 import { PathWatch } from '../legs/path-target.ts';
+import type { LegFinding } from '../legs/remote/ask-server.ts';
+import { NOTHING_FOUND, readRemoteLeg } from '../legs/remote/ask-server.ts';
 import type { LegDefinition } from '../state/schema/definition.ts';
 import type { LoopUse } from '../storage/open/loop-watch.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
@@ -40,12 +42,8 @@ export interface Findings {
   readonly loops: readonly (LoopUse | null)[];
 }
 
-interface Finding {
-  readonly leadsTo: PathTarget['leadsTo'];
-  readonly loop: LoopUse | null;
-}
-
-const NOTHING: Finding = { leadsTo: 'same', loop: null };
+/** Each question costs a connection. A server reports a write sooner, by closing those of the data. */
+const ASK_EVERY_MS = 10_000;
 
 export class LegWatch {
   readonly #tenure: Tenure;
@@ -53,7 +51,9 @@ export class LegWatch {
   readonly #paths = new PathWatch();
   readonly #users = new OtherUsers();
   /** The previous finding for each leg, by its device and offset. */
-  readonly #known = new WeakMap<OpenDevice, Map<number, Finding>>();
+  readonly #known = new WeakMap<OpenDevice, Map<number, LegFinding>>();
+  /** The latest answers of servers. */
+  readonly #answers = new WeakMap<OpenDevice, LegFinding>();
   #lastLook: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
@@ -64,10 +64,27 @@ export class LegWatch {
 
   /** Resolves after `close`. */
   async run(): Promise<void> {
+    const askAll = (): Promise<unknown> =>
+      Promise.all(this.#tenure.table.devices.map((device) => this.#ask(device)));
+    await Promise.all([
+      this.#repeat(() => this.look(), LOOK_EVERY_MS),
+      this.#repeat(askAll, ASK_EVERY_MS),
+    ]);
+  }
+
+  async #repeat(step: () => Promise<unknown>, pauseMs: number): Promise<void> {
     while (!this.#isClosed) {
-      await this.look();
-      await setTimeout(LOOK_EVERY_MS, null, { ref: false });
+      await step();
+      await setTimeout(pauseMs, null, { ref: false });
     }
+  }
+
+  /** The engine reports a server that does not answer. */
+  async #ask(device: OpenDevice): Promise<void> {
+    if (device.kind !== 'remote' || device.identity.owner === null) return;
+    const answer = await readRemoteLeg(device.path).catch(expected);
+    if (answer instanceof MirrorError || answer.report === null) return;
+    this.#answers.set(device, answer.report.finding);
   }
 
   /** Also acts on what it finds. Does not wait long for legs that hang. */
@@ -79,6 +96,7 @@ export class LegWatch {
 
   /** Throws LEG_LOCKED. */
   async refuseExposed(leg: number): Promise<void> {
+    await this.#ask(this.#tenure.table.devices[leg] as OpenDevice);
     const loop = (await this.look()).loops[leg];
     if (!loop?.isAttached || !loop.isWritable) return;
     const { path = '' } = this.#tenure.table.definition.legs[leg] ?? {};
@@ -102,19 +120,24 @@ export class LegWatch {
       local.length === 0 || this.#isClosed ? null : this.#users.look(local),
     ]);
     // A change may have loaded another table meanwhile.
-    const { definition, devices, missing } = this.#tenure.table;
+    const { definition, devices } = this.#tenure.table;
     const targets = devices.map((device): PathTarget => {
-      return found[before.devices.indexOf(device)] ?? { leadsTo: 'same', isDeleted: false };
+      const { leadsTo } = this.#answers.get(device) ?? NOTHING_FOUND;
+      const own = device.kind === 'remote' ? undefined : found[before.devices.indexOf(device)];
+      return own ?? { leadsTo, isDeleted: false };
     });
-    const loops = definition.legs.map(({ path, offsetBytes }, index) => {
-      const device = devices[index] as OpenDevice;
-      if (missing.has(index) || !local.includes(device) || this.#isClosed) return null;
-      const loop = this.#users.findUse(device, { offsetBytes, lengthBytes: definition.sizeBytes });
+    const loops = definition.legs.map((leg, index) => {
+      const [device, { path, offsetBytes }] = [devices[index] as OpenDevice, leg];
+      const isLocal = local.includes(device);
+      if (this.#isClosed || (!isLocal && !this.#answers.has(device))) return null;
+      const loop = isLocal
+        ? this.#users.findUse(device, { offsetBytes, lengthBytes: definition.sizeBytes })
+        : (this.#answers.get(device) as LegFinding).loop;
       const finding = { leadsTo: (targets[index] as PathTarget).leadsTo, loop };
-      const known = this.#known.get(device) ?? new Map<number, Finding>();
-      const previous = known.get(offsetBytes) ?? NOTHING;
+      const known = this.#known.get(device) ?? new Map<number, LegFinding>();
+      const previous = known.get(offsetBytes) ?? NOTHING_FOUND;
       this.#known.set(device, known.set(offsetBytes, finding));
-      this.#protect(device, { path, offsetBytes }, previous.loop, loop);
+      if (isLocal) this.#protect(device, leg, previous.loop, loop);
       this.#report({ mirror: definition.name, index, path }, previous, finding);
       return loop;
     });
@@ -137,7 +160,7 @@ export class LegWatch {
   }
 
   /** The engine reports a written leg, when it has taken it offline. */
-  #report(place: LegPlace, previous: Finding, { leadsTo, loop }: Finding): void {
+  #report(place: LegPlace, previous: LegFinding, { leadsTo, loop }: LegFinding): void {
     const { index: leg, path } = place;
     if (leadsTo !== 'same' && leadsTo !== previous.leadsTo) {
       const { cause, action } = targetProblem(place, leadsTo);

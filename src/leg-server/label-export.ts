@@ -14,6 +14,7 @@ import { JsonFault } from '../json-reader.ts';
 import type { LegReport } from '../legs/remote/ask-server.ts';
 import { ADOPT, REPORT_BYTES } from '../legs/remote/ask-server.ts';
 import type { BlockOutcome, BlockRequest, Extent, NbdExport } from '../nbd/server/nbd-export.ts';
+import type { LegLabel } from '../state/schema/leg-label.ts';
 import { decodeLabel } from '../state/schema/leg-label.ts';
 import type { LegRange } from '../storage/open/label-place.ts';
 import { eraseLabel, LABEL_BYTES, writeLabel } from '../storage/open/label-place.ts';
@@ -22,6 +23,8 @@ interface LabelHost {
   report(): LegReport;
   /** False if the leg cannot be that one. */
   adopt(id: string): boolean;
+  /** A mirror writes this label; null: it erases it. */
+  noteLabel(label: LegLabel | null): void;
 }
 
 export class LabelExport implements NbdExport {
@@ -85,12 +88,16 @@ export class LabelExport implements NbdExport {
     try {
       if (label === '') {
         eraseLabel(this.#range);
+        this.#host.noteLabel(null);
         return 'ok';
       }
       if (label.startsWith(ADOPT))
         return this.#host.adopt(label.slice(ADOPT.length)) ? 'ok' : 'ioError';
-      if (decodeLabel(label) instanceof JsonFault) return 'ioError';
-      return (await writeLabel(this.#range, label)) ? 'ok' : 'noSpace';
+      const decoded = decodeLabel(label);
+      if (decoded instanceof JsonFault) return 'ioError';
+      const isWritten = await writeLabel(this.#range, label);
+      this.#host.noteLabel(decoded);
+      return isWritten ? 'ok' : 'noSpace';
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === undefined) throw error;
       return 'ioError';

@@ -60,6 +60,8 @@ export class LegExports implements ExportSet {
   readonly #latest = new Map<string, number>();
   /** Null: any client may use the leg, one at a time. */
   guard: OwnerGuard | null = null;
+  /** Why no client may use the data now; null: they may. */
+  obstacle: () => string | null = () => null;
 
   /** Without a guard, `changeOwner` is called before a mirror uses the data, or another client writes. */
   constructor(data: NbdExport, labels: NbdExport, changeOwner: (owner: string) => void) {
@@ -91,8 +93,9 @@ export class LegExports implements ExportSet {
   connect(name: string, client: ExportClient): NbdExport | 'later' | { readonly refusal: string } {
     if (name === this.#labels.exportName) return this.#labels;
     const asked = attachmentFor(name, client.peer);
-    if (this.#waitsForGuard(asked.owner, client)) return 'later';
-    const refusal = this.#refusalOf(asked);
+    const obstacle = this.obstacle();
+    if (obstacle === null && this.#waitsForGuard(asked.owner, client)) return 'later';
+    const refusal = obstacle ?? this.#refusalOf(asked);
     if (refusal !== null) {
       this.#waiting.delete(client);
       return { refusal };

@@ -27,6 +27,7 @@ import { encodeLabel } from '../state/schema/leg-label.ts';
 import type { ServedLeg } from '../state/served-leg-file.ts';
 import { readServedLeg, writeServedLeg } from '../state/served-leg-file.ts';
 import { LegEnds } from '../storage/leg-ends.ts';
+import { announceDisks } from '../storage/open/announce-disks.ts';
 import type { DeviceContent } from '../storage/open/device-content.ts';
 import { readContent } from '../storage/open/device-content.ts';
 import { readSysfs } from '../storage/open/device-identity.ts';
@@ -40,6 +41,7 @@ import { DataExport } from './data-export.ts';
 import { LabelExport } from './label-export.ts';
 import { LegExports } from './leg-owners.ts';
 import { LegGuard } from './run-leg-fencing.ts';
+import { ServedLegWatch } from './served-leg-watch.ts';
 
 export interface LegServerOptions {
   /** See `legPaths`. */
@@ -54,7 +56,7 @@ export interface LegServerOptions {
 
 export class LegServer {
   readonly sizeBytes: number;
-  /** Called when the server cannot use etcd; with null when it can again. */
+  /** Called when the server cannot use etcd, or others have written the leg; with null when it can use etcd again. */
   onProblem: (problem: string | null) => void = () => {};
   readonly #options: LegServerOptions;
   readonly #device: OpenDevice;
@@ -64,9 +66,11 @@ export class LegServer {
   readonly #exports: LegExports;
   readonly #listener: NbdListener;
   readonly #guard: LegGuard | null;
+  readonly #watch: ServedLegWatch;
   readonly #failure = Promise.withResolvers<never>();
   #state: ServedLeg;
   #hasLabelFailed = false;
+  #announcedLabel: boolean | null = null;
 
   /**
    * Throws the errors of `openDevices`, a `FileError` or STATE_WRITE_FAILED. Tests replace the
@@ -82,7 +86,10 @@ export class LegServer {
     const place = { role: 'leg', path, offsetBytes: byteCount(0), lengthBytes: sizeBytes } as const;
     const [device] = openDevices([{ ...place, access: 'write' }]) as [OpenDevice];
     this.#device = device;
-    this.#state = nextState(readServedLeg(paths, name), bootId, device, sizeBytes);
+    const before = readServedLeg(paths, name);
+    const next = nextState(before, bootId, device, sizeBytes);
+    const isSameMedium = before?.identity === next.identity;
+    this.#state = isSameMedium ? { ...next, otherUse: before.otherUse } : next;
     writeServedLeg(paths, name, this.#state);
     this.sizeBytes = this.#state.sizeBytes;
     this.#dataPath = openPath({ backend: 'auto', direct: false });
@@ -98,6 +105,10 @@ export class LegServer {
     const labels = new LabelExport(data, this.#range, {
       report: () => this.#report(),
       adopt: (id) => this.#adopt(id),
+      noteLabel: (label) => {
+        this.#watch.noteLabel(label);
+        this.#announce(label !== null);
+      },
     });
     this.#exports = new LegExports(data, labels, (owner) => {
       if (owner !== this.#state.owner) this.#becomeData(randomUUID(), owner);
@@ -118,6 +129,24 @@ export class LegServer {
       );
     this.#exports.guard = this.#guard;
     this.#listener = new NbdListener(this.#exports, () => {}, this.#dataPath.transports);
+    this.#watch = this.#startWatch();
+  }
+
+  #startWatch(): ServedLegWatch {
+    const watch = new ServedLegWatch(this.#device, this.sizeBytes, {
+      isGuarded: this.#guard !== null,
+      stored: () => this.#state.otherUse,
+      store: (otherUse) => this.#record({ ...this.#state, otherUse }),
+      label: () => unlessFailing(() => this.#examine()).label,
+      disown: () => {
+        this.#becomeData(randomUUID(), this.#state.owner ?? 'another program');
+        this.#exports.cutOffOthers(() => false);
+      },
+      report: (text) => this.onProblem(text),
+    });
+    this.#exports.obstacle = () => watch.refusal;
+    watch.run().catch(this.#failure.reject);
+    return watch;
   }
 
   /** Returns the URI of the leg. Throws LISTEN_FAILED. */
@@ -132,6 +161,7 @@ export class LegServer {
 
   /** Answers the requests in flight first. */
   async close(): Promise<void> {
+    await this.#watch.close();
     const seen = this.#guard?.seen;
     if (seen !== undefined) this.#record({ ...this.#state, seen });
     await (this.#guard?.close((lastLabel) => this.#settle(lastLabel)) ?? this.#listener.close());
@@ -166,7 +196,14 @@ export class LegServer {
     // Each life begins with a label, so one that fails again begins no further life.
     if (isWritten === null && !this.#hasLabelFailed) this.#beginLife();
     this.#hasLabelFailed = isWritten === null;
+    this.#announce(true);
     return isWritten === true;
+  }
+
+  /** udev hides a disk while it has a label. */
+  #announce(hasLabel: boolean): void {
+    if (hasLabel !== this.#announcedLabel) announceDisks([this.#options.path]);
+    this.#announcedLabel = hasLabel;
   }
 
   get #isNew(): boolean {
@@ -194,7 +231,8 @@ export class LegServer {
   #report(): LegReport {
     const { owner } = this.#exports;
     const { path } = this.#options;
-    const found = this.#examine();
+    const otherUse = this.#guard === null ? this.#watch.otherUse : undefined;
+    const found = { ...this.#examine(), otherUse };
     // Reading it would delay the requests of a client.
     const content: DeviceContent =
       owner === null
@@ -210,6 +248,7 @@ export class LegServer {
       isNew: this.#isNew,
       sizeBytes: this.sizeBytes,
       found,
+      finding: this.#watch.finding,
       content,
     };
   }

@@ -24,6 +24,7 @@ import {
 import { readJsonFile } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 import { definitionPath } from './paths.ts';
+import type { OtherUse } from './schema/recorded-state.ts';
 import { replaceFile } from './write-file.ts';
 
 const reader = object(
@@ -50,11 +51,19 @@ const reader = object(
     sizeBytes: count,
     /** The end of the disk is not served, so that there is a place for the label. */
     reservesLabel: flag,
+    /**
+     * A loop device can write to the leg. With `label`: it may have done so, and no mirror has replaced
+     * that label since (leg-server/served-leg-watch.ts).
+     */
+    otherUse: optional(object({ by: text, isSure: flag, label: optional(text) }, 'refuse')),
   },
   'refuse',
 );
 type Stored = ValueOf<typeof reader>;
-export type ServedLeg = Omit<Stored, 'seen'> & Partial<Pick<Stored, 'seen'>>;
+export type ServedLeg = Omit<Stored, 'seen' | 'otherUse'> &
+  Partial<Pick<Stored, 'seen'>> & {
+    readonly otherUse?: (OtherUse & { readonly label?: string | undefined }) | undefined;
+  };
 
 /** `paths`: see `legPaths`. Null if the leg was never served. Throws a `FileError`. */
 export function readServedLeg(paths: StatePaths, name: string): ServedLeg | null {

@@ -19,6 +19,7 @@ import {
   JsonFault,
   nullable,
   object,
+  oneOf,
   optional,
   readJson,
   text,
@@ -28,6 +29,7 @@ import { NbdClient } from '../../nbd/client/nbd-client.ts';
 import { parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { legLabel } from '../../state/schema/leg-label.ts';
 import { deviceContent } from '../../storage/open/device-content.ts';
+import type { LoopUse } from '../../storage/open/loop-watch.ts';
 
 const foundLeg = object<FoundLeg>({
   label: nullable(legLabel),
@@ -37,6 +39,19 @@ const foundLeg = object<FoundLeg>({
   isEmpty: flag,
   isShort: flag,
 });
+
+/** Where the path of a leg leads, and the loop device that covers it. */
+const legFinding = object({
+  leadsTo: oneOf('same', 'other', 'gone'),
+  loop: nullable(
+    object<LoopUse>({ text, path: text, isWritable: flag, hasWritten: flag, isAttached: flag }),
+  ),
+});
+export type LegFinding = ValueOf<typeof legFinding>;
+export const NOTHING_FOUND: LegFinding = { leadsTo: 'same', loop: null };
+
+/** Part of each reason for which a leg does not return by itself. */
+export const CHANGED_BY_OTHERS = 'its data was changed by others';
 
 /** What `mirrorctl leg serve` reports. */
 const legReport = object({
@@ -53,6 +68,8 @@ const legReport = object({
   /** The server has no record of who has used this file or disk, so only its label can tell. */
   isNew: withDefault(flag, false),
   found: foundLeg,
+  /** At the server's last look. */
+  finding: withDefault(legFinding, NOTHING_FOUND),
   /** Undetermined while a client uses the leg. */
   content: deviceContent,
 });

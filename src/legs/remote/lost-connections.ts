@@ -10,6 +10,7 @@
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import type { TimedBackend } from '../../storage/timed-backend.ts';
 import type { LegIndex } from '../../units.ts';
+import { CHANGED_BY_OTHERS } from './ask-server.ts';
 import type { RemoteIo, RemoteLegStatus } from './leg-connections.ts';
 import { LegConnections } from './leg-connections.ts';
 
@@ -78,7 +79,9 @@ export class RemoteLegs {
         this.#endInterruption(entry, elapsed);
       } else {
         entry.detachedSince ??= elapsed;
-        const isLate = elapsed - entry.detachedSince >= this.#timed.limitMs;
+        // Waiting would not help.
+        const isChanged = entry.leg.status.problem?.includes(CHANGED_BY_OTHERS);
+        const isLate = isChanged || elapsed - entry.detachedSince >= this.#timed.limitMs;
         if (isLate && entry.index !== null) entry.unfence ??= this.#timed.fence(entry.index);
       }
     }
