@@ -1,0 +1,98 @@
+/** The legs of a mirror in etcd are recognized by their labels, whatever happens to their servers. */
+import { execFileSync } from 'node:child_process';
+import { renameSync, rmSync } from 'node:fs';
+import path from 'node:path';
+import { expect } from 'vitest';
+import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { testUnless } from '../storage/scratch-devices.ts';
+import { byteAt, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { ServedLeg } from './served-leg.ts';
+
+const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
+const uri = etcd?.uri ?? '';
+const test = testUnless(noEtcd);
+
+function serveLeg(name: string): Promise<ServedLeg> {
+  const file = makeFile(path.join(scratchDirectory(), `${name}.img`), 4 * MIB, 'zero');
+  return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', uri]).start();
+}
+
+async function createMirror() {
+  await etcd?.clear();
+  const [a, b] = await Promise.all([serveLeg('a'), serveLeg('b')]);
+  const mirror = new ScratchMirror(scratchDirectory(), [a.file, b.file]);
+  await mirror.do('create', 'm', a.uri, b.uri, '--log', uri, '--region-size', '512k', '--nosync');
+  return { a, b, mirror };
+}
+
+/** Activates the mirror, reads a byte and writes another one. */
+async function use(mirror: ScratchMirror, value: number) {
+  const notes = (await mirror.run('activate', 'm', '--detach')).stderr;
+  const client = await mirror.connect();
+  const [read] = await client.read(0, 1);
+  await client.write(0, Buffer.of(value));
+  await client.flush();
+  client.close();
+  if (!notes.includes('degraded')) await mirror.inSync();
+  await mirror.do('deactivate', 'm');
+  return { notes, read };
+}
+
+function copy(from: string, to: string): void {
+  execFileSync('cp', ['-a', from, `${to}.new`]);
+  renameSync(`${to}.new`, to);
+}
+
+test('a backup of the primary is not read, and is repaired', async () => {
+  const { a, mirror } = await createMirror();
+  await use(mirror, 1);
+  await a.kill();
+  copy(a.file, `${a.file}.backup`);
+  await a.start();
+  await use(mirror, 2);
+  await a.kill();
+  copy(`${a.file}.backup`, a.file);
+  await a.start();
+  expect((await mirror.status()).attention.status).toContain('was replaced by an older copy');
+  expect((await mirror.run('activate', 'm', '-n')).stderr).toContain('8 of 8 regions');
+  expect((await use(mirror, 3)).read).toBe(2);
+  expect([byteAt(a.file, 0), mirror.legsAreEqual()]).toEqual([3, true]);
+});
+
+test('legs that move to other hosts and exchange their addresses cost no copy', async () => {
+  const { a, b, mirror } = await createMirror();
+  await use(mirror, 1);
+  await Promise.all([a.kill('SIGTERM'), b.kill('SIGTERM')]);
+  copy(a.file, `${a.file}.moved`);
+  copy(b.file, a.file);
+  copy(`${a.file}.moved`, b.file);
+  rmSync(path.join(path.dirname(a.file), 'server'), { recursive: true });
+  await Promise.all([a.start(), b.start()]);
+  expect((await mirror.status()).health).toBe('ok');
+  const { notes, read } = await use(mirror, 2);
+  expect([notes, read]).toEqual([expect.stringContaining('nothing to copy'), 1]);
+  expect((await mirror.status()).legs.map((leg) => leg.path)).toEqual([b.uri, a.uri]);
+});
+
+test('a copy of one leg in the place of the other harms neither, and asks', async () => {
+  const { a, b, mirror } = await createMirror();
+  await use(mirror, 1);
+  await a.kill();
+  copy(b.file, a.file);
+  await a.start();
+  const { notes, read } = await use(mirror, 2);
+  expect([notes, read]).toEqual([expect.stringContaining('is leg 1 or a copy of it'), 1]);
+  expect((await mirror.run('leg', 'clear', 'm', '0')).stderr).toContain('CONFIRMATION_NEEDED');
+  await mirror.do('leg', 'clear', 'm', '0', '--yes');
+  expect((await use(mirror, 3)).read).toBe(2);
+  expect(mirror.legsAreEqual()).toBe(true);
+});
+
+test('a leg of a mirror that was never activated is refused to another one', async () => {
+  const { b } = await createMirror();
+  const other = new ScratchMirror(scratchDirectory(), []);
+  const c = await serveLeg('c');
+  const { stderr } = await other.run('create', 'n', c.uri, b.uri, '--log', uri, '--yes');
+  expect(stderr).toContain('belongs to mirror m [LEG_FOREIGN]');
+});
