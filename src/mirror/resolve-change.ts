@@ -82,7 +82,7 @@ async function resolveIncoming(
   const isKnown = named.change === 'clearLeg' && leg !== null;
   const place = isKnown ? leg : parseLeg(word, cwd);
   if (!isKnown) refusePlainLegs([place], named.plain === true);
-  const found = (await (await mirror.store()).recognizeLeg?.(place)) ?? null;
+  const found = await (await mirror.store()).recognizeLeg(place);
   const incoming = { place, verdict: found?.verdict ?? null };
   if (named.change !== 'clearLeg' || isKnown) {
     return { change: chooseChange(definition, leg, place, found), incoming };

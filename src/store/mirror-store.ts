@@ -35,7 +35,7 @@ export interface MirrorStore {
   /** The result owns `lock`. After an error, the caller releases it. */
   prepareActivation(request: ActivationRequest, lock: MirrorLock): Promise<PreparedActivation>;
   /** Which leg the file, disk or export at `place` is, or is a copy of. Null: none, or unreadable. */
-  recognizeLeg?(place: LegPlace): Promise<RecognizedLeg | null>;
+  recognizeLeg(place: LegPlace): Promise<RecognizedLeg | null>;
   prepareChange(request: ChangeRequest): Promise<PreparedChange>;
   /** What is removed besides the files of this machine. The caller has locked the mirror. */
   prepareRemoval(facts: MirrorFacts, keepsLog: boolean): PreparedRemoval;

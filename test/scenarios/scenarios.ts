@@ -150,16 +150,14 @@ const CHANGES = [
     await scene.verify();
     expect(scene.legs.toSorted()).toEqual([kept, added].sort());
   }),
-  ...only('disk log or core log', [
-    scenario('all legs get other names', async (scene) => {
-      const renamed = scene.legs.map((leg) => scene.rename(leg));
-      await scene.do(`leg clear m ${renamed[1]}`);
-      const { plan } = await scene.json(`leg replace m 0 ${renamed[0]}`);
-      expect(plan.copyRegions).toBe(scene.is('core log, inactive') ? REGIONS : 0);
-      await scene.verify();
-      expect(scene.legs).toEqual(renamed);
-    }),
-  ]),
+  scenario('all legs get other names', async (scene) => {
+    const renamed = scene.legs.map((leg) => scene.rename(leg));
+    await scene.do(`leg clear m ${renamed[1]}`);
+    const { plan } = await scene.json(`leg replace m 0 ${renamed[0]}`);
+    expect(plan.copyRegions).toBe(scene.is('core log, inactive') ? REGIONS : 0);
+    await scene.verify();
+    expect(scene.legs).toEqual(renamed);
+  }),
   scenario('leg set --primary', async (scene) => {
     const other = 1 - (await scene.primary());
     await scene.do(`leg set m ${other} --primary`);

@@ -9,6 +9,7 @@ import { setTimeout } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { LEASE_MS_MAX } from '../../cluster/etcd/etcd-access.ts';
 import { deadOwners } from '../../cluster/rules/dead-nodes.ts';
+import { judgeServedLeg, legOf } from '../../cluster/rules/locate-legs.ts';
 import type { LogSummary } from '../../cluster/rules/log-summary.ts';
 import type { TableChange } from '../../cluster/rules/table-change.ts';
 import { changeTable, resetLog } from '../../cluster/rules/table-change.ts';
@@ -17,9 +18,9 @@ import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-pl
 import type { ActivationWait } from '../../daemon/activation-wait.ts';
 import { formatChange } from '../../daemon/events/event-text.ts';
 import { isProved } from '../../engine/activation/judge-leg.ts';
-import { expected, MirrorError } from '../../errors.ts';
+import { MirrorError } from '../../errors.ts';
+import type { ExaminedLegs } from '../../legs/examine-legs.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
-import { examineRemoteLeg } from '../../legs/remote/remote-leg.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import type { LegSyncState, MirrorChange } from '../../state/schema/change-rules.ts';
 import {
@@ -32,8 +33,8 @@ import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.t
 import { legIndex } from '../../units.ts';
 import { estimateFromMap, planChange } from '../plan-change.ts';
 import type { SharedLegs } from './examine-shared-legs.ts';
-import { examineSharedLegs, refuseTwice, servedIn } from './examine-shared-legs.ts';
-import { adoptLeg } from './open-shared-legs.ts';
+import { examineSharedLegs, findServed, refuseTwice, servedIn } from './examine-shared-legs.ts';
+import { adoptLeg, followExchange } from './open-shared-legs.ts';
 import { activeOn } from './report-wait.ts';
 import type { StoredMirror } from './stored-mirror.ts';
 
@@ -94,9 +95,13 @@ async function prepareFrom(
       // The copies of other definitions may be out of date; `identifyLeg` asks etcd.
       refuseLegsInUse: () => {},
       syncState,
-      isBlank: async (leg) => {
-        await stored.identifyLeg(before.legs[leg]?.path ?? '', before.sizeBytes);
-        const verdict = legs.verdicts[leg] ?? null;
+      isBlank: async (leg, place) => {
+        await stored.identifyLeg(place.path, before.sizeBytes);
+        const served =
+          change.change === 'moveLeg'
+            ? await findServed(before, place)
+            : servedIn(legs.examined[leg] as ExaminedLegs[number]);
+        const verdict = served && judgeServedLeg(log.look, log.table, leg, served);
         return verdict === null || !isProved(verdict);
       },
       // Each node attaches the legs when it has loaded the table.
@@ -120,22 +125,25 @@ async function prepareFrom(
       const isSame = isDeepStrictEqual(definition, { ...before, source: syncState.primary });
       await stored.claimLegs(table, next.added);
       if (!isSame) await commit(stored, log, { ...next, table });
-      if (change.change === 'clearLeg')
-        await adoptReturning(next, definition, change.leg).catch(expected);
+      else if (change.change === 'clearLeg') await refreshServers(stored, log, legs);
       return clearJoining(definition);
     },
   };
 }
 
-/** Daemons that keep their table do not ask the server again which leg it has. */
-async function adoptReturning(
-  { table }: TableChange,
-  definition: MirrorDefinition,
-  place: LegPlace,
+/** Does what a daemon does when it loads a table, because without a change it keeps its table. */
+async function refreshServers(
+  stored: StoredMirror,
+  { table }: LogSummary,
+  { places, examined }: SharedLegs,
 ): Promise<void> {
-  const served = servedIn(await examineRemoteLeg(place.path));
-  const leg = findLegIndex(definition, place);
-  if (served !== null) await adoptLeg(place.path, served, table.legs[leg] ?? '');
+  const { legs } = stored.definitionIn(table);
+  const adoptions = examined.map(servedIn).map(async (served, leg) => {
+    if (served === null || legOf(table, served) !== leg) return;
+    await adoptLeg(legs[places[leg] ?? leg]?.path ?? '', served, table.legs[leg] ?? '');
+  });
+  await Promise.all(adoptions);
+  await followExchange(stored, table, places);
 }
 
 /** Makes a mirror writable that was created read-only, for all later activations. */

@@ -11,7 +11,7 @@ import { writeDefinition } from '../../state/definition-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
-import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { etcdUriOf, parseEtcdUri } from '../../state/schema/etcd-uri.ts';
 import { legIndex } from '../../units.ts';
 import type {
@@ -21,10 +21,11 @@ import type {
   PreparedActivation,
   PreparedChange,
   PreparedRemoval,
+  RecognizedLeg,
 } from '../mirror-store.ts';
 import { prepareTableChange } from './change-shared-mirror.ts';
 import type { SharedLegs } from './examine-shared-legs.ts';
-import { examineSharedLegs } from './examine-shared-legs.ts';
+import { examineSharedLegs, recognizeSharedLeg } from './examine-shared-legs.ts';
 import { nodeName } from './node-name.ts';
 import { NodesInEtcd } from './other-machines.ts';
 import { planFromLog, predictActivation } from './plan-from-log.ts';
@@ -118,6 +119,11 @@ export class EtcdStore implements MirrorStore {
   ): Promise<PreparedActivation> {
     const { prepareJoin } = await import('./prepare-join.ts');
     return await prepareJoin(this.#known, request, lock);
+  }
+
+  async recognizeLeg(place: LegPlace): Promise<RecognizedLeg | null> {
+    const { log, definition } = await this.#look();
+    return await recognizeSharedLeg(log, definition, place);
   }
 
   /** Any machine can commit a change; the daemons load it from etcd. */

@@ -1,6 +1,6 @@
 /** Examines the legs of a mirror in etcd without a session: what their servers would decide. */
 import type { ServedFacts } from '../../cluster/rules/locate-legs.ts';
-import { judgeServedLeg, locateLegs } from '../../cluster/rules/locate-legs.ts';
+import { judgeServedLeg, legOf, locateLegs } from '../../cluster/rules/locate-legs.ts';
 import type { LogSummary } from '../../cluster/rules/log-summary.ts';
 import type { Verdict } from '../../engine/activation/judge-leg.ts';
 import { isProved } from '../../engine/activation/judge-leg.ts';
@@ -9,12 +9,15 @@ import type { ExaminedLegs } from '../../legs/examine-legs.ts';
 import { examineLegs } from '../../legs/examine-legs.ts';
 import type { LegFacts } from '../../legs/leg.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
-import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { LegDefinition, LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
 import type { EventFields } from '../../state/schema/event.ts';
+import type { RecognizedLeg } from '../mirror-store.ts';
 
 /** By the index of the leg, also if it has exchanged its address with another one. */
 export interface SharedLegs {
+  /** See `locateLegs`. */
+  readonly places: readonly number[];
   readonly examined: ExaminedLegs;
   /** Null: the server cannot be asked. */
   readonly verdicts: readonly (Verdict | null)[];
@@ -37,7 +40,33 @@ export async function examineSharedLegs(
     const error = missing.get(leg) ?? findRefusal(definition, leg, facts, verdicts[leg] ?? null);
     if (error !== null) missing.set(leg, error);
   }
-  return { examined, verdicts, missing };
+  return { places, examined, verdicts, missing };
+}
+
+/** See `MirrorStore.recognizeLeg`. */
+export async function recognizeSharedLeg(
+  { look, table }: LogSummary,
+  definition: MirrorDefinition,
+  place: LegPlace,
+): Promise<RecognizedLeg | null> {
+  const served = await findServed(definition, place);
+  if (served === null) return null;
+  const known = legOf(table, served);
+  const index = known >= 0 ? known : table.legs.indexOf(served.found.label?.leg ?? '');
+  if (index < 0) return null;
+  const { path, offsetBytes, offline } = definition.legs[index] as LegDefinition;
+  const leg = { path, offsetBytes };
+  const original = offline === undefined ? await findServed(definition, leg) : null;
+  const isInPlace = original !== null && isProved(judgeServedLeg(look, table, index, original));
+  return { leg, verdict: judgeServedLeg(look, table, index, served), isInPlace };
+}
+
+export async function findServed(
+  { sizeBytes }: MirrorDefinition,
+  place: LegPlace,
+): Promise<ServedFacts | null> {
+  const [facts] = await examineLegs({ legs: [place], sizeBytes });
+  return facts === undefined ? null : servedIn(facts);
 }
 
 function findRefusal(

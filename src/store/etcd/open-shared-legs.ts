@@ -55,7 +55,8 @@ export async function adoptLeg(path: string, facts: ServedFacts, id: string): Pr
   if (facts.id !== id) await writeRemoteLabel(path, ADOPT + id);
 }
 
-async function followExchange(
+/** `places`: see `locateLegs`. */
+export async function followExchange(
   stored: StoredMirror,
   table: StoredTable,
   places: readonly number[],
