@@ -42,6 +42,8 @@ const WAIT_SECONDS = '60';
 const WRITTEN_BY_DAEMON = /^(?!state\/m\.json$|etcd m\/(table|primary)$|status$|\w\.img$)/;
 /** After a deactivation, a leg server records it, and the daemon prints its last message. */
 const WRITTEN_LATE = /^(server\/|state\/m\.messages)/;
+/** With etcd, a leg gets a label seconds after a write, and a daemon copies the table that it loads. */
+const WRITTEN_FOR_ETCD = /^(\w\.img changed|etcd m\/label\/|state\/m\.json)/;
 const DRY_RUNS_MAX = 10;
 
 export interface Etcd {
@@ -194,6 +196,7 @@ export class Scene {
   /** A daemon or server may have made a change. A dry run that made it would make it each time. */
   async #dryRun(words: readonly string[]): Promise<Ran> {
     const writers = [WRITTEN_LATE, ...(this.#isActive() ? [WRITTEN_BY_DAEMON] : [])];
+    if (this.#etcd !== null) writers.push(WRITTEN_FOR_ETCD);
     for (let attempt = 1; ; attempt += 1) {
       const before = await this.#snapshot();
       const ran = await this.mirror.run(...words, '--dry-run');
