@@ -12,7 +12,7 @@
  * The device may use direct I/O, so whole blocks are read and written, from and to aligned memory.
  */
 import fs from 'node:fs';
-import { pageAlignedBuffer } from '../syscalls/file-calls.ts';
+import { fadviseSync, pageAlignedBuffer } from '../syscalls/file-calls.ts';
 import { legIdentity } from './leg-identity.ts';
 import type { FlushedDevice } from './side-flush.ts';
 import { flushAside, flushAsideSync } from './side-flush.ts';
@@ -88,9 +88,11 @@ function* labelsOn(disk: LabelledDisk): Generator<DiskLabel> {
   const { lengthBytes, last } = disk;
   if (last < lengthBytes) return;
   yield* labelsIn(disk, [last, last + BLOCK_BYTES]);
-  // All disks of a machine are examined without a length, and few of them were enlarged.
   if (lengthBytes === 0 && !isZero(disk, last)) return;
-  for (const span of earlierEnds(disk)) yield* labelsIn(disk, span);
+  const spans = earlierEnds(disk);
+  // The disk can answer these reads together, and in the order that suits it.
+  for (const [start, end] of spans) fadviseSync(disk.fd, 'willNeed', start, end - start);
+  for (const span of spans) yield* labelsIn(disk, span);
 }
 
 type Span = readonly [start: number, end: number];
@@ -99,6 +101,8 @@ const MIB = 2 ** 20;
 const NEAR_BYTES = 16 * MIB;
 const SIZE_UNITS = [MIB, 2 ** 30];
 const SIZES_PER_UNIT = 256;
+/** Only these are tried without a length, because then all disks of a machine are examined. */
+const POWERS_OF_TWO = Array.from({ length: 24 }, (_, exponent) => MIB * 2 ** exponent);
 /** A partition that fills a disk ends before the copy of the partition table. */
 const END_BYTES = 32 * 1024;
 
@@ -109,9 +113,9 @@ const END_BYTES = 32 * 1024;
 function earlierEnds({ lengthBytes, last }: LabelledDisk): Span[] {
   const first = Math.ceil(lengthBytes / BLOCK_BYTES) * BLOCK_BYTES;
   const near = Math.min(last, lengthBytes === 0 ? 0 : first + NEAR_BYTES);
-  const sizes = SIZE_UNITS.flatMap((unit) =>
-    Array.from({ length: SIZES_PER_UNIT }, (_, n) => (Math.floor(near / unit) + 1 + n) * unit),
-  );
+  const following = (unit: number) =>
+    Array.from({ length: SIZES_PER_UNIT }, (_, n) => (Math.floor(near / unit) + 1 + n) * unit);
+  const sizes = lengthBytes === 0 ? POWERS_OF_TWO : SIZE_UNITS.flatMap(following);
   const spans = [...new Set(sizes)]
     .sort((one, other) => other - one)
     .map((size): Span => [Math.max(near, size - END_BYTES), Math.min(last, size)]);
