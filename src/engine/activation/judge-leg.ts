@@ -157,8 +157,8 @@ function mayLackLabel(mirror: string, known: KnownLeg, { label, isShort }: Found
 }
 
 /**
- * `alike`, `unlike`: by inode numbers without a time of birth. Some file systems give them out anew
- * at each mount, and others reuse them.
+ * `alike`, `unlike`: by inode numbers that a file system may give out anew at each mount, or may reuse
+ * without a time of birth.
  */
 export function compareMedia(
   recorded: string | null,
@@ -166,8 +166,10 @@ export function compareMedia(
 ): 'same' | 'other' | 'alike' | 'unlike' | 'unknown' {
   if (recorded === null || found === null) return 'unknown';
   // A loop device over a whole file is that file.
-  const [one = '', other = ''] = [recorded, found].map((name) => name.replace(/ from 0$/, ''));
-  const isWeak = [one, other].every((name) => WITHOUT_BIRTH.test(name));
+  const names = [recorded, found].map((name) => name.replace(/ from 0$/, ''));
+  // mirrorctl 0.1 has recorded such files without the mark.
+  const [one = '', other = ''] = names.map((name) => name.replace(RENUMBERED, ''));
+  const isWeak = RENUMBERED.test(found) || names.every((name) => WITHOUT_BIRTH.test(name));
   if (isWeak) return one === other ? 'alike' : 'unlike';
   if (one === other) return 'same';
   // A disk without a serial number can be told from others only until the system restarts.
@@ -175,6 +177,7 @@ export function compareMedia(
   return boot === undefined || other.startsWith(boot) ? 'other' : 'unknown';
 }
 
+const RENUMBERED = / renumbered\b/;
 const WITHOUT_BIRTH = /^file \d+ 0( |$)/;
 const TEMPORARY = /^boot [^:]*:/;
 

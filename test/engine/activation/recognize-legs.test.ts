@@ -252,6 +252,17 @@ describe('after a crash, legs without labels whose inodes have other numbers', (
     expect([stateFile?.primary, blank, contradictions]).toEqual([0, [], []]);
   });
 
+  test.each(['', ' renumbered'])('keep their names on FAT, which has times of birth%s', (mark) => {
+    const records = [0, 1].map((number) => {
+      return { generation: null, stamp: null, identity: `file ${number} 5${mark}` };
+    });
+    const found = [7, 8].map((inode) => {
+      return { ...UNRECOGNIZABLE, identity: `file ${inode} 5 renumbered` };
+    });
+    const { verdicts } = recognizeLegs(HOME, state(records), found);
+    expect(verdicts.map((verdict) => verdict?.kind)).toEqual(['current', 'current']);
+  });
+
   test('are not believed if another leg has kept its number, or has the only data', () => {
     expect(recognizeLegs(HOME, known(1), [file(7), file(1)]).blank).toEqual([0]);
     expect(recognizeLegs(HOME, known(1), [{ ...file(7), isEmpty: true }, file(8)]).blank).toEqual([
