@@ -31,7 +31,7 @@ import { announceDisks } from '../storage/open/announce-disks.ts';
 import type { DeviceContent } from '../storage/open/device-content.ts';
 import { readContent } from '../storage/open/device-content.ts';
 import { readSysfs } from '../storage/open/device-identity.ts';
-import { labelPosition, labelReserve, writeLabel } from '../storage/open/label-place.ts';
+import { writeLabel } from '../storage/open/label-place.ts';
 import { legIdentity, legStamp } from '../storage/open/leg-identity.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import { closeDevices, openDevices } from '../storage/open/open-device.ts';
@@ -42,6 +42,7 @@ import { LabelExport } from './label-export.ts';
 import { LegExports } from './leg-owners.ts';
 import { LegGuard } from './run-leg-fencing.ts';
 import { ServedLegWatch } from './served-leg-watch.ts';
+import { prepareServedSize, reportedStamp } from './served-size.ts';
 
 export interface LegServerOptions {
   /** See `legPaths`. */
@@ -183,11 +184,15 @@ export class LegServer {
       const flush = { verb: 'flush', offset: 0, length: 0, abandonBuffers: () => {} } as const;
       this.#data.submit({ ...REQUEST_DEFAULTS, ...flush, done });
     });
-    return outcome === 'ok' ? legStamp(fs.fstatSync(this.#device.fd, { bigint: true })) : null;
+    return outcome === 'ok'
+      ? reportedStamp(this.#state, legStamp(fs.fstatSync(this.#device.fd, { bigint: true })))
+      : null;
   }
 
   #examine(): FoundLeg {
-    return { ...recognizeDevice(this.#range), isShort: this.#ends.isShort(legIndex(0)) };
+    const found = recognizeDevice(this.#range);
+    const stamp = reportedStamp(this.#state, found.stamp);
+    return { ...found, stamp, isShort: this.#ends.isShort(legIndex(0)) };
   }
 
   /** Its flush may have met the failure of a cached write, which a later process would not learn of. */
@@ -273,20 +278,17 @@ export class LegServer {
 function nextState(
   before: ServedLeg | null,
   bootId: string,
-  { fd, identity: device, sizeBytes: deviceBytes }: OpenDevice,
+  device: OpenDevice,
   wantedBytes: number | null,
 ): ServedLeg {
-  const stat = fs.fstatSync(fd, { bigint: true });
+  const served = prepareServedSize(before, device, wantedBytes);
+  const { sizeBytes } = served;
+  const stat = fs.fstatSync(device.fd, { bigint: true });
   const identity = legIdentity(stat);
-  const known = before?.identity === identity ? before : null;
-  // Decided while the disk is empty: later its end may be in use.
-  const reservesLabel =
-    known?.reservesLabel ?? labelReserve({ fd, identity: device, offsetBytes: 0 }, deviceBytes) > 0;
-  const sizeBytes = wantedBytes ?? (reservesLabel ? labelPosition(deviceBytes) : deviceBytes);
-  const range = { fd, identity: device, offsetBytes: 0, lengthBytes: sizeBytes };
+  const range = { ...device, offsetBytes: 0, lengthBytes: sizeBytes };
   const found = { ...unlessFailing(() => recognizeDevice(range)), identity, stamp: legStamp(stat) };
   const continuity = judgeServedData(before, found, sizeBytes);
-  const now = { schema: 1, stamp: null, bootId, identity, sizeBytes, reservesLabel } as const;
+  const now = { schema: 1, stamp: null, bootId, identity, ...served } as const;
   if (before === null || continuity === 'changed' || continuity === 'unknown') {
     const owner = continuity === 'changed' ? 'another program' : null;
     return { ...now, id: randomUUID(), life: randomUUID(), owner };

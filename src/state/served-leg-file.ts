@@ -51,6 +51,8 @@ const reader = object(
     sizeBytes: count,
     /** The end of the disk is not served, so that there is a place for the label. */
     reservesLabel: flag,
+    /** The stamps of an enlarged disk before and after the server moved its label. */
+    labelMove: optional(object({ from: nullable(text), to: nullable(text) })),
     /**
      * A loop device can write to the leg. With `label`: it may have done so, and no mirror has replaced
      * that label since (leg-server/served-leg-watch.ts).
@@ -60,8 +62,8 @@ const reader = object(
   'refuse',
 );
 type Stored = ValueOf<typeof reader>;
-export type ServedLeg = Omit<Stored, 'seen' | 'otherUse'> &
-  Partial<Pick<Stored, 'seen'>> & {
+export type ServedLeg = Omit<Stored, 'seen' | 'labelMove' | 'otherUse'> &
+  Partial<Pick<Stored, 'seen' | 'labelMove'>> & {
     readonly otherUse?: (OtherUse & { readonly label?: string | undefined }) | undefined;
   };
 

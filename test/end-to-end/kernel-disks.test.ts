@@ -21,7 +21,7 @@ const LABEL_BYTES = 4096;
 /** Disks: a the root file system, b the state directory, then the legs of both mirrors. */
 const script = (step: string) => `${ENTER_ROOT}
 mount -t ext4 /dev/vdb /r/srv
-chroot /r /bin/node /steps.mjs ${step}
+chroot /r /bin/node /steps.mjs ${step} || exit 1
 # The daemon's process may still be ending.
 until umount /r/srv 2>/dev/null; do usleep 100000; done
 `;
@@ -34,7 +34,7 @@ const stateDir = '/srv/state';
 const connect = (name) => NbdClient.connect({ path: stateDir + '/run/' + name + '.nbd' }, name);
 const steps = {
   async write(name, legs, sizeBytes) {
-    const mirror = await createMirror(name, legs, { stateDir, sizeBytes });
+    const mirror = await createMirror(name, legs, { stateDir, sizeBytes, confirmed: true });
     await mirror.activate();
     await mirror.wait('in-sync');
     await mirror.change({ change: 'failLeg', leg: 1 });

@@ -215,7 +215,8 @@ testUnless(missing('qemu-nbd') ?? missing('mkfs.ext4'))(
     mirror = new ScratchMirror(directory, [local, uri]);
     const refused = await mirror.run('create', 'm', local, uri);
     expect(refused.stderr).toContain(`leg ${uri} holds an ext4 file system 'home'`);
-    await mirror.do('create', 'm', local, uri, '--yes');
+    const created = await mirror.run('create', 'm', local, uri, '--yes');
+    expect(created.stderr).toContain(`leg ${uri} is on a server that stores no label`);
     await mirror.activate();
     const load = await WriteLoad.begin(await mirror.connect());
     server.kill('SIGKILL');
