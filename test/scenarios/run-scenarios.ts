@@ -7,12 +7,20 @@
  */
 import { afterAll, describe, expect, test } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { LIMITS, LimitMet } from './limits.ts';
 import type { Scenario } from './scenarios.ts';
 import type { Etcd } from './scene.ts';
 import { Scene } from './scene.ts';
 import type { Setting } from './setting.ts';
 import { holds } from './setting.ts';
+
+/** Any two words of each of these also occur together in a setting that remains. */
+const NOT_IN_SAMPLE = [
+  'disk log, remote legs, inactive',
+  'core log, local legs, inactive',
+  'core log, remote legs, active',
+];
 
 export async function runScenarios(
   scenarios: readonly Scenario[],
@@ -22,6 +30,7 @@ export async function runScenarios(
   const cluster = needsEtcd && noEtcd === null ? await EtcdCluster.start(1) : null;
   const etcd = cluster && { cluster, client: cluster.connect() };
   for (const setting of settings) {
+    if (IS_SAMPLE && NOT_IN_SAMPLE.some((one) => holds(one, setting))) continue;
     const applying = scenarios.filter((one) => appliesTo(one, setting));
     const own = holds('etcd', setting) ? etcd : null;
     describe(setting.join(', '), () => declareTests(applying, setting, own));
