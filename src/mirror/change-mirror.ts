@@ -49,7 +49,7 @@ export async function prepareChange(
   const request = { change, growLegs: named.change === 'resize' && named.growLegs === true };
   const { plan, isActive, throttledSeconds, apply, close } = await store.prepareChange(request);
   try {
-    const losses = await findLossesOf(resolved, plan);
+    const losses = await findLossesOf(resolved, plan, store.admitsInactiveReaders);
     const reason =
       change.change === 'setPrimary'
         ? await withMismatches(mirror, plan)
@@ -101,6 +101,7 @@ function withVerdict({ change, incoming }: ResolvedChange, { reason }: ChangePla
 async function findLossesOf(
   { change, incoming }: ResolvedChange,
   plan: ChangePlan,
+  admitsReaders: boolean,
 ): Promise<ContentLoss[]> {
   if (incoming === null || plan.isFormerLeg) return [];
   const { place, verdict } = incoming;
@@ -110,8 +111,8 @@ async function findLossesOf(
   // As at an activation, a copy in the place of its leg is repaired without a question.
   if (!isAdded || (change.change === 'moveLeg' && verdict?.kind === 'unproved')) return [];
   const next = { legs: [place], sizeBytes: byteCount(plan.sizeBytes) };
-  const why =
-    verdict?.kind === 'diverged' ? explainDivergence(verdict, commandToRead(place)) : null;
+  const look = `${admitsReaders ? '' : 'serve it without --log, then '}${commandToRead(place)}`;
+  const why = verdict?.kind === 'diverged' ? explainDivergence(verdict, look) : null;
   return await findLosses(next, [legIndex(0)], await findOnlineLegs(next), [why]);
 }
 
