@@ -213,6 +213,21 @@ for (const [kind, reason] of [
   });
 }
 
+withLoops('a server remembers a write, also if it and the mirror crash', async () => {
+  const [mirror, server] = await servedMirror();
+  await mirror.activate();
+  await mirror.kill();
+  const loop = cover(server.file);
+  scribble(loop.device);
+  await vi.waitFor(() => expect(server.messages).toContain('was written through'), WAIT_LIMIT);
+  await server.kill();
+  loop.detach();
+  await server.start();
+  const { stderr } = await mirror.run('activate', 'm', '-n');
+  expect(stderr).toContain(`was written through loop device ${loop.device}`);
+  expect(stderr).toContain('[LEG_CHANGED]');
+});
+
 test('a mirror learns from the server that the file of a leg is gone', async () => {
   const [mirror, server] = await servedMirror();
   renameSync(server.file, `${server.file}.away`);

@@ -32,6 +32,8 @@ export interface FoundLeg {
   readonly isEmpty: boolean;
   /** Too short for the mirror, so it cannot be used and has lost data. */
   readonly isShort: boolean;
+  /** Of a remote leg: what its server has noticed. */
+  readonly otherUse?: OtherUse | undefined;
 }
 
 /** A file or device of which nothing is known. */
@@ -77,7 +79,8 @@ export function judgeLeg(mirror: KnownMirror, known: KnownLeg | null, found: Fou
     const reason = labelFault?.text ?? describeStranger(known);
     return { kind: found.isEmpty ? 'blank' : 'foreign', reason };
   }
-  return known.otherUse === undefined ? judgeOwnLeg(known, found) : judgeOtherUse(known.otherUse);
+  const otherUse = known.otherUse ?? found.otherUse;
+  return otherUse === undefined ? judgeOwnLeg(known, found) : judgeOtherUse(otherUse);
 }
 
 function judgeOwnLeg(known: KnownLeg, found: FoundLeg): Verdict {

@@ -38,6 +38,7 @@ const foundLeg = object<FoundLeg>({
   stamp: nullable(text),
   isEmpty: flag,
   isShort: flag,
+  otherUse: optional(object({ by: text, isSure: flag })),
 });
 
 /** Where the path of a leg leads, and the loop device that covers it. */
