@@ -123,7 +123,7 @@ function logStatus({ log }: MirrorDefinition, isReadable: boolean): LogStatus {
 
 function actionForLeg(name: string, { path, offline }: LegDefinition, leg: number): string {
   if (offline !== undefined) return `mirrorctl leg clear ${name} ${leg}`;
-  return `restore ${path}; if it has another name or address: mirrorctl leg clear ${name} NEW; to replace it: mirrorctl leg replace ${name} ${leg} NEW`;
+  return `restore ${path}; to replace it: mirrorctl leg replace ${name} ${leg} NEW; if it has another name or address: mirrorctl leg clear ${name} PLACE`;
 }
 
 function attentionOf(

@@ -57,7 +57,7 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
     const { message, code } = missing;
     const cause = message.startsWith(prefix) ? message.slice(prefix.length) : message;
     if (code === 'LEG_OFFLINE') return { state: 'out', letter: 'D', cause, action: clear };
-    const action = `restore ${path}, then: ${clear}; ${actionIfMoved(mirror)}; to replace it: ${replace}`;
+    const action = `restore ${path}, then: ${clear}; to replace it: ${replace}; ${actionIfMoved(mirror)}`;
     return { state: 'missing', letter: 'D', cause, action };
   }
   if (leg.writtenBy !== null) return writtenProblem(place, leg.writtenBy, facts.isPrimary);
@@ -67,13 +67,13 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
 }
 
 const actionIfMoved = (mirror: string): string =>
-  `if it has another name or address: mirrorctl leg clear ${mirror} NEW`;
+  `if it has another name or address: mirrorctl leg clear ${mirror} PLACE`;
 
 export function targetProblem({ mirror, index }: LegPlace, leadsTo: 'other' | 'gone'): LegProblem {
   const action =
     leadsTo === 'other'
       ? `to use the new one: mirrorctl leg clear ${mirror} ${index}`
-      : `put it back; ${actionIfMoved(mirror)}; to replace it: mirrorctl leg replace ${mirror} ${index} NEW`;
+      : `put it back; to replace it: mirrorctl leg replace ${mirror} ${index} NEW; ${actionIfMoved(mirror)}`;
   return { state: 'missing', letter: 'D', cause: TARGET_TEXT[leadsTo], usesOld: true, action };
 }
 
