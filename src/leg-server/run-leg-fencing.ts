@@ -14,7 +14,7 @@ import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
 import { LegFence, tableIn } from '../cluster/rules/leg-fencing.ts';
 import type { LegGenerations } from '../cluster/rules/leg-proof.ts';
 import { labelKey } from '../cluster/rules/leg-proof.ts';
-import { mirrorOf, mirrorOfOwner, NO_ETCD } from '../cluster/rules/owner-name.ts';
+import { describeSetBack, mirrorOf, mirrorOfOwner, NO_ETCD } from '../cluster/rules/owner-name.ts';
 import type { Answer, Transaction } from '../cluster/rules/transaction.ts';
 import { isAsIn, key, NOTHING } from '../cluster/rules/transaction.ts';
 import type { FoundLeg } from '../engine/activation/judge-leg.ts';
@@ -239,8 +239,8 @@ export class LegGuard {
   /** Why the owner is not admitted. */
   refusalOf(owner: string): string {
     if (this.#fence?.isSetBack === true) {
-      const { revision, primary } = this.seen ?? {};
-      return `etcd was set back: this leg has seen revision ${revision} with the primary ${primary}`;
+      const { revision = 0, primary = '' } = this.seen ?? {};
+      return describeSetBack(revision, primary);
     }
     if (this.#problem !== null) return this.#problem;
     const mirror = mirrorOfOwner(owner);

@@ -260,6 +260,32 @@ test('after etcd has lost changes, the administrator must name the source', asyn
   expect([readFileSync(a.file)[0], areEqual(a, b)]).toEqual([7, true]);
 });
 
+test('a leg that another program has written still shows that etcd has lost changes', async () => {
+  const { a, b, first } = await createMirror();
+  const client = (etcd as EtcdCluster).connect();
+  const commit = (parts: object) =>
+    client.commit({ ...NOTHING, ...parts }, '/mirrorctl/', 0, { timeoutMs: WAIT_LIMIT.timeout });
+  await first.activate();
+  await first.do('deactivate', 'm');
+  await Promise.all([a.kill('SIGTERM'), b.kill('SIGTERM')]);
+  const snapshot = await commit({ reads: [all('')] });
+  await b.start();
+  await first.activate();
+  const writer = await first.connect();
+  await writer.write(0, Buffer.alloc(BLOCK, 7));
+  writer.close();
+  await first.do('deactivate', 'm', '--yes');
+  await b.kill('SIGTERM');
+  writeFileSync(b.file, 'mounted', { flag: 'r+' });
+  await etcd?.clear();
+  await commit({ puts: snapshot.entries });
+  await Promise.all([a.start(), b.start()]);
+  expect((await first.run('activate', 'm', '--detach')).stderr).toContain('LOG_WENT_BACK');
+  await first.activate('--source', '1', '--yes');
+  await first.inSync();
+  expect(readFileSync(a.file)[BLOCK - 1]).toBe(7);
+});
+
 test('a deactivation does not wait for etcd for ever', async () => {
   const { first } = await createMirror();
   await first.activate('--shared');

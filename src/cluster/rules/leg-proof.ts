@@ -61,6 +61,16 @@ export function judgeSharedLeg(
   return judgeLeg(mirror, isOthers ? null : known, found);
 }
 
+/**
+ * True if etcd has not announced the generation of this label, so it was set back. That shows even if
+ * the server takes the leg for other data, and has forgotten what it has seen. `look` has read
+ * `labelKey` after the label was read.
+ */
+export function isLaterThanLog(look: Answer, table: StoredTable, label: LegLabel): boolean {
+  const record = label.mirror === uuidOf(table) ? recordIn(look, table, label.leg) : null;
+  return record !== null && label.generation > record.generation;
+}
+
 function isStampValid(look: Answer, leg: string, record: StoredLabel, found: FoundLeg): boolean {
   const revisionOf = (name: string): number => find(look, name)?.modRevision ?? 0;
   // A server of mirrorctl 0.1 has had the leg since.

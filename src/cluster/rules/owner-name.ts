@@ -17,6 +17,10 @@ export const mirrorOfOwner = (owner: string): string | null =>
 /** Begins the refusal of a server that cannot look at the sessions. */
 export const NO_ETCD = 'the server cannot use etcd';
 
-/** Matches the refusal of a server that has seen more than etcd has: the revision, and its primary. */
+/** Why a leg is refused that has seen more than etcd has. `primary`: empty if it is unknown. */
+export const describeSetBack = (revision: number, primary: string): string =>
+  `etcd was set back: this leg has seen revision ${revision} with the primary ${primary}`;
+
+/** Matches `describeSetBack`: the revision, and its primary. */
 export const SET_BACK =
   /etcd was set back: this leg has seen revision (\d+) with the primary ([\w-]*)/;

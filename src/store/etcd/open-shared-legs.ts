@@ -1,9 +1,10 @@
 /** Attaches and checks the legs of a mirror whose log is in etcd. */
 
+import { isLaterThanLog, labelKey } from '../../cluster/rules/leg-proof.ts';
 import type { ServedFacts } from '../../cluster/rules/locate-legs.ts';
 import { describeOtherLeg, legOf, locateLegs } from '../../cluster/rules/locate-legs.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
-import { SET_BACK } from '../../cluster/rules/owner-name.ts';
+import { describeSetBack, SET_BACK } from '../../cluster/rules/owner-name.ts';
 import { expected, MirrorError } from '../../errors.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import {
@@ -39,6 +40,7 @@ export async function attachLegs(
     const other = legOf(table, facts);
     if (other >= 0 && other !== leg) throw unprovedError(definition, leg, describeOtherLeg(other));
     if (other === leg) await adoptLeg(path, facts, table.legs[leg] ?? '');
+    else await refuseLaterLabel(stored, table, path, facts);
     refuseShortLeg(path, await attachRemoteLeg(path, owner), definition.sizeBytes);
   };
   const attachments = definition.legs.map(async ({ path }, leg) => {
@@ -48,6 +50,18 @@ export async function attachLegs(
   await Promise.all(attachments);
   await followExchange(stored, table, locateLegs(table, served));
   return missing;
+}
+
+async function refuseLaterLabel(
+  stored: StoredMirror,
+  table: StoredTable,
+  path: string,
+  { found: { label } }: ServedFacts,
+): Promise<void> {
+  if (label === null) return;
+  if (!isLaterThanLog(await stored.commit({ reads: [labelKey(label.leg)] }), table, label)) return;
+  const message = `leg ${path}: ${describeSetBack(label.generation, '')}`;
+  throw new MirrorError('LEG_UNREACHABLE', message, { path });
 }
 
 /** Tells the server which leg it has, if it knows that only from the label. */

@@ -4,7 +4,7 @@
  */
 import { Chunk } from '../../../src/cluster/rules/keys-and-chunks.ts';
 import type { StoredLabel } from '../../../src/cluster/rules/leg-proof.ts';
-import { labelKey } from '../../../src/cluster/rules/leg-proof.ts';
+import { isLaterThanLog, labelKey } from '../../../src/cluster/rules/leg-proof.ts';
 import { legOf, locateLegs } from '../../../src/cluster/rules/locate-legs.ts';
 import type { StoredTable } from '../../../src/cluster/rules/log-view.ts';
 import { createMirror } from '../../../src/cluster/rules/new-mirror.ts';
@@ -142,7 +142,17 @@ class EtcdSession implements Session<Snapshot> {
     this.#servers = servers;
     this.unused = started.flatMap((server, place) => (server && !servers[place] ? [place] : []));
     this.stale = this.#legs.map((leg) => this.#regionsWhere((legs) => (legs & (1 << leg)) !== 0));
-    this.source = started.some((server) => server?.isSetBack) ? null : this.#choosePrimary(null);
+    this.source = started.some((server) => this.#isSetBack(server))
+      ? null
+      : this.#choosePrimary(null);
+  }
+
+  #isSetBack(server: ModelServer | null): boolean {
+    if (server === null) return false;
+    const report = server.report();
+    const { label } = report.found;
+    if (label === null || legOf(TABLE, report) >= 0) return server.isSetBack;
+    return isLaterThanLog(this.#etcd.summary().look, TABLE, label);
   }
 
   facts(): Snapshot {
