@@ -14,6 +14,7 @@ import {
 } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
+import { SNAPSHOT } from '../quick-start.ts';
 import { MIB } from './scratch-mirror.ts';
 
 const HOME = path.resolve(import.meta.dirname, '../..');
@@ -27,13 +28,19 @@ export const noMachine = existsSync(path.join(MACHINE, 'images'))
 
 const ROOT_BYTES = 500 * MIB;
 
-/** Starts a script in the guest: the root file system is disk a, which nothing changes. */
+/**
+ * Starts a script in the guest: the root file system is disk a, which nothing changes. The emulator
+ * translates a program again for each address at which it is loaded, so addresses are not random.
+ */
 export const ENTER_ROOT = `
 . /lib.sh
 mkdir -p /r
 mount -t ext4 /dev/vda /r
 for d in proc sys dev; do mount --bind /$d /r/$d; done
 for d in tmp run; do mount -t tmpfs t /r/$d; done
+echo 0 >/proc/sys/kernel/randomize_va_space
+export NODE_COMPILE_CACHE=/tmp/compiled
+${SNAPSHOT === null ? '' : 'export NODE_OPTIONS=--snapshot-blob=/start.snapshot'}
 `;
 
 /** Runs a script in the guest; returns what it prints. `disks`: files for /dev/vda, /dev/vdb, … */
@@ -71,6 +78,7 @@ export function makeRoot(
     mkdirSync(path.join(root, name), { recursive: true });
   }
   copyProgram(root, process.execPath, '/bin/node');
+  if (SNAPSHOT !== null) copyFileSync(SNAPSHOT, path.join(root, 'start.snapshot'));
   for (const program of programs) {
     const found = execFileSync('sh', ['-c', `command -v ${program}`], { encoding: 'utf8' }).trim();
     copyProgram(root, found, `/bin/${program}`);
