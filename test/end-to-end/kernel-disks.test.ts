@@ -6,6 +6,7 @@
  */
 import { copyFileSync, mkdirSync, truncateSync } from 'node:fs';
 import path from 'node:path';
+import { build } from 'rolldown';
 import { expect, vi } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
@@ -29,7 +30,7 @@ until umount /r/srv 2>/dev/null; do usleep 100000; done
 /** At first the mirror `serial` fills its disks, so only their serial numbers identify them. */
 const STEPS = `
 import { createMirror, openMirror } from '/mirrorctl/dist/index.js';
-import { NbdClient } from '/mirrorctl/src/nbd/client/nbd-client.ts';
+import { NbdClient } from '/nbd-client.mjs';
 const stateDir = '/srv/state';
 const connect = (name) => NbdClient.connect({ path: stateDir + '/run/' + name + '.nbd' }, name);
 const steps = {
@@ -67,18 +68,24 @@ await steps[process.argv[2]]('serial', ['/dev/vdc', '/dev/vdd'], ${SIZE});
 await steps[process.argv[2]]('plain', ['/dev/vde', '/dev/vdf']);
 `;
 
+/** Node.js needs long to run TypeScript in the machine. */
+async function bundleClient(): Promise<string> {
+  const input = path.join(import.meta.dirname, '../../src/nbd/client/nbd-client.ts');
+  return (await build({ input, platform: 'node', write: false })).output[0].code;
+}
+
 testUnless(noMachine)(
   'disks are recognized after they were exchanged, enlarged or cloned',
   async () => {
     const directory = scratchDirectory();
     const at = (name: string) => path.join(directory, name);
-    const root = `${makeRoot(directory, { 'steps.mjs': STEPS })},ro`;
+    const root = `${makeRoot(directory, { 'steps.mjs': STEPS, 'nbd-client.mjs': await bundleClient() })},ro`;
     mkdirSync(at('empty'));
     const state = makeFileSystem(at('state'), 16 * MIB, at('empty'));
     // Disks with capital letters have their names as serial numbers.
     const disk = (name: string) => (/[A-Z]/.test(name) ? `${at(name)},serial=${name}` : at(name));
     const start = (step: string, ...legs: string[]) =>
-      runInMachine(directory, script(step), [root, state, ...legs.map(disk)]);
+      runInMachine(directory, script(step), [root, state, ...legs.map(disk)], '--timeout', '600');
     const originals = ['A', 'B', 'x', 'y'];
 
     for (const name of originals) makeFile(at(name), SIZE, 'zero');
