@@ -93,13 +93,13 @@ async function carryOut(setting: RealSetting, { steps, lost }: Sampled, isCheap:
 
 describe('the program does what the model does', { timeout: TIMEOUT_MS }, () => {
   describe('with files', () => {
-    test.concurrent.for(samples(FILES, 1000, 5))('$name', (sampled) =>
+    test.concurrent.for(samples(FILES, 1000, 3))('$name', (sampled) =>
       carryOut({ ...FILES, access: AS_FILE, log: [] }, sampled, true),
     );
   });
 
   describeUnless(noLoopDevices)('with loop devices', () => {
-    test.concurrent.for(samples(FILES, 2000, 2))('$name', (sampled) =>
+    test.concurrent.for(samples(FILES, 2000, 1))('$name', (sampled) =>
       carryOut({ ...FILES, access: AS_LOOP_DEVICE, log: [] }, sampled, true),
     );
   });

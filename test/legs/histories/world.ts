@@ -95,11 +95,14 @@ export function possibleSteps(world: World): Step[] {
   return steps;
 }
 
-function possibleRestores({ store }: World, backup: number): Step[] {
+function possibleRestores({ store, media, backups }: World, backup: number): Step[] {
+  // After an exchange, the host of the snapshot is at the other address.
+  const hasHost = (leg: number): boolean =>
+    store.hasServers && backups[backup]?.legs[leg]?.number !== media.at(1 - leg).number;
   const legs = LEGS.flatMap((leg): Step[] => [
     { kind: 'restoreLeg', leg, backup, isInPlace: true },
     { kind: 'restoreLeg', leg, backup, isInPlace: false },
-    ...(store.hasServers ? [{ kind: 'restoreHost', leg, backup } as const] : []),
+    ...(hasHost(leg) ? [{ kind: 'restoreHost', leg, backup } as const] : []),
   ]);
   return [{ kind: 'restoreStore', backup }, ...legs];
 }
