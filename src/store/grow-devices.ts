@@ -52,27 +52,44 @@ export function planFileGrowth(
   return [...sizes].map(([path, bytes]) => ({ path, sizeBytes: bytes }));
 }
 
-/** Durable when it returns. Throws LEG_WRITE_FAILED. */
+/**
+ * Durable when it returns. Throws LEG_WRITE_FAILED. `backups`: the paths of files that only an early
+ * time of modification tells from a leg that was written by others; they keep that time.
+ */
 export function growFiles(
   devices: readonly OpenDevice[],
   fileGrowth: readonly LengthenedFile[],
+  backups: readonly string[] = [],
 ): void {
   for (const { path, sizeBytes } of fileGrowth) {
     const device = devices.find((one) => one.path === path);
-    if (device !== undefined) growFile(device, sizeBytes);
+    if (device !== undefined) growFile(device, sizeBytes, backups.includes(path));
   }
 }
 
-function growFile(device: OpenDevice, sizeBytes: number): void {
+function growFile(device: OpenDevice, sizeBytes: number, keepsTime = false): void {
   const { path, fd } = device;
   try {
-    if (fs.fstatSync(fd).size >= sizeBytes) return;
-    flushAsideSync(device, () => fs.ftruncateSync(fd, sizeBytes));
+    const before = fs.fstatSync(fd);
+    if (before.size >= sizeBytes) return;
+    flushAsideSync(device, () => {
+      fs.ftruncateSync(fd, sizeBytes);
+      if (keepsTime) restoreTime(fd, before);
+    });
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
     const message = `cannot extend ${path} to ${sizeBytes} bytes: ${formatErrno(code)}`;
     const hint = 'check that the file system supports files of this size';
     throw new MirrorError('LEG_WRITE_FAILED', message, { path, sizeBytes }, hint, cause);
+  }
+}
+
+function restoreTime(fd: number, { atime, mtimeMs }: fs.Stats): void {
+  try {
+    // Node.js cannot set nanoseconds, and rounding must not make the time later.
+    fs.futimesSync(fd, atime, new Date(mtimeMs - 1));
+  } catch {
+    // Only the owner may set the time. The next activation then asks about the leg.
   }
 }
 

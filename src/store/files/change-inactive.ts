@@ -85,6 +85,8 @@ export async function prepareInactiveChange(
 interface InactiveMirror extends Omit<ChangeableMirror, 'openDevices'> {
   /** The legs that hold exactly what the mirror has written to them. */
   readonly proved: readonly LegPlace[];
+  /** The paths of the legs that are a copy or an older state. */
+  readonly copies: readonly string[];
 }
 
 async function readMirror(
@@ -111,6 +113,9 @@ async function readMirror(
     definition,
     stateFile,
     proved: definition.legs.filter((_, leg) => !legs.blank.includes(legIndex(leg))),
+    copies: definition.legs.flatMap(({ path }, leg) =>
+      legs.verdicts[leg]?.kind === 'unproved' ? [path] : [],
+    ),
     refuseLegsInUse: (next) => refuseLegsInUse(paths, next),
     syncState: findSyncState(definition, legs, found),
     // What was written to a leg while it was offline is unknown, so it then gets a complete copy.
@@ -126,12 +131,12 @@ async function readMirror(
 
 async function commit(
   paths: StatePaths,
-  { proved }: InactiveMirror,
+  { proved, copies }: InactiveMirror,
   planned: PlannedChange,
   losses: readonly ContentLoss[],
 ): Promise<ChangePlan> {
   const { before, definition, devices, fileGrowth, logGrowth } = planned;
-  growFiles(devices, fileGrowth);
+  growFiles(devices, fileGrowth, copies);
   const log = devices[definition.legs.length];
   if (log !== undefined && logGrowth !== null) growLog(log, logGrowth);
   const resized = {
