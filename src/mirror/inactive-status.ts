@@ -121,21 +121,29 @@ function logStatus({ log }: MirrorDefinition, isReadable: boolean): LogStatus {
   };
 }
 
-function actionForLeg(name: string, { path, offline }: LegDefinition, leg: number): string {
+function actionForLeg(
+  { definition, changedLegs, faults, primary }: MirrorFacts,
+  leg: number,
+): string {
+  const { name, legs } = definition;
+  const { path, offline } = legs[leg] as LegDefinition;
   if (offline !== undefined) return `mirrorctl leg clear ${name} ${leg}`;
+  if (changedLegs?.includes(leg)) {
+    return primary !== null && faults[primary] === null
+      ? `to overwrite it: mirrorctl leg clear ${name} ${leg}`
+      : `to continue with one leg as it is: mirrorctl activate ${name} --source LEG`;
+  }
   return `restore ${path}; to replace it: mirrorctl leg replace ${name} ${leg} NEW; if it has another name or address: mirrorctl leg clear ${name} PLACE`;
 }
 
-function attentionOf(
-  { definition, faults, stateFile, plan }: MirrorFacts,
-  check: CheckFile,
-): MirrorStatus['attention'] {
+function attentionOf(facts: MirrorFacts, check: CheckFile): MirrorStatus['attention'] {
+  const { definition, faults, stateFile, plan } = facts;
   // Nothing can be done about a leg without it.
   if (!stateFile.ok) return attentionTo(stateFile.error);
   const missing = faults.findIndex((fault) => fault !== null);
   const leg = definition.legs[missing];
   if (leg !== undefined) {
-    const action = actionForLeg(definition.name, leg, missing);
+    const action = actionForLeg(facts, missing);
     return { status: `leg ${leg.path} ${faults[missing]}`, action };
   }
   if (!plan.ok) return attentionTo(plan.error);

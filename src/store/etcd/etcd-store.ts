@@ -81,6 +81,7 @@ export class EtcdStore implements MirrorStore {
         primary,
         faults[primary] ?? (predicted.ok ? null : (legs.verdicts[primary]?.reason ?? null)),
       ),
+      changedLegs: legs.verdicts.flatMap((verdict, leg) => (verdict?.reason ? [leg] : [])),
       stateFile,
       plan: accept(plan),
       primary: plan.primary,

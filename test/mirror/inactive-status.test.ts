@@ -1,0 +1,30 @@
+/** The next step that the status of an inactive mirror offers. */
+import { expect, test } from 'vitest';
+import { accept, MirrorError, reject } from '../../src/errors.ts';
+import { inactiveStatus } from '../../src/mirror/inactive-status.ts';
+import { readDefinition } from '../../src/state/definition-file.ts';
+import { Bench } from '../cli/run-command.ts';
+
+test.each([
+  { changedLegs: [1], action: 'to overwrite it: mirrorctl leg clear m 1' },
+  {
+    changedLegs: [0, 1],
+    action: 'to continue with one leg as it is: mirrorctl activate m --source LEG',
+  },
+])('if legs $changedLegs were changed by others, it offers "$action"', async (expected) => {
+  const bench = new Bench();
+  bench.legs(1024 * 1024);
+  await bench.run('create', 'm', 'a.img', 'b.img');
+  const { changedLegs, action } = expected;
+  const { attention } = inactiveStatus(bench.paths, {
+    definition: readDefinition(bench.paths, 'm'),
+    faults: [0, 1].map((leg) => (changedLegs.includes(leg) ? 'was changed by others' : null)),
+    changedLegs,
+    stateFile: accept(null),
+    plan: reject(new MirrorError('LEG_UNREACHABLE', 'not needed here')),
+    primary: 0,
+    nodes: [],
+    readCleanRegions: () => () => true,
+  });
+  expect(attention.action).toBe(action);
+});
