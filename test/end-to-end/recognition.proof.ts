@@ -104,6 +104,33 @@ testUnless(noLoopDevices)(
   },
 );
 
+test('a backup in the place of a leg is still repaired after resize has extended it', async () => {
+  const mirror = await newFiles();
+  const [first = '', second = ''] = mirror.legs;
+  execFileSync('cp', ['-a', first, `${first}.old`]);
+  await mirror.activate();
+  await mirror.do('deactivate', 'm');
+  execFileSync('cp', ['-a', `${first}.old`, first]);
+  await mirror.do('resize', 'm', '5M', '--grow-legs');
+  expect(await plan(mirror)).toContain(
+    `from ${second}: leg ${first} was replaced by an older copy`,
+  );
+});
+
+test('a dry run of leg clear says that an offline leg was written', async () => {
+  const mirror = await newFiles();
+  await mirror.do('leg', 'fail', 'm', '1');
+  writeFileSync(mirror.legs[1] ?? '', Buffer.alloc(SIZE, 1));
+  const { stdout } = await mirror.run('leg', 'clear', 'm', '1', '-n');
+  expect(stdout).toContain('because it was changed after the mirror last used it');
+});
+
+test('if all legs have other names, activate says how to follow them', async () => {
+  const mirror = await newFiles();
+  for (const leg of mirror.legs) renameSync(leg, `${leg}.moved`);
+  expect(await plan(mirror)).toMatch(/\[LEG_NOT_FOUND\].*: mirrorctl leg clear m PLACE$/m);
+});
+
 describe('activation is refused until the source is named', () => {
   test('if the state directory was restored from a backup', async () => {
     const mirror = await newFiles();

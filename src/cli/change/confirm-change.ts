@@ -46,9 +46,10 @@ export async function changeMirror(
 
 /** Lines: the plan of a dry run, or the result. */
 export function formatChange(outcome: Outcome): string[] {
-  const { definition, change, dryRun } = outcome;
+  const { definition, change, plan, dryRun } = outcome;
   if (dryRun && !isSwitch(change)) return formatPlan(outcome, true).map(printable);
-  return [`${definition.name}: ${printable(formatResult(outcome))}`];
+  const loss = dryRun && plan.loss !== null ? `; ${plan.loss}` : '';
+  return [`${definition.name}: ${printable(formatResult(outcome) + loss)}`];
 }
 
 /** The legs stay the same, so one line says everything. */
@@ -127,12 +128,12 @@ function formatMove(
   isActive: boolean,
   dryRun: boolean,
 ): string {
-  const { copyRegions, regionCount, copyBytes, reason, loss } = plan;
+  const { copyRegions, regionCount, copyBytes, reason } = plan;
   const moved = `leg ${leg.path} ${dryRun ? 'would be' : 'is now'} ${to.path}`;
   if (copyRegions === 0) return `${moved}; nothing to copy`;
   const amount = `${formatRegions(copyRegions, regionCount)} (${formatBytes(copyBytes)})`;
   const copy = `${isActive ? 'recovery' : 'the next activation'} repairs ${amount}: ${reason}`;
-  return `${moved}; ${copy}${dryRun && loss !== null ? `; ${loss}` : ''}`;
+  return `${moved}; ${copy}`;
 }
 
 function formatOfflineCopy({ isCompleteCopy }: ChangePlan): string {

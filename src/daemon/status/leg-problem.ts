@@ -66,7 +66,7 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
   return failureProblem(place, leg) ?? (loop && loopProblem(place, loop));
 }
 
-const actionIfMoved = (mirror: string): string =>
+export const actionIfMoved = (mirror: string): string =>
   `if it has another name or address: mirrorctl leg clear ${mirror} PLACE`;
 
 export function targetProblem({ mirror, index }: LegPlace, leadsTo: 'other' | 'gone'): LegProblem {

@@ -109,7 +109,7 @@ function findLackOfProof(known: KnownLeg, found: FoundLeg): Verdict | null {
     // By its weak identity it may be the leg, but it has nothing to lose.
     const isWeak = medium === 'alike' || medium === 'unlike';
     if (isWeak && isNewFile(found)) return { kind: 'blank', reason: HAS_LOST_DATA };
-    return { kind: 'diverged', reason: 'was changed after the mirror was deactivated' };
+    return { kind: 'diverged', reason: 'was changed after the mirror last used it' };
   }
   if (isOlder) return { kind: 'unproved', reason: 'was replaced by an older copy' };
   return stamp === 'same' ? null : doubtMedium(medium, found);

@@ -9,12 +9,13 @@ import { randomUUID } from 'node:crypto';
 import type { ActivationRequest, DegradedMode } from '../../daemon/activation-request.ts';
 import { createTable } from '../../daemon/active-table.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
+import { actionIfMoved } from '../../daemon/status/leg-problem.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import { planActivation } from '../../engine/activation/activation-plan.ts';
 import type { FoundLeg } from '../../engine/activation/judge-leg.ts';
 import { recordLostData } from '../../engine/activation/recognize-legs.ts';
 import { createStateFile } from '../../engine/activation/record-order.ts';
-import type { MirrorError } from '../../errors.ts';
+import { MirrorError } from '../../errors.ts';
 import { heldLeg } from '../../legs/choose-leg.ts';
 import {
   findOnlineLegs,
@@ -52,7 +53,9 @@ export async function prepareActivation(
   const { definition } = stored;
   const isReadOnly = request.readOnly ?? definition.readOnly;
   const requests = deviceRequests(definition, isReadOnly ? 'read' : 'write');
-  const available = await openAvailable(requests, () => true, findOfflineLegs(definition));
+  const available = await openAvailable(requests, () => true, findOfflineLegs(definition)).catch(
+    (error) => Promise.reject(withMoveHint(error, definition)),
+  );
   const { devices, missing } = available;
   try {
     const input = await completeInput(request, stored, available, !isReadOnly && !request.dryRun);
@@ -86,8 +89,15 @@ export async function prepareActivation(
     };
   } catch (error) {
     closeDevices(devices);
-    throw error;
+    throw withMoveHint(error, definition);
   }
+}
+
+/** A leg that does not exist may have moved, and a new file in its place would not have its data. */
+function withMoveHint(error: unknown, { name }: MirrorDefinition): unknown {
+  if (!(error instanceof MirrorError) || error.code !== 'LEG_NOT_FOUND') return error;
+  const hint = `${error.hint}; ${actionIfMoved(name)}`;
+  return new MirrorError(error.code, error.message, error.facts, hint, error.cause);
 }
 
 /**
