@@ -1,10 +1,18 @@
 /** Legs that get another path, device name or address, and one leg under two addresses. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { attachLoop, noLoopDevices, testUnless } from '../storage/scratch-devices.ts';
+import {
+  atEnd,
+  attachLoop,
+  mountInside,
+  noFreezing,
+  noLoopDevices,
+  scratchFile,
+  testUnless,
+} from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
@@ -38,6 +46,22 @@ async function withRenamedLeg() {
   await write(mirror);
   renameSync(b, c);
   return { mirror, a, b, c };
+}
+
+/** An active mirror. `old` has the inode number, time of birth and label of `a`, but lacks a write. */
+async function withSnapshot() {
+  const volume = scratchFile(scratchDirectory(), 'volume', 16 * MIB);
+  const [origin, snapshot] = [mountInside(volume, 'ext4'), scratchDirectory()];
+  const a = makeFile(path.join(origin, 'a.img'), 4 * MIB, 'zero');
+  const mirror = await create(a, ...images('b'));
+  await mirror.activate();
+  execFileSync('fsfreeze', ['--freeze', origin]);
+  spawnSync('cp', [volume, `${volume}.snapshot`]);
+  execFileSync('fsfreeze', ['--unfreeze', origin]);
+  execFileSync('mount', [attachLoop(`${volume}.snapshot`), snapshot]);
+  atEnd(() => spawnSync('umount', ['--lazy', snapshot]));
+  await write(mirror);
+  return { mirror, a, old: path.join(snapshot, 'a.img') };
 }
 
 const serve = (file: string, ...sockets: string[]): Promise<ServedLeg> => {
@@ -83,6 +107,21 @@ describe('a leg under another name', () => {
     expect(await mirror.do('leg', 'clear', 'm', c)).toContain('8 of 8 regions');
     await mirror.inSync();
     expect(readFileSync(c)[0]).toBe(NEW);
+  });
+
+  testUnless(noFreezing)('is repaired if it is a snapshot of the open file', async () => {
+    const { mirror, a, old } = await withSnapshot();
+    renameSync(a, `${a}.away`);
+    expect(await mirror.do('leg', 'clear', 'm', old, '--yes')).toContain('8 of 8 regions');
+    await mirror.inSync();
+    await mirror.do('deactivate', 'm');
+    expect(readFileSync(old)[0]).toBe(NEW);
+  });
+
+  testUnless(noFreezing)('is told from its snapshot after a crash', async () => {
+    const { mirror, old } = await withSnapshot();
+    await mirror.kill();
+    expect((await mirror.run('leg', 'clear', 'm', old)).stderr).toContain('which is still there');
   });
 
   test('all legs move, and a crash between state file and definition loses nothing', async () => {

@@ -9,7 +9,8 @@ import { counterOf } from '../../control/protocol/engine-counters.ts';
 import type { ActiveTable } from '../../daemon/active-table.ts';
 import { changeNotice, formatEvent, replacedNotice } from '../../daemon/events/event-text.ts';
 import type { TenureHost } from '../../daemon/tenure.ts';
-import { isProved, judgeLeg } from '../../engine/activation/judge-leg.ts';
+import type { Verdict } from '../../engine/activation/judge-leg.ts';
+import { IS_COPY, isProved, judgeLeg } from '../../engine/activation/judge-leg.ts';
 import { expected, MirrorError } from '../../errors.ts';
 import { examineLegs, findOnlineLegs } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
@@ -24,6 +25,7 @@ import {
 } from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
+import { identityAt } from '../../storage/open/device-identity.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
 import type { LegIndex } from '../../units.ts';
@@ -235,7 +237,8 @@ export class ActiveChanges {
     // A leg that is open has no stamp, but its server knows whether others could write to it.
     const isWritten = isOpen && connection != null && facts.server?.data !== servedData;
     const { stateFile } = this.#files;
-    const verdict = judgeLeg(stateFile, stateFile.legs[leg] ?? null, facts.found);
+    const judged = judgeLeg(stateFile, stateFile.legs[leg] ?? null, facts.found);
+    const verdict = doubtSnapshot(judged, this.#files.table, leg, place.path);
     return {
       leg: place,
       isBlank: isWritten || !isProved(verdict),
@@ -285,6 +288,14 @@ function notExamined({ path }: LegPlace): MirrorError {
 
 const isAmong = (devices: readonly OpenDevice[], { fd }: OpenDevice): boolean =>
   devices.some((device) => device.fd === fd);
+
+/** In a snapshot of its file system, a file has the same label, inode number and time of birth. */
+function doubtSnapshot(verdict: Verdict, table: ActiveTable, leg: number, path: string): Verdict {
+  const { storage } = (table.devices[leg] as OpenDevice).identity;
+  const isOpenFile = !table.missing.has(leg) && storage.startsWith('file ');
+  const isOther = isOpenFile && identityAt(path)?.storage !== storage;
+  return isOther && isProved(verdict) ? { kind: 'unproved', reason: IS_COPY } : verdict;
+}
 
 async function isOpenAt(device: OpenDevice, path: string): Promise<boolean> {
   if (device.kind === 'remote') return device.path === path;

@@ -1,6 +1,13 @@
 /** Finds the legs of a mirror at paths and addresses that its definition does not have. */
 
-import { isLegOf, isProved, judgeLeg } from '../../engine/activation/judge-leg.ts';
+import type { FoundLeg, Verdict } from '../../engine/activation/judge-leg.ts';
+import {
+  compareStamps,
+  IS_COPY,
+  isLegOf,
+  isProved,
+  judgeLeg,
+} from '../../engine/activation/judge-leg.ts';
 import { recognizeLegs } from '../../engine/activation/recognize-legs.ts';
 import { findOnlineLegs } from '../../legs/examine-legs.ts';
 import { findRenamedDisk, isOfDisk } from '../../legs/renamed-disks.ts';
@@ -81,5 +88,13 @@ export async function recognizeLegAt(
   const legs = definition.legs.filter((one) => isSameLeg(one, leg));
   const [original] = await findOnlineLegs({ legs, sizeBytes });
   const isInPlace = original != null && isProved(judgeLeg(stateFile, record, original));
-  return { leg, verdict, isInPlace };
+  // Stamps change between two looks while a daemon writes; it compares with the open file instead.
+  if (!isInPlace || isActive) return { leg, verdict, isInPlace };
+  return { leg, verdict: compareWithOriginal(verdict, found, original), isInPlace };
+}
+
+/** After a crash no stamp is recorded, and a file in a snapshot has the identity of its original. */
+function compareWithOriginal(verdict: Verdict, found: FoundLeg, original: FoundLeg): Verdict {
+  const differs = compareStamps(original.stamp, found.stamp) === 'other';
+  return differs && isProved(verdict) ? { kind: 'unproved', reason: IS_COPY } : verdict;
 }
