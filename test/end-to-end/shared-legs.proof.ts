@@ -3,6 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { expect } from 'vitest';
+import { basicOptions } from '../../src/mirror/create/basic-options.ts';
+import { prepareCreation } from '../../src/mirror/create/create-mirror.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
@@ -95,4 +97,16 @@ test('a leg of a mirror that was never activated is refused to another one', asy
   const c = await serveLeg('c');
   const { stderr } = await other.run('create', 'n', c.uri, b.uri, '--log', uri, '--yes');
   expect(stderr).toContain('belongs to mirror m [LEG_FOREIGN]');
+});
+
+test('of two machines that create one mirror, the later one leaves the labels alone', async () => {
+  await etcd?.clear();
+  const [a, b] = await Promise.all([serveLeg('a'), serveLeg('b')]);
+  const stateDir = scratchDirectory();
+  const options = basicOptions('m', [a.uri, b.uri], uri, stateDir);
+  const later = await prepareCreation({ stateDir, runtimeDir: stateDir }, options);
+  const mirror = new ScratchMirror(scratchDirectory(), [a.file, b.file]);
+  await mirror.do('create', 'm', a.uri, b.uri, '--log', uri, '--nosync');
+  await expect(later.apply()).rejects.toMatchObject({ code: 'MIRROR_EXISTS' });
+  expect((await mirror.run('activate', 'm', '-n')).stderr).toContain('nothing to copy');
 });

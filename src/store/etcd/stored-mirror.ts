@@ -116,10 +116,11 @@ export class StoredMirror {
     const legs = await this.identifyLegs(definition);
     const { schema } = FORMATS.sharedLog;
     const table = { schema, definition: JSON.stringify(definition), legs, regionCount };
-    await this.claimLegs(table, legs);
     for (const one of createMirror({ ...table, source, isInSync })) await this.commit(one);
     // Also if the last comparison was false, because an earlier attempt was successful.
     await this.refuseExisting(JSON.stringify(table));
+    // Not earlier: another machine may have created the mirror on these legs.
+    await this.claimLegs(table, legs);
   }
 
   /** Throws like `identifyLeg`, and if a leg is given twice. */
@@ -168,7 +169,7 @@ export class StoredMirror {
     return id;
   }
 
-  /** Labels the legs that `table` takes in, before it is committed. Some have no place for a label. */
+  /** Labels the legs that `table` takes in. Some have no place for a label. */
   async claimLegs(table: StoredTable, ids: readonly string[]): Promise<void> {
     const { legs, uuid } = this.definitionIn(table);
     const claims = ids.map(async (id) => {
