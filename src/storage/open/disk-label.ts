@@ -72,14 +72,16 @@ export function eraseDiskLabels(disk: LabelledDisk): void {
 export function fitDiskLabel(disk: LabelledDisk, nextBytes: number): void {
   const labels = [...labelsOn(disk)];
   const [own] = labels;
-  if (own !== undefined && own.position < nextBytes && nextBytes <= disk.last) {
+  // The search begins at the end of the mirror, so it may not reach the label of one that has shrunk.
+  const isLeftBehind = nextBytes < disk.lengthBytes && own !== undefined && isZero(disk, disk.last);
+  if (isLeftBehind || (own !== undefined && own.position < nextBytes && nextBytes <= disk.last)) {
     // Whatever the added part of the disk holds is given up for the mirror.
     flushAsideSync(disk, () => writeBlock(disk, { position: disk.last, text: own.text }));
   }
   const misleading =
     own === undefined && nextBytes < disk.lengthBytes
       ? [...labelsOn({ ...disk, lengthBytes: nextBytes })]
-      : labels.filter(({ position }) => position < nextBytes);
+      : labels.filter(({ position }) => isLeftBehind || position < nextBytes);
   if (misleading.length > 0) flushAsideSync(disk, () => eraseBlocks(disk, misleading));
 }
 

@@ -163,6 +163,16 @@ describeUnless(noLoopDevices)('the label of an enlarged disk', () => {
     expect(startAt(range, 2 * MIB - 4096)).toBe('');
   });
 
+  test('is still found after the mirror shrinks far away from it', async () => {
+    const disk = growingDisk(directory, 40 * MIB + 16 * 4096);
+    const range = openRange(disk.path, 0, 40 * MIB);
+    expect(await writeLabel(range, LABEL)).toBe(true);
+    disk.enlarge(64 * MIB);
+    fitLabel(range, MIB);
+    expect(readLabel({ ...range, lengthBytes: MIB })).toBe(LABEL);
+    expect(startAt(range, 40 * MIB + 15 * 4096)).toBe('');
+  });
+
   test('is not confused with one that a client wrote, also after the mirror shrinks', async () => {
     const inner = await enlarged(2 * MIB, 4 * MIB);
     const outer = { ...inner, lengthBytes: 2 * MIB };
