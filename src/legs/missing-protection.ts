@@ -21,9 +21,17 @@ export async function findMissingProtection(
 ): Promise<string[]> {
   const found = legs.map(async (leg) => {
     const lack = isNbdUri(leg.path) ? await ofRemote(leg.path) : ofLocal({ ...leg, lengthBytes });
-    return lack === null ? [] : [`leg ${leg.path} ${lack}`];
+    return [...findWeakName(leg), ...(lack === null ? [] : [`leg ${leg.path} ${lack}`])];
   });
   return (await Promise.all(found)).flat();
+}
+
+/** The same for a path that does not keep leading to the leg. */
+export function findWeakName({ path: file }: LegPlace): string[] {
+  if (!/^\/dev\/disk\/by-(uuid|label)\//.test(file)) return [];
+  return [
+    `leg ${file} is named by its content, which all legs have, so that link may lead to another leg, and the udev rules of mirrorctl remove it; name the leg by /dev/disk/by-id or /dev/disk/by-partuuid`,
+  ];
 }
 
 /** The same for the disks that lose their labels if the mirror grows to `nextBytes`. */

@@ -10,7 +10,11 @@ import {
   formatLosses,
 } from '../legs/examine-legs.ts';
 import { commandToRead } from '../legs/leg-address.ts';
-import { findLostProtection, findMissingProtection } from '../legs/missing-protection.ts';
+import {
+  findLostProtection,
+  findMissingProtection,
+  findWeakName,
+} from '../legs/missing-protection.ts';
 import { formatRegions } from '../sizes.ts';
 import type { MirrorChange } from '../state/schema/change-rules.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
@@ -79,6 +83,7 @@ async function findUnprotected(
 ): Promise<readonly string[]> {
   if (change.change === 'addLeg') return await findMissingProtection([change.leg], sizeBytes);
   if (change.change === 'replaceLeg') return await findMissingProtection([change.by], sizeBytes);
+  if (change.change === 'moveLeg') return findWeakName(change.to);
   if (change.change !== 'resize') return [];
   return await findLostProtection(legs, sizeBytes, change.sizeBytes);
 }

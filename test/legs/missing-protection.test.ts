@@ -2,7 +2,9 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
-import { expect } from 'vitest';
+import { expect, test } from 'vitest';
+import { findMissingProtection } from '../../src/legs/missing-protection.ts';
+import { byteCount } from '../../src/units.ts';
 import { Bench } from '../cli/run-command.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import {
@@ -46,4 +48,11 @@ testUnless(noLoopDevices)('a disk without a serial number, with or without a lab
   );
   fs.writeFileSync(disk, Buffer.alloc(2 * MIB, 1));
   expect(await warningsOf(disk, 'b.img', '--size', '1M')).toContain('data in its last 4 KiB');
+});
+
+test.each(['uuid', 'label'])('a leg that is named by the %s of its file system', async (kind) => {
+  const leg = { path: `/dev/disk/by-${kind}/no-such-disk`, offsetBytes: byteCount(0) };
+  expect(await findMissingProtection([leg], MIB)).toContainEqual(
+    expect.stringMatching(`^leg ${leg.path} is named by its content.*/dev/disk/by-id`),
+  );
 });
