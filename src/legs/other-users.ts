@@ -34,9 +34,10 @@ export class OtherUsers {
     this.#devices = devices;
     // Before the loop devices, so that their counters include what a closed writer has done.
     this.#closed = this.#writers.take();
+    const own = devices.map(({ identity }) => identity);
     const limit = new AbortController();
     await Promise.race([
-      Promise.all([this.#loops.look(), ...devices.map((device) => this.#watch(device))]),
+      Promise.all([this.#loops.look(own), ...devices.map((device) => this.#watch(device))]),
       setTimeout(ANSWER_MS_MAX, null, { signal: limit.signal }).catch(() => {}),
     ]);
     limit.abort();

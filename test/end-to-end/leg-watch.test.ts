@@ -1,11 +1,12 @@
 /** An active mirror notices by itself that a leg is gone, or that a loop device covers it. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync, renameSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { attachLoop, noLoopDevices, testUnless } from '../storage/scratch-devices.ts';
+import { attachLoop, noLoopDevices, noMounts, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
@@ -53,6 +54,25 @@ test('a leg that is renamed, and put back, causes an event each time', async () 
   await untilEvent(mirror, 'leg-undisturbed');
   expect((await mirror.status()).health).toBe('ok');
 });
+
+testUnless(noLoopDevices ?? noMounts)(
+  'a file with the path of a leg in a container is no leg',
+  async () => {
+    const mirror = await activeMirror();
+    const [leg = '', other = ''] = mirror.legs;
+    const script =
+      'mount -t tmpfs none "$(dirname "$1")" && truncate -s 1M "$1" && losetup -f --show "$1" && cat';
+    const container = spawn('unshare', ['--mount', 'sh', '-c', script, 'sh', leg]);
+    onTestFinished(() => void container.stdin.end());
+    const device = String(await once(container.stdout, 'data')).trim();
+    onTestFinished(() => void execFileSync('losetup', ['--detach', device]));
+    scribble(device);
+    cover(other, '--read-only');
+    await untilEvent(mirror, 'leg-exposed');
+    const { legs, attention } = await mirror.status();
+    expect(legs[0]?.state, attention.status).toBe(legs[1]?.state);
+  },
+);
 
 withLoops('a written primary is not read, and is overwritten only after a question', async () => {
   const mirror = await activeMirror();

@@ -8,6 +8,7 @@
 import fs from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { SECTOR_BYTES } from '../../units.ts';
+import { isBackedBy } from '../syscalls/loop-backing.ts';
 import { describeBlockHolder } from './device-holders.ts';
 import type { DeviceIdentity, DeviceRange } from './device-identity.ts';
 import {
@@ -61,8 +62,8 @@ export class LoopWatch {
   /** Those that have written since the previous look, but were attached at neither. */
   unseenWriters: readonly string[] = [];
 
-  /** Resolves when new backing files are identified, which may be never. */
-  async look(): Promise<void> {
+  /** Resolves when new backing files are identified, which may be never. `own`: devices in use. */
+  async look(own: readonly DeviceIdentity[]): Promise<void> {
     const [before, known] = [this.#counters, this.#attachments.filter((one) => one.isAttached)];
     // First, so that writes of a device that is attached meanwhile count at the next look.
     this.#counters = readCounters();
@@ -80,7 +81,7 @@ export class LoopWatch {
       .filter(([name, { writes }]) => writes !== (before.get(name)?.writes ?? NO_WRITES))
       .filter(([name]) => !this.#attachments.some((one) => one.name === name))
       .map(([name]) => `/dev/${name}`);
-    await Promise.all(added.map(identify));
+    await Promise.all(added.map((one) => identify(one, own)));
   }
 
   /** The most harmful one. `own`: devices in use; the loop devices that they consist of are ignored. */
@@ -143,12 +144,16 @@ function isSameAttachment(known: Attachment, found: Attachment): boolean {
   return known.file === found.file || (known.sequence !== null && known.backing !== null);
 }
 
-async function identify(attachment: Attachment): Promise<void> {
+async function identify(attachment: Attachment, own: readonly DeviceIdentity[]): Promise<void> {
   const { name, file } = attachment;
   const isCounted = await readFile(`/sys/block/${name}/queue/iostats`, 'utf8').catch(() => '');
   if (isCounted.startsWith('0')) attachment.writesBefore = null;
   const found = await statDownwards(file);
-  attachment.backing = found && identityOf(found);
+  const backing = found && identityOf(found);
+  // Other loop devices are not opened, because that would delay their detachment.
+  const isLeg = own.some(({ storage }) => storage === backing?.storage);
+  if (isLeg && found?.isFile() && (await isBackedBy(`/dev/${name}`, found)) === false) return;
+  attachment.backing = backing;
 }
 
 /** Also waits for the files below a block device, for which `identityOf` would block the thread. */

@@ -60,6 +60,7 @@ interface Libc {
   readonly fcntl: (fd: number, command: number, argument: Uint8Array) => number;
   readonly setFlags: (fd: number, command: number, flags: number) => number;
   readonly ioctl: (fd: number, request: number, argument: Uint8Array) => number;
+  readonly ioctlAt: Deferrable<(fd: number, request: number, address: bigint) => number>;
   readonly getsockopt: (
     socket: number,
     level: number,
@@ -115,6 +116,7 @@ const SIGNATURES = {
   fcntl: 'int fcntl(int, int, void *)',
   setFlags: 'int fcntl(int, int, int)',
   ioctl: 'int ioctl(int, unsigned long, void *)',
+  ioctlAt: 'int ioctl(int, unsigned long, uintptr_t)',
   getsockopt: 'int getsockopt(int, int, int, void *, void *)',
   setsockopt: 'int setsockopt(int, int, int, const void *, uint32_t)',
   socket: 'int socket(int, int, int)',
