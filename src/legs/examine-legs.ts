@@ -79,18 +79,29 @@ export interface ContentLoss {
 /** What an activation overwrites. */
 export function findPlannedLosses(
   definition: MirrorDefinition,
-  { overwritten, verdicts }: Pick<ActivationPlan, 'overwritten' | 'verdicts'>,
+  { overwritten, verdicts, primary }: Pick<ActivationPlan, 'overwritten' | 'verdicts' | 'primary'>,
   found: readonly (FoundLeg | null)[],
 ): Promise<ContentLoss[]> {
-  const explanations = verdicts.map((verdict, leg) =>
-    verdict?.kind === 'diverged'
-      ? explainDivergence(
-          verdict,
-          `mirrorctl activate ${definition.name} --read-only --source ${leg}`,
-        )
-      : null,
-  );
+  const explanations = definition.legs.map((_, leg) => {
+    const verdict = verdicts[leg];
+    if (verdict?.kind !== 'diverged') return explainNewerLabel(definition, found, primary, leg);
+    const look = `mirrorctl activate ${definition.name} --read-only --source ${leg}`;
+    return explainDivergence(verdict, look);
+  });
   return findLosses(definition, overwritten, found, explanations);
+}
+
+/** For a new mirror on the legs of a former one, whose labels say which leg has missed writes. */
+function explainNewerLabel(
+  { uuid, legs }: MirrorDefinition,
+  found: readonly (FoundLeg | null)[],
+  source: number,
+  leg: number,
+): string | null {
+  const [label, ofSource] = [found[leg]?.label, found[source]?.label];
+  if (!label || label.mirror === uuid || label.mirror !== ofSource?.mirror) return null;
+  if (label.generation <= ofSource.generation) return null;
+  return `its label is newer than that of ${legs[source]?.path}, so it may have the only copy of some writes; to continue with the newest leg, use mirrorctl import instead of create`;
 }
 
 /** Continues the sentence about the loss of a leg. `command` shows its data. */

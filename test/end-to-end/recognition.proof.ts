@@ -131,6 +131,16 @@ test('if all legs have other names, activate says how to follow them', async () 
   expect(await plan(mirror)).toMatch(/\[LEG_NOT_FOUND\].*: mirrorctl leg clear m PLACE$/m);
 });
 
+test('create says that the leg it would overwrite is newer than the source', async () => {
+  const mirror = await newFiles();
+  await writeWithoutLeg1(mirror);
+  rmSync(mirror.stateDir, { recursive: true });
+  const [newer = '', older = ''] = mirror.legs;
+  const { stderr } = await mirror.run('create', 'm', older, newer);
+  expect(stderr).toContain(`its label is newer than that of ${older}`);
+  expect((await mirror.run('create', 'm', newer, older)).stderr).not.toContain('is newer');
+});
+
 describe('activation is refused until the source is named', () => {
   test('if the state directory was restored from a backup', async () => {
     const mirror = await newFiles();
