@@ -40,6 +40,7 @@ import { byteCount, legIndex } from '../units.ts';
 import { DataExport } from './data-export.ts';
 import { LabelExport } from './label-export.ts';
 import { LegExports } from './leg-owners.ts';
+import type { SeenLog } from './run-leg-fencing.ts';
 import { LegGuard } from './run-leg-fencing.ts';
 import { ServedLegWatch } from './served-leg-watch.ts';
 import { prepareServedSize, reportedStamp } from './served-size.ts';
@@ -54,6 +55,9 @@ export interface LegServerOptions {
   /** The etcd cluster whose sessions decide who may use the leg; null: any client, one at a time. */
   readonly etcd: EtcdClient | null;
 }
+
+/** The owner of a leg that was changed. Its `seen` is still that of the previous `id`. */
+const OTHER_PROGRAM = 'another program';
 
 export class LegServer {
   readonly sizeBytes: number;
@@ -114,17 +118,17 @@ export class LegServer {
     this.#exports = new LegExports(data, labels, (owner) => {
       if (owner !== this.#state.owner) this.#becomeData(randomUUID(), owner);
     });
-    const { id, life, seen } = this.#state;
+    const { id, life, seen, owner } = this.#state;
     this.#guard =
       options.etcd &&
       new LegGuard(
         options.etcd,
-        { leg: id, life, seen },
+        { leg: id, life, seen: owner === OTHER_PROGRAM ? undefined : seen },
         {
           examine: () => unlessFailing(() => this.#examine()),
           writeLabel: (label) => this.#writeLabel(label),
           cutOffOthers: (isMember) => this.#exports.cutOffOthers(isMember),
-          recordSeen: (log) => this.#record({ ...this.#state, seen: log }),
+          recordSeen: (log) => this.#recordSeen(log),
           report: (problem) => this.onProblem(problem),
         },
       );
@@ -140,7 +144,10 @@ export class LegServer {
       store: (otherUse) => this.#record({ ...this.#state, otherUse }),
       label: () => unlessFailing(() => this.#examine()).label,
       disown: () => {
-        this.#becomeData(randomUUID(), this.#state.owner ?? 'another program');
+        this.#becomeData(
+          randomUUID(),
+          this.#guard === null ? (this.#state.owner ?? OTHER_PROGRAM) : OTHER_PROGRAM,
+        );
         this.#exports.cutOffOthers(() => false);
       },
       report: (text) => this.onProblem(text),
@@ -164,7 +171,7 @@ export class LegServer {
   async close(): Promise<void> {
     await this.#watch.close();
     const seen = this.#guard?.seen;
-    if (seen !== undefined) this.#record({ ...this.#state, seen });
+    if (seen !== undefined) this.#recordSeen(seen);
     await (this.#guard?.close((lastLabel) => this.#settle(lastLabel)) ?? this.#listener.close());
     this.#options.etcd?.close();
     this.#dataPath.close();
@@ -211,8 +218,16 @@ export class LegServer {
     this.#announcedLabel = hasLabel;
   }
 
+  get #seen(): SeenLog | undefined {
+    return this.#guard?.seen ?? this.#state.seen;
+  }
+
+  #recordSeen(seen: SeenLog): void {
+    this.#record({ ...this.#state, seen, owner: null });
+  }
+
   get #isNew(): boolean {
-    return this.#state.owner === null && (this.#guard?.seen ?? this.#state.seen) === undefined;
+    return this.#state.owner === null && this.#seen === undefined;
   }
 
   /** A mirror has found this file or disk where it expects the leg `id`; its log judges it then. */
@@ -225,7 +240,8 @@ export class LegServer {
 
   #becomeData(id: string, owner: string | null): void {
     const { seen: _, ...rest } = this.#state;
-    this.#record({ ...rest, id, life: randomUUID(), owner });
+    const seen = owner === OTHER_PROGRAM ? this.#seen : undefined;
+    this.#record({ ...rest, ...(seen && { seen }), id, life: randomUUID(), owner });
     this.#guard?.becomeLeg(id, this.#state.life);
   }
 
@@ -251,6 +267,7 @@ export class LegServer {
       id: this.#guard === null ? null : id,
       mirror: this.#guard?.seen?.mirror.split(':')[0] ?? null,
       isNew: this.#isNew,
+      seen: this.#seen ?? null,
       sizeBytes: this.sizeBytes,
       found,
       finding: this.#watch.finding,
@@ -289,10 +306,10 @@ function nextState(
   const found = { ...unlessFailing(() => recognizeDevice(range)), identity, stamp: legStamp(stat) };
   const continuity = judgeServedData(before, found, sizeBytes);
   const now = { schema: 1, stamp: null, bootId, identity, ...served } as const;
-  if (before === null || continuity === 'changed' || continuity === 'unknown') {
-    const owner = continuity === 'changed' ? 'another program' : null;
-    return { ...now, id: randomUUID(), life: randomUUID(), owner };
-  }
+  const other = { ...now, id: randomUUID(), life: randomUUID() };
+  if (before === null || continuity === 'unknown') return { ...other, owner: null };
+  const { seen } = before;
+  if (continuity === 'changed') return { ...other, ...(seen && { seen }), owner: OTHER_PROGRAM };
   const isCached = continuity === 'same' && before.bootId === bootId;
   return { ...before, ...now, life: isCached ? before.life : randomUUID() };
 }

@@ -29,6 +29,7 @@ export interface LegFacts {
     readonly id: string;
     readonly mirror: string | null;
     readonly isNew: boolean;
+    readonly seen: { readonly mirror: string; readonly revision: number } | null;
   } | null;
 }
 

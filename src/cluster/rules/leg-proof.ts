@@ -61,14 +61,29 @@ export function judgeSharedLeg(
   return judgeLeg(mirror, isOthers ? null : known, found);
 }
 
+/** The latest revision of the log of a mirror (`mirrorOf`) that a server has seen. */
+export interface SeenRevision {
+  readonly mirror: string;
+  readonly revision: number;
+}
+
 /**
- * True if etcd has not announced the generation of this label, so it was set back. That shows even if
- * the server takes the leg for other data, and has forgotten what it has seen. `look` has read
- * `labelKey` after the label was read.
+ * A revision that the label or the server at the address of `leg` has seen, and etcd lacks, so it was
+ * set back; null: none. That shows even if the server takes the leg for other data, and no longer
+ * looks at the log. `look` has read the `proofKeys` of the label's leg after the server was asked.
  */
-export function isLaterThanLog(look: Answer, table: StoredTable, label: LegLabel): boolean {
+export function findLostRevision(
+  look: Answer,
+  table: StoredTable,
+  leg: string,
+  label: LegLabel,
+  seen: SeenRevision | null,
+): number | null {
   const record = label.mirror === uuidOf(table) ? recordIn(look, table, label.leg) : null;
-  return record !== null && label.generation > record.generation;
+  if (record === null) return null;
+  if (label.generation > record.generation) return label.generation;
+  if (label.leg !== leg || seen?.mirror !== mirrorOf(table)) return null;
+  return seen.revision > Number(find(look, `seen/${leg}`)?.value ?? 0) ? seen.revision : null;
 }
 
 function isStampValid(look: Answer, leg: string, record: StoredLabel, found: FoundLeg): boolean {

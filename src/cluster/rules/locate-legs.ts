@@ -2,6 +2,7 @@
 import type { FoundLeg, Verdict } from '../../engine/activation/judge-leg.ts';
 import { judgeLeg } from '../../engine/activation/judge-leg.ts';
 import { NO_LINEAGE } from '../../state/schema/lineage.ts';
+import type { SeenRevision } from './leg-proof.ts';
 import { judgeSharedLeg, uuidOf } from './leg-proof.ts';
 import type { StoredTable } from './log-view.ts';
 import type { Answer } from './transaction.ts';
@@ -13,6 +14,8 @@ export interface ServedFacts {
   readonly isNew: boolean;
   /** It admits a node, so it has proved the leg. */
   readonly isInUse: boolean;
+  /** Also from before others have changed the leg. */
+  readonly seen: SeenRevision | null;
   readonly found: FoundLeg;
 }
 

@@ -68,6 +68,8 @@ const legReport = object({
   mirror: withDefault(nullable(text), null),
   /** The server has no record of who has used this file or disk, so only its label can tell. */
   isNew: withDefault(flag, false),
+  /** The latest revision of a shared log that the server has seen. */
+  seen: withDefault(nullable(object({ mirror: text, revision: count })), null),
   found: foundLeg,
   /** At the server's last look. */
   finding: withDefault(legFinding, NOTHING_FOUND),

@@ -108,7 +108,9 @@ export async function examineRemoteLeg(
     found: report?.found ?? { ...UNRECOGNIZABLE, identity: foreignIdentity(uri, sizeBytes) },
     client: report?.owner ?? null,
     server: report && { life: report.life, data: report.data },
-    guard: report?.id ? { id: report.id, mirror: report.mirror, isNew: report.isNew } : null,
+    guard: report?.id
+      ? { id: report.id, mirror: report.mirror, isNew: report.isNew, seen: report.seen }
+      : null,
   };
 }
 

@@ -85,8 +85,8 @@ function findRefusal(
 /** Null: the server cannot be reached, or has no `--log`. */
 export function servedIn(facts: LegFacts | MirrorError): ServedFacts | null {
   if (facts instanceof MirrorError || facts.guard === null || facts.found === null) return null;
-  const { id, isNew } = facts.guard;
-  return { id, isNew, isInUse: facts.client !== null, found: facts.found };
+  const { id, isNew, seen } = facts.guard;
+  return { id, isNew, seen, isInUse: facts.client !== null, found: facts.found };
 }
 
 export function unguardedError(path: string, etcdUri: string): MirrorError {

@@ -1,6 +1,6 @@
 /** Attaches and checks the legs of a mirror whose log is in etcd. */
 
-import { isLaterThanLog, labelKey } from '../../cluster/rules/leg-proof.ts';
+import { findLostRevision, proofKeys } from '../../cluster/rules/leg-proof.ts';
 import type { ServedFacts } from '../../cluster/rules/locate-legs.ts';
 import { describeOtherLeg, legOf, locateLegs } from '../../cluster/rules/locate-legs.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
@@ -40,7 +40,7 @@ export async function attachLegs(
     const other = legOf(table, facts);
     if (other >= 0 && other !== leg) throw unprovedError(definition, leg, describeOtherLeg(other));
     if (other === leg) await adoptLeg(path, facts, table.legs[leg] ?? '');
-    else await refuseLaterLabel(stored, table, path, facts);
+    else await refuseLostRevision(stored, table, leg, facts);
     refuseShortLeg(path, await attachRemoteLeg(path, owner), definition.sizeBytes);
   };
   const attachments = definition.legs.map(async ({ path }, leg) => {
@@ -52,15 +52,18 @@ export async function attachLegs(
   return missing;
 }
 
-async function refuseLaterLabel(
+async function refuseLostRevision(
   stored: StoredMirror,
   table: StoredTable,
-  path: string,
-  { found: { label } }: ServedFacts,
+  leg: number,
+  { found: { label }, seen }: ServedFacts,
 ): Promise<void> {
   if (label === null) return;
-  if (!isLaterThanLog(await stored.commit({ reads: [labelKey(label.leg)] }), table, label)) return;
-  const message = `leg ${path}: ${describeSetBack(label.generation, '')}`;
+  const look = await stored.commit({ reads: proofKeys(label.leg) });
+  const revision = findLostRevision(look, table, table.legs[leg] ?? '', label, seen);
+  if (revision === null) return;
+  const path = stored.definitionIn(table).legs[leg]?.path ?? '';
+  const message = `leg ${path}: ${describeSetBack(revision, '')}`;
   throw new MirrorError('LEG_UNREACHABLE', message, { path });
 }
 

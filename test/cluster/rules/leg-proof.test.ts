@@ -133,7 +133,7 @@ test.each([
 ])('legs are located %s', (_, ids, places) => {
   const table = { ...scene.etcd.summary().table, legs: ['a', 'b', 'c'] };
   const served = ids.map((id) =>
-    id === null ? null : { id, isNew: false, isInUse: false, found: mediumOf('a') },
+    id === null ? null : { id, isNew: false, isInUse: false, seen: null, found: mediumOf('a') },
   );
   expect(locateLegs(table, served)).toEqual(places);
 });

@@ -4,7 +4,7 @@
  */
 import { Chunk } from '../../../src/cluster/rules/keys-and-chunks.ts';
 import type { StoredLabel } from '../../../src/cluster/rules/leg-proof.ts';
-import { isLaterThanLog, labelKey } from '../../../src/cluster/rules/leg-proof.ts';
+import { findLostRevision, labelKey } from '../../../src/cluster/rules/leg-proof.ts';
 import { legOf, locateLegs } from '../../../src/cluster/rules/locate-legs.ts';
 import type { StoredTable } from '../../../src/cluster/rules/log-view.ts';
 import { createMirror } from '../../../src/cluster/rules/new-mirror.ts';
@@ -60,7 +60,7 @@ export class EtcdStore implements Store<Snapshot> {
         missesSince: null,
       };
     });
-    // What the servers remember shows only in the outcome: they forget it with a change of the leg.
+    // What the servers remember shows only in the outcome: they forget it with another medium.
     const legs = media.legs.map((_, place) => {
       if (place === lost) return '';
       const found = media.find(place);
@@ -142,17 +142,19 @@ class EtcdSession implements Session<Snapshot> {
     this.#servers = servers;
     this.unused = started.flatMap((server, place) => (server && !servers[place] ? [place] : []));
     this.stale = this.#legs.map((leg) => this.#regionsWhere((legs) => (legs & (1 << leg)) !== 0));
-    this.source = started.some((server) => this.#isSetBack(server))
+    this.source = started.some((server, place) => this.#isSetBack(server, place))
       ? null
       : this.#choosePrimary(null);
   }
 
-  #isSetBack(server: ModelServer | null): boolean {
+  #isSetBack(server: ModelServer | null, place: number): boolean {
     if (server === null) return false;
     const report = server.report();
     const { label } = report.found;
     if (label === null || legOf(TABLE, report) >= 0) return server.isSetBack;
-    return isLaterThanLog(this.#etcd.summary().look, TABLE, label);
+    const { look } = this.#etcd.summary();
+    const leg = TABLE.legs[this.#legs[place] as number] as string;
+    return findLostRevision(look, TABLE, leg, label, report.seen) !== null;
   }
 
   facts(): Snapshot {

@@ -27,7 +27,8 @@ export class ModelServer {
     const life = isCached ? before.life : this.#name;
     this.#record({ identity: found.identity, stamp: null, sizeBytes, boot: media.boot, life });
     if (continuity === 'changed' || continuity === 'unknown') {
-      this.#record({ id: this.#name, isNew: continuity === 'unknown', seen: 0 });
+      this.#record({ id: this.#name, isNew: continuity === 'unknown' });
+      if (continuity === 'unknown') this.#record({ seen: 0 });
     }
   }
 
@@ -36,8 +37,9 @@ export class ModelServer {
   }
 
   report(): ServedFacts {
-    const { id, isNew } = this.#state;
-    return { id, isNew, isInUse: false, found: this.#media.find(this.#place) };
+    const { id, isNew, seen: revision } = this.#state;
+    const seen = { mirror: 'm:mirror', revision };
+    return { id, isNew, seen, isInUse: false, found: this.#media.find(this.#place) };
   }
 
   /** A node asks for the leg `id`, which the server has or adopts. False: it is refused. */
