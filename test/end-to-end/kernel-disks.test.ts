@@ -1,71 +1,108 @@
 /**
- * Virtual disks whose names change when the machine starts again, with and without serial numbers.
- * mirrorctl runs in the virtual machine of kernel-handover.test.ts, from a root file system with
- * Node.js and the built program.
+ * Virtual disks with and without serial numbers are exchanged, enlarged and cloned between the starts
+ * of a machine. mirrorctl runs in the virtual machine of kernel-handover.test.ts, from a root file
+ * system with Node.js and the built program. Starting a process is slow there, so one program per
+ * start of the machine calls the library.
  */
-import { mkdirSync } from 'node:fs';
+import { copyFileSync, mkdirSync, truncateSync } from 'node:fs';
 import path from 'node:path';
+import { build } from 'rolldown';
 import { expect, vi } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
 import { ENTER_ROOT, makeFileSystem, makeRoot, noMachine, runInMachine } from './kernel-machine.ts';
 import { MIB, makeFile } from './scratch-mirror.ts';
 
-// The machine starts twice, perhaps without hardware support.
+// The machine starts three times, perhaps without hardware support.
 vi.setConfig({ testTimeout: 900_000 });
 
-const SIZE = 16 * MIB;
+const SIZE = 4 * MIB;
+const LABEL_BYTES = 4096;
 
-/** Disks: a the root file system, b and c the legs, d the state directory. */
-const PREPARE = `${ENTER_ROOT}
-mount -t ext4 /dev/vdd /r/srv
-run() { chroot /r /bin/node /mirrorctl/dist/cli/start.js "$@" --state-dir /srv/state; }
-`;
-/** Leg 1 misses the write. */
-const FIRST_START = (create: string) => `${PREPARE}
-run create m /dev/vdb /dev/vdc --nosync ${create}
-run activate m --detach
-run leg fail m /dev/vdc
-chroot /r /bin/node /client.mjs write
-run deactivate m
+/** Disks: a the root file system, b the state directory, then the legs of both mirrors. */
+const script = (step: string) => `${ENTER_ROOT}
+mount -t ext4 /dev/vdb /r/srv
+chroot /r /bin/node /steps.mjs ${step} || exit 1
 # The daemon's process may still be ending.
 until umount /r/srv 2>/dev/null; do usleep 100000; done
 `;
-const SECOND_START = `${PREPARE}
-run activate m --detach
-chroot /r /bin/node /client.mjs read
-run deactivate m
-# The daemon's process may still be ending.
-until umount /r/srv 2>/dev/null; do usleep 100000; done
-`;
-const CLIENT = `
-import { NbdClient } from '/mirrorctl/src/nbd/client/nbd-client.ts';
-const client = await NbdClient.connect({ path: '/srv/state/run/m.nbd' }, 'm');
-if (process.argv[2] === 'write') await client.write(0, Buffer.alloc(4096, 0xaa));
-else console.log(\`READ \${(await client.read(0, 4096))[0]}\`);
-client.close();
+
+/** At first the mirror `serial` fills its disks, so only their serial numbers identify them. */
+const STEPS = `
+import { createMirror, openMirror } from '/mirrorctl/dist/index.js';
+import { NbdClient } from '/nbd-client.mjs';
+const stateDir = '/srv/state';
+const connect = (name) => NbdClient.connect({ path: stateDir + '/run/' + name + '.nbd' }, name);
+const steps = {
+  async write(name, legs, sizeBytes) {
+    const mirror = await createMirror(name, legs, { stateDir, sizeBytes, confirmed: true });
+    await mirror.activate();
+    await mirror.wait('in-sync');
+    await mirror.change({ change: 'failLeg', leg: 1 });
+    const client = await connect(name);
+    await client.write(0, Buffer.alloc(4096, 0xaa));
+    client.close();
+    await mirror.deactivate({ confirmed: true });
+  },
+  async resize(name) {
+    const mirror = await openMirror(name, { stateDir });
+    for (const note of (await mirror.activate()).notes) console.log(note);
+    await mirror.change({ change: 'clearLeg', leg: 0 });
+    await mirror.wait('in-sync');
+    await mirror.change({ change: 'resize', sizeBytes: ${2 * SIZE - LABEL_BYTES} });
+    await mirror.wait('in-sync');
+    const client = await connect(name);
+    const data = Buffer.from(await client.read(0, ${SIZE}));
+    console.log(name + ' reads ' + data[0] + ' and ' + data[${SIZE - LABEL_BYTES}]);
+    client.close();
+    await mirror.deactivate({ confirmed: true });
+  },
+  async plan(name) {
+    const mirror = await openMirror(name, { stateDir });
+    const change = { change: 'setReads', readPolicy: 'primary' };
+    const { copyRegions, sourcePath, reason } = await mirror.change(change, { dryRun: true });
+    console.log(name + ' repairs ' + copyRegions + ' regions from ' + sourcePath + ': ' + reason);
+  },
+};
+await steps[process.argv[2]]('serial', ['/dev/vdc', '/dev/vdd'], ${SIZE});
+await steps[process.argv[2]]('plain', ['/dev/vde', '/dev/vdf']);
 `;
 
-/** Starts the machine twice, the second time with the disks in the other order. */
-async function exchangeDisks(create: string, one: string, other: string): Promise<void> {
-  const directory = scratchDirectory();
-  const root = `${makeRoot(directory, { 'client.mjs': CLIENT })},ro`;
-  mkdirSync(path.join(directory, 'empty'));
-  const state = makeFileSystem(path.join(directory, 'd'), 16 * MIB, path.join(directory, 'empty'));
-  const first = `${makeFile(path.join(directory, 'b'), SIZE, 'zero')}${one}`;
-  const second = `${makeFile(path.join(directory, 'c'), SIZE, 'zero')}${other}`;
-  const start = (script: string, ...legs: string[]) =>
-    runInMachine(directory, script, [root, ...legs, state]);
-  expect(await start(FIRST_START(create), first, second)).toContain('leg /dev/vdc is offline');
-  const said = await start(SECOND_START, second, first);
-  expect(said).toContain('1 of 32 regions (512 KiB) will be copied from /dev/vdc');
-  expect(said).toContain(`READ ${0xaa}`);
+/** Node.js needs long to run TypeScript in the machine. */
+async function bundleClient(): Promise<string> {
+  const input = path.join(import.meta.dirname, '../../src/nbd/client/nbd-client.ts');
+  return (await build({ input, platform: 'node', write: false })).output[0].code;
 }
 
-testUnless(noMachine)('disks with exchanged names are recognized by their serial numbers', () =>
-  exchangeDisks(`--size ${SIZE}`, ',serial=FIRST', ',serial=SECOND'),
-);
+testUnless(noMachine)(
+  'disks are recognized after they were exchanged, enlarged or cloned',
+  async () => {
+    const directory = scratchDirectory();
+    const at = (name: string) => path.join(directory, name);
+    const root = `${makeRoot(directory, { 'steps.mjs': STEPS, 'nbd-client.mjs': await bundleClient() })},ro`;
+    mkdirSync(at('empty'));
+    const state = makeFileSystem(at('state'), 16 * MIB, at('empty'));
+    // Disks with capital letters have their names as serial numbers.
+    const disk = (name: string) => (/[A-Z]/.test(name) ? `${at(name)},serial=${name}` : at(name));
+    const start = (step: string, ...legs: string[]) =>
+      runInMachine(directory, script(step), [root, state, ...legs.map(disk)], '--timeout', '600');
+    const originals = ['A', 'B', 'x', 'y'];
 
-testUnless(noMachine)('disks without serial numbers are recognized by their labels', () =>
-  exchangeDisks('', '', ''),
+    for (const name of originals) makeFile(at(name), SIZE, 'zero');
+    await start('write', ...originals);
+
+    for (const name of originals) truncateSync(at(name), 2 * SIZE);
+    const exchanged = await start('resize', 'B', 'A', 'y', 'x');
+    expect(exchanged).toContain('1 of 8 regions (512 KiB) will be copied from /dev/vdd');
+    expect(exchanged).toContain('1 of 8 regions (512 KiB) will be copied from /dev/vdf');
+    expect(exchanged).toContain(`serial reads ${0xaa} and 0`);
+    expect(exchanged).toContain(`plain reads ${0xaa} and 0`);
+
+    copyFileSync(at('A'), at('C'));
+    copyFileSync(at('x'), at('z'));
+    const cloned = await start('plan', 'B', 'C', 'y', 'z');
+    expect(cloned).toMatch(/serial repairs 16 regions from \/dev\/vdc: .*is a copy of the leg/);
+    // A limit: after a restart, nothing tells a clone from a disk without a serial number.
+    expect(cloned).toContain('plain repairs 0 regions');
+  },
 );
