@@ -275,7 +275,7 @@ class ActiveMirror {
     this.legWatch.close();
     const report = this.#stopReport === null ? null : { ...this.#stopReport, badLegs };
     try {
-      if (report?.logClean) await this.#tenure.recordEnd();
+      if (report?.logClean) await this.#tenure.recordEnd(report.online);
     } catch (error) {
       this.#stopped.reject(error);
     } finally {

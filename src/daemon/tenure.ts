@@ -69,8 +69,8 @@ export interface Tenure {
 
   /** The mirror is being deactivated. Rejects if the store keeps that from ending. */
   stopWaiting(): Promise<void>;
-  /** The engine has stopped, and the log is clean. */
-  recordEnd(): Promise<void>;
+  /** The engine has stopped, and the log is clean. `online`: the legs whose writes have all ended. */
+  recordEnd(online: readonly number[]): Promise<void>;
   /** Closes the devices of `table`, and unlocks the mirror. */
   release(): Promise<void>;
 }

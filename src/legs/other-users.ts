@@ -3,8 +3,10 @@
  * O_EXCL exclude all that respect them, which loop devices do not.
  *
  * A loop device that comes and goes between two looks leaves two traces: it has written, and a
- * writer has closed the leg. A leg counts as written if both appear together.
+ * writer has closed the leg. A leg counts as written if both appear together, unless its file has
+ * kept its time of modification.
  */
+import { stat } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import type { DeviceRange } from '../storage/open/device-identity.ts';
 import { backingFileOf } from '../storage/open/device-identity.ts';
@@ -27,11 +29,17 @@ export class OtherUsers {
   readonly #watches = new WeakMap<OpenDevice, number[]>();
   #devices: readonly OpenDevice[] = [];
   #closed: ReadonlySet<number> = new Set();
-  #unseen: { readonly path: string; readonly atMs: number } | null = null;
+  #unseen: { readonly path: string; readonly atMs: number; readonly look: number } | null = null;
+  readonly #asked = new WeakSet<OpenDevice>();
+  /** Counts the looks. */
+  #look = 0;
+  /** The time of modification of each file, and the first and last look that have found it. */
+  readonly #times = new WeakMap<OpenDevice, { mtimeNs: bigint; first: number; last: number }>();
 
   /** One call at a time. `devices`: all that are in use. */
   async look(devices: readonly OpenDevice[]): Promise<void> {
     this.#devices = devices;
+    this.#look += 1;
     // Before the loop devices, so that their counters include what a closed writer has done.
     this.#closed = this.#writers.take();
     const own = devices.map(({ identity }) => identity);
@@ -42,7 +50,7 @@ export class OtherUsers {
     ]);
     limit.abort();
     const [[path], atMs] = [this.#loops.unseenWriters, performance.now()];
-    if (path !== undefined) this.#unseen = { path, atMs };
+    if (path !== undefined) this.#unseen = { path, atMs, look: this.#look };
     else if (atMs - (this.#unseen?.atMs ?? atMs) > CLOSE_MS_MAX) this.#unseen = null;
   }
 
@@ -53,7 +61,10 @@ export class OtherUsers {
     const use = this.#loops.findUse({ ...range, identity: device.identity }, own);
     const wasClosed = this.#watches.get(device)?.some((watch) => this.#closed.has(watch));
     if (use?.hasWritten || !wasClosed || this.#unseen === null) return use;
-    const { path } = this.#unseen;
+    const { path, look } = this.#unseen;
+    const times = this.#times.get(device);
+    // The previous look may have read the time after the loop device had written.
+    if (times?.last === this.#look && times.first < look - 1) return use;
     const text = `loop device ${path} (attached for a moment)`;
     return { text, path, isWritable: true, hasWritten: true, isAttached: false };
   }
@@ -63,11 +74,27 @@ export class OtherUsers {
   }
 
   async #watch(device: OpenDevice): Promise<void> {
-    if (this.#watches.has(device)) return;
-    this.#watches.set(device, []);
     const { kind, id } = device.identity;
     const backing = kind === 'block' ? backingFileOf(id.slice('block '.length)) : null;
     const files = [`/proc/self/fd/${device.fd}`, ...(backing === null ? [] : [backing])];
-    this.#watches.set(device, await Promise.all(files.map((file) => this.#writers.add(file))));
+    const timed = this.#readTime(device, files.at(-1) as string);
+    if (!this.#watches.has(device)) {
+      this.#watches.set(device, []);
+      this.#watches.set(device, await Promise.all(files.map((file) => this.#writers.add(file))));
+    }
+    await timed;
+  }
+
+  /** One call at a time for each device, because each one that hangs occupies a thread. */
+  async #readTime(device: OpenDevice, file: string): Promise<void> {
+    if (this.#asked.has(device)) return;
+    const last = this.#look;
+    this.#asked.add(device);
+    const found = await stat(file, { bigint: true }).catch(() => null);
+    this.#asked.delete(device);
+    if (!found?.isFile()) return;
+    const before = this.#times.get(device);
+    const first = before?.mtimeNs === found.mtimeNs ? before.first : this.#look;
+    this.#times.set(device, { mtimeNs: found.mtimeNs, first, last });
   }
 }

@@ -4,7 +4,7 @@
  * The cases follow the kernel's behaviour with handle_errors, but no write is blocked.
  */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
@@ -44,6 +44,15 @@ async function readBack(client: NbdClient, at = AT): Promise<number | undefined>
 describe('two legs in sync', () => {
   beforeEach(async () => {
     mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  });
+
+  test('a write that a leg has not answered may land after the deactivation, without a question', async () => {
+    const client = await activateWithTimeLimit('1:write:hang');
+    await client.write(AT, block(1));
+    client.close();
+    await mirror.do('deactivate', 'm', '--yes');
+    writeFileSync(mirror.legs[1] ?? '', block(0), { flag: 'r+' });
+    expect((await mirror.run('activate', 'm', '-n')).stderr).toMatch(/^m: 1 of 8 regions [^\n]*$/);
   });
 
   test('writes succeed if one leg fails them, and its missing regions are known after a crash', async () => {

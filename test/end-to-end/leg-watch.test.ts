@@ -1,7 +1,7 @@
 /** An active mirror notices by itself that a leg is gone, or that a loop device covers it. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, renameSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, renameSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
@@ -113,6 +113,18 @@ withLoops('a write between two looks is noticed, and remembered after a crash', 
   await mirror.activate('--source', '0', '--yes');
   await mirror.inSync();
   expect(mirror.legsAreEqual()).toBe(true);
+});
+
+withLoops('a leg that is only opened beside the write of another loop device stays', async () => {
+  const mirror = await activeMirror();
+  // Each status is a look, and the first ones learn when the leg was modified.
+  for (const _ of [1, 2, 3]) await mirror.status();
+  const loop = cover(makeFile(path.join(mirror.directory, 'other.img'), MIB, 'zero'));
+  scribble(loop.device);
+  loop.detach();
+  closeSync(openSync(mirror.legs[1] ?? '', 'r+'));
+  await mirror.status();
+  expect((await mirror.status()).health).toBe('ok');
 });
 
 withLoops('loop devices that do not write are reported, and cost no copy', async () => {

@@ -61,7 +61,7 @@ class EngineWorker {
   #listenerClosed: Promise<void> | null = null;
   /** Of the message `suspend`; the main thread sends one at a time. */
   #drainId = 0;
-  #stopReport: StopReport = { logClean: false, outOfSync: 0 };
+  #stopReport: StopReport = { logClean: false, outOfSync: 0, online: [] };
   /** Recovery was already paused when requests were held. */
   #wasRecoveryPaused: boolean;
   /** Commands that wait until the mirror serves again. */
@@ -92,7 +92,8 @@ class EngineWorker {
         this.#post({ kind: 'event', event, failure: failures.causeOf(event), problem, writtenBy });
       },
       handleStopped: (logClean, outOfSync) => {
-        this.#stopReport = { logClean, outOfSync };
+        const { online } = findSyncState(this.#table.engine);
+        this.#stopReport = { logClean, outOfSync, online };
         this.#carryOut(this.#lifecycle.report('engineStopped'));
       },
       handleLostData: (leg) => this.#legs.handleShortLeg(leg),

@@ -175,9 +175,11 @@ export type ToWorker =
 export interface StopReport {
   readonly logClean: boolean;
   readonly outOfSync: number;
+  /** The other legs may still carry out writes that were given up. */
+  readonly online: readonly LegIndex[];
 }
 
-export interface DeactivationReport extends StopReport {
+export interface DeactivationReport extends Omit<StopReport, 'online'> {
   /** Legs that are not good copies, and why, such as `leg /srv/b.img was deleted or renamed`. */
   readonly badLegs: readonly string[];
 }

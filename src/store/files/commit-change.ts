@@ -81,7 +81,7 @@ export class ChangeCommitter {
       // The primary may have changed since the plan.
       const definition = changeDefinition(before.definition, change, adjust(suspended));
       next = createNextTable(moved, definition, planned.devices);
-      await this.#stampOfflineLegs(moved, next);
+      await this.#stampOfflineLegs(moved, next, suspended);
       this.#commit(moved, next, planned);
     } catch (error) {
       const definition = { ...before.definition, source: suspended.primary };
@@ -98,13 +98,17 @@ export class ChangeCommitter {
   }
 
   /** So that a later change of a leg that goes offline is noticed when it returns. */
-  async #stampOfflineLegs(before: ActiveTable, next: ActiveTable): Promise<void> {
+  async #stampOfflineLegs(
+    before: ActiveTable,
+    next: ActiveTable,
+    { online }: LegSyncState,
+  ): Promise<void> {
     const files = this.#files;
     const previous = previousLegs(before.definition, next.definition);
     for (const leg of next.missing.keys()) {
       const index = previous[leg] ?? null;
       if (index === null || before.missing.has(index)) continue;
-      const stamp = (await files.findStamp(index)) ?? null;
+      const stamp = (await files.findStamp(index, online)) ?? null;
       const legs = files.stateFile.legs.map((record, at) =>
         at === index ? { ...record, stamp } : record,
       );

@@ -151,9 +151,9 @@ export class FileTenure implements Tenure {
   }
 
   /** The mirror is inactive although its end could not be recorded, so a retry would fail. */
-  async recordEnd(): Promise<void> {
+  async recordEnd(online: readonly number[]): Promise<void> {
     try {
-      await this.#files.close();
+      await this.#files.close(online);
     } catch (error) {
       if (!(error instanceof MirrorError)) throw error;
       const { name, paths } = this.request;

@@ -80,18 +80,22 @@ export class StateAndLabels {
   }
 
   /** Ends the session after a deactivation. */
-  async close(): Promise<void> {
+  async close(online: readonly number[]): Promise<void> {
     if (this.isReadOnly) return;
     const { definition, devices } = this.table;
     const log = devices[definition.legs.length];
     const logHash = log === undefined ? null : readLogArea(definition, log).hash;
-    const stamps = await Promise.all(definition.legs.map((_, leg) => this.findStamp(leg)));
+    const stamps = await Promise.all(definition.legs.map((_, leg) => this.findStamp(leg, online)));
     await this.carryOut(() => endSession(this.stateFile, stamps, logHash));
   }
 
-  /** Flushes the leg first. Undefined for a missing leg, null if it cannot be flushed. */
-  async findStamp(leg: number): Promise<string | null | undefined> {
+  /**
+   * Flushes the leg first. Undefined for a missing leg. Null if it cannot be flushed, or is not
+   * `online`: a write that lands late would look like one of another program.
+   */
+  async findStamp(leg: number, online: readonly number[]): Promise<string | null | undefined> {
     if (this.table.missing.has(leg)) return undefined;
+    if (!online.includes(leg)) return null;
     const held = this.heldLeg(leg);
     if (!held.hasStamp || !(await withinLimit((limit) => held.flush(limit)))) return null;
     return (await held.recognize()).stamp;
