@@ -18,6 +18,8 @@ const withLoops = testUnless(noLoopDevices);
 async function activeMirror(): Promise<ScratchMirror> {
   const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   await mirror.activate();
+  // It has looked at its legs when it answers.
+  await mirror.status();
   return mirror;
 }
 
@@ -27,9 +29,11 @@ async function untilEvent({ stateDir }: ScratchMirror, name: string): Promise<vo
   await vi.waitFor(() => expect(events()).toContain(`"event":"${name}"`), WAIT_LIMIT);
 }
 
-/** Its name may be in use by another test after `detach`. */
+let loopNumber = 1_000 + 20 * (process.pid % 10);
+
+/** Other tests take the first free device, which would hide that this one has come and gone. */
 function cover(file = '', ...options: string[]): { device: string; detach(): void } {
-  const words = ['--find', '--show', ...options, file];
+  const words = ['--show', ...options, `/dev/loop${loopNumber++}`, file];
   const device = execFileSync('losetup', words, { encoding: 'utf8' }).trim();
   let isAttached = true;
   const detach = (): void => {
