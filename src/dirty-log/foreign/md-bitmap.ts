@@ -276,9 +276,9 @@ const CHECKS: readonly Check[] = [
       `the bitmap belongs to array ${uuid}, the superblock to ${superblock?.uuid}`,
   },
   {
-    // The superblock is written first, so it can be one event ahead.
+    // As `md_bitmap_read_sb`, which forces a full recovery if the bitmap is behind at all.
     ...{ id: 'MD_BEHIND', severity: 'critical' },
-    fails: ({ superblock, events }) => superblock !== null && superblock.events > events + 1,
+    fails: ({ superblock, events }) => superblock !== null && superblock.events > events,
     says: ({ superblock, events }) =>
       `the superblock is at event ${superblock?.events}, the bitmap at ${events}: md does not trust it`,
   },

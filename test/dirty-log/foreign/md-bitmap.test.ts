@@ -98,13 +98,13 @@ describe('findings', () => {
     { change: { state: 4 }, id: 'MD_WRITE_FAILED' },
     { change: { eventsCleared: 28 }, id: 'MD_EVENTS_CONTRADICT' },
     { change: { uuid: 'x' }, id: 'MD_UUID_MISMATCH' },
-    { change: { events: 25 }, id: 'MD_BEHIND' },
+    { change: { events: 26 }, id: 'MD_BEHIND' },
   ])('$id', ({ change, id }) => {
     expect(ids(change)).toEqual([id]);
   });
 
-  test('none if the bitmap is one event behind', () => {
-    expect(ids({ events: 26 })).toEqual([]);
+  test('none if the bitmap is at the event of the superblock', () => {
+    expect(ids({ events: 27 })).toEqual([]);
   });
 
   test('a damaged superblock is reported, a missing one is not', () => {
