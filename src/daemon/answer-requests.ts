@@ -116,7 +116,7 @@ export class RequestHandler {
       case 'resumeCheck':
       case 'throttleCheck':
       case 'stopCheck':
-        this.#refuseIfReadOnly();
+        if (!this.#reload.check.onlyReads(request)) this.#refuseIfReadOnly();
         this.#tenure.refuseWhileChanging();
         await this.#reload.check.handle(request);
         return { done: true };

@@ -67,7 +67,9 @@ export class Reload {
 
   /** Continues a check that the last deactivation or reload has interrupted. */
   async resumeCheck(): Promise<void> {
-    if (!this.#parts.tenure.isReadOnly) await this.check.resumeInterrupted();
+    const mayResume =
+      !this.#parts.tenure.isReadOnly || this.check.onlyReads({ ask: 'resumeCheck' });
+    if (mayResume) await this.check.resumeInterrupted();
   }
 
   /** Calls `unused` and closes a device of the previous table, after its last operation has ended. */

@@ -88,6 +88,13 @@ export class ActiveCheck {
     return this.#recorder.report;
   }
 
+  /** False for a repair, and with a log in etcd, in which a check claims regions. */
+  onlyReads(request: CheckRequest): boolean {
+    if (this.#host.definition.log.type === 'etcd') return false;
+    if (request.ask === 'startCheck') return request.repairFrom === null;
+    return request.ask !== 'resumeCheck' || (this.report?.repairFrom ?? null) === null;
+  }
+
   /** Continues a check that was running when the last session ended. */
   async resumeInterrupted(): Promise<void> {
     const { report } = this;
