@@ -142,7 +142,10 @@ export class MirrorCheck {
    * every region, and none if it is unknown which leg is right, because the check helps to find out.
    */
   async #findSkipped(): Promise<(region: number) => boolean> {
-    if (this.definition.log.type === 'core') return () => false;
+    const { log, readOnly, legs } = this.definition;
+    if (log.type === 'core') return () => false;
+    // An import keeps a leg that LVM recorded as failed, and nothing is copied to it yet.
+    if (readOnly && legs.some(({ stage }) => stage === 'joining')) return () => false;
     const { plan, readCleanRegions } = await (await this.#mirror.store()).read();
     if (!plan.ok && plan.error.code === 'LEG_CHANGED') return () => false;
     const isClean = readCleanRegions();

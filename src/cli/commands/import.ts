@@ -78,7 +78,8 @@ export const command: Command = {
     'Each leg has a label that names its mirror and tells which legs are the newest. The first activation copies everything from one of them, because the dirty log is lost. `scan` finds the legs and prints the command.',
     'With --lvm, reads LVM’s metadata, maps each leg to PATH@OFFSET and copies the log to the state directory. The physical volumes are not changed.',
     'Each leg of an LVM mirror must be one contiguous range of one physical volume.',
-    'It is read-only and reads dirty regions from the first leg. mirrorctl activate NAME --read-write allows writes and copies dirty regions from the first leg to the others, as the kernel does.',
+    'One good leg is enough: omit disks that are dead. A leg or log that LVM recorded as failed is not read.',
+    'It is read-only and reads dirty regions from the first good leg. mirrorctl activate NAME --read-write allows writes and copies dirty regions from that leg to the others, as the kernel does.',
     'After writes, the log on the physical volumes is out of date. Before LVM uses the mirror again, deactivate it and restore the log: log dump NAME --json, then log restore to PV@OFFSET.',
   ],
 
@@ -93,10 +94,16 @@ export const command: Command = {
       input.all('LEG'),
       flags.value('lv'),
       environment.cwd,
+      !flags.has('read-write'),
     );
-    const made = flags.has('dry-run') ? null : await apply(paths, name, !flags.has('read-write'));
+    const made = flags.has('dry-run') ? null : await apply(paths, name);
     const document = documentOfLvm(name, group, plan, made, warnings);
-    printAnswer(environment, flags, document, describe(name, group, plan, made, warnings));
+    printAnswer(
+      environment,
+      flags,
+      document,
+      describe(name, group, plan, made, warnings).map(printable),
+    );
     return EXIT.ok;
   },
 };
@@ -182,7 +189,9 @@ function describe(
   const formatPlace = ({ path: file, offsetBytes }: LvmPlace) => `${file} from byte ${offsetBytes}`;
   return [
     `${name}: ${vg}/${mirror.lv}, metadata version ${seqno}, ${formatBytes(sizeBytes)}, ${regions}`,
-    ...legs.map((leg, index) => `  leg ${index}: ${formatPlace(leg)}`),
+    ...legs.map(
+      (leg, index) => `  leg ${index}: ${leg.path === null ? 'missing' : formatPlace(leg)}`,
+    ),
     ...logs.map((log) => `  log: copy of ${formatPlace(log)}`),
     ...warnings.map((warning) => `  warning: ${warning}`),
     ...(made === null

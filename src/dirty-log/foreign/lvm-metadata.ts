@@ -135,6 +135,11 @@ export interface LvmPhysicalVolume {
   /** First byte of the first extent. */
   readonly startBytes: number;
   readonly extentCount: number;
+  /**
+   * LVM has changed the group while this volume was absent, so its data may be old. The flag stays
+   * when the volume returns (LVM2 lib/metadata/metadata.c, `MISSING_PV`).
+   */
+  readonly hasFailed: boolean;
 }
 
 export type LvmSegment = {
@@ -190,6 +195,7 @@ export function volumeGroupIn(text: string): LvmVolumeGroup {
     device: optionalTextAt(section, 'device') ?? '',
     startBytes: numberAt(section, 'pe_start') * SECTOR_BYTES,
     extentCount: numberAt(section, 'pe_count'),
+    hasFailed: flagsIn(section).includes('MISSING'),
   }));
   const starts = new Map(physicalVolumes.map((pv) => [pv.name, pv.startBytes]));
   return {
@@ -201,7 +207,7 @@ export function volumeGroupIn(text: string): LvmVolumeGroup {
     logicalVolumes: sectionsAt(group, 'logical_volumes').map(([lv, section]) => ({
       name: lv,
       id: textAt(section, 'id'),
-      status: [...textsAt(section, 'status'), ...textsAt(section, 'flags')],
+      status: flagsIn(section),
       segments: Object.entries(section)
         .filter(([key, value]) => /^segment\d+$/.test(key) && isSection(value))
         .map(([, value]) => segmentIn(value as LvmSection, extentBytes, starts)),
@@ -215,15 +221,15 @@ function segmentIn(
   starts: ReadonlyMap<string, number>,
 ): LvmSegment {
   const place = {
-    startBytes: numberAt(section, 'start_extent') * extentBytes,
-    lengthBytes: numberAt(section, 'extent_count') * extentBytes,
+    startBytes: exactBytes(numberAt(section, 'start_extent') * extentBytes),
+    lengthBytes: exactBytes(numberAt(section, 'extent_count') * extentBytes),
   };
   const kind = textAt(section, 'type');
   if (kind === 'striped' && numberAt(section, 'stripe_count') === 1) {
     const [pv = '', extent = 0] = pairsAt(section, 'stripes')[0] ?? [];
     const start = starts.get(pv);
     if (start === undefined) throw new LvmMetadataFault(`there is no physical volume ${pv}`);
-    return { ...place, type: 'linear', pv, offsetBytes: start + extent * extentBytes };
+    return { ...place, type: 'linear', pv, offsetBytes: exactBytes(start + extent * extentBytes) };
   }
   if (kind === 'mirror') {
     return {
@@ -270,6 +276,17 @@ function textAt(section: LvmSection, key: string): string {
 
 function optionalTextAt(section: LvmSection, key: string): string | null {
   return section[key] === undefined ? null : textAt(section, key);
+}
+
+/** LVM accepts flags in both lists. */
+function flagsIn(section: LvmSection): string[] {
+  return [...textsAt(section, 'status'), ...textsAt(section, 'flags')];
+}
+
+/** Products of valid numbers can be too large. */
+function exactBytes(bytes: number): number {
+  if (Number.isSafeInteger(bytes)) return bytes;
+  throw new LvmMetadataFault('a segment is beyond the size of any device');
 }
 
 function textsAt(section: LvmSection, key: string): string[] {

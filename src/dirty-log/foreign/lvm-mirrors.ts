@@ -3,14 +3,14 @@
  *
  * A leg must be one contiguous range of one file or device, so an image with several segments is
  * refused. The log can be mirrored itself. The import then combines the available copies: a region
- * is clean only if it is clean in all of them.
+ * is clean only if it is clean in all of them. One leg that has not failed is enough for an import.
  */
 
 import type { Result } from '../../errors.ts';
 import { accept, MirrorError, reject } from '../../errors.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes } from '../../sizes.ts';
-import { byteCount, SECTOR_BYTES } from '../../units.ts';
+import { byteCount, LEG_COUNT_MAX, LEG_COUNT_MIN, SECTOR_BYTES } from '../../units.ts';
 import { cleanBitsIn, decodeLogHeader, logImageBytes } from '../disk-format.ts';
 import type { LvmLogicalVolume, LvmSegment, LvmVolumeGroup } from './lvm-metadata.ts';
 
@@ -128,11 +128,23 @@ export interface LvmPlace {
   readonly offsetBytes: number;
 }
 
+/** `failed`: it is there, but LVM has recorded its volume as missing, so its data may be old. */
+export type LvmLeg =
+  | (LvmPlace & { readonly state: 'good' | 'failed' })
+  | {
+      readonly state: 'missing';
+      readonly path: null;
+      readonly offsetBytes: 0;
+      readonly reason: string;
+    };
+
 export interface LvmImport {
   readonly mirror: LvmMirror;
   readonly geometry: RegionGeometry;
-  readonly legs: readonly LvmPlace[];
-  /** The available copies of the log; empty for a core log. */
+  readonly legs: readonly LvmLeg[];
+  /** The first good leg. */
+  readonly source: number;
+  /** The good copies of the log; empty for a core log, and if all are lost. */
   readonly logs: readonly LvmPlace[];
 }
 
@@ -163,24 +175,46 @@ export function planLvmImport(
   mirror: LvmMirror,
   paths: ReadonlyMap<string, string>,
 ): Result<LvmImport, Unmappable> {
-  const legs: LvmPlace[] = [];
+  if (mirror.legs.length < LEG_COUNT_MIN || mirror.legs.length > LEG_COUNT_MAX) {
+    const supported = `${LEG_COUNT_MIN} to ${LEG_COUNT_MAX} are supported`;
+    return reject(unmappable(`${mirror.lv} has ${mirror.legs.length} legs; ${supported}`));
+  }
+  const legs: LvmLeg[] = [];
   for (const { lv, pieces } of mirror.legs) {
     const place = placeOf(group, lv, pieces, paths);
     if (!place.ok) return place;
     legs.push(place.value);
   }
-  const logs: LvmPlace[] = [];
-  const faults: Unmappable[] = [];
-  for (const pieces of mirror.log?.copies ?? []) {
+  const source = legs.findIndex(({ state }) => state === 'good');
+  if (source < 0) return reject(noGoodLeg(mirror, legs));
+  const logs = (mirror.log?.copies ?? []).flatMap((pieces): LvmPlace[] => {
     const place = placeOf(group, mirror.log?.lv ?? '', pieces, paths);
-    if (place.ok) logs.push(place.value);
-    else faults.push(place.error);
-  }
-  const [fault] = faults;
-  if (logs.length === 0 && fault !== undefined) return reject(fault);
+    if (!place.ok || place.value.state !== 'good') return [];
+    return [{ path: place.value.path, offsetBytes: place.value.offsetBytes }];
+  });
   const size = byteCount(mirror.sizeBytes);
   const geometry = RegionGeometry.of(size, byteCount(mirror.regionSizeBytes));
-  return accept({ mirror, geometry, legs, logs });
+  return accept({ mirror, geometry, legs, source, logs });
+}
+
+function noGoodLeg({ lv }: LvmMirror, legs: readonly LvmLeg[]): Unmappable {
+  const reasons = legs.map((leg, index) =>
+    leg.state === 'missing'
+      ? leg.reason
+      : `LVM recorded leg ${index} as failed; its old data is in ${leg.path} from byte ${leg.offsetBytes}`,
+  );
+  const hint = legs.some(({ state }) => state === 'missing') ? 'add that physical volume' : '';
+  return unmappable(`${lv} has no usable leg: ${reasons.join('; ')}`, hint);
+}
+
+/** LVM replaces a volume that is lost by a segment of the type "error". */
+function isErased(group: LvmVolumeGroup, lv: string): boolean {
+  const segments = find(group, lv)?.segments ?? [];
+  return segments.some((segment) => segment.type === 'other' && segment.kind === 'error');
+}
+
+function missingLeg(reason: string): Result<LvmLeg, Unmappable> {
+  return accept({ state: 'missing', path: null, offsetBytes: 0, reason });
 }
 
 function placeOf(
@@ -188,24 +222,29 @@ function placeOf(
   lv: string,
   pieces: readonly LvmPiece[] | null,
   paths: ReadonlyMap<string, string>,
-): Result<LvmPlace, Unmappable> {
+): Result<LvmLeg, Unmappable> {
+  if (isErased(group, lv)) return missingLeg(`LVM has removed the extents of ${lv}`);
   if (pieces === null) {
     return reject(unmappable(`${lv} is not a linear volume`));
   }
+  const volumes = group.physicalVolumes.filter(({ name }) => pieces.some(({ pv }) => pv === name));
+  const absent = volumes.find(({ name }) => !paths.has(name));
+  if (absent !== undefined) {
+    const device = absent.device ? `, which was ${absent.device}` : '';
+    return missingLeg(`${lv} is on physical volume ${absent.name} (${absent.id})${device}`);
+  }
+  const hasFailed = volumes.some((volume) => volume.hasFailed);
   const [piece, ...more] = pieces;
-  if (piece === undefined || more.length > 0) {
+  const path = piece && paths.get(piece.pv);
+  if (piece === undefined || path === undefined || more.length > 0) {
+    if (hasFailed) return missingLeg(`LVM recorded ${lv} as failed`);
     const list = pieces.map(
       (one) => `${one.pv} from ${one.offsetBytes}, ${formatBytes(one.lengthBytes)}`,
     );
     const hint = 'copy the segments to one file or device in this order, for example with dd';
     return reject(unmappable(`${lv} has ${pieces.length} segments: ${list.join('; ')}`, hint));
   }
-  const path = paths.get(piece.pv);
-  if (path !== undefined) return accept({ path, offsetBytes: piece.offsetBytes });
-  const pv = group.physicalVolumes.find(({ name }) => name === piece.pv);
-  const device = pv?.device ? `, which was ${pv.device}` : '';
-  const message = `${lv} is on physical volume ${piece.pv} (${pv?.id})${device}`;
-  return reject(unmappable(message, 'add that physical volume'));
+  return accept({ state: hasFailed ? 'failed' : 'good', path, offsetBytes: piece.offsetBytes });
 }
 
 function unmappable(message: string, hint = ''): Unmappable {

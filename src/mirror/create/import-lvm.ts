@@ -13,11 +13,13 @@ import {
   mergedLog,
   planLvmImport,
 } from '../../dirty-log/foreign/lvm-mirrors.ts';
+import type { LvmEvidence } from '../../dirty-log/foreign/lvm-volume.ts';
 import { readLvm } from '../../dirty-log/foreign/lvm-volume.ts';
 import { MirrorError } from '../../errors.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { defaultLogPath, makeDirectory } from '../../state/paths.ts';
+import type { LegDefinition } from '../../state/schema/definition.ts';
 import { openReadOnly } from '../../storage/open/read-only-file.ts';
 import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import { byteCount } from '../../units.ts';
@@ -29,7 +31,7 @@ export interface PlannedLvmImport {
   readonly group: LvmVolumeGroup;
   readonly plan: LvmImport;
   readonly warnings: readonly string[];
-  apply(paths: StatePaths, name: string, readOnly: boolean): Promise<NewMirror>;
+  apply(paths: StatePaths, name: string): Promise<NewMirror>;
 }
 
 /** `volumes`: paths, from `cwd`. `lv`: the logical volume; null: the only mirror. */
@@ -37,6 +39,7 @@ export function prepareLvmImport(
   volumes: readonly string[],
   lv: string | null,
   cwd: string,
+  readOnly: boolean,
 ): PlannedLvmImport {
   const { group, isCurrent, paths: files } = readVolumes(cwd, volumes);
   const mirror = chooseLvmMirror(group, lv);
@@ -44,39 +47,31 @@ export function prepareLvmImport(
   const planned = planLvmImport(group, mirror.value, files);
   if (!planned.ok) throw planned.error;
   const plan = planned.value;
+  const damage = describeDamage(plan);
+  if (damage.length > 0 && !readOnly) {
+    const hint =
+      'omit --read-write and look at the data; activate --read-write allows writes later';
+    throw new MirrorError('LVM_UNMAPPABLE', damage.join('; '), {}, hint);
+  }
   const log = readLog(plan);
   return {
     group,
     plan,
-    warnings: warningsOf(plan, isCurrent),
-    apply: (paths, name, readOnly) =>
-      whileNew(paths, name, () => define(paths, name, plan, log, readOnly)),
+    warnings: [...damage, ...warningsOf(plan, isCurrent)],
+    apply: (paths, name) => whileNew(paths, name, () => define(paths, name, plan, log, readOnly)),
   };
 }
 
 /** Returns the newest metadata of the volumes, and the file of each physical volume. */
 function readVolumes(cwd: string, words: readonly string[]) {
-  const ids = new Map<string, string>();
-  const groups: { readonly group: LvmVolumeGroup; readonly isCurrent: boolean }[] = [];
-  for (const word of words) {
-    const file = openReadOnly(path.resolve(cwd, word));
-    try {
-      const lvm = readLvm(file);
-      if (lvm?.group == null) {
-        throw new MirrorError(
-          'LVM_NOT_FOUND',
-          `${word} has no readable LVM metadata`,
-          {},
-          'give complete physical volumes or images of them',
-        );
-      }
-      groups.push({ group: lvm.group, isCurrent: lvm.isCurrent });
-      ids.set(lvm.pvId, file.path);
-    } finally {
-      file.close();
-    }
-  }
+  const volumes = words.map((word) => readVolume(cwd, word));
+  const groups = volumes.flatMap(({ group, isCurrent }) => (group ? [{ group, isCurrent }] : []));
   const [newest, ...others] = groups.sort((one, other) => other.group.seqno - one.group.seqno);
+  // A volume need not have metadata of its own (pvcreate --metadatacopies 0).
+  const unknown = volumes.find(({ group, pvId }) => {
+    return group === null && !newest?.group.physicalVolumes.some(({ id }) => id === pvId);
+  });
+  if (unknown !== undefined) throw noMetadata(unknown.word);
   const stranger = others.find(({ group }) => group.id !== newest?.group.id);
   if (newest === undefined || stranger !== undefined) {
     const names = `${newest?.group.name}, ${stranger?.group.name}`;
@@ -85,10 +80,31 @@ function readVolumes(cwd: string, words: readonly string[]) {
   }
   const paths = new Map<string, string>();
   for (const { name, id } of newest.group.physicalVolumes) {
-    const file = ids.get(id);
+    const [file, copy] = new Set(volumes.filter(({ pvId }) => pvId === id).map(({ file }) => file));
+    if (copy !== undefined) {
+      const message = `${file} and ${copy} are the same physical volume`;
+      throw new MirrorError('LVM_UNMAPPABLE', message, {}, 'give only the newer one');
+    }
     if (file !== undefined) paths.set(name, file);
   }
   return { ...newest, paths };
+}
+
+function readVolume(cwd: string, word: string): LvmEvidence & { word: string; file: string } {
+  const file = openReadOnly(path.resolve(cwd, word));
+  try {
+    const lvm = readLvm(file);
+    if (lvm === null) throw noMetadata(word);
+    return { ...lvm, word, file: file.path };
+  } finally {
+    file.close();
+  }
+}
+
+function noMetadata(word: string): MirrorError {
+  const hint =
+    'give complete physical volumes or images of them, and omit those that are destroyed';
+  return new MirrorError('LVM_NOT_FOUND', `${word} has no readable LVM metadata`, {}, hint);
 }
 
 /** Returns null for a core log. */
@@ -126,7 +142,7 @@ async function define(
   makeDirectory(paths.stateDir);
   if (log !== null) writeNewFile({ cwd: paths.stateDir }, file, log);
   try {
-    const options = createOptionsOf(name, plan, log === null ? null : file);
+    const options = createOptionsOf(paths, name, plan, log === null ? null : file);
     const mirror = await planMirror(paths, { ...options, readOnly });
     writeDefinition(paths, mirror.definition);
     return mirror;
@@ -136,26 +152,50 @@ async function define(
   }
 }
 
-function createOptionsOf(name: string, { geometry, legs }: LvmImport, log: string | null) {
+/** A missing leg gets a path that does not exist: its old device name may be another disk now. */
+function legsOf({ stateDir }: StatePaths, name: string, { legs }: LvmImport): LegDefinition[] {
+  return legs.map((leg, index) => ({
+    path: leg.path ?? path.join(stateDir, `${name}.missing-leg-${index}`),
+    offsetBytes: byteCount(leg.offsetBytes),
+    ...(leg.state === 'good' ? {} : { stage: 'joining' }),
+  }));
+}
+
+function createOptionsOf(paths: StatePaths, name: string, plan: LvmImport, log: string | null) {
+  const { geometry, source } = plan;
   return {
     ...{ name, labels: null },
-    legs: legs.map((leg) => ({ path: leg.path, offsetBytes: byteCount(leg.offsetBytes) })),
+    legs: legsOf(paths, name, plan),
     sizeBytes: geometry.sizeBytes,
     isTable: true,
     regionSizeBytes: geometry.regionBytes,
     log: log === null ? ({ type: 'core' } as const) : ({ type: 'disk', path: log } as const),
-    ...{ syncIntent: null, logIntent: null, handleErrors: true, source: 0 },
+    ...{ syncIntent: null, logIntent: null, handleErrors: true, source },
     ...{ holdOnFailure: false, onLogFailure: 'core' as const },
     readPolicy: 'queue' as const,
   };
 }
 
-function warningsOf({ mirror, logs }: LvmImport, isCurrent: boolean): string[] {
+function describeDamage({ mirror, legs, logs, source }: LvmImport): string[] {
+  const damage = legs.flatMap((leg, index) => {
+    if (leg.state === 'missing') return [`leg ${index} is missing: ${leg.reason}`];
+    return leg.state === 'failed' ? [`LVM recorded leg ${index} as failed, so it is not read`] : [];
+  });
+  if (source > 0) {
+    damage.push(`leg ${source} is the source; it lacks data if LVM had not finished copying to it`);
+  }
+  if (mirror.log !== null && logs.length === 0) {
+    damage.push('the log is missing or has failed, so it is unknown which regions differ');
+  }
+  return damage;
+}
+
+function warningsOf({ mirror }: LvmImport, isCurrent: boolean): string[] {
   return [
     ...(isCurrent
       ? []
       : ['LVM’s current metadata is unreadable; the newest readable version is used']),
-    ...(logs.length > 0 ? [] : ['LVM used a core log, so it is unknown which regions differ']),
+    ...(mirror.log !== null ? [] : ['LVM used a core log, so it is unknown which regions differ']),
     ...(mirror.notSynced
       ? ['LVM never synchronized the legs (--nosync), so any region may differ']
       : []),

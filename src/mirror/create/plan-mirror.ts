@@ -198,8 +198,9 @@ function readDevices(
 ): Promise<PlanInput['log']> {
   const { legs, log, sizeBytes } = definition;
   const isNew = (path: string) => makes.some((file) => file.path === path);
+  // An imported mirror may lack a leg that has none of its data.
   const legRequests = legs
-    .filter(({ path }) => !isNew(path))
+    .filter(({ path, stage }) => !isNew(path) && (stage !== 'joining' || existsSync(path)))
     .map((leg) => peek('leg', leg, sizeBytes));
   const logBytes = logImageBytes(regionCount, FILE_BLOCK_BYTES);
   const logRequests =

@@ -1,7 +1,7 @@
 /** `import --lvm`: creates a definition from the physical volumes of an LVM mirror. */
 import fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { lvmImage } from '../../dirty-log/inspect/lvm-fixtures.ts';
+import { lvmImage, withMissingVolume } from '../../dirty-log/inspect/lvm-fixtures.ts';
 import { LogBench } from '../log-bench.ts';
 
 const MIB = 1 << 20;
@@ -98,6 +98,65 @@ describe('import of incomplete or mirrored data', () => {
   });
 });
 
+describe('import of what survives', () => {
+  /** The volume that failed keeps the metadata from before. */
+  function volumesAfterFailure(failed: string, pv: string): string[] {
+    const pvs = volumes('lvm-disk', ['vda', 'vdb', 'vdc']);
+    for (const disk of ['vda', 'vdb', 'vdc'].filter((one) => one !== failed)) {
+      volume(disk, withMissingVolume(lvmImage('lvm-disk', disk), pv));
+    }
+    return pvs;
+  }
+
+  test('a leg that LVM recorded as failed is not the source, and check compares it', async () => {
+    const pvs = volumesAfterFailure('vda', 'pv0');
+    volume('vda', lvmImage('lvm-disk', 'vda').fill(0x11, MIB, MIB + 512));
+    const { out } = await bench.run('import', 'home', '--lvm', ...pvs);
+    expect(out).toContain('warning: LVM recorded leg 0 as failed');
+    expect(out).toContain(`96 regions (6 MiB) are read from ${bench.at('vdb.img')} only`);
+    expect(definition('home')).toMatchObject({ source: 1, legs: [{ stage: 'joining' }, {}] });
+    const { tally } = JSON.parse((await bench.run('check', 'home', '--json')).out);
+    expect(tally).toMatchObject({ compared: 96, different: 1 });
+  });
+
+  test('a failed leg is refused as the only one, with its offset', async () => {
+    const pvs = volumesAfterFailure('vda', 'pv0').filter((pv) => pv !== 'vdb.img');
+    const { code, aside } = await bench.run('import', 'home', '--lvm', ...pvs);
+    expect([code, aside]).toEqual([65, expect.stringMatching(/as failed.*from byte 1048576/)]);
+  });
+
+  test('a log that is missing, or that LVM recorded as failed, is not used', async () => {
+    const pvs = volumesAfterFailure('vdc', 'pv2');
+    for (const [name, given] of Object.entries({ failed: pvs, absent: pvs.slice(0, 2) })) {
+      const { out } = await bench.run('import', name, '--lvm', ...given);
+      expect(out).toContain('warning: the log is missing or has failed');
+      expect(definition(name)).toMatchObject({ log: { type: 'core' }, readOnly: true });
+      await bench.run('remove', name, '--yes');
+    }
+  });
+
+  test('one leg is enough', async () => {
+    const { out } = await bench.run('import', 'home', '--lvm', ...volumes('lvm-disk', ['vdb']));
+    expect(out).toMatch(/warning: leg 0 is missing: .*which was \/dev\/vda/);
+    const { code, aside } = await bench.run('activate', 'home', '-n');
+    expect([code, aside]).toEqual([0, expect.stringContaining(`${bench.at('vdb.img')} only`)]);
+  });
+
+  test('a volume without metadata is identified by its label', async () => {
+    const pvs = volumes('lvm-disk');
+    volume('vdc', lvmImage('lvm-disk', 'vdc').fill(0, 4096, MIB));
+    const { out } = await bench.run('import', 'home', '--lvm', ...pvs);
+    expect(out).toContain(`log: copy of ${bench.at('vdc.img')}`);
+  });
+
+  test('two images of one volume are refused, because one may be older', async () => {
+    const pvs = volumes('lvm-disk');
+    volume('old', lvmImage('lvm-disk', 'vda'));
+    const { aside } = await bench.run('import', 'home', '--lvm', ...pvs, 'old.img');
+    expect(aside).toContain('are the same physical volume');
+  });
+});
+
 describe('import options and warnings', () => {
   test('--read-write creates a writable mirror', async () => {
     const words = ['import', 'home', '--lvm', '--read-write', ...volumes('lvm-dirtycrash')];
@@ -138,12 +197,13 @@ describe('import options and warnings', () => {
 
 describe('import refuses', () => {
   test.each([
+    { session: 'lvm-disk', disks: ['vdc'], words: [], code: 65, says: 'add that physical volume' },
     {
       session: 'lvm-disk',
       disks: ['vda', 'vdb'],
-      words: [],
+      words: ['--read-write'],
       code: 65,
-      says: 'add that physical volume',
+      says: 'omit --read-write',
     },
     { session: 'lvm-disk', disks: ['vda'], words: ['--lv', 'x'], code: 65, says: 'no mirror x' },
     { session: 'lvm-inactive', disks: ['vda'], words: [], code: 65, says: 'choose one' },

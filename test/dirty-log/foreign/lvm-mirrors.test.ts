@@ -1,7 +1,13 @@
 /** Which LVM mirrors can be taken over, and why the others cannot. */
 
+import assert from 'node:assert/strict';
+import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { volumeGroupIn } from '../../../src/dirty-log/foreign/lvm-metadata.ts';
+import {
+  LvmMetadataFault,
+  LvmTextFault,
+  volumeGroupIn,
+} from '../../../src/dirty-log/foreign/lvm-metadata.ts';
 import type { LvmImport, LvmMirror, LvmPiece } from '../../../src/dirty-log/foreign/lvm-mirrors.ts';
 import {
   chooseLvmMirror,
@@ -10,6 +16,7 @@ import {
   mirrorsIn,
   planLvmImport,
 } from '../../../src/dirty-log/foreign/lvm-mirrors.ts';
+import { MirrorError } from '../../../src/errors.ts';
 import { logBytes } from '../inspect/log-bytes.ts';
 import { fixtureText } from '../inspect/lvm-fixtures.ts';
 
@@ -99,11 +106,64 @@ describe('planLvmImport refuses a mirror', () => {
     expect(messageOf(legOf(null))).toContain('not a linear volume');
   });
 
-  test('with a missing physical volume', () => {
-    const without = (pv: string) => new Map([...ALL].filter(([name]) => name !== pv));
-    expect(messageOf(mirror, without('pv1'))).toContain('pv1 (hMDzYG-oCAE');
-    expect(messageOf(mirror, without('pv1'))).toContain('which was /dev/vdb');
-    expect(messageOf(mirror, without('pv2'))).toContain('lv_mlog is on physical volume pv2');
+  test('without a leg', () => {
+    const message = messageOf(mirror, new Map([['pv2', '/c']]));
+    expect(message).toContain('pv1 (hMDzYG-oCAE');
+    expect(message).toContain('which was /dev/vdb');
+  });
+});
+
+describe('properties of metadata', () => {
+  const TEXT = fixtureText('lvm-disk/disk-vgcfg.txt');
+  const SEEDED = { seed: 29, numRuns: 100 };
+  const volumes = fc.subarray([...ALL.keys()]);
+
+  test('the source is the first leg that is given and not flagged MISSING', () => {
+    const list = fc.constantFrom('flags', 'status');
+    const ending = fc.constantFrom('\n', '\r\n', ' # "MISSING"\n');
+    const property = fc.property(volumes, volumes, list, ending, (given, failed, key, end) => {
+      const flag = (text: string, pv: string) =>
+        text.replace(new RegExp(`(${pv} \\{[^}]*${key} = \\[)`), '$1"MISSING", ');
+      const read = volumeGroupIn(failed.reduce(flag, TEXT).replaceAll('\n', end));
+      const paths = new Map([...ALL].filter(([pv]) => given.includes(pv)));
+      const plan = planLvmImport(read, mirror, paths);
+      const isGood = (pv: string) => given.includes(pv) && !failed.includes(pv);
+      expect(plan.ok ? plan.value.source : -1).toBe(['pv0', 'pv1'].findIndex(isGood));
+      if (plan.ok) expect(plan.value.logs.length).toBe(Number(isGood('pv2')));
+    });
+    fc.assert(property, SEEDED);
+  });
+
+  function offsetsIn(text: string): number[] {
+    const read = volumeGroupIn(text);
+    return mirrorsIn(read)
+      .map((one) => planLvmImport(read, one, ALL))
+      .flatMap((plan) => (plan.ok ? [...plan.value.legs, ...plan.value.logs] : []))
+      .map(({ offsetBytes }) => offsetBytes);
+  }
+
+  test('with any other values it is planned, or refused with a cause', () => {
+    const values = [...TEXT.matchAll(/"[^"\n]*"|\b\d+\b/g)];
+    const value = fc.constantFrom(
+      '0',
+      '-1',
+      '3',
+      `${2 ** 40}`,
+      '9'.repeat(400),
+      '""',
+      '"lv"',
+      '[]',
+    );
+    const property = fc.property(fc.constantFrom(...values), value, (found, other) => {
+      const text = TEXT.slice(0, found.index) + other + TEXT.slice(found.index + found[0].length);
+      try {
+        assert(offsetsIn(text).every(Number.isSafeInteger));
+      } catch (error) {
+        const kinds = [LvmTextFault, LvmMetadataFault, MirrorError];
+        if (!kinds.some((kind) => error instanceof kind)) throw error;
+      }
+    });
+    fc.assert(property, { ...SEEDED, numRuns: 400 });
   });
 });
 
