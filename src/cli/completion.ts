@@ -8,6 +8,7 @@
  *   :file
  */
 
+import { printable } from '../printable.ts';
 import { findDefinition, listMirrors } from '../state/definition-file.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { findStatePaths } from '../state/paths.ts';
@@ -123,7 +124,10 @@ function isLeg(expected: Argument | Flag | null): boolean {
 function legCandidates(paths: StatePaths, { command, args }: TypedLine): Candidate[] {
   const [mirror] = command?.args[0]?.completes === 'mirror' ? args : [];
   const definition = mirror === undefined ? null : findDefinition(paths, mirror);
-  return (definition?.legs ?? []).map(({ path }, index) => [path, `leg ${index}`]);
+  // A newline or tab would end the candidate, and start another one.
+  return (definition?.legs ?? []).map(({ path }, index) =>
+    printable(path) === path ? [path, `leg ${index}`] : [String(index), printable(path)],
+  );
 }
 
 function argumentAt(args: readonly Argument[], index: number): Argument | null {
@@ -163,14 +167,31 @@ function commandCandidates(group: string, table: readonly CommandEntry[]): Candi
 export const COMPLETION_SCRIPTS: Readonly<Record<Shell, string>> = {
   bash: `# Completion of mirrorctl for bash: source <(mirrorctl completion bash)
 _mirrorctl() {
-  local current=\${COMP_WORDS[COMP_CWORD]#=}
+  local current=\${COMP_WORDS[COMP_CWORD]#=} typed word quoted
   local -a found
-  mapfile -t found < <("\${COMP_WORDS[0]}" __complete "\${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
+  # Without -r, read removes the backslashes of an earlier completion.
+  IFS= read typed <<< "\${COMP_WORDS[COMP_CWORD]}"
+  mapfile -t found < <("\${COMP_WORDS[0]}" __complete "\${COMP_WORDS[@]:1:COMP_CWORD-1}" "$typed" 2>/dev/null)
+  COMPREPLY=()
   case \${found[0]} in
-    :file) compopt -o filenames; mapfile -t COMPREPLY < <(compgen -f -- "$current") ;;
-    :directory) compopt -o filenames; mapfile -t COMPREPLY < <(compgen -d -- "$current") ;;
-    *) COMPREPLY=("\${found[@]%%$'\\t'*}") ;;
+    :file | :directory)
+      mapfile -t found < <(compgen "-\${found[0]:1:1}" -- "$current")
+      # bash does not always quote these two characters in names of files.
+      if [[ \${found[*]} != *['$\`']* ]]; then
+        compopt -o filenames
+        COMPREPLY=("\${found[@]}")
+        return
+      fi ;;
+    *) found=("\${found[@]%%$'\\t'*}") ;;
   esac
+  # After an opening quote, backslashes have another meaning.
+  [[ \${current//\\\\?/} == *[\\'\\"]* ]] && return
+  for word in "\${found[@]}"; do
+    printf -v quoted %q "$word"
+    [[ $current == '~/'* && $word == '~/'* ]] && quoted=\${quoted#\\\\} word=$HOME\${word:1}
+    [[ $word == *['$\`']* && -d $word ]] && quoted+=/ && compopt -o nospace
+    COMPREPLY+=("$quoted")
+  done
 }
 complete -F _mirrorctl mirrorctl
 `,
@@ -185,7 +206,7 @@ _mirrorctl() {
     :directory) compset -P '--*='; _files -/ ;;
     ?*)
       for line in $found; do
-        candidates+=("\${\${line%%$'\\t'*}//:/\\\\:}:\${line#*$'\\t'}")
+        candidates+=("\${\${\${line%%$'\\t'*}//\\\\/\\\\\\\\}//:/\\\\:}:\${line#*$'\\t'}")
       done
       _describe mirrorctl candidates ;;
   esac
@@ -201,7 +222,7 @@ function __mirrorctl_complete
     set -l found ($words[1] __complete $words[2..-1] "$current" 2>/dev/null)
     switch "$found[1]"
         case :file
-            __fish_complete_path $file | string replace -r '^' -- "$flag"
+            complete -C "__mirrorctl_any_file $file" | string replace -r '^' -- "$flag"
         case :directory
             __fish_complete_directories $file | string replace -r '^' -- "$flag"
         case '*'
