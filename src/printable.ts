@@ -19,11 +19,24 @@ export function printable(text: string): string {
   return escapeControls(text).replaceAll('\n', '\\n').replaceAll('\t', '\\t');
 }
 
-/** Quotes an argument for a shell, so that it keeps its meaning after `printable`. */
-export function quoted(word: string): string {
-  if (/^[\w@%+=:,./-]+$/.test(word)) return word;
-  if (printable(word) === word) return `'${word.replaceAll("'", "'\\''")}'`;
-  return `$'${printable(word.replaceAll(/['\\]/g, '\\$&'))}'`;
+/**
+ * Quotes an argument for bash, zsh and fish, so that it keeps its meaning after `printable`. Each
+ * value in a hint needs this, which test/hints.test.ts checks.
+ */
+export function quoted(value: string | number): string {
+  const word = String(value);
+  // At the start of a word, zsh expands = and fish expands %.
+  if (/^(?![=%])[\w@%+=:,./-]+$/.test(word)) return word;
+  if (word === '') return "''";
+  if (printable(word) === word) {
+    // fish reads a backslash as an escape even between single quotes.
+    return word.replaceAll(/(['\\])|[^'\\]+/g, (part, single) =>
+      single ? `\\${part}` : `'${part}'`,
+    );
+  }
+  // The shells have no common escape for control characters. fish refuses a line with this one.
+  const escaped = word.replaceAll('\\', '\\\\').replaceAll("'", '\\x27');
+  return `$'${printable(escaped)}'`;
 }
 
 /** Makes all strings in a JSON value printable. */

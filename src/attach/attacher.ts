@@ -15,6 +15,7 @@ import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { DaemonParent } from '../daemon/process/background-process.ts';
 import { MirrorError } from '../errors.ts';
+import { quoted } from '../printable.ts';
 import { readAttachment, writeAttachment } from '../state/attachment-file.ts';
 import { findStartTicks, readClients } from '../state/clients-file.ts';
 import type { StatePaths } from '../state/paths.ts';
@@ -99,7 +100,12 @@ async function keepFuseFile(
     });
   if (nbdfuse.exitCode !== null || nbdfuse.signalCode !== null) {
     const message = `nbdfuse ended with ${nbdfuse.signalCode ?? `exit code ${nbdfuse.exitCode}`}`;
-    throw new MirrorError('NBD_CLIENT_FAILED', message, {}, `read ${messagesPath(paths, name)}`);
+    throw new MirrorError(
+      'NBD_CLIENT_FAILED',
+      message,
+      {},
+      `read ${quoted(messagesPath(paths, name))}`,
+    );
   }
   const nbdkit = Number(readFileSync(pidFile, 'utf8'));
   const startTicks = findStartTicks(nbdkit);

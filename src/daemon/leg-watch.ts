@@ -19,6 +19,7 @@ import type { PathTarget } from '../legs/path-target.ts';
 import { PathWatch } from '../legs/path-target.ts';
 import type { LegFinding } from '../legs/remote/ask-server.ts';
 import { NOTHING_FOUND, readRemoteLeg } from '../legs/remote/ask-server.ts';
+import { quoted } from '../printable.ts';
 import type { LegDefinition } from '../state/schema/definition.ts';
 import type { LoopUse } from '../storage/open/loop-watch.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
@@ -100,7 +101,7 @@ export class LegWatch {
     const loop = (await this.look()).loops[leg];
     if (!loop?.isAttached || !loop.isWritable) return;
     const { path = '' } = this.#tenure.table.definition.legs[leg] ?? {};
-    const hint = `unmount it, or: losetup -d ${loop.path}; then try again`;
+    const hint = `unmount it, or: losetup -d ${quoted(loop.path)}; then try again`;
     const facts = { path, holder: loop.path };
     throw new MirrorError('LEG_LOCKED', `leg ${path} is under ${loop.text}`, facts, hint);
   }

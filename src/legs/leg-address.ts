@@ -66,7 +66,7 @@ export function legNotFound(
   { name, legs }: Pick<MirrorDefinition, 'name' | 'legs'>,
   word: string,
 ): MirrorError {
-  const hint = `its legs: ${legs.map((leg, at) => `${at} ${leg.path}`).join(', ')}`;
+  const hint = `its legs: ${legs.map((leg, at) => `${at} ${quoted(leg.path)}`).join(', ')}`;
   return new MirrorError('LEG_NOT_FOUND', `${name} has no leg ${word}`, { leg: word }, hint);
 }
 

@@ -12,6 +12,7 @@ import { checkDriver, findKernelDevice } from '../attach/kernel-device.ts';
 import { runMount } from '../attach/run-mount.ts';
 import type { AttachedDevice } from '../control/protocol/mirror-status.ts';
 import { MirrorError } from '../errors.ts';
+import { quoted } from '../printable.ts';
 import { readAttachment, removeAttachment, writeAttachment } from '../state/attachment-file.ts';
 import { readDefinition } from '../state/definition-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
@@ -66,13 +67,13 @@ function checkMount(
 ): void {
   if (mountPoint === null) return;
   if (obstacle !== null) {
-    const hint = `mirrorctl attach ${mirror}, then mount ${device} with fuse2fs or, as root, mount -o loop`;
+    const hint = `mirrorctl attach ${mirror}, then mount ${quoted(device)} with fuse2fs or, as root, mount -o loop`;
     throw new MirrorError('NOT_PERMITTED', `cannot mount ${mirror}: ${obstacle}`, {}, hint);
   }
   const mounted = findMountPoint(device);
   if (mounted === null || mounted === mountPoint) return;
   const message = `${mirror} is already mounted on ${mounted}`;
-  throw new MirrorError('MIRROR_BUSY', message, { mirror, mounted }, `umount ${mounted}`);
+  throw new MirrorError('MIRROR_BUSY', message, { mirror, mounted }, `umount ${quoted(mounted)}`);
 }
 
 /** The kernel would not notice that the device gets a connection to another mirror. */
@@ -110,7 +111,7 @@ async function attach(
     throw error;
   }
   if (mountPoint !== null && findMountPoint(device) === null) {
-    const hint = `if it has no file system yet: mkfs.ext4 ${device}`;
+    const hint = `if it has no file system yet: mkfs.ext4 ${quoted(device)}`;
     await runMount(hint, 'mount', device, mountPoint);
     writeAttachment(paths, name, { ...done, mountPoint });
   }

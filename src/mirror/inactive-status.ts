@@ -12,6 +12,7 @@ import {
   NO_IO,
 } from '../control/protocol/mirror-status.ts';
 import { attentionTo, mismatchAttention } from '../daemon/status/status-report.ts';
+import { quoted } from '../printable.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import { formatBytes, formatRegions } from '../sizes.ts';
 import type { CheckFile } from '../state/check-file.ts';
@@ -133,7 +134,7 @@ function actionForLeg(
       ? `to overwrite it: mirrorctl leg clear ${name} ${leg}`
       : `to continue with one leg as it is: mirrorctl activate ${name} --source LEG`;
   }
-  return `restore ${path}; to replace it: mirrorctl leg replace ${name} ${leg} NEW; if it has another name or address: mirrorctl leg clear ${name} PLACE`;
+  return `restore ${quoted(path)}; to replace it: mirrorctl leg replace ${name} ${leg} NEW; if it has another name or address: mirrorctl leg clear ${name} PLACE`;
 }
 
 function attentionOf(facts: MirrorFacts, check: CheckFile): MirrorStatus['attention'] {

@@ -1,6 +1,7 @@
 /** Errors of the state directory's files: what failed on which file, why, and what to do next. */
 import path from 'node:path';
 import { MirrorError } from '../errors.ts';
+import { quoted } from '../printable.ts';
 import { formatErrno } from '../storage/syscalls/io-error.ts';
 
 export type FileError = MirrorError<'REGISTRY_INVALID' | 'NOT_PERMITTED'>;
@@ -20,7 +21,7 @@ export function cannotRead(file: string, cause: unknown): FileError {
 /** `verb`: what was attempted, such as `write` or `create`. */
 export function cannotWrite(file: string, verb: string, cause: unknown): MirrorError {
   const code = isNotPermitted(cause) ? 'NOT_PERMITTED' : 'STATE_WRITE_FAILED';
-  const hint = `make ${path.dirname(file)} writable, or ${OTHER_DIRECTORY}`;
+  const hint = `make ${quoted(path.dirname(file))} writable, or ${OTHER_DIRECTORY}`;
   return new MirrorError(
     code,
     `cannot ${verb} ${file}: ${reasonOf(cause)}`,
@@ -55,8 +56,8 @@ const freeSpace = (file: string) =>
 const HINTS: Readonly<Record<string, (file: string) => string>> = {
   ENOSPC: freeSpace,
   EDQUOT: freeSpace,
-  ELOOP: (file) => `remove the link ${file}`,
-  EISDIR: (file) => `remove the directory ${file}`,
+  ELOOP: (file) => `remove the link ${quoted(file)}`,
+  EISDIR: (file) => `remove the directory ${quoted(file)}`,
 };
 
 function isNotPermitted(cause: unknown): boolean {

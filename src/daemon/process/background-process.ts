@@ -21,6 +21,7 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import type { MirrorErrorCode } from '../../errors.ts';
 import { MirrorError } from '../../errors.ts';
+import { quoted } from '../../printable.ts';
 import type { LockPurpose, MirrorLock } from '../../state/mirror-lock.ts';
 import { inheritLock, lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
@@ -149,7 +150,7 @@ export function startFile(): string {
 
 function endedEarly(paths: StatePaths, name: string, reason: string): MirrorError {
   const message = `the daemon of ${name} ended before it served clients: ${reason}`;
-  const hint = `read ${messagesPath(paths, name)}, or run the command without --detach`;
+  const hint = `read ${quoted(messagesPath(paths, name))}, or run the command without --detach`;
   return new MirrorError('ENGINE_UNREACHABLE', message, { mirror: name }, hint);
 }
 

@@ -11,6 +11,7 @@ import type { LegLetter, LegStatus } from '../../control/protocol/mirror-status.
 import { LEG_STATE_OF_LETTER } from '../../control/protocol/mirror-status.ts';
 import type { MirrorError } from '../../errors.ts';
 import type { PathTarget } from '../../legs/path-target.ts';
+import { quoted } from '../../printable.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
 import type { LoopUse } from '../../storage/open/loop-watch.ts';
 import { formatErrno, isNoSpace } from '../../storage/syscalls/io-error.ts';
@@ -57,7 +58,7 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
     const { message, code } = missing;
     const cause = message.startsWith(prefix) ? message.slice(prefix.length) : message;
     if (code === 'LEG_OFFLINE') return { state: 'out', letter: 'D', cause, action: clear };
-    const action = `restore ${path}, then: ${clear}; to replace it: ${replace}; ${actionIfMoved(mirror)}`;
+    const action = `restore ${quoted(path)}, then: ${clear}; to replace it: ${replace}; ${actionIfMoved(mirror)}`;
     return { state: 'missing', letter: 'D', cause, action };
   }
   if (leg.writtenBy !== null) return writtenProblem(place, leg.writtenBy, facts.isPrimary);
@@ -78,7 +79,7 @@ export function targetProblem({ mirror, index }: LegPlace, leadsTo: 'other' | 'g
 }
 
 export function loopProblem({ mirror, index }: LegPlace, { text, path }: LoopUse): LegProblem {
-  const action = `unmount it, or: losetup -d ${path}; to look at a leg, take it offline first: mirrorctl leg fail ${mirror} ${index}`;
+  const action = `unmount it, or: losetup -d ${quoted(path)}; to look at a leg, take it offline first: mirrorctl leg fail ${mirror} ${index}`;
   return { state: 'alive', letter: 'A', cause: `is under ${text}`, action };
 }
 
@@ -116,8 +117,8 @@ function offlineProblem(place: LegPlace, leg: LegState): LegProblem {
 /** `problem`: why a remote leg is not connected. */
 export function actionAfterDisconnect({ mirror, index, path }: LegPlace, problem: string): string {
   return problem.includes(NO_ETCD)
-    ? `let its server use etcd again; then ${path} returns by itself`
-    : `when ${path} can be reached and is as before, it returns by itself; to use what is there now: mirrorctl leg clear ${mirror} ${index}; ${actionIfMoved(mirror)}`;
+    ? `let its server use etcd again; then ${quoted(path)} returns by itself`
+    : `when ${quoted(path)} can be reached and is as before, it returns by itself; to use what is there now: mirrorctl leg clear ${mirror} ${index}; ${actionIfMoved(mirror)}`;
 }
 
 function failureProblem(place: LegPlace, leg: LegState): LegProblem | null {
@@ -136,12 +137,12 @@ const NOT_WRITABLE = ['EROFS', 'EACCES', 'EPERM'];
 export function actionAfterFailure({ mirror, index, path }: LegPlace, code: string | null): string {
   const replace = `mirrorctl leg replace ${mirror} ${index} NEW`;
   if (code === ABANDONED)
-    return `when ${path} responds, it returns by itself; to replace it: ${replace}`;
+    return `when ${quoted(path)} responds, it returns by itself; to replace it: ${replace}`;
   const retry = `recovery tries again automatically; to try now: mirrorctl recovery resume ${mirror}`;
   if (code === END_OF_DEVICE) {
-    return `restore ${path}; to continue with another leg: mirrorctl deactivate ${mirror} && mirrorctl activate ${mirror} --source LEG --yes`;
+    return `restore ${quoted(path)}; to continue with another leg: mirrorctl deactivate ${mirror} && mirrorctl activate ${mirror} --source LEG --yes`;
   }
-  if (isNoSpace(code)) return `free space for ${path}; ${retry}`;
-  if (NOT_WRITABLE.includes(code ?? '')) return `make ${path} writable; ${retry}`;
-  return `check ${path}; ${retry}; to replace it: ${replace}`;
+  if (isNoSpace(code)) return `free space for ${quoted(path)}; ${retry}`;
+  if (NOT_WRITABLE.includes(code ?? '')) return `make ${quoted(path)} writable; ${retry}`;
+  return `check ${quoted(path)}; ${retry}; to replace it: ${replace}`;
 }

@@ -13,6 +13,7 @@
 import { DiskLog } from '../../dirty-log/disk-log.ts';
 import type { LogArea, ResumeDecision } from '../../dirty-log/log-resume.ts';
 import { MirrorError } from '../../errors.ts';
+import { quoted } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { MirrorDefinition, SyncIntent } from '../../state/schema/definition.ts';
@@ -204,7 +205,7 @@ function refuseContradictions(
     const hint =
       path === undefined
         ? HINT_SOURCE
-        : `${path} has the newest data; to copy it, add --source ${newest}`;
+        : `${quoted(path)} has the newest data; to copy it, add --source ${newest}`;
     throw new MirrorError('LEG_CHANGED', message, { mirror: name }, hint);
   }
   const stale = stateFile?.legs.find(

@@ -51,9 +51,8 @@ async function readLabel(leg: LegDefinition): Promise<LabelledLeg> {
 
 function refuseMixture(name: string, legs: readonly LabelledLeg[]): void {
   const [first, ...others] = legs as [LabelledLeg, ...LabelledLeg[]];
-  const path = quoted(first.leg.path);
   if (others.length + 1 < LEG_COUNT_MIN) {
-    const hint = `with one leg, create the mirror anew: mirrorctl create ${name} ${path} NEW`;
+    const hint = `with one leg, create the mirror anew: mirrorctl create ${name} ${quoted(first.leg.path)} NEW`;
     throw usageError(`a mirror has at least ${LEG_COUNT_MIN} legs`, hint);
   }
   const stranger = others.find(({ label }) => label.mirror !== first.label.mirror);

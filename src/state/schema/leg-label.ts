@@ -53,7 +53,7 @@ export const generationReader: Reader<Generation> = object({ generation: count, 
 /** mirrorctl 0.1 neither writes nor reads the keys with a default. */
 const details = {
   mirror: text,
-  name: text,
+  name: converted(text, harmlessName),
   leg: text,
   legs: listOf(text),
   sizeBytes: count,
@@ -74,6 +74,11 @@ const storedDetails = object({
   ...details,
   ancestors: withDefault(converted(text, parseAncestors), []),
 });
+
+/** Anyone who had the disk may have written the name, and hints contain it. */
+function harmlessName(name: string): string {
+  return name.replaceAll(/[^\w.-]/g, '_').replace(/^[^A-Za-z0-9]|^$/, 'x');
+}
 
 export function encodeLabel({ generation, activation, ancestors, ...rest }: LegLabel): string {
   const list = ancestors

@@ -346,7 +346,7 @@ function loopDeviceError(request: DeviceRequest, loopDevice: string): MirrorErro
     ERROR_CODES[request.role].locked,
     `${name(request)} is in use: it is the backing file of ${loopDevice}`,
     { path, holder: loopDevice },
-    `detach it (losetup -d ${loopDevice}), or use ${loopDevice} instead of the file`,
+    `detach it (losetup -d ${quoted(loopDevice)}), or use ${quoted(loopDevice)} instead of the file`,
   );
 }
 

@@ -9,6 +9,7 @@ import type { ExaminedLegs } from '../../legs/examine-legs.ts';
 import { examineLegs } from '../../legs/examine-legs.ts';
 import type { LegFacts } from '../../legs/leg.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
+import { quoted } from '../../printable.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
 import type { EventFields } from '../../state/schema/event.ts';
@@ -91,7 +92,7 @@ export function servedIn(facts: LegFacts | MirrorError): ServedFacts | null {
 
 export function unguardedError(path: string, etcdUri: string): MirrorError {
   const message = `leg ${path} cannot be shared: no server cuts off machines that must not write it`;
-  const hint = `serve it on its machine: mirrorctl leg serve PATH --log ${etcdUri}`;
+  const hint = `serve it on its machine: mirrorctl leg serve PATH --log ${quoted(etcdUri)}`;
   return new MirrorError('LEG_UNGUARDED', message, { path }, hint);
 }
 

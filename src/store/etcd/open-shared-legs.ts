@@ -14,6 +14,7 @@ import {
   writeRemoteLabel,
 } from '../../legs/remote/ask-server.ts';
 import { examineRemoteLeg, remoteDevice } from '../../legs/remote/remote-leg.ts';
+import { quoted } from '../../printable.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { etcdUriOf } from '../../state/schema/etcd-uri.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
@@ -108,7 +109,7 @@ export function refuseSetBack(
   // A leg that has not answered may know a later primary.
   const isCertain = primary >= 0 && !refusals.includes(null);
   const hint = isCertain
-    ? `${legs[primary]?.path} was the primary last; to copy everything from it: mirrorctl activate ${name} --source ${primary} --yes`
+    ? `${quoted(legs[primary]?.path ?? primary)} was the primary last; to copy everything from it: mirrorctl activate ${name} --source ${primary} --yes`
     : `status shows the legs and the primary of the snapshot; find the last primary with mirrorctl events ${name}; then: mirrorctl activate ${name} --source LEG --yes`;
   throw new MirrorError('LOG_WENT_BACK', message, { mirror: name }, hint);
 }

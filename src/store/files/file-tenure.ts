@@ -14,6 +14,7 @@ import type { RecordWrites } from '../../engine/activation/record-order.ts';
 import type { PersistentState } from '../../engine/effect.ts';
 import { expected, MirrorError } from '../../errors.ts';
 import { InvariantBroken } from '../../invariant.ts';
+import { quoted } from '../../printable.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import type { LegPlace } from '../../state/schema/definition.ts';
 import type { EngineEvent } from '../../state/schema/event.ts';
@@ -158,7 +159,7 @@ export class FileTenure implements Tenure {
       if (!(error instanceof MirrorError)) throw error;
       const { name, paths } = this.request;
       const message = `${name} is deactivated, but ${error.message}`;
-      const hint = `free space in ${paths.stateDir}, or make it writable, before the next activation`;
+      const hint = `free space in ${quoted(paths.stateDir)}, or make it writable, before the next activation`;
       throw new MirrorError(error.code, message, error.facts, hint, error);
     }
   }

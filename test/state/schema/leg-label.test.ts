@@ -46,3 +46,12 @@ test('the label of seven legs fits into an attribute of ext4 with blocks of 1 Ki
   const label = { ...FIRST, legs: FIRST.legs.slice(2), medium: `file ${2 ** 31} ${10n ** 18n}` };
   expect(encodeLabel(label).length).toBeLessThan(950);
 });
+
+test.each([
+  ['m$(touch x)', 'm__touch_x_'],
+  ['--yes', 'x-yes'],
+  ['', 'x'],
+])('the name %j in a label is read as %s, which a hint can contain', (name, read) => {
+  expect(decodeLabel(encodeLabel({ ...FIRST, name }))).toMatchObject({ name: read });
+  expect(legLabel({ ...FIRST, name }, '')).toMatchObject({ name: read });
+});
