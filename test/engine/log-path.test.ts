@@ -47,6 +47,14 @@ describe('a failed log', () => {
     expect(mirror.write(5, 2048, 512).effects()).toEqual(['reply 5 ioError']);
   });
 
+  test('with the policy readonly fails a long chain of overlapping writes', () => {
+    const mirror = withFailedLog('readonly');
+    mirror.feed({ kind: 'reattachLog' });
+    for (let request = 5; request < 20_005; request += 1) mirror.write(request, 2048, 512);
+    mirror.effects();
+    expect(mirror.end('state', 'failed').effects()).toHaveLength(20_000);
+  });
+
   test('with the policy readonly stays trusted', () => {
     const mirror = withFailedLog('readonly');
     expect(mirror.tick(10_000).endAll().engine.persistentState.logTrusted).toBe(true);

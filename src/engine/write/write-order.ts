@@ -12,11 +12,13 @@
  * writes could be undone.
  *
  * Each piece counts the earlier pieces that it waits for (`blockers`), and each of those refers to
- * it (`followers`). Pieces are stored by region in a fixed number of buckets, so the search for
- * overlaps inspects few of them, whatever the size of the mirror.
+ * it (`followers`). Most pieces overlap no other. They are stored by region in a fixed number of
+ * buckets, so the search for overlaps inspects few of them, whatever the size of the mirror. Pieces
+ * that overlap move to `LastWriters`, where each is linked only to its direct predecessors.
  */
 import { failInvariant } from '../../invariant.ts';
 import type { RegionIndex } from '../../units.ts';
+import { LastWriters } from './last-writers.ts';
 
 const BUCKETS = 1024;
 
@@ -34,39 +36,37 @@ export interface OrderedWrite<Write> {
 
 export class WriteOrder<Write extends OrderedWrite<Write>> {
   readonly #buckets: readonly Write[][] = new Array(BUCKETS).fill(null).map(() => []);
+  readonly #overlapping = new LastWriters<Write>();
   readonly #blockBytes: number;
 
-  /**
-   * Pieces in different regions never share a block: no device has blocks larger than its regions.
-   */
+  /** `blockBytes` must divide the region size, so that pieces in different regions share no block. */
   constructor(blockBytes: number) {
     this.#blockBytes = blockBytes;
   }
 
   /** Adds `piece`. Returns true if it can start, because it shares no block with an earlier one. */
   enter(piece: Write): boolean {
-    const blockBytes = this.#blockBytes;
-    const start = Math.floor(piece.offset / blockBytes) * blockBytes;
-    const end = Math.ceil((piece.offset + piece.length) / blockBytes) * blockBytes;
+    const start = this.#startOf(piece);
+    const end = this.#endOf(piece);
+    for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
+      this.#moveOverlapping(this.#bucketOf(region), start, end);
+    }
+    if (!this.#overlapping.isEmpty && this.#overlapping.overlaps(start, end)) {
+      for (const earlier of this.#overlapping.add(piece, start, end)) follow(earlier, piece);
+      return false;
+    }
     for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
       const bucket = this.#bucketOf(region);
-      for (let place = 0; place < bucket.length; place += 1) {
-        const earlier = bucket[place] as Write;
-        // An overlap is counted in the first region that both pieces share.
-        if (region > piece.first && region > earlier.first) continue;
-        const overlaps = earlier.offset < end && start < earlier.offset + earlier.length;
-        if (overlaps) follow(earlier, piece);
-      }
       // V8 does not inline `push` for so many arrays that start empty.
       bucket[bucket.length] = piece;
     }
-    return piece.blockers === 0;
+    return true;
   }
 
-  /** Removes `piece`. Returns the pieces that can start now, in order of arrival. */
+  /** Removes `piece`, which has started. Returns those that can start now, in order of arrival. */
   leave(piece: Write): readonly Write[] {
-    for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
-      this.#remove(region, piece);
+    if (this.#overlapping.isEmpty || !this.#overlapping.remove(piece)) {
+      this.#removeFromBuckets(piece);
     }
     if (piece.followers === null) return [];
     const { followers } = piece;
@@ -77,13 +77,35 @@ export class WriteOrder<Write extends OrderedWrite<Write>> {
     });
   }
 
-  #remove(region: RegionIndex, piece: Write): void {
-    const bucket = this.#bucketOf(region);
-    const place = bucket.indexOf(piece);
-    if (place < 0) failInvariant(`the write at ${piece.offset} was never entered`);
-    // The order within a bucket has no meaning: `enter` has recorded all blockers.
-    const last = bucket.pop() as Write;
-    if (place < bucket.length) bucket[place] = last;
+  #moveOverlapping(bucket: readonly Write[], start: number, end: number): void {
+    for (let place = 0; place < bucket.length; ) {
+      const earlier = bucket[place] as Write;
+      if (earlier.offset < end && start < earlier.offset + earlier.length) {
+        this.#removeFromBuckets(earlier);
+        this.#overlapping.add(earlier, this.#startOf(earlier), this.#endOf(earlier));
+      } else {
+        place += 1;
+      }
+    }
+  }
+
+  #removeFromBuckets(piece: Write): void {
+    for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
+      const bucket = this.#bucketOf(region);
+      const place = bucket.indexOf(piece);
+      if (place < 0) failInvariant(`the write at ${piece.offset} was never entered`);
+      // The order within a bucket has no meaning: its pieces do not overlap.
+      const last = bucket.pop() as Write;
+      if (place < bucket.length) bucket[place] = last;
+    }
+  }
+
+  #startOf({ offset }: Write): number {
+    return Math.floor(offset / this.#blockBytes) * this.#blockBytes;
+  }
+
+  #endOf({ offset, length }: Write): number {
+    return Math.ceil((offset + length) / this.#blockBytes) * this.#blockBytes;
   }
 
   #bucketOf(region: RegionIndex): Write[] {

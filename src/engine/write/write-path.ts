@@ -38,8 +38,10 @@ export class WritePath {
   readonly #scheduler: RecoveryScheduler;
   readonly #addOperation: (operation: LegWrite) => OperationId;
   readonly #blocked: BlockedWrites;
-  readonly #order = new WriteOrder<WritePiece>(BLOCK_BYTES_MAX);
+  readonly #order: WriteOrder<WritePiece>;
   readonly #streams = new WriteStreams();
+  /** The pieces that `#startFollowers` has yet to start; null while it does not run. */
+  #toStart: WritePiece[] | null = null;
 
   constructor(
     state: MirrorState,
@@ -49,6 +51,8 @@ export class WritePath {
     addOperation: (operation: LegWrite) => OperationId,
   ) {
     this.#state = state;
+    // No device has blocks larger than its regions.
+    this.#order = new WriteOrder(Math.min(BLOCK_BYTES_MAX, state.geometry.regionBytes));
     this.#log = log;
     this.#stateWriter = stateWriter;
     this.#scheduler = scheduler;
@@ -273,7 +277,19 @@ export class WritePath {
     request.piecesLeft -= 1;
     if (request.piecesLeft === 0) this.#answer(request);
     else request.isDegraded ||= this.#isOutOfSync(piece);
-    for (const follower of this.#order.leave(piece)) this.#afterOrder(follower);
+    const followers = this.#order.leave(piece);
+    if (followers.length > 0) this.#startFollowers(followers);
+  }
+
+  /** A loop, because each follower may fail immediately and let another start. */
+  #startFollowers(followers: readonly WritePiece[]): void {
+    const isStarting = this.#toStart !== null;
+    this.#toStart ??= [];
+    const stack = this.#toStart;
+    for (const follower of followers.toReversed()) stack.push(follower);
+    if (isStarting) return;
+    while (stack.length > 0) this.#afterOrder(stack.pop() as WritePiece);
+    this.#toStart = null;
   }
 
   /**

@@ -140,3 +140,22 @@ test('writes with more regions than buckets wait only for writes that they overl
   assert.deepEqual(order.leave(inside), []);
   assert.equal(order.enter(write(0, 1)), true);
 });
+
+const MANY = 300;
+
+test.each([
+  ['the same bytes', () => write(0, 4)],
+  ['shifted ranges', (index: number) => write(index, MANY)],
+  ['nested ranges', (index: number) => write(index, 2 * (MANY - index))],
+  [
+    'single bytes and then all of them',
+    (index: number) => (index < MANY / 2 ? write(index, 1) : write(0, MANY)),
+  ],
+])('the links between writes to %s grow linearly', (_, writeAt) => {
+  const order = new WriteOrder<WritePiece>(1);
+  const writes = Array.from({ length: MANY }, (_, index) => writeAt(index));
+  const started = writes.filter((one) => order.enter(one));
+  expect(writes.reduce((sum, { blockers }) => sum + blockers, 0)).toBeLessThan(2 * MANY);
+  for (const one of started) started.push(...order.leave(one));
+  expect(started.map((one) => writes.indexOf(one))).toEqual([...writes.keys()]);
+});
