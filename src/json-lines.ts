@@ -19,7 +19,7 @@ export function readJsonLines<Value>(source: string, reader: Reader<Value>): Jso
   const values: Value[] = [];
   const skipped: SkippedLine[] = [];
   for (const [index, line] of source.split('\n').entries()) {
-    if (line === '') continue;
+    if (line === '' || line === '\r') continue;
     try {
       values.push(readJson(line, reader));
     } catch (fault) {

@@ -7,6 +7,8 @@
  *   type Leg = ValueOf<typeof leg>
  */
 
+import { toStrictJson } from './json-syntax.ts';
+
 /** `at` is the path of the invalid value, empty for the whole document. */
 export class JsonFault extends Error {
   override readonly name = 'JsonFault';
@@ -37,7 +39,39 @@ export function readJson<Value>(source: string, reader: Reader<Value>, at = ''):
     // The message of the JavaScript engine would quote the whole source.
     throw new JsonFault(at, 'is not JSON');
   }
+  return readParsed(parsed, reader, at);
+}
+
+/**
+ * For a file that people may edit: it may have a byte order mark and comments, and the fault for
+ * invalid syntax has line, column and cause.
+ */
+export function readEditedJson<Value>(source: string, reader: Reader<Value>): Value {
+  let parsed: unknown;
+  try {
+    parsed = JSON.parse(source);
+  } catch {
+    const strict = toStrictJson(source);
+    if (!strict.ok) throw new JsonFault('', `is not JSON: ${strict.error}`);
+    return readJson(strict.value, reader);
+  }
+  return readParsed(parsed, reader, '');
+}
+
+/** Functions such as `JSON.stringify` are recursive, and would overflow the stack. */
+const DEPTH_MAX = 64;
+
+function readParsed<Value>(parsed: unknown, reader: Reader<Value>, at: string): Value {
+  if (isDeeperThan(DEPTH_MAX, parsed)) {
+    throw new JsonFault(at, `is nested more than ${DEPTH_MAX} levels deep`);
+  }
   return reader(parsed, at);
+}
+
+function isDeeperThan(levels: number, value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  const items: unknown[] = Array.isArray(value) ? value : Object.values(value);
+  return levels === 0 || items.some((item) => isDeeperThan(levels - 1, item));
 }
 
 export const text: Reader<string> = (value, at) => {

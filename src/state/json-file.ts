@@ -1,20 +1,22 @@
 /** Reads files of the state directory, and checks JSON against a reader. */
 
-import { constants, readFileSync } from 'node:fs';
+import { constants } from 'node:fs';
 import { MirrorError } from '../errors.ts';
 import { HINT_UPGRADE, LaterVersion } from '../formats.ts';
 import type { Reader } from '../json-reader.ts';
-import { describeFault, JsonFault, readJson } from '../json-reader.ts';
+import { describeFault, JsonFault, readEditedJson } from '../json-reader.ts';
+import { readTextFile } from '../storage/open/read-bounded.ts';
 import type { FileError } from './file-errors.ts';
 import { cannotRead } from './file-errors.ts';
 
 const { O_RDONLY, O_NOFOLLOW } = constants;
+/** The largest files that mirrorctl writes there have a few MiB. */
+const FILE_BYTES_MAX = 64 * 2 ** 20;
 
 /** Null if the file does not exist. Never follows a symbolic link. Throws a `FileError`. */
 export function readText(file: string): string | null {
   try {
-    // @ts-expect-error Node.js 20 accepts a number as `flag`, but its types do not.
-    return readFileSync(file, { encoding: 'utf8', flag: O_RDONLY | O_NOFOLLOW });
+    return readTextFile(file, FILE_BYTES_MAX, O_RDONLY | O_NOFOLLOW);
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return null;
     throw cannotRead(file, cause);
@@ -26,7 +28,7 @@ export function readJsonFile<Value>(file: string, reader: Reader<Value>): Value 
   const text = readText(file);
   if (text === null) return null;
   try {
-    return readJson(text, reader);
+    return readEditedJson(text, reader);
   } catch (fault) {
     if (!(fault instanceof JsonFault)) throw fault;
     throw invalidFile(file, fault);

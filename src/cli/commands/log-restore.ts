@@ -1,11 +1,12 @@
 /** `mirrorctl log restore DUMP LOG`: writes a log from a dump by `log dump --json`. */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { restoredLog } from '../../dirty-log/inspect/log-dump.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { HINT_UPGRADE, LaterVersion } from '../../formats.ts';
-import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
+import { describeFault, JsonFault, readEditedJson } from '../../json-reader.ts';
+import { readDocument } from '../../storage/open/read-bounded.ts';
 import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import type { Command } from '../command.ts';
 import { changeLog } from '../log/change-log.ts';
@@ -72,14 +73,14 @@ export const command: Command = {
 function readDump(file: string): Uint8Array {
   let source: string;
   try {
-    source = readFileSync(file, 'utf8');
+    source = readDocument(file);
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const kind = code === 'EACCES' ? 'NOT_PERMITTED' : 'LOG_NOT_FOUND';
     throw new MirrorError(kind, `cannot read ${file}: ${message}`, { path: file }, '', cause);
   }
   try {
-    return readJson(source, restoredLog);
+    return readEditedJson(source, restoredLog);
   } catch (fault) {
     if (!(fault instanceof JsonFault)) throw fault;
     if (fault instanceof LaterVersion) {

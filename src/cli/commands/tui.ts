@@ -1,12 +1,14 @@
 /** `mirrorctl tui [NAME]`: opens the dashboard. */
 
-import { openSync, readFileSync, writeSync } from 'node:fs';
+import { openSync, writeSync } from 'node:fs';
 import path from 'node:path';
 import { EXIT, MirrorError } from '../../errors.ts';
 import { Mirror } from '../../mirror/mirror.ts';
 import { listMirrors, readDefinition } from '../../state/definition-file.ts';
+import { reasonOf } from '../../state/file-errors.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
+import { readDocument } from '../../storage/open/read-bounded.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
 import { chooseMirror, daemonSource, statePathsFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
@@ -152,9 +154,10 @@ function firstActive(paths: StatePaths, names: readonly string[]): string {
 
 function readText({ cwd }: Environment, word: string): string {
   try {
-    return readFileSync(path.resolve(cwd, word), 'utf8');
+    return readDocument(path.resolve(cwd, word));
   } catch (cause) {
-    throw new MirrorError('LOG_NOT_FOUND', `cannot read ${word}`, { path: word }, '', cause);
+    const message = `cannot read ${word}: ${reasonOf(cause)}`;
+    throw new MirrorError('LOG_NOT_FOUND', message, { path: word }, '', cause);
   }
 }
 

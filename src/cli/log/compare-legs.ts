@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { fstatSync, readFileSync } from 'node:fs';
+import { fstatSync } from 'node:fs';
 import { inferGeometry } from '../../dirty-log/inspect/infer-geometry.ts';
 import { LegComparison, sampledRegions } from '../../dirty-log/inspect/legs-against-log.ts';
 import type { ExaminedLog, MirrorFacts } from '../../dirty-log/inspect/log-excerpt.ts';
@@ -16,7 +16,7 @@ import {
 } from '../../dirty-log/inspect/verify-receipt.ts';
 import { MirrorError } from '../../errors.ts';
 import { HINT_UPGRADE, LaterVersion } from '../../formats.ts';
-import { describeFault, JsonFault, readJson } from '../../json-reader.ts';
+import { describeFault, JsonFault, readEditedJson } from '../../json-reader.ts';
 import { lockForReading, openInactiveLegs } from '../../legs/inactive-legs.ts';
 import type { RegionGeometry } from '../../region-geometry.ts';
 import type { LegPlace } from '../../state/schema/definition.ts';
@@ -25,6 +25,7 @@ import type { CopyLeg } from '../../storage/copy/copy-messages.ts';
 import { scanLegs } from '../../storage/copy/leg-scan.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
+import { readDocument } from '../../storage/open/read-bounded.ts';
 import { byteCount } from '../../units.ts';
 import type { Environment } from '../environment.ts';
 import type { Progress } from '../output/progress.ts';
@@ -169,7 +170,7 @@ function readReceipt(
 export function findReceipt(file: string): VerifyReceipt | null {
   let source: string;
   try {
-    source = readFileSync(file, 'utf8');
+    source = readDocument(file);
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     if (code === 'ENOENT') return null;
@@ -182,7 +183,7 @@ export function findReceipt(file: string): VerifyReceipt | null {
     );
   }
   try {
-    return readJson(source, verifyReceipt);
+    return readEditedJson(source, verifyReceipt);
   } catch (fault) {
     if (fault instanceof LaterVersion) {
       throw new MirrorError('USAGE', describeFault(file, fault), { path: file }, HINT_UPGRADE);

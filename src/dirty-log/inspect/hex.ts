@@ -10,7 +10,7 @@ export function hexOf(bytes: Uint8Array): string {
 
 /** Returns null unless `hex` consists of pairs of hexadecimal digits. */
 export function bytesOfHex(hex: string): Uint8Array | null {
-  if (!/^(?:[0-9a-f]{2})*$/i.test(hex)) return null;
+  if (hex.length % 2 !== 0 || /[^0-9a-f]/i.test(hex)) return null;
   const bytes = new Uint8Array(hex.length / 2);
   for (let at = 0; at < bytes.length; at += 1) {
     bytes[at] = Number.parseInt(hex.slice(2 * at, 2 * at + 2), 16);

@@ -10,6 +10,7 @@ import { MirrorError } from '../../errors.ts';
 import type { ByteCount } from '../../units.ts';
 import { byteCount, SECTOR_BYTES } from '../../units.ts';
 import { blockDeviceSize } from './device-properties.ts';
+import { readBounded } from './read-bounded.ts';
 
 export interface ReadOnlyFile {
   readonly path: string;
@@ -83,9 +84,12 @@ function onDescriptor(
   };
 }
 
+/** Twice the size of the largest log. */
+const PIPE_BYTES_MAX = 2 ** 30;
+
 /** Pipes, terminals and /dev/stdin cannot be read at a position. */
 function inMemory(path: string, fd: number): ReadOnlyFile {
-  const bytes = convertErrors(path, () => new Uint8Array(fs.readFileSync(fd)));
+  const bytes = convertErrors(path, () => new Uint8Array(readBounded(fd, PIPE_BYTES_MAX)));
   return {
     path,
     sizeBytes: byteCount(bytes.length),

@@ -61,7 +61,7 @@ export function replaySource(
   now: () => number,
   file: string = 'the recording',
 ): Source {
-  const [first = '', ...rest] = lines.filter((line) => line !== '');
+  const [first = '', ...rest] = lines.filter((line) => line !== '' && line !== '\r');
   const { name } = parseLine(file, 1, () => readJson(first, header));
   const answers: RecordedAnswer[] = [];
   for (const [index, line] of rest.entries()) {

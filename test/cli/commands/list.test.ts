@@ -20,7 +20,7 @@ test('list prints one line for each mirror, also with a damaged definition', asy
     aside: '',
     out: [
       'NAME    HEALTH   ACTIVITY      SIZE  LEGS',
-      `broken  INVALID                      ${bench.at('state/broken.json')} is not JSON`,
+      `broken  INVALID                      ${bench.at('state/broken.json')} is not JSON: line 1, column 2: expected a key in double quotes or "}", found the end of the text`,
       'home    FAILED   not active  64 MiB  /data/a.img /data/b.img',
       'm0      OK       idle        64 MiB  /data/a.img /data/b.img',
       '',
