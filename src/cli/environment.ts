@@ -14,6 +14,11 @@ import { flushOutput, writeText } from './output/output-stream.ts';
 export interface Environment {
   /** Writes the answer to stdout; does nothing after an error of stdout. */
   readonly print: (text: string, kind?: TextKind) => void;
+  /**
+   * Resolves when the reader has taken what was printed; to false after an error of stdout. Absent
+   * if `print` buffers nothing.
+   */
+  readonly drainOutput?: () => Promise<boolean>;
   /** Writes plans, progress and errors to stderr. */
   readonly printError: (text: string, kind?: TextKind) => void;
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -76,6 +81,10 @@ export function processEnvironment(): ProcessEnvironment {
   return {
     print: (text, kind) => {
       if (outputError === null) attempt(() => writeText(process.stdout, text, kind), failOutput);
+    },
+    drainOutput: async () => {
+      await flushOutput(process.stdout);
+      return outputError === null;
     },
     printError: (text, kind) =>
       attempt(

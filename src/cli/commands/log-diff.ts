@@ -17,7 +17,7 @@ import {
   readLogOrLive,
 } from '../log/log-input.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
-import { printAnswer } from '../output/print-answer.ts';
+import { jsonText, linesText, printPieces } from '../output/long-text.ts';
 
 export const command: Command = {
   args: [
@@ -56,7 +56,8 @@ export const command: Command = {
           ]
         : await overTime(environment, flags, fromWord, at, toWord);
     const diff = diffLogs(examine(from.excerpt, from.facts), examine(to.excerpt, to.facts));
-    printAnswer(environment, flags, diff, describeDiff(diff));
+    const text = flags.has('json') ? jsonText(diff) : linesText(describeDiff(diff));
+    await printPieces(environment, text);
     return diff.same ? EXIT.ok : EXIT.findings;
   },
 };

@@ -2,7 +2,7 @@
 
 import { foreignContent } from '../../dirty-log/foreign/foreign-signatures.ts';
 import { describeMdBitmap } from '../../dirty-log/foreign/md-bitmap.ts';
-import { dumpLog } from '../../dirty-log/inspect/log-dump.ts';
+import { scanLog } from '../../dirty-log/inspect/log-dump.ts';
 import { examine } from '../../dirty-log/inspect/log-excerpt.ts';
 import { EXIT } from '../../errors.ts';
 import { printable, quoted } from '../../printable.ts';
@@ -11,11 +11,13 @@ import type { Flags } from '../args/parse-arguments.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
+import type { Output } from '../log/dump-formats.ts';
 import { DUMP_FORMATS, formatDump } from '../log/dump-formats.ts';
 import { AT_FLAG, readThen } from '../log/log-at-time.ts';
 import type { LogInput } from '../log/log-input.ts';
 import { LIVE_FLAG, LOG_UNLESS_LIVE, readLogOrLive } from '../log/log-input.ts';
 import { MIRROR_FACT_FLAGS } from '../log/mirror-facts.ts';
+import { jsonText, linesText, printPieces } from '../output/long-text.ts';
 
 export const command: Command = {
   args: [LOG_UNLESS_LIVE],
@@ -64,7 +66,7 @@ export const command: Command = {
     const formatted = inFormat(log, format, environment.columns());
     const output = flags.value('output');
     if (output !== null) writeNewFile(environment, output, formatted);
-    else if (typeof formatted === 'string') environment.print(formatted);
+    else if (!(formatted instanceof Uint8Array)) await printPieces(environment, formatted);
     else throw usageError(`--format ${format} is binary`, 'add --output FILE');
     return EXIT.ok;
   },
@@ -81,12 +83,12 @@ function warnUnlessLog(environment: Environment, { excerpt, facts }: LogInput): 
   );
 }
 
-function inFormat(log: LogInput, format: string, columns: number): Uint8Array | string {
+function inFormat(log: LogInput, format: string, columns: number): Output {
   if (log.mdBitmap === null) {
-    return formatDump(format, dumpLog(log.excerpt, log.facts), log, columns);
+    return formatDump(format, scanLog(log.excerpt, log.facts), log, columns);
   }
-  if (format === 'json') return `${JSON.stringify(log.mdBitmap)}\n`;
-  if (format === 'text') return `${describeMdBitmap(log.mdBitmap).join('\n')}\n`;
+  if (format === 'json') return jsonText(log.mdBitmap);
+  if (format === 'text') return linesText(describeMdBitmap(log.mdBitmap));
   const message = `--format ${format} does not support md bitmaps: ${log.place.shown}`;
   throw usageError(message, 'use --format text or --format json');
 }

@@ -9,7 +9,7 @@
 
 import fs from 'node:fs';
 import path from 'node:path';
-import { dumpLog } from '../../dirty-log/inspect/log-dump.ts';
+import { scanLog } from '../../dirty-log/inspect/log-dump.ts';
 import type { LogExcerpt } from '../../dirty-log/inspect/log-excerpt.ts';
 import { NO_FACTS } from '../../dirty-log/inspect/log-excerpt.ts';
 import { MirrorError } from '../../errors.ts';
@@ -21,6 +21,7 @@ import type { Flags } from '../args/parse-arguments.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
+import { jsonText } from '../output/long-text.ts';
 import { printAnswer } from '../output/print-answer.ts';
 import type { LogPlace } from './log-input.ts';
 
@@ -146,11 +147,17 @@ function writeBackup(environment: Environment, { place, excerpt }: LogChange): s
     .replaceAll(/[-:]|\..*/g, '')
     .replace('T', '-');
   const name = `${path.basename(place.path)}.backup-${stamp}`;
-  const content = `${JSON.stringify(dumpLog(excerpt, NO_FACTS))}\n`;
+  const dump = scanLog(excerpt, NO_FACTS);
   for (let attempt = 0; ; attempt += 1) {
     const file = path.join(environment.cwd, `${name}${attempt === 0 ? '' : `-${attempt}`}.json`);
     try {
-      fs.writeFileSync(file, content, { flag: 'wx', flush: true });
+      const fd = fs.openSync(file, 'wx');
+      try {
+        for (const piece of jsonText(dump)) fs.writeFileSync(fd, piece);
+        fs.fsyncSync(fd);
+      } finally {
+        fs.closeSync(fd);
+      }
       return file;
     } catch (cause) {
       const { code, message } = cause as NodeJS.ErrnoException;

@@ -1,6 +1,6 @@
 /** The formats of `log dump --format`. All except png are text. */
 
-import type { LogDump } from '../../dirty-log/inspect/log-dump.ts';
+import type { ScannedLog } from '../../dirty-log/inspect/log-dump.ts';
 import { describeDump } from '../../dirty-log/inspect/log-dump.ts';
 import { examine } from '../../dirty-log/inspect/log-excerpt.ts';
 import { explainLog, hexdumpLines } from '../../dirty-log/inspect/log-explain.ts';
@@ -16,6 +16,7 @@ import {
 } from '../../dirty-log/inspect/log-formats.ts';
 import { usageError } from '../args/usage-errors.ts';
 import { formatTableLine } from '../dm/table-line.ts';
+import { jsonText, linesText } from '../output/long-text.ts';
 import { pngImage } from '../output/png-image.ts';
 import type { LogInput } from './log-input.ts';
 
@@ -24,38 +25,35 @@ const RUNS_SHOWN_MAX = 20;
 const TERMINAL_ROWS_MAX = 24;
 const PICTURE_CELLS_MAX = PICTURE_SIDE_MAX ** 2;
 
-type Format = (dump: LogDump, log: LogInput, columns: number) => readonly string[] | Uint8Array;
+/** Bytes, or pieces of text. */
+export type Output = Uint8Array | Iterable<string>;
+
+type Format = (dump: ScannedLog, log: LogInput, columns: number) => Output;
 
 const FORMATS: Readonly<Record<string, Format>> = {
-  text: (dump) => describeDump(dump, RUNS_SHOWN_MAX),
-  json: (dump) => [JSON.stringify(dump)],
-  map: mapLines,
-  csv: csvLines,
-  ddrescue: ddrescueLines,
+  text: (dump) => linesText(describeDump(dump, RUNS_SHOWN_MAX)),
+  json: jsonText,
+  map: (dump) => linesText(mapLines(dump)),
+  csv: (dump) => linesText(csvLines(dump)),
+  ddrescue: (dump) => linesText(ddrescueLines(dump)),
   hexdump: (_, { excerpt, facts }) =>
-    hexdumpLines(excerpt.bytes, explainLog(examine(excerpt, facts), facts)),
-  dm: (_, { definition }) => [tableOf(definition)],
-  pbm: (dump) => pbmLines(pictureOf(dump)),
-  svg: (dump) => svgLines(pictureOf(dump), dump.path),
+    linesText(hexdumpLines(excerpt.bytes, explainLog(examine(excerpt, facts), facts))),
+  dm: (_, { definition }) => linesText([tableOf(definition)]),
+  pbm: (dump) => linesText(pbmLines(pictureOf(dump))),
+  svg: (dump) => linesText(svgLines(pictureOf(dump), dump.path)),
   png: (dump) => pngImage(pictureOf(dump)),
   picture: (dump, _, columns) =>
-    terminalLines(rasterOf(dump, columns * TERMINAL_ROWS_MAX, columns)),
+    linesText(terminalLines(rasterOf(dump, columns * TERMINAL_ROWS_MAX, columns))),
 };
 
 export const DUMP_FORMATS = Object.keys(FORMATS);
 
 /** Throws GEOMETRY_INVALID or USAGE if the format needs missing facts about the mirror. */
-export function formatDump(
-  name: string,
-  dump: LogDump,
-  log: LogInput,
-  columns: number,
-): Uint8Array | string {
-  const formatted = FORMATS[name]?.(dump, log, columns) ?? [];
-  return formatted instanceof Uint8Array ? formatted : `${formatted.join('\n')}\n`;
+export function formatDump(name: string, dump: ScannedLog, log: LogInput, columns: number): Output {
+  return FORMATS[name]?.(dump, log, columns) ?? [];
 }
 
-function pictureOf(dump: LogDump) {
+function pictureOf(dump: ScannedLog) {
   return rasterOf(dump, PICTURE_CELLS_MAX, null);
 }
 

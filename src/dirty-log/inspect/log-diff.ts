@@ -6,12 +6,12 @@
  *   turned-clean   dirty before, clean now         removed   regions of the first log only
  */
 
-import type { RegionCount } from '../../units.ts';
+import type { RegionCount, RegionIndex } from '../../units.ts';
 import { regionCount } from '../../units.ts';
 import { HEADER_BYTES } from '../disk-format.ts';
 import { RegionBitset } from '../region-bitset.ts';
 import { hexOf } from './hex.ts';
-import { otherBytesIn, plainLog } from './log-dump.ts';
+import { dirtyRunsOf, otherBytesIn, plainLog } from './log-dump.ts';
 import type { ExaminedLog } from './log-excerpt.ts';
 import type { RegionSpan } from './region-ranges.ts';
 import { formatRange } from './region-ranges.ts';
@@ -37,20 +37,25 @@ export interface LogDiff {
   readonly to: string;
   readonly same: boolean;
   readonly header: readonly HeaderChange[];
-  readonly runs: readonly ChangedRun[];
+  /** Read from the bits whenever they are iterated: there may be millions. */
+  readonly runs: Iterable<ChangedRun>;
   /** Whether bytes outside header and bits differ, such as slack. */
   readonly otherBytesDiffer: boolean;
 }
 
 export function diffLogs(from: ExaminedLog, to: ExaminedLog): LogDiff {
   const header = headerChanges(from, to);
-  const runs = changedRuns(from.cleanBits ?? NO_BITS, to.cleanBits ?? NO_BITS);
+  const [before, after] = [from.cleanBits ?? NO_BITS, to.cleanBits ?? NO_BITS];
+  const common = regionCount(Math.min(before.regionCount, after.regionCount));
+  const unlike = unlikeBits(before, after, common);
+  const runs = { [Symbol.iterator]: () => changedRuns(before, after, unlike) };
+  const [firstRun] = runs;
   const otherBytesDiffer = otherBytesOf(from) !== otherBytesOf(to);
   return {
     schema: LOG_DIFF_SCHEMA,
     from: from.path,
     to: to.path,
-    same: header.length === 0 && runs.length === 0 && !otherBytesDiffer,
+    same: header.length === 0 && firstRun === undefined && !otherBytesDiffer,
     header,
     runs,
     otherBytesDiffer,
@@ -70,17 +75,18 @@ function headerChanges(from: ExaminedLog, to: ExaminedLog): HeaderChange[] {
     .filter((change) => change.from !== change.to);
 }
 
-function changedRuns(before: RegionBitset, after: RegionBitset): ChangedRun[] {
-  const common = regionCount(Math.min(before.regionCount, after.regionCount));
-  const unlike = unlikeBits(before, after, common);
-  const runs = [...unlike.runs()]
-    .filter(({ set }) => set)
-    .flatMap(({ first, count }) => directedRuns(after, first, first + count));
-  const surplus = (bits: RegionBitset, change: BitChange): ChangedRun[] =>
-    bits.regionCount === common
-      ? []
-      : [{ first: common, count: bits.regionCount - common, change }];
-  return [...runs, ...surplus(before, 'removed'), ...surplus(after, 'added')];
+function* changedRuns(
+  before: RegionBitset,
+  after: RegionBitset,
+  unlike: RegionBitset,
+): Generator<ChangedRun> {
+  for (const { first, count, set } of unlike.runs()) {
+    if (set) yield* directedRuns(after, first, first + count);
+  }
+  const first = unlike.regionCount;
+  if (before.regionCount > first)
+    yield { first, count: before.regionCount - first, change: 'removed' };
+  if (after.regionCount > first) yield { first, count: after.regionCount - first, change: 'added' };
 }
 
 function unlikeBits(before: RegionBitset, after: RegionBitset, common: RegionCount): RegionBitset {
@@ -90,21 +96,19 @@ function unlikeBits(before: RegionBitset, after: RegionBitset, common: RegionCou
 }
 
 /** Regions from `first` to before `end`, split where the bits of `after` change. */
-function directedRuns(after: RegionBitset, first: number, end: number): ChangedRun[] {
-  const runs: ChangedRun[] = [];
+function* directedRuns(after: RegionBitset, first: number, end: number): Generator<ChangedRun> {
   for (let at = first; at < end; ) {
-    const isClean = after.nextSet(at) === at;
-    const next = Math.min(end, (isClean ? after.nextClear(at) : after.nextSet(at)) ?? end);
-    runs.push({ first: at, count: next - at, change: isClean ? 'turned-clean' : 'turned-dirty' });
+    const isClean = after.has(at as RegionIndex);
+    const next = (isClean ? after.nextClear(at, end) : after.nextSet(at, end)) ?? end;
+    yield { first: at, count: next - at, change: isClean ? 'turned-clean' : 'turned-dirty' };
     at = next;
   }
-  return runs;
 }
 
 /** Returns all bytes outside header and bits as text for the comparison. */
 function otherBytesOf({ bytes, cleanBits, imageBytes }: ExaminedLog): string {
   const bits = cleanBits ?? NO_BITS;
-  const dirtyRuns = [...bits.runs()].filter(({ set }) => !set);
+  const dirtyRuns = dirtyRunsOf(bits);
   const area = bytes.subarray(0, imageBytes ?? bytes.length);
   const headerHex = hexOf(area.subarray(0, HEADER_BYTES));
   const plain = plainLog({ length: area.length, headerHex, shown: bits.regionCount, dirtyRuns });
@@ -112,31 +116,32 @@ function otherBytesOf({ bytes, cleanBits, imageBytes }: ExaminedLog): string {
 }
 
 /** Groups the regions by the kind of change. */
-export function describeDiff(diff: LogDiff): string[] {
-  if (diff.same) return [`${diff.from} and ${diff.to} are equal`];
-  return [
-    `from ${diff.from} to ${diff.to}:`,
-    ...diff.header.map(
-      ({ field, from, to }) => `  ${field}: changed from ${from ?? 'none'} to ${to ?? 'none'}`,
-    ),
-    ...BIT_CHANGES.flatMap((change) => changeLines(diff, change)),
-    ...(diff.otherBytesDiffer ? ['  other bytes differ (log explain shows them)'] : []),
-  ];
+export function* describeDiff(diff: LogDiff): Generator<string> {
+  if (diff.same) {
+    yield `${diff.from} and ${diff.to} are equal`;
+    return;
+  }
+  yield `from ${diff.from} to ${diff.to}:`;
+  for (const { field, from, to } of diff.header) {
+    yield `  ${field}: changed from ${from ?? 'none'} to ${to ?? 'none'}`;
+  }
+  const totals = { 'turned-dirty': 0, 'turned-clean': 0, added: 0, removed: 0 };
+  for (const { change, count } of diff.runs) totals[change] += count;
+  for (const change of BIT_CHANGES) {
+    if (totals[change] > 0) yield* changeLines(diff, change, totals[change]);
+  }
+  if (diff.otherBytesDiffer) yield '  other bytes differ (log explain shows them)';
 }
 
 const RUNS_A_LINE = 8;
 
-function changeLines({ runs }: LogDiff, change: BitChange): string[] {
-  const changed = runs.filter((run) => run.change === change);
-  if (changed.length === 0) return [];
-  const total = changed.reduce((sum, { count }) => sum + count, 0);
-  const spans = changed.map(formatRange);
-  const lines: string[] = [];
-  for (let at = 0; at < spans.length; at += RUNS_A_LINE) {
-    lines.push(`    ${spans.slice(at, at + RUNS_A_LINE).join(', ')}`);
+function* changeLines({ runs }: LogDiff, change: BitChange, total: number): Generator<string> {
+  yield `  ${change.replace('turned-', 'became ')}: ${total} ${total === 1 ? 'region' : 'regions'}`;
+  const spans: string[] = [];
+  for (const run of runs) {
+    if (run.change !== change) continue;
+    if (spans.length === RUNS_A_LINE) yield `    ${spans.splice(0).join(', ')}`;
+    spans.push(formatRange(run));
   }
-  return [
-    `  ${change.replace('turned-', 'became ')}: ${total} ${total === 1 ? 'region' : 'regions'}`,
-    ...lines,
-  ];
+  yield `    ${spans.join(', ')}`;
 }

@@ -24,6 +24,7 @@ import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { RegionCount } from '../../units.ts';
 import { byteCount, REGION_COUNT_MAX, regionCount } from '../../units.ts';
 import { CLEAN_BITS_OFFSET, cleanBitsIn, HEADER_BYTES } from '../disk-format.ts';
+import type { RegionBitset } from '../region-bitset.ts';
 import { bitsetBytes } from '../region-bitset.ts';
 import { bytesOfHex, hexOf } from './hex.ts';
 import { matchingRegionSizes } from './infer-geometry.ts';
@@ -70,7 +71,17 @@ export interface LogDump {
   readonly otherBytes: readonly OtherBytes[];
 }
 
+/** A dump whose runs are read from the bits whenever they are iterated: there may be millions. */
+export interface ScannedLog extends Omit<LogDump, 'dirtyRuns'> {
+  readonly dirtyRuns: Iterable<RegionSpan>;
+}
+
 export function dumpLog(excerpt: LogExcerpt, facts: MirrorFacts): LogDump {
+  const scanned = scanLog(excerpt, facts);
+  return { ...scanned, dirtyRuns: [...scanned.dirtyRuns] };
+}
+
+export function scanLog(excerpt: LogExcerpt, facts: MirrorFacts): ScannedLog {
   const log = examine(excerpt, facts);
   const sizes = sizesOf(log, facts);
   const regions = log.mirrorRegionCount ?? log.ownRegionCount;
@@ -118,8 +129,7 @@ function sizesOf(
 function bitsOf({ bytes, cleanBits, bitsWanted }: ExaminedLog) {
   const shown = cleanBits?.regionCount ?? regionCount(0);
   const clean = cleanBits?.count() ?? null;
-  const runs = cleanBits === null ? [] : [...cleanBits.runs()].filter(({ set }) => !set);
-  const dirtyRuns = runs.map(({ first, count }) => ({ first, count }));
+  const dirtyRuns = cleanBits === null ? [] : dirtyRunsOf(cleanBits);
   const headerHex = hexOf(bytes.subarray(0, HEADER_BYTES));
   const plain = plainLog({ length: bytes.length, headerHex, shown, dirtyRuns });
   return {
@@ -132,8 +142,17 @@ function bitsOf({ bytes, cleanBits, bitsWanted }: ExaminedLog) {
   };
 }
 
+/** Can be iterated more than once. */
+export function dirtyRunsOf(cleanBits: RegionBitset): Iterable<RegionSpan> {
+  return {
+    *[Symbol.iterator]() {
+      for (const { first, count, set } of cleanBits.runs()) if (!set) yield { first, count };
+    },
+  };
+}
+
 /** Lists at most `runsMax` dirty runs and counts the others. */
-export function describeDump(dump: LogDump, runsMax: number): string[] {
+export function describeDump(dump: ScannedLog, runsMax: number): string[] {
   return [
     line('log', dump.path),
     line('header', formatHeader(dump)),
@@ -150,14 +169,14 @@ function line(label: string, text: string): string {
   return `${label.padStart(LABEL_WIDTH)}: ${text}`;
 }
 
-function formatHeader({ magicOk, version, headerState, regionCountFound, headerHex }: LogDump) {
+function formatHeader({ magicOk, version, headerState, regionCountFound, headerHex }: ScannedLog) {
   if (!magicOk)
     return `not a dirty log (${headerHex === '' ? 'the file is empty' : `first bytes ${headerHex}`})`;
   if (headerState === 'lvm-new') return `version ${version}, created by LVM and not yet activated`;
   return `version ${version}, ${BigInt(regionCountFound ?? 0).toLocaleString('en-US')} regions`;
 }
 
-function formatSizes(dump: LogDump): string {
+function formatSizes(dump: ScannedLog): string {
   const { imageBytes, regionSizeBytes, mirrorSizeBytes } = dump;
   const image = imageBytes === null ? 'image unknown' : `image ${formatBytes(imageBytes)}`;
   const mirror = mirrorSizeBytes === null ? '' : `, mirror ${formatBytes(mirrorSizeBytes)}`;
@@ -167,13 +186,13 @@ function formatSizes(dump: LogDump): string {
   return `${image}${mirror}, region size ${formatBytes(regionSizeBytes)} (${source})`;
 }
 
-function formatUnknownRegionSize({ regionSizeCandidates, mirrorSizeBytes }: LogDump): string {
+function formatUnknownRegionSize({ regionSizeCandidates, mirrorSizeBytes }: ScannedLog): string {
   if (mirrorSizeBytes === null) return 'unknown; give --size or --region-size';
   if (regionSizeCandidates.length === 0) return 'unknown: none matches this mirror size';
   return `one of ${regionSizeCandidates.map(formatBytes).join(', ')}`;
 }
 
-function bitLines(dump: LogDump, runsMax: number): string[] {
+function bitLines(dump: ScannedLog, runsMax: number): string[] {
   const { cleanRegions, dirtyRegions, missingRegions, dirtyRuns } = dump;
   if (cleanRegions === null || dirtyRegions === null) {
     return [
@@ -182,10 +201,12 @@ function bitLines(dump: LogDump, runsMax: number): string[] {
   }
   const missing =
     missingRegions === 0 ? [] : [line('missing', `bits of ${formatRegions(missingRegions)}`)];
-  const listed = dirtyRuns
-    .slice(0, runsMax)
-    .map((run) => line('', formatRun(dump, run)).replace(':', ' '));
-  const unlisted = dirtyRuns.length - listed.length;
+  const listed: string[] = [];
+  let unlisted = 0;
+  for (const run of dirtyRuns) {
+    if (listed.length < runsMax) listed.push(line('', formatRun(dump, run)).replace(':', ' '));
+    else unlisted += 1;
+  }
   const more =
     unlisted > 0 ? [line('', `and ${unlisted} more runs; --json lists all`).replace(':', ' ')] : [];
   return [
@@ -197,15 +218,17 @@ function bitLines(dump: LogDump, runsMax: number): string[] {
   ];
 }
 
-function formatDirtyBytes(dump: LogDump): string {
+function formatDirtyBytes(dump: ScannedLog): string {
   if (dump.regionSizeBytes === null || dump.dirtyRegions === 0) return '';
-  const bytes = dump.dirtyRuns
-    .map((run) => bytesOf(dump, run))
-    .reduce((sum, [first, end]) => sum + end - first, 0);
+  let bytes = 0;
+  for (const run of dump.dirtyRuns) {
+    const [first, end] = bytesOf(dump, run);
+    bytes += end - first;
+  }
   return ` (${formatBytes(bytes)})`;
 }
 
-function formatRun(dump: LogDump, run: LogDump['dirtyRuns'][number]): string {
+function formatRun(dump: ScannedLog, run: RegionSpan): string {
   const regions = formatRange(run);
   if (dump.regionSizeBytes === null) return regions;
   const [start, end] = bytesOf(dump, run);
@@ -213,7 +236,7 @@ function formatRun(dump: LogDump, run: LogDump['dirtyRuns'][number]): string {
 }
 
 /** First byte and end of a run; the last region can be shorter than the others. */
-function bytesOf(dump: LogDump, { first, count }: LogDump['dirtyRuns'][number]): [number, number] {
+function bytesOf(dump: ScannedLog, { first, count }: RegionSpan): [number, number] {
   const size = dump.regionSizeBytes ?? 0;
   return [first * size, Math.min((first + count) * size, dump.mirrorSizeBytes ?? Infinity)];
 }
@@ -231,7 +254,7 @@ export interface PlainLog {
   readonly headerHex: string;
   /** Number of regions with bits in the log. */
   readonly shown: RegionCount;
-  readonly dirtyRuns: readonly RegionSpan[];
+  readonly dirtyRuns: Iterable<RegionSpan>;
 }
 
 export function plainLog({ length, headerHex, shown, dirtyRuns }: PlainLog): Uint8Array {

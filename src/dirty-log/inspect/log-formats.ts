@@ -14,7 +14,7 @@
 
 import { MirrorError } from '../../errors.ts';
 import { formatRegions } from '../../sizes.ts';
-import type { LogDump } from './log-dump.ts';
+import type { ScannedLog } from './log-dump.ts';
 
 type State = 'clean' | 'dirty';
 const NUMBERS: Readonly<Record<State, number>> = { clean: 0, dirty: 1 };
@@ -26,63 +26,67 @@ interface StateRun {
 }
 
 /** Returns all regions with known bits as runs. */
-export function stateRuns({ dirtyRuns, cleanRegions, dirtyRegions }: LogDump): StateRun[] {
-  const shown = (cleanRegions ?? 0) + (dirtyRegions ?? 0);
-  const runs: StateRun[] = [];
+export function* stateRuns(dump: ScannedLog): Generator<StateRun> {
+  const shown = (dump.cleanRegions ?? 0) + (dump.dirtyRegions ?? 0);
   let at = 0;
-  for (const { first, count } of [...dirtyRuns, { first: shown, count: 0 }]) {
-    if (first > at) runs.push({ first: at, count: first - at, state: 'clean' });
-    if (count > 0) runs.push({ first, count, state: 'dirty' });
+  for (const { first, count } of dump.dirtyRuns) {
+    if (first > at) yield { first: at, count: first - at, state: 'clean' };
+    yield { first, count, state: 'dirty' };
     at = first + count;
   }
-  return runs;
+  if (shown > at) yield { first: at, count: shown - at, state: 'clean' };
 }
 
-export function mapLines(dump: LogDump): string[] {
+export function mapLines(dump: ScannedLog): Iterable<string> {
+  const size = regionSizeOf(dump);
   const column = (value: number, width: number) => String(value).padStart(width);
-  return byteRuns(dump).map(
-    ({ start, end, state }) =>
-      `${column(start, 10)}  ${column(end - start, 10)}  ${column(NUMBERS[state], 3)}  ${state}`,
-  );
+  return runLines(dump, [], ({ first, count, state }) => {
+    const length = endByte(dump, first + count, size) - first * size;
+    return `${column(first * size, 10)}  ${column(length, 10)}  ${column(NUMBERS[state], 3)}  ${state}`;
+  });
 }
 
-export function ddrescueLines(dump: LogDump): string[] {
+export function ddrescueLines(dump: ScannedLog): Iterable<string> {
+  const size = regionSizeOf(dump);
   const hex = (value: number) => `0x${value.toString(16).toUpperCase().padStart(8, '0')}`;
-  return [
+  const head = [
     '# Mapfile. Created by mirrorctl: + clean, ? dirty',
     '# current_pos  current_status  current_pass',
     '0x00000000     ?               1',
     '#      pos        size  status',
-    ...byteRuns(dump).map(
-      ({ start, end, state }) =>
-        `${hex(start)}  ${hex(end - start)}  ${state === 'clean' ? '+' : '?'}`,
-    ),
   ];
+  return runLines(dump, head, ({ first, count, state }) => {
+    const length = endByte(dump, first + count, size) - first * size;
+    return `${hex(first * size)}  ${hex(length)}  ${state === 'clean' ? '+' : '?'}`;
+  });
 }
 
 /** Leaves the byte columns empty if the region size is unknown. */
-export function csvLines(dump: LogDump): string[] {
+export function csvLines(dump: ScannedLog): Iterable<string> {
   const size = dump.regionSizeBytes;
-  const rows = stateRuns(dump).map(({ first, count, state }) => {
+  return runLines(dump, ['first,count,state,first_byte,end_byte'], ({ first, count, state }) => {
     const bytes = size === null ? ',' : `${first * size},${endByte(dump, first + count, size)}`;
     return `${first},${count},${state},${bytes}`;
   });
-  return ['first,count,state,first_byte,end_byte', ...rows];
 }
 
-/** Throws GEOMETRY_INVALID if the region size is unknown. */
-function byteRuns(dump: LogDump) {
-  const size = dump.regionSizeBytes;
-  if (size === null) {
-    const message = 'this format needs the region size';
-    throw new MirrorError('GEOMETRY_INVALID', message, {}, 'give --region-size, --size or --table');
-  }
-  return stateRuns(dump).map(({ first, count, state }) => ({
-    ...{ start: first * size, end: endByte(dump, first + count, size), state },
-  }));
+function* runLines(
+  dump: ScannedLog,
+  head: readonly string[],
+  lineOf: (run: StateRun) => string,
+): Generator<string> {
+  yield* head;
+  for (const run of stateRuns(dump)) yield lineOf(run);
 }
 
-function endByte({ mirrorSizeBytes }: LogDump, end: number, size: number): number {
+/** Throws GEOMETRY_INVALID if it is unknown. */
+function regionSizeOf({ regionSizeBytes }: ScannedLog): number {
+  if (regionSizeBytes !== null) return regionSizeBytes;
+  const message = 'this format needs the region size';
+  throw new MirrorError('GEOMETRY_INVALID', message, {}, 'give --region-size, --size or --table');
+}
+
+function endByte({ mirrorSizeBytes }: ScannedLog, end: number, size: number): number {
   return Math.min(end * size, mirrorSizeBytes ?? Number.MAX_SAFE_INTEGER);
 }
 
@@ -98,7 +102,7 @@ export interface Raster {
 }
 
 /** Nearly square if `width` is null. */
-export function rasterOf(dump: LogDump, cellsMax: number, width: number | null): Raster {
+export function rasterOf(dump: ScannedLog, cellsMax: number, width: number | null): Raster {
   const shown = (dump.cleanRegions ?? 0) + (dump.dirtyRegions ?? 0);
   let regionsPerCell = 1;
   while (Math.ceil(shown / regionsPerCell) > cellsMax) regionsPerCell *= 2;
@@ -114,7 +118,7 @@ export function rasterOf(dump: LogDump, cellsMax: number, width: number | null):
   return { width: columns, height, regionsPerCell, cells };
 }
 
-function dirtyPerCell({ dirtyRuns }: LogDump, regionsPerCell: number, count: number): number[] {
+function dirtyPerCell({ dirtyRuns }: ScannedLog, regionsPerCell: number, count: number): number[] {
   const dirty = Array<number>(count).fill(0);
   for (const run of dirtyRuns) {
     const end = run.first + run.count;

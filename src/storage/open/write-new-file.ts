@@ -1,6 +1,6 @@
 /** Writes a file that must not exist yet. */
 
-import { writeFileSync } from 'node:fs';
+import { closeSync, openSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { MirrorError } from '../../errors.ts';
 
@@ -8,11 +8,17 @@ import { MirrorError } from '../../errors.ts';
 export function writeNewFile(
   { cwd }: { readonly cwd: string },
   name: string,
-  content: Uint8Array | string,
+  content: Uint8Array | string | Iterable<string>,
 ): string {
   const file = path.resolve(cwd, name);
   try {
-    writeFileSync(file, content, { flag: 'wx' });
+    const isWhole = typeof content === 'string' || content instanceof Uint8Array;
+    const fd = openSync(file, 'wx');
+    try {
+      for (const piece of isWhole ? [content] : content) writeFileSync(fd, piece);
+    } finally {
+      closeSync(fd);
+    }
     return file;
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;

@@ -7,7 +7,10 @@ import { examine, NO_FACTS } from '../../../src/dirty-log/inspect/log-excerpt.ts
 import { excerptOf, logBytes } from './log-bytes.ts';
 
 const logOf = (bytes: Uint8Array) => examine(excerptOf(bytes), NO_FACTS);
-const diffOf = (from: Uint8Array, to: Uint8Array) => diffLogs(logOf(from), logOf(to));
+function diffOf(from: Uint8Array, to: Uint8Array) {
+  const diff = diffLogs(logOf(from), logOf(to));
+  return { ...diff, runs: [...diff.runs] };
+}
 
 /** Bits in the order of regions, as bytes. */
 function bytesOf(bits: readonly boolean[]): number[] {
@@ -47,7 +50,7 @@ describe('diffLogs', () => {
   test('finds no difference between equal logs', () => {
     const log = logBytes(70, Array(9).fill(0x5a), { around: 0xa5 });
     expect(diffOf(log, log)).toMatchObject({ same: true, header: [], runs: [] });
-    expect(describeDiff(diffOf(log, log))).toEqual(['m0.log and m0.log are equal']);
+    expect([...describeDiff(diffOf(log, log))]).toEqual(['m0.log and m0.log are equal']);
   });
 
   test('lists the changed header fields', () => {
@@ -75,7 +78,7 @@ describe('diffLogs', () => {
 
   test('is described by direction and ranges', () => {
     const text = describeDiff(diffOf(logBytes(16, [0xf0, 0x00]), logBytes(12, [0x03, 0x01])));
-    expect(text).toEqual([
+    expect([...text]).toEqual([
       'from m0.log to m0.log:',
       '  regionCount: changed from 16 to 12',
       '  became dirty: 4 regions',

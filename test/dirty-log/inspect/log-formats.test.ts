@@ -21,7 +21,7 @@ const MIB = 1 << 20;
 const TEN = dumpLog(excerptOf(logBytes(10, [0b00001101])), factsOf(9 * MIB + 512, MIB));
 
 test('map has the columns of nbdinfo and ends at the mirror’s size', () => {
-  expect(mapLines(TEN)).toEqual([
+  expect([...mapLines(TEN)]).toEqual([
     '         0     1048576    0  clean',
     '   1048576     1048576    1  dirty',
     '   2097152     2097152    0  clean',
@@ -30,7 +30,7 @@ test('map has the columns of nbdinfo and ends at the mirror’s size', () => {
 });
 
 test('ddrescue has dirty regions as not tried and clean ones as finished', () => {
-  expect(ddrescueLines(TEN).slice(-4)).toEqual([
+  expect([...ddrescueLines(TEN)].slice(-4)).toEqual([
     '0x00000000  0x00100000  +',
     '0x00100000  0x00100000  ?',
     '0x00200000  0x00200000  +',
@@ -39,7 +39,7 @@ test('ddrescue has dirty regions as not tried and clean ones as finished', () =>
 });
 
 test('csv has empty byte columns if the region size is unknown', () => {
-  expect(csvLines(TEN)).toEqual([
+  expect([...csvLines(TEN)]).toEqual([
     'first,count,state,first_byte,end_byte',
     '0,1,clean,0,1048576',
     '1,1,dirty,1048576,2097152',
@@ -47,7 +47,7 @@ test('csv has empty byte columns if the region size is unknown', () => {
     '4,6,dirty,4194304,9437696',
   ]);
   const unknown = dumpLog(excerptOf(logBytes(10, [0xff, 0x01])), NO_FACTS);
-  expect(csvLines(unknown).slice(1)).toEqual(['0,9,clean,,', '9,1,dirty,,']);
+  expect([...csvLines(unknown)].slice(1)).toEqual(['0,9,clean,,', '9,1,dirty,,']);
 });
 
 describe('a format in bytes', () => {
@@ -62,7 +62,7 @@ test('the runs cover all regions in order, alternating', () => {
   fc.assert(
     fc.property(anyBits, fc.nat(7), (bits, cut) => {
       const count = 8 * bits.length - cut;
-      const runs = stateRuns(dumpLog(excerptOf(logBytes(count, bits)), NO_FACTS));
+      const runs = [...stateRuns(dumpLog(excerptOf(logBytes(count, bits)), NO_FACTS))];
       let end = 0;
       for (const [index, run] of runs.entries()) {
         assert.equal(run.first, end);

@@ -24,7 +24,7 @@ import {
   readMdBitmap,
 } from '../../../../src/dirty-log/foreign/md-bitmap.ts';
 import { scoreLog, signaturesIn } from '../../../../src/dirty-log/inspect/log-carve.ts';
-import { diffLogs } from '../../../../src/dirty-log/inspect/log-diff.ts';
+import { describeDiff, diffLogs } from '../../../../src/dirty-log/inspect/log-diff.ts';
 import { describeDump, dumpLog, restoredLog } from '../../../../src/dirty-log/inspect/log-dump.ts';
 import { examine, NO_FACTS } from '../../../../src/dirty-log/inspect/log-excerpt.ts';
 import { describeExplanation, explainLog } from '../../../../src/dirty-log/inspect/log-explain.ts';
@@ -104,7 +104,7 @@ export const FUZZ_TARGETS: readonly FuzzTarget[] = [
       const repaired = planRepair(known, order);
       return [
         describeExplanation(explainLog(log, NO_FACTS)),
-        diffLogs(log, known),
+        [...describeDiff(diffLogs(log, known))],
         repaired.ok ? repaired.value.steps : repaired.error.code,
         [score, signaturesIn(bytes), foreignContent(bytes)],
       ];
