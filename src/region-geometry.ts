@@ -77,7 +77,10 @@ function findGeometryError(sizeBytes: ByteCount, regionBytes: ByteCount): string
   if (!isPowerOfTwo(regionBytes) || regionBytes < REGION_BYTES_MIN) {
     return `region size ${regionBytes} is not a power of two of at least ${REGION_BYTES_MIN} bytes`;
   }
-  if (regionBytes > REGION_BYTES_MAX || regionBytes > sizeBytes) {
+  if (regionBytes > REGION_BYTES_MAX) {
+    return `region size ${regionBytes} is larger than the limit of 1 TiB`;
+  }
+  if (regionBytes > sizeBytes) {
     return `region size ${regionBytes} is larger than the mirror of ${sizeBytes} bytes`;
   }
   if (Math.ceil(sizeBytes / regionBytes) > REGION_COUNT_MAX) {

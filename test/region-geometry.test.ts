@@ -38,7 +38,7 @@ describe('the kernel limits', () => {
     ['a region of one sector', 4096, 512, 'not a power of two of at least 1024'],
     ['a region of 1000 sectors', 8192 * 512, 1000 * 512, 'not a power of two'],
     ['a region larger than the mirror', 8192 * 512, 16384 * 512, 'larger than the mirror'],
-    ['a region of 2^32 sectors', 2 ** 33 * 512, 2 ** 32 * 512, 'larger than the mirror'],
+    ['a region of 2^32 sectors', 2 ** 33 * 512, 2 ** 32 * 512, 'larger than the limit of 1 TiB'],
     ['2^32 regions', 2 ** 32 * 1024, 1024, 'more than 4294967295 regions'],
   ])('%s is refused with the reason', (_, size, region, reason) => {
     expect(() => geometry(size, region)).toThrow(

@@ -32,7 +32,11 @@ function parsePiece(piece: string, regions: RegionCount): RegionSpan {
     throw new MirrorError('USAGE', `invalid region range: "${piece}"`, { range: piece }, hint);
   }
   const [first, last] = [Number(from), Number(to)];
-  if (last < first || last >= regions) {
+  if (last < first) {
+    const message = `region range "${piece}" ends before it starts`;
+    throw new MirrorError('USAGE', message, { range: piece }, `write ${last}-${first}`);
+  }
+  if (last >= regions) {
     const message = `region range "${piece}" exceeds the ${regions} regions`;
     throw new MirrorError('USAGE', message, { range: piece }, `the last one is ${regions - 1}`);
   }
