@@ -18,7 +18,7 @@ import { LOG_FAILURE_POLICIES } from '../../state/schema/definition.ts';
 import type { ByteCount } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { conflict, invalidFlag, usageError } from '../args/usage-errors.ts';
-import { parseTableLine } from '../dm/table-line.ts';
+import { parsePastedTable } from '../dm/pasted-table.ts';
 import { deviceOfNumber } from '../output/device-names.ts';
 
 /** Flags that conflict with `--from-table`. */
@@ -101,7 +101,7 @@ function optionsFromTable(
       'the table contains legs, sizes and log',
     );
   }
-  const table = parseTableLine(line);
+  const table = parsePastedTable(line);
   const pathOf = (device: string) => resolvePlace(cwd, deviceOfNumber(device));
   const { log, sizeBytes, regionSizeBytes, syncIntent, handleErrors, keepLog } = table;
   return {

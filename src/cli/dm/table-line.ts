@@ -90,6 +90,9 @@ function takeLog(reader: LineReader, sizeBytes: ByteCount) {
   if (DAEMON_LOGS.includes(type)) {
     reader.refuse(expected, `${type} logs are stored by a cluster daemon and not supported`);
   }
+  if (/^\d$/.test(type)) {
+    reader.refuse(expected, 'this looks like a line of dmsetup status; use that of dmsetup table');
+  }
   if (type !== 'core' && type !== 'disk') reader.refuse(expected);
   const least = type === 'core' ? 1 : 2;
   const counted = `the number of ${type} log arguments, ${least} or ${least + 1}`;

@@ -14,7 +14,7 @@ import type { ByteCount } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Flag } from '../command.ts';
-import { parseTableLine } from '../dm/table-line.ts';
+import { parsePastedTable } from '../dm/pasted-table.ts';
 
 export const MIRROR_FACT_FLAGS: Readonly<Record<string, Flag>> = {
   'region-size': {
@@ -79,7 +79,7 @@ function tableFacts(
   if (flags.has('size') || flags.has('region-size')) {
     throw usageError('--table conflicts with --size and --region-size', 'leave them out');
   }
-  const { sizeBytes, regionSizeBytes } = parseTableLine(table);
+  const { sizeBytes, regionSizeBytes } = parsePastedTable(table);
   return { sizeBytes, regionSizeBytes, source: '--table' };
 }
 

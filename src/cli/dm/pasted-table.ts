@@ -1,0 +1,41 @@
+/**
+ * Reads a table line as users have it: with the other lines of `dmsetup table` and a prompt, in the
+ * command of a script, with the blanks of a web page, or from a kernel that had `block_on_error`
+ * among the arguments of the log instead of the feature `handle_errors`.
+ */
+import { attempt, MirrorError } from '../../errors.ts';
+import type { MirrorTable } from './table-line.ts';
+import { parseTableLine } from './table-line.ts';
+
+const PROMPT_LINE = /^\S*(?: \S*\])?[#$] (?:sudo )?dmsetup (?:table|status)\b.*$/gm;
+const IN_QUOTES = /(?:^|\s|=)(["'`])((?:\S+: )?\d+ \d+ mirror [\s\S]*?)\1(?:\s|$)/g;
+const BEFORE_NAMED_LINE = /\n(?=[ \t]*\S+: \d+ \d+ )/;
+const OLD_LOG = /(\bmirror\s+(?:core|disk)\s+)([2-4])((?:\s+\S+){1,3}?)\s+block_on_error(?=\s)/;
+
+/** A line that the kernel accepts is read as it is. Throws TABLE_MALFORMED. */
+export function parsePastedTable(text: string): MirrorTable {
+  const exact = attempt(() => parseTableLine(text));
+  if (exact.ok) return exact.value;
+  const plain = text.replaceAll(/[\u00a0\ufeff]|\\\r?\n/g, ' ').replaceAll(PROMPT_LINE, '');
+  const line = chooseLine(unquote(plain).trim());
+  const current = line.replace(OLD_LOG, (_, start, count, rest) => `${start}${count - 1}${rest}`);
+  const table = parseTableLine(current);
+  return current === line ? table : { ...table, handleErrors: true };
+}
+
+function unquote(text: string): string {
+  const [only, ...others] = text.matchAll(IN_QUOTES);
+  return others.length === 0 ? (only?.[2] ?? text) : text;
+}
+
+/** All lines of the only device with a mirror, so that further targets of it are still refused. */
+function chooseLine(text: string): string {
+  const lines = text.split(BEFORE_NAMED_LINE).map((line) => line.trim());
+  const nameOf = (line: string): string => /^\S+:(?= )/.exec(line)?.[0] ?? '';
+  const mirrors = lines.filter((line) => /^(\S+: )?\d+ \d+ mirror\s/.test(line));
+  const names = new Set(mirrors.map(nameOf));
+  if (names.size === 0) return text;
+  if (names.size === 1) return lines.filter((line) => names.has(nameOf(line))).join('\n');
+  const message = `the table has ${names.size} mirrors`;
+  throw new MirrorError('TABLE_MALFORMED', message, {}, 'give the line of one of them');
+}
