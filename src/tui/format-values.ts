@@ -1,6 +1,7 @@
 /** Formats numbers, durations and paths for the screen; unknown values are shown as a dash. */
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
 import * as sizes from '../sizes.ts';
+import { endOf, startOf, widthOf } from '../text-width.ts';
 
 export const UNKNOWN = '–';
 
@@ -48,12 +49,12 @@ export function formatElapsed(seconds: number): string {
 
 /** Cuts a path at its start: the end distinguishes it. */
 export function truncateStart(text: string, width: number): string {
-  return text.length <= width ? text : `…${text.slice(text.length - width + 1)}`;
+  return widthOf(text) <= width ? text : `…${endOf(text, width - 1)}`;
 }
 
 /** Shows by an ellipsis that the text continues. */
 export function truncateEnd(text: string, width: number): string {
-  return text.length <= width ? text : `${text.slice(0, Math.max(0, width - 1))}…`;
+  return widthOf(text) <= width ? text : `${startOf(text, width - 1)}…`;
 }
 
 export function baseName(path: string): string {

@@ -1,11 +1,12 @@
 /** Lays out plain text: paragraphs, columns and tables. */
+import { padEnd, padStart, widthOf } from '../../text-width.ts';
 
 /** Breaks `text` at blanks into lines of at most `width`, where its words allow that. */
 export function wrap(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = '';
   for (const word of text.split(' ')) {
-    if (line !== '' && line.length + 1 + word.length > width) {
+    if (line !== '' && widthOf(line) + 1 + widthOf(word) > width) {
       lines.push(line);
       line = word;
     } else {
@@ -25,13 +26,13 @@ export function twoColumns(
   indent: string,
   leftMax = Infinity,
 ): string[] {
-  const widths = rows.map(([cell]) => cell.length).filter((length) => length <= leftMax);
+  const widths = rows.map(([cell]) => widthOf(cell)).filter((length) => length <= leftMax);
   const left = Math.max(0, ...widths);
   const right = Math.max(20, width - indent.length - left - 2);
   return rows.flatMap(([cell, text]) => {
-    const isLong = cell.length > left;
+    const isLong = widthOf(cell) > left;
     const lines = wrap(text, right).map((line, index) =>
-      `${indent}${(index === 0 && !isLong ? cell : '').padEnd(left)}  ${line}`.trimEnd(),
+      `${indent}${padEnd(index === 0 && !isLong ? cell : '', left)}  ${line}`.trimEnd(),
     );
     return isLong ? [`${indent}${cell}`, ...lines] : lines;
   });
@@ -45,14 +46,14 @@ export function tableLines(
   alignments: readonly Alignment[],
 ): string[] {
   const widths = alignments.map((_, column) =>
-    Math.max(0, ...rows.map((row) => row[column]?.length ?? 0)),
+    Math.max(0, ...rows.map((row) => widthOf(row[column] ?? ''))),
   );
   return rows.map((row) =>
     row
       .map((cell, column) =>
         alignments[column] === 'right'
-          ? cell.padStart(widths[column] ?? 0)
-          : cell.padEnd(widths[column] ?? 0),
+          ? padStart(cell, widths[column] ?? 0)
+          : padEnd(cell, widths[column] ?? 0),
       )
       .join('  ')
       .trimEnd(),

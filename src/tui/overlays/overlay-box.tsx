@@ -1,5 +1,6 @@
 /** Draws the open overlay over the other components. */
 import { Box, Text } from 'ink';
+import { padEnd, startOf } from '../../text-width.ts';
 import type { Dashboard } from '../dashboard.ts';
 import type { Meaning } from '../ink-colours.ts';
 import { borderColour, textColour } from '../ink-colours.ts';
@@ -35,7 +36,7 @@ export function OverlayBox({ dashboard }: { readonly dashboard: Dashboard }) {
           inverse={style === 'selected'}
           {...textColour(dashboard, meaningOf(style))}
         >
-          {` ${text.slice(0, rect.width - 4).padEnd(rect.width - 4)} `}
+          {` ${padEnd(startOf(text, rect.width - 4), rect.width - 4)} `}
         </Text>
       ))}
     </Box>

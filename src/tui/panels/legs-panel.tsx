@@ -3,6 +3,7 @@
 import { Text } from 'ink';
 import type { LegLetter, LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { formatCount } from '../../sizes.ts';
+import { padEnd, widthOf } from '../../text-width.ts';
 import {
   baseName,
   formatLatency,
@@ -143,7 +144,7 @@ function LegRow({ panel, leg, pathWidth, columns }: LegRowProps) {
   const { dashboard, status } = panel;
   const data: LegData = { leg, sample: dashboard.watch.snapshot.latest?.legs[leg.index] };
   const shortName = baseName(leg.connection?.server.replace(/:\d+$/, '') ?? leg.path);
-  const path = pathWidth < leg.path.length ? shortName : leg.path;
+  const path = pathWidth < widthOf(leg.path) ? shortName : leg.path;
   const isLast = leg.index === status.legs.length - 1;
   const [branch, corner, star] = dashboard.settings.traits.ascii
     ? ['|', '`', '*']
@@ -152,7 +153,7 @@ function LegRow({ panel, leg, pathWidth, columns }: LegRowProps) {
     <Text wrap="truncate">
       <Text {...textColour(dashboard, 'faint')}>{` ${isLast ? corner : branch} `}</Text>
       <Text {...textColour(dashboard, 'accent')}>{leg.primary ? `${star} ` : '  '}</Text>
-      <Text bold={leg.primary}>{`${truncateStart(path, pathWidth).padEnd(pathWidth)} `}</Text>
+      <Text bold={leg.primary}>{`${padEnd(truncateStart(path, pathWidth), pathWidth)} `}</Text>
       {columns.map((column, index) => {
         const meaning = column.meaning?.(data) ?? null;
         return (

@@ -55,3 +55,11 @@ test('more legs than rows can be scrolled', () => {
   dashboard.scroll('legs', 9);
   expect(linesOf(dashboard, 60, 3).join()).toMatch(/2\.img.*3\.img/);
 });
+
+test.each([60, 120])('wide characters in a path keep the columns at a width of %i', (width) => {
+  const [first, second] = RUNNING.legs as [LegStatus, LegStatus];
+  const legs = [first, { ...second, path: `/data/${'日本'.repeat(9)}.img` }];
+  const [, ...rows] = linesOf(dashboardIn({ status: { legs } }), width);
+  const [one, other] = rows.map((row) => row.replaceAll(/[日本]/g, '..').indexOf('alive'));
+  expect(other).toBe(one);
+});
