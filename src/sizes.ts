@@ -1,21 +1,33 @@
 /**
  * Parses and formats sizes, rates and durations.
  *
- *   512k  2MiB  1.5G     units of 1024
+ *   512k  2MiB  4Gi      units of 1024
+ *   1.5G  1.1G           rounded up to 4 KiB if that is no whole number of bytes
  *   2048s                sectors of 512 bytes, as in dm tables
  *   67108864             bytes
  *   10kb                 refused, because it could mean 10000 or 10240
  */
 import { MirrorError } from './errors.ts';
 import type { ByteCount } from './units.ts';
-import { byteCount, SECTOR_BYTES } from './units.ts';
+import { BLOCK_BYTES_MAX, byteCount, SECTOR_BYTES } from './units.ts';
 
 const UNITS = ['', 'k', 'm', 'g', 't', 'p', 'e'] as const;
 const UNIT_NAMES = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'] as const;
-const SIZE = /^(\d+)(?:\.(\d+))?\s?(s|[kmgtpe](?:i?b)?|b)?$/i;
+const SIZE = /^(\d+)(?:\.(\d+))?\s?(s|[kmgtpe]i?b?|b)?$/i;
+/** With a smaller unit, rounding would change the size too much. */
+const ROUNDED_UNIT_BYTES_MIN = 1024n ** 2n;
 
 /** Throws SIZE_MALFORMED; `name` is that of the option, such as `--region-size`. */
 export function parseSize(text: string, name: string): ByteCount {
+  return parseBytes(text, name, true);
+}
+
+/** Like `parseSize`, but never rounds: the data of a leg or log starts at one exact byte. */
+export function parseOffset(text: string, name: string): ByteCount {
+  return parseBytes(text, name, false);
+}
+
+function parseBytes(text: string, name: string, mayRound: boolean): ByteCount {
   const match = SIZE.exec(text.trim());
   const [, whole = '', fraction = '', unit = ''] = match ?? [];
   const suffix = unit.toLowerCase();
@@ -29,12 +41,14 @@ export function parseSize(text: string, name: string): ByteCount {
   const factor = suffix === 's' ? BigInt(SECTOR_BYTES) : 1024n ** BigInt(exponentOf(suffix));
   const scaled = BigInt(whole + fraction) * factor;
   const divisor = 10n ** BigInt(fraction.length);
-  if (scaled % divisor !== 0n) {
+  const isWhole = scaled % divisor === 0n;
+  if (!isWhole && (!mayRound || factor < ROUNDED_UNIT_BYTES_MIN)) {
     throw malformed(text, name, 'is not a whole number of bytes', 'use a smaller unit');
   }
-  const bytes = scaled / divisor;
+  const block = BigInt(BLOCK_BYTES_MAX);
+  const bytes = isWhole ? scaled / divisor : (scaled / divisor / block + 1n) * block;
   if (bytes > BigInt(Number.MAX_SAFE_INTEGER)) {
-    throw malformed(text, name, 'is larger than 8 PiB', 'use a smaller size');
+    throw malformed(text, name, 'is not below the limit of 8 PiB', 'use a smaller size');
   }
   return byteCount(Number(bytes));
 }
@@ -45,6 +59,28 @@ function exponentOf(suffix: string): number {
 
 function malformed(text: string, name: string, reason: string, hint: string): MirrorError {
   return new MirrorError('SIZE_MALFORMED', `${name} '${text}' ${reason}`, { value: text }, hint);
+}
+
+const UNIT_SECONDS: Readonly<Record<string, number>> = {
+  ms: 0.001,
+  s: 1,
+  sec: 1,
+  m: 60,
+  min: 60,
+  h: 3600,
+  d: 24 * 3600,
+};
+const DURATION_PART = /(\d{1,9}(?:\.\d+)?) ?(ms|sec|min|[smhd]) ?/gy;
+
+/** Returns the seconds of `500ms`, `30s`, `5m`, `1h30m` or a number of `unitSeconds`; else NaN. */
+export function parseSeconds(text: string, unitSeconds = 1): number {
+  if (/^\d{1,9}(\.\d+)?$/.test(text)) return Number(text) * unitSeconds;
+  const parts = [...text.matchAll(DURATION_PART)];
+  if (text === '' || parts.map(([part]) => part).join('') !== text) return Number.NaN;
+  return parts.reduce(
+    (sum, [, count, unit = '']) => sum + Number(count) * (UNIT_SECONDS[unit] ?? Number.NaN),
+    0,
+  );
 }
 
 /** `1,234,567` */

@@ -2,7 +2,15 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MirrorError } from '../src/errors.ts';
-import { formatBytes, formatDuration, formatRate, formatRegions, parseSize } from '../src/sizes.ts';
+import {
+  formatBytes,
+  formatDuration,
+  formatRate,
+  formatRegions,
+  parseOffset,
+  parseSeconds,
+  parseSize,
+} from '../src/sizes.ts';
 
 const KIB = 1024;
 const MIB = 1024 ** 2;
@@ -19,6 +27,8 @@ test.each([
   ['2MiB', 2 * MIB],
   ['2mib', 2 * MIB],
   ['1.5G', 1.5 * GIB],
+  ['4Gi', 4 * GIB],
+  ['1.1G', 1_181_118_464],
   ['0.5k', 512],
   ['1.0009765625k', 1025],
   ['2048s', MIB],
@@ -38,10 +48,10 @@ const REFUSED: readonly (readonly [string, string, string])[] = [
   ['1GB', 'could mean powers of 1000 or of 1024', 'use 1GiB for 1024'],
   ['0.3k', 'is not a whole number of bytes', 'use a smaller unit'],
   ['1.5', 'is not a whole number of bytes', 'use a smaller unit'],
-  ['8P', 'is larger than 8 PiB', 'use a smaller size'],
-  ['16E', 'is larger than 8 PiB', 'use a smaller size'],
-  ['9007199254740992', 'is larger than 8 PiB', 'use a smaller size'],
-  ['18446744073709551616', 'is larger than 8 PiB', 'use a smaller size'],
+  ['8P', 'is not below the limit of 8 PiB', 'use a smaller size'],
+  ['16E', 'is not below the limit of 8 PiB', 'use a smaller size'],
+  ['9007199254740992', 'is not below the limit of 8 PiB', 'use a smaller size'],
+  ['18446744073709551616', 'is not below the limit of 8 PiB', 'use a smaller size'],
   ...[
     '',
     ' ',
@@ -137,4 +147,53 @@ test.each([
   [1024, 8192, '1,024 of 8,192 regions'],
 ])('formatRegions formats %s of %s as %s', (count, total, text) => {
   expect(formatRegions(count, total)).toBe(text);
+});
+
+const SEEDED = { seed: 1, numRuns: 300 };
+
+test('a fraction of a large unit is rounded up by less than 4 KiB, and never in an offset', () => {
+  fc.assert(
+    fc.property(fc.nat(99_999), fc.constantFrom(2, 3, 4), (hundredths, power) => {
+      const word = `${(hundredths / 100).toFixed(2)}${' kMGT'[power]}`;
+      const bytes = parseSize(word, 'it');
+      const surplus = BigInt(bytes) * 100n - BigInt(hundredths) * 1024n ** BigInt(power);
+      assert.ok(bytes % 4096 === 0 && surplus >= 0n && surplus < 4096n * 100n, word);
+      if (surplus === 0n) assert.equal(parseOffset(word, 'it'), bytes);
+      else assert.throws(() => parseOffset(word, 'it'), /not a whole number/);
+    }),
+    SEEDED,
+  );
+});
+
+test('parseSeconds adds up hours, minutes and seconds', () => {
+  fc.assert(
+    fc.property(fc.nat(999), fc.nat(999), fc.nat(999), (hours, minutes, seconds) => {
+      const sum = hours * 3600 + minutes * 60 + seconds;
+      const words = [
+        `${hours}h${minutes}m${seconds}s`,
+        `${hours * 60 + minutes}min ${seconds}sec`,
+        `${sum}`,
+      ];
+      assert.deepEqual(
+        words.map((word) => parseSeconds(word)),
+        [sum, sum, sum],
+      );
+    }),
+    SEEDED,
+  );
+  expect([parseSeconds('500ms'), parseSeconds('1.5d'), parseSeconds('2', 60)]).toEqual([
+    0.5, 129_600, 120,
+  ]);
+});
+
+test('parseSeconds returns NaN if any other character is in a duration', () => {
+  fc.assert(
+    fc.property(fc.nat(5), fc.constantFrom(...'-+xeM:,\n'), (at, other) => {
+      assert.ok(Number.isNaN(parseSeconds([...'1h30m'].toSpliced(at, 0, other).join(''))));
+    }),
+    SEEDED,
+  );
+  expect(['', 's', '1h30', '1.s'].map((word) => parseSeconds(word))).toEqual(
+    Array(4).fill(Number.NaN),
+  );
 });

@@ -6,6 +6,7 @@
 import type { ExitCode, MirrorError } from '../errors.ts';
 import { EXIT } from '../errors.ts';
 import { flagsOf, GLOBAL_FLAGS } from './args/common-arguments.ts';
+import { expandHome } from './args/expand-home.ts';
 import { commandsOfGroup, findCommand } from './args/find-command.ts';
 import { assignArguments, checkArguments, parseArguments } from './args/parse-arguments.ts';
 import { usageError } from './args/usage-errors.ts';
@@ -67,14 +68,20 @@ async function runCommand(
   table: readonly CommandEntry[],
 ): Promise<ExitCode> {
   const { command } = await entry.load();
-  const { input, flags } = parseArguments(rest, flagsOf(command));
+  const expandPath = (word: string): string => expandHome(word, environment);
+  const { input, flags } = parseArguments(rest, flagsOf(command), expandPath);
   if (flags.has('version')) return printVersion(flags.has('json'), environment);
   if (flags.has('help')) {
     environment.print(formatCommandHelp(entry, command, flags.has('json'), environment.columns()));
     return EXIT.ok;
   }
   checkArguments(command.args, input, formatUsage(entry, command));
-  return await command.run(environment, assignArguments(command.args, input), flags, table);
+  return await command.run(
+    environment,
+    assignArguments(command.args, input, expandPath),
+    flags,
+    table,
+  );
 }
 
 function missingCommand(group: string, members: readonly CommandEntry[]): MirrorError {

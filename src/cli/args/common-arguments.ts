@@ -26,7 +26,7 @@ const DRY_RUN: Flag = {
   short: 'n',
   help: 'show what would be done, and change nothing',
 };
-const YES: Flag = { help: 'do not ask for confirmation before losing data' };
+const YES: Flag = { short: 'y', help: 'do not ask for confirmation before losing data' };
 
 /** All flags of `command`, its own first. */
 export function flagsOf(command: Command): Readonly<Record<string, Flag>> {

@@ -17,7 +17,7 @@ export interface Argument {
 type ValueKind = 'none' | 'required' | 'optional';
 
 export interface Flag {
-  /** Default: see `valueKindOf`. Optional: only a number that follows (`--watch 5`) is the value. */
+  /** Default: see `valueKindOf`. Optional: only a duration that follows (`--watch 5`) is the value. */
   readonly value?: ValueKind;
   readonly help: string;
   readonly short?: string;
@@ -32,4 +32,10 @@ export interface Flag {
 /** A flag requires a value if it names one, or lists its choices. */
 export function valueKindOf({ value, metavar, choices }: Flag): ValueKind {
   return value ?? (metavar === undefined && choices === undefined ? 'none' : 'required');
+}
+
+export function takesPath(declared: Argument | Flag | undefined): boolean {
+  if (declared === undefined) return false;
+  const isLeg = 'metavar' in declared && declared.metavar === 'LEG';
+  return isLeg || declared.completes === 'file' || declared.completes === 'directory';
 }

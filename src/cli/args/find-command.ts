@@ -61,11 +61,33 @@ function takeWord(words: readonly string[]): { word: string | null; rest: readon
   return { word: null, rest: words };
 }
 
+/** What other tools call the commands. */
+const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
+  ['ls', 'list'],
+  ['mount', 'attach'],
+  ['umount', 'detach'],
+  ['unmount', 'detach'],
+  ['rm', 'remove'],
+  ['delete', 'remove'],
+  ['info', 'show'],
+  ['grow', 'resize'],
+  ['extend', 'resize'],
+  ['assemble', 'import'],
+  ['verify', 'check'],
+  ['repair', 'check'],
+  ['offline', 'leg fail'],
+  ['online', 'leg clear'],
+  ['leg rm', 'leg remove'],
+  ['leg offline', 'leg fail'],
+  ['leg online', 'leg clear'],
+]);
+
 function unknownCommand(name: string, table: readonly CommandEntry[]): MirrorError {
   const known = table.flatMap((entry) =>
     entry.hidden === true ? [] : [entry.name, ...entry.aliases],
   );
-  const near = nearestWord(name, known);
+  const meant = [OTHER_NAMES.get(name), ...known.filter((one) => one.endsWith(` ${name}`))];
+  const near = meant.find((one) => known.includes(one ?? '')) ?? nearestWord(name, known);
   const hint =
     near === null ? 'to list all commands: mirrorctl --help' : `did you mean: mirrorctl ${near}`;
   return new MirrorError('USAGE', `unknown command: ${name}`, { command: name }, hint);

@@ -14,8 +14,9 @@
 import meow from 'meow';
 import type { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
+import { parseSeconds } from '../../sizes.ts';
 import type { Argument, Flag } from './declared-arguments.ts';
-import { valueKindOf } from './declared-arguments.ts';
+import { takesPath, valueKindOf } from './declared-arguments.ts';
 import { nearestWord } from './nearest-word.ts';
 import { conflict, invalidFlag, usageError } from './usage-errors.ts';
 
@@ -92,10 +93,13 @@ interface ReadFlag {
   readonly taken: number;
 }
 
+type PathExpander = (word: string) => string;
+
 /** Throws USAGE. */
 export function parseArguments(
   words: readonly string[],
   table: FlagTable,
+  expandPath: PathExpander = (word) => word,
 ): { readonly input: readonly string[]; readonly flags: Flags } {
   const read: ReadFlag[] = [];
   const input: string[] = [];
@@ -111,7 +115,10 @@ export function parseArguments(
       continue;
     }
     const flag = readFlag(words.slice(index), table);
-    read.push(flag);
+    const { name, value } = flag;
+    read.push(
+      value !== null && takesPath(table[name]) ? { ...flag, value: expandPath(value) } : flag,
+    );
     index += flag.taken;
   }
   refuseRepetition(read, table);
@@ -134,8 +141,8 @@ export function readFlag(words: readonly string[], table: FlagTable): ReadFlag {
   }
   if (attached !== undefined) return { name, value: checkValue(attached, name, flag), taken: 1 };
   if (valueKindOf(flag) === 'optional') {
-    const isNumber = next !== undefined && /^\d+(\.\d+)?$/.test(next);
-    return isNumber ? { name, value: next, taken: 2 } : { name, value: '', taken: 1 };
+    const isValue = next !== undefined && (/^\d+$/.test(next) || !Number.isNaN(parseSeconds(next)));
+    return isValue ? { name, value: next, taken: 2 } : { name, value: '', taken: 1 };
   }
   if (next === undefined || isFlag(next)) throw missingValue(name, flag);
   return { name, value: checkValue(next, name, flag), taken: 2 };
@@ -244,14 +251,20 @@ export function checkArguments(
  * Assigns `words` to `args` in order: each gets its minimum, the first that can take more gets the
  * rest.
  */
-export function assignArguments(args: readonly Argument[], words: readonly string[]): Input {
+export function assignArguments(
+  args: readonly Argument[],
+  words: readonly string[],
+  expandPath: PathExpander = (word) => word,
+): Input {
   let surplus = words.length - args.reduce((sum, { min }) => sum + min, 0);
   let next = 0;
   const assigned = new Map<string, readonly string[]>();
-  for (const { name, min, max } of args) {
+  for (const argument of args) {
+    const { name, min, max } = argument;
     const more = Math.max(0, Math.min(surplus, max - min));
     surplus -= more;
-    assigned.set(name, words.slice(next, next + min + more));
+    const own = words.slice(next, next + min + more);
+    assigned.set(name, takesPath(argument) ? own.map(expandPath) : own);
     next += min + more;
   }
   return new Input(assigned);

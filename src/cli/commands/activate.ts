@@ -20,6 +20,7 @@ import type { Mirror } from '../../mirror/mirror.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import { tryAddresses } from '../../nbd/server/nbd-listener.ts';
 import { printable } from '../../printable.ts';
+import { parseSeconds } from '../../sizes.ts';
 import { readDefinition } from '../../state/definition-file.ts';
 import { controlSocketPath, makeRuntimeDirectory, nbdSocketPath } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -395,9 +396,13 @@ async function ioOptionsFrom(
 
 function timeoutFrom(given: string | null): number {
   if (given === null) return IO_TIMEOUT_MS;
-  const seconds = /^\d{1,6}(\.\d{1,3})?$/.test(given) ? Number(given) : 0;
-  if (seconds > 0) return seconds * 1000;
-  throw invalidFlag('io-timeout', given, 'use a number of seconds above 0');
+  const seconds = parseSeconds(given);
+  if (seconds >= 0.001 && seconds < 1_000_000) return Math.round(seconds * 1000);
+  throw invalidFlag(
+    'io-timeout',
+    given,
+    'use a number of seconds above 0, or a unit: 30s, 5m; at most 11d',
+  );
 }
 
 function logIntentFrom(flags: Flags): MirrorDefinition['logIntent'] {

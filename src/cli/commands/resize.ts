@@ -1,17 +1,31 @@
 /** `mirrorctl resize NAME SIZE`: changes the size of a mirror. */
 
-import { parseSize } from '../../sizes.ts';
+import { MirrorError } from '../../errors.ts';
+import type { Mirror } from '../../mirror/mirror.ts';
+import { formatBytes, parseSize } from '../../sizes.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { changeMirror } from '../change/confirm-change.ts';
 import type { Command } from '../command.ts';
+
+async function newSize(mirror: Mirror, word: string): Promise<number> {
+  const [, sign, amount = word] = /^([+-])(\d.*)$/.exec(word) ?? [];
+  const bytes = parseSize(amount, 'the size');
+  if (sign === undefined) return bytes;
+  const { sizeBytes } = await mirror.definition();
+  const result = sign === '+' ? sizeBytes + bytes : sizeBytes - bytes;
+  if (result > 0 && Number.isSafeInteger(result)) return result;
+  const outcome = result > 0 ? 'is not below the limit of 8 PiB' : 'leaves nothing';
+  const message = `the size ${formatBytes(sizeBytes)} of ${mirror.name} with ${word} ${outcome}`;
+  throw new MirrorError('SIZE_MALFORMED', message, { value: word }, 'use a smaller amount');
+}
 
 export const command: Command = {
   args: [
     MIRROR,
     {
       name: 'SIZE',
-      help: 'new size: 512k, 2MiB, 1.5G, 2048s (sectors), or bytes',
+      help: 'new size: 512k, 2MiB, 1.5G, 2048s (sectors), or bytes; +1G and -1G add to and take from the size',
       min: 1,
       max: 1,
       completes: 'nothing',
@@ -34,10 +48,14 @@ export const command: Command = {
     'The region size does not change. A log in a file grows if necessary; a log on a device must be large enough.',
   ],
 
-  run(environment, input, flags) {
+  async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
-    const sizeBytes = parseSize(input.one('SIZE'), 'the size');
+    const sizeBytes = await newSize(mirror, input.one('SIZE'));
     const growLegs = flags.has('grow-legs');
-    return changeMirror(environment, flags, mirror, { change: 'resize', sizeBytes, growLegs });
+    return await changeMirror(environment, flags, mirror, {
+      change: 'resize',
+      sizeBytes,
+      growLegs,
+    });
   },
 };

@@ -6,7 +6,7 @@ import type { SeedResult } from '../../simulator/run-seed.ts';
 import { formatSeedResult, runSeed, SimulationTotals } from '../../simulator/run-seed.ts';
 import type { Scenario } from '../../simulator/scenario.ts';
 import { scaleScenario } from '../../simulator/scenario.ts';
-import { formatBytes, formatRegions, parseSize } from '../../sizes.ts';
+import { formatBytes, formatRegions, parseSeconds, parseSize } from '../../sizes.ts';
 import { readDefinition } from '../../state/definition-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { ByteCount } from '../../units.ts';
@@ -211,7 +211,8 @@ function seedFrom(flags: Flags): number | null {
 function minutesFrom(flags: Flags): number {
   const value = flags.value('minutes');
   if (value === null) return flags.has('seed') ? 0 : 1;
-  if (/^\d{1,6}(\.\d+)?$/.test(value)) return Number(value);
+  const minutes = parseSeconds(value, 60) / 60;
+  if (minutes < 1_000_000) return minutes;
   throw invalidFlag('minutes', value, 'use a number');
 }
 

@@ -8,6 +8,8 @@ import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { listStatuses, Mirror } from '../../mirror/mirror.ts';
+import { parseSeconds } from '../../sizes.ts';
+import { listMirrors } from '../../state/definition-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
@@ -74,8 +76,11 @@ export const command: Command = {
   async run(environment, input, flags) {
     const paths = statePathsFor(environment, flags);
     const format = formatFrom(flags);
-    const names = input.all('NAME');
-    const seconds = watchSecondsFrom(flags);
+    const given = flags.value('watch');
+    // In `--watch 5m`, 5m may be the name of a mirror.
+    const isName = given !== null && /[a-z]$/.test(given) && listMirrors(paths).includes(given);
+    const names = [...(isName ? [given] : []), ...input.all('NAME')];
+    const seconds = watchSecondsFrom(isName ? '' : given, flags);
     if (seconds !== null) return watch(environment, paths, names, format, seconds);
     const listed = await readStatuses(environment, paths, names);
     environment.print(render(listed, format, environment.now()));
@@ -162,14 +167,13 @@ function formatFrom(flags: Flags): Format {
   throw conflict('--json', `--format ${format}`);
 }
 
-function watchSecondsFrom(flags: Flags): number | null {
-  const given = flags.value('watch');
+function watchSecondsFrom(given: string | null, flags: Flags): number | null {
   if (given === null) return null;
   if (flags.has('check')) {
     const hint = 'to wait for a healthy mirror: mirrorctl wait NAME --until healthy';
     throw usageError('--watch conflicts with --check', hint);
   }
-  const seconds = given === '' ? WATCH_SECONDS_DEFAULT : Number(given);
+  const seconds = given === '' ? WATCH_SECONDS_DEFAULT : Number(given) || parseSeconds(given);
   if (seconds >= WATCH_SECONDS_MIN && seconds <= WATCH_SECONDS_MAX) return seconds;
   throw invalidFlag('watch', given, `use ${WATCH_SECONDS_MIN} to ${WATCH_SECONDS_MAX} seconds`);
 }

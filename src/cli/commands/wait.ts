@@ -9,6 +9,7 @@ import type { Mirror } from '../../mirror/mirror.ts';
 import type { WaitState } from '../../mirror/wait-until.ts';
 import { WAIT_STATES } from '../../mirror/wait-until.ts';
 import { printable } from '../../printable.ts';
+import { parseSeconds } from '../../sizes.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
@@ -122,6 +123,7 @@ function conditionFrom(flags: Flags): WaitState {
 function timeoutFrom(flags: Flags): number {
   const given = flags.value('timeout');
   if (given === null) return Infinity;
-  if (/^\d{1,9}(\.\d+)?$/.test(given)) return Number(given) * 1000;
-  throw invalidFlag('timeout', given, 'use a number of seconds');
+  const seconds = parseSeconds(given);
+  if (!Number.isNaN(seconds)) return seconds * 1000;
+  throw invalidFlag('timeout', given, 'use a number of seconds, or a unit: 30s, 5m, 2h');
 }
