@@ -2,34 +2,53 @@
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import path from 'node:path';
-import { MirrorError } from '../errors.ts';
+import { attempt, MirrorError } from '../errors.ts';
 import { isNbdUri, parseNbdUri } from '../nbd/protocol/nbd-uri.ts';
 import { quoted } from '../printable.ts';
-import { parseSize } from '../sizes.ts';
+import { parseOffset } from '../sizes.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
 import { isSameLeg } from '../state/schema/definition.ts';
 import { byteCount, SECTOR_BYTES } from '../units.ts';
+import { legsCalled } from './leg-names.ts';
+
+/** Also matches a mistyped size, which must not become the name of a new file. */
+export const WITH_OFFSET = /^(.+)@(\d+(?:[.,]\d+)? ?(?:[a-z]+\d*)?)$/i;
 
 /**
  * Parses a new leg: PATH, PATH@OFFSET or an NBD URI. Throws SIZE_MALFORMED or USAGE.
  *
- *   a.img        /dev/sdb@1MiB        odd@name         odd@5
+ *   a.img        /dev/sdb@1MiB        vm@2024.img      odd@5
  *   a file       from 1 MiB on        no size after    a file, if one of that name exists;
  *                                     the @: a file    otherwise `odd` from byte 5 on
  */
 export function parseLeg(word: string, cwd: string): LegDefinition {
   const whole = resolvePlace(cwd, word);
   if (isNbdUri(word)) return { path: whole, offsetBytes: byteCount(0) };
-  const [, file, offset] = /^(.+)@(\d[^/@]*)$/.exec(word) ?? [];
+  refuseOtherHost(word, cwd);
+  const [, file, offset] = WITH_OFFSET.exec(word) ?? [];
   if (file === undefined || offset === undefined || existsSync(whole)) {
     return { path: whole, offsetBytes: byteCount(0) };
   }
-  const offsetBytes = parseSize(offset, `the offset of ${file}`);
+  const offsetBytes = parseOffset(offset, `the offset of ${file}`);
   if (offsetBytes % SECTOR_BYTES !== 0) {
-    const hint = `use a multiple of ${SECTOR_BYTES} bytes`;
+    const hint = `use a multiple of ${SECTOR_BYTES} bytes; for a new file with this name, append @0`;
     throw new MirrorError('USAGE', `invalid offset of leg ${file}: ${offset}`, {}, hint);
   }
   return { path: path.resolve(cwd, file), offsetBytes };
+}
+
+/** `host:/path` as for scp is a path only if there is a directory `host:`. */
+function refuseOtherHost(word: string, cwd: string): void {
+  const [, start] = /^([^/]+:)~?\//.exec(word) ?? [];
+  if (start === undefined || existsSync(path.resolve(cwd, start))) return;
+  const hint =
+    'name a leg on another host as nbds://HOST/EXPORT; to serve it there: mirrorctl leg serve PATH';
+  throw new MirrorError(
+    'USAGE',
+    `leg ${word} is neither a local path nor an NBD URI`,
+    { path: word },
+    hint,
+  );
 }
 
 /** The absolute path, or the normalized NBD URI. Throws USAGE. */
@@ -49,7 +68,7 @@ export function refusePlainLegs(legs: readonly LegPlace[], isAllowed: boolean): 
   }
 }
 
-/** Finds the leg with this path, URI or index. Throws LEG_NOT_FOUND. */
+/** Finds the leg with this path, URI, index or other name (leg-names.ts). Throws LEG_NOT_FOUND. */
 export function findLeg(
   { name, legs }: Pick<MirrorDefinition, 'name' | 'legs'>,
   word: string,
@@ -59,7 +78,11 @@ export function findLeg(
     return word === String(at) || known === resolvePlace(cwd, word);
   });
   if (index >= 0) return index;
-  throw legNotFound({ name, legs }, word);
+  const [found, ...others] = legsCalled(legs, word, cwd);
+  if (found === undefined) throw legNotFound({ name, legs }, word);
+  if (others.length === 0) return found;
+  const message = `${word} may be leg ${[found, ...others].join(' or ')} of ${name}`;
+  throw new MirrorError('LEG_NOT_FOUND', message, { leg: word }, 'use the index of the leg');
 }
 
 export function legNotFound(
@@ -72,8 +95,10 @@ export function legNotFound(
 
 /** `word` is an index or a path, with an offset if several legs are on one device. */
 export function resolveLeg(definition: MirrorDefinition, word: string, cwd: string): LegPlace {
-  const place = parseLeg(word, cwd);
-  const exact = definition.legs.find((leg) => isSameLeg(leg, place));
+  const place = attempt(() => parseLeg(word, cwd));
+  // The name of a missing leg may look like a wrong offset.
+  if (!place.ok && legsCalled(definition.legs, word, cwd).length === 0) throw place.error;
+  const exact = definition.legs.find((leg) => place.ok && isSameLeg(leg, place.value));
   const { path, offsetBytes } =
     exact ?? (definition.legs[findLeg(definition, word, cwd)] as LegPlace);
   return { path, offsetBytes };

@@ -11,6 +11,7 @@
  *   add, replace      another leg                    overwritten                     refused
  */
 
+import { existsSync } from 'node:fs';
 import type { Verdict } from '../engine/activation/judge-leg.ts';
 import { isProved } from '../engine/activation/judge-leg.ts';
 import { attempt, MirrorError } from '../errors.ts';
@@ -20,6 +21,7 @@ import {
   parseLeg,
   refusePlainLegs,
   resolveLeg,
+  resolvePlace,
 } from '../legs/leg-address.ts';
 import type { MirrorChange } from '../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
@@ -99,10 +101,17 @@ function findNamedLeg(
   cwd: string,
 ): LegPlace | null {
   if (change === 'addLeg') return null;
+  // Another path of a leg is its new place, not a name for the old one.
+  if (change === 'clearLeg' && isOtherPath(definition, String(leg), cwd)) return null;
   const known = attempt(() => resolveLeg(definition, String(leg), cwd));
   if (known.ok) return known.value;
   if (change === 'clearLeg') return null;
   throw known.error;
+}
+
+function isOtherPath({ legs }: MirrorDefinition, word: string, cwd: string): boolean {
+  const file = resolvePlace(cwd, word);
+  return existsSync(file) && !legs.some(({ path }, index) => path === file || word === `${index}`);
 }
 
 /** What is at `place` takes the place of `leg`; null: it is added. */

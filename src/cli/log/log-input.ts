@@ -27,9 +27,10 @@ import {
 import type { LogExcerpt, MirrorFacts } from '../../dirty-log/inspect/log-excerpt.ts';
 import { examine, excerptBytes } from '../../dirty-log/inspect/log-excerpt.ts';
 import { MirrorError } from '../../errors.ts';
+import { WITH_OFFSET } from '../../legs/leg-address.ts';
 import { readExcerpt, readLiveExcerpt, withLegFacts } from '../../mirror/read-log.ts';
 import { isNbdUri, parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
-import { parseSize } from '../../sizes.ts';
+import { parseOffset, parseSize } from '../../sizes.ts';
 import { findDefinition, readDefinition } from '../../state/definition-file.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { MIRROR_NAME_PATTERN } from '../../state/schema/definition.ts';
@@ -149,8 +150,8 @@ function findLog(environment: Environment, word: string, flags: Flags): LogPlace
     ? findDefinition(statePathsFor(environment, flags), word)
     : null;
   if (definition !== null) return { ...whole, ...logOf(definition), definition };
-  const [, before, offset] = /^(.+)@(\d[^@/]*)$/.exec(word) ?? [];
-  const offsetBytes = parseSize(offset ?? '0', `the offset of ${word}`);
+  const [, before, offset] = WITH_OFFSET.exec(word) ?? [];
+  const offsetBytes = parseOffset(offset ?? '0', `the offset of ${word}`);
   const place = before ?? word;
   if (isNbdUri(place)) {
     return { ...whole, kind: 'nbd', shown: word, path: place, offsetBytes };

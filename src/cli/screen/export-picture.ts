@@ -1,6 +1,7 @@
 /** `mirrorctl tui --export FILE`: writes a picture of the dashboard without a terminal. */
 
 import path from 'node:path';
+import { parseSeconds } from '../../sizes.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { TerminalTraits } from '../../tui/terminal/terminal-traits.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
@@ -97,7 +98,7 @@ function timeFrom(flags: Flags, source: Source): number {
   if (source.kind !== 'replay') return LOG_SECONDS;
   const { seconds: end = 0 } = source;
   if (given === null) return end + STATUS_SECONDS;
-  const seconds = /^\d{1,7}(\.\d+)?$/.test(given) ? Number(given) : Number.NaN;
+  const seconds = parseSeconds(given);
   if (seconds <= end) return seconds;
   throw invalidFlag('at', given, `the recording lasts ${end} s`);
 }
