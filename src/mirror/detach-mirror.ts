@@ -17,7 +17,7 @@ import { readAttachment, removeAttachment } from '../state/attachment-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
 import { fuseDiskPath } from '../state/paths.ts';
 import { describeHolder, findMountPoint } from '../storage/open/device-holders.ts';
-import { identityOf, statOf } from '../storage/open/device-identity.ts';
+import { deviceNumber, identityOf, readSysfs, statOf } from '../storage/open/device-identity.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -94,16 +94,21 @@ function isMountedFile(file: string): boolean {
 /** Throws MIRROR_BUSY if a program uses the device, unless its requests only wait for the mirror. */
 function disconnect(name: string, device: string, isActive: boolean): void {
   const index = findKernelDevice(kernelName(name));
-  // The device has ended; another mirror may have its number now.
-  if (index === null) return;
   const stat = statOf(device);
+  // The device has ended, and another connection has its number now.
+  if (index === null && stat !== null && isConnected(stat.rdev)) return;
   const identity = stat === null ? null : identityOf(stat);
   const holder = identity === null ? null : describeHolder(identity);
   if (isActive && holder !== null) {
     const message = `${device} is in use: ${holder}`;
     throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, 'stop using it first');
   }
-  disconnectKernelDevice(index);
+  if (index !== null) disconnectKernelDevice(index);
+}
+
+/** The NBD driver shows the process that has connected a device. */
+function isConnected(device: bigint): boolean {
+  return readSysfs(`/sys/dev/block/${deviceNumber(device)}/pid`) !== null;
 }
 
 async function findOtherClients(mirror: MirrorAccess): Promise<readonly ConnectedClient[]> {

@@ -14,10 +14,22 @@ import { backingFileOf, deviceNumber, identityOf, readSysfs, statOf } from './de
 export const THIS_PROCESS = 'this process';
 
 /** For example "mounted at /mnt", "used by dm-0" or "process 4711 (qemu-img)"; null: unknown. */
-export function describeHolder({ id, kind }: DeviceIdentity): string | null {
+export function describeHolder({ id, kind }: Pick<DeviceIdentity, 'id' | 'kind'>): string | null {
   if (kind === 'file') return describeProcess(id, true);
   const number = id.slice('block '.length);
-  return describeBlockHolder(number) ?? describeProcess(id, false);
+  return describeBlockHolder(number) ?? describePartitions(number) ?? describeProcess(id, false);
+}
+
+/** As "used by /dev/sda1 (mounted at /mnt)". */
+function describePartitions(number: string): string | null {
+  const directory = `/sys/dev/block/${number}`;
+  for (const name of namesIn(directory)) {
+    if (!fs.existsSync(`${directory}/${name}/partition`)) continue;
+    const id = `block ${readSysfs(`${directory}/${name}/dev`)}`;
+    const holder = describeHolder({ id, kind: 'block' });
+    if (holder !== null) return `used by /dev/${name} (${holder})`;
+  }
+  return null;
 }
 
 /** The loop devices whose backing file is this one: `/dev/loop3`. */

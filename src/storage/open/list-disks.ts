@@ -53,7 +53,8 @@ const answer = object({ blockdevices: listOf(deviceTree) });
 
 /** With `paths` only these devices and those on them. Throws IO_UNAVAILABLE. */
 export function listDisks(paths: readonly string[] = []): readonly Disk[] {
-  const words = ['--json', '--bytes', '--output', COLUMNS.join(','), ...paths];
+  // Without the column NAME, lsblk nests devices only with --tree.
+  const words = ['--json', '--tree', '--bytes', '--output', COLUMNS.join(','), ...paths];
   const { stdout, stderr, error } = spawnSync('lsblk', words, { encoding: 'utf8' });
   if (error !== undefined || (stdout === '' && stderr !== '')) {
     const isMissing = (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
