@@ -33,7 +33,14 @@ export class LocalLeg implements Leg {
   }
 
   isToBeCreated(): boolean {
-    return !fs.existsSync(this.#extent.path);
+    const { path } = this.#extent;
+    if (fs.existsSync(path)) return false;
+    // A broken link leads to a disk or file system that is absent.
+    try {
+      return !fs.lstatSync(path).isSymbolicLink();
+    } catch {
+      return true;
+    }
   }
 
   async examine(): Promise<LegFacts> {

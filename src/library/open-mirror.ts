@@ -3,7 +3,7 @@ import path from 'node:path';
 import type { LogDump } from '../dirty-log/inspect/log-dump.ts';
 import { NO_FACTS } from '../dirty-log/inspect/log-excerpt.ts';
 import { text } from '../json-reader.ts';
-import { formatLosses } from '../legs/examine-legs.ts';
+import { formatLosses, joinLosses } from '../legs/examine-legs.ts';
 import { refusePlainLegs } from '../legs/leg-address.ts';
 import { basicOptions } from '../mirror/create/basic-options.ts';
 import { prepareCreation } from '../mirror/create/create-mirror.ts';
@@ -38,7 +38,7 @@ export async function createMirror(
   const basic = basicOptions(name, readArgument(legs, 'legs', words), given.log, program.cwd);
   refusePlainLegs(basic.legs, given.plain);
   const planned = await prepareCreation(program.paths, { ...basic, sizeBytes, regionSizeBytes });
-  requireConfirmation(formatLosses(planned.losses), given.confirmed);
+  requireConfirmation(joinLosses(planned.cut, formatLosses(planned.losses)), given.confirmed);
   await planned.apply();
   return new LibraryMirror(program, name);
 }

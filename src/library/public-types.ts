@@ -29,7 +29,7 @@ export type OpenOptions = Options<{
 export type CreateOptions = OpenOptions &
   Options<
     Confirmable & {
-      /** Default: that of the smallest leg. With it, missing image files are created. */
+      /** Default: that of the smallest leg that exists. Missing image files are created. */
       sizeBytes: number;
       /** A power of two from 4096. */
       regionSizeBytes: number;

@@ -246,6 +246,8 @@ async function foreign(session: Session): Promise<void> {
 async function errors(session: Session): Promise<void> {
   session.files('c d');
   fs.writeFileSync(session.at('small'), Buffer.alloc(4096));
+  // Legs that are not found in any version: a file that is merely missing would be created.
+  for (const name of ['e', 'none']) fs.symlinkSync('absent', session.at(name));
   await session.prepare(CREATE);
   await session.json('nonsense', 'leg', 'status --nonsense', 'status none', 'why m 99', CREATE);
   await session.json('create n c d --size much', 'create n/o c d', 'create n c c', 'create n c e');

@@ -4,7 +4,7 @@
  */
 
 import { EXIT } from '../../errors.ts';
-import { formatLosses } from '../../legs/examine-legs.ts';
+import { formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import { wrongLegCount } from '../../mirror/create/basic-options.ts';
 import { prepareCreation, refuseExisting } from '../../mirror/create/create-mirror.ts';
 import { printable } from '../../printable.ts';
@@ -52,7 +52,7 @@ export const command: Command = {
     },
     size: {
       metavar: 'SIZE',
-      help: 'size of the mirror; default: the size of the smallest leg; required to create missing image files',
+      help: 'size of the mirror; default: the size of the smallest leg that exists; missing image files are created',
     },
     sync: { help: 'copy all regions at the first activation' },
     nosync: {
@@ -128,8 +128,9 @@ export const command: Command = {
     const dryRun = flags.has('dry-run');
     const mirror = await prepareCreation(paths, options);
     warnWithoutEffect(environment, 'create', flags, mirror.definition);
+    for (const line of mirror.cautions) environment.printError(`${name}: ${printable(line)}\n`);
     if (!dryRun) {
-      await confirmLoss(environment, flags, formatLosses(mirror.losses));
+      await confirmLoss(environment, flags, joinLosses(mirror.cut, formatLosses(mirror.losses)));
       for (const warning of mirror.warnings) environment.printError(`${name}: ${warning}\n`);
       await mirror.apply();
     }

@@ -16,7 +16,7 @@ export function documentOf({ definition, makes, firstActivation }: NewMirror) {
 
 /** Lines: the legs, the log, and what the first activation does. */
 export function formatMirror(
-  { definition, makes, input, firstActivation, losses }: NewMirror,
+  { definition, makes, input, firstActivation, losses, cut }: NewMirror,
   dryRun: boolean,
 ): string[] {
   const { name, legs, log, sizeBytes, regionSizeBytes, source } = definition;
@@ -33,6 +33,7 @@ export function formatMirror(
     }),
     `  log: ${log.type === 'disk' ? `disk ${log.path}${made(log.path)}` : (logPlaceOf(log) ?? 'core')}`,
     describePlan(input, firstActivation),
+    ...(cut === null ? [] : [cut]),
     ...losses.map(({ text }) => text),
     ...(dryRun ? [] : [`next: mirrorctl activate ${name}`]),
   ];

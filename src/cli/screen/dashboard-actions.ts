@@ -1,6 +1,6 @@
 /** Plans and applies the actions of the dashboard with `Mirror`, in the words of the commands. */
 import { MirrorError } from '../../errors.ts';
-import { formatLosses } from '../../legs/examine-legs.ts';
+import { formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import { refusePlainLegs } from '../../legs/leg-address.ts';
 import type { StartCheck } from '../../mirror/check-legs.ts';
 import { basicOptions } from '../../mirror/create/basic-options.ts';
@@ -108,9 +108,9 @@ async function create(
   const sizeBytes = size === '' ? null : parseSize(size, '--size');
   const planned = await prepareCreation(paths, { ...options, sizeBytes });
   return {
-    lines: formatMirror(planned, true),
+    lines: [...formatMirror(planned, true), ...planned.cautions],
     apply: async (confirm) => {
-      await confirm(formatLosses(planned.losses));
+      await confirm(joinLosses(planned.cut, formatLosses(planned.losses)));
       await planned.apply();
       return formatMirror(planned, false);
     },

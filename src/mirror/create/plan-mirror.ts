@@ -23,6 +23,7 @@ import type { ContentLoss } from '../../legs/examine-legs.ts';
 import { findOnlineLegs, findPlannedLosses } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/legs-in-use.ts';
 import { openLegs } from '../../legs/open-legs.ts';
+import { findSharedDisks } from '../../legs/shared-disks.ts';
 import { quoted } from '../../printable.ts';
 import { defaultRegionBytes, RegionGeometry } from '../../region-geometry.ts';
 import type { StatePaths } from '../../state/paths.ts';
@@ -46,6 +47,8 @@ import type { ByteCount } from '../../units.ts';
 import { byteCount, legIndex, SECTOR_BYTES } from '../../units.ts';
 import type { NewFile } from './new-files.ts';
 import { checkNewFiles } from './new-files.ts';
+import type { SourceFindings } from './source-content.ts';
+import { examineSource, NO_FINDINGS } from './source-content.ts';
 
 /** Applies to `--region-size`; a table may have smaller regions. */
 const REGION_BYTES_MIN = 4096;
@@ -56,7 +59,7 @@ export interface CreateOptions {
   readonly legs: readonly LegDefinition[];
   /** Of a mirror that existed before: the labels of the legs. Null: a new mirror. */
   readonly labels: readonly LegLabel[] | null;
-  /** Null: the size of the smallest leg. Otherwise missing image files are created. */
+  /** Null: the size of the smallest leg that exists. Missing image files are created. */
   readonly sizeBytes: ByteCount | null;
   /** From a table: smaller regions are allowed, and no files are created. */
   readonly isTable: boolean;
@@ -77,7 +80,7 @@ export interface CreateOptions {
   readonly readOnly: boolean;
 }
 
-export interface NewMirror {
+export interface NewMirror extends SourceFindings {
   readonly definition: MirrorDefinition;
   /** Files to create, in this order. */
   readonly makes: readonly NewFile[];
@@ -88,10 +91,9 @@ export interface NewMirror {
 }
 
 export async function planMirror(paths: StatePaths, options: CreateOptions): Promise<NewMirror> {
-  const sizeBytes = options.sizeBytes ?? (await smallestLegSize(options.legs));
-  const isMissing = (leg: LegDefinition) =>
-    openLeg({ ...leg, lengthBytes: sizeBytes }).isToBeCreated();
+  const isMissing = (leg: LegDefinition) => openLeg({ ...leg, lengthBytes: 0 }).isToBeCreated();
   const missing = options.isTable ? [] : options.legs.filter(isMissing);
+  const sizeBytes = options.sizeBytes ?? (await smallestLegSize(options.legs, missing));
   const regionSizeBytes = options.regionSizeBytes ?? defaultRegionBytes(sizeBytes);
   const geometry = RegionGeometry.of(sizeBytes, regionSizeBytes);
   if (regionSizeBytes < REGION_BYTES_MIN && !options.isTable) throw regionTooSmall(regionSizeBytes);
@@ -121,7 +123,22 @@ export async function planMirror(paths: StatePaths, options: CreateOptions): Pro
   const losses = options.readOnly
     ? []
     : await findPlannedLosses(definition, firstActivation, found);
-  return { definition, makes, input, firstActivation, losses };
+  const findings = await findSurprises(options, definition, missing);
+  return { definition, makes, input, firstActivation, losses, ...findings };
+}
+
+/** A mirror from a table or from labels has existed before, with the same size. */
+async function findSurprises(
+  { isTable, labels, legs }: CreateOptions,
+  { source, sizeBytes }: MirrorDefinition,
+  missing: readonly LegDefinition[],
+): Promise<SourceFindings> {
+  const leg = legs[source] as LegDefinition;
+  const { cut, cautions } =
+    isTable || labels !== null || missing.includes(leg)
+      ? NO_FINDINGS
+      : await examineSource({ ...leg, lengthBytes: sizeBytes }, () => dataBytesOf(leg));
+  return { cut, cautions: [...cautions, ...findSharedDisks([], legs)] };
 }
 
 const MADE_BY_CREATE = { ...UNRECOGNIZABLE, isEmpty: true };
@@ -144,20 +161,27 @@ async function refuseMissingSource(
   }
 }
 
-/** The default of `--size`. */
-function smallestLegSize(legs: readonly LegDefinition[]): Promise<ByteCount> {
-  const requests = legs.map((leg) => peek('leg', leg, null));
-  return withDevices(requests, (devices) => {
-    const sizes = devices.map((device, index) => {
-      const { offsetBytes = 0 } = legs[index] ?? {};
-      return (
-        device.sizeBytes -
-        offsetBytes -
-        heldLeg(device, { offsetBytes, lengthBytes: 0 }).labelReserve()
-      );
-    });
-    const smallest = Math.min(...sizes);
-    return byteCount(smallest - (smallest % SECTOR_BYTES));
+/** The default of `--size`. Throws LEG_NOT_FOUND if all legs are missing. */
+async function smallestLegSize(
+  legs: readonly LegDefinition[],
+  missing: readonly LegDefinition[],
+): Promise<ByteCount> {
+  const existing = legs.filter((leg) => !missing.includes(leg));
+  let smallest = Number.POSITIVE_INFINITY;
+  // One at a time: without a length, legs on one disk would seem to overlap.
+  for (const leg of existing.length > 0 ? existing : legs) {
+    smallest = Math.min(smallest, await dataBytesOf(leg));
+  }
+  return byteCount(smallest - (smallest % SECTOR_BYTES));
+}
+
+/** From the offset of the leg to its label or its end. */
+function dataBytesOf(leg: LegDefinition): Promise<number> {
+  const { offsetBytes } = leg;
+  return withDevices([peek('leg', leg, null)], (devices) => {
+    const device = devices[0] as OpenDevice;
+    const reserve = heldLeg(device, { offsetBytes, lengthBytes: 0 }).labelReserve();
+    return device.sizeBytes - offsetBytes - reserve;
   });
 }
 

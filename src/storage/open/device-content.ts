@@ -23,7 +23,7 @@ export const deviceContent = tagged('kind', {
     kind: oneOf('known'),
     /** As blkid names it: ext4, LVM2_member, crypto_LUKS, gpt, … */
     type: text,
-    /** As blkid groups it: filesystem, raid, crypto or other; for a partition table partitions. */
+    /** As blkid groups it: filesystem, raid, crypto or other; for a partition table partitions, for the image of a virtual machine container. */
     usage: text,
     label: nullable(text),
     uuid: nullable(text),
@@ -45,7 +45,7 @@ export function readContent(place: string, range: ContentRange, blkid = 'blkid')
   try {
     return withFile(place, (fd) => {
       if (isHole(fd, range)) return { kind: 'empty' };
-      const known = probe(blkid, place, range.offsetBytes);
+      const known = findContainer(fd, range) ?? probe(blkid, place, range.offsetBytes);
       return known ?? { kind: hasData(fd, range) ? 'data' : 'empty' };
     });
   } catch (cause) {
@@ -66,6 +66,27 @@ function withFile<Value>(path: string, use: (fd: number) => Value): Value {
   } finally {
     fs.closeSync(fd);
   }
+}
+
+/** The signatures of images of virtual machines, which blkid does not know, by their names in qemu. */
+const CONTAINERS: readonly (readonly [type: string, at: number, signature: string])[] = [
+  ['qcow', 0, 'QFI\xfb\0\0\0\x01'],
+  ['qcow2', 0, 'QFI\xfb'],
+  ['vmdk', 0, 'KDMV'],
+  ['vmdk', 0, 'COWD'],
+  ['vmdk', 0, '# Disk DescriptorFile'],
+  ['vhdx', 0, 'vhdxfile'],
+  ['vpc', 0, 'conectix'],
+  ['vdi', 64, '\x7f\x10\xda\xbe'],
+];
+
+function findContainer(fd: number, { offsetBytes }: ContentRange): DeviceContent | null {
+  const head = Buffer.alloc(128);
+  fs.readSync(fd, head, 0, head.length, offsetBytes);
+  const text = head.toString('latin1');
+  const [type] = CONTAINERS.find(([, at, signature]) => text.startsWith(signature, at)) ?? [];
+  if (type === undefined) return null;
+  return { kind: 'known', type, usage: 'container', label: null, uuid: null };
 }
 
 const SAMPLES = 64;
@@ -162,6 +183,7 @@ const NOUNS: Readonly<Record<string, string>> = {
   partitions: 'partition table',
   raid: 'RAID member',
   crypto: 'encrypted volume',
+  container: 'image',
 };
 
 /** Completes "it holds …". */

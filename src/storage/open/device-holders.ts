@@ -45,6 +45,16 @@ export function loopDevicesOver(identity: DeviceIdentity): string[] {
     .map((name) => `/dev/${name}`);
 }
 
+/** The whole disks that hold a block device, through partitions, dm and md. All are numbers, as 8:0. */
+export function disksBelow(number: string): string[] {
+  const directory = `/sys/dev/block/${number}`;
+  const below = fs.existsSync(`${directory}/partition`)
+    ? ['..']
+    : namesIn(`${directory}/slaves`).map((name) => `slaves/${name}`);
+  const numbers = below.flatMap((place) => readSysfs(`${directory}/${place}/dev`) ?? []);
+  return numbers.length === 0 ? [number] : numbers.flatMap(disksBelow);
+}
+
 /** As `describeHolder`, without searching for processes. `number`: as 8:1. */
 export function describeBlockHolder(number: string): string | null {
   const mountPoint = mountPointOf(number);

@@ -102,7 +102,14 @@ function overlap(one: DeviceRange, other: DeviceRange): boolean {
   if (one.identity.storage !== other.identity.storage) return false;
   const oneStart = one.identity.storageOffset + one.offsetBytes;
   const otherStart = other.identity.storageOffset + other.offsetBytes;
-  return oneStart < otherStart + other.lengthBytes && otherStart < oneStart + one.lengthBytes;
+  return oneStart < otherStart + lengthOf(other) && otherStart < oneStart + lengthOf(one);
+}
+
+/** A partition or loop device ends before its storage does. */
+function lengthOf({ identity: { kind, id }, offsetBytes, lengthBytes }: DeviceRange): number {
+  if (kind !== 'block' || Number.isFinite(lengthBytes)) return lengthBytes;
+  const sectors = readSysfs(`/sys/dev/block/${id.slice('block '.length)}/size`);
+  return sectors === null ? lengthBytes : Number(sectors) * SECTOR_BYTES - offsetBytes;
 }
 
 function storageOfBlockDevice(number: string): { storage: string; storageOffset: number } {

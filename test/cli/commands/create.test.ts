@@ -343,7 +343,7 @@ describe('create fails', () => {
     [['m0', 'a.img'], 64, 'a mirror has 2 to 9 legs, not 1'],
     [['.m0', 'a.img', 'b.img'], 64, '[NAME_MALFORMED]'],
     [['m0.state', 'a.img', 'b.img'], 64, '[NAME_MALFORMED]'],
-    [['m0', 'a.img', 'none.img'], 66, '[LEG_NOT_FOUND]'],
+    [['m0', 'neither.img', 'none.img'], 66, '[LEG_NOT_FOUND]'],
     [['m0', 'a.img', 'none/b.img', '--size', '1M'], 73, 'its directory does not exist'],
     [['m0', 'a.img', '/dev/no-such-disk', '--size', '1M'], 66, 'no such device: /dev/no-such-disk'],
     [['m0', 'a.img', 'a.img'], 73, '[LEG_GIVEN_TWICE]'],
