@@ -27,11 +27,11 @@ import { openStore } from '../store/open-store.ts';
 import type { PlannedActivation } from './activate-mirror.ts';
 import { askWaiting, refuseWaiting } from './ask-waiting.ts';
 import type { PlannedAttachment } from './attach-mirror.ts';
-import type { PlannedMirrorChange } from './change-mirror.ts';
 import type { MirrorCheck } from './check-legs.ts';
 import { ANSWER_MS_MAX, DaemonConnection } from './daemon-connection.ts';
 import type { PlannedDetachment } from './detach-mirror.ts';
 import type { MirrorAccess } from './mirror-access.ts';
+import type { PlannedLegChange } from './new-leg.ts';
 import type { EventOptions } from './read-events.ts';
 import { readStatus } from './read-status.ts';
 import type { RegionStates } from './region-states.ts';
@@ -93,8 +93,8 @@ export class Mirror implements MirrorAccess {
     await (await import('./wait-until.ts')).waitUntil(this, state, onWaiting);
   }
 
-  async prepareChange(change: NamedChange): Promise<PlannedMirrorChange> {
-    return await (await import('./change-mirror.ts')).prepareChange(this, change);
+  async prepareChange(change: NamedChange): Promise<PlannedLegChange> {
+    return await (await import('./new-leg.ts')).prepareLegChange(this, change);
   }
 
   async check(): Promise<MirrorCheck> {

@@ -175,7 +175,7 @@ describe('an unavailable leg', () => {
     expect([content('n'), content('c')]).toEqual([content('a'), content('a')]);
   });
 
-  test('leg add refuses a file that is too small, missing or a leg already, and changes nothing', async () => {
+  test('leg add refuses a leg that is too small, no device or a leg already, and changes nothing', async () => {
     await newMirror('abc');
     await mirror.activate();
     fresh('small', SIZE - 512);
@@ -188,7 +188,7 @@ describe('an unavailable leg', () => {
     expect(await mirror.run('leg', 'add', 'm', 'a.img@4096', '--yes')).toMatchObject(
       refused('LEG_GIVEN_TWICE', 73),
     );
-    expect(await mirror.run('leg', 'add', 'm', 'none.img', '--yes')).toMatchObject(
+    expect(await mirror.run('leg', 'add', 'm', '/dev/none', '--yes')).toMatchObject(
       refused('LEG_NOT_FOUND', 66),
     );
     fresh('n');

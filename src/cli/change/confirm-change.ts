@@ -8,8 +8,8 @@
 import type { ChangePlan, PlannedLeg } from '../../control/protocol/change-plan.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
-import type { PlannedMirrorChange } from '../../mirror/change-mirror.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
+import type { PlannedLegChange } from '../../mirror/new-leg.ts';
 import { printable } from '../../printable.ts';
 import { formatBytes, formatDuration, formatRegions } from '../../sizes.ts';
 import type { MirrorChange } from '../../state/schema/change-rules.ts';
@@ -57,7 +57,7 @@ function isSwitch({ change }: MirrorChange): boolean {
   return change === 'failLeg' || change === 'clearLeg' || change === 'moveLeg';
 }
 
-interface Outcome extends PlannedMirrorChange {
+interface Outcome extends PlannedLegChange {
   readonly dryRun: boolean;
 }
 
@@ -71,7 +71,7 @@ function documentOf({ definition, change, plan, seconds, isActive, dryRun }: Out
 }
 
 function formatPlan(
-  { definition: { name }, plan, seconds }: PlannedMirrorChange,
+  { definition: { name }, plan, seconds, makes }: PlannedLegChange,
   dryRun: boolean,
 ): string[] {
   const { legs, primary, sizeBytes, readPolicy, lengthens } = plan;
@@ -79,6 +79,7 @@ function formatPlan(
   return [
     `${name}: ${size}, read policy ${readPolicy}${dryRun ? ' (--dry-run: nothing is changed)' : ''}`,
     ...legs.map((leg, index) => `  leg ${index}: ${formatLeg(leg, index === primary)}`),
+    ...makes.map((file) => `  ${file.path} is created with ${formatBytes(file.sizeBytes)}`),
     ...lengthens.map((file) => `  ${file.path} is extended to ${formatBytes(file.sizeBytes)}`),
     `${name}: ${formatCopy(plan, seconds)}`,
     ...(plan.loss === null ? [] : [`${name}: ${plan.loss}`]),

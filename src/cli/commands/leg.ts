@@ -82,7 +82,7 @@ export const legAdd: Command = {
   ],
   notes: [
     'The data on the new leg is overwritten. An active mirror copies to it while it serves clients, an inactive one after its next activation.',
-    'The new leg must be at least as large as the mirror and not in use. A mirror has at most nine legs.',
+    'The new leg must be at least as large as the mirror and not in use. A missing image file is created. A mirror has at most nine legs.',
   ],
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
@@ -119,7 +119,7 @@ export const legReplace: Command = {
   notes: [
     'The old leg stays in use until the new one is in sync; then it is detached, its data intact. A leg that is missing or offline is detached immediately. After a crash, the next activation continues the replacement.',
     'Until the old leg is detached, both count as legs, of which there are at most nine. To cancel the replacement, use `leg remove` with the new leg. To wait for its end, use `wait NAME --until in-sync`.',
-    'If NEW is the same leg under another name, it gets only what it missed, as with `leg clear`.',
+    'A missing image file is created. If NEW is the same leg under another name, it gets only what it missed, as with `leg clear`.',
   ],
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
