@@ -6,6 +6,7 @@
  * deleted again unless the change is applied.
  */
 import { rmSync } from 'node:fs';
+import { MirrorError } from '../errors.ts';
 import { openLeg } from '../legs/choose-leg.ts';
 import { parseLeg } from '../legs/leg-address.ts';
 import { findSharedDisks } from '../legs/shared-disks.ts';
@@ -41,6 +42,12 @@ export async function prepareLegChange(
   };
   try {
     const planned = await prepareChange(mirror, named);
+    if (makes.length > 0 && wouldBeTrusted(planned, place)) {
+      planned.close();
+      const message = `leg ${place.path} does not exist, and an empty file would count as its data`;
+      const hint = 'restore the file, or replace the leg by another path';
+      throw new MirrorError('LEG_NOT_FOUND', message, { path: place.path }, hint);
+    }
     const others = planned.plan.legs
       .map(({ path, offsetBytes, stage }) => ({ path, offsetBytes: byteCount(offsetBytes), stage }))
       .filter((leg) => leg.stage !== 'leaving' && !isSameLeg(leg, place));
@@ -62,6 +69,12 @@ export async function prepareLegChange(
     deleteUnused();
     throw error;
   }
+}
+
+/** Before the first activation, a new file at the path of a leg is not told from that leg. */
+function wouldBeTrusted({ change, plan }: PlannedMirrorChange, { path }: LegPlace): boolean {
+  if (change.change !== 'clearLeg') return false;
+  return plan.sourcePath === path || plan.copyRegions < plan.regionCount;
 }
 
 /** The legs of a log in etcd are on servers, which the change explains. */

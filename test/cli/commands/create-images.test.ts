@@ -1,6 +1,6 @@
 /** `create` with what users bring: containers, file systems, missing files and partitions. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, statSync, symlinkSync } from 'node:fs';
+import { existsSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { attachLoop, missing, noLoopDevices, testUnless } from '../../storage/scratch-devices.ts';
 import { Bench } from '../run-command.ts';
@@ -77,6 +77,15 @@ test.each(['add m', 'replace m 1'])('leg %s creates a missing file', async (comm
   expect(existsSync(bench.at('c.img'))).toBe(false);
   expect((await bench.run(...words)).code).toBe(0);
   expect(statSync(bench.at('c.img')).size).toBe(8 * MIB);
+});
+
+test.each(['a.img', 'b.img'])('a new file does not pass for the missing leg %s', async (leg) => {
+  const bench = new Bench();
+  bench.legs(8 * MIB);
+  await bench.run('create', 'm', 'a.img', 'b.img', '--nosync');
+  rmSync(bench.at(leg));
+  expect((await bench.run('leg', 'replace', 'm', leg, leg)).aside).toContain('[LEG_NOT_FOUND]');
+  expect(existsSync(bench.at(leg))).toBe(false);
 });
 
 test('a refused change leaves no new file', async () => {
