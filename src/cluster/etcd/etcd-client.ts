@@ -9,8 +9,10 @@
  * (../rules/).
  */
 
+import { isIP } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
-import type { ChannelCredentials, ClientOptions } from '@grpc/grpc-js';
+import { checkServerIdentity } from 'node:tls';
+import type { ChannelCredentials, ClientOptions, VerifyOptions } from '@grpc/grpc-js';
 import { Client, credentials, Metadata, status } from '@grpc/grpc-js';
 import { MirrorError } from '../../errors.ts';
 import { checkAnswer } from '../rules/stored-values.ts';
@@ -55,6 +57,10 @@ const TRANSIENT: ReadonlySet<number> = new Set([
   status.RESOURCE_EXHAUSTED,
 ]);
 
+/** A learner is a member that is being added. Before etcd 3.6 it answers with UNAVAILABLE. */
+const isTransient = ({ code, details = '' }: EtcdError): boolean =>
+  TRANSIENT.has(code) || details.includes('not supported for learner');
+
 export interface EtcdError extends Error {
   readonly code: number;
   readonly details: string;
@@ -70,8 +76,7 @@ export class EtcdClient {
   constructor(access: EtcdAccess) {
     this.#access = access;
     const { tls, members } = access;
-    const security = securityOf(tls);
-    this.#clients = members.map((member) => new Client(member, security, CHANNEL_OPTIONS));
+    this.#clients = members.map((member) => connectTo(member, tls));
   }
 
   /**
@@ -130,7 +135,7 @@ export class EtcdClient {
   }
 
   #reportFailure(error: EtcdError, onFailure: CallLimits['onFailure']): void {
-    if (TRANSIENT.has(error.code)) onFailure?.(isFull(error) ? FULL : this.#silence(error));
+    if (isTransient(error)) onFailure?.(isFull(error) ? FULL : this.#silence(error));
   }
 
   /** Returns if the call can be repeated. */
@@ -140,7 +145,7 @@ export class EtcdClient {
       code === status.UNAUTHENTICATED || /user name is empty|auth store is old/.test(details);
     const isExpired = isUnknown && this.#access.user !== null;
     if (isExpired) this.#token = null;
-    if (isExpired || TRANSIENT.has(code)) return;
+    if (isExpired || isTransient(error)) return;
     const isDenied = code === status.PERMISSION_DENIED || /authentication/.test(details);
     if (!isDenied && !isUnknown) throw error;
     const hint = 'set ETCDCTL_USER=NAME:PASSWORD to a user who may write /mirrorctl/';
@@ -248,7 +253,7 @@ export class EtcdClient {
     );
     client.close();
     const count = answers.filter(
-      (one) => one.status === 'fulfilled' || !TRANSIENT.has(one.reason.code),
+      (one) => one.status === 'fulfilled' || !isTransient(one.reason),
     ).length;
     if (count === 0) {
       const hint =
@@ -270,10 +275,29 @@ const FULL = 'the database of etcd has reached its quota';
 const isFull = ({ details = '' }: EtcdError): boolean =>
   details.includes('database space exceeded');
 
-function securityOf(tls: EtcdAccess['tls']): ChannelCredentials {
+function connectTo(member: string, tls: EtcdAccess['tls']): Client {
+  const { https_proxy, grpc_proxy } = process.env;
+  // Unlike etcdctl, grpc-js would also use http_proxy.
+  const options = {
+    ...CHANNEL_OPTIONS,
+    'grpc.enable_http_proxy': https_proxy || grpc_proxy ? 1 : 0,
+  };
+  const host = member.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
+  if (tls === null || isIP(host) === 0) return new Client(member, securityOf(tls, {}), options);
+  // grpc-js always sends a server name, and Node.js 25 refuses an address there, as RFC 6066 does.
+  const security = securityOf(tls, {
+    checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
+  });
+  return new Client(member, security, {
+    ...options,
+    'grpc.ssl_target_name_override': 'etcd.invalid',
+  });
+}
+
+function securityOf(tls: EtcdAccess['tls'], verify: VerifyOptions): ChannelCredentials {
   if (tls === null) return credentials.createInsecure();
   try {
-    return credentials.createSsl(pem(tls.authority), pem(tls.key), pem(tls.certificate));
+    return credentials.createSsl(pem(tls.authority), pem(tls.key), pem(tls.certificate), verify);
   } catch (cause) {
     const message = `the certificates for etcd cannot be used: ${(cause as Error).message}`;
     const hint = 'set ETCDCTL_CERT to a certificate and ETCDCTL_KEY to its key';

@@ -7,11 +7,21 @@
 import { randomInt } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { status } from '@grpc/grpc-js';
+import { LEASE_MS_MAX } from './etcd-access.ts';
 import type { CallLimits, EtcdClient, EtcdError } from './etcd-client.ts';
 
 const LEASE_SECONDS = 10;
 const RENEW_MS = 2_500;
 const ID_MAX = 2 ** 48 - 1;
+
+/**
+ * How long the session of a dead machine can last. etcd grants more than is asked if its elections are
+ * slow, so it is asked for a lease, which ends unused.
+ */
+export async function findLeaseMsMax(client: EtcdClient, limits: CallLimits): Promise<number> {
+  const { TTL } = await client.call('LeaseGrant', { TTL: LEASE_SECONDS }, limits);
+  return LEASE_MS_MAX + 1000 * Math.max(0, TTL - LEASE_SECONDS);
+}
 
 export class EtcdLease {
   readonly id: number;

@@ -7,8 +7,8 @@
  */
 import type { SharedChanges } from '../../dirty-log/dirty-log.ts';
 import type { RegionIndex } from '../../units.ts';
-import { chunkOf, formatRegions, parseRegions } from './keys-and-chunks.ts';
-import type { Writes } from './log-view.ts';
+import { CHUNK_REGIONS, chunkOf, formatRegions, parseRegions } from './keys-and-chunks.ts';
+import type { StoredTable, Writes } from './log-view.ts';
 import type { NodeSession } from './node-session.ts';
 import type { Answer, Compare, Progress } from './transaction.ts';
 import { all, key, OPERATIONS_MAX } from './transaction.ts';
@@ -18,6 +18,18 @@ import { putWrote } from './writes-in-gap.ts';
 const FIXED_OPERATIONS = 8;
 /** Operations for a chunk besides those for its legs. */
 const CHUNK_OPERATIONS = 4;
+
+/** etcd's default limit for a request is 1.5 MiB; the rest is left for keys and comparisons. */
+const VALUE_BYTES_MAX = 1.4 * 2 ** 20;
+
+function chunksPerTransaction({ legs, regionCount }: StoredTable): number {
+  // The longest list has two of three regions: `10-11,13-14,…`.
+  const listBytes = (2 / 3) * CHUNK_REGIONS * (String(regionCount).length + 1);
+  // One for each leg but the primary, and those of marks, claims and torn regions.
+  const bySize = VALUE_BYTES_MAX / (listBytes * (legs.length + 2));
+  const byCount = (OPERATIONS_MAX - FIXED_OPERATIONS) / (CHUNK_OPERATIONS + legs.length);
+  return Math.floor(Math.min(bySize, byCount));
+}
 
 export class LogWriter {
   readonly #session: NodeSession;
@@ -37,8 +49,7 @@ export class LogWriter {
   /** Returns the regions whose claim was granted. */
   *write(changes: SharedChanges): Progress<ReadonlySet<RegionIndex>> {
     const numbers = [...new Set(regionsOf(changes).map(chunkOf))];
-    const perChunk = CHUNK_OPERATIONS + this.#session.legs.length;
-    const chunksMax = Math.floor((OPERATIONS_MAX - FIXED_OPERATIONS) / perChunk);
+    const chunksMax = chunksPerTransaction(this.#session.view.table);
     const granted: RegionIndex[] = [];
     for (let from = 0; from < numbers.length; from += chunksMax) {
       const part = numbers.slice(from, from + chunksMax);

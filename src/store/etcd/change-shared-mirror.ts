@@ -7,7 +7,6 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { LEASE_MS_MAX } from '../../cluster/etcd/etcd-access.ts';
 import { deadOwners } from '../../cluster/rules/dead-nodes.ts';
 import { judgeServedLeg, legOf } from '../../cluster/rules/locate-legs.ts';
 import type { LogSummary } from '../../cluster/rules/log-summary.ts';
@@ -163,7 +162,7 @@ export async function resetSharedLog(
 ): Promise<void> {
   const generation = randomUUID();
   // A restored etcd has the sessions of its snapshot, until their leases end.
-  for (const end = performance.now() + LEASE_MS_MAX; performance.now() < end; ) {
+  for (const end = (await stored.leaseMsMax()) + performance.now(); performance.now() < end; ) {
     const { log, definition } = await stored.read();
     if (log.table.generation === generation) return;
     const leg = findLegIndex(definition, source);
@@ -238,7 +237,7 @@ async function commit(stored: StoredMirror, before: LogSummary, next: TableChang
     const message = 'the mirror or the state of its legs has changed meanwhile';
     throw new MirrorError('MIRROR_BUSY', message, {}, 'try again');
   }
-  for (const end = performance.now() + 2 * LEASE_MS_MAX; performance.now() < end; ) {
+  for (const end = 2 * (await stored.leaseMsMax()) + performance.now(); performance.now() < end; ) {
     const { look } = (await stored.read()).log;
     const sessions = findAll(look, 'sess/');
     const haveJoined = sessions.every(({ modRevision }) => modRevision > revision);

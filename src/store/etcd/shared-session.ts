@@ -85,9 +85,10 @@ export class SharedSession {
     try {
       // Before a machine of another mirror with this name is cut off.
       await session.stored.read();
+      const leaseMs = await session.stored.leaseMsMax();
       wait.signal.throwIfAborted();
       const refused = mode === 'standby' ? [] : [whenRefused(client)];
-      const first = session.#join(session.#loop.joinFirst(LEASE_MS_MAX));
+      const first = session.#join(session.#loop.joinFirst(leaseMs));
       const joined = Promise.race([first, ...refused]);
       session.table = await reportUntil(joined, session, wait);
       writeDefinition(paths, session.table.definition);

@@ -5,8 +5,9 @@
  * Each call may throw LOG_UNREACHABLE, LOG_NO_QUORUM, LOG_FULL, NOT_PERMITTED or REGISTRY_INVALID.
  */
 
-import { findEtcdAccess, prefixOf } from '../../cluster/etcd/etcd-access.ts';
+import { findEtcdAccess, LEASE_MS_MAX, prefixOf } from '../../cluster/etcd/etcd-access.ts';
 import { EtcdClient } from '../../cluster/etcd/etcd-client.ts';
+import { findLeaseMsMax } from '../../cluster/etcd/etcd-lease.ts';
 import type { WatchHandlers } from '../../cluster/etcd/etcd-watch.ts';
 import { EtcdWatch } from '../../cluster/etcd/etcd-watch.ts';
 import { tableIn } from '../../cluster/rules/leg-fencing.ts';
@@ -74,6 +75,11 @@ export class StoredMirror {
   ): Promise<Answer> {
     const limits = { timeoutMs: this.#timeoutMs, ...(signal && { signal }) };
     return this.#client.commit({ ...NOTHING, ...transaction }, prefixOf(name), 0, limits);
+  }
+
+  /** How long the session of a dead machine can last. */
+  leaseMsMax(): Promise<number> {
+    return findLeaseMsMax(this.#client, { timeoutMs: this.#timeoutMs }).catch(() => LEASE_MS_MAX);
   }
 
   /** Reports changes after `revision`, with keys relative to `prefix`. */

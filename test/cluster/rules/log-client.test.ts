@@ -6,6 +6,25 @@ import { LogNode, LogScene } from './log-scene.ts';
 
 const region = (index: number) => index as RegionIndex;
 
+test('no transaction exceeds the 1.5 MiB that etcd accepts, however scattered the marks are', () => {
+  const scene = new LogScene({ regionCount: 2 ** 21 });
+  const node = scene.join('host1');
+  const first = 2 ** 21 - 40 * 4096;
+  // Two of three regions give the longest lists.
+  const regions = Array.from({ length: 40 * 4096 }, (_, at) => first + at).filter((one) => one % 3);
+  const sizes: number[] = [];
+  const commit = scene.etcd.commit.bind(scene.etcd);
+  scene.etcd.commit = (transaction, lease) => {
+    // The lists of a second leg, of torn regions and of claims can be as long.
+    sizes.push(4 * transaction.puts.reduce((sum, { value }) => sum + value.length, 0));
+    return commit(transaction, lease);
+  };
+  for (const one of regions) node.log.mark(region(one));
+  node.write();
+  expect(scene.keys('mark/')).toHaveLength(40);
+  expect(Math.max(...sizes)).toBeLessThan(1.5 * 2 ** 20);
+});
+
 describe('a node that joins', () => {
   test('loads the legs that are out of sync', () => {
     const { contents } = new LogScene({ isInSync: false }).join('host1').client;

@@ -1,0 +1,83 @@
+/** How the client of etcd connects, with servers that answer as certain members do. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import type { Http2Server, ServerHttp2Stream } from 'node:http2';
+import { createSecureServer, createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import path from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { EtcdAccess } from '../../src/cluster/etcd/etcd-access.ts';
+import { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
+import { findLeaseMsMax } from '../../src/cluster/etcd/etcd-lease.ts';
+import { Authority, noOpenssl } from '../nbd/certificates.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { testUnless } from '../storage/scratch-devices.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import { EtcdCluster, noEtcd } from './etcd-cluster.ts';
+
+const PERMISSION_DENIED = 7;
+const FAILED_PRECONDITION = 9;
+const LIMITS = { timeoutMs: WAIT_LIMIT.timeout };
+
+const slowElections =
+  noEtcd === null ? await EtcdCluster.start(1, ['--election-timeout', '14000']) : null;
+
+/** Returns the address of a member that refuses each call. */
+async function member(status: number, message: string, server: Http2Server = createServer()) {
+  server.on('stream', (stream: ServerHttp2Stream) => {
+    const headers = { 'grpc-status': status, 'grpc-message': message };
+    stream.on('error', () => {}).resume();
+    stream.respond({ 'content-type': 'application/grpc', ...headers }, { endStream: true });
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+const voter = (server?: Http2Server) => member(PERMISSION_DENIED, 'reached', server);
+
+function call(members: string[], tls: EtcdAccess['tls'] = null, limits = LIMITS) {
+  const client = new EtcdClient({ members, tls, user: null });
+  onTestFinished(() => client.close());
+  return client.call('Range', { key: Buffer.from('/') }, limits);
+}
+
+test('a learner of etcd 3.6 is left for another member', async () => {
+  const learner = await member(FAILED_PRECONDITION, 'etcdserver: rpc not supported for learner');
+  await expect(call([learner, await voter()])).rejects.toThrow('reached');
+});
+
+test('http_proxy does not divert the connection', async () => {
+  const proxy = createServer();
+  const connections = vi.fn((socket) => socket.destroy());
+  proxy.on('connection', connections);
+  vi.stubEnv('http_proxy', `http://${await voter(proxy)}`);
+  for (const name of ['https_proxy', 'grpc_proxy', 'no_proxy']) vi.stubEnv(name, undefined);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await call([await voter()], null, { timeoutMs: 0 }).catch(() => {});
+  expect(connections).not.toHaveBeenCalled();
+});
+
+testUnless(noOpenssl)('with TLS, an address is checked, but not sent as a name', async () => {
+  const names: string[] = [];
+  const start = async (address: string) => {
+    const { directory } = new Authority(path.join(scratchDirectory(), 'ca')).sign(
+      'server',
+      `localhost,IP:${address}`,
+    );
+    const read = (name: string) => readFileSync(path.join(directory, `${name}.pem`), 'utf8');
+    const server = createSecureServer({ key: read('server-key'), cert: read('server-cert') });
+    server.on('secureConnection', (socket) => names.push(String(socket.servername)));
+    const tls = { authority: read('ca-cert'), certificate: null, key: null };
+    return { members: [await voter(server as unknown as Http2Server)], tls };
+  };
+  const [right, wrong] = [await start('127.0.0.1'), await start('127.0.0.2')];
+  await expect(call(right.members, right.tls)).rejects.toThrow('reached');
+  await expect(call(wrong.members, wrong.tls, { timeoutMs: 0 })).rejects.toThrow('no answer');
+  expect(names).not.toContain('127.0.0.1');
+});
+
+testUnless(noEtcd)('a dead machine is waited for as long as etcd grants a lease', async () => {
+  const client = (slowElections as EtcdCluster).connect();
+  expect(await findLeaseMsMax(client, LIMITS)).toBe(26_000);
+});
