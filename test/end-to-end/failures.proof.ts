@@ -6,11 +6,13 @@
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { beforeEach, describe, expect, test } from 'vitest';
+import { execa } from 'execa';
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { byteAt, KIB, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
+import { byteAt, KIB, MIRRORCTL, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
 
 const REGION = 512 * KIB;
 /** Sector 3072: in region 3. */
@@ -40,6 +42,18 @@ const failure = (request: Promise<unknown>) =>
 async function readBack(client: NbdClient, at = AT): Promise<number | undefined> {
   return Buffer.from(await client.read(at, BLOCK))[0];
 }
+
+testUnless(missing('setpriv'))(
+  'recovery works under nice, without the right to raise the priority',
+  async () => {
+    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
+    const limited = process.geteuid?.() === 0 ? ['setpriv', '--bounding-set', '-sys_nice'] : [];
+    const activate = [MIRRORCTL, 'activate', 'm', '--detach', '--state-dir', mirror.stateDir];
+    onTestFinished(async () => void (await mirror.run('deactivate', 'm')));
+    await execa('nice', ['-n', '6', ...limited, ...activate]);
+    await expect.poll(dm, WAIT_LIMIT).toBe('8/8 AA A');
+  },
+);
 
 describe('two legs in sync', () => {
   beforeEach(async () => {
