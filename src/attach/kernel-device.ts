@@ -129,6 +129,7 @@ async function connect(
       reconnectSeconds: RECONNECT_SECONDS_MAX,
     });
     invariant(index !== null, 'the driver did not return the number of the device');
+    if (nameOf(`nbd${index}`) !== name) refuseOldDriver(driver, index);
     setResendTime(index, RESEND_MS);
     // The driver had announced the device to udev before it set the name.
     writeFileSync(`/sys/block/nbd${index}/uevent`, 'change');
@@ -137,6 +138,13 @@ async function connect(
     // The driver has its own reference to the connection.
     socket.destroy();
   }
+}
+
+/** It ignores the name, so the device could not be found and connected again. */
+function refuseOldDriver(driver: Driver, index: number): never {
+  driver.request({ command: 'disconnect', index });
+  const message = "the kernel's nbd driver cannot name a device: attach needs Linux 5.14 or newer";
+  throw new MirrorError('IO_UNAVAILABLE', message, {}, 'upgrade the kernel, or use nbd-client');
 }
 
 /** Returns false if there is no server or no device, after a pause. */
@@ -212,7 +220,8 @@ class Driver {
       const { code } = error as NodeJS.ErrnoException;
       // Notices are missing; to reconnect without need does no harm.
       if (code === 'ENOBUFS') return true;
-      if (code !== 'EAGAIN') throw error;
+      // EINTR: the process was stopped or frozen; a socket with a time limit is not read again.
+      if (code !== 'EAGAIN' && code !== 'EINTR') throw error;
     }
     return this.#lost.delete(index);
   }
