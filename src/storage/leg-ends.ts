@@ -16,7 +16,7 @@ import fs from 'node:fs';
 import type { ByteCount, LegIndex } from '../units.ts';
 import type { IoError } from './backend.ts';
 import { backingFileOf, identityOf, statOf } from './open/device-identity.ts';
-import { fileSystemOf } from './open/device-properties.ts';
+import { blockDeviceSize, fileSystemOf } from './open/device-properties.ts';
 import type { OpenDevice } from './open/open-device.ts';
 import { seekEnd } from './syscalls/file-calls.ts';
 import { ioErrorOfCause } from './syscalls/io-error.ts';
@@ -101,7 +101,9 @@ export class LegEnds {
 
 /** A block device without a size has been removed; its operations fail. */
 export function isShort({ fd, bytes, isFile }: LegEnd): boolean {
-  const size = seekEnd(fd);
+  // lseek on a block device waits for a lock, which a request that hangs may hold.
+  const found = isFile ? seekEnd(fd) : blockDeviceSize(fd);
+  const size = typeof found === 'number' ? found : found.sizeBytes;
   return size < bytes && (size > 0 || (isFile && size === 0));
 }
 

@@ -119,6 +119,8 @@ export class FsBackend implements Backend {
     runsMax: number,
   ): AllocationRun[] {
     const { device, offset: start } = this.#leg(leg);
+    // It reports no holes, and lseek on it waits for requests that hang.
+    if (device.isDisk) return [{ length, hole: false }];
     return allocationRuns(device.fd, start + offset, length, runsMax);
   }
 
@@ -153,6 +155,10 @@ class FsDevice {
     );
     this.#writesSync = writesSync;
     this.#readsSync = traits.inMemory || nowaitReads;
+  }
+
+  get isDisk(): boolean {
+    return this.#device.kind === 'block';
   }
 
   get fd(): number {

@@ -56,7 +56,7 @@ export function readContent(place: string, range: ContentRange, blkid = 'blkid')
 
 /** True only if the range certainly reads as zeroes. Block devices do not report holes. */
 export function isHole(fd: number, { offsetBytes, lengthBytes }: ContentRange): boolean {
-  return holeLength(fd, offsetBytes, lengthBytes) === lengthBytes;
+  return fs.fstatSync(fd).isFile() && holeLength(fd, offsetBytes, lengthBytes) === lengthBytes;
 }
 
 function withFile<Value>(path: string, use: (fd: number) => Value): Value {
