@@ -45,8 +45,6 @@ export interface RequestContext {
   readonly readOnly: boolean;
   readonly structuredReplies: boolean;
   readonly metaContextCount: number;
-  /** All further requests are refused. */
-  readonly shuttingDown: boolean;
 }
 
 /** Decodes the request at byte `at`; null: it does not begin with the magic number. */
@@ -92,8 +90,7 @@ interface CommandRule {
 }
 
 const refusal = (error: number, message: string): Refusal => ({ error, message });
-const { EINVAL, ENOSPC, EOVERFLOW, EPERM, ESHUTDOWN } = NBD_ERROR;
-const SHUTTING_DOWN = refusal(ESHUTDOWN, 'the server is shutting down');
+const { EINVAL, ENOSPC, EOVERFLOW, EPERM } = NBD_ERROR;
 const UNKNOWN_COMMAND = refusal(EINVAL, 'unknown command');
 const UNKNOWN_FLAG = refusal(EINVAL, 'unknown flag for this command');
 const READ_ONLY = refusal(EPERM, 'the export is read-only');
@@ -130,7 +127,6 @@ const RULES: readonly (CommandRule | undefined)[] = (() => {
 /** Returns the error to reply with, or null if `request` is valid. Must not be called for DISC. */
 export function checkRequest(request: WireRequest, context: RequestContext): Refusal | null {
   const rule = RULES[request.command];
-  if (context.shuttingDown) return SHUTTING_DOWN;
   if (rule === undefined) return UNKNOWN_COMMAND;
   const acceptedFlags = context.structuredReplies ? rule.flags : rule.flags & ~DF;
   if ((request.flags & ~acceptedFlags) !== 0) return UNKNOWN_FLAG;

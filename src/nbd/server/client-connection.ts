@@ -12,10 +12,13 @@
  * replies after each. At a limit requests are not refused: the session stops reading from the
  * connection until memory is released (memory-budget.ts).
  *
- * Invariants: The mirror gets only complete, valid requests. Each request is answered exactly once,
- * in the order of completion. The payload of a refused write is discarded as it is received, so the
- * stream stays synchronized. Buffers in use by the mirror count as used until their request ends,
- * even if the connection is closed earlier.
+ * A server that stops never replies with ESHUTDOWN: qemu and Linux report that as an I/O error, but
+ * they repeat a request that was not answered when the connection ended.
+ *
+ * Invariants: The mirror gets only complete, valid requests. Each request that it takes is answered
+ * exactly once, in the order of completion. The payload of a refused write is discarded as it is
+ * received, so the stream stays synchronized. Buffers in use by the mirror count as used until their
+ * request ends, even if the connection is closed earlier.
  */
 
 import type { Socket } from 'node:net';
@@ -59,11 +62,10 @@ const REPLIES_PER_SEND = 4;
 /** Replies that are ready are sent after so many requests, so that the client works meanwhile. */
 const BATCH_REQUESTS_MAX = 12;
 
-const OUTCOME_ERRORS: Readonly<Record<Exclude<BlockOutcome, 'ok'>, Refusal>> = {
+const OUTCOME_ERRORS: Readonly<Record<Exclude<BlockOutcome, 'ok' | 'shuttingDown'>, Refusal>> = {
   ioError: { error: NBD_ERROR.EIO, message: 'no leg could complete the request' },
   noSpace: { error: NBD_ERROR.ENOSPC, message: 'a leg has no space left' },
   notSupported: { error: NBD_ERROR.ENOTSUP, message: 'only possible by writing zeroes as data' },
-  shuttingDown: { error: NBD_ERROR.ESHUTDOWN, message: 'the mirror is shutting down' },
   stale: { error: NBD_ERROR.EIO, message: 'others have written while this client was waiting' },
 };
 
@@ -99,7 +101,6 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
     readOnly: true,
     structuredReplies: false,
     metaContextCount: 0,
-    shuttingDown: false,
   };
   /** A request whose payload was not received completely. */
   #incomplete: NbdRequest | null = null;
@@ -182,7 +183,7 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
   inputEnded(): void {
     this.#hasInputEnded = true;
     // With requests in flight it may have given up on them, to repeat them on another connection.
-    if (this.#inFlight === 0 && this.#stage === 'transmission') this.#noteLeaving();
+    if (this.#inFlight === 0 && this.#stage === 'transmission') this.hasLeft = true;
     this.process();
   }
 
@@ -197,9 +198,9 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
     this.#onClose(this);
   }
 
-  /** Refuses further requests, and ends the connection when those in flight are answered. */
+  /** Takes no further requests, and ends the connection when those in flight are answered. */
   close(): void {
-    this.#context.shuttingDown = true;
+    this.#stopReading();
     this.process();
   }
 
@@ -257,8 +258,8 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
     this.#budget.adjust(addedBytes);
   }
 
-  #noteLeaving(): void {
-    this.hasLeft ||= !this.#context.shuttingDown;
+  #stopReading(): void {
+    if (this.#stage === 'handshake' || this.#stage === 'transmission') this.#stage = 'draining';
   }
 
   #connect(name: string): Admission {
@@ -334,7 +335,7 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
     if (this.input.length < REQUEST_BYTES) return null;
     const wire = this.input.peekRequest();
     if (wire === null || wire.command === COMMAND.DISC) {
-      if (wire !== null) this.#noteLeaving();
+      if (wire !== null) this.hasLeft = true;
       this.#stage = 'draining';
       return null;
     }
@@ -403,7 +404,8 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
   }
 
   #reply(request: NbdRequest, outcome: BlockOutcome): void {
-    if (outcome !== 'ok') this.#replyError(request.wire, OUTCOME_ERRORS[outcome]);
+    if (outcome === 'shuttingDown') this.#stopReading();
+    else if (outcome !== 'ok') this.#replyError(request.wire, OUTCOME_ERRORS[outcome]);
     else if (request.whole !== null) this.#replyData(request, request.whole);
     else this.#replies.pushSimpleReply(0, request.wire);
     if (this.#isProcessing) return;
@@ -453,7 +455,7 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
   /** Ends the connection if nothing is left to do, else pauses or resumes receiving. */
   #endOrUpdatePause(): void {
     const isInputComplete = this.#hasInputEnded && !this.#isBlocked;
-    const isDraining = this.#stage === 'draining' || isInputComplete || this.#context.shuttingDown;
+    const isDraining = this.#stage === 'draining' || isInputComplete;
     if (isDraining && this.#inFlight === 0) {
       this.#stage = 'ended';
       this.#discardInput();

@@ -32,7 +32,6 @@ const context: RequestContext = {
   readOnly: false,
   structuredReplies: true,
   metaContextCount: 1,
-  shuttingDown: false,
 };
 
 const viewOf = (bytes: Uint8Array) =>
@@ -103,7 +102,6 @@ const EPERM = 1;
 const EINVAL = 22;
 const ENOSPC = 28;
 const EOVERFLOW = 75;
-const ESHUTDOWN = 108;
 
 describe('invalid requests', () => {
   test.each([
@@ -189,11 +187,6 @@ describe('invalid requests', () => {
     const noContext = { ...context, metaContextCount: 0 };
     expect(checkRequest(wire({ command: BLOCK_STATUS }), noContext)?.error).toBe(EINVAL);
   });
-
-  test.each([READ, FLUSH, 77])('command %i is refused while the server shuts down', (command) => {
-    const closing = { ...context, shuttingDown: true };
-    expect(checkRequest(wire({ command }), closing)?.error).toBe(ESHUTDOWN);
-  });
 });
 
 describe('properties', () => {
@@ -209,7 +202,6 @@ describe('properties', () => {
     readOnly: fc.boolean(),
     structuredReplies: fc.boolean(),
     metaContextCount: fc.nat(2),
-    shuttingDown: fc.boolean(),
   });
 
   test('every accepted request lies within the export and has no more than the longest payload', () => {

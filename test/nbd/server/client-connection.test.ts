@@ -49,7 +49,6 @@ describe.each([{ structured: true }, { structured: false }])(
         ['ioError', 5],
         ['noSpace', 28],
         ['notSupported', 95],
-        ['shuttingDown', 108],
       ];
       for (const [outcome, error] of outcomes) {
         const client = new FakeClient({ ...style, mirror: createMirror({ isSuspended: true }) });
@@ -304,7 +303,7 @@ describe('the end of a connection', () => {
     expect(client.budget.usedBytes).toBe(0);
   });
 
-  test('close refuses new requests, answers those in flight, and ends the connection', () => {
+  test('close takes no new requests, answers those in flight, and ends the connection', () => {
     const client = new FakeClient({ mirror: createMirror({ isSuspended: true }) });
     client.request({ command: FLUSH, cookie: 1 });
     client.session.close();
@@ -312,11 +311,34 @@ describe('the end of a connection', () => {
     client.request({ command: FLUSH, cookie: 2 });
     client.mirror.completeAll();
     client.settle();
-    expect(client.replies().map(({ cookie, error }) => [cookie, error])).toEqual([
-      [2, 108],
-      [1, 0],
-    ]);
+    expect(client.replies().map(({ cookie, error }) => [cookie, error])).toEqual([[1, 0]]);
     expect(client.transport.ended).toBe(true);
+  });
+
+  test('close drops a write whose payload is incomplete, without a reply', () => {
+    const client = new FakeClient({ mirror: createMirror({ isSuspended: true }) });
+    client.request({ command: FLUSH, cookie: 1 });
+    client.request({ command: WRITE, length: 4096, payload: Buffer.alloc(100), cookie: 2 });
+    client.session.close();
+    client.send(Buffer.alloc(3996));
+    expect(client.mirror.pending).toHaveLength(1);
+    client.mirror.completeAll();
+    client.settle();
+    expect(client.replies()).toMatchObject([{ cookie: 1, error: 0 }]);
+    expect([client.transport.ended, client.session.hasLeft]).toEqual([true, false]);
+  });
+
+  test('a request that a stopping mirror does not take gets no error; the connection ends', () => {
+    const client = new FakeClient({ mirror: createMirror({ isSuspended: true }) });
+    client.request({ command: FLUSH, cookie: 1 }, { command: READ, length: 4096, cookie: 2 });
+    const [flush, read] = client.mirror.pending;
+    read?.done('shuttingDown');
+    client.settle();
+    expect(client.transport.ended).toBe(false);
+    flush?.done('ok');
+    client.settle();
+    expect(client.replies()).toMatchObject([{ cookie: 1, error: 0 }]);
+    expect([client.transport.ended, client.budget.usedBytes]).toEqual([true, 0]);
   });
 
   test('close immediately ends an idle connection and one in the handshake', () => {
