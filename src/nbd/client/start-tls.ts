@@ -15,11 +15,22 @@ import { existsSync, readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { homedir, userInfo } from 'node:os';
 import path from 'node:path';
-import type { ConnectionOptions } from 'node:tls';
+import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { MirrorError } from '../../errors.ts';
+import { describeKeyFault, HINT_KEY_FILE } from '../protocol/key-file.ts';
 import type { NbdTlsOptions } from '../protocol/nbd-uri.ts';
+import { readKeyFile } from './read-key-file.ts';
 
 const PSK_CIPHERS = 'PSK';
+
+/** How the server must prove who it is. */
+interface Credentials {
+  readonly options: ConnectionOptions;
+  /** The reason to refuse a server that has completed the handshake; null: there is none. */
+  refusalOf(socket: TLSSocket): Error | null;
+  /** Adds the cause to an error of the handshake. */
+  explain(error: Error, socket: TLSSocket): Error;
+}
 
 /** `host` null: a unix socket, which has no name to compare with the certificate. */
 export async function startTls(
@@ -28,7 +39,8 @@ export async function startTls(
   host: string | null,
 ): Promise<Socket> {
   const name = tls.hostname ?? host;
-  const options = tls.pskFile === null ? certificates(tls.certificates) : sharedKey(tls);
+  const { options, refusalOf, explain } =
+    tls.pskFile === null ? byCertificate(tls.certificates) : byKey(tls.pskFile, tls.user);
   // Loaded here, because that takes long and most connections are not encrypted.
   const { connect } = await import('node:tls');
   return await new Promise((resolve, reject) => {
@@ -39,21 +51,29 @@ export async function startTls(
     });
     // As in open-export.ts.
     encrypted.on('error', () => {});
-    const onError = (error: Error) => {
-      // Set if the certificate is the reason. Node.js may append what to do in a program of its own.
-      const isRefused = encrypted.authorizationError != null;
-      const reason = error.message.split(';', 1)[0];
-      reject(
-        isRefused ? new Error(`the certificate of the server is not accepted: ${reason}`) : error,
-      );
-    };
+    const onError = (error: Error) => reject(explain(error, encrypted));
     const onClose = () => reject(new Error('the server closed the connection'));
     encrypted.once('error', onError).once('close', onClose);
     encrypted.once('secureConnect', () => {
       encrypted.off('error', onError).off('close', onClose);
-      resolve(encrypted);
+      const refusal = refusalOf(encrypted);
+      if (refusal === null) resolve(encrypted);
+      else reject(refusal);
     });
   });
+}
+
+function byCertificate(directory: string | null): Credentials {
+  return {
+    options: certificates(directory),
+    refusalOf: () => null,
+    explain: (error, { authorizationError }) => {
+      if (authorizationError == null) return error;
+      // Node.js may append what to do in a program of its own.
+      const reason = error.message.split(';', 1)[0];
+      return new Error(`the certificate of the server is not accepted: ${reason}`);
+    },
+  };
 }
 
 function certificates(given: string | null): ConnectionOptions {
@@ -71,27 +91,63 @@ function defaultDirectories(): string[] {
   return [`${home}/.pki/libnbd`, `${home}/.config/pki/libnbd`, '/etc/pki/libnbd'];
 }
 
-function sharedKey({ pskFile, user }: NbdTlsOptions): ConnectionOptions {
-  const file = pskFile ?? '';
+/** The alerts of OpenSSL and GnuTLS for a key that differs, and for a user that has none. */
+const WRONG_KEY = /DECRYPT_ERROR|ILLEGAL_PARAMETER|BAD_RECORD_MAC/;
+const UNKNOWN_USER = /HANDSHAKE_FAILURE|UNKNOWN_PSK_IDENTITY/;
+
+function byKey(file: string, user: string | null): Credentials {
   const identity = user ?? userInfo().username;
-  const line = readTlsFile(file)
-    .split('\n')
-    .find((candidate) => candidate.startsWith(`${identity}:`));
-  if (line === undefined) {
-    const hint = 'name another user in the URI: nbds://USER@HOST/EXPORT';
-    throw new MirrorError('USAGE', `${file} has no key for ${identity}`, { path: file }, hint);
-  }
-  const psk = Buffer.from(line.slice(identity.length + 1).trim(), 'hex');
+  const psk = Buffer.from(keyOf(file, identity), 'hex');
+  const failed = (reason: string, cause?: Error) => {
+    const hint = 'the key files of both hosts need the same line for that user';
+    return new MirrorError('NBD_CLIENT_FAILED', `NBD: ${reason}`, {}, hint, cause);
+  };
+  const hasCertificate = () => failed('the server has a certificate instead of the key');
   return {
-    ciphers: PSK_CIPHERS,
-    pskCallback: () => ({ identity, psk }),
-    checkServerIdentity: () => undefined,
+    options: {
+      ciphers: PSK_CIPHERS,
+      pskCallback: () => ({ identity, psk }),
+      checkServerIdentity: () => undefined,
+    },
+    // In TLS 1.3 a server may ignore the key and send a certificate, whatever the ciphers are.
+    // Node.js accepts that if a public authority has signed it. A server that uses the key sends none.
+    refusalOf: (socket) =>
+      Object.keys(socket.getPeerCertificate()).length > 0 ? hasCertificate() : null,
+    explain: (error, { authorizationError }) => {
+      if (authorizationError != null) return hasCertificate();
+      const { code = '' } = error as NodeJS.ErrnoException;
+      const wrong = `the key of ${identity} is wrong`;
+      if (WRONG_KEY.test(code)) return failed(`${wrong}: the server has another one`, error);
+      const either = `${wrong}, or the server does not know that user`;
+      if (UNKNOWN_USER.test(code)) return failed(either, error);
+      // nbdkit and qemu-nbd send no alert.
+      if (code !== 'ECONNRESET') return error;
+      return failed(`the server ended the TLS handshake; probably ${either}`, error);
+    },
   };
 }
 
+/** In hexadecimal. The lines of other users may have faults. */
+function keyOf(file: string, user: string): string {
+  const { keys, faults } = readWith(readKeyFile, file);
+  const key = keys.get(user);
+  if (key !== undefined) return key;
+  const fault = faults.find((it) => it.user === user) ?? faults.find((it) => it.user === null);
+  if (fault !== undefined) {
+    const message = `${file}, ${describeKeyFault(fault)}`;
+    throw new MirrorError('USAGE', message, { path: file }, HINT_KEY_FILE);
+  }
+  const hint = 'name another user in the URI: nbds://USER@HOST/EXPORT';
+  throw new MirrorError('USAGE', `${file} has no key for ${user}`, { path: file }, hint);
+}
+
 function readTlsFile(file: string): string {
+  return readWith((name) => readFileSync(name, 'utf8'), file);
+}
+
+function readWith<Content>(read: (file: string) => Content, file: string): Content {
   try {
-    return readFileSync(file, 'utf8');
+    return read(file);
   } catch (cause) {
     const message = `cannot read ${file}: ${(cause as Error).message}`;
     throw new MirrorError('NOT_PERMITTED', message, { path: file }, '', cause);

@@ -14,6 +14,7 @@ import { hostname } from 'node:os';
 import { MirrorError } from '../../errors.ts';
 import type { SocketFile } from '../../sockets/unix-socket.ts';
 import { listenOnUnixSocket, startListening, tryUnixSocket } from '../../sockets/unix-socket.ts';
+import { readKeyFile } from '../client/read-key-file.ts';
 import type { NbdTlsOptions } from '../protocol/nbd-uri.ts';
 import { formatNbdUri } from '../protocol/nbd-uri.ts';
 import type { ClientConnection, TransportFactory } from './client-connection.ts';
@@ -24,7 +25,7 @@ import type { Peer } from './peer.ts';
 import { identifyPeer, limitSilence } from './peer.ts';
 import { socketTransports } from './socket-transport.ts';
 import type { TlsSource } from './tls-server.ts';
-import { checkTls, readKeys } from './tls-server.ts';
+import { checkTls } from './tls-server.ts';
 
 /** Connections waiting to be accepted: clients open several at the same time. */
 const BACKLOG = 1024;
@@ -178,7 +179,7 @@ const ANY_HOST = ['', '::', '0.0.0.0'];
 
 /** Clients use certificates unless their URI names a key file. */
 function clientOptions({ pskFile }: TlsSource): NbdTlsOptions {
-  const [user = null] = pskFile === null ? [] : readKeys(pskFile).keys();
+  const [user = null] = pskFile === null ? [] : readKeyFile(pskFile).keys.keys();
   return { certificates: null, pskFile, user, hostname: null };
 }
 

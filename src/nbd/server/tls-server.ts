@@ -14,6 +14,8 @@ import type { Socket } from 'node:net';
 import path from 'node:path';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { MirrorError } from '../../errors.ts';
+import { readKeyFile } from '../client/read-key-file.ts';
+import { describeKeyFault, HINT_KEY_FILE } from '../protocol/key-file.ts';
 
 export type TlsSource =
   | { readonly certificates: string; readonly pskFile: null }
@@ -28,6 +30,7 @@ export async function checkTls(source: TlsSource): Promise<void> {
   // Loaded here, because that takes long and most mirrors do not need it.
   const { createSecureContext } = await import('node:tls');
   try {
+    if (source.pskFile !== null) checkKeys(source.pskFile);
     createSecureContext(readOptions(source));
   } catch (cause) {
     const place = source.certificates ?? source.pskFile;
@@ -35,7 +38,7 @@ export async function checkTls(source: TlsSource): Promise<void> {
     const hint =
       source.pskFile === null
         ? 'the directory needs ca-cert.pem, server-cert.pem and server-key.pem'
-        : 'the file needs lines of USER:HEXKEY, as psktool writes them';
+        : HINT_KEY_FILE;
     throw new MirrorError('LISTEN_FAILED', message, { path: place }, hint, cause);
   }
 }
@@ -67,8 +70,12 @@ export async function acceptTls(
 
 function readOptions({ certificates, pskFile }: TlsSource): TlsOptions {
   if (pskFile !== null) {
-    const keys = readKeys(pskFile);
-    return { ciphers: PSK_CIPHERS, pskCallback: (_, user) => keys.get(user) ?? null };
+    const { keys } = readKeyFile(pskFile);
+    const pskCallback = (_: TLSSocket, user: string) => {
+      const key = keys.get(user);
+      return key === undefined ? null : Buffer.from(key, 'hex');
+    };
+    return { ciphers: PSK_CIPHERS, pskCallback };
   }
   const read = (name: string) => readFileSync(path.join(certificates, name));
   return {
@@ -91,12 +98,9 @@ export function certificateFault(socket: TLSSocket, { pskFile }: TlsSource): str
   return `the client certificate is not accepted: ${reason}`;
 }
 
-/** The keys by user. Throws if there are none. */
-export function readKeys(file: string): Map<string, Buffer> {
-  const lines = readFileSync(file, 'utf8').matchAll(/^([^:#\n]+):((?:[0-9a-f]{2})+)\s*$/gim);
-  const keys = new Map(
-    Array.from(lines, ([, user = '', key = '']) => [user, Buffer.from(key, 'hex')]),
-  );
+/** Only at the start: later, a faulty line must not lock out the users of the other lines. */
+function checkKeys(file: string): void {
+  const { keys, faults } = readKeyFile(file);
+  if (faults[0] !== undefined) throw new Error(describeKeyFault(faults[0]));
   if (keys.size === 0) throw new Error('it contains no key');
-  return keys;
 }

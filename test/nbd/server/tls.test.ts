@@ -1,12 +1,12 @@
 /** TLS with the clients of libnbd and QEMU, and with our own. Tools that are not installed are skipped. */
 
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { appendFileSync, copyFileSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import type { AddressInfo, Socket } from 'node:net';
 import { connect, createServer } from 'node:net';
 import path from 'node:path';
 import { execa } from 'execa';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { DataPath } from '../../../src/legs/data-path.ts';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
 import { parseNbdUri } from '../../../src/nbd/protocol/nbd-uri.ts';
@@ -151,7 +151,13 @@ function testDataPath(backend: (typeof DATA_PATHS)[number]): void {
       () => byCertificate(expired),
       'not accepted: self-signed certificate in',
     ],
-    ['another key', () => byKey('alice', wrongKeys()), 'TLS failed'],
+    ['another key', () => byKey('alice', wrongKeys()), 'the key of alice is wrong'],
+    ['no key of the user', () => byKey('eve', keyFile(`eve:${KEY}`)), 'does not know that user'],
+    [
+      'a certificate instead of the key',
+      () => byKey().replace(`:${keyPort}/`, `:${port}/`),
+      'has a certificate instead of the key',
+    ],
     ['no TLS', () => byCertificate(authority, 'localhost', plainPort), 'does not offer TLS'],
   ])('our client refuses a server with %s and says so', async (_, uriOf, reason) => {
     const uri = parseNbdUri(uriOf());
@@ -159,6 +165,24 @@ function testDataPath(backend: (typeof DATA_PATHS)[number]): void {
       code: 'NBD_CLIENT_FAILED',
       message: expect.stringContaining(reason),
     });
+  });
+
+  test('both sides use a key file with a byte order mark, CRLF and comments', async () => {
+    const pskFile = keyFile(`\ufeffalice:${KEY} # host2\r\n`);
+    const at = await listen({ host: 'localhost', port: 0, tls: { certificates: null, pskFile } });
+    // A mistake in a line that is added later does not lock out the other users.
+    appendFileSync(pskFile, 'bob:123\r\n');
+    const open = (user: string) =>
+      NbdClient.open(parseNbdUri(`nbds://${user}@localhost:${at}/?tls-psk-file=${pskFile}`), 'm0');
+    (await open('alice')).close();
+    await expect(open('bob')).rejects.toThrow(`${pskFile}, line 2: the key has an odd number`);
+  });
+
+  test('with a key, a server is refused even if Node.js accepts its certificate', async () => {
+    vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', '0');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const uri = parseNbdUri(byKey().replace(`:${keyPort}/`, `:${port}/`));
+    await expect(NbdClient.open(uri, 'm0')).rejects.toThrow('has a certificate instead of the key');
   });
 
   test('our client names the reason why its certificate is refused', async () => {
@@ -194,14 +218,20 @@ test('a client that does not complete the TLS handshake is disconnected', async 
 });
 
 function wrongKeys(): string {
-  const file = path.join(directory, 'wrong.psk');
-  writeFileSync(file, `alice:${'c3'.repeat(32)}\n`);
+  return keyFile(`alice:${'c3'.repeat(32)}\n`);
+}
+
+function keyFile(text: string): string {
+  const file = path.join(mkdtempSync(path.join(directory, 'key')), 'psk');
+  writeFileSync(file, text);
   return file;
 }
 
 test.each([
   ['a directory without certificates', { certificates: directory, pskFile: null }, 'ca-cert.pem'],
   ['a file without keys', { certificates: null, pskFile: '/dev/null' }, 'no key'],
+  ['a file without an end', { certificates: null, pskFile: '/dev/zero' }, 'larger than 1 MiB'],
+  ['a damaged key', { certificates: null, pskFile: keyFile('a:00\nb:0') }, 'line 2: the key has'],
 ])('%s cannot be used to listen', async (_, tls, reason) => {
   const unused = new NbdListener(singleExport(mirror), () => {});
   const listening = unused.listen({ host: 'localhost', port: 0, tls });
