@@ -16,7 +16,7 @@ import { NbdClient } from '../../nbd/client/nbd-client.ts';
 import type { OpenStream } from '../../nbd/client/nbd-connection.ts';
 import { NbdConnection } from '../../nbd/client/nbd-connection.ts';
 import type { OpenExport } from '../../nbd/client/open-export.ts';
-import { clientFailed, openExport } from '../../nbd/client/open-export.ts';
+import { clientFailed, leaveExport, openExport } from '../../nbd/client/open-export.ts';
 import {
   COMMAND,
   COMMAND_FLAG,
@@ -260,7 +260,7 @@ export class LegConnections {
       this.#connected(place, opened, content);
     } catch (error) {
       this.#problem = (error as Error).message.replace(/^NBD: /, '');
-      opened?.socket.destroy();
+      if (opened !== null) leaveExport(opened);
       this.#feed({ kind: 'disconnected', place });
     } finally {
       clearTimeout(timer);

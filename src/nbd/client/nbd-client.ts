@@ -64,9 +64,9 @@ export class NbdClient {
     await this.#request(COMMAND.FLUSH, 0, 0);
   }
 
-  /** Disconnects; no requests may be in flight. */
+  /** Disconnects; requests in flight fail. */
   close(): void {
-    this.#connection.disconnect();
+    this.#connection.close();
   }
 
   #request(

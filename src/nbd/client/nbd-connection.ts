@@ -53,6 +53,8 @@ export interface WireOperation {
   ended(error: number): void;
 }
 
+export const DISCONNECT = { command: COMMAND.DISC, flags: 0, offset: 0, length: 0 } as const;
+
 const WINDOW_BYTES = 64 * 1024;
 const SLOTS_PER_BLOCK = 128;
 
@@ -83,7 +85,10 @@ export class NbdConnection {
         return isReading();
       },
       received: (bytes) => this.#received(bytes),
-      closed: (reason) => this.#onClose(this.#failure ?? reason),
+      closed: (reason) => {
+        this.#failure ??= reason;
+        this.#onClose(this.#failure);
+      },
     });
     this.#window = this.#stream.allocate(WINDOW_BYTES);
     this.#view = new DataView(this.#window.buffer, this.#window.byteOffset, WINDOW_BYTES);
@@ -99,16 +104,15 @@ export class NbdConnection {
     this.#stream.send(from === null ? [header] : [header, from], !isOnly);
   }
 
-  /** Ends the connection as the protocol demands; no operation may be in flight. */
-  disconnect(): void {
-    const request = { command: COMMAND.DISC, flags: 0, offset: 0, length: 0 };
-    if (this.#headers.length === 0) this.#addSlots();
-    this.#stream.send([this.#putHeader(0, request)], false);
-    this.close();
-  }
-
-  /** Ends the connection immediately; no further operation ends. */
+  /**
+   * Ends the connection immediately; no further operation ends. Tells the server, unless operations
+   * are in flight: the message would have to wait for their data.
+   */
   close(): void {
+    if (this.#failure === null && this.#freeSlots.length === this.#operations.length) {
+      if (this.#headers.length === 0) this.#addSlots();
+      this.#stream.send([this.#putHeader(0, DISCONNECT)], false);
+    }
     this.#failure ??= 'the connection was closed';
     this.#stream.close();
   }

@@ -19,6 +19,8 @@ import {
   OPTION_REPLY_MAGIC,
 } from '../protocol/constants.ts';
 import type { NbdUri } from '../protocol/nbd-uri.ts';
+import { putRequest, REQUEST_BYTES } from '../protocol/request.ts';
+import { DISCONNECT } from './nbd-connection.ts';
 import { startTls } from './start-tls.ts';
 
 const GREETING_BYTES = 18;
@@ -60,6 +62,14 @@ export async function openExport(
   }
 }
 
+/** Closes a connection on which no request was sent. */
+export function leaveExport({ socket }: OpenExport): void {
+  const request = new Uint8Array(REQUEST_BYTES);
+  putRequest(request, DISCONNECT, 0, 0);
+  if (socket.writable) socket.write(request);
+  socket.destroy();
+}
+
 class Handshake {
   readonly #socket: Socket;
   #incoming: Uint8Array = new Uint8Array();
@@ -73,13 +83,16 @@ class Handshake {
     if (greeting.getBigUint64(0) !== NBD_MAGIC || greeting.getBigUint64(8) !== OPTION_MAGIC) {
       throw clientFailed('the server does not use the NBD protocol');
     }
-    this.#socket.write(u32(HANDSHAKE_FLAG.FIXED_NEWSTYLE | HANDSHAKE_FLAG.NO_ZEROES));
+    // A server must close the connection if the client sets a flag that it does not know.
+    const known = HANDSHAKE_FLAG.FIXED_NEWSTYLE | HANDSHAKE_FLAG.NO_ZEROES;
+    this.#socket.write(u32(greeting.getUint16(16) & known));
   }
 
   async requestTls(): Promise<void> {
     this.#sendOption(OPTION.STARTTLS, []);
     const { type, body } = await this.#receiveReply();
     if (type === OPTION_REPLY.ACK) return;
+    this.#sendOption(OPTION.ABORT, []);
     throw clientFailed(`the server does not offer TLS${reasonOf(body)}`);
   }
 
@@ -88,7 +101,10 @@ class Handshake {
     this.#sendOption(OPTION.GO, [u32(name.length), name, u16(0)]);
     for (let info: DataView | null = null; ; ) {
       const { type, body } = await this.#receiveReply();
-      if (type >= OPTION_REPLY.ERR_UNSUP) throw refusalOf(exportName, type, body);
+      if (type >= OPTION_REPLY.ERR_UNSUP) {
+        this.#sendOption(OPTION.ABORT, []);
+        throw refusalOf(exportName, type, body);
+      }
       if (type === OPTION_REPLY.INFO && body.getUint16(0) === INFO.EXPORT) info = body;
       if (type !== OPTION_REPLY.ACK) continue;
       if (info === null) throw clientFailed('the server did not send the size of the export');
