@@ -15,6 +15,7 @@ import {
   findMissingProtection,
   findWeakName,
 } from '../legs/missing-protection.ts';
+import { refuseUnfitServers } from '../legs/remote/unfit-servers.ts';
 import { formatRegions } from '../sizes.ts';
 import type { MirrorChange } from '../state/schema/change-rules.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
@@ -53,6 +54,8 @@ export async function prepareChange(
   const request = { change, growLegs: named.change === 'resize' && named.growLegs === true };
   const { plan, isActive, throttledSeconds, apply, close } = await store.prepareChange(request);
   try {
+    if (change.change === 'addLeg') await refuseUnfitServers([change.leg], false);
+    if (change.change === 'replaceLeg') await refuseUnfitServers([change.by], false);
     const losses = await findLossesOf(resolved, plan, store.admitsInactiveReaders);
     const reason =
       change.change === 'setPrimary'

@@ -114,7 +114,13 @@ export class SimulatedLink {
     const effects = this.#session.step({
       kind: 'connected',
       place: { attachment: this.#session.attachment, connection: 0 },
-      server: { life, hasFua, hasMultiConn: false, hasWriteZeroes: true },
+      server: {
+        life,
+        hasFua,
+        hasMultiConn: false,
+        hasWriteZeroes: true,
+        commandBytesMax: Infinity,
+      },
     });
     this.#carryOut(effects);
     return effects.find((effect) => effect.kind === 'cacheLost') ?? null;

@@ -26,6 +26,7 @@ import {
   withDefault,
 } from '../../json-reader.ts';
 import { NbdClient } from '../../nbd/client/nbd-client.ts';
+import { openExport, openWithLimits, requestBytesMax } from '../../nbd/client/open-export.ts';
 import { parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { legLabel } from '../../state/schema/leg-label.ts';
 import { deviceContent } from '../../storage/open/device-content.ts';
@@ -101,6 +102,11 @@ export function readRemoteLeg(uri: string, limitMs = CALL_MS_MAX): Promise<Serve
   return withLeg(uri, answer, undefined, limitMs);
 }
 
+/** What the server of the data has announced; null: it is `mirrorctl leg serve`. */
+export function readOffer(uri: string): Promise<Pick<NbdClient, 'flags' | 'limits'> | null> {
+  return withLeg(uri, async ({ flags, limits }, report) => (report ? null : { flags, limits }));
+}
+
 /** An empty label erases it. False: the server stores no labels. */
 export function writeRemoteLabel(
   uri: string,
@@ -142,17 +148,22 @@ const SAMPLE_BYTES = 64 * 1024;
 export function copySamples(uri: string, file: string): Promise<void> {
   return withLeg(uri, async (client) => {
     const { sizeBytes } = client;
-    const tail = Math.max(HEAD_BYTES, sizeBytes - TAIL_BYTES);
+    // Multiples of the largest minimum that a server may demand.
+    const aligned = (bytes: number) => bytes - (bytes % SAMPLE_BYTES);
+    const tail = Math.max(HEAD_BYTES, aligned(sizeBytes - TAIL_BYTES));
+    const partBytes = Math.min(SAMPLE_BYTES, requestBytesMax(client.limits));
     const starts = [
       ...range(0, HEAD_BYTES, SAMPLE_BYTES),
-      ...range(HEAD_BYTES, tail, Math.max(SAMPLE_BYTES, Math.ceil(sizeBytes / SAMPLES))),
+      ...range(HEAD_BYTES, tail, Math.max(SAMPLE_BYTES, aligned(Math.ceil(sizeBytes / SAMPLES)))),
       ...range(tail, sizeBytes, SAMPLE_BYTES),
-    ].filter((start) => start < sizeBytes);
+    ]
+      .flatMap((start) => range(start, start + SAMPLE_BYTES, partBytes))
+      .filter((start) => start < sizeBytes);
     const handle = await open(file, 'wx', 0o600);
     try {
       await handle.truncate(sizeBytes);
       const copies = starts.map(async (start) => {
-        const bytes = await client.read(start, Math.min(SAMPLE_BYTES, sizeBytes - start));
+        const bytes = await client.read(start, Math.min(partBytes, sizeBytes - start));
         if (bytes.some((byte) => byte !== 0)) await handle.write(bytes, 0, bytes.length, start);
       });
       await Promise.all(copies);
@@ -179,7 +190,8 @@ async function withLeg<Value>(
   signal?.addEventListener('abort', () => limit.abort());
   const connect = async (suffix: string): Promise<NbdClient> => {
     const parsed = parseNbdUri(uri);
-    const client = await NbdClient.open(parsed, parsed.exportName + suffix, limit.signal);
+    const opener = suffix === '' ? openWithLimits : openExport;
+    const client = await NbdClient.open(parsed, parsed.exportName + suffix, limit.signal, opener);
     limit.signal.addEventListener('abort', () => client.close());
     return client;
   };

@@ -16,7 +16,13 @@ import { NbdClient } from '../../nbd/client/nbd-client.ts';
 import type { OpenStream } from '../../nbd/client/nbd-connection.ts';
 import { NbdConnection } from '../../nbd/client/nbd-connection.ts';
 import type { OpenExport } from '../../nbd/client/open-export.ts';
-import { clientFailed, leaveExport, openExport } from '../../nbd/client/open-export.ts';
+import {
+  clientFailed,
+  leaveExport,
+  openExport,
+  openWithLimits,
+  requestBytesMax,
+} from '../../nbd/client/open-export.ts';
 import {
   COMMAND,
   COMMAND_FLAG,
@@ -34,7 +40,7 @@ import type {
   SessionInput,
 } from '../../nbd/reconnect/reconnect-rules.ts';
 import { CONNECTIONS_MAX, ReconnectRules } from '../../nbd/reconnect/reconnect-rules.ts';
-import { limitSilence } from '../../nbd/server/peer.ts';
+import { limitSilence, outlastSilence } from '../../nbd/server/peer.ts';
 import type { Done, LogWrite, Operation } from '../../storage/backend.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { ioError } from '../../storage/syscalls/io-error.ts';
@@ -78,6 +84,8 @@ interface Pending {
 const CONNECT_MS_MAX = 5_000;
 /** When the network is lost, the leg is connected again after this time. */
 const SILENCE_MS_MAX = 5_000;
+/** The same for an idle connection to another server, which cannot discard its late writes. */
+const FOREIGN_SILENCE_MS_MAX = 30_000;
 const ZEROES = Buffer.alloc(1024 * 1024);
 
 const COMMANDS: Readonly<Record<LegCommand['kind'], number>> = {
@@ -213,8 +221,8 @@ export class LegConnections {
       flags: (fua ? COMMAND_FLAG.FUA : 0) | noHole,
       offset,
       length,
-      from: kind === 'writeZeroes' ? ZEROES.subarray(0, length) : dataOf(operation),
-      into: operation.kind === 'read' ? operation.into : null,
+      from: kind === 'writeZeroes' ? ZEROES.subarray(0, length) : dataOf(operation, start, length),
+      into: operation.kind === 'read' ? partOf(operation.into, start, length) : null,
       ended: (error) => {
         this.#addRoundTrip(performance.now() - sentAt);
         this.#feed({ kind: 'replied', id, error });
@@ -248,7 +256,8 @@ export class LegConnections {
     let opened: OpenExport | null = null;
     try {
       await this.#previous;
-      opened = await openExport(this.uri, this.#exportName(place), attempt.signal);
+      const open = this.#owner === null ? openWithLimits : openExport;
+      opened = await open(this.uri, this.#exportName(place), attempt.signal);
       if (place.connection === 0) checkExport(opened, this.#device);
       // Read after the leg was attached, because another owner could change it before.
       const content = place.connection === 0 ? await this.#describe(opened, attempt.signal) : null;
@@ -288,7 +297,9 @@ export class LegConnections {
 
   /** `content` null: not the first connection of the attachment. */
   #connected(place: ConnectionPlace, opened: OpenExport, content: LegContent | null): void {
-    limitSilence(opened.socket, SILENCE_MS_MAX);
+    const isForeign = this.#owner === null;
+    if (isForeign) outlastSilence(opened.socket, FOREIGN_SILENCE_MS_MAX);
+    else limitSilence(opened.socket, SILENCE_MS_MAX);
     const stream = this.#io.openStream(opened.socket);
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#closing.push(promise);
@@ -302,7 +313,7 @@ export class LegConnections {
       this.#problem = null;
     }
     const life = content?.life ?? null;
-    this.#feed({ kind: 'connected', place, server: serverOf(opened.flags, life) });
+    this.#feed({ kind: 'connected', place, server: serverOf(opened, life, isForeign) });
   }
 
   #disconnect(): void {
@@ -334,12 +345,18 @@ const ERROR_NAMES = new Map<number, string>(
   ]),
 );
 
-function serverOf(flags: number, life: string | null): LegServer {
+function serverOf(
+  { flags, limits }: OpenExport,
+  life: string | null,
+  isForeign: boolean,
+): LegServer {
   return {
     life,
-    hasMultiConn: (flags & TRANSMISSION_FLAG.CAN_MULTI_CONN) !== 0,
+    // Other servers may limit their connections, and count those that an interruption has left.
+    hasMultiConn: !isForeign && (flags & TRANSMISSION_FLAG.CAN_MULTI_CONN) !== 0,
     hasFua: (flags & TRANSMISSION_FLAG.SEND_FUA) !== 0,
     hasWriteZeroes: (flags & TRANSMISSION_FLAG.SEND_WRITE_ZEROES) !== 0,
+    commandBytesMax: isForeign ? requestBytesMax(limits) : Infinity,
   };
 }
 
@@ -356,6 +373,10 @@ function requestOf(operation: LegOperation): LegRequest {
   }
 }
 
-function dataOf(operation: LegOperation): Uint8Array | null {
-  return operation.kind === 'write' ? operation.from : null;
+function dataOf(operation: LegOperation, start: number, length: number): Uint8Array | null {
+  return operation.kind === 'write' ? partOf(operation.from, start, length) : null;
+}
+
+function partOf(bytes: Uint8Array, start: number, length: number): Uint8Array {
+  return length === bytes.length ? bytes : bytes.subarray(start, start + length);
 }

@@ -2,6 +2,7 @@
 import { MirrorError } from '../../errors.ts';
 import { agreeToLose } from '../../legs/examine-legs.ts';
 import { findMissingProtection } from '../../legs/missing-protection.ts';
+import { refuseUnfitServers } from '../../legs/remote/unfit-servers.ts';
 import { findDefinition, writeDefinition } from '../../state/definition-file.ts';
 import { lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
@@ -31,6 +32,7 @@ export async function prepareCreation(
 ): Promise<PlannedCreation> {
   refuseExisting(paths, options.name);
   const mirror = await planMirror(paths, options);
+  await refuseUnfitServers(options.legs, options.readOnly);
   const { makes, input, losses, firstActivation } = mirror;
   const definition = agreeToLose(mirror.definition, losses);
   const store = await openStore(paths, definition);

@@ -6,7 +6,7 @@ import type { MirrorError } from '../../errors.ts';
 import { COMMAND, COMMAND_FLAG } from '../protocol/constants.ts';
 import type { NbdAddress, NbdUri } from '../protocol/nbd-uri.ts';
 import { NbdConnection } from './nbd-connection.ts';
-import type { OpenExport } from './open-export.ts';
+import type { BlockLimits, OpenExport, openWithLimits } from './open-export.ts';
 import { clientFailed, openExport } from './open-export.ts';
 import { socketStream } from './socket-stream.ts';
 
@@ -14,13 +14,15 @@ export class NbdClient {
   readonly sizeBytes: number;
   /** `TRANSMISSION_FLAG` */
   readonly flags: number;
+  readonly limits: BlockLimits | null;
   readonly #connection: NbdConnection;
   readonly #rejections = new Set<(error: MirrorError) => void>();
   #failure: MirrorError | null = null;
 
-  private constructor({ socket, sizeBytes, flags }: OpenExport) {
+  private constructor({ socket, sizeBytes, flags, limits }: OpenExport) {
     this.sizeBytes = sizeBytes;
     this.flags = flags;
+    this.limits = limits;
     this.#connection = new NbdConnection(socketStream(socket), (reason) => {
       this.#failure = clientFailed(reason);
       for (const reject of this.#rejections) reject(this.#failure);
@@ -37,8 +39,9 @@ export class NbdClient {
     uri: Pick<NbdUri, 'address' | 'tls'>,
     exportName: string,
     signal?: AbortSignal,
+    open: typeof openWithLimits = openExport,
   ): Promise<NbdClient> {
-    return new NbdClient(await openExport(uri, exportName, signal));
+    return new NbdClient(await open(uri, exportName, signal));
   }
 
   async read(offset: number, length: number): Promise<Uint8Array> {

@@ -17,6 +17,7 @@ import {
   OPTION_MAGIC,
   OPTION_REPLY,
   OPTION_REPLY_MAGIC,
+  PAYLOAD_BYTES_MAX,
 } from '../protocol/constants.ts';
 import type { NbdUri } from '../protocol/nbd-uri.ts';
 import { putRequest, REQUEST_BYTES } from '../protocol/request.ts';
@@ -33,13 +34,45 @@ export interface OpenExport {
   readonly sizeBytes: number;
   /** `TRANSMISSION_FLAG` */
   readonly flags: number;
+  /** Null: the server has announced none. */
+  readonly limits: BlockLimits | null;
 }
 
-/** Throws NBD_CLIENT_FAILED. `signal` aborts the attempt. */
+/** Source: "Size constraints". */
+export interface BlockLimits {
+  /** Offsets and lengths must be multiples of it. */
+  readonly minimumBytes: number;
+  readonly maximumBytes: number;
+}
+
+/** As `openExport`, and asks for the limits of the server. */
+export async function openWithLimits(
+  uri: Pick<NbdUri, 'address' | 'tls'>,
+  exportName: string,
+  signal?: AbortSignal,
+): Promise<OpenExport> {
+  const asked = await openExport(uri, exportName, signal, [INFO.BLOCK_SIZE]);
+  if ((asked.limits?.minimumBytes ?? 1) <= 1) return asked;
+  // qemu-nbd demands aligned requests only from a client that has asked, and tells the others so.
+  leaveExport(asked);
+  const unasked = await openExport(uri, exportName, signal);
+  return { ...unasked, limits: unasked.limits ?? asked.limits };
+}
+
+/**
+ * The length of a request that the server is known to carry out. That also applies to zeroing:
+ * nbd-server zeroes only the first 64 MiB of a range, and reports success.
+ */
+export function requestBytesMax(limits: BlockLimits | null): number {
+  return Math.min(limits?.maximumBytes || PAYLOAD_BYTES_MAX, PAYLOAD_BYTES_MAX);
+}
+
+/** Throws NBD_CLIENT_FAILED. `signal` aborts the attempt. `wanted`: `INFO` to ask for. */
 export async function openExport(
   { address, tls }: Pick<NbdUri, 'address' | 'tls'>,
   exportName: string,
   signal?: AbortSignal,
+  wanted: readonly number[] = [],
 ): Promise<OpenExport> {
   const plain = createConnection({ ...address, noDelay: true, keepAlive: true });
   // An error between two steps would otherwise end the process; the next step notices the end.
@@ -50,10 +83,10 @@ export async function openExport(
   try {
     const handshake = new Handshake(plain);
     await handshake.greet();
-    if (tls === null) return await handshake.select(exportName);
+    if (tls === null) return await handshake.select(exportName, wanted);
     await handshake.requestTls();
     const host = 'host' in address ? address.host : null;
-    return await new Handshake(await startTls(plain, tls, host)).select(exportName);
+    return await new Handshake(await startTls(plain, tls, host)).select(exportName, wanted);
   } catch (cause) {
     plain.destroy();
     throw cause instanceof MirrorError ? cause : clientFailed(describe(cause), cause);
@@ -96,20 +129,18 @@ class Handshake {
     throw clientFailed(`the server does not offer TLS${reasonOf(body)}`);
   }
 
-  async select(exportName: string): Promise<OpenExport> {
+  async select(exportName: string, wanted: readonly number[]): Promise<OpenExport> {
     const name = new TextEncoder().encode(exportName);
-    this.#sendOption(OPTION.GO, [u32(name.length), name, u16(0)]);
-    for (let info: DataView | null = null; ; ) {
+    this.#sendOption(OPTION.GO, [u32(name.length), name, u16(wanted.length), ...wanted.map(u16)]);
+    const infos = new Map<number, DataView>();
+    for (;;) {
       const { type, body } = await this.#receiveReply();
+      if (type === OPTION_REPLY.ACK) return exportOf(this.#socket, infos);
+      if (type === OPTION_REPLY.INFO) infos.set(body.getUint16(0), body);
       if (type >= OPTION_REPLY.ERR_UNSUP) {
         this.#sendOption(OPTION.ABORT, []);
         throw refusalOf(exportName, type, body);
       }
-      if (type === OPTION_REPLY.INFO && body.getUint16(0) === INFO.EXPORT) info = body;
-      if (type !== OPTION_REPLY.ACK) continue;
-      if (info === null) throw clientFailed('the server did not send the size of the export');
-      const sizeBytes = Number(info.getBigUint64(2));
-      return { socket: this.#socket, sizeBytes, flags: info.getUint16(10) };
     }
   }
 
@@ -138,6 +169,16 @@ class Handshake {
     this.#incoming = this.#incoming.subarray(bytes);
     return new DataView(taken.buffer);
   }
+}
+
+/** `infos`: the replies to GO, by their `INFO` type. */
+function exportOf(socket: Socket, infos: ReadonlyMap<number, DataView>): OpenExport {
+  const [info, sizes] = [infos.get(INFO.EXPORT), infos.get(INFO.BLOCK_SIZE)];
+  if (info === undefined) throw clientFailed('the server did not send the size of the export');
+  const limits = sizes
+    ? { minimumBytes: sizes.getUint32(2), maximumBytes: sizes.getUint32(10) }
+    : null;
+  return { socket, sizeBytes: Number(info.getBigUint64(2)), flags: info.getUint16(10), limits };
 }
 
 function nextChunk(socket: Socket): Promise<Buffer> {

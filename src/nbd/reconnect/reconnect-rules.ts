@@ -27,6 +27,8 @@ export interface LegServer {
   readonly hasMultiConn: boolean;
   readonly hasFua: boolean;
   readonly hasWriteZeroes: boolean;
+  /** A longer request is sent in parts, one after the other. */
+  readonly commandBytesMax: number;
 }
 
 export type LegRequest =
@@ -252,11 +254,12 @@ function nextCommand(
 ): LegCommand | null {
   const start = previous === null ? 0 : previous.start + previous.length;
   if (previous === null || start < length) {
+    const part = Math.min(length - start, server.commandBytesMax);
     if (kind !== 'zero' || server.hasWriteZeroes) {
-      return { kind, start, length, fua: fua && server.hasFua };
+      return { kind, start, length: part, fua: fua && server.hasFua };
     }
-    const part = Math.min(length - start, WRITTEN_ZEROES_MAX);
-    return { kind: 'writeZeroes', start, length: part, fua: fua && server.hasFua };
+    const written = Math.min(part, WRITTEN_ZEROES_MAX);
+    return { kind: 'writeZeroes', start, length: written, fua: fua && server.hasFua };
   }
   if (!fua || server.hasFua || previous.kind === 'flush') return null;
   return { kind: 'flush', start, length: 0, fua: false };

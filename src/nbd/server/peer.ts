@@ -43,6 +43,7 @@ export function identifyPeer(socket: Socket): Peer {
 
 const IPPROTO_TCP = 6;
 const TCP_KEEPINTVL = 5;
+const TCP_KEEPCNT = 6;
 const TCP_THIN_LINEAR_TIMEOUTS = 16;
 const TCP_USER_TIMEOUT = 18;
 const TCP_RTO_MAX_MS = 44;
@@ -55,6 +56,19 @@ const PROBE_MS = 1_000;
  * network works.
  */
 export function limitSilence(socket: Socket, silenceMs: number): void {
+  probe(socket, TCP_USER_TIMEOUT, silenceMs);
+}
+
+/**
+ * As `limitSilence`, but `silenceMs` applies only while there is nothing to send. Linux also applies
+ * TCP_USER_TIMEOUT to a machine that answers, but whose program does not read, because its disk is
+ * slow. That program would carry out the requests of the closed connection later.
+ */
+export function outlastSilence(socket: Socket, silenceMs: number): void {
+  probe(socket, TCP_KEEPCNT, silenceMs / PROBE_MS);
+}
+
+function probe(socket: Socket, limitOption: number, limit: number): void {
   if (socket.remoteAddress === undefined) return;
   socket.setKeepAlive(true, PROBE_MS);
   const set = (option: number, value: number) => {
@@ -62,7 +76,7 @@ export function limitSilence(socket: Socket, silenceMs: number): void {
     libc().setsockopt(descriptorOf(socket), IPPROTO_TCP, option, bytes, bytes.length);
   };
   set(TCP_KEEPINTVL, PROBE_MS / 1000);
-  set(TCP_USER_TIMEOUT, silenceMs);
+  set(limitOption, limit);
   set(TCP_THIN_LINEAR_TIMEOUTS, 1);
   // Since Linux 6.15.
   set(TCP_RTO_MAX_MS, PROBE_MS);

@@ -4,7 +4,13 @@ import type { LegRequest, LegServer } from '../../../src/nbd/reconnect/reconnect
 import { ReconnectRules } from '../../../src/nbd/reconnect/reconnect-rules.ts';
 
 const MIB = 1024 * 1024;
-const SERVER: LegServer = { life: 'one', hasMultiConn: false, hasFua: true, hasWriteZeroes: true };
+const SERVER: LegServer = {
+  life: 'one',
+  hasMultiConn: false,
+  hasFua: true,
+  hasWriteZeroes: true,
+  commandBytesMax: Number.POSITIVE_INFINITY,
+};
 
 function attach(session: ReconnectRules, server: Partial<LegServer> = {}, connection = 0) {
   const place = { attachment: session.attachment, connection };
@@ -42,6 +48,16 @@ test('a server that cannot write zeroes receives them as data, in parts', () => 
     { kind: 'writeZeroes', start: 0, length: MIB },
     { kind: 'writeZeroes', start: MIB, length: MIB },
     { kind: 'writeZeroes', start: 2 * MIB, length: 512 },
+  ]);
+});
+
+test.each(['read', 'write', 'zero'] as const)('a long %s is sent in parts', (kind) => {
+  const request = { kind, length: 2 * MIB + 1, fua: kind !== 'read' };
+  expect(commandsOf(request, { commandBytesMax: MIB, hasFua: false })).toMatchObject([
+    { kind, start: 0, length: MIB },
+    { kind, start: MIB, length: MIB },
+    { kind, start: 2 * MIB, length: 1 },
+    ...(request.fua ? [{ kind: 'flush' }] : []),
   ]);
 });
 
