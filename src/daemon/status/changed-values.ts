@@ -10,12 +10,15 @@
  * it has seen, 0 for none, and receives runs of the values that changed since. Most clients have
  * seen the version before the last one and get the result of the last `refresh`. A value that
  * changes back between two calls of `refresh` is not reported.
+ *
+ * Pages of zeroes are not written, so they take no memory.
  */
 import type { ValueRuns } from '../../control/protocol/region-map.ts';
 
 const CHUNK = 64;
 const PAGE_BYTES = 4096;
 const WORD_BYTES = 4;
+const ZERO_PAGE = new Uint8Array(PAGE_BYTES);
 
 type Values = Uint8Array | Uint16Array;
 
@@ -26,6 +29,8 @@ export class ChangedValues {
   readonly #copy: Values;
   readonly #copyBytes: Buffer;
   readonly #copyWords: Int32Array;
+  readonly #firstVersion: number;
+  /** 0 stands for `#firstVersion`. */
   readonly #versions: Uint32Array;
   /** The newest version in each chunk of `CHUNK` values, so that unchanged chunks are skipped. */
   readonly #chunkVersions: Uint32Array;
@@ -40,11 +45,16 @@ export class ChangedValues {
     this.#live = live;
     this.#liveBytes = Buffer.from(live.buffer, live.byteOffset, live.byteLength);
     this.#liveWords = new Int32Array(live.buffer, live.byteOffset, words);
-    this.#copy = live.slice();
+    this.#copy = new (live instanceof Uint8Array ? Uint8Array : Uint16Array)(live.length);
     this.#copyBytes = Buffer.from(this.#copy.buffer);
+    for (let from = 0; from < live.byteLength; from += PAGE_BYTES) {
+      const page = this.#liveBytes.subarray(from, from + PAGE_BYTES);
+      if (!page.equals(ZERO_PAGE)) this.#copyBytes.set(page, from);
+    }
     this.#copyWords = new Int32Array(this.#copy.buffer, 0, words);
-    this.#versions = new Uint32Array(live.length).fill(first);
-    this.#chunkVersions = new Uint32Array(Math.ceil(live.length / CHUNK)).fill(first);
+    this.#versions = new Uint32Array(live.length);
+    this.#chunkVersions = new Uint32Array(Math.ceil(live.length / CHUNK));
+    this.#firstVersion = first;
     this.#version = first;
     this.#previousVersion = first;
   }
@@ -65,9 +75,27 @@ export class ChangedValues {
 
   changedSince(version: number): ValueRuns {
     if (version >= this.#previousVersion) return version < this.#version ? this.#lastChanges : [];
+    if (version < this.#firstVersion) return this.#allValues();
     const runs: number[] = [];
     for (const [chunk, newest] of this.#chunkVersions.entries()) {
       if (newest > version) this.#collect(chunk * CHUNK, version, runs);
+    }
+    return runs;
+  }
+
+  #allValues(): ValueRuns {
+    const copy = this.#copy;
+    const size = copy.BYTES_PER_ELEMENT;
+    const runs: number[] = [];
+    for (let first = 0; first < copy.length; first += PAGE_BYTES / size) {
+      const end = Math.min(first + PAGE_BYTES / size, copy.length);
+      const page = this.#copyBytes.subarray(first * size, end * size);
+      // A page has one value if it equals itself, shifted by one value.
+      if (page.subarray(size).equals(page.subarray(0, -size))) {
+        append(runs, first, copy[first] ?? 0, end - first);
+      } else {
+        for (let at = first; at < end; at += 1) append(runs, at, copy[at] ?? 0);
+      }
     }
     return runs;
   }
@@ -106,9 +134,9 @@ export class ChangedValues {
 }
 
 /** Extends the last run if possible. */
-function append(runs: number[], at: number, value: number): void {
+function append(runs: number[], at: number, value: number, length = 1): void {
   const last = runs.length - 3;
   const count = runs[last + 1] ?? 0;
-  if (runs[last + 2] === value && (runs[last] ?? 0) + count === at) runs[last + 1] = count + 1;
-  else runs.push(at, 1, value);
+  if (runs[last + 2] === value && (runs[last] ?? 0) + count === at) runs[last + 1] = count + length;
+  else runs.push(at, length, value);
 }

@@ -57,3 +57,19 @@ test.each([
     { numRuns: 200 },
   );
 });
+
+test('following values that do not change takes little memory', () => {
+  const live = new Uint16Array(2 ** 25);
+  const before = process.memoryUsage.rss();
+  const changes = new ChangedValues(live);
+  changes.refresh(2);
+  expect(changes.changedSince(0)).toEqual([0, live.length, 0]);
+  expect(process.memoryUsage.rss() - before).toBeLessThan(live.byteLength * 2);
+});
+
+test('version 0 returns runs that cross pages', () => {
+  const live = new Uint16Array(10_000).fill(258, 100, 7000);
+  expect(new ChangedValues(live).changedSince(0)).toEqual([
+    0, 100, 0, 100, 6900, 258, 7000, 3000, 0,
+  ]);
+});
