@@ -26,6 +26,7 @@ import { openLegs } from '../../legs/open-legs.ts';
 import { findSharedDisks } from '../../legs/shared-disks.ts';
 import { quoted } from '../../printable.ts';
 import { defaultRegionBytes, RegionGeometry } from '../../region-geometry.ts';
+import { refuseTooManyRegions } from '../../region-limit.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { defaultLogPath } from '../../state/paths.ts';
 import type {
@@ -95,6 +96,8 @@ export async function planMirror(paths: StatePaths, options: CreateOptions): Pro
   const missing = options.isTable ? [] : options.legs.filter(isMissing);
   const sizeBytes = options.sizeBytes ?? (await smallestLegSize(options.legs, missing));
   const regionSizeBytes = options.regionSizeBytes ?? defaultRegionBytes(sizeBytes);
+  // A table describes a mirror that exists.
+  if (!options.isTable) refuseTooManyRegions(sizeBytes, regionSizeBytes);
   const geometry = RegionGeometry.of(sizeBytes, regionSizeBytes);
   if (regionSizeBytes < REGION_BYTES_MIN && !options.isTable) throw regionTooSmall(regionSizeBytes);
 

@@ -26,6 +26,7 @@ import {
   text,
 } from '../../json-reader.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
+import { hasTooManyRegions, refuseTooManyRegions } from '../../region-limit.ts';
 import type { LegIndex } from '../../units.ts';
 import { byteCount, LEG_COUNT_MAX, LEG_COUNT_MIN, legIndex } from '../../units.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition, ReadPolicy } from './definition.ts';
@@ -79,6 +80,9 @@ export function changeDefinition(
   const legs = changeLegs(definition, change, syncState.online);
   const source = choosePrimary(definition, change, legs, syncState);
   const sizeBytes = change.change === 'resize' ? change.sizeBytes : definition.sizeBytes;
+  if (!hasTooManyRegions(definition.sizeBytes, definition.regionSizeBytes)) {
+    refuseTooManyRegions(sizeBytes, definition.regionSizeBytes);
+  }
   RegionGeometry.of(sizeBytes, definition.regionSizeBytes);
   const reads =
     change.change === 'setReads' ? change.readPolicy : adjustReadPolicy(definition, legs);

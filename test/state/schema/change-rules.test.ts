@@ -167,3 +167,12 @@ test('a new size must fit the region size', () => {
   expect(() => resize(HOME.regionSizeBytes / 2)).toThrow(code('GEOMETRY_INVALID'));
   expect(() => resize(HOME.regionSizeBytes * 2 ** 32)).toThrow(code('GEOMETRY_INVALID'));
 });
+
+test('a mirror does not grow beyond 2^27 regions, unless it has more already', () => {
+  const bytesOf = (regions: number) => byteCount(regions * HOME.regionSizeBytes);
+  const resize = (from: number, to: number) =>
+    change({ ...HOME, sizeBytes: bytesOf(from) }, { change: 'resize', sizeBytes: bytesOf(to) });
+  expect(resize(1, 2 ** 27).sizeBytes).toBe(bytesOf(2 ** 27));
+  expect(() => resize(1, 2 ** 27 + 1)).toThrow('134,217,729 regions');
+  expect(resize(2 ** 28, 2 ** 29).sizeBytes).toBe(bytesOf(2 ** 29));
+});
