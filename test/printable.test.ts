@@ -4,6 +4,7 @@ import { describe, expect } from 'vitest';
 import { printable, quoted } from '../src/printable.ts';
 import { missing, testUnless } from './storage/scratch-devices.ts';
 
+const FISH = 'fish';
 const PIECES = [...'\'"\\$`!*?~=%#;&|<>(){}[] aü日', '$(echo x)', '(echo x)', 'ls', 'self'];
 const piece = fc.constantFrom(...PIECES);
 const WORDS = [
@@ -18,17 +19,17 @@ const script = (words: readonly string[]): string =>
 describe.each([
   ['bash', '--norc'],
   ['zsh', '-f'],
-  ['fish', '--no-config'],
+  [FISH, '--no-config'],
 ])('%s', (shell, flag) => {
   testUnless(missing(shell))('reads each word as it was quoted and printed', () => {
-    const words = shell === 'fish' ? WORDS : [...WORDS, ...WITH_CONTROLS];
+    const words = shell === FISH ? WORDS : [...WORDS, ...WITH_CONTROLS];
     const output = execFileSync(shell, [flag, '-c', script(words)], { encoding: 'utf8' });
     expect(output.split('\0').slice(0, -1)).toEqual(words);
   });
 });
 
-testUnless(missing('fish'))('fish runs nothing of a line with control characters in a word', () => {
-  const { stdout, stderr } = spawnSync('fish', ['--no-config', '-c', script(WITH_CONTROLS)]);
+testUnless(missing(FISH))('fish runs nothing of a line with control characters in a word', () => {
+  const { stdout, stderr } = spawnSync(FISH, ['--no-config', '-c', script(WITH_CONTROLS)]);
   expect(String(stdout)).toBe('');
   expect(String(stderr)).toContain("$'");
 });

@@ -5,6 +5,7 @@ import { MirrorError } from '../errors.ts';
 import { HINT_UPGRADE, LaterVersion } from '../formats.ts';
 import type { Reader } from '../json-reader.ts';
 import { describeFault, JsonFault, readEditedJson } from '../json-reader.ts';
+import { quoted } from '../printable.ts';
 import { readTextFile } from '../storage/open/read-bounded.ts';
 import type { FileError } from './file-errors.ts';
 import { cannotRead } from './file-errors.ts';
@@ -37,7 +38,7 @@ export function readJsonFile<Value>(file: string, reader: Reader<Value>): Value 
 
 export function invalidFile(file: string, fault: JsonFault): FileError {
   const isLater = fault instanceof LaterVersion;
-  const hint = isLater ? HINT_UPGRADE : `correct ${file} or restore it from a backup`;
+  const hint = isLater ? HINT_UPGRADE : `correct ${quoted(file)} or restore it from a backup`;
   const facts = { path: file, key: fault.at };
   const message = describeFault(file, fault);
   return new MirrorError('REGISTRY_INVALID', message, facts, `${hint}; nothing was changed`, fault);
