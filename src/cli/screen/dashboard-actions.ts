@@ -12,6 +12,7 @@ import { RegionGeometry } from '../../region-geometry.ts';
 import { parseSize } from '../../sizes.ts';
 import type { NamedChange } from '../../state/schema/named-change.ts';
 import type { MirrorRequest, Operation, Outcome } from '../../tui/overlays/state-directory.ts';
+import { expandHome } from '../args/expand-home.ts';
 import { parseThrottle } from '../args/parse-values.ts';
 import { formatChange } from '../change/confirm-change.ts';
 import {
@@ -82,7 +83,7 @@ function prepare(mirror: Mirror, request: MirrorRequest): Promise<PlannedAction>
     case 'deactivate':
       return deactivate(mirror);
     case 'change':
-      return change(mirror, request.change);
+      return change(mirror, withHome(mirror, request.change));
     case 'pauseRecovery':
     case 'resumeRecovery':
       return controlRecovery(mirror, { ask: request.kind });
@@ -103,7 +104,8 @@ async function create(
   legs: readonly string[],
   size: string,
 ): Promise<PlannedAction> {
-  const options = basicOptions(name, legs, null, surroundings.cwd);
+  const words = legs.map((word) => expandHome(word, surroundings));
+  const options = basicOptions(name, words, null, surroundings.cwd);
   refusePlainLegs(options.legs, false);
   const sizeBytes = size === '' ? null : parseSize(size, '--size');
   const planned = await prepareCreation(paths, { ...options, sizeBytes });
@@ -144,6 +146,13 @@ async function deactivate(mirror: Mirror): Promise<PlannedAction> {
       return [report === null ? formatEnded(name) : `${name} is ${formatDeactivated(report)}`];
     },
   };
+}
+
+/** No shell has seen the path of a new leg. */
+function withHome({ surroundings }: Mirror, named: NamedChange): NamedChange {
+  if (named.change === 'addLeg') return { ...named, leg: expandHome(named.leg, surroundings) };
+  if (named.change === 'replaceLeg') return { ...named, by: expandHome(named.by, surroundings) };
+  return named;
 }
 
 async function change(mirror: Mirror, named: NamedChange): Promise<PlannedAction> {

@@ -1,4 +1,5 @@
 /** The actions of the dashboard on a real mirror, compared with the commands that they show. */
+import { mkdirSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
@@ -117,4 +118,14 @@ test('each action has the plan of the command that it shows, and its effect', as
   await screen.runOnLeg((status, leg) => actions.replaceLeg(status, leg, screen.file('d')), 0);
   const names = (await shell.status()).legs.map((leg) => path.basename(leg.path));
   expect(names).toEqual(['a', 'd', 'c']);
+});
+
+test('~/ in a typed path is the home directory', async () => {
+  const { mirror, shell } = new Screen();
+  const home = path.join(shell.directory, 'home');
+  mkdirSync(home);
+  const env = { HOME: home };
+  const atHome = new Mirror(mirror.paths, 'm', { ...mirror.surroundings, env });
+  const { lines } = await planAction(atHome, actions.createMirror('m', ['~/a', '~/b'], '1M'));
+  expect(lines.join('\n')).toContain(path.join(home, 'b'));
 });
