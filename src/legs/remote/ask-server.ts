@@ -28,6 +28,7 @@ import {
 import { NbdClient } from '../../nbd/client/nbd-client.ts';
 import { openExport, openWithLimits, requestBytesMax } from '../../nbd/client/open-export.ts';
 import { parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
+import { quoted } from '../../printable.ts';
 import { legLabel } from '../../state/schema/leg-label.ts';
 import { deviceContent } from '../../storage/open/device-content.ts';
 import type { LoopUse } from '../../storage/open/loop-watch.ts';
@@ -241,6 +242,6 @@ function unreachable(uri: string, cause: Error): MirrorError {
   if (cause instanceof MirrorError && cause.hint !== '') {
     return new MirrorError('LEG_UNREACHABLE', message, { path: uri }, cause.hint, cause);
   }
-  const hint = `check the address, and that the server is running: nbdinfo '${uri}'`;
+  const hint = `check the address, and that the server is running: nbdinfo ${quoted(uri)}`;
   return new MirrorError('LEG_UNREACHABLE', message, { path: uri }, hint, cause);
 }

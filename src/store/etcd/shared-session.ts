@@ -22,6 +22,7 @@ import type { ActivationWait } from '../../daemon/activation-wait.ts';
 import { untilLimit } from '../../daemon/time-limit.ts';
 import { MirrorError } from '../../errors.ts';
 import type { AvailableDevices } from '../../legs/open-legs.ts';
+import { quoted } from '../../printable.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -257,6 +258,6 @@ function whenRefused({ port }: SessionClient): Promise<never> {
 
 export function activeError(mirror: string, node: string): MirrorError {
   const host = hostOf(node);
-  const hint = `deactivate it there, or use --shared on all machines; to cut ${host} off: mirrorctl activate ${mirror} --take-over`;
+  const hint = `deactivate it there, or use --shared on all machines; to cut ${quoted(host)} off: mirrorctl activate ${mirror} --take-over`;
   return new MirrorError('MIRROR_ACTIVE', `${mirror} is active on ${host}`, { mirror, host }, hint);
 }

@@ -31,6 +31,7 @@ import { JsonFault, readJson } from '../../json-reader.ts';
 import { openLeg } from '../../legs/choose-leg.ts';
 import { writeRemoteLabel } from '../../legs/remote/ask-server.ts';
 import { examineRemoteLeg } from '../../legs/remote/remote-leg.ts';
+import { quoted } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { definitionReader } from '../../state/definition-reader.ts';
 import { isMirrorName } from '../../state/paths.ts';
@@ -111,7 +112,7 @@ export class StoredMirror {
     // Each machine may know etcd by other names.
     if (uuid === undefined || stored.uuid === uuid) return { ...stored, log };
     const message = `${name} is mirror ${uuid} here, but ${stored.uuid} in etcd`;
-    const hint = `mirrorctl remove ${name} --keep-log, then mirrorctl import ${name} ${this.#uri}`;
+    const hint = `mirrorctl remove ${name} --keep-log, then mirrorctl import ${name} ${quoted(this.#uri)}`;
     throw new MirrorError('CLUSTER_FOREIGN', message, { mirror: name }, hint);
   }
 
@@ -144,7 +145,7 @@ export class StoredMirror {
     const [stored] = (await this.commit({ reads: [key('table')] })).entries;
     if (stored?.value === own) return;
     const message = `mirror ${name} already exists in etcd`;
-    const hint = `use another name, or mirrorctl import ${name} ${this.#uri}`;
+    const hint = `use another name, or mirrorctl import ${name} ${quoted(this.#uri)}`;
     throw new MirrorError('MIRROR_EXISTS', message, { mirror: name }, hint);
   }
 
