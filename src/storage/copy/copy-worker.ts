@@ -29,8 +29,8 @@ const BATCH_MS = 0.5;
 /** On Linux this applies to the calling thread, not to the process. */
 const NICENESS = 5;
 
-// Under `nice` it may be higher already, and only root may lower it.
-if (os.getPriority() < NICENESS) os.setPriority(NICENESS);
+// Added to that of the process, because only root may lower it.
+os.setPriority(Math.min(os.getPriority() + NICENESS, os.constants.priority.PRIORITY_LOW));
 const port = parentPort ?? failInvariant('copy-worker.ts runs in a worker thread');
 const { legs, options, watchdog } = workerData as CopyWorkerStart;
 const { watch } = new CopyWatchdog(watchdog);
