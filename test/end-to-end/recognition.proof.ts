@@ -251,5 +251,7 @@ test('a resize does not make a backup count as the leg', async () => {
   await mirror.do('deactivate', 'm', '--yes');
   renameSync(`${second}.backup`, second);
   await mirror.do('resize', 'm', '8M', '--grow-legs');
-  expect(await plan(mirror)).toContain('LEG_CHANGED');
+  expect(await plan(mirror)).toContain(
+    `16 of 16 regions (8 MiB) will be copied from ${mirror.legs[0]}: leg ${second} is a copy`,
+  );
 });

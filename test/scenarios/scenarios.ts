@@ -154,7 +154,9 @@ const CHANGES = [
     const renamed = scene.legs.map((leg) => scene.rename(leg));
     await scene.do(`leg clear m ${renamed[1]}`);
     const { plan } = await scene.json(`leg replace m 0 ${renamed[0]}`);
-    expect(plan.copyRegions).toBe(scene.is('core log, inactive') ? REGIONS : 0);
+    // With etcd, each change copies the regions that a daemon has marked.
+    if (scene.is('etcd, active')) expect(plan.copyRegions).toBeLessThan(REGIONS / 2);
+    else expect(plan.copyRegions).toBe(scene.is('core log, inactive') ? REGIONS : 0);
     await scene.verify();
     expect(scene.legs).toEqual(renamed);
   }),
