@@ -7,6 +7,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { freePorts } from '../cluster/free-ports.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
 import { ENTER_ROOT, makeRoot, noMachine, runInMachine } from './kernel-machine.ts';
@@ -138,7 +139,8 @@ for (const [type, check] of [
   ['ext4', 'e2fsck -fn /dev/nbd0'],
   ['xfs', 'xfs_repair -n /dev/nbd0'],
 ] as const) {
-  testUnless(noMachine)(
+  const isLeftOut = IS_SAMPLE && type === 'xfs';
+  testUnless(noMachine ?? (isLeftOut ? 'needs MIRRORCTL_SAMPLE=0' : null))(
     `${type} on the block device sees no error while the engine is killed`,
     () => killUnderLoad(type, check),
   );
