@@ -13,6 +13,7 @@ import { backingFileOf } from '../storage/open/device-identity.ts';
 import type { LoopUse } from '../storage/open/loop-watch.ts';
 import { LoopWatch } from '../storage/open/loop-watch.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
+import { pathOfDescriptor } from '../storage/open/side-flush.ts';
 import { ClosedWriters } from '../storage/syscalls/closed-writers.ts';
 
 /** The pause between looks, and so the time for which a leg that others have written may be read. */
@@ -76,7 +77,7 @@ export class OtherUsers {
   async #watch(device: OpenDevice): Promise<void> {
     const { kind, id } = device.identity;
     const backing = kind === 'block' ? backingFileOf(id.slice('block '.length)) : null;
-    const files = [`/proc/self/fd/${device.fd}`, ...(backing === null ? [] : [backing])];
+    const files = [pathOfDescriptor(device.fd), ...(backing === null ? [] : [backing])];
     const timed = this.#readTime(device, files.at(-1) as string);
     if (!this.#watches.has(device)) {
       this.#watches.set(device, []);

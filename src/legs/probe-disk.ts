@@ -81,7 +81,7 @@ function isLegOfMirror(paths: StatePaths, name: string, disk: ProbedDisk): boole
   });
 }
 
-/** The file of a server outlives the mirror, so a disk that has room for a label is left to that. */
+/** The file of a server outlives the mirror, so a disk that has space for a label is left to that. */
 function isServedWithoutLabel(paths: StatePaths, name: string, disk: ProbedDisk): boolean {
   const served = readServedLeg(paths, name);
   const isDisk = served?.identity === disk.identity && !disk.identity?.startsWith('file ');

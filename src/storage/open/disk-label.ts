@@ -49,7 +49,7 @@ export function hasRoomForLabel(disk: LabelledDisk): boolean {
   return findDiskLabel(disk) !== null || isFree(disk);
 }
 
-/** Durable when it resolves. False: there is no room. */
+/** Durable when it resolves. False: there is no space. */
 export async function writeDiskLabel(disk: LabelledDisk, text: string): Promise<boolean> {
   const before = findDiskLabel(disk);
   if (Buffer.byteLength(text) >= TRAILER_AT || (before === null && !isFree(disk))) return false;

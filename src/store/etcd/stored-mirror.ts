@@ -11,7 +11,7 @@ import { findLeaseMsMax } from '../../cluster/etcd/etcd-lease.ts';
 import type { WatchHandlers } from '../../cluster/etcd/etcd-watch.ts';
 import { EtcdWatch } from '../../cluster/etcd/etcd-watch.ts';
 import { tableIn } from '../../cluster/rules/leg-fencing.ts';
-import { sharedLabel } from '../../cluster/rules/leg-proof.ts';
+import { sharedLabel, uuidOf } from '../../cluster/rules/leg-proof.ts';
 import { LogSummary, SUMMARY_KEYS } from '../../cluster/rules/log-summary.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
 import { createMirror } from '../../cluster/rules/new-mirror.ts';
@@ -194,7 +194,7 @@ export class StoredMirror {
     const reads = [key('table')];
     const [table] = (await this.commit({ reads })).entries;
     // Another machine has removed it, and may have created another one.
-    if (table === undefined || JSON.parse(JSON.parse(table.value).definition).uuid !== uuid) return;
+    if (table === undefined || uuidOf(JSON.parse(table.value)) !== uuid) return;
     const compares = [isUnchanged(table), isMissing(all('sess/'))];
     if ((await this.commit({ compares, deletes: [all('')], reads })).entries.length === 0) return;
     throw inUseError(name);
