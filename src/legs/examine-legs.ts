@@ -38,12 +38,18 @@ export async function findOnlineLegs(definition: Legs): Promise<(FoundLeg | null
   return onlineLegsIn(definition, await examineLegs(definition));
 }
 
+/** The message of an error without the leg that it begins with: `does not exist`. */
+export function causeIn({ message }: MirrorError, path: string): string {
+  const prefix = `leg ${path} `;
+  return message.startsWith(prefix) ? message.slice(prefix.length) : message;
+}
+
 /** For each leg the reason why it cannot be used, such as `does not exist`; null: none. */
 export function faultsIn({ legs, sizeBytes }: Legs, examined: ExaminedLegs): (string | null)[] {
   return examined.map((leg, index) => {
     const { path, offsetBytes, offline } = legs[index] as LegDefinition;
     if (offline !== undefined) return `was taken offline by the administrator at ${offline.since}`;
-    if (leg instanceof MirrorError) return leg.message.replace(`leg ${path} `, '');
+    if (leg instanceof MirrorError) return causeIn(leg, path);
     const end = offsetBytes + sizeBytes;
     return leg.sizeBytes < end ? `is too small: ${leg.sizeBytes} bytes, ${end} required` : null;
   });

@@ -10,6 +10,7 @@ import { NO_ETCD } from '../../cluster/rules/owner-name.ts';
 import type { LegLetter, LegStatus } from '../../control/protocol/mirror-status.ts';
 import { LEG_STATE_OF_LETTER } from '../../control/protocol/mirror-status.ts';
 import type { MirrorError } from '../../errors.ts';
+import { causeIn } from '../../legs/examine-legs.ts';
 import type { PathTarget } from '../../legs/path-target.ts';
 import { quoted } from '../../printable.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
@@ -54,10 +55,8 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
   const clear = `mirrorctl leg clear ${mirror} ${index}`;
   const replace = `mirrorctl leg replace ${mirror} ${index} NEW`;
   if (missing !== null) {
-    const prefix = `leg ${path} `;
-    const { message, code } = missing;
-    const cause = message.startsWith(prefix) ? message.slice(prefix.length) : message;
-    if (code === 'LEG_OFFLINE') return { state: 'out', letter: 'D', cause, action: clear };
+    const cause = causeIn(missing, path);
+    if (missing.code === 'LEG_OFFLINE') return { state: 'out', letter: 'D', cause, action: clear };
     const action = `restore ${quoted(path)}, then: ${clear}; to replace it: ${replace}; ${actionIfMoved(mirror)}`;
     return { state: 'missing', letter: 'D', cause, action };
   }

@@ -6,7 +6,7 @@
 import type { ChangeRequest } from '../../control/protocol/change-plan.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { accept, attempt, expected, MirrorError, reject } from '../../errors.ts';
-import { examineLegs, faultsIn } from '../../legs/examine-legs.ts';
+import { causeIn, examineLegs, faultsIn } from '../../legs/examine-legs.ts';
 import { writeDefinition } from '../../state/definition-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
@@ -166,5 +166,6 @@ function describeFault(
   { missing }: SharedLegs,
   leg: number,
 ): string | null {
-  return missing.get(leg)?.message.replace(`leg ${legs[leg]?.path} `, '') ?? null;
+  const error = missing.get(leg);
+  return error === undefined ? null : causeIn(error, legs[leg]?.path ?? '');
 }
