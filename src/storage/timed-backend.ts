@@ -5,6 +5,13 @@
  *   in flight ──completed──▶ ended
  *       └──time limit──▶ abandoned (fails with ABANDONED) ──completed──▶ ended, its result ignored
  *
+ * The limit is for a leg that makes no progress. So a long range is zeroed in pieces, and the time of
+ * an operation starts again when it may have waited for other work that has advanced:
+ *
+ * - An operation that was submitted before it, or in the same tick, has succeeded. Later ones do not
+ *   count, because they would hide an operation that hangs.
+ * - It is a long operation (`isLong`) or follows one, and the disk has completed writes.
+ *
  * A leg with abandoned operations is fenced: an abandoned write may still change the leg at any
  * time, so new operations fail until all abandoned ones have ended. When the first operation of a
  * leg exceeds the limit, all others in flight on that leg are abandoned with it.
@@ -20,7 +27,9 @@
  * or suspended, operations are not abandoned because of the pause.
  */
 import type { ByteCount, ByteOffset, LegIndex } from '../units.ts';
-import type { AllocationRun, Backend, Done, IoError, Operation } from './backend.ts';
+import { byteCount, byteOffset } from '../units.ts';
+import type { AllocationRun, Backend, Done, IoError, Operation, ZeroOperation } from './backend.ts';
+import type { DiskProgress } from './open/disk-progress.ts';
 import { ioError } from './syscalls/io-error.ts';
 
 /** The error code of an abandoned operation. */
@@ -28,13 +37,27 @@ export const ABANDONED = 'ETIMEDOUT';
 /** The error code of an operation that was refused, because the leg is fenced or offline. */
 export const REFUSED = 'ECANCELED';
 
-/** Flushes and zeroing may write a whole cache, so their time limit is this many times longer. */
+/**
+ * Flushes and zeroing may wait for a whole cache whose progress is unknown, so their time limit is
+ * this many times longer.
+ */
 const SLOW_OPERATION_FACTOR = 4;
+/** Others may keep a disk busy, so its progress extends an operation to this many limits at most. */
+const BUSY_DISK_FACTOR = 20;
+const LONG_WRITE_BYTES_MIN = 1024 * 1024;
+/** A leg that writes this fast zeroes a piece within the time limit. */
+const ZEROED_BYTES_PER_MS = 2 * 1024;
+const ZEROED_PIECE_BYTES_MIN = 1024 * 1024;
+/** For long time limits: other operations on the leg wait for the piece. */
+const ZEROED_PIECE_BYTES_MAX = 32 * 1024 * 1024;
 const TICK_MS_MAX = 1_000;
 
 interface Pending {
   readonly target: Target;
-  readonly deadline: number;
+  readonly operation: Operation;
+  readonly submittedAt: number;
+  /** Its time limit counts from here. */
+  waitsSince: number;
   /** Null: ended or abandoned. */
   done: Done | null;
 }
@@ -45,6 +68,11 @@ interface Target {
   /** Null: the log, or a leg that was removed from the mirror. */
   leg: LegIndex | null;
   readonly pending: Set<Pending>;
+  /** The earliest `submittedAt` of the operations that have succeeded since the last tick. */
+  advancedFrom: number;
+  disk: DiskProgress | null;
+  /** What `disk` has returned at the last tick; 0: it was not read, or does not count. */
+  diskCount: number;
   abandoned: number;
   isOffline: boolean;
   /** Called when the last abandoned operation has ended. */
@@ -56,6 +84,7 @@ type LegListener = (leg: LegIndex, isAvailable: boolean) => void;
 export class TimedBackend implements Backend {
   #backend: Backend | null = null;
   readonly limitMs: number;
+  readonly #pieceBytes: number;
   #legs: readonly Target[] = [];
   #log: Target = newTarget('the log', null);
   readonly #notify: LegListener;
@@ -65,6 +94,11 @@ export class TimedBackend implements Backend {
   /** Has no legs until the first call of `replaceBackend`. */
   constructor(limitMs: number, notify: LegListener) {
     this.limitMs = limitMs;
+    const pieceBytes = 2 ** Math.floor(Math.log2(limitMs * ZEROED_BYTES_PER_MS));
+    this.#pieceBytes = Math.min(
+      Math.max(pieceBytes, ZEROED_PIECE_BYTES_MIN),
+      ZEROED_PIECE_BYTES_MAX,
+    );
     this.#notify = notify;
   }
 
@@ -78,12 +112,44 @@ export class TimedBackend implements Backend {
     if (!isPaused) this.#elapsed += Math.min(now - (this.#lastTick ?? now), TICK_MS_MAX);
     this.#lastTick = now;
     for (const target of [...this.#legs, this.#log]) {
+      const advancedFrom = Math.min(target.advancedFrom, this.#askDisk(target));
+      target.advancedFrom = Infinity;
       for (const pending of target.pending) {
-        if (pending.deadline > this.#elapsed) continue;
+        if (pending.submittedAt >= advancedFrom) pending.waitsSince = this.#elapsed;
+        if (!this.#isLate(pending)) continue;
         this.#fence(target, () => abandon(pending));
         break;
       }
     }
+  }
+
+  /** Returns `submittedAt` of the oldest long operation if the disk has advanced; else Infinity. */
+  #askDisk(target: Target): number {
+    const before = target.diskCount;
+    target.diskCount = 0;
+    if (target.disk === null) return Infinity;
+    for (const { operation, submittedAt } of target.pending) {
+      const ageMs = this.#elapsed - submittedAt;
+      if (ageMs < this.limitMs / 4 || ageMs > this.limitMs * BUSY_DISK_FACTOR) break;
+      if (!isLong(operation)) continue;
+      target.diskCount = target.disk.read();
+      return before === 0 || before === target.diskCount ? Infinity : submittedAt;
+    }
+    return Infinity;
+  }
+
+  #isLate({ target, operation, waitsSince }: Pending): boolean {
+    if (this.#elapsed - waitsSince < this.limitMs) return false;
+    if (!isSlow(operation) || this.#delaysOthers(target)) return true;
+    return this.#elapsed - waitsSince >= this.limitMs * SLOW_OPERATION_FACTOR;
+  }
+
+  /** The disk is known to rest, and another leg is available and does not wait in the same way. */
+  #delaysOthers(target: Target): boolean {
+    if (target.diskCount === 0 || target.disk?.showsAllWork !== true) return false;
+    const waits = ({ operation, waitsSince }: Pending): boolean =>
+      isSlow(operation) && this.#elapsed - waitsSince >= this.limitMs / 2;
+    return this.#legs.some((leg) => refusalOf(leg) === null && ![...leg.pending].some(waits));
   }
 
   /**
@@ -102,6 +168,11 @@ export class TimedBackend implements Backend {
       target.name = `leg ${leg}`;
       return target;
     });
+  }
+
+  /** `disks`: for each leg of the current backend; null: its progress is unknown. */
+  watchDisks(disks: readonly (DiskProgress | null)[]): void {
+    for (const [leg, target] of this.#legs.entries()) target.disk = disks[leg] ?? null;
   }
 
   isFenced(leg: LegIndex): boolean {
@@ -151,6 +222,31 @@ export class TimedBackend implements Backend {
   }
 
   submit(operation: Operation, done: Done): void {
+    if (operation.kind === 'zero') this.#zero(operation, done);
+    else this.#submit(operation, done);
+  }
+
+  /** Pieces end at multiples of their size, so that no block is cut in two. */
+  #zero(operation: ZeroOperation, done: Done): void {
+    const { leg, offset, length } = operation;
+    const pieceBytes = this.#pieceBytes - (offset % this.#pieceBytes);
+    if (length <= pieceBytes) {
+      this.#submit(operation, done);
+      return;
+    }
+    const backend = this.#backend;
+    const rest = {
+      offset: byteOffset(offset + pieceBytes),
+      length: byteCount(length - pieceBytes),
+    };
+    this.#submit({ ...operation, length: byteCount(pieceBytes) }, (error) => {
+      if (error !== null) done(error);
+      else if (this.#backend === backend) this.#zero({ ...operation, ...rest }, done);
+      else done(ioError(REFUSED, `leg ${leg}: the table was replaced while it was zeroed`));
+    });
+  }
+
+  #submit(operation: Operation, done: Done): void {
     const { kind } = operation;
     const target = kind === 'writeLog' ? this.#log : (this.#legs[operation.leg] as Target);
     const refusal = refusalOf(target);
@@ -158,9 +254,8 @@ export class TimedBackend implements Backend {
       done(refusal);
       return;
     }
-    const isSlow = kind === 'flush' || kind === 'zero';
-    const limitMs = isSlow ? this.limitMs * SLOW_OPERATION_FACTOR : this.limitMs;
-    const pending: Pending = { target, deadline: this.#elapsed + limitMs, done };
+    const now = this.#elapsed;
+    const pending: Pending = { target, operation, submittedAt: now, waitsSince: now, done };
     (this.#backend as Backend).submit(operation, (error) => this.#end(pending, error));
     // Most operations end before `submit` returns and are never added.
     if (pending.done !== null) target.pending.add(pending);
@@ -197,7 +292,10 @@ export class TimedBackend implements Backend {
       return;
     }
     pending.done = null;
-    if (target.pending.size > 0) target.pending.delete(pending);
+    // An operation that has ended within `submit` has not used the device.
+    if (target.pending.size > 0 && target.pending.delete(pending) && error === null) {
+      target.advancedFrom = Math.min(target.advancedFrom, pending.submittedAt);
+    }
     done(error);
   }
 
@@ -211,8 +309,27 @@ export class TimedBackend implements Backend {
 }
 
 function newTarget(name: string, leg: number | null): Target {
-  const state = { pending: new Set<Pending>(), abandoned: 0, isOffline: false, idle: null };
-  return { name, leg: leg as LegIndex | null, ...state };
+  return {
+    name,
+    leg: leg as LegIndex | null,
+    pending: new Set(),
+    advancedFrom: Infinity,
+    disk: null,
+    diskCount: 0,
+    abandoned: 0,
+    isOffline: false,
+    idle: null,
+  };
+}
+
+function isSlow({ kind }: Operation): boolean {
+  return kind === 'flush' || kind === 'zero';
+}
+
+/** Large writes share the disk, so none of many may end for a long time. */
+function isLong(operation: Operation): boolean {
+  if (operation.kind === 'write') return operation.from.length >= LONG_WRITE_BYTES_MIN;
+  return isSlow(operation);
 }
 
 function abandon(pending: Pending): void {

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { IoError } from '../../src/storage/backend.ts';
+import type { Done, IoError, Operation } from '../../src/storage/backend.ts';
+import type { DiskProgress } from '../../src/storage/open/disk-progress.ts';
 import { ABANDONED, REFUSED, TimedBackend } from '../../src/storage/timed-backend.ts';
 import { legIndex } from '../../src/units.ts';
 import { LEG_BYTES, testBackend } from './backend-conformance.ts';
@@ -259,4 +260,115 @@ test('results within the time limit are reported once, including errors', () => 
   pass(10 * LIMIT_MS);
   expect(results).toEqual([null, 'ENOSPC']);
   expect(backend.refusal(LEG)).toBeNull();
+});
+
+describe('a leg that is slow but works', () => {
+  const MIB = 1024 * 1024;
+
+  /** Operations end only when the test calls `end`, which ends the oldest one. */
+  function createQueue(disks: readonly (DiskProgress | null)[] = []) {
+    const slow = createSlow();
+    const queue: { operation: Operation; done: Done }[] = [];
+    const inner = new MemoryBackend(2, 0, 0);
+    inner.submit = (operation, done) => void queue.push({ operation, done });
+    slow.backend.replaceBackend(inner, [LEG, OTHER]);
+    slow.backend.watchDisks(disks);
+    const end = (error: IoError | null = null) => queue.shift()?.done(error);
+    return { ...slow, ...recordResults(), queue, end };
+  }
+
+  test('zeroes a long range in pieces, each with a time limit of its own', () => {
+    const { backend, pass, queue, end, results, done } = createQueue();
+    const options = { mayPunch: false, fua: true };
+    backend.submit(zero(LEG, MIB, 12 * MIB, options), done);
+    for (const [offset, length] of [
+      [1, 3],
+      [4, 4],
+      [8, 4],
+      [12, 1],
+    ] as const) {
+      expect(results).toEqual([]);
+      const piece = zero(LEG, offset * MIB, length * MIB, options);
+      expect(queue.map(({ operation }) => operation)).toEqual([piece]);
+      pass(3 * LIMIT_MS);
+      end();
+    }
+    expect([results, queue]).toEqual([[null], []]);
+  });
+
+  test('zeroes no further piece after an error', () => {
+    const { backend, queue, end, results, done } = createQueue();
+    backend.submit(zero(LEG, 0, 12 * MIB), done);
+    end();
+    end({ code: 'ENOSPC', message: '' });
+    expect([results, queue]).toEqual([['ENOSPC'], []]);
+  });
+
+  test('zeroes no further piece on the legs of another table', () => {
+    const { backend, end, results, done } = createQueue();
+    backend.submit(zero(LEG, 0, 12 * MIB), done);
+    backend.replaceBackend(new MemoryBackend(2, 12 * MIB, 0), [OTHER, LEG]);
+    end();
+    expect(results).toEqual([REFUSED]);
+  });
+
+  test('stays available while it works through a long queue', () => {
+    const { backend, pass, end, results, done, events } = createQueue();
+    for (let count = 0; count < 10; count += 1) backend.submit(writeOne(LEG), done);
+    for (let count = 0; count < 10; count += 1) {
+      pass(LIMIT_MS - 1_000);
+      end();
+    }
+    expect([results, events]).toEqual([Array(10).fill(null), []]);
+  });
+
+  test('is given up if one operation hangs while later ones end', () => {
+    const { backend, pass, queue, results, done } = createQueue();
+    backend.submit(writeOne(LEG), done);
+    for (let passed = 0; passed < LIMIT_MS; passed += 500) {
+      pass(500);
+      backend.submit(readLeg(), () => {});
+      if (queue.length > 1) queue.pop()?.done(null);
+    }
+    expect(results).toEqual([ABANDONED]);
+  });
+
+  test('is given up if its queue advances only by errors', () => {
+    const { backend, pass, end, results, done } = createQueue();
+    backend.submit(readLeg(), () => {});
+    backend.submit(readLeg(), done);
+    pass(LIMIT_MS - 1_000);
+    end({ code: 'EIO', message: '' });
+    pass(1_000);
+    expect(results).toEqual([ABANDONED]);
+  });
+
+  test('may flush while its disk completes writes, up to twenty times the limit', () => {
+    let count = 0;
+    const disk = { showsAllWork: false, read: () => (count += 1) };
+    const { backend, pass, results, done } = createQueue([disk]);
+    backend.submit(flush(LEG), done);
+    backend.submit(writeOne(LEG), done);
+    pass(20 * LIMIT_MS - 500);
+    expect(results).toEqual([]);
+    pass(LIMIT_MS + 500);
+    expect(results).toEqual([ABANDONED, ABANDONED]);
+  });
+
+  test('is given up at the limit if its disk rests in a flush that another leg has ended', () => {
+    const { backend, pass, results, done } = createQueue([{ showsAllWork: true, read: () => 7 }]);
+    backend.submit(flush(LEG), done);
+    pass(LIMIT_MS - 500);
+    expect(results).toEqual([]);
+    pass(500);
+    expect(results).toEqual([ABANDONED]);
+  });
+
+  test('has four times the limit for a flush while the other leg is as slow', () => {
+    const disk = { showsAllWork: true, read: () => 7 };
+    const { backend, pass, results, done } = createQueue([disk, disk]);
+    for (const leg of [LEG, OTHER]) backend.submit(flush(leg), done);
+    pass(4 * LIMIT_MS - 500);
+    expect(results).toEqual([]);
+  });
 });
