@@ -34,6 +34,7 @@ import type { WatchCall } from './copy-watchdog.ts';
 const COMPARED_BYTES = 64 * 1024;
 /** The largest page size of Linux; smaller ones divide it. */
 const PAGE_BYTES_MAX = 64 * 1024;
+const HOLE_BYTES_MAX = 32 * 1024 * 1024;
 
 const ZEROES = pageAlignedBuffer(PIECE_BYTES);
 
@@ -70,7 +71,7 @@ export class DescriptorAccess implements CopyAccess {
   submit(operation: CopyOperation, done: Done): void {
     const leg = this.#leg(operation.leg);
     if (operation.kind === 'read') done(readFully(leg, operation.into, operation.offset));
-    else if (operation.kind === 'zero') done(makeHole(leg, operation.offset, operation.length));
+    else if (operation.kind === 'zero') done(makeHoles(leg, operation.offset, operation.length));
     else if (this.#compared === null) done(writeFully(leg, operation.from, operation.offset));
     else done(writeDiffering(leg, operation.from, operation.offset, this.#compared));
   }
@@ -139,6 +140,17 @@ function writeDiffering(
     if (readFully(leg, current, at + done) === null && current.equals(wanted)) continue;
     const error = writeFully(leg, wanted, at + done);
     if (error !== null) return error;
+  }
+  return null;
+}
+
+/** In pieces, because each call has a time limit, and a disk may need as long as for writing. */
+function makeHoles(leg: WatchedLeg, at: number, length: number): IoError | null {
+  for (let from = at; from < at + length; ) {
+    const to = Math.min(from - (from % HOLE_BYTES_MAX) + HOLE_BYTES_MAX, at + length);
+    const error = makeHole(leg, from, to - from);
+    if (error !== null) return error;
+    from = to;
   }
   return null;
 }

@@ -2,15 +2,17 @@ import fs from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { CopyWatchdog, WorkerAbandoned } from '../../../src/storage/copy/copy-watchdog.ts';
 import { DescriptorAccess } from '../../../src/storage/copy/descriptor-access.ts';
-import { byteCount, legIndex, SECTOR_BYTES } from '../../../src/units.ts';
+import { byteCount, byteOffset, legIndex, SECTOR_BYTES } from '../../../src/units.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import {
+  bytesAt,
   cachedBytes,
   dropFromCache,
   legAt,
   noCacheControl,
   openForTest,
+  openLeg,
   scratchFile,
   testUnless,
 } from '../scratch-devices.ts';
@@ -80,3 +82,24 @@ testUnless(noCacheControl)(
     }, WAIT_LIMIT);
   },
 );
+
+test('no call punches more than 32 MiB of a long hole', () => {
+  const mib = 1024 * 1024;
+  const file = scratchFile(scratchDirectory(), 'leg.img', 96 * mib);
+  const device = openLeg(file);
+  const places = [1, 33, 95].map((at) => at * mib);
+  for (const at of places) fs.writeSync(device.fd, 'x', at);
+  const left = new Set<number>();
+  const legs = [{ device, offsetBytes: byteCount(0), direct: null, end: null }];
+  const access = new DescriptorAccess(legs, { compares: false }, (_, call) => {
+    const result = call();
+    left.add(places.filter((at) => bytesAt(file, at, 1)[0] !== 0).length);
+    return result;
+  });
+  const range = { offset: byteOffset(mib), length: byteCount(95 * mib) };
+  const errors: unknown[] = [];
+  access.submit({ kind: 'zero', leg: L0, ...range, mayPunch: true, fua: false }, (error) =>
+    errors.push(error),
+  );
+  expect([errors, [...left]]).toEqual([[null], [3, 2, 1, 0]]);
+});
