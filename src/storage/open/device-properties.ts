@@ -6,6 +6,8 @@
 import fs from 'node:fs';
 import { withErrno } from '../syscalls/file-calls.ts';
 import { libc } from '../syscalls/libc.ts';
+import type { DeviceIdentity } from './device-identity.ts';
+import { readSysfs } from './device-identity.ts';
 
 export interface FileSystemTraits {
   readonly name: string;
@@ -51,6 +53,20 @@ export const BLOCK_DEVICE_TRAITS: FileSystemTraits = {
 export function fileSystemOf(path: string): FileSystemTraits {
   const magic = fs.statfsSync(path).type >>> 0;
   return FILE_SYSTEMS.get(magic) ?? { name: `0x${magic.toString(16)}`, ...REMOTE };
+}
+
+/**
+ * True if zeroing may take as long as writing. Linux punches a hole into a block device only with the
+ * command to write zeroes (blkdev_fallocate in block/fops.c), which SATA disks lack, and which frees
+ * nothing on a disk that cannot discard. A file is not probed, because that may change its stamp.
+ */
+export function zeroesByWriting({ kind, id }: DeviceIdentity, traits: FileSystemTraits): boolean {
+  if (kind !== 'block') return traits.mayStall ? traits.name !== 'ceph' : traits.name === 'ramfs';
+  const directory = `/sys/dev/block/${id.slice('block '.length)}`;
+  // A partition has the queue of its disk.
+  const limit = (name: string): string | null =>
+    readSysfs(`${directory}/queue/${name}`) ?? readSysfs(`${directory}/../queue/${name}`);
+  return limit('write_zeroes_max_bytes') === '0' || limit('discard_max_bytes') === '0';
 }
 
 const BLKSSZGET = 0x1268; // logical block size, an int

@@ -33,7 +33,12 @@ import { describeHolder, loopDevicesOver, THIS_PROCESS } from './device-holders.
 import type { DeviceIdentity, DeviceRange } from './device-identity.ts';
 import { backingFileOf, findOverlap, identityAt, identityOf } from './device-identity.ts';
 import type { FileSystemTraits } from './device-properties.ts';
-import { BLOCK_DEVICE_TRAITS, blockDeviceSize, fileSystemOf } from './device-properties.ts';
+import {
+  BLOCK_DEVICE_TRAITS,
+  blockDeviceSize,
+  fileSystemOf,
+  zeroesByWriting,
+} from './device-properties.ts';
 import { checkLocking, isLockedElsewhere, lockFile } from './file-locks.ts';
 import type { SideFlushes } from './side-flush.ts';
 import { newSideFlushes } from './side-flush.ts';
@@ -70,6 +75,8 @@ export interface OpenDevice {
   readonly traits: FileSystemTraits;
   /** Supports reads that fail instead of waiting for the disk. */
   readonly nowaitReads: boolean;
+  /** It has no quick way to discard a range so that it reads as zeroes, or none is known. */
+  readonly zeroesByWriting: boolean;
   readonly sideFlushes: SideFlushes;
 }
 
@@ -157,9 +164,18 @@ function openLocal(request: DeviceRequest, identity: DeviceIdentity): OpenDevice
     // Through /proc, because the path may refer to another file by now.
     const traits = kind === 'file' ? fileSystemOf(`/proc/self/fd/${fd}`) : BLOCK_DEVICE_TRAITS;
     const sizes = kind === 'file' ? fileSizes(fd) : blockSizes(request, fd);
-    const nowaitReads = supportsNowait(fd);
-    const sideFlushes = newSideFlushes();
-    return { path, kind, fd, isWritable, ...sizes, identity, traits, nowaitReads, sideFlushes };
+    return {
+      path,
+      kind,
+      fd,
+      isWritable,
+      ...sizes,
+      identity,
+      traits,
+      nowaitReads: supportsNowait(fd),
+      zeroesByWriting: zeroesByWriting(identity, traits),
+      sideFlushes: newSideFlushes(),
+    };
   } catch (error) {
     fs.closeSync(fd);
     throw error;
@@ -256,6 +272,7 @@ export function missingDevice(path: string): OpenDevice {
     identity: { kind: 'file', id, storage: id, storageOffset: 0 },
     traits: { name: 'absent', mayStall: false, inMemory: false, obeysSync: true },
     nowaitReads: false,
+    zeroesByWriting: false,
     sideFlushes: newSideFlushes(),
   };
 }

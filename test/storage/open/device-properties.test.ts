@@ -1,9 +1,19 @@
+import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import { expect, test } from 'vitest';
 import { blockDeviceSize } from '../../../src/storage/open/device-properties.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
-import { attachLoop, GIB, noLoopDevices, scratchFile, testUnless } from '../scratch-devices.ts';
+import {
+  atEnd,
+  attachLoop,
+  GIB,
+  noLoopDevices,
+  noMounts,
+  openLeg,
+  scratchFile,
+  testUnless,
+} from '../scratch-devices.ts';
 
 const directory = scratchDirectory();
 
@@ -29,4 +39,16 @@ test('blockDeviceSize fails for a regular file', () => {
   const fd = fs.openSync(scratchFile(directory, 'file.img', 4096), 'r');
   expect(blockDeviceSize(fd)).toBe(-os.constants.errno.ENOTTY);
   fs.closeSync(fd);
+});
+
+testUnless(noLoopDevices ?? noMounts)('zeroesByWriting knows files and disks without holes', () => {
+  const [withHoles, without] = ['tmpfs', 'ramfs'].map((type) => {
+    const mounted = scratchDirectory();
+    execFileSync('mount', ['-t', type, 'none', mounted]);
+    atEnd(() => spawnSync('umount', ['--lazy', mounted]));
+    const [file, backing] = ['file', 'disk'].map((name) => scratchFile(mounted, name, 65_536));
+    return [file, attachLoop(backing)].map((path) => openLeg(path).zeroesByWriting);
+  });
+  expect(withHoles).toEqual([false, false]);
+  expect(without).toEqual([true, true]);
 });
