@@ -123,7 +123,8 @@ export class RequestHandler {
       case 'change': {
         this.#refuseIfReadOnly();
         const { change, growLegs, dryRun } = request;
-        return { plan: await this.#tenure.change({ change, growLegs }, dryRun) };
+        const newFile = dryRun ? request.newFile : undefined;
+        return { plan: await this.#tenure.change({ change, growLegs, newFile }, dryRun) };
       }
       case 'deactivate': {
         if (!request.confirmed) await this.#refuseLoss();

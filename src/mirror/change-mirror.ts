@@ -43,15 +43,18 @@ export interface PlannedMirrorChange {
   close(): void;
 }
 
+/** `newFile`: see `ChangeRequest`. */
 export async function prepareChange(
   mirror: MirrorAccess,
   named: NamedChange,
+  newFile?: string,
 ): Promise<PlannedMirrorChange> {
   const store = await mirror.store();
   const definition = await store.readDefinition();
   const resolved = await resolveChange(mirror, definition, named);
   const { change } = resolved;
-  const request = { change, growLegs: named.change === 'resize' && named.growLegs === true };
+  const growLegs = named.change === 'resize' && named.growLegs === true;
+  const request = { change, growLegs, newFile };
   const { plan, isActive, throttledSeconds, apply, close } = await store.prepareChange(request);
   try {
     if (change.change === 'addLeg') await refuseUnfitServers([change.leg], false);

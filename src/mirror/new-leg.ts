@@ -2,8 +2,8 @@
  * Prepares a change that may take in a new leg: creates its image file if that is missing, and warns
  * if it shares a disk with another leg.
  *
- * The plan of a change opens the leg, possibly in a daemon. So the file is created first, and
- * deleted again unless the change is applied.
+ * A plan that can be applied has its legs open. So the first plan only assumes the file, and
+ * `apply` creates it and plans again.
  */
 import { rmSync } from 'node:fs';
 import { MirrorError } from '../errors.ts';
@@ -34,41 +34,49 @@ export async function prepareLegChange(
   }
   const word = named.change === 'addLeg' ? String(named.leg) : named.by;
   const place = parseLeg(word, mirror.surroundings.cwd);
-  const makes = await createIfMissing(mirror, place);
-  let unused = makes;
-  const deleteUnused = (): void => {
-    for (const { path } of unused) rmSync(path, { force: true });
-    unused = [];
+  const file = await findNewFile(mirror, place);
+  const prepare = async (newFile?: string): Promise<PlannedMirrorChange> => {
+    const planned = await prepareChange(mirror, named, newFile);
+    if (file === null || !wouldBeTrusted(planned, place)) return planned;
+    planned.close();
+    const message = `leg ${place.path} does not exist, and an empty file would count as its data`;
+    const hint = 'restore the file, or replace the leg by another path';
+    throw new MirrorError('LEG_NOT_FOUND', message, { path: place.path }, hint);
   };
-  try {
-    const planned = await prepareChange(mirror, named);
-    if (makes.length > 0 && wouldBeTrusted(planned, place)) {
-      planned.close();
-      const message = `leg ${place.path} does not exist, and an empty file would count as its data`;
-      const hint = 'restore the file, or replace the leg by another path';
-      throw new MirrorError('LEG_NOT_FOUND', message, { path: place.path }, hint);
+  const planned = await prepare(file?.path);
+  const others = planned.plan.legs
+    .map(({ path, offsetBytes, stage }) => ({ path, offsetBytes: byteCount(offsetBytes), stage }))
+    .filter((leg) => leg.stage !== 'leaving' && !isSameLeg(leg, place));
+  return {
+    ...(file === null ? planned : withCreation(planned, file, prepare)),
+    makes: file === null ? [] : [file],
+    missingProtection: [...planned.missingProtection, ...findSharedDisks(others, [place])],
+  };
+}
+
+function withCreation(
+  predicted: PlannedMirrorChange,
+  file: NewFile,
+  prepare: () => Promise<PlannedMirrorChange>,
+): PlannedMirrorChange {
+  let open: PlannedMirrorChange | null = predicted;
+  const close = (): void => {
+    open?.close();
+    open = null;
+  };
+  const apply: PlannedMirrorChange['apply'] = async () => {
+    close();
+    createImage(file.path, file.sizeBytes);
+    try {
+      open = await prepare();
+    } catch (error) {
+      rmSync(file.path, { force: true });
+      throw error;
     }
-    const others = planned.plan.legs
-      .map(({ path, offsetBytes, stage }) => ({ path, offsetBytes: byteCount(offsetBytes), stage }))
-      .filter((leg) => leg.stage !== 'leaving' && !isSameLeg(leg, place));
-    return {
-      ...planned,
-      makes,
-      missingProtection: [...planned.missingProtection, ...findSharedDisks(others, [place])],
-      apply: () => {
-        // Also after an error, because the change may have been committed.
-        unused = [];
-        return planned.apply();
-      },
-      close: () => {
-        planned.close();
-        deleteUnused();
-      },
-    };
-  } catch (error) {
-    deleteUnused();
-    throw error;
-  }
+    // The file stays after an error, because the change may have been committed.
+    return await open.apply();
+  };
+  return { ...predicted, apply, close };
 }
 
 /** Before the first activation, a new file at the path of a leg is not told from that leg. */
@@ -78,12 +86,11 @@ function wouldBeTrusted({ change, plan }: PlannedMirrorChange, { path }: LegPlac
 }
 
 /** The legs of a log in etcd are on servers, which the change explains. */
-async function createIfMissing(mirror: MirrorAccess, place: LegPlace): Promise<readonly NewFile[]> {
-  if (!openLeg({ ...place, lengthBytes: 0 }).isToBeCreated()) return [];
+async function findNewFile(mirror: MirrorAccess, place: LegPlace): Promise<NewFile | null> {
+  if (!openLeg({ ...place, lengthBytes: 0 }).isToBeCreated()) return null;
   const { sizeBytes, log } = await (await mirror.store()).readDefinition();
-  if (log.type === 'etcd') return [];
+  if (log.type === 'etcd') return null;
   const file = { path: place.path, sizeBytes: byteCount(place.offsetBytes + sizeBytes) };
   checkNewFiles([file], mirror.paths.stateDir);
-  createImage(file.path, file.sizeBytes);
-  return [file];
+  return file;
 }

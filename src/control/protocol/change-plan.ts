@@ -10,6 +10,8 @@ export interface ChangeRequest {
   readonly change: MirrorChange;
   /** Image files that are too short for the new size may be extended. */
   readonly growLegs: boolean;
+  /** The path of a leg that does not exist yet and counts as empty. Such a plan is never applied. */
+  readonly newFile?: string | undefined;
 }
 
 const plannedLeg = object({

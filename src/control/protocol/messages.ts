@@ -22,6 +22,7 @@ import {
   nullable,
   object,
   oneOf,
+  optional,
   readJson,
   tagged,
   text,
@@ -31,6 +32,7 @@ import { mirrorChange } from '../../state/schema/change-rules.ts';
 import { checkReport } from '../../state/schema/check-report.ts';
 import { engineEvent } from '../../state/schema/event.ts';
 import { throttle } from '../../state/schema/throttle.ts';
+import type { ChangeRequest } from './change-plan.ts';
 import { changePlan } from './change-plan.ts';
 import { mirrorStatus } from './mirror-status.ts';
 import { regionFacts } from './region-facts.ts';
@@ -58,11 +60,13 @@ const controlRequest = tagged('ask', {
   resumeRecovery: object({ ask: oneOf('resumeRecovery') }),
   throttleRecovery: object({ ask: oneOf('throttleRecovery'), throttle }),
   /** Answered when the change is in effect; recovery may still have to copy. */
-  change: object({
+  change: object<ChangeRequest & { ask: 'change'; dryRun: boolean }>({
     ask: oneOf('change'),
     change: mirrorChange,
     /** Image files that are too short may be extended. */
     growLegs: flag,
+    /** See `ChangeRequest`; ignored except in a dry run. */
+    newFile: optional(text),
     /** Answer with the plan and change nothing. */
     dryRun: flag,
   }),

@@ -71,7 +71,9 @@ export class ActiveChanges {
     const { change } = request;
     if (this.#isRunning) await this.#automatic;
     return await this.#alone(async () => {
-      const returning = await this.#findReturning(change);
+      const found = await this.#findReturning(change);
+      const isNew = found !== null && found.leg.path === request.newFile;
+      const returning = isNew ? { leg: found.leg, isBlank: true } : found;
       const { table, stateFile } = this.#files;
       const plan = await this.#carryOut(request, returning, dryRun);
       if (!dryRun) this.#reportChange(change, table.definition, stateFile.primary);
@@ -174,7 +176,8 @@ export class ActiveChanges {
           openDevices: async (next) => {
             refuseChange(table, change, next);
             const moved = movedTable(table, change, returning === null);
-            devices = await openNextDevices(moved, next, replacesLog, returning?.leg ?? null);
+            const leg = returning?.leg ?? null;
+            devices = await openNextDevices(moved, next, replacesLog, leg, request.newFile);
             if (returning?.isBlank === null) throw notExamined(returning.leg);
             return devices;
           },

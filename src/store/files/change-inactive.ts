@@ -16,7 +16,7 @@ import type {
 } from '../../control/protocol/change-plan.ts';
 import { planNextActivation } from '../../engine/activation/activation-plan.ts';
 import type { FoundLeg } from '../../engine/activation/judge-leg.ts';
-import { isProved } from '../../engine/activation/judge-leg.ts';
+import { isProved, UNRECOGNIZABLE } from '../../engine/activation/judge-leg.ts';
 import type { RecognizedLegs } from '../../engine/activation/recognize-legs.ts';
 import { isMissing, recognizeLegs } from '../../engine/activation/recognize-legs.ts';
 import { attempt, MirrorError } from '../../errors.ts';
@@ -67,10 +67,10 @@ export async function prepareInactiveChange(
     lock.release();
   };
   try {
-    const mirror = await readMirror(paths, name, request.change);
+    const mirror = await readMirror(paths, name, request);
     const { definition } = mirror;
     const openDevices: ChangeableMirror['openDevices'] = async (next, fileGrowth) => {
-      devices = await openNextDevices(definition, next, fileGrowth);
+      devices = await openNextDevices(definition, next, fileGrowth, request.newFile);
       return devices;
     };
     const planned = await planChange({ ...mirror, openDevices }, request);
@@ -92,7 +92,7 @@ interface InactiveMirror extends Omit<ChangeableMirror, 'openDevices'> {
 async function readMirror(
   paths: StatePaths,
   name: string,
-  change: MirrorChange,
+  { change, newFile }: ChangeRequest,
 ): Promise<InactiveMirror> {
   const defined = readDefinition(paths, name);
   refuseChange(defined, change);
@@ -101,7 +101,7 @@ async function readMirror(
   const examined = await examineLegs(defined);
   const definition = await locateOfflineLegs(defined, read.value, examined);
   const seen = withClearedLeg(definition, change);
-  const found = onlineLegsIn(seen, examined);
+  const found = withNewFile(seen, onlineLegsIn(seen, examined), newFile);
   const isMove = change.change === 'moveLeg';
   if (isMove) {
     const [moved = null] = await findOnlineLegs({ ...definition, legs: [change.to] });
@@ -125,8 +125,20 @@ async function readMirror(
       if (isMove && verdict?.kind === 'unproved') return false;
       return stateFile !== null && verdict !== null && !isProved(verdict);
     },
-    estimateCopy: (next) => estimateCopy(next, definition.sizeBytes, isMove),
+    estimateCopy: (next) => estimateCopy(next, definition.sizeBytes, isMove, newFile),
   };
+}
+
+const NEW_FILE: FoundLeg = { ...UNRECOGNIZABLE, identity: 'new file', isEmpty: true };
+
+function withNewFile(
+  { legs }: MirrorDefinition,
+  found: readonly (FoundLeg | null)[],
+  newFile: string | undefined,
+): (FoundLeg | null)[] {
+  return legs.map(({ path, offline }, leg) =>
+    path === newFile && offline === undefined ? NEW_FILE : (found[leg] ?? null),
+  );
 }
 
 async function commit(
@@ -214,6 +226,7 @@ async function openNextDevices(
   before: MirrorDefinition,
   next: MirrorDefinition,
   fileGrowth: readonly LengthenedFile[],
+  newFile: string | undefined,
 ): Promise<readonly OpenDevice[]> {
   const isLarger = next.sizeBytes > before.sizeBytes;
   const previous = previousLegs(before, next);
@@ -223,7 +236,8 @@ async function openNextDevices(
     const isShort = request.role === 'log' || mayBeShort(request.path);
     return isShort ? { ...request, lengthBytes: null } : request;
   });
-  const mayBeMissing = (place: number) => !isLarger && (previous[place] ?? null) !== null;
+  const mayBeMissing = (place: number) =>
+    requests[place]?.path === newFile || (!isLarger && (previous[place] ?? null) !== null);
   return (await openAvailable(requests, mayBeMissing, findOfflineLegs(next))).devices;
 }
 
@@ -235,6 +249,7 @@ async function estimateCopy(
   { definition, stateFile, devices, logGrowth }: NextMirror,
   sizeBytes: ByteCount,
   mayBeRefused: boolean,
+  newFile: string | undefined,
 ): Promise<CopyEstimate> {
   const nextStateFile = stateFile === null ? null : matchLegs(definition, stateFile);
   const device = devices[definition.legs.length];
@@ -243,7 +258,8 @@ async function estimateCopy(
     area === null || logGrowth === null
       ? area
       : { ...area, bytes: growLogImage(area.bytes, logGrowth) };
-  const found = await findOnlineLegs({ ...definition, sizeBytes });
+  const existing = await findOnlineLegs({ ...definition, sizeBytes });
+  const found = withNewFile(definition, existing, newFile);
   const plan = attempt(() =>
     planNextActivation({ definition, stateFile: nextStateFile, log, found }),
   );

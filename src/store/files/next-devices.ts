@@ -14,25 +14,29 @@ import { missingDevice, tooSmallError } from '../../storage/open/open-device.ts'
 
 /**
  * The devices of `next`: open ones for the legs that stay, newly opened ones for the others, and
- * stand-ins for legs that are missing or offline. `returning`: the leg of `clearLeg` or `moveLeg`.
+ * stand-ins for legs that are missing, offline or `newFile`. `returning`: the leg of `clearLeg` or
+ * `moveLeg`.
  */
 export async function openNextDevices(
   { definition, devices, missing }: ActiveTable,
   next: MirrorDefinition,
   replacesLog: boolean,
   returning: LegPlace | null,
+  newFile: string | undefined,
 ): Promise<readonly OpenDevice[]> {
   const logPlace = definition.legs.length;
   const previous = [...previousLegs(definition, next), replacesLog ? null : logPlace];
   const requests = deviceRequests(next, 'write');
   const offline = findOfflineLegs(next);
+  const isClosed = (place: number) =>
+    offline.has(place) || (newFile !== undefined && next.legs[place]?.path === newFile);
   const isReturning = (place: number) => {
     const leg = next.legs[place];
     return leg !== undefined && returning !== null && isSameLeg(leg, returning);
   };
   const kept = requests.map((request, place): OpenDevice | null => {
     const index = previous[place];
-    if (offline.has(place)) {
+    if (isClosed(place)) {
       return missing.has(index ?? -1)
         ? (devices[index ?? -1] ?? null)
         : missingDevice(request.path);
@@ -41,7 +45,7 @@ export async function openNextDevices(
   });
   const open = requests.flatMap((request, place) => {
     const device = kept[place] ?? null;
-    const isMissing = offline.has(place) || missing.has(previous[place] ?? -1);
+    const isMissing = isClosed(place) || missing.has(previous[place] ?? -1);
     return device === null || isMissing ? [] : [{ request, device }];
   });
   // A leg that others have written returns on the device that is still open and locked.
