@@ -1,7 +1,8 @@
 /** How to reach and use an etcd cluster: its URI, and the environment variables of etcdctl. */
-import { readFileSync } from 'node:fs';
+
 import { MirrorError } from '../../errors.ts';
 import { parseEtcdUri } from '../../state/schema/etcd-uri.ts';
+import { readPemFile } from '../../storage/open/read-bounded.ts';
 
 /** Plain data, which can be sent to other threads. */
 export interface EtcdAccess {
@@ -46,9 +47,9 @@ function readKeyFile(env: Environment, variable: string): string | null {
   const path = env[variable];
   if (!path) return null;
   try {
-    return readFileSync(path, 'utf8');
+    return readPemFile(path);
   } catch (cause) {
-    const message = `cannot read ${path}, the value of ${variable}`;
+    const message = `cannot read ${path}, the value of ${variable}: ${(cause as Error).message}`;
     throw new MirrorError('NOT_PERMITTED', message, { path }, 'correct the variable', cause);
   }
 }

@@ -11,12 +11,13 @@
  *
  * Source: libnbd(3), "TLS"; nbdkit-tls(1).
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { homedir, userInfo } from 'node:os';
 import path from 'node:path';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { MirrorError } from '../../errors.ts';
+import { readPemFile } from '../../storage/open/read-bounded.ts';
 import { describeKeyFault, HINT_KEY_FILE } from '../protocol/key-file.ts';
 import type { NbdTlsOptions } from '../protocol/nbd-uri.ts';
 import { readKeyFile } from './read-key-file.ts';
@@ -142,7 +143,7 @@ function keyOf(file: string, user: string): string {
 }
 
 function readTlsFile(file: string): string {
-  return readWith((name) => readFileSync(name, 'utf8'), file);
+  return readWith(readPemFile, file);
 }
 
 function readWith<Content>(read: (file: string) => Content, file: string): Content {

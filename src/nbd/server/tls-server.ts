@@ -9,11 +9,12 @@
  *
  * The files are read for each connection, so renewed certificates are used without a restart.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import path from 'node:path';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { MirrorError } from '../../errors.ts';
+import { readPemFile } from '../../storage/open/read-bounded.ts';
 import { readKeyFile } from '../client/read-key-file.ts';
 import { describeKeyFault, HINT_KEY_FILE } from '../protocol/key-file.ts';
 
@@ -77,7 +78,7 @@ function readOptions({ certificates, pskFile }: TlsSource): TlsOptions {
     };
     return { ciphers: PSK_CIPHERS, pskCallback };
   }
-  const read = (name: string) => readFileSync(path.join(certificates, name));
+  const read = (name: string) => readPemFile(path.join(certificates, name));
   return {
     ca: read('ca-cert.pem'),
     cert: read('server-cert.pem'),

@@ -5,6 +5,8 @@ import { formatBytes } from '../../sizes.ts';
 const PIECE_BYTES = 64 * 1024;
 /** Below the longest string of Node.js. */
 const DOCUMENT_BYTES_MAX = 500 * 2 ** 20;
+/** The revocation list of a large authority has tens of MiB. */
+const PEM_BYTES_MAX = 64 * 2 ** 20;
 
 /**
  * Ends early if `isEnough` is true of the first piece. Throws the error of the system, or one that
@@ -49,6 +51,11 @@ export function readTextFile(
 export function readDocument(file: string): string {
   const isBinary = (start: Buffer) => decode(start).includes('\0');
   return readTextFile(file, DOCUMENT_BYTES_MAX, constants.O_RDONLY, isBinary);
+}
+
+/** Certificates, private keys and revocation lists. */
+export function readPemFile(file: string): string {
+  return readTextFile(file, PEM_BYTES_MAX, constants.O_RDONLY);
 }
 
 function decode(bytes: Buffer): string {
