@@ -69,8 +69,9 @@ const UNIT_SECONDS: Readonly<Record<string, number>> = {
   min: 60,
   h: 3600,
   d: 24 * 3600,
+  w: 7 * 24 * 3600,
 };
-const DURATION_PART = /(\d{1,9}(?:\.\d+)?) ?(ms|sec|min|[smhd]) ?/gy;
+const DURATION_PART = /(\d{1,9}(?:\.\d+)?) ?(ms|sec|min|[smhdw]) ?/gy;
 
 /** Returns the seconds of `500ms`, `30s`, `5m`, `1h30m` or a number of `unitSeconds`; else NaN. */
 export function parseSeconds(text: string, unitSeconds = 1): number {

@@ -2,7 +2,7 @@
 
 import type { Hook } from '../../daemon/events/event-hooks.ts';
 import type { MirrorError } from '../../errors.ts';
-import { parseSize } from '../../sizes.ts';
+import { parseSeconds, parseSize } from '../../sizes.ts';
 import { HOOK_EVENTS } from '../../state/schema/event.ts';
 import type { Throttle } from '../../state/schema/throttle.ts';
 import type { Flag } from '../command.ts';
@@ -14,20 +14,12 @@ export const PLAIN_FLAG: Flag = {
   help: 'permit legs on other hosts without encryption (nbd:// instead of nbds://)',
 };
 
-const UNIT_MS: Readonly<Record<string, number>> = {
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 24 * 3_600_000,
-  w: 7 * 24 * 3_600_000,
-};
-
 /**
  * Parses a time in the past. Throws USAGE.
  *
  *   2026-11-22T16:00:00Z  2026-11-22 16:00  2026-11-22      local time unless a zone is given
  *   16:00  16:00:30  today  yesterday                       local time; a day starts at midnight
- *   -90s  -15m  -2h  -3d  -1w  now                          relative to now
+ *   -90s  2h  -1h30m  3d ago  -1w  now                      before now
  */
 export function parseTime(word: string, now: Date): Date {
   const found = parseRelativeTime(word, now) ?? parseTimeOfDay(word, now) ?? parseDate(word);
@@ -38,9 +30,11 @@ export function parseTime(word: string, now: Date): Date {
 
 function parseRelativeTime(word: string, now: Date): Date | null {
   if (word === 'now') return now;
-  const [, amount, unit] = /^-(\d+(?:\.\d+)?)([smhdw])$/.exec(word) ?? [];
-  if (amount === undefined || unit === undefined) return null;
-  return new Date(now.getTime() - Number(amount) * (UNIT_MS[unit] ?? 0));
+  const duration = word.replace(/^-| ago$/, '');
+  // A number without a unit is that of a record.
+  if (!/[a-z]$/.test(duration)) return null;
+  const seconds = parseSeconds(duration);
+  return Number.isNaN(seconds) ? null : new Date(now.getTime() - 1000 * seconds);
 }
 
 function parseTimeOfDay(word: string, now: Date): Date | null {
@@ -58,7 +52,9 @@ function parseTimeOfDay(word: string, now: Date): Date | null {
 function parseDate(word: string): Date | null {
   const form = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?)?$/i;
   const [, date, time = '00:00', zone = ''] = form.exec(word) ?? [];
-  return date === undefined ? null : new Date(`${date}T${time}${zone.toUpperCase()}`);
+  // `Date` takes February 30 for a day in March.
+  if (date === undefined || new Date(date).getUTCDate() !== Number(date.slice(-2))) return null;
+  return new Date(`${date}T${time}${zone.toUpperCase()}`);
 }
 
 const PERCENT_MAX = 100;

@@ -67,6 +67,9 @@ test.each([
   ['-90s', new Date(NOW.getTime() - 90_000)],
   ['-3d', new Date(NOW.getTime() - 72 * HOUR_MS)],
   ['-1w', new Date(NOW.getTime() - 7 * 24 * HOUR_MS)],
+  ['2h', new Date(NOW.getTime() - 2 * HOUR_MS)],
+  ['-1h30m', new Date(NOW.getTime() - 1.5 * HOUR_MS)],
+  ['30min ago', new Date(NOW.getTime() - 0.5 * HOUR_MS)],
   ['now', NOW],
   ['16:00', new Date(2026, 10, 22, 16, 0)],
   ['9:05:07', new Date(2026, 10, 22, 9, 5, 7)],
@@ -76,11 +79,22 @@ test.each([
   expect(parseTime(word, NOW)).toEqual(moment);
 });
 
-test.each(['', '2h', '-2', '-2y', 'tomorrow', '25:00', '12', '2026-13-01', '11/22/2026', 'T16:00'])(
-  'parseTime refuses %j',
-  (word) => {
-    expect(() => parseTime(word, NOW)).toThrow(
-      expect.objectContaining({ code: 'USAGE', hint: expect.stringContaining('-2h') }),
-    );
-  },
-);
+test.each([
+  '',
+  '+2h',
+  '-2',
+  '2 ago',
+  '-1w2',
+  '2026-02-30',
+  '-2y',
+  'tomorrow',
+  '25:00',
+  '12',
+  '2026-13-01',
+  '11/22/2026',
+  'T16:00',
+])('parseTime refuses %j', (word) => {
+  expect(() => parseTime(word, NOW)).toThrow(
+    expect.objectContaining({ code: 'USAGE', hint: expect.stringContaining('-2h') }),
+  );
+});
