@@ -10,6 +10,7 @@ import { parseTableLine } from './table-line.ts';
 const PROMPT_LINE = /^\S*(?: \S*\])?[#$] (?:sudo )?dmsetup (?:table|status)\b.*$/gm;
 const IN_QUOTES = /(?:^|\s|=)(["'`])((?:\S+: )?\d+ \d+ mirror [\s\S]*?)\1(?:\s|$)/g;
 const BEFORE_NAMED_LINE = /\n(?=[ \t]*\S+: \d+ \d+ )/;
+const TARGET = /^(?:\S+: )?\d+ \d+ (?:mirror|linear|striped|error|zero)\b/;
 const OLD_LOG = /(\bmirror\s+(?:core|disk)\s+)([2-4])((?:\s+\S+){1,3}?)\s+block_on_error(?=\s)/;
 
 /** A line that the kernel accepts is read as it is. Throws TABLE_MALFORMED. */
@@ -18,9 +19,19 @@ export function parsePastedTable(text: string): MirrorTable {
   if (exact.ok) return exact.value;
   const plain = text.replaceAll(/[\u00a0\ufeff]|\\\r?\n/g, ' ').replaceAll(PROMPT_LINE, '');
   const line = chooseLine(unquote(plain).trim());
+  refuseSeveralTargets(line);
   const current = line.replace(OLD_LOG, (_, start, count, rest) => `${start}${count - 1}${rest}`);
   const table = parseTableLine(current);
   return current === line ? table : { ...table, handleErrors: true };
+}
+
+/** LVM writes a target for each segment of a volume that was extended. */
+function refuseSeveralTargets(table: string): void {
+  const targets = table.split('\n').filter((line) => TARGET.test(line.trim()));
+  if (targets.length < 2) return;
+  const message = `the device has several targets (${targets.length}), but a mirror is one`;
+  const hint = 'define a mirror for each line, with the start 0';
+  throw new MirrorError('TABLE_MALFORMED', message, {}, hint);
 }
 
 function unquote(text: string): string {

@@ -66,7 +66,7 @@ export function parseTableLine(line: string): MirrorTable {
   const reader = new LineReader(line);
   takeStart(reader);
   const sizeBytes = takeSectors(reader, 'the length in sectors', 1);
-  reader.takeOneOf(['mirror'], 'the target type mirror');
+  takeTarget(reader);
   const log = takeLog(reader, sizeBytes);
   const legs = takeLegs(reader);
   const features = takeFeatures(reader);
@@ -78,6 +78,14 @@ function takeStart(reader: LineReader): void {
   const expected = 'the start 0';
   if (reader.takeNumber(expected, 0, SECTORS_MAX) === 0) return;
   reader.refuse(expected, 'a mirror is a whole device; define one mirror for each target');
+}
+
+function takeTarget(reader: LineReader): void {
+  const expected = 'the target type mirror';
+  const type = reader.take(expected);
+  if (type === 'mirror') return;
+  const ofRaid = 'dm-raid has the format of md; for LVM: lvconvert --type mirror VG/LV';
+  reader.refuse(expected, type === 'raid' ? ofRaid : '');
 }
 
 function takeSectors(reader: LineReader, expected: string, min: number): ByteCount {

@@ -28,8 +28,13 @@ test.each(['core 3 1024 nosync block_on_error', 'disk 4 log 1024 nosync block_on
 
 test.each([
   [`a: ${LINE}\nb: ${LINE}`, 'the table has 2 mirrors'],
-  [`a: ${LINE}\n${OTHER}\na: 16384 8192 linear 8:16 0`, 'expected the end of the line'],
-  [`echo "${LINE}\n16384 8192 linear 8:16 0" | dmsetup create m`, 'expected the end of the line'],
+  [`a: ${LINE}\n${OTHER}\na: 16384 8192 linear 8:16 0`, 'several targets'],
+  [`echo "${LINE}\n16384 8192 linear 8:16 0" | dmsetup create m`, 'several targets'],
+  [
+    '0 8192 mirror core 1 8 2 a 0 b 0\n8192 8192 mirror core 1 8 2 a 8192 b 8192',
+    'several targets',
+  ],
+  ['0 16384 raid raid1 3 0 region_size 1024 2 - a - b', 'the format of md'],
   ['m: 0 16384 mirror 2 a b 16/16 1 AA 3 disk log A', 'a line of dmsetup status'],
 ])('%j is refused: %s', (text, reason) => {
   const result = attempt(() => parsePastedTable(text));
