@@ -362,9 +362,9 @@ export class CheckPath {
   }
 
   #unlock(region: RegionIndex): void {
-    const { log, syncMap, regionHash, releasedWrites } = this.#state;
+    const { log, syncMap, regionHash } = this.#state;
     log.complete(region, syncMap.outOfSyncLegs(region));
-    releasedWrites.push(...regionHash.unlock(region));
+    this.#state.release(regionHash.unlock(region));
   }
 }
 

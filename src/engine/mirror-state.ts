@@ -161,7 +161,12 @@ export class MirrorState {
     if (this.syncMap.isInSync(region)) return;
     const { mark, released } = this.regionHash.desync(region);
     if (mark) this.regionHash.recordMark(region, this.log.mark(region));
-    this.releasedWrites.push(...released);
+    this.release(released);
+  }
+
+  /** There may be more writes than `push` can take as arguments. */
+  release(pieces: readonly WritePiece[]): void {
+    for (const piece of pieces) this.releasedWrites.push(piece);
   }
 
   /** Applies what other nodes wrote to the shared log. The primary is in sync in all regions. */

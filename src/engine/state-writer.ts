@@ -90,7 +90,7 @@ export class StateWriter {
     const callbacks = this.#callbacks;
     this.#callbacks = [];
     // If there is more damage since the write began, the callbacks wait for the next write.
-    if (isDurable && !this.isUpToDate) this.#nextCallbacks.unshift(...callbacks);
+    if (isDurable && !this.isUpToDate) this.#nextCallbacks = callbacks.concat(this.#nextCallbacks);
     else for (const callback of callbacks) callback(isDurable);
   }
 }

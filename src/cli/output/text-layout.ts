@@ -46,7 +46,7 @@ export function tableLines(
   alignments: readonly Alignment[],
 ): string[] {
   const widths = alignments.map((_, column) =>
-    Math.max(0, ...rows.map((row) => widthOf(row[column] ?? ''))),
+    rows.reduce((widest, row) => Math.max(widest, widthOf(row[column] ?? '')), 0),
   );
   return rows.map((row) =>
     row

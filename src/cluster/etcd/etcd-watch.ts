@@ -73,7 +73,7 @@ export class EtcdWatch {
     // A member can report a revision again.
     const news = events.filter(({ kv }) => kv.modRevision > this.#revision);
     if (news.length === 0) return;
-    this.#revision = Math.max(...news.map(({ kv }) => kv.modRevision));
+    this.#revision = news.reduce((last, { kv }) => Math.max(last, kv.modRevision), 0);
     this.#handlers.changed(
       news.map(({ type, kv }) => ({
         key: Buffer.from(kv.key).toString().slice(this.#prefix.length),

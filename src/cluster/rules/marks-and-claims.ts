@@ -50,12 +50,12 @@ export class LogWriter {
   *write(changes: SharedChanges): Progress<ReadonlySet<RegionIndex>> {
     const numbers = [...new Set(regionsOf(changes).map(chunkOf))];
     const chunksMax = chunksPerTransaction(this.#session.view.table);
-    const granted: RegionIndex[] = [];
+    const granted = new Set<RegionIndex>();
     for (let from = 0; from < numbers.length; from += chunksMax) {
       const part = numbers.slice(from, from + chunksMax);
-      granted.push(...(yield* this.#writeChunks(changes, part)));
+      for (const region of yield* this.#writeChunks(changes, part)) granted.add(region);
     }
-    return new Set(granted);
+    return granted;
   }
 
   *#writeChunks(changes: SharedChanges, numbers: readonly number[]): Progress<RegionIndex[]> {

@@ -246,7 +246,7 @@ export class RecoveryPath {
       this.progress.addBytes(geometry.lengthOf(region));
     }
     const released = regionHash.endCopy(region, isInSync ? 'copySucceeds' : 'copyFails');
-    this.#state.releasedWrites.push(...released);
+    this.#state.release(released);
     if (recovered !== NO_LEGS) this.#state.reportIfInSync();
   }
 

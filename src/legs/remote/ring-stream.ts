@@ -47,7 +47,7 @@ class RingStream implements Stream {
 
   send(pieces: readonly Uint8Array[], mayWait: boolean): void {
     if (mayWait && this.#unsent.length === 0) this.#parts.loop.defer(() => this.#sendAll());
-    this.#unsent.push(...pieces);
+    for (const piece of pieces) this.#unsent.push(piece);
     if (!mayWait) this.#sendAll();
   }
 
