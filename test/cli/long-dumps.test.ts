@@ -1,10 +1,11 @@
-/** `log dump` and `log diff` of logs with more runs than the heap can hold. */
+/** Logs with more runs than the heap can hold, or than a function can take as arguments. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { logBytes } from '../dirty-log/inspect/log-bytes.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { Bench } from './run-command.ts';
 
 const PROGRAM = path.join(import.meta.dirname, '../../dist/cli/start.js');
 const REGIONS = 800_000;
@@ -14,10 +15,18 @@ for (const [name, byte] of Object.entries({ half: 0x55, dirty: 0 })) {
   fs.writeFileSync(path.join(cwd, name), Buffer.concat([header, Buffer.alloc(128 << 10, byte)]));
 }
 
+const md = Buffer.alloc(256 + REGIONS / 8, 0xaa).fill(0, 0, 256);
+md.write('bitm\x04');
+md.writeUInt32LE(REGIONS * 8, 40);
+md.writeUInt32LE(4096, 52);
+fs.writeFileSync(path.join(cwd, 'md'), md);
+
 test.each([
   ['dump ./half', `and ${REGIONS / 2 - 20} more runs`],
   ['dump ./half --format csv', `\n${REGIONS - 1},1,dirty,,`],
   ['dump ./half --json', `{"first":${REGIONS - 1},"count":1}],`],
+  ['dump ./md', `,${REGIONS - 1}`],
+  ['dump ./md --json', `{"first":${REGIONS - 1},"count":1}],`],
   ['diff ./dirty ./half', `, ${REGIONS - 2}`],
 ])('log %s needs a heap of at most 24 MiB', async (words, end) => {
   const line = ['--max-old-space-size=24', PROGRAM, 'log', ...words.split(' ')];
@@ -25,4 +34,27 @@ test.each([
   const { stdout, stderr } = await execa(process.execPath, line, { cwd, env, reject: false });
   expect(stderr).toBe('');
   expect(stdout.slice(-1000)).toContain(end);
+});
+
+test('log restore needs a heap of at most 64 MiB', async () => {
+  const env = { MIRRORCTL_STATE_DIR: cwd };
+  const log = (...words: string[]) =>
+    execa(process.execPath, ['--max-old-space-size=64', PROGRAM, 'log', ...words], { cwd, env });
+  await log('dump', './half', '--json', '--output', 'half.json');
+  await log('restore', 'half.json', 'restored');
+  const [restored, half] = ['restored', 'half'].map((name) =>
+    fs.readFileSync(path.join(cwd, name)).subarray(0, 1024 + REGIONS / 8),
+  );
+  expect(restored?.equals(half as Buffer)).toBe(true);
+});
+
+test('regions lists 160,000 runs', async () => {
+  const bench = new Bench();
+  bench.legs(160_000 * 4096);
+  const log = Buffer.concat([logBytes(160_000, []).subarray(0, 1024), Buffer.alloc(20_480, 0x55)]);
+  fs.writeFileSync(bench.at('log'), log);
+  await bench.run('create', 'm', 'a.img', 'b.img', '--region-size', '4k', '--log', 'log');
+  const { out, aside } = await bench.run('regions', 'm');
+  expect(aside).toBe('');
+  expect(out.slice(-100)).toMatch(/159999 +1 +\d+ +4096 +nosync/);
 });

@@ -23,7 +23,7 @@ import { hexOf } from '../inspect/hex.ts';
 import type { Finding, Severity } from '../inspect/log-verify.ts';
 import { aboutLog } from '../inspect/log-verify.ts';
 import type { RegionSpan } from '../inspect/region-ranges.ts';
-import { formatRanges } from '../inspect/region-ranges.ts';
+import { formatRanges, spansOf } from '../inspect/region-ranges.ts';
 import { bitsetBytes, RegionBitset } from '../region-bitset.ts';
 
 export const MD_BITMAP_SCHEMA = 'mirrorctl.md-bitmap/1';
@@ -62,7 +62,8 @@ export interface MdBitmap extends MdBitmapHeader {
   readonly offsetBytes: number;
   readonly superblock: MdSuperblock | null;
   readonly dirtyChunks: number | null;
-  readonly dirtyRuns: readonly RegionSpan[];
+  /** Read from the bits whenever they are iterated. */
+  readonly dirtyRuns: Iterable<RegionSpan>;
   /** Chunks whose bits are missing because the bitmap is truncated. */
   readonly missingChunks: number;
 }
@@ -154,9 +155,7 @@ export function readMdBitmap(
     ...header,
     superblock,
     dirtyChunks: header.chunkCount === null ? null : dirtyBits.count(),
-    dirtyRuns: [...dirtyBits.runs()]
-      .filter(({ set }) => set)
-      .map(({ first, count }) => ({ first, count })),
+    dirtyRuns: spansOf(dirtyBits, true),
     missingChunks: wanted - shown,
   };
 }
@@ -190,7 +189,7 @@ export function describeMdBitmap(bitmap: MdBitmap): string[] {
     ),
     line('Sync Size', `${syncSizeBytes / 1024}${bothWords(syncSizeBytes)}`),
     line('Bitmap', `${chunkCount} bits (chunks), ${dirtyChunks} dirty (${share}%)`),
-    ...(dirtyRuns.length === 0 ? [] : [line('Dirty', `chunks ${formatRanges(dirtyRuns)}`)]),
+    ...(!dirtyChunks ? [] : [line('Dirty', `chunks ${formatRanges(dirtyRuns)}`)]),
     ...(missingChunks === 0 ? [] : [line('Missing', `the bits of ${missingChunks} chunks`)]),
   ];
 }

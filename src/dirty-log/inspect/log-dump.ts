@@ -32,7 +32,7 @@ import type { ExaminedLog, HeaderState, LogExcerpt, MirrorFacts } from './log-ex
 import { examine } from './log-excerpt.ts';
 import { predictKernelResume, predictResume } from './predict-resume.ts';
 import type { RegionSpan } from './region-ranges.ts';
-import { formatRange } from './region-ranges.ts';
+import { formatRange, spansOf } from './region-ranges.ts';
 
 export const LOG_DUMP_SCHEMA = FORMATS.logDump.schema;
 
@@ -144,11 +144,7 @@ function bitsOf({ bytes, cleanBits, bitsWanted }: ExaminedLog) {
 
 /** Can be iterated more than once. */
 export function dirtyRunsOf(cleanBits: RegionBitset): Iterable<RegionSpan> {
-  return {
-    *[Symbol.iterator]() {
-      for (const { first, count, set } of cleanBits.runs()) if (!set) yield { first, count };
-    },
-  };
+  return spansOf(cleanBits, false);
 }
 
 /** Lists at most `runsMax` dirty runs and counts the others. */
@@ -317,13 +313,23 @@ const hexText: Reader<string> = converted(text, (value, at) => {
   return value;
 });
 
+const anySpan = object<RegionSpan>({ first: count, count }, 'refuse');
+
+/** A dump may have millions of runs, so one that is certainly valid is not copied. */
+const span: Reader<RegionSpan> = (value, at) => {
+  const { first = -1, count: length = -1 } = (value ?? {}) as Partial<RegionSpan>;
+  const isValid = [first, length].every((one) => Number.isSafeInteger(one) && one >= 0);
+  const isPlain = isValid && Object.keys(value as object).length === 2;
+  return isPlain ? (value as RegionSpan) : anySpan(value, at);
+};
+
 const shape = object({
   schema: oneOf(LOG_DUMP_SCHEMA),
   excerptBytes: count,
   headerHex: hexText,
   cleanRegions: nullable(count),
   dirtyRegions: nullable(count),
-  dirtyRuns: listOf(object<RegionSpan>({ first: count, count }, 'refuse')),
+  dirtyRuns: listOf(span),
   otherBytes: listOf(
     object<OtherBytes>({ offsetBytes: count, lengthBytes: count, hex: hexText }, 'refuse'),
   ),
@@ -343,13 +349,9 @@ export const restoredLog: Reader<Uint8Array> = converted(
     if (headerHex.length !== 2 * Math.min(HEADER_BYTES, excerptBytes)) {
       throw new JsonFault('headerHex', 'has the wrong length');
     }
-    checkOrder(
-      dirtyRuns.map(({ first, count: length }) => [first, length]),
-      shown,
-      'dirtyRuns',
-    );
-    const stretches = otherBytes.map(({ offsetBytes, lengthBytes }) => [offsetBytes, lengthBytes]);
-    checkOrder(stretches as [number, number][], excerptBytes, 'otherBytes');
+    checkOrder(dirtyRuns, shown, 'dirtyRuns');
+    const stretches = otherBytes.map((one) => ({ first: one.offsetBytes, count: one.lengthBytes }));
+    checkOrder(stretches, excerptBytes, 'otherBytes');
     const empty = otherBytes.findIndex((stretch) => stretch.hex === '');
     if (empty >= 0) throw new JsonFault(`otherBytes[${empty}].hex`, 'is empty');
 
@@ -362,9 +364,9 @@ export const restoredLog: Reader<Uint8Array> = converted(
 );
 
 /** Checks that the spans are ascending, not empty, without overlap and within `end`. */
-function checkOrder(spans: readonly (readonly number[])[], end: number, at: string): void {
+function checkOrder(spans: readonly RegionSpan[], end: number, at: string): void {
   let reached = 0;
-  for (const [index, [first = 0, length = 0]] of spans.entries()) {
+  for (const [index, { first, count: length }] of spans.entries()) {
     if (first < reached || length === 0) throw new JsonFault(`${at}[${index}]`, 'is out of order');
     reached = first + length;
     if (reached > end) throw new JsonFault(`${at}[${index}]`, 'extends past the end');

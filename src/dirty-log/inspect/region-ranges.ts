@@ -1,6 +1,7 @@
 /** Parses and formats region lists: `5,17-20` is region 5 and regions 17 to 20. */
 import { MirrorError } from '../../errors.ts';
 import type { RegionCount } from '../../units.ts';
+import type { RegionBitset } from '../region-bitset.ts';
 
 /** `count` consecutive regions, starting with `first`. */
 export interface RegionSpan {
@@ -43,8 +44,17 @@ function parsePiece(piece: string, regions: RegionCount): RegionSpan {
   return { first, count: last - first + 1 };
 }
 
-export function formatRanges(spans: readonly RegionSpan[]): string {
-  return spans.map(formatRange).join(',');
+/** The runs of bits that are `wanted`. Can be iterated more than once. */
+export function spansOf(bits: RegionBitset, wanted: boolean): Iterable<RegionSpan> {
+  return {
+    *[Symbol.iterator]() {
+      for (const { first, count, set } of bits.runs()) if (set === wanted) yield { first, count };
+    },
+  };
+}
+
+export function formatRanges(spans: Iterable<RegionSpan>): string {
+  return Array.from(spans, formatRange).join(',');
 }
 
 export function formatRange({ first, count }: RegionSpan): string {

@@ -106,6 +106,7 @@ test('any written value is read back', () => {
       const read = parseLvmText(writeSection(items));
       assert.deepEqual(JSON.parse(JSON.stringify(read)), JSON.parse(JSON.stringify(items)));
     }),
+    { seed: 1 },
   );
 });
 

@@ -23,7 +23,8 @@ function bitmapOf(member: Uint8Array): MdBitmap {
   return readMdBitmap('/dev/vda', bytes, header, offset, superblock);
 }
 
-const spans = ({ dirtyRuns }: MdBitmap) => dirtyRuns.map(({ first, count }) => `${first}+${count}`);
+const spans = ({ dirtyRuns }: MdBitmap) =>
+  [...dirtyRuns].map(({ first, count }) => `${first}+${count}`);
 
 describe('a member written by md', () => {
   test.each([
