@@ -4,11 +4,14 @@ import path from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { logBytes } from '../dirty-log/inspect/log-bytes.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { testUnless } from '../storage/scratch-devices.ts';
 import { Bench } from './run-command.ts';
 
 const PROGRAM = path.join(import.meta.dirname, '../../dist/cli/start.js');
 const REGIONS = 800_000;
+const slowTest = testUnless(IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : null);
 const cwd = scratchDirectory();
 for (const [name, byte] of Object.entries({ half: 0x55, dirty: 0 })) {
   const header = logBytes(REGIONS, []).subarray(0, 1024);
@@ -36,7 +39,7 @@ test.each([
   expect(stdout.slice(-1000)).toContain(end);
 });
 
-test('log restore needs a heap of at most 64 MiB', async () => {
+slowTest('log restore needs a heap of at most 64 MiB', async () => {
   const env = { MIRRORCTL_STATE_DIR: cwd };
   const log = (...words: string[]) =>
     execa(process.execPath, ['--max-old-space-size=64', PROGRAM, 'log', ...words], { cwd, env });
@@ -48,7 +51,7 @@ test('log restore needs a heap of at most 64 MiB', async () => {
   expect(restored?.equals(half as Buffer)).toBe(true);
 });
 
-test('regions lists 160,000 runs', async () => {
+slowTest('regions lists 160,000 runs', async () => {
   const bench = new Bench();
   bench.legs(160_000 * 4096);
   const log = Buffer.concat([logBytes(160_000, []).subarray(0, 1024), Buffer.alloc(20_480, 0x55)]);
