@@ -20,7 +20,7 @@ import type { CheckReport, CheckTally } from '../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { CompareOutcome } from '../storage/copy/copy-messages.ts';
 import { closeDevices } from '../storage/open/open-device.ts';
-import type { RegionIndex } from '../units.ts';
+import type { LegIndex, RegionIndex } from '../units.ts';
 import { legIndex } from '../units.ts';
 
 /** One region is compared while the next one is queued. */
@@ -31,6 +31,8 @@ export interface OfflineCheckOptions {
   readonly paths: StatePaths;
   readonly definition: MirrorDefinition;
   readonly options: CheckOptions;
+  /** The legs to compare. The comparer numbers them by their place in this list. */
+  readonly legs: readonly LegIndex[];
   /** True for regions that are out of sync: the next activation copies them anyway. */
   isSkipped(region: number): boolean;
   now(): Date;
@@ -46,7 +48,8 @@ export async function checkOffline(check: OfflineCheckOptions): Promise<CheckRep
   const { paths, definition } = check;
   const lock = lockMirror(paths, definition.name, 'change');
   try {
-    const { devices, places } = await lockForReading(definition.legs, definition.sizeBytes);
+    const legs = definition.legs.filter((_, leg) => check.legs.includes(legIndex(leg)));
+    const { devices, places } = await lockForReading(legs, definition.sizeBytes);
     const comparer = openComparer(places);
     try {
       return await new OfflineRun(check, comparer).run();
@@ -92,7 +95,7 @@ class OfflineRun {
     while (this.#next < options.end && !interruption.aborted) {
       const region = this.#next as RegionIndex;
       this.#next += 1;
-      if (this.#check.isSkipped(region)) {
+      if (this.#check.legs.length < 2 || this.#check.isSkipped(region)) {
         this.#count('skipped');
         continue;
       }
@@ -116,7 +119,7 @@ class OfflineRun {
 
   async #compare(region: RegionIndex): Promise<void> {
     const job = {
-      legs: this.#check.definition.legs.map((_, leg) => legIndex(leg)),
+      legs: this.#check.legs.map((_, place) => legIndex(place)),
       offset: this.#geometry.startOf(region),
       length: this.#geometry.lengthOf(region),
     };
@@ -129,13 +132,18 @@ class OfflineRun {
   }
 
   #record(region: RegionIndex, { unreadable, difference }: CompareOutcome): void {
-    const readable = this.#check.definition.legs.length - unreadable.length;
+    const { legs } = this.#check;
+    const readable = legs.length - unreadable.length;
     if (unreadable.length > 0) this.#count('unreadable');
     this.#count(readable < 2 ? 'skipped' : 'compared');
     if (difference !== null) {
       this.#count('different');
       this.#differing[region] = 1;
-      this.#recorder.add({ region, repaired: false, ...difference });
+      const hashes = difference.hashes.map((hash) => ({
+        ...hash,
+        leg: legs[hash.leg] as LegIndex,
+      }));
+      this.#recorder.add({ region, repaired: false, ...difference, hashes });
     } else if (unreadable.length === 0) {
       this.#differing[region] = 0;
     }

@@ -10,9 +10,11 @@ import type { CheckRequest } from '../control/protocol/messages.ts';
 import type { LegStatus } from '../control/protocol/mirror-status.ts';
 import { isUnfinished } from '../daemon/check/check-recorder.ts';
 import { MirrorError } from '../errors.ts';
+import { openLeg } from '../legs/choose-leg.ts';
 import { readCheckFile } from '../state/check-file.ts';
 import type { CheckReport, CheckStatus } from '../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
+import { legIndex } from '../units.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
 const POLL_EVERY_MS = 200;
@@ -27,8 +29,8 @@ export type CheckProgress = (
 
 export interface FinishedCheck {
   readonly report: CheckReport;
-  /** Those of an active mirror, of which some may be missing or offline. */
-  readonly legs: readonly LegStatus[];
+  /** Those of an active mirror, of which some may be missing or offline; or those an import lacks. */
+  readonly legs: readonly Pick<LegStatus, 'path' | 'letter' | 'cause'>[];
 }
 
 export async function openCheck(mirror: MirrorAccess): Promise<MirrorCheck> {
@@ -123,10 +125,17 @@ export class MirrorCheck {
     const { checkOffline } = await import('./check-inactive.ts');
     const { paths, surroundings } = this.#mirror;
     const interruption = surroundings.interruption();
+    const { legs, readOnly } = this.definition;
+    // An import keeps the place of a leg that was not given.
+    const lost = legs.filter(
+      (leg) =>
+        readOnly && leg.stage === 'joining' && openLeg({ ...leg, lengthBytes: 0 }).isToBeCreated(),
+    );
     const report = await checkOffline({
       paths,
       definition: this.definition,
       options,
+      legs: legs.flatMap((leg, index) => (lost.includes(leg) ? [] : [legIndex(index)])),
       isSkipped: await this.#findSkipped(),
       now: surroundings.now,
       sleep: surroundings.sleep,
@@ -134,7 +143,10 @@ export class MirrorCheck {
       onProgress: (sofar) => onProgress(sofar, null),
     });
     interruption.throwIfAborted();
-    return { report, legs: [] };
+    return {
+      report,
+      legs: lost.map(({ path }) => ({ path, letter: 'D', cause: 'does not exist' })),
+    };
   }
 
   /**

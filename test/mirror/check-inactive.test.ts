@@ -7,7 +7,7 @@ import { readCheckFile } from '../../src/state/check-file.ts';
 import { lockMirror } from '../../src/state/mirror-lock.ts';
 import type { CheckReport } from '../../src/state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../src/state/schema/definition.ts';
-import { byteCount } from '../../src/units.ts';
+import { byteCount, legIndex } from '../../src/units.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { HOME } from '../state/example-definition.ts';
 
@@ -36,6 +36,7 @@ function newCheck(
     paths,
     definition,
     options: { first: 0, end: REGIONS, repairFrom: null, throttle: null, anew: false },
+    legs: [legIndex(0), legIndex(1)],
     isSkipped: () => false,
     now: () => {
       ms += 1;

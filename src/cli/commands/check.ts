@@ -1,11 +1,15 @@
 /** `mirrorctl check NAME`: compares the legs region by region, and shows progress and result. */
 
-import type { LegStatus } from '../../control/protocol/mirror-status.ts';
 import { parseRanges } from '../../dirty-log/inspect/region-ranges.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
 import { findLeg } from '../../legs/leg-address.ts';
-import type { CheckProgress, MirrorCheck, StartCheck } from '../../mirror/check-legs.ts';
+import type {
+  CheckProgress,
+  FinishedCheck,
+  MirrorCheck,
+  StartCheck,
+} from '../../mirror/check-legs.ts';
 import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
@@ -244,7 +248,7 @@ function printResult(
   name: string,
   report: CheckReport,
   flags: Flags,
-  legs: readonly LegStatus[],
+  legs: FinishedCheck['legs'],
 ): ExitCode {
   print(environment, name, report, flags);
   const badLegs = legs.filter(({ letter }) => letter === 'D');
