@@ -73,9 +73,14 @@ test('a blocked write stays blocked after another change of the mirror', async (
   client.close();
 });
 
-test('a blocked write fails when the mirror is deactivated', async () => {
+test('a blocked write gets no reply at a deactivation, and can be repeated afterwards', async () => {
   const { mirror, answer, client } = await mirrorWithBlockedWrite();
   await mirror.do('deactivate', 'm', '--yes');
-  expect(await answer).toMatch('the server replied with error 5');
+  expect(await answer).toMatch('closed the connection');
   client.close();
+  await mirror.activate();
+  const again = await mirror.connect();
+  await again.write(MIB, DATA);
+  expect(Buffer.compare(await again.read(MIB, 4 * KIB), DATA)).toBe(0);
+  again.close();
 });

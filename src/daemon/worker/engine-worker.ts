@@ -327,8 +327,9 @@ class EngineWorker {
   }
 
   async #closeConnections(): Promise<void> {
-    this.#table.runner.feed({ kind: 'failBlockedWrites' });
+    // In this order, blocked writes get no reply, and their clients repeat them.
     this.#listenerClosed ??= this.#listener.close();
+    this.#table.runner.feed({ kind: 'failBlockedWrites' });
     await this.#listenerClosed;
     this.#carryOut(this.#lifecycle.report('connectionsClosed'));
   }

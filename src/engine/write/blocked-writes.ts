@@ -4,7 +4,7 @@
  *
  *   a write fails on a leg ─▶ blocked ─▶ answered when the administrator fails, clears, replaces
  *                                        or removes the leg, or recovery has copied the regions
- *                                     ─▶ fails when the mirror is stopped
+ *                                     ─▶ fails when the mirror is stopped; NBD clients get no reply
  *                                     ─▶ submitted again when another table is loaded
  *
  * A blocked write is in the log and on the remaining legs, so reads may return its data, as for any

@@ -13,7 +13,9 @@
  * connection until memory is released (memory-budget.ts).
  *
  * A server that stops never replies with ESHUTDOWN: qemu and Linux report that as an I/O error, but
- * they repeat a request that was not answered when the connection ended.
+ * they repeat a request that was not answered when the connection ended. So a write that fails
+ * during the stop, as blocked writes do, gets no reply either. A failed flush is reported: the next
+ * server would not know of the loss.
  *
  * Invariants: The mirror gets only complete, valid requests. Each request that it takes is answered
  * exactly once, in the order of completion. The payload of a refused write is discarded as it is
@@ -69,6 +71,8 @@ const OUTCOME_ERRORS: Readonly<Record<Exclude<BlockOutcome, 'ok' | 'shuttingDown
   stale: { error: NBD_ERROR.EIO, message: 'others have written while this client was waiting' },
 };
 
+const WRITING: ReadonlySet<number> = new Set([COMMAND.WRITE, COMMAND.WRITE_ZEROES, COMMAND.TRIM]);
+
 /** What a session gets from its listener. */
 export interface SessionParts {
   readonly exports: ExportSet;
@@ -115,6 +119,7 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
   /** A limit prevents the session from taking further requests. */
   #isBlocked = false;
   #isPaused = false;
+  #isServerStopping = false;
   #hasInputEnded = false;
   #isProcessing = false;
   #isProcessScheduled = false;
@@ -200,6 +205,7 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
 
   /** Takes no further requests, and ends the connection when those in flight are answered. */
   close(): void {
+    this.#isServerStopping = true;
     this.#stopReading();
     this.process();
   }
@@ -404,7 +410,9 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
   }
 
   #reply(request: NbdRequest, outcome: BlockOutcome): void {
-    if (outcome === 'shuttingDown') this.#stopReading();
+    const isLeftToRepeat =
+      this.#isServerStopping && outcome === 'ioError' && WRITING.has(request.wire.command);
+    if (outcome === 'shuttingDown' || isLeftToRepeat) this.#stopReading();
     else if (outcome !== 'ok') this.#replyError(request.wire, OUTCOME_ERRORS[outcome]);
     else if (request.whole !== null) this.#replyData(request, request.whole);
     else this.#replies.pushSimpleReply(0, request.wire);

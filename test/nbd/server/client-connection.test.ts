@@ -341,6 +341,21 @@ describe('the end of a connection', () => {
     expect([client.transport.ended, client.budget.usedBytes]).toEqual([true, 0]);
   });
 
+  test('after close, a write that fails is left to be repeated; a failed flush is reported', () => {
+    const client = new FakeClient({ mirror: createMirror({ isSuspended: true }) });
+    client.request(
+      { command: WRITE, length: 512, payload: Buffer.alloc(512), cookie: 1 },
+      { command: WRITE_ZEROES, length: 512, cookie: 2 },
+      { command: TRIM, length: 512, cookie: 3 },
+      { command: FLUSH, cookie: 4 },
+    );
+    client.session.close();
+    for (const pending of [...client.mirror.pending]) pending.done('ioError');
+    client.settle();
+    expect(client.replies()).toMatchObject([{ cookie: 4, error: 5 }]);
+    expect([client.transport.ended, client.budget.usedBytes]).toEqual([true, 0]);
+  });
+
   test('close immediately ends an idle connection and one in the handshake', () => {
     for (const handshake of [true, false]) {
       const client = new FakeClient({ handshake });
