@@ -5,6 +5,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import path from 'node:path';
+import { execa } from 'execa';
 import { afterAll } from 'vitest';
 import { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
@@ -18,6 +19,7 @@ export const noEtcd =
 export class EtcdCluster {
   /** HOST:PORT of each member. */
   readonly members: readonly string[];
+  readonly #directory: string;
   readonly #commands: readonly (readonly string[])[];
   readonly #processes: (ChildProcess | null)[] = [];
 
@@ -25,7 +27,7 @@ export class EtcdCluster {
   static async start(count: number, options: readonly string[] = []): Promise<EtcdCluster> {
     const ports = await freePorts(2 * count);
     const cluster = new EtcdCluster(ports.slice(0, count), ports.slice(count), options);
-    afterAll(() => Promise.all(cluster.members.map((_, member) => cluster.kill(member))));
+    afterAll(() => Promise.all(cluster.#processes.map((_, member) => cluster.kill(member))));
     for (const member of cluster.members.keys()) cluster.startMember(member);
     await cluster.ready();
     return cluster;
@@ -37,6 +39,7 @@ export class EtcdCluster {
     options: readonly string[],
   ) {
     const directory = scratchDirectory(existsSync('/dev/shm') ? '/dev/shm' : undefined);
+    this.#directory = directory;
     const url = (port: number | undefined) => `http://127.0.0.1:${port}`;
     this.members = clientPorts.map((port) => `127.0.0.1:${port}`);
     const peers = peerPorts.map((port, member) => `m${member}=${url(port)}`).join(',');
@@ -72,6 +75,25 @@ export class EtcdCluster {
 
   startMember(member: number): void {
     this.#processes[member] = spawn('etcd', this.#commands[member] ?? [], { stdio: 'ignore' });
+  }
+
+  /** Adds a member that does not vote, and returns its HOST:PORT. It may not listen yet. */
+  async addLearner(): Promise<string> {
+    const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`) as [
+      string,
+      string,
+    ];
+    const add = ['member', 'add', 'learner', '--learner', '--peer-urls', peer];
+    const { stdout } = await execa('etcdctl', ['--endpoints', this.members.join(','), ...add]);
+    const [, peers = ''] = /ETCD_INITIAL_CLUSTER="(.*)"/.exec(stdout) ?? [];
+    const words = [
+      ...['--name', 'learner', '--data-dir', path.join(this.#directory, 'learner')],
+      ...['--listen-client-urls', client, '--advertise-client-urls', client],
+      ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
+      ...['--initial-cluster', peers, '--initial-cluster-state', 'existing'],
+    ];
+    this.#processes.push(spawn('etcd', words, { stdio: 'ignore' }));
+    return new URL(client).host;
   }
 
   signal(member: number, signal: 'SIGSTOP' | 'SIGCONT'): void {

@@ -5,22 +5,27 @@ import type { Http2Server, ServerHttp2Stream } from 'node:http2';
 import { createSecureServer, createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
+import { Client, credentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { EtcdAccess } from '../../src/cluster/etcd/etcd-access.ts';
 import { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
 import { findLeaseMsMax } from '../../src/cluster/etcd/etcd-lease.ts';
+import { methodOf } from '../../src/cluster/etcd/etcd-messages.ts';
 import { Authority, noOpenssl } from '../nbd/certificates.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { testUnless } from '../storage/scratch-devices.ts';
+import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { EtcdCluster, noEtcd } from './etcd-cluster.ts';
 
 const PERMISSION_DENIED = 7;
 const FAILED_PRECONDITION = 9;
+const LEARNER_REFUSAL = 'etcdserver: rpc not supported for learner';
 const LIMITS = { timeoutMs: WAIT_LIMIT.timeout };
 
 const slowElections =
   noEtcd === null ? await EtcdCluster.start(1, ['--election-timeout', '14000']) : null;
+
+const learning = noEtcd === null ? await EtcdCluster.start(1) : null;
 
 /** Returns the address of a member that refuses each call. */
 async function member(status: number, message: string, server: Http2Server = createServer()) {
@@ -43,16 +48,32 @@ function call(members: string[], tls: EtcdAccess['tls'] = null, limits = LIMITS)
 }
 
 test('a learner of etcd 3.6 is left for another member', async () => {
-  const learner = await member(FAILED_PRECONDITION, 'etcdserver: rpc not supported for learner');
+  const learner = await member(FAILED_PRECONDITION, LEARNER_REFUSAL);
   await expect(call([learner, await voter()])).rejects.toThrow('reached');
 });
 
-test('http_proxy does not divert the connection', async () => {
+testUnless(noEtcd ?? missing('etcdctl'))('a real learner refuses with the same words', async () => {
+  const cluster = learning as EtcdCluster;
+  const learner = await cluster.addLearner();
+  const grpc = new Client(learner, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
+  onTestFinished(() => grpc.close());
+  const { path: method, encode, decode } = methodOf('Range');
+  const refusal = () =>
+    new Promise((resolve) => {
+      const request = { key: Buffer.from('/') };
+      grpc.makeUnaryRequest(method, encode, decode, request, (error) => resolve(error?.details));
+    });
+  await expect.poll(refusal, WAIT_LIMIT).toBe(LEARNER_REFUSAL);
+  expect(await call([learner, ...cluster.members])).toMatchObject({ kvs: [] });
+});
+
+test.each(['http_proxy', 'https_proxy'])('%s does not divert a local connection', async (name) => {
   const proxy = createServer();
   const connections = vi.fn((socket) => socket.destroy());
   proxy.on('connection', connections);
-  vi.stubEnv('http_proxy', `http://${await voter(proxy)}`);
-  for (const name of ['https_proxy', 'grpc_proxy', 'no_proxy']) vi.stubEnv(name, undefined);
+  for (const other of ['https_proxy', 'grpc_proxy', 'no_proxy', 'NO_PROXY'])
+    vi.stubEnv(other, undefined);
+  vi.stubEnv(name, `http://${await voter(proxy)}`);
   onTestFinished(() => void vi.unstubAllEnvs());
   await call([await voter()], null, { timeoutMs: 0 }).catch(() => {});
   expect(connections).not.toHaveBeenCalled();

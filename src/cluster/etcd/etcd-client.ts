@@ -20,6 +20,7 @@ import type { Answer, Compare, Entry, KeyRange, Transaction } from '../rules/tra
 import type { EtcdAccess } from './etcd-access.ts';
 import type { Answers, Call, KeyValue } from './etcd-messages.ts';
 import { EQUAL, methodOf, TARGETS } from './etcd-messages.ts';
+import { usesProxy } from './etcd-proxy.ts';
 
 export interface CallLimits {
   /** How long the call is repeated; Infinity: until it is answered. */
@@ -276,13 +277,12 @@ const isFull = ({ details = '' }: EtcdError): boolean =>
   details.includes('database space exceeded');
 
 function connectTo(member: string, tls: EtcdAccess['tls']): Client {
-  const { https_proxy, grpc_proxy } = process.env;
-  // Unlike etcdctl, grpc-js would also use http_proxy.
+  const host = member.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
+  const port = Number(member.split(':').at(-1));
   const options = {
     ...CHANNEL_OPTIONS,
-    'grpc.enable_http_proxy': https_proxy || grpc_proxy ? 1 : 0,
+    'grpc.enable_http_proxy': usesProxy(host, port, process.env) ? 1 : 0,
   };
-  const host = member.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
   if (tls === null || isIP(host) === 0) return new Client(member, securityOf(tls, {}), options);
   // grpc-js always sends a server name, and Node.js 25 refuses an address there, as RFC 6066 does.
   const security = securityOf(tls, {
