@@ -72,8 +72,9 @@ export class SimulatedEtcd {
       compares.length,
       reads.length,
     );
-    if (puts.some(({ isLeased }) => isLeased) && this.hasExpired(lease)) return null;
     const isCommitted = compares.every((compare) => this.#isTrue(compare));
+    // etcd looks only at the operations that it carries out.
+    if (isCommitted && puts.some(({ isLeased }) => isLeased) && this.hasExpired(lease)) return null;
     if (isCommitted) this.#write(puts, deletes, lease);
     const entries: Entry[] = [];
     for (const range of reads) entries.push(...this.entries(range));
