@@ -55,14 +55,16 @@ const answer = object({ blockdevices: listOf(deviceTree) });
 export function listDisks(paths: readonly string[] = []): readonly Disk[] {
   // Without the column NAME, lsblk nests devices only with --tree.
   const words = ['--json', '--tree', '--bytes', '--output', COLUMNS.join(','), ...paths];
-  const { stdout, stderr, error } = spawnSync('lsblk', words, { encoding: 'utf8' });
-  if (error !== undefined || (stdout === '' && stderr !== '')) {
+  const { status, stdout, stderr, error } = spawnSync('lsblk', words, { encoding: 'utf8' });
+  const disks =
+    error !== undefined || stdout === '' ? [] : readJson(stdout, answer).blockdevices.flat();
+  // After some failures lsblk still prints an empty list.
+  if (error !== undefined || (disks.length === 0 && status !== 0 && stderr !== '')) {
     const isMissing = (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
     const reason = isMissing ? 'lsblk (util-linux) is not installed' : stderr.trim();
     const hint = 'name the files or directories to look at: mirrorctl scan PATH';
     throw new MirrorError('IO_UNAVAILABLE', `cannot list disks: ${reason}`, {}, hint, error);
   }
-  const disks = stdout === '' ? [] : readJson(stdout, answer).blockdevices.flat();
   // A volume on several disks is listed below each of them; a device without a medium has no size.
   return disks.filter(({ path, sizeBytes }, index) => {
     return sizeBytes > 0 && disks.findIndex((disk) => disk.path === path) === index;

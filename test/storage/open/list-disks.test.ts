@@ -1,9 +1,11 @@
 /** Parsing of lsblk's answer; a script plays lsblk. Real devices are listed in test/cli/commands/scan.test.ts. */
+import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { listDisks } from '../../../src/storage/open/list-disks.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { attachLoop, missing, noLoopDevices, scratchFile, testUnless } from '../scratch-devices.ts';
 
 let directory: string;
 beforeEach(() => {
@@ -15,7 +17,7 @@ afterEach(() => {
 });
 
 function letAnswer(answer: string, error = ''): void {
-  const script = `#!/bin/sh\nprintf %s '${answer}'\nprintf %s '${error}' >&2\n`;
+  const script = `#!/bin/sh\nprintf %s '${answer}'\nprintf %s '${error}' >&2\nexit ${error ? 1 : 0}\n`;
   fs.writeFileSync(path.join(directory, 'lsblk'), script, { mode: 0o755 });
 }
 
@@ -47,6 +49,33 @@ test('a disk is in use if a device on one of its partitions is', () => {
     { path: '/dev/vg-home', type: 'lvm', holder: `mounted at ${mountPoint}` },
   ]);
 });
+
+testUnless(noLoopDevices ?? missing('lsblk') ?? missing('addpart'))(
+  'the real lsblk answers with the keys, types and nesting of the script',
+  () => {
+    const words = path.join(directory, 'words');
+    fs.writeFileSync(path.join(directory, 'lsblk'), `#!/bin/sh\necho "$@" >${words}`, {
+      mode: 0o755,
+    });
+    listDisks();
+    vi.unstubAllEnvs();
+    const disk = attachLoop(scratchFile(directory, 'disk.img', 2 ** 20), '--partscan');
+    execFileSync('addpart', [disk, '1', '1024', '512']);
+    const asked = [...fs.readFileSync(words, 'utf8').trim().split(' '), disk];
+    const real = (name: string, more: object) => {
+      const number = fs.readFileSync(`/sys/class/block/${name}/dev`, 'utf8').trim();
+      return device(name, number, more);
+    };
+    const name = path.basename(disk);
+    const children = [real(`${name}p1`, { type: 'part', size: 2 ** 18 })];
+    expect(JSON.parse(execFileSync('lsblk', asked, { encoding: 'utf8' }))).toEqual({
+      blockdevices: [real(name, { type: 'loop', size: 2 ** 20, children })],
+    });
+    const failed = spawnSync('lsblk', [...asked.slice(0, -1), words], { encoding: 'utf8' });
+    expect(failed.stderr).toMatch(/^lsblk: /);
+    expect(() => listDisks([words])).toThrow(`cannot list disks: ${failed.stderr.trim()}`);
+  },
+);
 
 test('without lsblk, or after its failure, the error says so', () => {
   const failure = (reason: string) =>
