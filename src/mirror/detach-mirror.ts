@@ -6,7 +6,7 @@
  * Programs cannot be stopped while they wait for a mirror that is not active. So then the device is
  * disconnected first, which lets their requests fail.
  */
-import { rmSync, statSync } from 'node:fs';
+import { closeSync, constants, openSync, rmSync, statSync } from 'node:fs';
 import { kernelName } from '../attach/attacher.ts';
 import { disconnectKernelDevice, findKernelDevice } from '../attach/kernel-device.ts';
 import { runMount } from '../attach/run-mount.ts';
@@ -16,7 +16,8 @@ import type { Attachment } from '../state/attachment-file.ts';
 import { readAttachment, removeAttachment } from '../state/attachment-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
 import { fuseDiskPath } from '../state/paths.ts';
-import { describeHolder, findMountPoint } from '../storage/open/device-holders.ts';
+import { describeHolder, findMountPoint, loopDevicesOver } from '../storage/open/device-holders.ts';
+import type { DeviceIdentity } from '../storage/open/device-identity.ts';
 import { deviceNumber, identityOf, readSysfs, statOf } from '../storage/open/device-identity.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
@@ -98,12 +99,30 @@ function disconnect(name: string, device: string, isActive: boolean): void {
   // The device has ended, and another connection has its number now.
   if (index === null && stat !== null && isConnected(stat.rdev)) return;
   const identity = stat === null ? null : identityOf(stat);
-  const holder = identity === null ? null : describeHolder(identity);
-  if (isActive && holder !== null) {
+  const holder = isActive && identity !== null ? findHolder(device, identity) : null;
+  if (holder !== null) {
     const message = `${device} is in use: ${holder}`;
     throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, 'stop using it first');
   }
   if (index !== null) disconnectKernelDevice(index);
+}
+
+function findHolder(device: string, identity: DeviceIdentity): string | null {
+  const holder = describeHolder(identity);
+  if (holder !== null) return holder;
+  const [loop] = loopDevicesOver(identity);
+  if (loop !== undefined) return `used by ${loop}`;
+  return isClaimed(device) ? 'probably mounted in a container, or unmounted with --lazy' : null;
+}
+
+/** The kernel refuses O_EXCL while the device or a partition is mounted in any namespace (open(2)). */
+function isClaimed(device: string): boolean {
+  try {
+    closeSync(openSync(device, constants.O_RDONLY | constants.O_EXCL));
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EBUSY';
+  }
 }
 
 /** The NBD driver shows the process that has connected a device. */

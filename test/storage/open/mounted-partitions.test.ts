@@ -1,11 +1,16 @@
 /** A disk is in use if one of its partitions is; with the real lsblk, which list-disks.test.ts plays. */
 import assert from 'node:assert';
 import { execFileSync, spawnSync } from 'node:child_process';
+import { closeSync, openSync, symlinkSync } from 'node:fs';
+import path from 'node:path';
 import { expect } from 'vitest';
+import { writeAttachment } from '../../../src/state/attachment-file.ts';
 import { describeHolder } from '../../../src/storage/open/device-holders.ts';
 import { identityAt } from '../../../src/storage/open/device-identity.ts';
 import { listDisks } from '../../../src/storage/open/list-disks.ts';
+import { ScratchMirror } from '../../end-to-end/scratch-mirror.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { WAIT_LIMIT } from '../../wait-limit.ts';
 import {
   attachLoop,
   missing,
@@ -41,4 +46,36 @@ testUnless(noPartitions ?? missing('lsblk'))('a mounted partition is a use of it
   } finally {
     spawnSync('umount', [mountPoint]);
   }
+});
+
+/** An active mirror that is recorded as attached, with `disk` in the place of the NBD device. */
+async function attachedAs(disk: string): Promise<ScratchMirror> {
+  const directory = scratchDirectory();
+  const legs = ['a.img', 'b.img'].map((leg) => path.join(directory, leg));
+  const mirror = new ScratchMirror(directory, legs);
+  await mirror.do('create', 'm', ...legs, '--size', '1M');
+  await mirror.activate();
+  const device = path.join(directory, 'device');
+  symlinkSync(disk, device);
+  const paths = { stateDir: mirror.stateDir, runtimeDir: path.join(mirror.stateDir, 'run') };
+  writeAttachment(paths, 'm', { device, mountPoint: null, activated: false });
+  return mirror;
+}
+
+testUnless(noPartitions)('detach sees a file system that no mount table shows', async () => {
+  const { disk, mountPoint } = mountedPartition();
+  const mirror = await attachedAs(disk);
+  const file = openSync(path.join(mountPoint, 'file'), 'w');
+  execFileSync('umount', ['--lazy', mountPoint]);
+  const refused = await mirror.run('detach', 'm').finally(() => closeSync(file));
+  expect(refused).toMatchObject({ exitCode: 75, stderr: expect.stringContaining('container') });
+  // The mount namespace of another test may have a copy of the mount.
+  await expect.poll(async () => (await mirror.run('detach', 'm')).exitCode, WAIT_LIMIT).toBe(0);
+});
+
+testUnless(noLoopDevices)('detach sees a loop device on the device', async () => {
+  const disk = attachLoop(scratchFile(scratchDirectory(), 'disk.img', MIB));
+  const above = attachLoop(disk);
+  const refused = await (await attachedAs(disk)).run('detach', 'm');
+  expect(refused).toMatchObject({ exitCode: 75, stderr: expect.stringContaining(above) });
 });
