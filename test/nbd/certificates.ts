@@ -43,6 +43,17 @@ export class Authority {
     return this;
   }
 
+  /** Writes ca-crl.pem, a list of revoked certificates with that of `role`. */
+  revoke(role: 'server' | 'client'): this {
+    writeFileSync(path.join(this.directory, 'revoked'), '');
+    const settings = '[ca]\ndefault_ca = own\n[own]\ndatabase = revoked\ndefault_md = sha256\n';
+    writeFileSync(path.join(this.directory, 'settings'), settings);
+    const ca = ['ca', '-config', 'settings', '-cert', 'ca-cert.pem', '-keyfile', 'ca-key.pem'];
+    this.#openssl(...ca, '-revoke', `${role}-cert.pem`);
+    this.#openssl(...ca, '-gencrl', '-crldays', '2', '-out', 'ca-crl.pem');
+    return this;
+  }
+
   /** Makes this authority's clients trust the servers of `other`. */
   trust(other: Authority): this {
     const [from, to] = [other, this].map(({ directory }) => path.join(directory, 'ca-cert.pem'));

@@ -3,6 +3,7 @@
  * that libnbd and nbdkit use:
  *
  *   DIR/ca-cert.pem                          signed the server's certificate
+ *   DIR/ca-crl.pem                           optional: the certificates that it has revoked
  *   DIR/client-cert.pem, client-key.pem      optional: identify this client
  *   KEYS                                     lines of USER:KEY in hexadecimal
  *
@@ -81,10 +82,12 @@ function certificates(given: string | null): ConnectionOptions {
   const directory = given ?? defaultDirectories().find((candidate) => existsSync(candidate));
   if (directory === undefined) return {};
   const ca = readTlsFile(path.join(directory, 'ca-cert.pem'));
+  const revoked = path.join(directory, 'ca-crl.pem');
+  const trust = existsSync(revoked) ? { ca, crl: readTlsFile(revoked) } : { ca };
   const certificate = path.join(directory, 'client-cert.pem');
-  if (!existsSync(certificate)) return { ca };
+  if (!existsSync(certificate)) return trust;
   const key = readTlsFile(path.join(directory, 'client-key.pem'));
-  return { ca, cert: readTlsFile(certificate), key };
+  return { ...trust, cert: readTlsFile(certificate), key };
 }
 
 function defaultDirectories(): string[] {

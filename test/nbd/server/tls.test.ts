@@ -185,6 +185,17 @@ function testDataPath(backend: (typeof DATA_PATHS)[number]): void {
     await expect(NbdClient.open(uri, 'm0')).rejects.toThrow('has a certificate instead of the key');
   });
 
+  test('our client refuses a server whose certificate is revoked, until it has a new one', async () => {
+    const own = new Authority(path.join(scratchDirectory(), 'pki')).sign('server').sign('client');
+    const tls = { certificates: own.directory, pskFile: null };
+    const at = await listen({ host: 'localhost', port: 0, tls });
+    const open = () => NbdClient.open(parseNbdUri(byCertificate(own, 'localhost', at)), 'm0');
+    own.revoke('server');
+    await expect(open()).rejects.toThrow('is not accepted: certificate revoked');
+    own.sign('server');
+    (await open()).close();
+  });
+
   test('our client names the reason why its certificate is refused', async () => {
     const open = (from: Authority) => {
       const uri = parseNbdUri(byCertificate(from));
