@@ -230,7 +230,8 @@ function placeOf(
   const volumes = group.physicalVolumes.filter(({ name }) => pieces.some(({ pv }) => pv === name));
   const absent = volumes.find(({ name }) => !paths.has(name));
   if (absent !== undefined) {
-    const device = absent.device ? `, which was ${absent.device}` : '';
+    // LVM writes "[unknown]" for a volume that it has not found.
+    const device = absent.device.startsWith('/') ? `, which was ${absent.device}` : '';
     return missingLeg(`${lv} is on physical volume ${absent.name} (${absent.id})${device}`);
   }
   const hasFailed = volumes.some((volume) => volume.hasFailed);

@@ -16,6 +16,8 @@ export interface LvmEvidence {
   readonly group: LvmVolumeGroup | null;
   /** False if the version that LVM uses is unreadable or unknown. */
   readonly isCurrent: boolean;
+  /** The number of the version that LVM uses, if it is unreadable or has a wrong checksum. */
+  readonly damagedSeqno: number | null;
   /** The physical volume in this image. */
   readonly pv: LvmPhysicalVolume | null;
 }
@@ -34,13 +36,19 @@ export function readLvm(file: Volume): LvmEvidence | null {
   );
   const { group, isCurrent } = newestGroup(copies);
   const pv = group?.physicalVolumes.find(({ id }) => id === label.pvId) ?? null;
-  return { pvId: label.pvId, copies, group, isCurrent, pv };
+  const current = copies.filter((copy) => copy.current);
+  const isIntact = isCurrent && current.some(({ checksumOk }) => checksumOk);
+  const damagedSeqno = isIntact ? null : (current[0]?.seqno ?? null);
+  return { pvId: label.pvId, copies, group, isCurrent, damagedSeqno, pv };
 }
 
 /** Returns the current version or, if that is damaged, the newest readable one. */
 function newestGroup(copies: readonly MetadataCopy[]): Pick<LvmEvidence, 'group' | 'isCurrent'> {
   const byTrust = [...copies].sort(
-    (one, other) => Number(other.current) - Number(one.current) || other.seqno - one.seqno,
+    (one, other) =>
+      Number(other.current) - Number(one.current) ||
+      Number(other.checksumOk) - Number(one.checksumOk) ||
+      other.seqno - one.seqno,
   );
   for (const { text, current } of byTrust) {
     try {

@@ -41,13 +41,13 @@ export function prepareLvmImport(
   cwd: string,
   readOnly: boolean,
 ): PlannedLvmImport {
-  const { group, isCurrent, paths: files } = readVolumes(cwd, volumes);
+  const { group, isCurrent, damagedSeqno, paths: files } = readVolumes(cwd, volumes);
   const mirror = chooseLvmMirror(group, lv);
   if (!mirror.ok) throw mirror.error;
   const planned = planLvmImport(group, mirror.value, files);
   if (!planned.ok) throw planned.error;
   const plan = planned.value;
-  const damage = describeDamage(plan);
+  const damage = describeDamage(plan, damagedSeqno);
   if (damage.length > 0 && !readOnly) {
     const hint =
       'omit --read-write and look at the data; activate --read-write allows writes later';
@@ -65,8 +65,13 @@ export function prepareLvmImport(
 /** Returns the newest metadata of the volumes, and the file of each physical volume. */
 function readVolumes(cwd: string, words: readonly string[]) {
   const volumes = words.map((word) => readVolume(cwd, word));
-  const groups = volumes.flatMap(({ group, isCurrent }) => (group ? [{ group, isCurrent }] : []));
-  const [newest, ...others] = groups.sort((one, other) => other.group.seqno - one.group.seqno);
+  const groups = volumes.flatMap(({ group, isCurrent, damagedSeqno }) =>
+    group ? [{ group, isCurrent, isIntact: isCurrent && damagedSeqno === null }] : [],
+  );
+  const [newest, ...others] = groups.sort(
+    (one, other) =>
+      other.group.seqno - one.group.seqno || Number(other.isIntact) - Number(one.isIntact),
+  );
   // A volume need not have metadata of its own (pvcreate --metadatacopies 0).
   const unknown = volumes.find(({ group, pvId }) => {
     return group === null && !newest?.group.physicalVolumes.some(({ id }) => id === pvId);
@@ -87,7 +92,10 @@ function readVolumes(cwd: string, words: readonly string[]) {
     }
     if (file !== undefined) paths.set(name, file);
   }
-  return { ...newest, paths };
+  // Damage does no harm if another volume has an intact copy of that version, or of a later one.
+  const harmfulFrom = newest.group.seqno + (newest.isIntact ? 1 : 0);
+  const damaged = volumes.find(({ damagedSeqno }) => (damagedSeqno ?? -1) >= harmfulFrom);
+  return { ...newest, damagedSeqno: damaged?.damagedSeqno ?? null, paths };
 }
 
 function readVolume(cwd: string, word: string): LvmEvidence & { word: string; file: string } {
@@ -176,11 +184,19 @@ function createOptionsOf(paths: StatePaths, name: string, plan: LvmImport, log: 
   };
 }
 
-function describeDamage({ mirror, legs, logs, source }: LvmImport): string[] {
+function describeDamage(
+  { mirror, legs, logs, source }: LvmImport,
+  damagedSeqno: number | null,
+): string[] {
   const damage = legs.flatMap((leg, index) => {
     if (leg.state === 'missing') return [`leg ${index} is missing: ${leg.reason}`];
     return leg.state === 'failed' ? [`LVM recorded leg ${index} as failed, so it is not read`] : [];
   });
+  if (damagedSeqno !== null) {
+    damage.unshift(
+      `version ${damagedSeqno} of LVM’s metadata is damaged, so a leg may have failed or lie elsewhere`,
+    );
+  }
   if (source > 0) {
     damage.push(`leg ${source} is the source; it lacks data if LVM had not finished copying to it`);
   }

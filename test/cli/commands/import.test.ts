@@ -88,6 +88,35 @@ describe('import of incomplete or mirrored data', () => {
     expect(out).toContain('warning: LVM’s current metadata is unreadable');
   });
 
+  /** Replaces text in the current metadata, and leaves its checksum. */
+  function damage(disk: string, image: Uint8Array, from: string, to: string): void {
+    const area = Buffer.from(image.buffer, 4096);
+    area.write(to, area.indexOf(from, Number(area.readBigUInt64LE(40))));
+    volume(disk, image);
+  }
+
+  test('prefers metadata whose checksum is right', async () => {
+    const pvs = volumes('lvm-disk');
+    damage('vda', lvmImage('lvm-disk', 'vda'), 'pe_start = 2048', 'pe_start = 2040');
+    const { out } = await bench.run('import', 'home', '--lvm', ...pvs);
+    expect(definition('home').legs[0].offsetBytes).toBe(MIB);
+    expect(out).not.toContain('warning');
+  });
+
+  test.each([
+    ['has a wrong checksum', 'device = "/dev/vda', 'device = "/dev/vdx'],
+    ['cannot be parsed', 'physical_volumes {', 'physical_volumes ?'],
+  ])('warns, and refuses writes, if the newest metadata %s', async (_, from, to) => {
+    const pvs = volumes('lvm-disk', ['vda', 'vdb', 'vdc']);
+    for (const disk of ['vdb', 'vdc']) {
+      damage(disk, withMissingVolume(lvmImage('lvm-disk', disk), 'pv0'), from, to);
+    }
+    const warning = 'version 4 of LVM’s metadata is damaged';
+    const { code, aside } = await bench.run('import', 'home', '--read-write', '--lvm', ...pvs);
+    expect([code, aside]).toEqual([65, expect.stringContaining(warning)]);
+    expect((await bench.run('import', 'home', '--lvm', ...pvs)).out).toContain(warning);
+  });
+
   test('combines both copies of a mirrored log', async () => {
     const pvs = volumes('lvm-mirrored');
     const image = lvmImage('lvm-mirrored', 'vdd');
