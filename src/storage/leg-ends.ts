@@ -39,7 +39,8 @@ interface Leg {
 }
 
 const CHECK_MS = 100;
-const PAGE_BYTES = 4096;
+/** Divides the size of a page on all machines. */
+const PAGE_BYTES_MIN = 4096;
 
 export class LegEnds {
   readonly ends: readonly LegEnd[];
@@ -126,7 +127,7 @@ function findEnd({ fd, kind, identity, isWritable, traits }: OpenDevice, bytes: 
 
 /** A hole begins with a page of zeroes, or with the rest of one. */
 export function mayContainHole(data: Uint8Array): boolean {
-  for (let at = 0; at < data.length; at += PAGE_BYTES) if (isZero(data, at)) return true;
+  for (let at = 0; at < data.length; at += PAGE_BYTES_MIN) if (isZero(data, at)) return true;
   return isZero(data, Math.max(0, data.length - 4));
 }
 

@@ -16,7 +16,15 @@ export const ENOSYS = -os.constants.errno.ENOSYS;
 export const ENXIO = -os.constants.errno.ENXIO;
 export const EOPNOTSUPP = -os.constants.errno.EOPNOTSUPP;
 
-const PAGE_BYTES = 4096;
+/** The smallest page size of Linux. */
+const PAGE_BYTES_MIN = 4096;
+let knownPageBytes = 0;
+
+/** The size of a page of memory and of the page cache. */
+export function systemPageBytes(): number {
+  knownPageBytes ||= Math.max(PAGE_BYTES_MIN, libc().getpagesize());
+  return knownPageBytes;
+}
 
 const RWF_DSYNC = 0x2;
 const RWF_NOWAIT = 0x8;
@@ -173,8 +181,9 @@ export function seekHole(fd: number, position: number): number {
  * because processors are slow between addresses that differ by little modulo 4 KiB.
  */
 export function pageAlignedBuffer(length: number): Buffer {
-  const buffer = Buffer.alloc(length + PAGE_BYTES);
-  const start = -Number(libc().address(buffer) % BigInt(PAGE_BYTES)) & (PAGE_BYTES - 1);
+  const pageBytes = systemPageBytes();
+  const buffer = Buffer.alloc(length + pageBytes);
+  const start = -Number(libc().address(buffer) % BigInt(pageBytes)) & (pageBytes - 1);
   return buffer.subarray(start, start + length);
 }
 
@@ -187,7 +196,7 @@ export function directAlignment(fd: number): { blockBytes: number; memoryBytes: 
   const result = libc().statx(fd, '', AT_EMPTY_PATH, STATX_DIOALIGN, stat);
   const view = new DataView(stat.buffer);
   const isReported = result === 0 && (view.getUint32(STATX_MASK_AT, true) & STATX_DIOALIGN) !== 0;
-  if (!isReported) return { blockBytes: PAGE_BYTES, memoryBytes: PAGE_BYTES };
+  if (!isReported) return { blockBytes: systemPageBytes(), memoryBytes: systemPageBytes() };
   const blockBytes = view.getUint32(STATX_OFFSET_ALIGN_AT, true);
   const memoryBytes = view.getUint32(STATX_MEMORY_ALIGN_AT, true);
   return blockBytes === 0 ? null : { blockBytes, memoryBytes };

@@ -88,6 +88,14 @@ interface Libc {
   readonly read: (fd: number, into: Uint8Array, size: number) => number;
   readonly inotifyInit: (flags: number) => number;
   readonly inotifyAdd: Deferrable<(fd: number, path: string, mask: number) => number>;
+  readonly getpagesize: () => number;
+  readonly cachestat: (
+    call: number,
+    fd: number,
+    range: BigUint64Array,
+    counts: BigUint64Array,
+    flags: number,
+  ) => number;
   readonly mlock2: (start: number, size: number, flags: number) => number;
   readonly prctl: (option: number, one: number, two: number, three: number, four: number) => number;
 }
@@ -125,6 +133,8 @@ const SIGNATURES = {
   read: 'int64_t read(int, void *, size_t)',
   inotifyInit: 'int inotify_init1(int)',
   inotifyAdd: 'int inotify_add_watch(int, const char *, uint32_t)',
+  getpagesize: 'int getpagesize()',
+  cachestat: 'long syscall(long, long, const void *, void *, long)',
   mlock2: 'int mlock2(uintptr_t, size_t, unsigned int)',
   prctl: 'int prctl(int, unsigned long, unsigned long, unsigned long, unsigned long)',
 } as const;

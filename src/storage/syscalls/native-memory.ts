@@ -6,16 +6,18 @@
  *   take(length)  ─▶ the smallest slot that fits ─▶ release ─▶ reused by the next `take`
  *
  * Each slot has an additional page before its data, so that the header of an NBD reply can directly
- * precede the data while the data stays aligned for direct I/O.
+ * precede the data while the data stays aligned for direct I/O. Slots that are smaller than a
+ * page are aligned to 4 KiB.
  *
  * The NBD server limits how much is in use (its memory budget). Free slots stay mapped, but large
  * ones beyond `IDLE_BYTES_MAX` return their pages to the system.
  */
 import { failInvariant, invariant } from '../../invariant.ts';
+import { systemPageBytes } from './file-calls.ts';
 import type { RingCalls } from './io-uring-calls.ts';
 
-const PAGE_BYTES = 4096;
 const SMALLEST_SHIFT = 12;
+const SMALLEST_BYTES = 1 << SMALLEST_SHIFT;
 const CLASS_COUNT = 14; // up to 32 MiB
 /** Small slots are mapped in blocks of this size. */
 const BLOCK_BYTES = 4 * 1024 * 1024;
@@ -84,19 +86,21 @@ export class NativeSlot {
 
 export class NativeMemory {
   readonly #calls: RingCalls;
+  readonly #pageBytes: number;
   readonly #free: readonly NativeSlot[][] = Array.from({ length: CLASS_COUNT }, () => []);
   readonly #addresses = new Map<ArrayBufferLike, number>();
   /** All legs are written from the same view, and reading its `buffer` is slow. */
   #lastView: Uint8Array | null = null;
   #lastAddress: number | null = null;
 
-  constructor(calls: RingCalls) {
+  constructor(calls: RingCalls, pageBytes: number = systemPageBytes()) {
+    this.#pageBytes = pageBytes;
     this.#calls = calls;
   }
 
   /** At least `length` bytes, not initialized. */
   take(length: number): NativeSlot {
-    const shift = length <= PAGE_BYTES ? 0 : 32 - Math.clz32(length - 1) - SMALLEST_SHIFT;
+    const shift = length <= SMALLEST_BYTES ? 0 : 32 - Math.clz32(length - 1) - SMALLEST_SHIFT;
     const free = this.#free[shift] ?? failInvariant(`no slot is ${length} bytes long`);
     if (free.length === 0) this.#map(shift, free);
     const slot = free.pop();
@@ -115,15 +119,16 @@ export class NativeMemory {
   }
 
   #map(shift: number, free: NativeSlot[]): void {
-    const sizeBytes = PAGE_BYTES << shift;
-    const stride = PAGE_BYTES + sizeBytes;
+    const sizeBytes = SMALLEST_BYTES << shift;
+    const headerBytes = sizeBytes < this.#pageBytes ? SMALLEST_BYTES : this.#pageBytes;
+    const stride = headerBytes + sizeBytes;
     const count = Math.max(1, Math.floor(BLOCK_BYTES / stride));
     const address = this.#calls.map(count * stride, -1, 0);
     invariant(address > 0, `no memory for ${count * stride} bytes: errno ${-address}`);
     const memory = this.#calls.view(address, count * stride);
     this.#addresses.set(memory, address);
     for (let index = 0; index < count; index += 1) {
-      const offset = index * stride + PAGE_BYTES;
+      const offset = index * stride + headerBytes;
       const place = { memory, address, offset, sizeBytes };
       free.push(new NativeSlot(place, free, (slot) => this.#freed(slot, free)));
     }

@@ -1,8 +1,10 @@
+import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { InvariantBroken } from '../../../src/invariant.ts';
+import { systemPageBytes } from '../../../src/storage/syscalls/file-calls.ts';
 import { ringCalls } from '../../../src/storage/syscalls/io-uring-calls.ts';
 import type { NativeSlot } from '../../../src/storage/syscalls/native-memory.ts';
 import { NativeMemory } from '../../../src/storage/syscalls/native-memory.ts';
@@ -89,6 +91,27 @@ describeUnless(calls === null ? 'needs koffi' : null)('NativeMemory', () => {
     for (const slot of slots) slot.release();
     // Returned pages read as zeroes. The pages of two slots are kept.
     expect(slots.map((slot) => slot.data(1)[0])).toEqual([7, 7, 0, 0]);
+  });
+
+  test.each([16_384, 65_536])('with pages of %i bytes, whole pages are returned', (pageBytes) => {
+    const real = calls as NonNullable<typeof calls>;
+    const advised: number[] = [];
+    const withLargePages: typeof real = {
+      ...real,
+      map: (bytes) => Math.ceil(real.map(bytes + pageBytes, -1, 0) / pageBytes) * pageBytes,
+      advise: (address, bytes) => advised.push(address % pageBytes, bytes % pageBytes),
+    };
+    const memory = new NativeMemory(withLargePages, pageBytes);
+    for (const length of [pageBytes, pageBytes, MIB, MIB]) {
+      expect(memory.take(length).address % pageBytes).toBe(0);
+    }
+    expect(memory.take(1).sizeBytes).toBe(4096);
+    for (const slot of Array.from({ length: 3 }, () => memory.take(32 * MIB))) slot.release();
+    expect(advised).toEqual([0, 0]);
+  });
+
+  test('pages have the size that the system reports', () => {
+    expect(systemPageBytes()).toBe(Number(execFileSync('getconf', ['PAGESIZE'], { encoding: 'utf8' })));
   });
 
   test('addressOf returns null for other memory', () => {
