@@ -130,6 +130,42 @@ test('modules without I/O do not read the clock, random numbers or the process',
   expect(uses).toEqual([]);
 });
 
+/** The modules of the engine worker that contain calls that block, and what these calls are for. */
+const BLOCKING_IN_ENGINE: Readonly<Record<string, string>> = {
+  'nbd/client/start-tls.ts': 'keys and certificates',
+  'nbd/server/peer.ts': '/proc',
+  'nbd/server/tls-server.ts': 'keys and certificates',
+  'sockets/unix-socket.ts': 'sockets',
+  'storage/files/allocation.ts': 'holes, only of legs without `mayStall`',
+  'storage/files/fs-backend.ts': 'writes without `mayStall`; reads as cached-reads.ts allows',
+  'storage/leg-ends.ts': 'sizes without `mayStall`; opens backing files when a table is loaded',
+  'storage/open/device-content.ts': 'only called by other threads',
+  'storage/open/device-identity.ts': 'sysfs; backing files when a table is loaded',
+  'storage/open/device-properties.ts': 'ioctl without a lock; statfs when a table is loaded',
+  'storage/open/direct-io.ts': 'attributes when a table is loaded',
+  'storage/open/read-bounded.ts': 'keys',
+  'storage/open/side-flush.ts': 'only called by other threads',
+  'storage/syscalls/file-calls.ts': 'defines the calls',
+  'storage/syscalls/libc.ts': 'defines the calls',
+  'storage/uring/io-uring.ts': 'closes the ring',
+  'storage/uring/ring-connection.ts': 'closes sockets',
+  'storage/uring/ring-device.ts': 'writes without `mayStall`; reads as cached-reads.ts allows',
+};
+
+test('the engine worker makes no blocking calls but the known ones', () => {
+  const loaded = new Set(['daemon/worker/engine-worker.ts']);
+  for (const name of loaded) {
+    const file = files.find((one) => one.name === name) as (typeof files)[number];
+    for (const { target, line } of importsOf(file)) {
+      const start = file.lines.slice(0, line).findLast((text) => /^(im|ex)port /.test(text));
+      if (!/^\w+ type /.test(start ?? '')) loaded.add(target);
+    }
+  }
+  const blocking = /\b(\w*[a-z](?<!In|[oO]utOf)Sync|seek(End|Data|Hole)|preadNowait|libc)\(/;
+  const found = files.filter(({ name, lines }) => loaded.has(name) && blocking.test(lines.join()));
+  expect(found.map(({ name }) => name).sort()).toEqual(Object.keys(BLOCKING_IN_ENGINE).sort());
+});
+
 test('every file starts with a comment that says what it does', () => {
   const silent = files.filter(({ lines }) => lines[0]?.startsWith('/**') !== true);
   expect(silent.map(({ name }) => name)).toEqual([]);

@@ -16,6 +16,7 @@ import { eraseLabel, labelReserve, readLabel, writeLabel } from '../storage/open
 import { legIdentity, legStamp } from '../storage/open/leg-identity.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
 import { peekDevice } from '../storage/open/peek-device.ts';
+import { deviceAnswers, PROBE_MS_MAX } from '../storage/open/probe-device.ts';
 import { flushAside } from '../storage/open/side-flush.ts';
 import { formatErrno } from '../storage/syscalls/io-error.ts';
 import { SECTOR_BYTES } from '../units.ts';
@@ -95,12 +96,20 @@ export class HeldLocalLeg implements HeldLeg {
     return labelReserve(this.#range, this.#device.sizeBytes);
   }
 
-  writeLabel(label: string): Promise<boolean> {
-    return writeLabel(this.#range, label);
+  async writeLabel(label: string, signal?: AbortSignal): Promise<boolean> {
+    await this.#requireAnswer(signal);
+    return await writeLabel(this.#range, label);
   }
 
-  flush(): Promise<void> {
-    return flushAside(this.#device);
+  async flush(signal?: AbortSignal): Promise<void> {
+    await this.#requireAnswer(signal);
+    await flushAside(this.#device);
+  }
+
+  /** The calls that follow block the thread. */
+  async #requireAnswer(signal?: AbortSignal): Promise<void> {
+    if (!(await deviceAnswers(this.#device))) throw noAnswerError(this.#device.path);
+    signal?.throwIfAborted();
   }
 
   #stat(): fs.BigIntStats {
@@ -122,6 +131,11 @@ export function recognizeDevice(range: LegRange): FoundLeg {
     isEmpty: isHole(range.fd, range),
     isShort: false,
   };
+}
+
+export function noAnswerError(path: string): MirrorError {
+  const message = `leg ${path} does not respond within ${PROBE_MS_MAX / 1000} s`;
+  return new MirrorError('LEG_UNREACHABLE', message, { path }, 'try again when it responds');
 }
 
 function describeLabel(label: LegLabel | JsonFault | null): Pick<FoundLeg, 'label' | 'labelFault'> {

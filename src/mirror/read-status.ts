@@ -43,7 +43,7 @@ async function readFromStore(
   if (!(error instanceof MirrorError)) throw error;
   const daemon = isWaiting ? null : findDaemon(mirror.paths, mirror.name);
   const { inactiveStatus } = await import('./inactive-status.ts');
-  const facts = await (await mirror.store()).read();
+  const facts = await (await mirror.store()).observe();
   // The status names the errors of the store.
   const isOfStore = !facts.plan.ok && facts.plan.error.code === error.code;
   const isElsewhere = isActiveElsewhere(facts);

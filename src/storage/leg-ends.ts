@@ -87,7 +87,10 @@ export class LegEnds {
 
   close(): void {
     this.#isClosed = true;
-    for (const { fd, isOwn } of this.ends) if (isOwn) fs.closeSync(fd);
+    for (const { fd, isOwn, mayStall } of this.ends) {
+      if (isOwn && mayStall) fs.close(fd, () => {});
+      else if (isOwn) fs.closeSync(fd);
+    }
   }
 
   #checkLater(leg: LegIndex, end: LegEnd): void {

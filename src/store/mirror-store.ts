@@ -26,6 +26,8 @@ export interface MirrorStore {
   readDefinition(): Promise<MirrorDefinition>;
   /** Takes no lock. Errors of the store itself are in the result. */
   read(): Promise<MirrorFacts>;
+  /** Like `read`, but gives up legs and a log that do not respond within seconds. */
+  observe(): Promise<MirrorFacts>;
   otherMachines(): OtherMachines;
 
   /** Throws MIRROR_EXISTS if another machine has a mirror of this name. Returns warnings. */

@@ -1,8 +1,9 @@
 /** A disk that stops answering holds locks in the kernel, for which nothing else may wait. */
 import { execFileSync, spawn } from 'node:child_process';
-import { existsSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { attachLoop, missing, noLoopDevices, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -14,7 +15,11 @@ const noDisk =
   missing('nbdfuse') ??
   (existsSync('/dev/fuse') ? null : 'needs /dev/fuse');
 
-testUnless(noDisk)('a mirror gives up a disk that hangs in a discard, and answers', async () => {
+/** These tests wait for the time limit of a probe. */
+const noTime = IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : noDisk;
+
+/** The disk is leg 0 if `isPrimary`, else leg 1. */
+async function createMirror(isPrimary = false) {
   const mirror = new ScratchMirror(scratchDirectory(), []);
   const [file, socket] = ['disk', 'socket'].map((name) => path.join(mirror.directory, name));
   const server = spawn('nbdkit', ['--foreground', '--unix', socket, 'memory', '16M']);
@@ -23,13 +28,83 @@ testUnless(noDisk)('a mirror gives up a disk that hangs in a discard, and answer
   writeFileSync(file, '');
   spawn('nbdfuse', [file, '--unix', socket]);
   await vi.waitFor(() => expect(statSync(file).size).toBe(16 * MIB), WAIT_LIMIT);
-  const disk = attachLoop(file);
+  const disk = attachLoop(file, '--direct-io=on');
   // Without a path to its file, the loop device is like any other disk.
   execFileSync('umount', ['--lazy', file]);
-  await mirror.do('create', 'm', 'a.img', disk, '--size', '8M', '--nosync', '--yes');
+  await mirror.do(
+    'create',
+    'm',
+    ...(isPrimary ? [disk, 'a.img'] : ['a.img', disk]),
+    '--size',
+    '8M',
+    '--nosync',
+    '--yes',
+  );
+  const hang = (): void => {
+    onTestFinished(() => void server.kill('SIGCONT'));
+    server.kill('SIGSTOP');
+  };
+  return { mirror, disk, hang };
+}
+
+testUnless(noDisk)('a mirror gives up a disk that hangs in a discard, and answers', async () => {
+  const { mirror, hang } = await createMirror();
   const client = await mirror.serve([], '--io-timeout', '2');
-  onTestFinished(() => void server.kill('SIGCONT'));
-  server.kill('SIGSTOP');
+  hang();
   await client.zero(MIB, 64 * KIB);
   expect((await mirror.status()).legs.map(({ letter }) => letter)).toEqual(['A', 'D']);
+});
+
+for (const io of ['auto', 'fs']) {
+  testUnless(io === 'fs' ? noTime : noDisk)(
+    `with --io ${io}, a read of cached data does not wait for a discard that hangs`,
+    async () => {
+      const { mirror, hang } = await createMirror(true);
+      const client = await mirror.serve([], '--io-timeout', '1', '--io', io);
+      const data = Buffer.alloc(4 * KIB, 7);
+      await client.write(0, data);
+      await client.flush();
+      const { pid } = await mirror.status();
+      hang();
+      const zeroed = client.zero(MIB, 64 * KIB);
+      await vi.waitFor(() => expect(isInFallocate(pid)).toBe(true), {
+        ...WAIT_LIMIT,
+        interval: 10,
+      });
+      expect(data.equals(await client.read(0, data.length))).toBe(true);
+      await zeroed;
+    },
+  );
+}
+
+function isInFallocate(pid: number | null): boolean {
+  const tasks = `/proc/${pid}/task`;
+  const call = process.arch === 'x64' ? '285 ' : '47 ';
+  return readdirSync(tasks).some((task) =>
+    readFileSync(`${tasks}/${task}/syscall`, 'utf8').startsWith(call),
+  );
+}
+
+testUnless(noTime)('a disk that hangs prevents a resize, and can be removed', async () => {
+  const { mirror, hang } = await createMirror();
+  const client = await mirror.serve([], '--io-timeout', '1');
+  await mirror.do('leg', 'add', 'm', 'c.img', '--yes');
+  await mirror.inSync();
+  hang();
+  await client.write(0, Buffer.alloc(4 * KIB, 7));
+  await client.flush();
+  client.close();
+  expect((await mirror.run('resize', 'm', '4M', '--yes')).stderr).toContain('does not respond');
+  await mirror.do('leg', 'remove', 'm', '1');
+  // It waits until the removed leg is closed.
+  await mirror.do('resize', 'm', '4M', '--yes');
+  expect((await mirror.status()).legs.map(({ letter }) => letter)).toEqual(['A', 'A']);
+});
+
+testUnless(noTime)('status names the disk of an inactive mirror that hangs', async () => {
+  const { mirror, disk, hang } = await createMirror();
+  hang();
+  const { legs, attention } = await mirror.status();
+  expect(legs.map(({ letter }) => letter)).toEqual(['A', 'U']);
+  expect(attention.status).toBe(`leg ${disk} does not respond within 5 s`);
 });

@@ -14,6 +14,7 @@ import type { AllocationRun, Done, IoError } from '../backend.ts';
 import { END_OF_DEVICE } from '../backend.ts';
 import type { Range } from '../files/allocation.ts';
 import { allocationRuns, splitAtBlocks } from '../files/allocation.ts';
+import { beginFallocate, endFallocate } from '../files/cached-reads.ts';
 import { isShort } from '../leg-ends.ts';
 import {
   ENXIO,
@@ -78,13 +79,13 @@ export class DescriptorAccess implements CopyAccess {
 
   runAt(index: LegIndex, at: number, end: number): AllocationRun | IoError {
     const leg = this.#leg(index);
-    const runs = leg.call((fd) => allocationRuns(fd, leg.offsetBytes + at, Infinity, 1));
-    const run = runs[0] ?? failInvariant('a range that is not empty begins with a run');
+    const run = firstRun(leg, at, Infinity);
     return run.hole && sizeOf(leg) < Math.min(at + run.length, end) ? endOfLeg(leg, at) : run;
   }
 
   holeAt(index: LegIndex, at: number): number {
     const leg = this.#leg(index);
+    if (leg.device.kind === 'block') return 0;
     const data = leg.call((fd) => seekData(fd, leg.offsetBytes + at));
     return Math.max(0, (data === ENXIO ? sizeOf(leg) : data - leg.offsetBytes) - at);
   }
@@ -100,6 +101,13 @@ export class DescriptorAccess implements CopyAccess {
   #leg(index: LegIndex): WatchedLeg {
     return this.#legs[index] ?? failInvariant(`no leg ${index}`);
   }
+}
+
+/** A disk reports no holes, and while lseek waits for its lock, reads of the engine wait behind it. */
+function firstRun(leg: WatchedLeg, at: number, length: number): AllocationRun {
+  if (leg.device.kind === 'block') return { length, hole: false };
+  const [run] = leg.call((fd) => allocationRuns(fd, leg.offsetBytes + at, length, 1));
+  return run ?? failInvariant('a range that is not empty begins with a run');
 }
 
 /** The space behind the end of a file is reported as a hole, but is an error here. */
@@ -157,13 +165,16 @@ function makeHoles(leg: WatchedLeg, at: number, length: number): IoError | null 
 
 function makeHole(leg: WatchedLeg, at: number, length: number): IoError | null {
   const start = leg.offsetBytes + at;
-  const [run] = leg.call((fd) => allocationRuns(fd, start, length, 1));
-  if (run?.hole === true && run.length === length) return null;
+  const run = firstRun(leg, at, length);
+  if (run.hole && run.length === length) return null;
   const whole = { start, end: start + length };
   const { head, body, tail } = splitAtBlocks(leg.direct?.allocationBytes ?? 1, whole);
-  const punched = leg.call((fd) =>
-    fallocateSync(fd, 'punchHole', body.start, body.end - body.start),
-  );
+  const punched = leg.call((fd) => {
+    beginFallocate(leg.device);
+    const result = fallocateSync(fd, 'punchHole', body.start, body.end - body.start);
+    endFallocate(leg.device);
+    return result;
+  });
   if (punched !== 0) return writeZeroes(leg, whole);
   return writeZeroes(leg, head) ?? writeZeroes(leg, tail);
 }

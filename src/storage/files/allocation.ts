@@ -17,6 +17,7 @@ import {
   seekHole,
 } from '../syscalls/file-calls.ts';
 import { ioErrorOfCause, ioErrorOfErrno } from '../syscalls/io-error.ts';
+import { beginFallocate, endFallocate } from './cached-reads.ts';
 
 /**
  * At most `runsMax` runs from `start` on, alternately data and holes, together at most `length`
@@ -144,7 +145,9 @@ function allocateBy(
     ended(EOPNOTSUPP);
     return;
   }
+  beginFallocate(device);
   fallocateAsync(device.fd, change, start, end - start, (result) => {
+    endFallocate(device);
     const isSupported = result !== EOPNOTSUPP && result !== ENOSYS;
     if (isSupported) ended(result);
     else allocateBy(others, device, { start, end }, ended);

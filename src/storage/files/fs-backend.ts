@@ -16,7 +16,7 @@
  * A buffered write to a local file only copies into the page cache, which takes a tenth of the time
  * of using the thread pool. It may still block (for free memory, or the file system's journal).
  *
- * FUA: see durable-writes.ts.
+ * Reads: see cached-reads.ts. FUA: see durable-writes.ts.
  */
 import fs from 'node:fs';
 import { failInvariant, invariant } from '../../invariant.ts';
@@ -43,6 +43,7 @@ import {
 import { ioError, ioErrorOfCause, ioErrorOfErrno } from '../syscalls/io-error.ts';
 import type { Zeroing } from './allocation.ts';
 import { allocationRuns, cachedZeroing, zeroRange } from './allocation.ts';
+import { beginDiskRead, endDiskRead, mayReadCached } from './cached-reads.ts';
 import { ConcurrencyLimit, threadsPerDevice } from './concurrency-limit.ts';
 import { DurableWrites } from './durable-writes.ts';
 
@@ -119,8 +120,8 @@ export class FsBackend implements Backend {
     runsMax: number,
   ): AllocationRun[] {
     const { device, offset: start } = this.#leg(leg);
-    // It reports no holes, and lseek on it waits for requests that hang.
-    if (device.isDisk) return [{ length, hole: false }];
+    // lseek waits for requests that hang, or for a server.
+    if (device.mayStall) return [{ length, hole: false }];
     return allocationRuns(device.fd, start + offset, length, runsMax);
   }
 
@@ -145,7 +146,7 @@ class FsDevice {
     writesSync: boolean,
     zeroing = cachedZeroing(device),
   ) {
-    const { traits, nowaitReads } = device;
+    const { traits } = device;
     this.#device = device;
     this.#limit = limit;
     this.#zeroing = zeroing;
@@ -154,11 +155,11 @@ class FsDevice {
       withSideFailures(device, (done) => this.#sync(done)),
     );
     this.#writesSync = writesSync;
-    this.#readsSync = traits.inMemory || nowaitReads;
+    this.#readsSync = mayReadCached(device);
   }
 
-  get isDisk(): boolean {
-    return this.#device.kind === 'block';
+  get mayStall(): boolean {
+    return this.#device.traits.mayStall;
   }
 
   get fd(): number {
@@ -221,8 +222,12 @@ class FsDevice {
    */
   #readSync(into: Uint8Array, position: number): number {
     if (!this.#readsSync || into.length > SYNC_READ_BYTES_MAX) return 0;
-    const read = this.#device.traits.inMemory ? preadSync : preadNowait;
-    return Math.max(0, read(this.fd, into, position));
+    const device = this.#device;
+    const isDisk = device.kind === 'block';
+    if (isDisk && !beginDiskRead(device, position, into.length)) return 0;
+    const count = (device.traits.inMemory ? preadSync : preadNowait)(this.fd, into, position);
+    if (isDisk) endDiskRead(device);
+    return Math.max(0, count);
   }
 
   #writeSync(from: Uint8Array, position: number): IoError | null {

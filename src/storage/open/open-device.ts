@@ -27,8 +27,10 @@ import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { quoted } from '../../printable.ts';
 import type { ByteCount } from '../../units.ts';
 import { byteCount } from '../../units.ts';
+import type { DiskLock } from '../files/cached-reads.ts';
+import { newDiskLock } from '../files/cached-reads.ts';
 import { ENOSYS, EOPNOTSUPP, preadNowait } from '../syscalls/file-calls.ts';
-import { errnoText } from '../syscalls/io-error.ts';
+import { errnoText, formatErrno } from '../syscalls/io-error.ts';
 import { describeHolder, loopDevicesOver, THIS_PROCESS } from './device-holders.ts';
 import type { DeviceIdentity, DeviceRange } from './device-identity.ts';
 import { backingFileOf, findOverlap, identityAt, identityOf } from './device-identity.ts';
@@ -40,6 +42,7 @@ import {
   zeroesByWriting,
 } from './device-properties.ts';
 import { checkLocking, isLockedElsewhere, lockFile } from './file-locks.ts';
+import { abandonProbe } from './probe-device.ts';
 import type { SideFlushes } from './side-flush.ts';
 import { newSideFlushes } from './side-flush.ts';
 
@@ -78,6 +81,7 @@ export interface OpenDevice {
   /** It has no quick way to discard a range so that it reads as zeroes, or none is known. */
   readonly zeroesByWriting: boolean;
   readonly sideFlushes: SideFlushes;
+  readonly diskLock: DiskLock;
 }
 
 const FILE_BLOCK_BYTES = 512;
@@ -110,9 +114,15 @@ export function openDevices(requests: readonly DeviceRequest[]): OpenDevice[] {
   }
 }
 
-/** Closes each device once, even if it is listed for several legs. Releases the locks. */
+/**
+ * Closes each device once, even if it is listed for several legs. Releases the locks; that of a
+ * device that hangs when it has answered.
+ */
 export function closeDevices(devices: readonly OpenDevice[]): void {
-  for (const { fd } of new Set(devices)) fs.closeSync(fd);
+  for (const { fd } of new Set(devices)) {
+    if (abandonProbe(fd)) fs.close(fd, () => {});
+    else fs.closeSync(fd);
+  }
 }
 
 /** Uses stat, because opening a named pipe would block. */
@@ -175,6 +185,7 @@ function openLocal(request: DeviceRequest, identity: DeviceIdentity): OpenDevice
       nowaitReads: supportsNowait(fd),
       zeroesByWriting: zeroesByWriting(identity, traits),
       sideFlushes: newSideFlushes(),
+      diskLock: newDiskLock(),
     };
   } catch (error) {
     fs.closeSync(fd);
@@ -274,6 +285,7 @@ export function missingDevice(path: string): OpenDevice {
     nowaitReads: false,
     zeroesByWriting: false,
     sideFlushes: newSideFlushes(),
+    diskLock: newDiskLock(),
   };
 }
 
@@ -313,6 +325,14 @@ function openError(request: DeviceRequest, cause: NodeJS.ErrnoException): Mirror
           : `check the path; to make a new file: truncate -s ${lengthBytes === null ? 'SIZE' : offsetBytes + lengthBytes} ${quoted(path)}`;
       const message = `${name(request)} does not exist`;
       return new MirrorError(ERROR_CODES[role].notFound, message, { path }, hint, cause);
+    }
+    case 'EMFILE':
+    case 'ENFILE':
+    case 'ENOMEM': {
+      // Not an error of the device, so a mirror must not continue without it.
+      const message = `mirrorctl cannot open ${name(request)}: ${formatErrno(cause.code)}`;
+      const hint = 'raise the limit of open files (ulimit -n) or free memory, then try again';
+      return new MirrorError('IO_UNAVAILABLE', message, { path }, hint, cause);
     }
     case 'EROFS': {
       const message = `not permitted to write to ${name(request)}: its file system is read-only`;

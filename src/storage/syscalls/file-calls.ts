@@ -78,6 +78,32 @@ export function preadNowait(fd: number, into: Uint8Array, position: number): num
   return withErrno(preadv2(fd, piece, 1, position, RWF_NOWAIT));
 }
 
+const NR_CACHESTAT = 451;
+/**
+ * struct cachestat_range (two u64), then struct cachestat, which begins with the number of cached
+ * pages. Words and a fixed address, because each read of a disk makes this call.
+ */
+const cacheWords = new Uint32Array(new ArrayBuffer(128));
+const CACHE_RANGE_BYTES = 16;
+let cacheAddress = 0;
+
+/**
+ * False if a page of the range is not in the page cache. True if the kernel does not tell: before
+ * Linux 6.5, where reads with RWF_NOWAIT start no I/O.
+ */
+export function mayBeCached(fd: number, position: number, length: number): boolean {
+  const { address, cachestat } = libc();
+  cacheAddress ||= Number(address(new Uint8Array(cacheWords.buffer)));
+  cacheWords[0] = position;
+  cacheWords[1] = position / 2 ** 32;
+  cacheWords[2] = length;
+  const counts = cacheAddress + CACHE_RANGE_BYTES;
+  if (cachestat(NR_CACHESTAT, fd, cacheAddress, counts, 0) < 0) return true;
+  const pageBytes = systemPageBytes();
+  const pages = Math.ceil((position + length) / pageBytes) - Math.floor(position / pageBytes);
+  return (cacheWords[CACHE_RANGE_BYTES / 4] as number) >= pages;
+}
+
 /** Blocks. A short count is possible. */
 export function pwriteSync(fd: number, from: Uint8Array, position: number): number {
   const { absence, pwrite } = libc();

@@ -92,8 +92,8 @@ interface Libc {
   readonly cachestat: (
     call: number,
     fd: number,
-    range: BigUint64Array,
-    counts: BigUint64Array,
+    range: number,
+    counts: number,
     flags: number,
   ) => number;
   readonly mlock2: (start: number, size: number, flags: number) => number;
@@ -134,7 +134,7 @@ const SIGNATURES = {
   inotifyInit: 'int inotify_init1(int)',
   inotifyAdd: 'int inotify_add_watch(int, const char *, uint32_t)',
   getpagesize: 'int getpagesize()',
-  cachestat: 'long syscall(long, long, const void *, void *, long)',
+  cachestat: 'long syscall(long, long, uintptr_t, uintptr_t, long)',
   mlock2: 'int mlock2(uintptr_t, size_t, unsigned int)',
   prctl: 'int prctl(int, unsigned long, unsigned long, unsigned long, unsigned long)',
 } as const;

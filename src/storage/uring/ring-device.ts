@@ -2,7 +2,7 @@
  * Reads and writes one device through io_uring, or on the calling thread where that is faster:
  *
  *            calling thread                            io_uring
- *   read     tmpfs; data in the page cache             all others
+ *   read     tmpfs; cached data (cached-reads.ts)      all others
  *   write    local file without FUA; tmpfs             block device, network file system, direct I/O, FUA
  *   flush    tmpfs                                     all others
  *
@@ -22,6 +22,7 @@ import { failInvariant, invariant } from '../../invariant.ts';
 import type { Done, IoError } from '../backend.ts';
 import type { Zeroing } from '../files/allocation.ts';
 import { cachedZeroing } from '../files/allocation.ts';
+import { beginDiskRead, endDiskRead, mayReadCached } from '../files/cached-reads.ts';
 import { ConcurrencyLimit } from '../files/concurrency-limit.ts';
 import { DurableWrites } from '../files/durable-writes.ts';
 import { writeError } from '../files/fs-backend.ts';
@@ -62,6 +63,7 @@ export class RingDevice {
   readonly #direct: DirectAccess | null;
   readonly #writesSync: boolean;
   readonly #readsSync: boolean;
+  readonly #read: TransferKind;
   readonly #cost: WriteCost | null;
   readonly #limit = new ConcurrencyLimit(IN_FLIGHT_MAX);
   readonly #durable: DurableWrites;
@@ -75,7 +77,7 @@ export class RingDevice {
     direct: DirectAccess | null,
     cost: WriteCost | null,
   ) {
-    const { traits, nowaitReads } = device;
+    const { traits } = device;
     this.#ring = parts.ring;
     this.#calls = parts.calls;
     this.memory = parts.memory;
@@ -85,7 +87,10 @@ export class RingDevice {
     this.blockBytes = direct?.blockBytes ?? 1;
     this.#writesSync = !traits.mayStall && direct === null;
     this.#cost = cost;
-    this.#readsSync = (traits.inMemory || nowaitReads) && direct === null;
+    this.#readsSync = mayReadCached(device) && direct === null;
+    // Direct reads of a disk take no lock, and fail instead of waiting for its queue.
+    const mayBlock = traits.mayStall && (direct === null || device.kind !== 'block');
+    this.#read = mayBlock ? TRANSFER.readOnWorker : TRANSFER.read;
     const flush = withSideFailures(device, (done) => this.#begin(TRANSFER.flush, NO_RANGE, done));
     this.#durable = new DurableWrites(traits.obeysSync, flush);
     this.#pair = parts.memory.take(PAIR_BYTES);
@@ -102,7 +107,7 @@ export class RingDevice {
     }
     const count = this.#readsSync ? this.#readSync(range) : 0;
     if (count === range.length) done(null);
-    else this.#begin(TRANSFER.read, rangeAfter(range, count), done);
+    else this.#begin(this.#read, rangeAfter(range, count), done);
   }
 
   /** `from` is a view of native memory. */
@@ -183,10 +188,14 @@ export class RingDevice {
     if (this.#device.traits.inMemory) {
       return Math.max(0, this.#calls.read(this.#fd, address, length, position));
     }
+    const isDisk = this.#device.kind === 'block';
+    if (isDisk && !beginDiskRead(this.#device, position, length)) return 0;
     this.#pairView.setBigUint64(0, BigInt(address), true);
     this.#pairView.setBigUint64(8, BigInt(length), true);
     const vector = this.#pair.address;
-    return Math.max(0, this.#calls.readVector(this.#fd, vector, 1, position, RWF_NOWAIT));
+    const count = this.#calls.readVector(this.#fd, vector, 1, position, RWF_NOWAIT);
+    if (isDisk) endDiskRead(this.#device);
+    return Math.max(0, count);
   }
 
   #writeZeroes({ start, end }: { start: number; end: number }, done: Done): void {

@@ -16,6 +16,7 @@ const { EINTR, EAGAIN } = os.constants.errno;
 
 export const TRANSFER = {
   read: { verb: 'read', operation: OPERATION.READ, flags: 0 },
+  readOnWorker: { verb: 'read', operation: OPERATION.READ | IOSQE_ASYNC, flags: 0 },
   write: { verb: 'write', operation: OPERATION.WRITE, flags: 0 },
   writeDurably: { verb: 'write', operation: OPERATION.WRITE, flags: RWF_DSYNC },
   writeOnWorker: { verb: 'write', operation: OPERATION.WRITE | IOSQE_ASYNC, flags: 0 },

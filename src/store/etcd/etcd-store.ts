@@ -95,6 +95,11 @@ export class EtcdStore implements MirrorStore {
     return StoredMirror.with(this.#known, (stored) => stored.read(), LOOK_MS_MAX);
   }
 
+  /** All legs are remote, and each question to a server has a time limit. */
+  observe(): Promise<MirrorFacts> {
+    return this.read();
+  }
+
   otherMachines(): OtherMachines {
     const stored = new StoredMirror(this.#known, LOOK_MS_MAX);
     return new NodesInEtcd(this.#paths, this.#known.name, stored);

@@ -34,6 +34,7 @@ import { isSameLeg } from '../../state/schema/definition.ts';
 import type { StateFile } from '../../state/schema/recorded-state.ts';
 import { matchLegs } from '../../state/state-file.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
+import { deviceAnswers } from '../../storage/open/probe-device.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import { growLog } from '../grow-devices.ts';
 import type { PlannedChange } from '../plan-change.ts';
@@ -70,6 +71,7 @@ export class ChangeCommitter {
     const before = this.#files.table;
     const { name } = before.definition;
     const moved = { ...before, definition: withMovedLeg(before.definition, change) };
+    if (change.change === 'resize') await refuseHangingDevices(before);
     const suspended = await host.drain();
     if (suspended === null) {
       const message = `${name} cannot be changed now: requests in flight take too long`;
@@ -193,10 +195,14 @@ export class ChangeCommitter {
         return record.otherUse !== undefined && legs.some((leg) => isSameLeg(leg, record));
       });
       this.#host.closeWhenUnused(device, async () => {
-        const erased = eraseLabels({ ...definition, legs });
+        // A leg that hangs keeps its label.
+        const answer = deviceAnswers(device);
+        const erased = answer.then(async (answers) => {
+          if (answers) await eraseLabels({ ...definition, legs });
+        });
         this.erased = Promise.allSettled([this.erased, erased]);
         await erased;
-        const mark = contentMarkOf(device);
+        const mark = (await answer) ? contentMarkOf(device) : null;
         if (mark !== null && !hasOtherUse) this.#removedLegs.add(mark);
       });
     }
@@ -218,6 +224,17 @@ export class ChangeCommitter {
   #identityOf(table: ActiveTable, leg: number): string | null {
     return table.missing.has(leg) ? null : this.#files.heldLeg(leg, table).identity();
   }
+}
+
+/** A resize moves labels and extends the log while clients wait, with calls that block. */
+async function refuseHangingDevices({ definition, devices }: ActiveTable): Promise<void> {
+  const leg = (await Promise.all(devices.map(deviceAnswers))).indexOf(false);
+  if (leg === -1) return;
+  const { name, legs } = definition;
+  const message = `${name} cannot be resized now: ${devices[leg]?.path} does not respond`;
+  const without = leg < legs.length ? `, or remove it: mirrorctl leg remove ${name} ${leg}` : '';
+  const hint = `try again when it responds${without}`;
+  throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }
 
 function contentMarkOf(device: OpenDevice): string | null {

@@ -26,7 +26,7 @@ import type {
   RecognizedLeg,
 } from '../mirror-store.ts';
 import { recognizeLegAt } from './moved-legs.ts';
-import { readFacts } from './read-facts.ts';
+import { observeFacts, readFacts } from './read-facts.ts';
 
 /** The daemon finishes requests in flight and flushes the legs before it changes the mirror. */
 const CHANGE_MS_MAX = 600_000;
@@ -49,6 +49,10 @@ export class FileStore implements MirrorStore {
 
   read(): Promise<MirrorFacts> {
     return readFacts(this.#paths, this.#definition);
+  }
+
+  observe(): Promise<MirrorFacts> {
+    return observeFacts(this.#paths, this.#definition);
   }
 
   otherMachines(): OtherMachines {

@@ -5,12 +5,14 @@
 import { DiskLog } from '../../dirty-log/disk-log.ts';
 import type { PlanInput } from '../../engine/activation/activation-plan.ts';
 import { planNextActivation } from '../../engine/activation/activation-plan.ts';
-import { accept, attempt } from '../../errors.ts';
+import { accept, attempt, MirrorError, reject } from '../../errors.ts';
 import { examineLegs, faultsIn, locateOfflineLegs, onlineLegsIn } from '../../legs/examine-legs.ts';
+import { noAnswerError } from '../../legs/local-leg.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { readStateFile } from '../../state/state-file.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
+import { PROBE_MS_MAX, pathAnswers } from '../../storage/open/probe-device.ts';
 import { byteCount, regionIndex } from '../../units.ts';
 import type { MirrorFacts } from '../mirror-store.ts';
 import { followDisks } from './moved-legs.ts';
@@ -47,6 +49,43 @@ export async function readFacts(
     nodes: [],
     readCleanRegions: () => cleanRegionsOf(plan),
   };
+}
+
+/** See `MirrorStore.observe`. While a device hangs, the next activation cannot be planned. */
+export async function observeFacts(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+): Promise<MirrorFacts> {
+  const { legs, log } = definition;
+  const places = [...legs, ...(log.type === 'disk' ? [log] : [])].map(({ path }) => path);
+  const answers = await Promise.all(
+    places.map((path) => !path.startsWith('/') || pathAnswers(path)),
+  );
+  const hanging = places[answers.indexOf(false)];
+  if (hanging === undefined) return await readFacts(paths, definition);
+  const examined = await Promise.all(
+    legs.map(async (leg, index) => {
+      const [facts] = answers[index] ? await examineLegs({ ...definition, legs: [leg] }) : [];
+      return facts ?? noAnswerError(leg.path);
+    }),
+  );
+  const error =
+    answers.indexOf(false) < legs.length ? noAnswerError(hanging) : hangingLogError(hanging);
+  const [stateFile, plan] = [readStateFile(paths, definition), reject(error)];
+  return {
+    definition,
+    faults: faultsIn(definition, examined),
+    stateFile,
+    plan,
+    primary: findPrimary({ definition, stateFile, plan }),
+    nodes: [],
+    readCleanRegions: () => cleanRegionsOf(plan),
+  };
+}
+
+function hangingLogError(path: string): MirrorError {
+  const message = `log ${path} does not respond within ${PROBE_MS_MAX / 1000} s`;
+  return new MirrorError('LOG_READ_FAILED', message, { path }, 'try again when it responds');
 }
 
 /** Works also while the log is in use. */

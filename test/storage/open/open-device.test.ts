@@ -322,3 +322,20 @@ testUnless(missing('qemu-storage-daemon'))(
     closeDevices(openDevices([legAt(file)]));
   },
 );
+
+test('a lack of file descriptors is not reported as a fault of the leg', () => {
+  const source = new URL('../../../src/storage/open/open-device.ts', import.meta.url);
+  const program = `import fs from 'node:fs';
+    import { openDevices } from '${source}';
+    try { for (;;) fs.openSync('/dev/null', 'r'); } catch {}
+    try { openDevices([JSON.parse(process.argv[1])]); } catch ({ code }) { fs.writeSync(1, code); }`;
+  const node = [process.execPath, '--input-type=module', '-e', program];
+  const words = [
+    '-c',
+    'ulimit -n 64 && exec "$@"',
+    'sh',
+    ...node,
+    JSON.stringify(legAt(image('few.img'))),
+  ];
+  expect(execFileSync('sh', words, { encoding: 'utf8' })).toBe('IO_UNAVAILABLE');
+});
