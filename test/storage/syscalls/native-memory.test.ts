@@ -9,7 +9,7 @@ import { ringCalls } from '../../../src/storage/syscalls/io-uring-calls.ts';
 import type { NativeSlot } from '../../../src/storage/syscalls/native-memory.ts';
 import { NativeMemory } from '../../../src/storage/syscalls/native-memory.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
-import { describeUnless } from '../scratch-devices.ts';
+import { describeUnless, missing, testUnless } from '../scratch-devices.ts';
 
 const calls = ringCalls();
 const MIB = 2 ** 20;
@@ -110,8 +110,10 @@ describeUnless(calls === null ? 'needs koffi' : null)('NativeMemory', () => {
     expect(advised).toEqual([0, 0]);
   });
 
-  test('pages have the size that the system reports', () => {
-    expect(systemPageBytes()).toBe(Number(execFileSync('getconf', ['PAGESIZE'], { encoding: 'utf8' })));
+  testUnless(missing('getconf'))('pages have the size that the system reports', () => {
+    expect(systemPageBytes()).toBe(
+      Number(execFileSync('getconf', ['PAGESIZE'], { encoding: 'utf8' })),
+    );
   });
 
   test('addressOf returns null for other memory', () => {
