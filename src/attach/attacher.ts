@@ -18,6 +18,7 @@ import { MirrorError } from '../errors.ts';
 import { quoted } from '../printable.ts';
 import { readAttachment, writeAttachment } from '../state/attachment-file.ts';
 import { findStartTicks, readClients } from '../state/clients-file.ts';
+import { readDefinition } from '../state/definition-file.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { fuseDiskPath, messagesPath, nbdSocketPath } from '../state/paths.ts';
 import { ATTACHED_DEVICE } from '../state/schema/waiting-clients.ts';
@@ -83,10 +84,15 @@ async function keepFuseFile(
   // nbdfuse mounts its file over this one.
   writeFileSync(file, '');
   const pidFile = `${file}.pid`;
+  // Programs may access any range of a file, but nbdkit sends only whole sectors of the mirror.
+  const { sectorBytes } = readDefinition(paths, name);
   const server = [
-    ...['nbdkit', '--exit-with-parent', '--pidfile', pidFile, '--filter=retry'],
+    ...['nbdkit', '--exit-with-parent', '--pidfile', pidFile],
+    ...(sectorBytes === undefined ? [] : ['--filter=blocksize']),
+    '--filter=retry',
     ...['nbd', `socket=${nbdSocketPath(paths, name)}`, `export=${name}`],
     ...[`retries=${RETRIES}`, 'retry-delay=1', 'retry-exponential=no'],
+    ...(sectorBytes === undefined ? [] : [`minblock=${sectorBytes}`]),
   ];
   const nbdfuse = spawn('nbdfuse', [file, '[', ...server, ']'], { stdio: 'inherit' });
   const ended = once(nbdfuse, 'exit');

@@ -15,6 +15,7 @@ import { getSystemErrorName } from 'node:util';
 import { MirrorError } from '../errors.ts';
 import { invariant } from '../invariant.ts';
 import { openExport } from '../nbd/client/open-export.ts';
+import { INFO } from '../nbd/protocol/constants.ts';
 import type { NbdAddress } from '../nbd/protocol/nbd-uri.ts';
 import type { DeviceRequest, NetlinkAttributes, NetlinkMessage } from '../nbd/protocol/netlink.ts';
 import {
@@ -28,6 +29,7 @@ import {
 import { descriptorOf } from '../nbd/server/peer.ts';
 import { formatErrno } from '../storage/syscalls/io-error.ts';
 import { libc } from '../storage/syscalls/libc.ts';
+import { SECTOR_BYTES } from '../units.ts';
 
 const AF_NETLINK = 16;
 const SOCK_RAW_CLOEXEC = 3 | 0o2000000;
@@ -40,8 +42,6 @@ const SO_RCVTIMEO = 20;
 const NETLINK_ADDRESS = Uint8Array.of(AF_NETLINK, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0);
 const DATAGRAM_BYTES_MAX = 16 * 1024;
 
-/** Partition tables are made for blocks of this size. */
-const BLOCK_BYTES = 512;
 const RECONNECT_SECONDS_MAX = 24 * 60 * 60;
 const RECONNECT_EVERY_MS = 200;
 /**
@@ -116,14 +116,15 @@ async function connect(
   address: NbdAddress,
   exportName: string,
 ): Promise<number> {
-  const { socket, sizeBytes, flags } = await openExport({ address, tls: null }, exportName);
+  const opened = await openExport({ address, tls: null }, exportName, undefined, [INFO.BLOCK_SIZE]);
+  const { socket, sizeBytes, flags, limits } = opened;
   try {
     const index = driver.request({
       command: 'connect',
       backend: name,
       socket: descriptorOf(socket),
       sizeBytes,
-      blockBytes: BLOCK_BYTES,
+      blockBytes: Math.max(SECTOR_BYTES, limits?.minimumBytes ?? 0),
       serverFlags: flags,
       requestSeconds: 0,
       reconnectSeconds: RECONNECT_SECONDS_MAX,

@@ -269,6 +269,7 @@ export class LegServer {
       isNew: this.#isNew,
       seen: this.#seen ?? null,
       sizeBytes: this.sizeBytes,
+      sectorBytes: this.#device.blockBytes,
       found,
       finding: this.#watch.finding,
       content,

@@ -33,11 +33,12 @@ export async function createMirror(
 ): Promise<Mirror> {
   readArgument(name, 'name', text);
   const given = readArgument(options, 'options', createOptions);
-  const { sizeBytes, regionSizeBytes } = given;
+  const { sizeBytes, regionSizeBytes, sectorBytes } = given;
+  const sizes = { sizeBytes, regionSizeBytes, sectorBytes };
   const program = callingProgram(given.stateDir);
   const basic = basicOptions(name, readArgument(legs, 'legs', words), given.log, program.cwd);
   refusePlainLegs(basic.legs, given.plain);
-  const planned = await prepareCreation(program.paths, { ...basic, sizeBytes, regionSizeBytes });
+  const planned = await prepareCreation(program.paths, { ...basic, ...sizes });
   requireConfirmation(joinLosses(planned.cut, formatLosses(planned.losses)), given.confirmed);
   await planned.apply();
   return new LibraryMirror(program, name);

@@ -33,6 +33,8 @@ export type CreateOptions = OpenOptions &
       sizeBytes: number;
       /** A power of two from 4096. */
       regionSizeBytes: number;
+      /** That clients see, from 512 to 4096. Default: that of the first leg, 512 for a file. */
+      sectorBytes: number;
       /** `core`, a path, or `etcd://HOST,…`. Default: a file in the state directory. */
       log: string;
       /** Permit legs on other hosts without TLS. */

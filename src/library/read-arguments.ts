@@ -70,6 +70,7 @@ export const createOptions = object(
     stateDir: option(word),
     sizeBytes: option(size),
     regionSizeBytes: option(size),
+    sectorBytes: option(size),
     log: option(word),
     plain: isSet,
     confirmed: isSet,

@@ -20,6 +20,7 @@ import {
 } from '../json-reader.ts';
 import { isNbdUri, parseNbdUri } from '../nbd/protocol/nbd-uri.ts';
 import { RegionGeometry } from '../region-geometry.ts';
+import { checkSectors, SECTOR_SIZES } from '../sector-size.ts';
 import type { ByteCount, LegIndex } from '../units.ts';
 import { byteCount, LEG_COUNT_MAX, LEG_COUNT_MIN, legIndex, SECTOR_BYTES } from '../units.ts';
 import type { LegDefinition, MirrorDefinition } from './schema/definition.ts';
@@ -92,6 +93,7 @@ export function definitionReader(name: string): Reader<MirrorDefinition> {
     uuid: matching(UUID_PATTERN, 'a UUID'),
     sizeBytes: bytes,
     regionSizeBytes: bytes,
+    sectorBytes: optional(oneOf(...SECTOR_SIZES)),
     legs: listOf(legDefinition, { min: LEG_COUNT_MIN, max: LEG_COUNT_MAX }),
     log: logDefinition,
     source: leg,
@@ -133,6 +135,9 @@ function checkConsistency(definition: MirrorDefinition): MirrorDefinition {
   const geometry = attempt(() =>
     RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes),
   );
-  if (geometry.ok) return definition;
-  throw new JsonFault('regionSizeBytes', `does not fit: ${geometry.error.message}`);
+  if (!geometry.ok)
+    throw new JsonFault('regionSizeBytes', `does not fit: ${geometry.error.message}`);
+  const sectors = attempt(() => checkSectors(definition.sizeBytes, definition.sectorBytes));
+  if (!sectors.ok) throw new JsonFault('sectorBytes', `does not fit: ${sectors.error.message}`);
+  return definition;
 }

@@ -435,6 +435,11 @@ const DEFINING = [
       await scene.activate();
       expect(await legsThatAreRead(scene)).toEqual([0, 1]);
     }),
+    scenario('create --sector-size', async (scene) => {
+      await scene.create('--nosync --sector-size 4096');
+      const { definition } = JSON.parse(await scene.mirror.do('show', 'm', '--json'));
+      expect(definition.sectorBytes).toBe(4096);
+    }),
     scenario('create --no-handle-errors', async (scene) => {
       await scene.create('--nosync --no-handle-errors');
       await scene.do('activate m --detach --inject 0:write:eio@0+512x1');

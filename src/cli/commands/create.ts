@@ -54,6 +54,10 @@ export const command: Command = {
       metavar: 'SIZE',
       help: 'size of the mirror; default: the size of the smallest leg that exists; missing image files are created',
     },
+    'sector-size': {
+      metavar: 'SIZE',
+      help: 'sector size that clients see, from 512 to 4096; default: that of the source, 512 for a file',
+    },
     sync: { help: 'copy all regions at the first activation' },
     nosync: {
       help: 'copy nothing at the first activation, because the legs are equal',

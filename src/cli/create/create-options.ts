@@ -57,6 +57,7 @@ export function readCreateOptions(
     ...options,
     ...{ name, labels: null },
     logIntent,
+    sectorBytes: sizeOf(flags, 'sector-size'),
     source: source === null ? null : findLeg({ name, legs }, source, cwd),
     readPolicy: readPolicyOf(flags, legs.length),
     readOnly: flags.has('read-only'),
@@ -157,7 +158,7 @@ function logIntentOf(flags: Flags): LogIntent {
   return flags.has('init-log') ? 'init' : null;
 }
 
-function sizeOf(flags: Flags, flag: 'size' | 'region-size'): ByteCount | null {
+function sizeOf(flags: Flags, flag: 'size' | 'region-size' | 'sector-size'): ByteCount | null {
   const given = flags.value(flag);
   return given === null ? null : parseSize(given, `--${flag}`);
 }

@@ -19,12 +19,13 @@ export function formatMirror(
   { definition, makes, input, firstActivation, losses, cut }: NewMirror,
   dryRun: boolean,
 ): string[] {
-  const { name, legs, log, sizeBytes, regionSizeBytes, source } = definition;
+  const { name, legs, log, sizeBytes, regionSizeBytes, sectorBytes, source } = definition;
   const isNew = (path: string) => makes.some((file) => file.path === path);
   const made = (path: string) => (isNew(path) ? (dryRun ? ', to be created' : ', created') : '');
   const regions = `${formatRegions(firstActivation.geometry.regionCount)} of ${formatBytes(regionSizeBytes)}`;
+  const sectors = sectorBytes === undefined ? '' : `, sectors of ${formatBytes(sectorBytes)}`;
   return [
-    `${name}: ${formatBytes(sizeBytes)}, ${regions}${dryRun ? ' (dry run: nothing is created)' : ''}`,
+    `${name}: ${formatBytes(sizeBytes)}, ${regions}${sectors}${dryRun ? ' (dry run: nothing is created)' : ''}`,
     ...legs.map(({ path, offsetBytes }, index) => {
       const from = offsetBytes === 0 ? '' : ` from byte ${offsetBytes}`;
       const isStale = input.stateFile?.legs[index]?.missesSince != null;

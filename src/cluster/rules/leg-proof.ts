@@ -9,8 +9,10 @@
  *
  * So no label is newer than etcd, and none is older than its record, unless one of them was set back.
  */
+
 import type { FoundLeg, Verdict } from '../../engine/activation/judge-leg.ts';
 import { compareMedia, judgeLeg } from '../../engine/activation/judge-leg.ts';
+import { storedSectorSize } from '../../sector-size.ts';
 import type { LegLabel } from '../../state/schema/leg-label.ts';
 import type { Lineage } from '../../state/schema/lineage.ts';
 import { ancestorsAfter, NO_LINEAGE } from '../../state/schema/lineage.ts';
@@ -115,10 +117,17 @@ export function sharedLabel(
   { generation, activation, ancestors }: Lineage,
   medium: string | null,
 ): LegLabel {
-  const { uuid: mirror, name, sizeBytes, regionSizeBytes } = JSON.parse(table.definition);
+  const {
+    uuid: mirror,
+    name,
+    sizeBytes,
+    regionSizeBytes,
+    sectorBytes,
+  } = JSON.parse(table.definition);
+  const sizes = { sizeBytes, regionSizeBytes, ...storedSectorSize(sectorBytes) };
   const { legs } = table;
   const lineage = { generation, activation, ancestors };
-  return { mirror, name, sizeBytes, regionSizeBytes, leg, legs, medium, ...lineage };
+  return { mirror, name, ...sizes, leg, legs, medium, ...lineage };
 }
 
 /** The generations of a leg from the moment at which its server has accepted it. */

@@ -54,6 +54,7 @@ export interface EffectRunnerOptions {
   readonly copier: Copier;
   readonly view: EngineView;
   readonly exportName: string;
+  readonly minimumBytes: number;
   readonly readOnly: boolean;
   /** All legs can zero a range without writing zeroes. */
   readonly hasFastZeroes: boolean;
@@ -73,6 +74,7 @@ export interface EngineHost {
 export class EffectRunner implements NbdExport {
   readonly exportName: string;
   readonly sizeBytes: number;
+  readonly minimumBytes: number;
   readonly readOnly: boolean;
   readonly #options: EffectRunnerOptions;
   readonly #host: EngineHost;
@@ -95,6 +97,7 @@ export class EffectRunner implements NbdExport {
     this.#host = host;
     this.exportName = options.exportName;
     this.sizeBytes = options.engine.state.geometry.sizeBytes;
+    this.minimumBytes = options.minimumBytes;
     this.readOnly = options.readOnly;
   }
 

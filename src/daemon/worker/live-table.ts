@@ -6,6 +6,7 @@
  *   EffectRunner ─▶ TimedBackend ─▶ injected faults ─▶ backend ─▶ legs, log
  *        └────────▶ GuardedCopier ─▶ CopyPool ────────────────▶ legs
  */
+
 import { availableParallelism } from 'node:os';
 import type { Engine } from '../../engine/engine.ts';
 import { invariant } from '../../invariant.ts';
@@ -13,6 +14,7 @@ import type { DataPath } from '../../legs/data-path.ts';
 import type { LegConnections } from '../../legs/remote/leg-connections.ts';
 import type { RemoteLegs } from '../../legs/remote/lost-connections.ts';
 import { RemoteBackend } from '../../legs/remote/remote-backend.ts';
+import { BLOCK_BYTES_MIN } from '../../nbd/protocol/constants.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { Backend } from '../../storage/backend.ts';
 import { BackendCopier } from '../../storage/copy/backend-copier.ts';
@@ -109,6 +111,7 @@ export class LiveTable {
         ),
         view: keeper.view,
         exportName: definition.name,
+        minimumBytes: definition.sectorBytes ?? BLOCK_BYTES_MIN,
         readOnly: context.readOnly,
         hasFastZeroes: legs.every(({ kind, traits }) => kind === 'file' && !traits.mayStall),
       },

@@ -29,6 +29,10 @@ export class SuspendableExport implements NbdExport {
     return this.#target.sizeBytes;
   }
 
+  get minimumBytes(): number {
+    return this.#target.minimumBytes;
+  }
+
   get readOnly(): boolean {
     return this.#target.readOnly;
   }

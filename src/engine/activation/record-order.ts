@@ -14,8 +14,10 @@
  * - Labels are written after the state file, and their generations are recorded afterwards. So no
  *   label is newer than the state file, and none is older than its record.
  */
+
 import { invariant } from '../../invariant.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
+import { storedSectorSize } from '../../sector-size.ts';
 import { clearJoining } from '../../state/schema/change-rules.ts';
 import type { LegDefinition, MirrorDefinition } from '../../state/schema/definition.ts';
 import type { LegLabel } from '../../state/schema/leg-label.ts';
@@ -172,12 +174,13 @@ export function* saveStateFile(definition: MirrorDefinition, stateFile: StateFil
 
 /** Those of legs that are in sync in a new generation, and of legs that have none. */
 function dueLabels(
-  { name, uuid, sizeBytes, regionSizeBytes }: MirrorDefinition,
+  { name, uuid, sizeBytes, regionSizeBytes, sectorBytes }: MirrorDefinition,
   stateFile: StateFile,
 ): Map<LegIndex, LegLabel> {
   const uuids = stateFile.legs.map((record) => record.uuid);
   const { activation, ancestors } = stateFile;
-  const mirror = { mirror: uuid, name, sizeBytes, regionSizeBytes, activation, ancestors };
+  const sizes = { sizeBytes, regionSizeBytes, ...storedSectorSize(sectorBytes) };
+  const mirror = { mirror: uuid, name, ...sizes, activation, ancestors };
   const due = stateFile.legs.flatMap((record, index): [LegIndex, LegLabel][] => {
     const isInSync = record.missesSince === null;
     const generation = isInSync ? stateFile.generation : (record.generation ?? 0);

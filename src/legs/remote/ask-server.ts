@@ -32,6 +32,7 @@ import { quoted } from '../../printable.ts';
 import { legLabel } from '../../state/schema/leg-label.ts';
 import { deviceContent } from '../../storage/open/device-content.ts';
 import type { LoopUse } from '../../storage/open/loop-watch.ts';
+import { SECTOR_BYTES } from '../../units.ts';
 
 const foundLeg = object<FoundLeg>({
   label: nullable(legLabel),
@@ -59,6 +60,8 @@ export const CHANGED_BY_OTHERS = 'its data was changed by others';
 /** What `mirrorctl leg serve` reports. */
 const legReport = object({
   sizeBytes: count,
+  /** The logical block size of its disk. The server accepts any range. */
+  sectorBytes: withDefault(count, SECTOR_BYTES),
   /** See `life` and `id` in state/served-leg-file.ts. */
   life: text,
   data: text,

@@ -15,7 +15,7 @@ import { readContent } from '../../storage/open/device-content.ts';
 import type { DeviceIdentity } from '../../storage/open/device-identity.ts';
 import type { DeviceRequest, OpenDevice } from '../../storage/open/open-device.ts';
 import { lockedError, missingDevice, tooSmallError } from '../../storage/open/open-device.ts';
-import { byteCount } from '../../units.ts';
+import { byteCount, SECTOR_BYTES } from '../../units.ts';
 import type { HeldLeg, Leg, LegExtent, LegFacts } from '../leg.ts';
 import { copySamples, flushRemoteLeg, readRemoteLeg, writeRemoteLabel } from './ask-server.ts';
 
@@ -133,6 +133,8 @@ const OWNER = `${os.hostname()}.${process.pid}.${randomBytes(4).toString('hex')}
 /** What the engine worker needs to connect a leg; see `DeviceIdentity`. */
 export interface Admission extends Pick<DeviceIdentity, 'owner' | 'data' | 'medium'> {
   readonly sizeBytes: number;
+  /** Absent: the server does not report it. */
+  readonly sectorBytes?: number | undefined;
 }
 
 /**
@@ -149,12 +151,15 @@ export async function askForAdmission(request: DeviceRequest): Promise<Admission
   }
   return {
     sizeBytes,
+    sectorBytes: report?.sectorBytes,
     owner: report === null ? null : OWNER,
     medium: report?.found.identity ?? null,
   };
 }
 
-export function remoteDevice(uri: string, { sizeBytes, ...names }: Admission): OpenDevice {
+export function remoteDevice(uri: string, admission: Admission): OpenDevice {
+  const { sizeBytes, sectorBytes = SECTOR_BYTES, ...names } = admission;
+  const sizes = { sizeBytes: byteCount(sizeBytes), blockBytes: byteCount(sectorBytes) };
   const identity = { ...remoteIdentity(uri), ...names };
-  return { ...missingDevice(uri), kind: 'remote', sizeBytes: byteCount(sizeBytes), identity };
+  return { ...missingDevice(uri), kind: 'remote', ...sizes, identity };
 }

@@ -27,6 +27,7 @@ import { findSharedDisks } from '../../legs/shared-disks.ts';
 import { quoted } from '../../printable.ts';
 import { defaultRegionBytes, RegionGeometry } from '../../region-geometry.ts';
 import { refuseTooManyRegions } from '../../region-limit.ts';
+import { checkSectors, isSectorSize, storedSectorSize } from '../../sector-size.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { defaultLogPath } from '../../state/paths.ts';
 import type {
@@ -50,6 +51,7 @@ import type { NewFile } from './new-files.ts';
 import { checkNewFiles } from './new-files.ts';
 import type { SourceFindings } from './source-content.ts';
 import { examineSource, NO_FINDINGS } from './source-content.ts';
+import { findSectorBytes } from './source-sectors.ts';
 
 /** Applies to `--region-size`; a table may have smaller regions. */
 const REGION_BYTES_MIN = 4096;
@@ -66,6 +68,8 @@ export interface CreateOptions {
   readonly isTable: boolean;
   /** Null: depends on the size. */
   readonly regionSizeBytes: ByteCount | null;
+  /** Default: the one for which the data of the source was written. */
+  readonly sectorBytes?: number | null;
   /** Null: a file in the state directory. */
   readonly log:
     | Exclude<LogDefinition, { readonly type: 'disk' }>
@@ -94,16 +98,18 @@ export interface NewMirror extends SourceFindings {
 export async function planMirror(paths: StatePaths, options: CreateOptions): Promise<NewMirror> {
   const isMissing = (leg: LegDefinition) => openLeg({ ...leg, lengthBytes: 0 }).isToBeCreated();
   const missing = options.isTable ? [] : options.legs.filter(isMissing);
-  const sizeBytes = options.sizeBytes ?? (await smallestLegSize(options.legs, missing));
+  const { sizeBytes, sectorBytes } = await chooseSizes(options, missing);
   const regionSizeBytes = options.regionSizeBytes ?? defaultRegionBytes(sizeBytes);
   // A table describes a mirror that exists.
   if (!options.isTable) refuseTooManyRegions(sizeBytes, regionSizeBytes);
   const geometry = RegionGeometry.of(sizeBytes, regionSizeBytes);
   if (regionSizeBytes < REGION_BYTES_MIN && !options.isTable) throw regionTooSmall(regionSizeBytes);
+  checkSectors(sizeBytes, sectorBytes);
 
   if (options.source === null) await refuseMissingSource(options.legs, missing, sizeBytes);
   const log = logDefinitionOf(paths, options);
-  const definition = definitionOf(options, missing, { sizeBytes, regionSizeBytes, log });
+  const sizes = { sizeBytes, regionSizeBytes, ...storedSectorSize(sectorBytes) };
+  const definition = definitionOf(options, missing, { ...sizes, log });
   const images = missing.map(({ path, offsetBytes }) => ({
     path,
     sizeBytes: byteCount(offsetBytes + sizeBytes),
@@ -164,6 +170,21 @@ async function refuseMissingSource(
   }
 }
 
+async function chooseSizes(
+  options: CreateOptions,
+  missing: readonly LegDefinition[],
+): Promise<{ readonly sizeBytes: ByteCount; readonly sectorBytes: number }> {
+  const { legs, isTable } = options;
+  const available = options.sizeBytes ?? (await smallestLegSize(legs, missing));
+  const source = legs[options.source ?? 0] as LegDefinition;
+  // The device of a table had the largest sector size of its legs.
+  const deciding = isTable ? legs : [source];
+  const sectorBytes = options.sectorBytes ?? (await findSectorBytes(source, deciding));
+  const isRounded = options.sizeBytes === null && isSectorSize(sectorBytes);
+  const rest = isRounded ? available % sectorBytes : 0;
+  return { sizeBytes: byteCount(available - rest), sectorBytes };
+}
+
 /** The default of `--size`. Throws LEG_NOT_FOUND if all legs are missing. */
 async function smallestLegSize(
   legs: readonly LegDefinition[],
@@ -198,7 +219,7 @@ function logDefinitionOf(paths: StatePaths, { name, log }: CreateOptions): LogDe
 function definitionOf(
   options: CreateOptions,
   missing: readonly LegDefinition[],
-  settled: Pick<MirrorDefinition, 'sizeBytes' | 'regionSizeBytes' | 'log'>,
+  settled: Pick<MirrorDefinition, 'sizeBytes' | 'regionSizeBytes' | 'sectorBytes' | 'log'>,
 ): MirrorDefinition {
   const source = legIndex(options.source ?? 0);
   // A file that `create` makes has no data, whatever an existing log says.

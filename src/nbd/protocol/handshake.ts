@@ -68,6 +68,11 @@ export interface ExportInfo {
   readonly name: string;
   readonly description: string;
   readonly sizeBytes: number;
+  /**
+   * The minimum block size, which clients take as the sector size; default: 1. Requests that ignore it
+   * are served, too.
+   */
+  readonly minimumBytes?: number;
   readonly readOnly: boolean;
   readonly metaContexts: readonly MetaContext[];
 }
@@ -276,7 +281,7 @@ export class Handshake {
   }
 
   #encodeInfo(type: (typeof INFO)[keyof typeof INFO], info: ExportInfo): Uint8Array {
-    const sizes = [BLOCK_BYTES_MIN, BLOCK_BYTES_PREFERRED, PAYLOAD_BYTES_MAX];
+    const sizes = [info.minimumBytes ?? BLOCK_BYTES_MIN, BLOCK_BYTES_PREFERRED, PAYLOAD_BYTES_MAX];
     const fields = {
       [INFO.EXPORT]: () => [u64(info.sizeBytes), u16(this.#transmissionFlags(info))],
       [INFO.NAME]: () => [latin1Bytes(info.name)],

@@ -7,7 +7,7 @@
  * use the buffers of the request: a read fills `into`, a write only reads `payload`.
  */
 import type { AllocationRun } from '../../storage/backend.ts';
-import { META_CONTEXTS } from '../protocol/constants.ts';
+import { BLOCK_BYTES_MIN, META_CONTEXTS } from '../protocol/constants.ts';
 import type { ExportInfo } from '../protocol/handshake.ts';
 import type { Peer } from './peer.ts';
 
@@ -65,6 +65,8 @@ export function allocationExtents(runs: readonly AllocationRun[]): Extent[] {
 export interface NbdExport {
   readonly exportName: string;
   readonly sizeBytes: number;
+  /** See `ExportInfo`. */
+  readonly minimumBytes?: number;
   readonly readOnly: boolean;
   submit(request: BlockRequest): void;
   /** Calls `submitAll`, whose writes may wait until it returns: together they take less time. */
@@ -103,9 +105,9 @@ export interface ExportSet {
 /** A server with one export, for any number of clients. */
 export function singleExport(nbdExport: NbdExport): ExportSet {
   const info = (): ExportInfo => {
-    const { exportName: name, sizeBytes, readOnly } = nbdExport;
+    const { exportName: name, sizeBytes, minimumBytes = BLOCK_BYTES_MIN, readOnly } = nbdExport;
     const description = `mirror ${name}, served by mirrorctl`;
-    return { name, description, sizeBytes, readOnly, metaContexts: META_CONTEXTS };
+    return { name, description, sizeBytes, minimumBytes, readOnly, metaContexts: META_CONTEXTS };
   };
   return {
     list: () => [info()],

@@ -27,6 +27,7 @@ import {
 } from '../../json-reader.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { hasTooManyRegions, refuseTooManyRegions } from '../../region-limit.ts';
+import { checkSectors } from '../../sector-size.ts';
 import type { LegIndex } from '../../units.ts';
 import { byteCount, LEG_COUNT_MAX, LEG_COUNT_MIN, legIndex } from '../../units.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition, ReadPolicy } from './definition.ts';
@@ -84,6 +85,7 @@ export function changeDefinition(
     refuseTooManyRegions(sizeBytes, definition.regionSizeBytes);
   }
   RegionGeometry.of(sizeBytes, definition.regionSizeBytes);
+  checkSectors(sizeBytes, definition.sectorBytes);
   const reads =
     change.change === 'setReads' ? change.readPolicy : adjustReadPolicy(definition, legs);
   return { ...definition, legs, sizeBytes, readPolicy: reads, source };

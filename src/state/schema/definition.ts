@@ -110,6 +110,8 @@ export interface MirrorDefinition {
   readonly uuid: string;
   readonly sizeBytes: ByteCount;
   readonly regionSizeBytes: ByteCount;
+  /** Absent: 512. See sector-size.ts. */
+  readonly sectorBytes?: number;
   /** Two to nine, in the order of the dm table. */
   readonly legs: readonly LegDefinition[];
   readonly log: LogDefinition;

@@ -19,10 +19,13 @@ import {
   listOf,
   nullable,
   object,
+  oneOf,
+  optional,
   readJson,
   text,
   withDefault,
 } from '../../json-reader.ts';
+import { SECTOR_SIZES } from '../../sector-size.ts';
 import type { Generation, Lineage } from './lineage.ts';
 import { UNREPORTED } from './lineage.ts';
 
@@ -37,6 +40,8 @@ export interface LegLabel extends Lineage {
   readonly legs: readonly string[];
   readonly sizeBytes: number;
   readonly regionSizeBytes: number;
+  /** Absent: 512. */
+  readonly sectorBytes?: number | undefined;
   /** The identity of the file or disk on which it was written, to tell a copy without a store. */
   readonly medium: string | null;
 }
@@ -58,6 +63,7 @@ const details = {
   legs: listOf(text),
   sizeBytes: count,
   regionSizeBytes: count,
+  sectorBytes: optional(oneOf(...SECTOR_SIZES)),
   activation: withDefault(text, ''),
   medium: withDefault(nullable(text), null),
 };
