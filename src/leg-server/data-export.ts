@@ -27,6 +27,8 @@ export interface DataExportOptions {
   readonly ends: LegEnds;
   /** The device can zero a range without writing zeroes. */
   readonly hasFastZeroes: boolean;
+  /** See `OpenDevice`. */
+  readonly zeroesByWriting?: boolean;
   /** Called before the reply to a request whose failure means that cached writes may be lost. */
   readonly handleLostCache: () => void;
 }
@@ -35,6 +37,7 @@ export class DataExport implements NbdExport {
   readonly exportName: string;
   readonly sizeBytes: number;
   readonly readOnly = false;
+  readonly zeroesByWriting: boolean;
   readonly #options: DataExportOptions;
   readonly #order = new WriteOrder<LegWrite>(1);
   /** Writes that `#start` is starting. */
@@ -44,6 +47,7 @@ export class DataExport implements NbdExport {
     this.#options = options;
     this.exportName = options.name;
     this.sizeBytes = options.sizeBytes;
+    this.zeroesByWriting = options.zeroesByWriting ?? false;
   }
 
   submit(request: BlockRequest): void {

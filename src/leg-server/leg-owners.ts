@@ -212,8 +212,9 @@ export class LegExports implements ExportSet {
   }
 }
 
-function describe({ exportName, sizeBytes, readOnly }: NbdExport, description: string): ExportInfo {
-  return { name: exportName, description, sizeBytes, readOnly, metaContexts: LEG_CONTEXTS };
+function describe(served: NbdExport, description: string): ExportInfo {
+  const { exportName: name, sizeBytes, readOnly, zeroesByWriting = false } = served;
+  return { name, description, sizeBytes, readOnly, zeroesByWriting, metaContexts: LEG_CONTEXTS };
 }
 
 /** The connections of other clients are not numbered, so that they may open several. */

@@ -104,6 +104,7 @@ export class LegServer {
       ...{ name, sizeBytes: this.sizeBytes, ends: this.#ends },
       backend: this.#dataPath.openBackend([leg], null),
       hasFastZeroes: device.kind === 'file' && !device.traits.mayStall,
+      zeroesByWriting: device.zeroesByWriting,
       handleLostCache: () => this.#beginLife(),
     });
     this.#data = data;

@@ -58,6 +58,8 @@ export interface EffectRunnerOptions {
   readonly readOnly: boolean;
   /** All legs can zero a range without writing zeroes. */
   readonly hasFastZeroes: boolean;
+  /** Some leg is known to write zeroes for a discard; of a remote one only after it was connected. */
+  zeroesByWriting(): boolean;
 }
 
 /** Handles the effects that concern the main thread or the NBD export. */
@@ -99,6 +101,10 @@ export class EffectRunner implements NbdExport {
     this.sizeBytes = options.engine.state.geometry.sizeBytes;
     this.minimumBytes = options.minimumBytes;
     this.readOnly = options.readOnly;
+  }
+
+  get zeroesByWriting(): boolean {
+    return this.#options.zeroesByWriting();
   }
 
   submit(request: BlockRequest): void {

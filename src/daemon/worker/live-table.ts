@@ -24,6 +24,7 @@ import type { FaultPlan } from '../../storage/faults/faulty-backend.ts';
 import { FaultyBackend } from '../../storage/faults/faulty-backend.ts';
 import { LegEnds } from '../../storage/leg-ends.ts';
 import { enableDirectIo } from '../../storage/open/direct-io.ts';
+import { diskProgressOf } from '../../storage/open/disk-progress.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import type { TimedBackend } from '../../storage/timed-backend.ts';
 import type { LegIndex } from '../../units.ts';
@@ -98,6 +99,8 @@ export class LiveTable {
     const remoteLegs = context.remoteLegs.use(legs);
     const backend = new RemoteBackend(path.openBackend(ringLegs, log), remoteLegs);
     timed.replaceBackend(injectFaults(backend, context), known, isOtherLog);
+    // An injected fault does not reach the disk.
+    timed.watchDisks(faults.isEmpty ? legs.map(diskProgressOf) : []);
     this.#copyPool = new CopyPool(ringLegs, COPIERS, context.copyOptions, timed);
     this.runner = new EffectRunner(
       {
@@ -114,6 +117,7 @@ export class LiveTable {
         minimumBytes: definition.sectorBytes ?? BLOCK_BYTES_MIN,
         readOnly: context.readOnly,
         hasFastZeroes: legs.every(({ kind, traits }) => kind === 'file' && !traits.mayStall),
+        zeroesByWriting: () => [...legs, ...remoteLegs].some((leg) => leg?.zeroesByWriting),
       },
       context,
     );

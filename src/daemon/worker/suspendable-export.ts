@@ -37,6 +37,10 @@ export class SuspendableExport implements NbdExport {
     return this.#target.readOnly;
   }
 
+  get zeroesByWriting(): boolean {
+    return this.#target.zeroesByWriting;
+  }
+
   get isSuspended(): boolean {
     return this.#queue !== null;
   }

@@ -86,6 +86,7 @@ const CONNECT_MS_MAX = 5_000;
 const SILENCE_MS_MAX = 5_000;
 /** The same for an idle connection to another server, which cannot discard its late writes. */
 const FOREIGN_SILENCE_MS_MAX = 30_000;
+const QUICK_ZEROES = TRANSMISSION_FLAG.SEND_TRIM | TRANSMISSION_FLAG.SEND_WRITE_ZEROES;
 const ZEROES = Buffer.alloc(1024 * 1024);
 
 const COMMANDS: Readonly<Record<LegCommand['kind'], number>> = {
@@ -123,6 +124,7 @@ export class LegConnections {
   #problem: string | null = null;
   #attachments = 0;
   #roundTripMs: number | null = null;
+  #zeroesByWriting = false;
 
   /** `attachment`: higher than all numbers that this process has used for the leg. */
   constructor(device: OpenDevice, attachment: number, io: RemoteIo, host: RemoteLegHost) {
@@ -148,6 +150,11 @@ export class LegConnections {
 
   get isAttached(): boolean {
     return this.#session.isAttached;
+  }
+
+  /** The server did not offer both discards and zeroing when the leg was last attached. */
+  get zeroesByWriting(): boolean {
+    return this.#zeroesByWriting;
   }
 
   get status(): RemoteLegStatus {
@@ -311,6 +318,7 @@ export class LegConnections {
       this.#attachments += 1;
       this.#data = content.data;
       this.#problem = null;
+      this.#zeroesByWriting = (opened.flags & QUICK_ZEROES) !== QUICK_ZEROES;
     }
     const life = content?.life ?? null;
     this.#feed({ kind: 'connected', place, server: serverOf(opened, life, isForeign) });

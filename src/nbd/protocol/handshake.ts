@@ -74,6 +74,8 @@ export interface ExportInfo {
    */
   readonly minimumBytes?: number;
   readonly readOnly: boolean;
+  /** Then discards are not offered: that of mkfs would take hours. They are served nevertheless. */
+  readonly zeroesByWriting?: boolean;
   readonly metaContexts: readonly MetaContext[];
 }
 
@@ -350,9 +352,10 @@ export class Handshake {
     return [reply(option, error, latin1Bytes(text))];
   }
 
-  #transmissionFlags({ readOnly }: ExportInfo): number {
+  #transmissionFlags({ readOnly, zeroesByWriting }: ExportInfo): number {
     const flag = TRANSMISSION_FLAG;
-    const writeFlags = flag.SEND_TRIM | flag.SEND_WRITE_ZEROES | flag.SEND_FAST_ZERO;
+    const trim = zeroesByWriting === true ? 0 : flag.SEND_TRIM;
+    const writeFlags = trim | flag.SEND_WRITE_ZEROES | flag.SEND_FAST_ZERO;
     return (
       flag.HAS_FLAGS |
       flag.SEND_FLUSH |

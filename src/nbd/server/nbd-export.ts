@@ -68,6 +68,8 @@ export interface NbdExport {
   /** See `ExportInfo`. */
   readonly minimumBytes?: number;
   readonly readOnly: boolean;
+  /** See `ExportInfo`. It may change; a client keeps what it was told. */
+  readonly zeroesByWriting?: boolean;
   submit(request: BlockRequest): void;
   /** Calls `submitAll`, whose writes may wait until it returns: together they take less time. */
   batch?(submitAll: () => void): void;
@@ -105,9 +107,23 @@ export interface ExportSet {
 /** A server with one export, for any number of clients. */
 export function singleExport(nbdExport: NbdExport): ExportSet {
   const info = (): ExportInfo => {
-    const { exportName: name, sizeBytes, minimumBytes = BLOCK_BYTES_MIN, readOnly } = nbdExport;
+    const {
+      exportName: name,
+      sizeBytes,
+      minimumBytes = BLOCK_BYTES_MIN,
+      readOnly,
+      zeroesByWriting = false,
+    } = nbdExport;
     const description = `mirror ${name}, served by mirrorctl`;
-    return { name, description, sizeBytes, minimumBytes, readOnly, metaContexts: META_CONTEXTS };
+    return {
+      name,
+      description,
+      sizeBytes,
+      minimumBytes,
+      readOnly,
+      zeroesByWriting,
+      metaContexts: META_CONTEXTS,
+    };
   };
   return {
     list: () => [info()],

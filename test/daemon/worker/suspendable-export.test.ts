@@ -4,6 +4,7 @@ import type { BlockRequest, BlockVerb, NbdExport } from '../../../src/nbd/server
 import { REQUEST_DEFAULTS } from '../../../src/nbd/server/nbd-export.ts';
 
 class TestExport implements NbdExport {
+  readonly zeroesByWriting = false;
   readonly exportName = 'm';
   readonly readOnly = false;
   readonly sizeBytes: number;
