@@ -31,6 +31,7 @@ import { announceDisks } from '../storage/open/announce-disks.ts';
 import type { DeviceContent } from '../storage/open/device-content.ts';
 import { readContent } from '../storage/open/device-content.ts';
 import { readSysfs } from '../storage/open/device-identity.ts';
+import { diskProgressOf } from '../storage/open/disk-progress.ts';
 import { writeLabel } from '../storage/open/label-place.ts';
 import { legIdentity, legStamp } from '../storage/open/leg-identity.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
@@ -271,6 +272,7 @@ export class LegServer {
       seen: this.#seen ?? null,
       sizeBytes: this.sizeBytes,
       sectorBytes: this.#device.blockBytes,
+      diskCount: diskProgressOf(this.#device)?.read() ?? 0,
       found,
       finding: this.#watch.finding,
       content,

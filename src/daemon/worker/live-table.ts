@@ -14,6 +14,7 @@ import type { DataPath } from '../../legs/data-path.ts';
 import type { LegConnections } from '../../legs/remote/leg-connections.ts';
 import type { RemoteLegs } from '../../legs/remote/lost-connections.ts';
 import { RemoteBackend } from '../../legs/remote/remote-backend.ts';
+import { RemoteProgress } from '../../legs/remote/remote-progress.ts';
 import { BLOCK_BYTES_MIN } from '../../nbd/protocol/constants.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { Backend } from '../../storage/backend.ts';
@@ -24,6 +25,7 @@ import type { FaultPlan } from '../../storage/faults/faulty-backend.ts';
 import { FaultyBackend } from '../../storage/faults/faulty-backend.ts';
 import { LegEnds } from '../../storage/leg-ends.ts';
 import { enableDirectIo } from '../../storage/open/direct-io.ts';
+import type { DiskProgress } from '../../storage/open/disk-progress.ts';
 import { diskProgressOf } from '../../storage/open/disk-progress.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import type { TimedBackend } from '../../storage/timed-backend.ts';
@@ -100,7 +102,7 @@ export class LiveTable {
     const backend = new RemoteBackend(path.openBackend(ringLegs, log), remoteLegs);
     timed.replaceBackend(injectFaults(backend, context), known, isOtherLog);
     // An injected fault does not reach the disk.
-    timed.watchDisks(faults.isEmpty ? legs.map(diskProgressOf) : []);
+    timed.watchDisks(faults.isEmpty ? legs.map(progressOf) : []);
     this.#copyPool = new CopyPool(ringLegs, COPIERS, context.copyOptions, timed);
     this.runner = new EffectRunner(
       {
@@ -152,6 +154,11 @@ export class LiveTable {
     await this.#copyPool.close();
     this.ends.close();
   }
+}
+
+/** Of the servers only `leg serve`, which knows its owner, reports progress. */
+function progressOf(device: OpenDevice): DiskProgress | null {
+  return device.identity.owner ? new RemoteProgress(device.path) : diskProgressOf(device);
 }
 
 function injectFaults(backend: Backend, { path, faults }: TableContext): Backend {

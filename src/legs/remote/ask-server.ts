@@ -75,6 +75,8 @@ const legReport = object({
   isNew: withDefault(flag, false),
   /** The latest revision of a shared log that the server has seen. */
   seen: withDefault(nullable(object({ mirror: text, revision: count })), null),
+  /** See `DiskProgress.read`. */
+  diskCount: withDefault(count, 0),
   found: foundLeg,
   /** At the server's last look. */
   finding: withDefault(legFinding, NOTHING_FOUND),
