@@ -3,7 +3,7 @@
  *
  * To kill the engine often, it runs outside of the machine, where it starts faster.
  */
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { freePorts } from '../cluster/free-ports.ts';
@@ -19,6 +19,7 @@ const MACHINE_LIMIT = { timeout: 1_800_000 };
 
 const { MIRRORCTL_KILLS = '10' } = process.env;
 const KILLS = Number(MIRRORCTL_KILLS);
+const noFullRun = noMachine ?? (IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : null);
 
 /** What the attacher runs, with an engine at another address: the machine's name of this computer. */
 const keepDevice = (port: number) => `
@@ -79,8 +80,60 @@ testUnless(noMachine)(
   },
 );
 
+const IO_TIMEOUT_SECONDS = 20;
+
+/**
+ * Disks: a the root file system, b and c the legs. Like a SATA disk, dm-delay has no command to write
+ * zeroes. The partition begins at 1 MiB and is 512 MiB shorter than the disks.
+ */
+const SLOW_DISKS = `${ENTER_ROOT}
+mods nbd dm_delay
+run() { chroot /r /bin/node /mirrorctl/dist/cli/start.js "$@" --state-dir /tmp/state; }
+timed() { name=$1; shift; from=$(date +%s); "$@" && echo "$name in $(($(date +%s) - from)) s"; }
+delay b /dev/vdb 5 20
+delay c /dev/vdc 5 20
+run create m /dev/dm-0 /dev/dm-1 --nosync --yes
+run activate m --detach --io-timeout ${IO_TIMEOUT_SECONDS}
+run attach m
+printf '\\203\\0\\0\\0\\0\\10\\0\\0\\0\\0\\360\\177' | dd of=/dev/nbd0 bs=1 seek=450 status=none
+printf '\\125\\252' | dd of=/dev/nbd0 bs=1 seek=510 conv=fsync status=none
+blockdev --rereadpt /dev/nbd0
+timed FORMATTED timeout 600 mkfs.ext4 -q -J size=16 /dev/nbd0p1 || exit 1
+mount -t ext4 -o noinit_itable /dev/nbd0p1 /r/mnt
+run detach m || echo REFUSED
+run status m --format dm
+dd if=/dev/urandom of=/tmp/data bs=1M count=1 status=none
+stall_writes c /dev/vdc
+timed WRITTEN dd if=/tmp/data of=/r/mnt/file bs=1M conv=fsync status=none
+run status m --format dm
+dd if=/r/mnt/file bs=1M iflag=direct status=none | cmp - /tmp/data && echo EQUAL
+umount /r/mnt
+dmesg | grep -E 'I/O error|EXT4-fs error'
+echo ENDED
+# Ends the writes that hang.
+swap_error c
+`;
+
+testUnless(noFullRun)(
+  'slow disks of 1 TiB are formatted, a mounted partition stays attached, and one disk may hang',
+  async () => {
+    const directory = scratchDirectory();
+    const legs = ['b', 'c'].map((leg) => makeFile(path.join(directory, leg), 0, 'zero'));
+    for (const leg of legs) truncateSync(leg, 2 ** 40);
+    const root = makeRoot(directory, {}, ['mount', 'umount']);
+    const flags = ['--full', '--timeout', '3000'];
+    const said = await runInMachine(directory, SLOW_DISKS, [`${root},ro`, ...legs], ...flags);
+    expect(said).toMatch(/FORMATTED in .*nbd0p1.*REFUSED\nm: [^\n]* 1 AA /s);
+    const [, seconds] = /WRITTEN in (\d+) s\nm: .* 1 A[DF] .*\nEQUAL\nENDED/.exec(said) ?? [];
+    // The emulator needs some seconds for the write itself.
+    expect(Number(seconds), said).toBeLessThan(1.5 * IO_TIMEOUT_SECONDS);
+  },
+);
+
+const CHECKS = { ext4: 'e2fsck -fn /dev/nbd0', xfs: 'xfs_repair -n /dev/nbd0' } as const;
+
 /** Disks: a the root file system, b says when to end. */
-const LOAD = (type: string, check: string) => `${ENTER_ROOT}
+const LOAD = (type: keyof typeof CHECKS) => `${ENTER_ROOT}
 modprobe virtio_net; modprobe nbd; modprobe ${type}
 ifconfig eth0 10.0.2.15 netmask 255.255.255.0 up
 chroot /r /bin/node /keep.mjs &
@@ -94,14 +147,18 @@ until [ "$(dd if=/dev/vdb bs=512 count=1 iflag=direct 2>/dev/null | head -c 3)" 
     --eta=never --output=/tmp/fio || cat /r/tmp/fio
 done
 umount /r/mnt
-${check} >/tmp/check 2>&1 && echo CLEAN || cat /tmp/check
+${CHECKS[type]} >/tmp/check 2>&1 && echo CLEAN || cat /tmp/check
 dmesg | grep -E 'I/O error|blocked for more than|EXT4-fs error|XFS.*(error|orrupt)'
 nbd-client -d /dev/nbd0 >/dev/null
 wait
 echo ENDED
 `;
 
-async function killUnderLoad(type: string, check: string): Promise<void> {
+async function restartUnderLoad(
+  type: keyof typeof CHECKS,
+  signal: NodeJS.Signals,
+  count: number,
+): Promise<void> {
   const mirror = new ScratchMirror(scratchDirectory(), []);
   const at = (name: string) => path.join(mirror.directory, name);
   const [port = 0] = await freePorts(1);
@@ -118,16 +175,16 @@ async function killUnderLoad(type: string, check: string): Promise<void> {
     // A busy computer is too slow for the kernel's test of the timer.
     ...['--append', 'no_timer_check', '--on', `STARTED=touch ${at('started')}`],
   ];
-  const machine = runInMachine(mirror.directory, LOAD(type, check), [root, control], ...flags);
+  const machine = runInMachine(mirror.directory, LOAD(type), [root, control], ...flags);
   const started = expect.poll(() => existsSync(at('started')), MACHINE_LIMIT).toBe(true);
   await Promise.race([machine, started]);
   const countRequests = async () => {
     const { io } = await mirror.status();
     return (io.reads ?? 0) + (io.writes ?? 0);
   };
-  for (let kills = 0; kills < KILLS; kills += 1) {
+  for (let restarts = 0; restarts < count; restarts += 1) {
     await expect.poll(countRequests, MACHINE_LIMIT).toBeGreaterThan(0);
-    await mirror.kill();
+    await mirror.kill(signal);
     await activate();
   }
   writeFileSync(control, 'END', { flag: 'r+' });
@@ -135,13 +192,14 @@ async function killUnderLoad(type: string, check: string): Promise<void> {
   await mirror.do('deactivate', 'm');
 }
 
-for (const [type, check] of [
-  ['ext4', 'e2fsck -fn /dev/nbd0'],
-  ['xfs', 'xfs_repair -n /dev/nbd0'],
-] as const) {
-  const isLeftOut = IS_SAMPLE && type === 'xfs';
-  testUnless(noMachine ?? (isLeftOut ? 'needs MIRRORCTL_SAMPLE=0' : null))(
-    `${type} on the block device sees no error while the engine is killed`,
-    () => killUnderLoad(type, check),
-  );
-}
+testUnless(noMachine)('ext4 on the block device sees no error while the engine is killed', () =>
+  restartUnderLoad('ext4', 'SIGKILL', KILLS),
+);
+
+testUnless(noFullRun)('xfs on the block device sees no error while the engine is killed', () =>
+  restartUnderLoad('xfs', 'SIGKILL', KILLS),
+);
+
+testUnless(noFullRun)('ext4 on the block device sees no error in 50 orderly restarts', () =>
+  restartUnderLoad('ext4', 'SIGTERM', 50),
+);

@@ -208,10 +208,10 @@ export class ScratchMirror {
    * Kills the engine. Resolves when its process has ended, so that no write is in flight and no
    * file locked.
    */
-  async kill(): Promise<void> {
+  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const { pid } = await this.status();
     if (pid === null) throw new Error(`${this.name} is not active`);
-    process.kill(pid, 'SIGKILL');
+    process.kill(pid, signal);
     while (exists(pid)) await setTimeout(1);
   }
 
