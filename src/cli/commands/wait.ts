@@ -75,7 +75,7 @@ async function waitUntil(
     if (status.recovery.active || !environment.stderrIsTerminal) showRecovery(progress, status);
     else showWaiting(progress, status);
     if (environment.now().getTime() - begun >= timeoutMs) {
-      const message = `${name} is not ${until} after ${flags.value('timeout')} s`;
+      const message = `${name} is not ${until} after ${Math.round(timeoutMs) / 1000} s`;
       throw new MirrorError('WAIT_TIMED_OUT', message, { mirror: name }, reason);
     }
   });

@@ -71,6 +71,12 @@ test('a timeout reports the progress of recovery', async () => {
   expect(bench.slept.reduce((sum, one) => sum + one, 0)).toBe(1000);
 });
 
+test('a timeout with a unit is reported in seconds', async () => {
+  const bench = await benchWith(SICK);
+  const { aside } = await bench.run('wait', 'home', '--until', 'idle', '--timeout', '500ms');
+  expect(aside).toContain('after 0.5 s [WAIT_TIMED_OUT]');
+});
+
 test('--timeout 0 reads the status once', async () => {
   const bench = await benchWith(SICK);
   expect((await bench.run('wait', 'home', '--until', 'idle', '--timeout', '0')).code).toBe(75);
