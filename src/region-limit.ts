@@ -4,11 +4,13 @@
  */
 import { MirrorError } from './errors.ts';
 import { isPowerOfTwo } from './region-geometry.ts';
-import { formatBytes } from './sizes.ts';
+import { formatBytes, formatCount } from './sizes.ts';
 import type { ByteCount } from './units.ts';
-import { byteCount } from './units.ts';
+import { byteCount, SECTOR_BYTES } from './units.ts';
 
 const NEW_REGION_COUNT_MAX = 2 ** 27;
+/** Higher, because another region size costs a complete copy. This many take a minute to activate. */
+const TABLE_REGION_COUNT_MAX = 2 ** 29;
 
 export function hasTooManyRegions(sizeBytes: ByteCount, regionBytes: ByteCount): boolean {
   return sizeBytes > NEW_REGION_COUNT_MAX * regionBytes;
@@ -18,12 +20,29 @@ export function hasTooManyRegions(sizeBytes: ByteCount, regionBytes: ByteCount):
 export function refuseTooManyRegions(sizeBytes: ByteCount, regionBytes: ByteCount): void {
   // `RegionGeometry` names the fault of a region size that is no power of two.
   if (!isPowerOfTwo(regionBytes) || !hasTooManyRegions(sizeBytes, regionBytes)) return;
+  throw tooManyRegions(sizeBytes, regionBytes, NEW_REGION_COUNT_MAX, (least) => {
+    return `create the mirror with a region size of ${formatBytes(least)} or more (--region-size ${least / 1024}k)`;
+  });
+}
+
+/** For a table of the device mapper. Throws GEOMETRY_INVALID. */
+export function refuseLargeTable(sizeBytes: ByteCount, regionBytes: ByteCount): void {
+  if (sizeBytes <= TABLE_REGION_COUNT_MAX * regionBytes) return;
+  throw tooManyRegions(sizeBytes, regionBytes, TABLE_REGION_COUNT_MAX, (least) => {
+    return `change the region size in the table to ${least / SECTOR_BYTES} sectors or more; a disk log then needs --init-log, and all regions are copied from the first leg`;
+  });
+}
+
+/** `hintFor` gets the least region size with which a new mirror can be created. */
+function tooManyRegions(
+  sizeBytes: ByteCount,
+  regionBytes: ByteCount,
+  countMax: number,
+  hintFor: (least: ByteCount) => string,
+): MirrorError {
   let least = regionBytes;
   while (hasTooManyRegions(sizeBytes, least)) least = byteCount(2 * least);
-  const [found, limit] = [Math.ceil(sizeBytes / regionBytes), NEW_REGION_COUNT_MAX].map((count) =>
-    count.toLocaleString('en-US'),
-  );
+  const [found, limit] = [Math.ceil(sizeBytes / regionBytes), countMax].map(formatCount);
   const message = `${formatBytes(sizeBytes)} are ${found} regions of ${formatBytes(regionBytes)}; the limit is ${limit}`;
-  const hint = `create the mirror with a region size of ${formatBytes(least)} or more (--region-size ${least / 1024}k)`;
-  throw new MirrorError('GEOMETRY_INVALID', message, { sizeBytes, regionBytes }, hint);
+  return new MirrorError('GEOMETRY_INVALID', message, { sizeBytes, regionBytes }, hintFor(least));
 }

@@ -7,6 +7,7 @@ import path from 'node:path';
 import { findLeg, refusePlainLegs, resolvePlace } from '../../legs/leg-address.ts';
 import { basicOptions } from '../../mirror/create/basic-options.ts';
 import type { CreateOptions } from '../../mirror/create/plan-mirror.ts';
+import { refuseLargeTable } from '../../region-limit.ts';
 import { parseSize } from '../../sizes.ts';
 import type {
   LogFailurePolicy,
@@ -105,6 +106,7 @@ function optionsFromTable(
   const table = parsePastedTable(line);
   const pathOf = (device: string) => resolvePlace(cwd, deviceOfNumber(device));
   const { log, sizeBytes, regionSizeBytes, syncIntent, handleErrors, keepLog } = table;
+  refuseLargeTable(sizeBytes, regionSizeBytes);
   return {
     legs: table.legs.map(({ device, offsetBytes }) => ({ path: pathOf(device), offsetBytes })),
     ...{ sizeBytes, regionSizeBytes, syncIntent, handleErrors },

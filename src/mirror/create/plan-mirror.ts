@@ -99,6 +99,7 @@ export async function planMirror(paths: StatePaths, options: CreateOptions): Pro
   const isMissing = (leg: LegDefinition) => openLeg({ ...leg, lengthBytes: 0 }).isToBeCreated();
   const missing = options.isTable ? [] : options.legs.filter(isMissing);
   const { sizeBytes, sectorBytes } = await chooseSizes(options, missing);
+  if (options.sizeBytes === null && sizeBytes < REGION_BYTES_MIN) throw legTooShort(sizeBytes);
   const regionSizeBytes = options.regionSizeBytes ?? defaultRegionBytes(sizeBytes);
   // A table describes a mirror that exists.
   if (!options.isTable) refuseTooManyRegions(sizeBytes, regionSizeBytes);
@@ -282,6 +283,12 @@ async function withDevices<Value>(
   } finally {
     closeDevices(devices);
   }
+}
+
+function legTooShort(sizeBytes: ByteCount): MirrorError {
+  const message = `the smallest leg has less than ${REGION_BYTES_MIN / 1024} KiB, which a mirror needs`;
+  const hint = 'a leg is a raw image; to convert another format: qemu-img convert -O raw IMAGE RAW';
+  return new MirrorError('GEOMETRY_INVALID', message, { sizeBytes }, hint);
 }
 
 function regionTooSmall(regionSizeBytes: ByteCount): MirrorError {

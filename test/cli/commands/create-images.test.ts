@@ -112,3 +112,19 @@ testUnless(noLoopDevices ?? missing('addpart'))(
     expect(await bench.run('leg', 'add', 'n', 'c.img')).toMatchObject({ code: 0 });
   },
 );
+
+test.each([300, 2048])('a leg of %i bytes is named as the cause, not the region', async (bytes) => {
+  const bench = new Bench();
+  bench.file('vm.vmdk', bytes);
+  const { aside } = await bench.run('create', 'm', 'vm.vmdk', 'b.img');
+  expect(aside).toMatch(/smallest leg has less than 4 KiB.*GEOMETRY_INVALID/);
+});
+
+test('a table of more than 2^29 regions is refused with a region size that fits', async () => {
+  const create = async (sectors: number) => {
+    const table = `0 ${sectors} mirror core 1 8 2 a 0 b 0`;
+    return (await new Bench().run('create', 'm', '--from-table', table)).aside;
+  };
+  expect(await create(2 ** 32 + 8)).toMatch(/536,870,913 regions.*GEOMETRY_INVALID.* 64 sectors/);
+  expect(await create(2 ** 32)).toContain('[LEG_NOT_FOUND]');
+});
