@@ -13,7 +13,8 @@ const REGIONS_MS_MAX = 60_000;
 
 export interface RegionStates {
   readonly from: 'engine' | 'log';
-  readonly runs: readonly RegionRun[];
+  /** Can be iterated more than once. */
+  readonly runs: Iterable<RegionRun>;
 }
 
 /** Throws ENGINE_UNREACHABLE for an inactive mirror with a core log. */
@@ -26,19 +27,18 @@ export async function readRegionStates(mirror: MirrorAccess): Promise<RegionStat
     const { definition, readCleanRegions } = await (await mirror.store()).read();
     if (definition.log.type === 'core') throw error;
     const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
-    return { from: 'log', runs: runsOf(regionCount, readCleanRegions()) };
+    const isClean = readCleanRegions();
+    return { from: 'log', runs: { [Symbol.iterator]: () => runsOf(regionCount, isClean) } };
   }
 }
 
-function runsOf(regionCount: number, isClean: (region: number) => boolean): RegionRun[] {
+function* runsOf(regionCount: number, isClean: (region: number) => boolean): Generator<RegionRun> {
   const stateOf = (region: number) => (isClean(region) ? 'clean' : 'nosync');
-  const runs: RegionRun[] = [];
   for (let first = 0; first < regionCount; ) {
     const state = stateOf(first);
     let end = first + 1;
     while (end < regionCount && stateOf(end) === state) end += 1;
-    runs.push({ first, count: end - first, state });
+    yield { first, count: end - first, state };
     first = end;
   }
-  return runs;
 }

@@ -51,13 +51,15 @@ slowTest('log restore needs a heap of at most 64 MiB', async () => {
   expect(restored?.equals(half as Buffer)).toBe(true);
 });
 
-slowTest('regions lists 160,000 runs', async () => {
+slowTest('regions needs a heap of at most 24 MiB', async () => {
   const bench = new Bench();
-  bench.legs(160_000 * 4096);
-  const log = Buffer.concat([logBytes(160_000, []).subarray(0, 1024), Buffer.alloc(20_480, 0x55)]);
-  fs.writeFileSync(bench.at('log'), log);
+  bench.legs(REGIONS * 4096);
+  fs.copyFileSync(path.join(cwd, 'half'), bench.at('log'));
   await bench.run('create', 'm', 'a.img', 'b.img', '--region-size', '4k', '--log', 'log');
-  const { out, aside } = await bench.run('regions', 'm');
-  expect(aside).toBe('');
-  expect(out.slice(-100)).toMatch(/159999 +1 +\d+ +4096 +nosync/);
+  const env = { MIRRORCTL_STATE_DIR: bench.paths.stateDir };
+  for (const flags of [[], ['--json']]) {
+    const line = ['--max-old-space-size=24', PROGRAM, 'regions', 'm', ...flags];
+    const { stdout } = await execa(process.execPath, line, { env });
+    expect(stdout.slice(-100)).toMatch(/799999\b.*nosync/);
+  }
 });

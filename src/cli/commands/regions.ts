@@ -13,7 +13,8 @@ import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { invalidFlag } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
-import { tableLines } from '../output/text-layout.ts';
+import { jsonText, linesText, printPieces } from '../output/long-text.ts';
+import { streamTable } from '../output/text-layout.ts';
 
 export const command: Command = {
   args: [MIRROR],
@@ -36,21 +37,25 @@ export const command: Command = {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const definition = await mirror.definition();
     const { from, runs } = await mirror.regions();
-    const shown = runs.filter(({ state }) => wanted.includes(state));
+    function* shown() {
+      for (const run of runs) {
+        if (wanted.includes(run.state)) yield { ...run, ...extentOf(run, definition) };
+      }
+    }
     if (flags.has('json')) {
-      const regions = shown.map((run) => ({ ...run, ...extentOf(run, definition) }));
       const { name, sizeBytes, regionSizeBytes } = definition;
       const document = { schema: 'mirrorctl.regions/1', name, from, sizeBytes, regionSizeBytes };
-      environment.print(`${JSON.stringify({ ...document, regions })}\n`);
+      await printPieces(environment, jsonText({ ...document, regions: shown() }));
       return EXIT.ok;
     }
-    const rows = shown.map((run) => {
-      const { offsetBytes, lengthBytes } = extentOf(run, definition);
-      return [run.first, run.count, offsetBytes, lengthBytes, run.state].map(String);
-    });
-    const head = ['FIRST', 'COUNT', 'OFFSET', 'BYTES', 'STATE'];
-    const lines = tableLines([head, ...rows], ['right', 'right', 'right', 'right', 'left']);
-    environment.print(`${lines.join('\n')}\n`);
+    function* rows() {
+      yield ['FIRST', 'COUNT', 'OFFSET', 'BYTES', 'STATE'];
+      for (const { first, count, offsetBytes, lengthBytes, state } of shown()) {
+        yield [first, count, offsetBytes, lengthBytes, state].map(String);
+      }
+    }
+    const lines = streamTable(rows, ['right', 'right', 'right', 'right', 'left']);
+    await printPieces(environment, linesText(lines));
     return EXIT.ok;
   },
 };

@@ -45,17 +45,19 @@ export function tableLines(
   rows: readonly (readonly string[])[],
   alignments: readonly Alignment[],
 ): string[] {
-  const widths = alignments.map((_, column) =>
-    rows.reduce((widest, row) => Math.max(widest, widthOf(row[column] ?? '')), 0),
-  );
-  return rows.map((row) =>
-    row
-      .map((cell, column) =>
-        alignments[column] === 'right'
-          ? padStart(cell, widths[column] ?? 0)
-          : padEnd(cell, widths[column] ?? 0),
-      )
-      .join('  ')
-      .trimEnd(),
-  );
+  return [...streamTable(() => rows, alignments)];
+}
+
+/** The same for rows that are made twice instead of being kept. */
+export function* streamTable(
+  rows: () => Iterable<readonly string[]>,
+  alignments: readonly Alignment[],
+): Generator<string> {
+  let widths = alignments.map(() => 0);
+  for (const row of rows()) {
+    widths = widths.map((width, column) => Math.max(width, widthOf(row[column] ?? '')));
+  }
+  const pad = (cell: string, column: number): string =>
+    (alignments[column] === 'right' ? padStart : padEnd)(cell, widths[column] ?? 0);
+  for (const row of rows()) yield row.map(pad).join('  ').trimEnd();
 }
