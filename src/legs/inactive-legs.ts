@@ -7,7 +7,8 @@ import type { LegPlace } from '../state/schema/definition.ts';
 import { BackendCopier } from '../storage/copy/backend-copier.ts';
 import type { CopyAccess } from '../storage/copy/copy-access.ts';
 import type { CompareJob, CopyLeg } from '../storage/copy/copy-messages.ts';
-import type { CompareDone } from '../storage/copy/copy-pool.ts';
+import { DEFAULT_COPY_OPTIONS } from '../storage/copy/copy-messages.ts';
+import type { CompareDone, Copier } from '../storage/copy/copy-pool.ts';
 import { CopyPool } from '../storage/copy/copy-pool.ts';
 import { holeLength } from '../storage/files/allocation.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
@@ -48,7 +49,7 @@ export interface Comparer {
 
 export function openInactiveLegs(
   legs: readonly CopyLeg[],
-): Comparer & { readonly access: CopyAccess } {
+): Comparer & Copier & { readonly access: CopyAccess } {
   const path = openDataPath({ backend: 'fs', direct: false });
   const ignored = () => {};
   const timed = new TimedBackend(LIMIT_MS, ignored);
@@ -71,6 +72,7 @@ export function openInactiveLegs(
   };
   return {
     access: { ...copier.access, holeAt },
+    copy: (job, done) => copier.copy(job, done),
     compare: (job, done) => copier.compare(job, done),
     close: () => {
       clearInterval(timer);
@@ -82,5 +84,11 @@ export function openInactiveLegs(
 /** A thread compares local legs. */
 export function openComparer(legs: readonly CopyLeg[]): Comparer {
   const isLocal = legs.every(({ device }) => device.kind !== 'remote');
-  return isLocal ? new CopyPool(legs, 1) : openInactiveLegs(legs);
+  const backend = openInactiveLegs(legs);
+  if (!isLocal) return backend;
+  const pool = new CopyPool(legs, 1, DEFAULT_COPY_OPTIONS, null, backend);
+  return {
+    compare: (job, done) => pool.compare(job, done),
+    close: () => pool.close().finally(() => backend.close()),
+  };
 }

@@ -35,6 +35,7 @@ import { allocationExtents } from '../../nbd/server/nbd-export.ts';
 import { SlotTable } from '../../slot-table.ts';
 import type { Backend, IoError } from '../../storage/backend.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
+import type { Copier } from '../../storage/copy/copy-pool.ts';
 import type { LegEnds } from '../../storage/leg-ends.ts';
 import { mayContainHole } from '../../storage/leg-ends.ts';
 import { ioError, isNoSpace } from '../../storage/syscalls/io-error.ts';
@@ -42,7 +43,6 @@ import { ABANDONED, REFUSED } from '../../storage/timed-backend.ts';
 import type { LegIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
 import type { FailureCauses } from './failure-causes.ts';
-import type { Copier } from './guarded-copier.ts';
 import type { LogKeeper } from './log-keeper.ts';
 
 export interface EffectRunnerOptions {

@@ -10,15 +10,9 @@
 
 import type { IoError } from '../../storage/backend.ts';
 import type { CompareJob, CopyJob, CopyOutcome } from '../../storage/copy/copy-messages.ts';
-import type { CompareDone, CopyDone } from '../../storage/copy/copy-pool.ts';
+import type { CompareDone, Copier, CopyDone } from '../../storage/copy/copy-pool.ts';
 import type { FaultPlan } from '../../storage/faults/faulty-backend.ts';
 import type { LegIndex } from '../../units.ts';
-
-export interface Copier {
-  /** `done` is never called before `copy` returns. */
-  copy(job: CopyJob, done: CopyDone): void;
-  compare(job: CompareJob, done: CompareDone): void;
-}
 
 export class GuardedCopier implements Copier {
   readonly #copier: Copier;

@@ -20,6 +20,7 @@ import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { Backend } from '../../storage/backend.ts';
 import { BackendCopier } from '../../storage/copy/backend-copier.ts';
 import type { CopyOptions } from '../../storage/copy/copy-messages.ts';
+import type { Copier } from '../../storage/copy/copy-pool.ts';
 import { CopyPool } from '../../storage/copy/copy-pool.ts';
 import type { FaultPlan } from '../../storage/faults/faulty-backend.ts';
 import { FaultyBackend } from '../../storage/faults/faulty-backend.ts';
@@ -33,7 +34,6 @@ import type { LegIndex } from '../../units.ts';
 import type { EngineHost } from './effect-runner.ts';
 import { EffectRunner } from './effect-runner.ts';
 import type { FailureCauses } from './failure-causes.ts';
-import type { Copier } from './guarded-copier.ts';
 import { GuardedCopier } from './guarded-copier.ts';
 import type { LogKeeper } from './log-keeper.ts';
 
@@ -103,7 +103,8 @@ export class LiveTable {
     timed.replaceBackend(injectFaults(backend, context), known, isOtherLog);
     // An injected fault does not reach the disk.
     timed.watchDisks(faults.isEmpty ? legs.map(progressOf) : []);
-    this.#copyPool = new CopyPool(ringLegs, COPIERS, context.copyOptions, timed);
+    const copier = new BackendCopier(timed, path.payloadPool, (leg) => this.ends.isShort(leg));
+    this.#copyPool = new CopyPool(ringLegs, COPIERS, context.copyOptions, timed, copier);
     this.runner = new EffectRunner(
       {
         engine: keeper.engine,
@@ -111,7 +112,7 @@ export class LiveTable {
         legs: timed,
         ends: this.ends,
         failures: context.failures,
-        copier: new GuardedCopier(this.#chooseCopier(remoteLegs, context), faults, (leg) =>
+        copier: new GuardedCopier(this.#chooseCopier(remoteLegs, copier), faults, (leg) =>
           timed.refusal(leg),
         ),
         view: keeper.view,
@@ -128,13 +129,8 @@ export class LiveTable {
   }
 
   /** Copy workers access only local legs. */
-  #chooseCopier(
-    remoteLegs: readonly (LegConnections | null)[],
-    { timed, path }: TableContext,
-  ): Copier {
+  #chooseCopier(remoteLegs: readonly (LegConnections | null)[], copier: BackendCopier): Copier {
     if (remoteLegs.every((leg) => leg === null)) return this.#copyPool;
-    const isShort = (leg: LegIndex) => this.ends.isShort(leg);
-    const copier = new BackendCopier(timed, path.payloadPool, isShort);
     const copierFor = (legs: readonly LegIndex[]) =>
       legs.some((leg) => remoteLegs[leg] !== null) ? copier : this.#copyPool;
     return {

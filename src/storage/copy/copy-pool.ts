@@ -6,8 +6,8 @@
  *                        (the first worker while its queue is short)
  *
  * Jobs are sent to a worker immediately and queue up there; the engine limits how many there are.
- * Each job runs on one worker. If a worker exits, its jobs end with ECANCELED and the other workers
- * continue.
+ * Each job runs on one worker. A worker that fails or cannot start says nothing about the legs, so
+ * its jobs start again: on the other workers, and after the last one on the substitute.
  *
  * The pool measures how long each call of a worker on a leg takes (copy-watchdog.ts). When one
  * exceeds the time limit, the pool fences the leg, abandons the worker and starts another one for
@@ -19,7 +19,7 @@
  */
 import path from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { failInvariant, invariant } from '../../invariant.ts';
+import { failInvariant, InvariantBroken, invariant } from '../../invariant.ts';
 import type { LegIndex } from '../../units.ts';
 import type {
   CompareJob,
@@ -57,6 +57,12 @@ interface CallLimit {
   fence(leg: LegIndex): () => void;
 }
 
+export interface Copier {
+  /** `done` is never called before `copy` returns. */
+  copy(job: CopyJob, done: CopyDone): void;
+  compare(job: CompareJob, done: CompareDone): void;
+}
+
 interface CopyWorker {
   readonly thread: Worker;
   readonly watchdog: CopyWatchdog;
@@ -73,18 +79,25 @@ interface CopyWorker {
 export class CopyPool {
   readonly #start: Omit<CopyWorkerStart, 'watchdog'>;
   readonly #limit: CallLimit | null;
+  readonly #substitute: Copier | null;
+  /** Why the last worker has ended, or could not start. */
+  #failure: unknown = new InvariantBroken('a copy worker exits only when the pool is closed');
   #workers: readonly CopyWorker[];
   #nextId = 0;
   /** Work items are collected and sent together. */
   #isBatching = false;
   #closed: Promise<void> | null = null;
 
-  /** The devices must stay open until the pool is closed. */
+  /**
+   * The devices must stay open until the pool is closed. Without `substitute`, the error of the last
+   * worker is thrown.
+   */
   constructor(
     legs: readonly CopyLeg[],
     workers: number,
     options: CopyOptions = DEFAULT_COPY_OPTIONS,
     limit: CallLimit | null = null,
+    substitute: Copier | null = null,
   ) {
     invariant(workers > 0, 'workers must be > 0');
     this.#start = {
@@ -94,7 +107,8 @@ export class CopyPool {
       options,
     };
     this.#limit = limit;
-    this.#workers = Array.from({ length: workers }, () => this.#startWorker());
+    this.#substitute = substitute;
+    this.#workers = Array.from({ length: workers }, () => this.#tryToStart()).flat();
   }
 
   /**
@@ -124,13 +138,20 @@ export class CopyPool {
 
   #assign(task: Task): void {
     invariant(this.#closed === null, 'the copy pool is closed');
-    const worker = this.#workers.reduce<CopyWorker | null>((chosen, other) => {
+    this.#place(task);
+  }
+
+  #place(task: Task): void {
+    const usable = this.#closed === null ? this.#workers : [];
+    const worker = usable.reduce<CopyWorker | null>((chosen, other) => {
       if (chosen === null) return other;
       const isBusy = chosen.queue.size >= SHORT_QUEUE;
       return isBusy && other.queue.size < chosen.queue.size ? other : chosen;
     }, null);
-    if (worker === null) queueMicrotask(() => cancel(task, 'all copy workers have exited'));
-    else this.#enqueue(worker, task);
+    if (worker !== null) this.#enqueue(worker, task);
+    else if (this.#substitute === null) throw this.#failure;
+    else if (task.kind === 'copy') this.#substitute.copy(task.job, task.done);
+    else this.#substitute.compare(task.job, task.done);
   }
 
   #enqueue(worker: CopyWorker, task: Task): void {
@@ -160,13 +181,14 @@ export class CopyPool {
     const tasks = [...worker.queue.values()];
     worker.queue.clear();
     worker.thread.removeAllListeners('message').unref();
-    const replacement = this.#startWorker();
-    this.#workers = this.#workers.map((other) => (other === worker ? replacement : other));
+    this.#workers = this.#workers.flatMap((other) =>
+      other === worker ? this.#tryToStart() : other,
+    );
     // After the replacement, because fencing and ending tasks may lead to new jobs.
     worker.unfence = this.#limit?.fence(leg) ?? null;
     for (const task of tasks) {
       const rest = withoutLeg(task, leg);
-      if (rest !== null) this.#enqueue(replacement, rest);
+      if (rest !== null) this.#place(rest);
     }
   }
 
@@ -182,20 +204,29 @@ export class CopyPool {
     await Promise.all(workers.map(({ exited }) => exited));
   }
 
+  /** Empty if the process cannot have another thread. */
+  #tryToStart(): CopyWorker[] {
+    try {
+      return [this.#startWorker()];
+    } catch (error) {
+      this.#failure = error;
+      return [];
+    }
+  }
+
   #startWorker(): CopyWorker {
     const watchdog = new CopyWatchdog();
     const workerData: CopyWorkerStart = { ...this.#start, watchdog: watchdog.memory };
     const thread = new Worker(ENTRY, { name: 'mirrorctl-copier', workerData });
     const queue: CopyWorker['queue'] = new Map();
-    let reason = 'the copy worker exited';
     thread.on('message', (results: FromCopyWorker) => this.#handleResults(queue, results));
     thread.on('error', (error) => {
-      reason = `the copy worker failed: ${error instanceof Error ? error.message : error}`;
+      this.#failure = error;
     });
     const exited = new Promise<void>((resolve) => {
       thread.once('exit', () => {
         this.#workers = this.#workers.filter((other) => other.thread !== thread);
-        for (const task of queue.values()) cancel(task, reason);
+        for (const task of queue.values()) this.#place(task);
         queue.clear();
         worker.unfence?.();
         resolve();
@@ -246,15 +277,4 @@ function withoutLeg(task: Task, leg: LegIndex): Task | null {
 
 function legsOf({ kind, job }: Task): readonly LegIndex[] {
   return kind === 'copy' ? [job.source, ...job.targets] : job.legs;
-}
-
-function cancel(task: Task, message: string): void {
-  const error = { code: 'ECANCELED', message };
-  if (task.kind === 'compare') {
-    const unreadable = task.job.legs.map((leg) => ({ leg, error }));
-    task.done({ unreadable, difference: null });
-    return;
-  }
-  const writeErrors = task.job.targets.map(() => null);
-  task.done({ readError: error, writeErrors, bytesCopied: 0, bytesSkippedAsHoles: 0 });
 }

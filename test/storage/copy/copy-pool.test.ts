@@ -121,36 +121,23 @@ describe.each([1, 2])('with %d workers', (workers) => {
     expect(target.equals(source)).toBe(true);
   });
 
-  test('copies fail when all workers have failed', async () => {
-    const { legs: copyLegs } = legs(2, MIB);
-    const pool = new CopyPool(copyLegs, workers);
-    const failing = Array.from({ length: 3 * workers }, () => copy(pool, jobAt(0, REGION, [7])));
-    const outcomes = await Promise.all(failing);
-    expect(new Set(outcomes.map(({ readError }) => readError?.code))).toEqual(
-      new Set(['ECANCELED']),
+  test('the substitute carries out the jobs when all workers have failed', async () => {
+    const { legs: copyLegs, files } = legs(3, MIB);
+    const substitute = new CopyPool(copyLegs, 1);
+    // Its workers throw an exception, because they do not know leg 2.
+    const pool = new CopyPool(copyLegs.slice(0, 2), workers, undefined, null, substitute);
+    const copies = regionsOf(MIB).map((at) => copy(pool, jobAt(at, REGION, [2])));
+    const outcomes = [...(await Promise.all(copies)), await copy(pool, jobAt(0, REGION, [2]))];
+    const errors = outcomes.flatMap(({ readError, writeErrors }) => [readError, ...writeErrors]);
+    expect(new Set(errors)).toEqual(new Set([null]));
+    const job = { ...jobAt(0, MIB), legs: [legIndex(0), legIndex(2)] };
+    const compared = await new Promise((resolve) => pool.compare(job, resolve));
+    expect(compared).toEqual({ unreadable: [], difference: null });
+    expect(bytesAt(files[2] as string, 0, MIB).equals(bytesAt(files[0] as string, 0, MIB))).toBe(
+      true,
     );
-    expect(outcomes[0]?.readError?.message).toBe('the copy worker failed: no leg 7');
-    expect(outcomes[0]?.writeErrors).toEqual([null]);
-    let ended = false;
-    const later = new Promise<CopyOutcome>((resolve) => {
-      pool.copy(jobAt(0), (outcome) => {
-        ended = true;
-        resolve(outcome);
-      });
-    });
-    expect(ended).toBe(false);
-    expect((await later).readError?.code).toBe('ECANCELED');
-    await pool.close();
+    await Promise.all([pool.close(), substitute.close()]);
   });
-});
-
-test('when a worker fails, the others carry out the next copies', async () => {
-  const { legs: copyLegs } = legs(2, MIB);
-  const pool = new CopyPool(copyLegs, 2);
-  expect((await copy(pool, jobAt(0, REGION, [7]))).readError?.code).toBe('ECANCELED');
-  const outcomes = await Promise.all(regionsOf(MIB).map((at) => copy(pool, jobAt(at))));
-  expect(outcomes.map(({ readError }) => readError)).toEqual(outcomes.map(() => null));
-  await pool.close();
 });
 
 testUnless(noFreezing)(
@@ -251,6 +238,15 @@ describe('a program', () => {
     );
     expect(ended).toEqual({ status: 0, stdout: `${MIB}\n`, stderr: '' });
     expect(fs.readFileSync(files[1] ?? '').every((byte) => byte === 5)).toBe(true);
+  });
+
+  test('ends with the error of a failed worker if it has no substitute', () => {
+    const { status, stdout, stderr } = run(
+      'pool.copy({ ...job, targets: [7] }, (outcome) => console.log(outcome));',
+      MIB,
+    );
+    expect({ status, stdout }).toEqual({ status: 1, stdout: '' });
+    expect(stderr).toContain('no leg 7');
   });
 
   test('can exit during a copy', () => {
