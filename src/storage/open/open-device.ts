@@ -330,7 +330,7 @@ function openError(request: DeviceRequest, cause: NodeJS.ErrnoException): Mirror
     case 'ENFILE':
     case 'ENOMEM': {
       // Not an error of the device, so a mirror must not continue without it.
-      const message = `mirrorctl cannot open ${name(request)}: ${formatErrno(cause.code)}`;
+      const message = `this process cannot open ${name(request)}: ${formatErrno(cause.code)}`;
       const hint = 'raise the limit of open files (ulimit -n) or free memory, then try again';
       return new MirrorError('IO_UNAVAILABLE', message, { path }, hint, cause);
     }
