@@ -61,6 +61,8 @@ for (const io of ['auto', 'fs']) {
     async () => {
       const { mirror, hang } = await createMirror(true);
       const client = await mirror.serve([], '--io-timeout', '1', '--io', io);
+      // Only then can the other leg replace the primary.
+      await mirror.inSync();
       const data = Buffer.alloc(4 * KIB, 7);
       await client.write(0, data);
       await client.flush();
