@@ -16,6 +16,8 @@ export interface ClusterBug extends Omit<ClusterOptions, 'seed'>, ExpectsViolati
   readonly name: string;
   /** Too rare for `npm test`: hundreds of seeds may be needed. `npm run planted` runs them. */
   readonly isRare?: boolean;
+  /** Earlier seeds are known not to detect the bug. */
+  readonly firstSeed?: number;
 }
 
 const changedLog = (change: (log: SharedLog) => void): Pick<ClusterOptions, 'changeNode'> => ({
@@ -228,6 +230,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
     name: 'previous primary still read by other nodes',
     violations: ['stale leg is readable'],
     isRare: true,
+    firstSeed: 2_300,
     isShared: true,
     changeLeg: ({ fence }) => {
       fence.admitsRead = fence.admits.bind(fence);

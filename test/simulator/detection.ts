@@ -51,7 +51,7 @@ export function isDetectedByRun(bug: PlantedBug): boolean {
 
 /** The first seed that has the violation with the bug, and none without it. */
 export function detectInCluster(bug: ClusterBug, seeds: number): number | null {
-  for (let seed = 1; seed <= seeds; seed += 1) {
+  for (let seed = bug.firstSeed ?? 1; seed <= seeds; seed += 1) {
     if (!isExpected(bug, failureOf({ ...bug, seed }))) continue;
     if (failureOf({ isShared: bug.isShared, seed }) === null) return seed;
   }
