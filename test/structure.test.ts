@@ -137,7 +137,7 @@ const BLOCKING_IN_ENGINE: Readonly<Record<string, string>> = {
   'nbd/server/tls-server.ts': 'keys and certificates',
   'sockets/unix-socket.ts': 'sockets',
   'storage/files/allocation.ts': 'holes, only of legs without `mayStall`',
-  'storage/files/fs-backend.ts': 'writes without `mayStall`; reads as cached-reads.ts allows',
+  'storage/files/fs-backend.ts': 'writes in memory; reads as cached-reads.ts allows',
   'storage/leg-ends.ts': 'sizes without `mayStall`; opens backing files when a table is loaded',
   'storage/open/device-content.ts': 'only called by other threads',
   'storage/open/device-identity.ts': 'sysfs; backing files when a table is loaded',
@@ -149,7 +149,7 @@ const BLOCKING_IN_ENGINE: Readonly<Record<string, string>> = {
   'storage/syscalls/libc.ts': 'defines the calls',
   'storage/uring/io-uring.ts': 'closes the ring',
   'storage/uring/ring-connection.ts': 'closes sockets',
-  'storage/uring/ring-device.ts': 'writes without `mayStall`; reads as cached-reads.ts allows',
+  'storage/uring/ring-device.ts': 'writes in memory; reads as cached-reads.ts allows',
 };
 
 test('the engine worker makes no blocking calls but the known ones', () => {

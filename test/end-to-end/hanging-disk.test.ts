@@ -5,9 +5,16 @@ import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { attachLoop, missing, noLoopDevices, testUnless } from '../storage/scratch-devices.ts';
+import {
+  attachLoop,
+  missing,
+  mountInside,
+  noFreezing,
+  noLoopDevices,
+  testUnless,
+} from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, ScratchMirror } from './scratch-mirror.ts';
+import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 const noDisk =
   noLoopDevices ??
@@ -75,6 +82,24 @@ for (const io of ['auto', 'fs']) {
       });
       expect(data.equals(await client.read(0, data.length))).toBe(true);
       await zeroed;
+    },
+  );
+}
+
+for (const io of ['auto', 'fs']) {
+  testUnless(noFreezing)(
+    `with --io ${io}, a file on a frozen file system is given up`,
+    async () => {
+      const mirror = new ScratchMirror(scratchDirectory(), []);
+      const disk = path.join(mirror.directory, 'disk');
+      makeFile(disk, 32 * MIB, 'zero');
+      const directory = mountInside(disk, 'ext4');
+      await mirror.do('create', 'm', 'a.img', path.join(directory, 'b.img'), '--size', '8M');
+      const client = await mirror.serve([], '--io-timeout', '1', '--io', io);
+      execFileSync('fsfreeze', ['--freeze', directory]);
+      onTestFinished(() => void execFileSync('fsfreeze', ['--unfreeze', directory]));
+      await client.write(0, Buffer.alloc(4 * KIB, 7));
+      expect((await mirror.status()).legs.map(({ letter }) => letter)).toEqual(['A', 'D']);
     },
   );
 }

@@ -191,5 +191,6 @@ export type WritePolicy = 'inline' | 'pool';
 /** The device, as if on a file system for which backends choose `policy`; null: as it is. */
 export function withPolicy(device: OpenDevice, policy: WritePolicy | null): OpenDevice {
   if (policy === null) return device;
-  return { ...device, traits: { ...device.traits, mayStall: policy === 'pool' } };
+  const inMemory = policy === 'inline';
+  return { ...device, traits: { ...device.traits, inMemory, mayStall: !inMemory } };
 }

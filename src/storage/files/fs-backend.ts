@@ -9,12 +9,12 @@
  *
  *            calling thread                            thread pool
  *   read     small and in the page cache; tmpfs        all others
- *   write    local file without FUA; tmpfs             block device, network file system, FUA
+ *   write    tmpfs                                     all others
  *   flush    tmpfs                                     all others
  *   zero                                               always
  *
- * A buffered write to a local file only copies into the page cache, which takes a tenth of the time
- * of using the thread pool. It may still block (for free memory, or the file system's journal).
+ * A buffered write to a local file usually only copies into the page cache, but it blocks while the
+ * file system is frozen or waits for its disk.
  *
  * Reads: see cached-reads.ts. FUA: see durable-writes.ts.
  */
@@ -77,12 +77,10 @@ export class FsBackend implements Backend {
     const limits = new Map([...devices].map((device) => [device, new ConcurrencyLimit(threads)]));
     this.#legs = legs.map(({ device, offsetBytes }) => {
       const limit = limits.get(device) ?? failInvariant('every device has a limit');
-      const fsDevice = new FsDevice(device, limit, !device.traits.mayStall, zeroingOf(device));
+      const fsDevice = new FsDevice(device, limit, zeroingOf(device));
       return { device: fsDevice, offset: offsetBytes };
     });
-    // Log writes are durable, so they block unless the log is in memory.
-    this.#log =
-      log === null ? null : new FsDevice(log, new ConcurrencyLimit(threads), log.traits.inMemory);
+    this.#log = log === null ? null : new FsDevice(log, new ConcurrencyLimit(threads));
   }
 
   submit(operation: Operation, done: Done): void {
@@ -136,16 +134,9 @@ class FsDevice {
   readonly #limit: ConcurrencyLimit;
   readonly #zeroing: Zeroing;
   readonly #durable: DurableWrites;
-  readonly #writesSync: boolean;
   readonly #readsSync: boolean;
 
-  /** `writesSync`: writes without FUA run on the calling thread. */
-  constructor(
-    device: OpenDevice,
-    limit: ConcurrencyLimit,
-    writesSync: boolean,
-    zeroing = cachedZeroing(device),
-  ) {
+  constructor(device: OpenDevice, limit: ConcurrencyLimit, zeroing = cachedZeroing(device)) {
     const { traits } = device;
     this.#device = device;
     this.#limit = limit;
@@ -154,7 +145,6 @@ class FsDevice {
       traits.obeysSync,
       withSideFailures(device, (done) => this.#sync(done)),
     );
-    this.#writesSync = writesSync;
     this.#readsSync = mayReadCached(device);
   }
 
@@ -178,7 +168,7 @@ class FsDevice {
 
   write(from: Uint8Array, position: number, fua: boolean, done: Done): void {
     const { path, isWritable, traits } = this.#device;
-    if (this.#writesSync && (!fua || traits.inMemory)) {
+    if (traits.inMemory) {
       done(this.#writeSync(from, position));
       return;
     }

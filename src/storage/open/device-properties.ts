@@ -11,7 +11,7 @@ import { readSysfs } from './device-identity.ts';
 
 export interface FileSystemTraits {
   readonly name: string;
-  /** Writes to the page cache may block, because they depend on a network or another process. */
+  /** Any call may block, because it depends on a network, another process or the lock of a disk. */
   readonly mayStall: boolean;
   /** There is no device below the page cache. */
   readonly inMemory: boolean;

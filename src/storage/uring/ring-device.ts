@@ -3,12 +3,12 @@
  *
  *            calling thread                            io_uring
  *   read     tmpfs; cached data (cached-reads.ts)      all others
- *   write    local file without FUA; tmpfs             block device, network file system, direct I/O, FUA
+ *   write    tmpfs                                     all others
  *   flush    tmpfs                                     all others
  *
  * The kernel runs a buffered write from the ring on a worker thread, which takes twice the CPU time
  * of writing on the calling thread. But a write on the calling thread that blocks delays all
- * clients. So it is used only where writes are expected to wait for nothing but memory.
+ * clients, and any file system can be frozen or wait for its disk. So it is used only in memory.
  * Expensive writes use worker threads (`WriteCost`).
  *
  * With direct I/O (direct-io.ts) all requests bypass the page cache, also unaligned ones.
@@ -85,7 +85,7 @@ export class RingDevice {
     this.#fd = device.fd;
     this.#direct = direct;
     this.blockBytes = direct?.blockBytes ?? 1;
-    this.#writesSync = !traits.mayStall && direct === null;
+    this.#writesSync = traits.inMemory && direct === null;
     this.#cost = cost;
     this.#readsSync = mayReadCached(device) && direct === null;
     // Direct reads of a disk take no lock, and fail instead of waiting for its queue.
@@ -250,12 +250,11 @@ const SIZE_CLASSES = 33;
 /**
  * Decides whether a buffered write is expensive enough to run on a worker thread of the kernel.
  *
- * Copying 4 KiB into the page cache takes 2 µs on tmpfs and 18 µs on ext4 with large folios; 1 MiB
- * takes 180 µs. Using a worker thread costs 5 µs, but then the legs are written in parallel. So the
- * time of writes is averaged per size class (powers of two) and compared with a limit, which is
- * higher for long writes. One in `SAMPLE_EVERY` expensive writes still runs on the calling thread,
- * to update the average. A sample counts for at most `SAMPLE_LIMITS_MAX` times the limit, because
- * the thread may have been preempted.
+ * Copying 4 KiB to tmpfs takes 2 µs, 1 MiB takes 180 µs. Using a worker thread costs 5 µs, but then
+ * the legs are written in parallel. So the time of writes is averaged per size class (powers of two)
+ * and compared with a limit, which is higher for long writes. One in `SAMPLE_EVERY` expensive writes
+ * still runs on the calling thread, to update the average. A sample counts for at most
+ * `SAMPLE_LIMITS_MAX` times the limit, because the thread may have been preempted.
  *
  * Short writes to the last local leg run on the calling thread, while worker threads write the
  * other legs. During long writes it is better to receive the next request.

@@ -97,19 +97,19 @@ async function endsSync(backend: Backend, operation: Operation): Promise<boolean
   return isSync;
 }
 
-test('writes to local files run on the calling thread', () => {
+test('writes to files in memory run on the calling thread', () => {
   const ended: unknown[] = [];
-  const backend = openBackend([openLeg(image(directory, 8192))]);
+  const backend = openBackend([openLeg(image(directory, 8192))], 'inline');
   backend.submit(write(first, Buffer.from('x')), (error) => ended.push(error));
   expect(ended).toEqual([null]);
 });
 
-test('writes to a file system that may stall use the thread pool', async () => {
+test('writes to a file on a disk use the thread pool', async () => {
   const device = openLeg(image(directory, 8192));
-  const remote = { ...device, traits: { ...device.traits, mayStall: true } };
+  const onDisk = { ...device, traits: { ...device.traits, inMemory: false } };
   let hasEnded = false;
   const result = new Promise((resolve) => {
-    openBackend([remote]).submit(write(first, Buffer.from('x')), (error) => {
+    openBackend([onDisk]).submit(write(first, Buffer.from('x')), (error) => {
       hasEnded = true;
       resolve(error);
     });

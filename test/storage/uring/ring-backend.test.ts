@@ -132,7 +132,6 @@ describeUnless(noRing)('conformance', () => {
   const size = 65_536 + LEG_BYTES + 4096;
   const onDisk = () => image(directory, size, 0xcc);
   testOn('files on disk', onDisk, {});
-  testOn('files on disk, worker threads', onDisk, { isExpensive: true });
   testOn('files on disk, ring only', onDisk, { policy: 'pool' });
   testOn('files on disk, direct I/O', onDisk, { direct: true });
   if (noTmpfs === null) {
@@ -192,9 +191,9 @@ async function checkDirectIo(file: string): Promise<void> {
 }
 
 describeUnless(noRing)('RingBackend', () => {
-  test('writes on the calling thread to local files, in the ring where writes may stall', async () => {
+  test('writes on the calling thread to files in memory, in the ring to all others', async () => {
     const device = openLeg(image(directory, 8192));
-    const remote = { ...device, traits: { ...device.traits, mayStall: true } };
+    const onDisk = { ...device, traits: { ...device.traits, inMemory: false } };
     const ended: string[] = [];
     const submit = (name: string, target: OpenDevice, options: Options) =>
       new Promise((resolve) => {
@@ -205,11 +204,11 @@ describeUnless(noRing)('RingBackend', () => {
         });
       });
     const writes = [
-      submit('default', device, {}),
-      submit('remote', remote, {}),
+      submit('memory', device, { policy: 'inline' }),
+      submit('disk', onDisk, {}),
       submit('direct', openLeg(image(directory, 8192)), { direct: true }),
     ];
-    expect(ended).toEqual(['default']);
+    expect(ended).toEqual(['memory']);
     expect(await Promise.all(writes)).toEqual([null, null, null]);
   });
 
@@ -223,7 +222,7 @@ describeUnless(noRing)('RingBackend', () => {
         });
       });
     const devices = [openLeg(image(directory, 8192)), openLeg(image(directory, 8192))];
-    const expensive = openBackend(devices, { isExpensive: true });
+    const expensive = openBackend(devices, { isExpensive: true, policy: 'inline' });
     const writes = [
       submit('worker thread', expensive, first),
       submit('last leg', expensive, second),
