@@ -31,6 +31,8 @@ export interface ReadOperation {
   readonly leg: LegIndex;
   readonly offset: ByteOffset;
   readonly into: Uint8Array;
+  /** Reads the device, not its page cache, and only the blocks of the range; best effort. */
+  readonly uncached?: true;
 }
 
 export interface WriteOperation {

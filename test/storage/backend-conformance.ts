@@ -69,7 +69,8 @@ async function carryOut(backend: Backend, expected: Uint8Array, step: Step): Pro
       break;
     case 'read': {
       const into = new Uint8Array(length + 2);
-      error = await run(backend, read(leg, into.subarray(1, -1), offset));
+      const cached = read(leg, into.subarray(1, -1), offset);
+      error = await run(backend, { ...cached, ...(fua && { uncached: true }) });
       assert.deepEqual(Buffer.from(into.subarray(1, -1)), Buffer.from(range));
       assert.deepEqual([into[0], into.at(-1)], [0, 0]);
       break;

@@ -16,7 +16,7 @@
  * A buffered write to a local file usually only copies into the page cache, but it blocks while the
  * file system is frozen or waits for its disk.
  *
- * Reads: see cached-reads.ts. FUA: see durable-writes.ts.
+ * Reads: see cached-reads.ts and uncached-reads.ts. FUA: see durable-writes.ts.
  */
 import fs from 'node:fs';
 import { failInvariant, invariant } from '../../invariant.ts';
@@ -46,6 +46,7 @@ import { allocationRuns, cachedZeroing, zeroRange } from './allocation.ts';
 import { beginDiskRead, endDiskRead, mayReadCached } from './cached-reads.ts';
 import { ConcurrencyLimit, threadsPerDevice } from './concurrency-limit.ts';
 import { DurableWrites } from './durable-writes.ts';
+import { readUncached } from './uncached-reads.ts';
 
 /** The range of a device that is a leg. */
 export interface BackendLeg {
@@ -92,7 +93,8 @@ export class FsBackend implements Backend {
     const { device, offset: start } = this.#leg(operation.leg);
     switch (operation.kind) {
       case 'read':
-        device.read(operation.into, start + operation.offset, done);
+        if (operation.uncached) device.readUncached(operation.into, start + operation.offset, done);
+        else device.read(operation.into, start + operation.offset, done);
         break;
       case 'write':
         device.write(operation.from, start + operation.offset, operation.fua, done);
@@ -164,6 +166,19 @@ class FsDevice {
     }
     const rest = into.subarray(count);
     this.#inPool((ended) => this.#readAll(rest, position + count, ended), done);
+  }
+
+  readUncached(into: Uint8Array, position: number, done: Done): void {
+    if (this.#device.traits.inMemory) {
+      this.read(into, position, done);
+      return;
+    }
+    this.#inPool((ended) => {
+      readUncached(this.#device, into, position, (result) => {
+        if (result === 'cached') this.#readAll(into, position, ended);
+        else ended(result);
+      });
+    }, done);
   }
 
   write(from: Uint8Array, position: number, fua: boolean, done: Done): void {

@@ -1,6 +1,6 @@
 /**
- * Carries out operations through io_uring. Zeroing, prefetching and finding holes are rare and use
- * `FsBackend`.
+ * Carries out operations through io_uring. Zeroing, prefetching, uncached reads and finding holes are
+ * rare and use `FsBackend`.
  *
  * Clients' data is already in native memory, where the kernel can access it at any time. The log's
  * bits are in the JavaScript heap, so each log write copies them.
@@ -63,7 +63,8 @@ export class RingBackend implements Backend {
     switch (operation.kind) {
       case 'read': {
         const { device, offset } = this.#leg(operation.leg);
-        device.read(operation.into, offset + operation.offset, done);
+        if (operation.uncached && !device.isDirect) this.#fs.submit(operation, done);
+        else device.read(operation.into, offset + operation.offset, done);
         break;
       }
       case 'write': {
