@@ -39,6 +39,8 @@ export interface IoOptions {
   readonly direct: boolean;
   /** The time limit for an operation on a leg or the log. */
   readonly timeoutMs: number;
+  /** The administrator has chosen that limit, so it also applies to a server that is silent. */
+  readonly isTimeoutGiven?: boolean;
   /** Recovery also reads the targets and writes only what differs. */
   readonly comparesCopies: boolean;
   readonly faults: readonly InjectedFault[];

@@ -46,6 +46,12 @@ export class OtherHost {
     this.#setLink('down');
   }
 
+  /** Packets to this host wait in a queue for up to `latency`. The units are those of tc(8). */
+  limitRate(rate: string, latency: string): void {
+    const queue = ['tbf', 'rate', rate, 'burst', '4kb', 'latency', latency];
+    execFileSync('tc', ['qdisc', 'add', 'dev', `${this.#link}a`, 'root', ...queue]);
+  }
+
   #setLink(state: 'up' | 'down'): void {
     ip('-netns', this.#name, 'link', 'set', `${this.#link}b`, state);
   }

@@ -61,7 +61,8 @@ test.each(['SIGKILL', 'SIGTERM'] as const)(
   'no client notices that the leg server is ended by %s and started again',
   async (signal) => {
     await createMirror();
-    await mirror.activate();
+    // On a busy machine a server may need longer to start than it may be silent by default.
+    await mirror.activate('--io-timeout', '30');
     const load = await WriteLoad.begin(await mirror.connect());
     for (let round = 0; round < 3; round += 1) {
       await remote.kill(signal);

@@ -97,7 +97,7 @@ export const command: Command = {
     },
     'io-timeout': {
       metavar: 'SECS',
-      help: 'treat a leg or log as failed if a request takes longer than SECS seconds; default 30',
+      help: 'treat a leg or log as failed if a request takes longer than SECS seconds; default 30, but 5 for a remote leg that is silent while another leg is complete',
     },
     on: {
       metavar: 'EVENT=COMMAND',
@@ -383,15 +383,16 @@ async function ioOptionsFrom(
   const io = flags.value('io');
   const backend = io === 'uring' || io === 'fs' ? io : 'auto';
   if (backend === 'fs' && flags.has('direct')) throw conflict('--direct', '--io fs');
-  const timeoutMs = timeoutFrom(flags.value('io-timeout'));
+  const given = flags.value('io-timeout');
+  const limit = { timeoutMs: timeoutFrom(given), isTimeoutGiven: given !== null };
   const direct = flags.has('direct');
   const comparesCopies = flags.has('compare');
   const injected = flags.values('inject');
-  if (injected.length === 0) return { backend, direct, timeoutMs, comparesCopies, faults: [] };
+  if (injected.length === 0) return { backend, direct, ...limit, comparesCopies, faults: [] };
   const definition = await mirror.definition();
   const legOf = (word: string) => legIndex(findLeg(definition, word, environment.cwd));
   const faults = injected.map((words) => parseInjectedFault(words, legOf));
-  return { backend, direct, timeoutMs, comparesCopies, faults };
+  return { backend, direct, ...limit, comparesCopies, faults };
 }
 
 function timeoutFrom(given: string | null): number {

@@ -76,7 +76,7 @@ class EngineWorker {
     this.#port = port;
     this.#start = start;
     this.#wasRecoveryPaused = readOnly;
-    this.#legs = new LegAvailability(path, io.timeoutMs, {
+    this.#legs = new LegAvailability(path, io, {
       lifecycle: this.#lifecycle,
       table: () => this.#table,
       post: (message) => this.#post(message),

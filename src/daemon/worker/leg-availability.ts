@@ -2,9 +2,10 @@
  * Tells the engine which legs it can use: legs exceed their time limit, are interrupted, lose their
  * cache, are shortened or written by others, and return. That state outlives the tables.
  */
-import { has } from '../../engine/leg-mask.ts';
+import type { Engine } from '../../engine/engine.ts';
+import { has, legsOf } from '../../engine/leg-mask.ts';
 import type { Lifecycle } from '../../engine/lifecycle.ts';
-import type { DataPath } from '../../legs/data-path.ts';
+import type { DataPath, IoOptions } from '../../legs/data-path.ts';
 import { RemoteLegs } from '../../legs/remote/lost-connections.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
@@ -29,8 +30,10 @@ export class LegAvailability {
   /** For each leg what else has written to it; such a leg stays offline. */
   writers: (string | null)[] = [];
   readonly #host: LegsHost;
+  readonly #isTimeoutGiven: boolean;
 
-  constructor(path: DataPath, timeoutMs: number, host: LegsHost) {
+  constructor(path: DataPath, { timeoutMs, isTimeoutGiven }: IoOptions, host: LegsHost) {
+    this.#isTimeoutGiven = isTimeoutGiven === true;
     this.#host = host;
     this.timed = new TimedBackend(timeoutMs, (leg, isOnline) => this.#feedState(leg, isOnline));
     this.remoteLegs = new RemoteLegs(this.timed, path, {
@@ -54,6 +57,12 @@ export class LegAvailability {
   /** `isPaused`: no time limit advances. */
   tick(now: number, isPaused: boolean): void {
     this.timed.tick(now, isPaused);
+    const { engine, definition } = this.#host.table();
+    this.remoteLegs.watchSilence(this.timed.elapsed, {
+      completeLegs: findCompleteLegs(engine),
+      // With `--hold-on-failure`, a failure makes clients wait for the administrator.
+      isPatient: this.#isTimeoutGiven || definition.holdOnFailure,
+    });
     this.remoteLegs.tick(this.timed.elapsed);
   }
 
@@ -158,4 +167,11 @@ export class LegAvailability {
       }
     }
   }
+}
+
+/** The online legs with which the mirror could continue alone. */
+function findCompleteLegs({ state }: Engine): LegIndex[] {
+  const replaces = (leg: LegIndex): boolean => state.handleErrors && !has(state.staleLegs, leg);
+  const online = legsOf(state.syncMap.onlineLegs);
+  return online.filter((leg) => leg === state.legs.primary || replaces(leg));
 }

@@ -45,6 +45,7 @@ import type { Done, LogWrite, Operation } from '../../storage/backend.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { ioError } from '../../storage/syscalls/io-error.ts';
 import { describeReportFault, readReport } from './ask-server.ts';
+import { SilenceWatch } from './silence-watch.ts';
 
 export type LegOperation = Exclude<Operation, LogWrite>;
 
@@ -63,6 +64,7 @@ interface RemoteLegHost {
 export interface RemoteLegStatus {
   /** HOST:PORT, or the path of a unix socket. */
   readonly server: string;
+  /** False also while the server is silent. */
   readonly connected: boolean;
   /** Why it is not connected; null: it is, or that is not known yet. */
   readonly problem: string | null;
@@ -86,6 +88,7 @@ const CONNECT_MS_MAX = 5_000;
 const SILENCE_MS_MAX = 5_000;
 /** The same for an idle connection to another server, which cannot discard its late writes. */
 const FOREIGN_SILENCE_MS_MAX = 30_000;
+const NO_ANSWER = 'the server does not answer';
 const QUICK_ZEROES = TRANSMISSION_FLAG.SEND_TRIM | TRANSMISSION_FLAG.SEND_WRITE_ZEROES;
 const ZEROES = Buffer.alloc(1024 * 1024);
 
@@ -99,6 +102,7 @@ const COMMANDS: Readonly<Record<LegCommand['kind'], number>> = {
 
 export class LegConnections {
   readonly uri: NbdUri;
+  readonly silence: SilenceWatch;
   readonly #device: OpenDevice;
   /** Null: the server is not `leg serve`. */
   readonly #owner: string | null;
@@ -133,6 +137,7 @@ export class LegConnections {
     this.#device = device;
     this.#owner = device.identity.owner ?? null;
     this.#data = device.identity.data ?? null;
+    this.silence = new SilenceWatch(this.uri.address, this.#owner === null);
     this.#io = io;
     this.#host = host;
     this.#carryOut(this.#session.start());
@@ -159,15 +164,23 @@ export class LegConnections {
 
   get status(): RemoteLegStatus {
     const { address } = this.uri;
+    const { isSilent } = this.silence;
     return {
       server: 'path' in address ? address.path : `${address.host}:${address.port}`,
-      connected: this.isAttached,
-      problem: this.#problem,
+      connected: this.isAttached && !isSilent,
+      problem: (this.isAttached ? null : this.#problem) ?? (isSilent ? NO_ANSWER : null),
       roundTripMs: this.#roundTripMs,
       reconnects: Math.max(0, this.#attachments - 1),
       unanswered: this.#pending.size,
       trusted: this.#owner !== null,
     };
+  }
+
+  /** Lets `stepMs` pass for `silence`. */
+  tick(stepMs: number): void {
+    if (this.#isClosed) return;
+    const connections = this.#connections.filter((connection) => connection !== null);
+    this.silence.tick(stepMs, this.isAttached ? this.attachment : null, connections);
   }
 
   submit(operation: LegOperation, done: Done): void {
@@ -307,6 +320,7 @@ export class LegConnections {
     const isForeign = this.#owner === null;
     if (isForeign) outlastSilence(opened.socket, FOREIGN_SILENCE_MS_MAX);
     else limitSilence(opened.socket, SILENCE_MS_MAX);
+    this.silence.setHost(opened.socket.remoteAddress);
     const stream = this.#io.openStream(opened.socket);
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#closing.push(promise);

@@ -5,7 +5,8 @@
  *   attached ─▶ detached: requests wait ──time limit──▶ fenced: the other legs continue ─▶ attached
  *
  * Requests that wait have the same time limit (timed-backend.ts); this one is for a mirror that is
- * not used meanwhile.
+ * not used meanwhile. A leg whose server is silent (silence-rules.ts) is fenced sooner, if another
+ * leg could have served the clients during all that time.
  */
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import type { TimedBackend } from '../../storage/timed-backend.ts';
@@ -19,11 +20,25 @@ interface Entry {
   /** Its index in the current table; null: it was removed. */
   index: LegIndex | null;
   detachedSince: number | null;
+  /** How long it has been silent while another leg was complete and answered. */
+  dispensableMs: number;
   unfence: (() => void) | null;
 }
 
 /** Shorter interruptions are counted, but not reported. */
 const REPORTED_MS_MIN = 1_000;
+
+/** With a tick and the record of the failure, clients wait less than DRBD's `timeout` of 6 s. */
+const SILENT_MS_MAX = 5_000;
+/** Ticks that come late mean that this process was stopped or slowed, and not the server. */
+const STEP_MS_MAX = 250;
+
+export interface SilencePolicy {
+  /** The legs that are online and have all data. */
+  readonly completeLegs: readonly LegIndex[];
+  /** Requests wait for the whole time limit, so silence only fences a leg that has none. */
+  readonly isPatient: boolean;
+}
 
 interface RemoteLegsHost {
   /** Called before requests are repeated: the leg has lost writes, or may have (see `ReconnectRules`). */
@@ -40,6 +55,7 @@ export class RemoteLegs {
   readonly #entries = new Map<number, Entry>();
 
   #lastAttachment = 0;
+  #watchedAt = 0;
 
   constructor(timed: TimedBackend, io: RemoteIo, host: RemoteLegsHost) {
     this.#timed = timed;
@@ -75,24 +91,43 @@ export class RemoteLegs {
   tick(elapsed: number): void {
     this.#closeLostLegs();
     for (const entry of this.#entries.values()) {
-      if (entry.leg.isAttached) {
-        this.#endInterruption(entry, elapsed);
-      } else {
-        entry.detachedSince ??= elapsed;
-        // Waiting would not help.
-        const isChanged = entry.leg.status.problem?.includes(CHANGED_BY_OTHERS);
-        const isLate = isChanged || elapsed - entry.detachedSince >= this.#timed.limitMs;
-        if (isLate && entry.index !== null) entry.unfence ??= this.#timed.fence(entry.index);
-      }
+      const { index, leg } = entry;
+      if (!leg.isAttached) this.#continueInterruption(entry, elapsed);
+      else if (!leg.silence.isSilent || index === null) this.#endInterruption(entry, elapsed);
+    }
+  }
+
+  #continueInterruption(entry: Entry, elapsed: number): void {
+    entry.detachedSince ??= elapsed;
+    // Waiting would not help.
+    const isChanged = entry.leg.status.problem?.includes(CHANGED_BY_OTHERS);
+    const isLate = isChanged || elapsed - entry.detachedSince >= this.#timed.limitMs;
+    if (isLate && entry.index !== null) entry.unfence ??= this.#timed.fence(entry.index);
+  }
+
+  /** Asks the servers whether they are there, and fences the legs of silent ones. */
+  watchSilence(elapsed: number, { completeLegs, isPatient }: SilencePolicy): void {
+    const stepMs = Math.min(elapsed - this.#watchedAt, STEP_MS_MAX);
+    this.#watchedAt = elapsed;
+    for (const { leg } of this.#entries.values()) leg.tick(stepMs);
+    const limitMs = Math.max(SILENT_MS_MAX, isPatient ? this.#timed.limitMs : 0);
+    const answering = completeLegs.filter((leg) => this.statusOf(leg)?.connected !== false);
+    for (const entry of this.#entries.values()) {
+      const { index, leg, dispensableMs } = entry;
+      const isDispensable = answering.some((other) => other !== index);
+      entry.dispensableMs = isDispensable
+        ? Math.min(dispensableMs + stepMs, leg.silence.silentMs)
+        : 0;
+      if (index === null || entry.dispensableMs < limitMs) continue;
+      if (!isPatient || leg.status.unanswered === 0) entry.unfence ??= this.#timed.fence(index);
     }
   }
 
   #endInterruption(entry: Entry, elapsed: number): void {
     const { index, detachedSince, unfence } = entry;
-    if (detachedSince === null) return;
     entry.detachedSince = null;
     entry.unfence = null;
-    const afterMs = elapsed - detachedSince;
+    const afterMs = elapsed - (detachedSince ?? elapsed);
     const isReported = afterMs >= REPORTED_MS_MIN && entry.leg.status.reconnects > 0;
     if (unfence !== null) unfence();
     else if (index !== null && isReported) this.#host.reconnected(index, afterMs, entry.leg.status);
@@ -120,7 +155,7 @@ export class RemoteLegs {
       return;
     }
     entry.detachedSince = this.#timed.elapsed;
-    entry.unfence = this.#timed.fence(leg);
+    entry.unfence ??= this.#timed.fence(leg);
   }
 
   /** Resolves when the operations in flight have failed. */
@@ -144,7 +179,7 @@ export class RemoteLegs {
         if (entry.index !== null) this.#host.cacheLost(entry.index, isCertain);
       },
     });
-    const entry: Entry = { leg, index: null, detachedSince: null, unfence: null };
+    const entry: Entry = { leg, index: null, detachedSince: null, dispensableMs: 0, unfence: null };
     this.#entries.set(device.fd, entry);
     return entry;
   }

@@ -24,6 +24,7 @@ export function ringStream(parts: ConnectionParts, socket: Socket): OpenStream {
 
 class RingStream implements Stream {
   readonly #parts: ConnectionParts;
+  readonly #fd: number;
   readonly #receiver: StreamReceiver;
   readonly #connection: RingConnection;
   readonly #slots: NativeSlot[] = [];
@@ -31,12 +32,17 @@ class RingStream implements Stream {
 
   constructor(parts: ConnectionParts, fd: number, isUnix: boolean, receiver: StreamReceiver) {
     this.#parts = parts;
+    this.#fd = fd;
     this.#receiver = receiver;
     this.#connection = new RingConnection(parts, fd, isUnix, {
       received: (bytes) => this.#received(bytes),
       closed: () => this.#closed(),
     });
     parts.loop.defer(() => this.#receive());
+  }
+
+  descriptor(): number {
+    return this.#fd;
   }
 
   allocate(bytes: number): Uint8Array {

@@ -17,6 +17,8 @@ import { putRequest, REQUEST_BYTES } from '../protocol/request.ts';
 
 /** A connected socket. Never calls its receiver during `send` or `close`. */
 export interface Stream {
+  /** Of the socket, until `closed`. */
+  descriptor(): number;
   /** Memory that the stream can send from and receive into until it is closed. */
   allocate(bytes: number): Uint8Array;
   /**
@@ -57,6 +59,7 @@ export const DISCONNECT = { command: COMMAND.DISC, flags: 0, offset: 0, length: 
 
 const WINDOW_BYTES = 64 * 1024;
 const SLOTS_PER_BLOCK = 128;
+const PING = { command: COMMAND.READ, flags: 0, offset: 0, length: 512, from: null } as const;
 
 export class NbdConnection {
   readonly #stream: Stream;
@@ -74,6 +77,8 @@ export class NbdConnection {
   #reading: WireOperation | null = null;
   #rest: Uint8Array = new Uint8Array();
   #failure: string | null = null;
+  #receivedBytes = 0;
+  #pingBuffer: Uint8Array | null = null;
 
   /** `onClose` is the last call. */
   constructor(open: OpenStream, onClose: (reason: string) => void) {
@@ -92,6 +97,22 @@ export class NbdConnection {
     });
     this.#window = this.#stream.allocate(WINDOW_BYTES);
     this.#view = new DataView(this.#window.buffer, this.#window.byteOffset, WINDOW_BYTES);
+  }
+
+  get descriptor(): number {
+    return this.#stream.descriptor();
+  }
+
+  get receivedBytes(): number {
+    return this.#receivedBytes;
+  }
+
+  /** Makes the server send something, unless it owes a reply anyway. */
+  ping(): void {
+    const isIdle = this.#reading === null && this.#freeSlots.length === this.#operations.length;
+    if (!isIdle || this.#failure !== null) return;
+    this.#pingBuffer ??= this.#stream.allocate(PING.length);
+    this.send({ ...PING, into: this.#pingBuffer, ended: () => {} });
   }
 
   send(operation: WireOperation): void {
@@ -137,6 +158,7 @@ export class NbdConnection {
 
   #received(bytes: number): void {
     if (this.#failure !== null) return;
+    this.#receivedBytes += bytes;
     if (this.#reading === null) {
       this.#end += bytes;
     } else {

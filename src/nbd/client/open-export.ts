@@ -19,7 +19,7 @@ import {
   OPTION_REPLY_MAGIC,
   PAYLOAD_BYTES_MAX,
 } from '../protocol/constants.ts';
-import type { NbdUri } from '../protocol/nbd-uri.ts';
+import type { NbdAddress, NbdUri } from '../protocol/nbd-uri.ts';
 import { putRequest, REQUEST_BYTES } from '../protocol/request.ts';
 import { DISCONNECT } from './nbd-connection.ts';
 import { startTls } from './start-tls.ts';
@@ -27,6 +27,7 @@ import { startTls } from './start-tls.ts';
 const GREETING_BYTES = 18;
 const OPTION_REPLY_BYTES = 20;
 const REPLY_BYTES_MAX = 64 * 1024;
+const GREETING_MS_MAX = 10_000;
 
 /** A socket on which the server expects requests. Paused, so that no byte is lost. */
 export interface OpenExport {
@@ -103,6 +104,18 @@ export function leaveExport({ socket }: OpenExport): void {
   socket.destroy();
 }
 
+/** Calls `greeted` if an NBD server answers at `address`, and leaves it in order. */
+export function awaitGreeting(address: NbdAddress, greeted: () => void): void {
+  const socket = createConnection({ ...address, noDelay: true, timeout: GREETING_MS_MAX }).unref();
+  socket.on('error', () => {}).on('timeout', () => socket.destroy());
+  const handshake = new Handshake(socket);
+  const leave = (): void => {
+    greeted();
+    handshake.abort();
+  };
+  handshake.greet().then(leave, () => socket.destroy());
+}
+
 class Handshake {
   readonly #socket: Socket;
   #incoming: Uint8Array = new Uint8Array();
@@ -119,6 +132,12 @@ class Handshake {
     // A server must close the connection if the client sets a flag that it does not know.
     const known = HANDSHAKE_FLAG.FIXED_NEWSTYLE | HANDSHAKE_FLAG.NO_ZEROES;
     this.#socket.write(u32(greeting.getUint16(16) & known));
+  }
+
+  /** Reads the reply, because a server logs an error if it cannot send it. */
+  abort(): void {
+    this.#sendOption(OPTION.ABORT, []);
+    this.#socket.resume();
   }
 
   async requestTls(): Promise<void> {

@@ -1,5 +1,6 @@
 /** A socket of Node.js as a `Stream`. Works for plain and encrypted connections. */
 import type { Socket } from 'node:net';
+import { descriptorOf } from '../server/peer.ts';
 import type { OpenStream } from './nbd-connection.ts';
 
 /** `socket`: as returned by `openExport`. */
@@ -22,6 +23,7 @@ export function socketStream(socket: Socket): OpenStream {
     else socket.on('close', () => receiver.closed(reason));
     socket.resume();
     return {
+      descriptor: () => (socket.destroyed ? -1 : descriptorOf(socket)),
       allocate: (bytes) => Buffer.allocUnsafeSlow(bytes),
       send: (pieces) => {
         socket.cork();
