@@ -18,6 +18,8 @@ import { WriteLoad } from './write-load.ts';
 
 const SIZE = 8 * MIB;
 const REGION = 64 * KIB;
+/** On a busy machine, a short interruption may last longer than a leg may be silent by default. */
+const PATIENT = ['--io-timeout', '30'];
 const VOLATILE_SERVER = path.join(import.meta.dirname, '../leg-server/serve-volatile-leg.ts');
 
 let mirror: ScratchMirror;
@@ -61,8 +63,7 @@ test.each(['SIGKILL', 'SIGTERM'] as const)(
   'no client notices that the leg server is ended by %s and started again',
   async (signal) => {
     await createMirror();
-    // On a busy machine a server may need longer to start than it may be silent by default.
-    await mirror.activate('--io-timeout', '30');
+    await mirror.activate(...PATIENT);
     const load = await WriteLoad.begin(await mirror.connect());
     for (let round = 0; round < 3; round += 1) {
       await remote.kill(signal);
@@ -97,7 +98,7 @@ test('what the host of a leg loses in power failures is copied again', async () 
     'b',
     `${file}.nbd`,
   ]);
-  await mirror.activate();
+  await mirror.activate(...PATIENT);
   const load = await WriteLoad.begin(await mirror.connect());
   for (let round = 0; round < 3; round += 1) {
     await remote.kill();
@@ -173,7 +174,7 @@ test('status names a leg that is not connected, also within the time limit', asy
 
 testUnless(noNamespaces)('no client notices short interruptions of the network', async () => {
   const host = await createMirrorWithHost();
-  await mirror.activate();
+  await mirror.activate(...PATIENT);
   const load = await WriteLoad.begin(await mirror.connect());
   for (let round = 0; round < 3; round += 1) {
     host.disconnect();

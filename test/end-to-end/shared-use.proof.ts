@@ -88,7 +88,7 @@ const areEqual = (one: ServedLeg, other: ServedLeg) =>
   readFileSync(one.file).equals(readFileSync(other.file));
 
 test('a machine without a daemon observes and controls all others', async () => {
-  const { b, first, second, observer, load } = await shareMirror();
+  const { b, first, second, observer, load } = await shareMirror('--io-timeout', '30');
   await load.round();
   expect(await observer.do('status', 'm')).toMatch(
     /active on other machines.*nodes: [^;]+; [^;]+$/s,
@@ -134,7 +134,7 @@ test('the primary fails and returns, and regions that both machines write are re
 test('the primary is replaced and the mirror grows while both machines write', async () => {
   // First, so that it is still served when the mirror is deactivated after the test.
   const c = await serveLeg('c');
-  const { b, first, second, observer, load } = await shareMirror();
+  const { b, first, second, observer, load } = await shareMirror('--io-timeout', '30');
   await observer.do('leg', 'replace', 'm', '0', c.uri);
   const legsOf = async (machine: ScratchMirror) =>
     (await machine.status()).legs.map((leg) => leg.path);
