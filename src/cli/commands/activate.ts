@@ -97,7 +97,7 @@ export const command: Command = {
     },
     'io-timeout': {
       metavar: 'SECS',
-      help: 'treat a leg or log as failed if a request takes longer than SECS seconds; default 30, but 5 for a remote leg that is silent while another leg is complete',
+      help: 'treat a leg or log as failed if a request takes longer than SECS seconds; default 30',
     },
     on: {
       metavar: 'EVENT=COMMAND',
