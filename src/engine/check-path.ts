@@ -31,9 +31,9 @@ import type { LegMask } from './leg-mask.ts';
 import { has, hasSeveral, intersection, legsOf, maskOf, NO_LEGS, without } from './leg-mask.ts';
 import type { LogPath } from './log-path.ts';
 import type { MirrorState } from './mirror-state.ts';
+import { RecoveryPace } from './recovery/recovery-pace.ts';
 import type { RecoveryPath } from './recovery/recovery-path.ts';
 import { RecoveryProgress } from './recovery/recovery-progress.ts';
-import { RecoveryThrottle } from './recovery/recovery-throttle.ts';
 import type { StateWriter } from './state-writer.ts';
 
 /**
@@ -47,7 +47,7 @@ export class CheckPath {
   readonly #recovery: RecoveryPath;
   readonly #log: LogPath;
   readonly #stateWriter: StateWriter;
-  readonly #throttle = new RecoveryThrottle();
+  readonly #pace: RecoveryPace;
   /** Locked regions that wait for their writes in flight. */
   readonly #draining = new Set<RegionIndex>();
   /** Locked regions without writes in flight that the log has not granted yet. */
@@ -64,11 +64,18 @@ export class CheckPath {
   /** More regions may be locked than at the last attempt. */
   #isLockingDue = false;
 
-  constructor(state: MirrorState, recovery: RecoveryPath, log: LogPath, stateWriter: StateWriter) {
+  constructor(
+    state: MirrorState,
+    recovery: RecoveryPath,
+    log: LogPath,
+    stateWriter: StateWriter,
+    regionsMax: number,
+  ) {
     this.#state = state;
     this.#recovery = recovery;
     this.#log = log;
     this.#stateWriter = stateWriter;
+    this.#pace = new RecoveryPace('check', state.clientLoad, regionsMax);
   }
 
   get phase(): CheckPhase {
@@ -76,7 +83,12 @@ export class CheckPath {
   }
 
   get throttle(): Throttle {
-    return this.#throttle.limit;
+    return this.#pace.limit;
+  }
+
+  /** True if the time decides when the next region is compared. */
+  get isRateLimited(): boolean {
+    return this.#phase === 'running' && this.#pace.isRateLimited;
   }
 
   /** The results, including those from before an interruption. */
@@ -124,7 +136,7 @@ export class CheckPath {
   }
 
   setThrottle(throttle: Throttle): void {
-    this.#throttle.setLimit(throttle, this.#state.now);
+    this.#pace.setLimit(throttle, this.#state.now);
     this.#isLockingDue = true;
   }
 
@@ -166,7 +178,7 @@ export class CheckPath {
     this.#comparing.delete(region);
     this.#isLockingDue = true;
     const { now, geometry } = this.#state;
-    if (this.lockedCount === 0) this.#throttle.recordIdle(now);
+    if (this.lockedCount === 0) this.#pace.recordIdle(now);
     this.progress.addBytes(geometry.lengthOf(region));
     for (const leg of legsOf(unreadable)) this.#state.recordLegError(leg, 'read');
     const isRepaired = this.#evaluate(region, compared, unreadable, difference);
@@ -202,14 +214,14 @@ export class CheckPath {
     this.#isLockingDue = false;
     const { now, regionHash, geometry } = this.#state;
     while (
-      this.lockedCount < this.#recovery.parallelMax &&
+      this.lockedCount < this.#pace.parallelMax &&
       this.#recovery.claimedCount === 0 &&
-      this.#throttle.allows(now, this.lockedCount)
+      this.#pace.allows(now, this.lockedCount)
     ) {
       const region = this.#nextRegion();
       if (region === null) break;
       // Now, because a shared log grants the region later.
-      this.#throttle.recordStart(geometry.lengthOf(region), now);
+      this.#pace.recordStart(geometry.lengthOf(region), now);
       if (regionHash.lock(region)) this.#claimInLog(region);
       else this.#draining.add(region);
     }

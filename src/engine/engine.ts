@@ -67,7 +67,13 @@ export class Engine {
     const claims = new LogClaims(this.state, this.#flushes);
     this.recovery = new RecoveryPath(this.state, scheduler, claims, options.recoveriesMax);
     this.#recoveryMonitor = new RecoveryMonitor(this.state, this.recovery);
-    this.check = new CheckPath(this.state, this.recovery, this.#log, this.#stateWriter);
+    this.check = new CheckPath(
+      this.state,
+      this.recovery,
+      this.#log,
+      this.#stateWriter,
+      options.recoveriesMax,
+    );
     const add = (operation: LegRead | LegWrite) => this.#operations.put(operation);
     this.#writes = new WritePath(this.state, this.#log, this.#stateWriter, scheduler, add);
     const { readPolicy, remoteLegs } = options;
@@ -113,17 +119,17 @@ export class Engine {
   #apply(input: Input): void {
     switch (input.kind) {
       case 'read':
-        this.#recordClientRequest();
+        this.#assertNotStopped();
         this.#reads.begin(input.request, input.offset, input.length);
         break;
       case 'write':
       case 'zero':
       case 'discard':
-        this.#recordClientRequest();
+        this.#assertNotStopped();
         this.#writes.begin(input);
         break;
       case 'flush':
-        this.#recordClientRequest();
+        this.#assertNotStopped();
         this.#flush(input.request);
         break;
       case 'legOperationEnded':
@@ -157,7 +163,7 @@ export class Engine {
         this.check.compareEnded(input.region, input.unreadable, input.difference);
         break;
       case 'tick':
-        this.#tick(input.now);
+        this.#tick(input.now, input.busyMs ?? 0);
         break;
       default:
         this.#applyAdminRequest(input);
@@ -195,7 +201,8 @@ export class Engine {
     }
   }
 
-  #tick(now: number): void {
+  #tick(now: number, busyMs: number): void {
+    this.state.clientLoad.record(busyMs, Math.floor(now) - this.state.now);
     this.state.now = Math.floor(now);
     this.recovery.tick();
     this.check.tick();
@@ -250,9 +257,8 @@ export class Engine {
     this.#writes.failBlocked();
   }
 
-  #recordClientRequest(): void {
+  #assertNotStopped(): void {
     invariant(this.#stopPhase === 'none', 'a request arrived after stop');
-    this.recovery.recordClientRequest();
   }
 
   #legOperationEnded(operation: LegRead | LegWrite, outcome: IoOutcome): void {

@@ -70,7 +70,8 @@ export type Input =
       /** Among the legs that could be read; null: they are equal. */
       readonly difference: RegionDifference | null;
     }
-  | { readonly kind: 'tick'; readonly now: number }
+  /** `busyMs`: for how long clients kept the mirror busy since the previous tick (`BusyTimer`). */
+  | { readonly kind: 'tick'; readonly now: number; readonly busyMs?: number }
   | AdminRequest;
 
 /** What happens to a leg by itself. */

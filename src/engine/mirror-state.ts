@@ -23,6 +23,7 @@ import type { LegMask } from './leg-mask.ts';
 import { has, legsOf, maskOf, NO_LEGS, union, without } from './leg-mask.ts';
 import type { LegFault } from './leg-set.ts';
 import { LegSet } from './leg-set.ts';
+import { ClientLoad } from './recovery/client-load.ts';
 import { RegionHash } from './region/region-hash.ts';
 import { REGION_STATES } from './region/region-transitions.ts';
 import type { SyncMap } from './region/sync-map.ts';
@@ -69,6 +70,7 @@ export class MirrorState {
   readonly regionHash: RegionHash<WritePiece>;
   readonly differing: DifferingRegions;
   readonly desyncHistory = new DesyncHistory();
+  readonly clientLoad = new ClientLoad();
   readonly handleErrors: boolean;
   /** Legs on which a write or copy of the region failed since it was last cleared. */
   readonly #failedWrites = new Map<RegionIndex, LegMask>();

@@ -129,9 +129,9 @@ export class ScriptedMirror {
   }
 
   /** Advances the time. The sweep runs once a second. */
-  tick(by: number): this {
+  tick(by: number, busyMs = 0): this {
     this.#now += by;
-    return this.feed({ kind: 'tick', now: this.#now });
+    return this.feed({ kind: 'tick', now: this.#now, busyMs });
   }
 
   /** Completes all operations in flight whose name starts with `beginning`. */

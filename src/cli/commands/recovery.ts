@@ -50,7 +50,7 @@ export const recoveryThrottle: Command = {
     { words: 'mirrorctl recovery throttle m0', does: 'remove the limit' },
   ],
   notes: [
-    'Without a limit, recovery runs at full speed while clients are idle. While they are busy it is slowed to 32 MiB per second, after the first 128 MiB.',
+    'Without a limit, recovery runs at full speed unless clients keep the mirror busy for most of the time. Then it is slowed to 32 MiB per second, after the first 128 MiB.',
     'The limit applies until it is changed or the mirror is deactivated.',
   ],
 

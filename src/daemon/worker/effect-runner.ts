@@ -29,6 +29,7 @@ import type { Input, IoOutcome } from '../../engine/input.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
 import { maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
 import type { LegFault } from '../../engine/leg-set.ts';
+import { BusyTimer } from '../../engine/recovery/client-load.ts';
 import { REGION_STATES, stateRuns } from '../../engine/region/region-transitions.ts';
 import type { BlockRequest, Extent, NbdExport } from '../../nbd/server/nbd-export.ts';
 import { allocationExtents } from '../../nbd/server/nbd-export.ts';
@@ -83,6 +84,7 @@ export class EffectRunner implements NbdExport {
   readonly #requests = new SlotTable<BlockRequest>();
   /** The time at which each request arrived, by its slot. */
   readonly #arrivedAt: number[] = [];
+  readonly #busyTimer = new BusyTimer();
   #inputs: Input[] = [];
   /** The result of `#batchTime`; 0: the clock has to be read. */
   #now = 0;
@@ -184,6 +186,10 @@ export class EffectRunner implements NbdExport {
     else this.feed({ kind: 'legLostCache', leg, isCertain });
   }
 
+  tick(now: number): void {
+    this.feed({ kind: 'tick', now, busyMs: this.#busyTimer.take(performance.now()) });
+  }
+
   feed(input: Input): void {
     if (this.#stage !== 'running') return;
     this.#inputs.push(input);
@@ -213,6 +219,7 @@ export class EffectRunner implements NbdExport {
   #inputFor(request: BlockRequest, verb: Exclude<BlockRequest['verb'], 'cache'>): Input {
     const slot = this.#requests.put(request);
     this.#arrivedAt[slot] = this.#batchTime();
+    this.#busyTimer.beginRequest(this.#batchTime());
     if (verb === 'flush') return { kind: 'flush', request: slot };
     const offset = byteOffset(request.offset);
     const length = byteCount(request.length);
@@ -264,6 +271,7 @@ export class EffectRunner implements NbdExport {
 
   #reply({ request, outcome }: Extract<Effect, { kind: 'reply' }>): void {
     const blockRequest = this.#requests.take(request);
+    this.#busyTimer.endRequest(this.#batchTime());
     if (outcome === 'retry') {
       this.#host.retry(blockRequest);
       return;

@@ -7,8 +7,7 @@
  *
  * If several nodes share the log, it must grant a region before it is copied (log-claims.ts).
  *
- * The number of regions in the states quiescing and recovering is limited, and lower while clients
- * are active.
+ * How many regions are copied at the same time, and how fast, depends on clients (recovery-pace.ts).
  */
 
 import { invariant } from '../../invariant.ts';
@@ -28,19 +27,9 @@ import {
 import type { MirrorState } from '../mirror-state.ts';
 import { RESUMED_EPOCH } from '../mirror-state.ts';
 import type { LogClaims } from './log-claims.ts';
+import { RecoveryPace } from './recovery-pace.ts';
 import { RecoveryProgress } from './recovery-progress.ts';
 import type { RecoveryScheduler } from './recovery-scheduler.ts';
-import { RecoveryThrottle } from './recovery-throttle.ts';
-
-/**
- * For this many ticks after a client request, recovery copies a sixteenth as many regions in
- * parallel and, unless the administrator has set a throttle, no more than CLIENT_LIMIT. The first
- * 128 MiB are not limited, so that the few regions of a crash are copied immediately.
- */
-const CLIENT_WINDOW = 200;
-const CLIENT_SHARE = 16;
-const CLIENT_LIMIT = { bytesPerSecond: 32 * 2 ** 20 };
-const CLIENT_BURST = 4_000;
 
 interface RegionCopy {
   readonly source: LegIndex;
@@ -56,14 +45,11 @@ export class RecoveryPath {
   readonly #state: MirrorState;
   readonly #scheduler: RecoveryScheduler;
   readonly #claims: LogClaims;
-  readonly #adminThrottle = new RecoveryThrottle();
-  readonly #clientThrottle = new RecoveryThrottle(CLIENT_BURST);
-  readonly #recoveriesMax: number;
+  readonly #pace: RecoveryPace;
   readonly #copies = new Map<RegionIndex, RegionCopy>();
   /** Regions without writes in flight that the log has not granted yet. */
   readonly #ungranted = new Set<RegionIndex>();
   #isPaused = false;
-  #lastClientRequest = Number.NEGATIVE_INFINITY;
   /** Regions may have become recoverable since the last search. */
   #isSearchDue = true;
 
@@ -76,8 +62,7 @@ export class RecoveryPath {
     this.#state = state;
     this.#scheduler = scheduler;
     this.#claims = claims;
-    this.#recoveriesMax = recoveriesMax;
-    this.#clientThrottle.setLimit(CLIENT_LIMIT, Number.NEGATIVE_INFINITY);
+    this.#pace = new RecoveryPace('recovery', state.clientLoad, recoveriesMax);
   }
 
   get isPaused(): boolean {
@@ -85,7 +70,7 @@ export class RecoveryPath {
   }
 
   get throttle(): Throttle {
-    return this.#adminThrottle.limit;
+    return this.#pace.limit;
   }
 
   get isRunning(): boolean {
@@ -143,12 +128,8 @@ export class RecoveryPath {
   }
 
   setThrottle(throttle: Throttle): void {
-    this.#adminThrottle.setLimit(throttle, this.#state.now);
+    this.#pace.setLimit(throttle, this.#state.now);
     this.#isSearchDue = true;
-  }
-
-  recordClientRequest(): void {
-    this.#lastClientRequest = this.#state.now;
   }
 
   tick(): void {
@@ -167,8 +148,8 @@ export class RecoveryPath {
     this.#isSearchDue = false;
     while (
       syncMap.recoverableCount > this.claimedCount &&
-      this.claimedCount < this.parallelMax &&
-      this.#throttle.allows(now, this.#copies.size)
+      this.claimedCount < this.#pace.parallelMax &&
+      this.#pace.allows(now, this.#copies.size)
     ) {
       const region = this.#nextRegion();
       if (region === null) return;
@@ -199,7 +180,7 @@ export class RecoveryPath {
     invariant(copy !== undefined, `region ${region} is not being copied`);
     this.#copies.delete(region);
     this.#isSearchDue = true;
-    if (this.#copies.size === 0) this.#adminThrottle.recordIdle(now);
+    if (this.#copies.size === 0) this.#pace.recordIdle(now);
     if (readFailed) {
       this.#state.recordLegError(copy.source, 'sync');
       const unreadable = union(copy.unreadable, maskOf(copy.source));
@@ -261,8 +242,7 @@ export class RecoveryPath {
     }
     const source = has(sources, legs.primary) ? legs.primary : lowestLeg(sources);
     const length = geometry.lengthOf(region);
-    this.#adminThrottle.recordStart(length, now);
-    this.#clientThrottle.recordStart(length, now);
+    this.#pace.recordStart(length, now);
     const cacheLossesAtStart = legs.cacheLosses;
     this.#copies.set(region, { source, targets, unreadable, cacheLossesAtStart });
     this.#state.emit({
@@ -275,26 +255,9 @@ export class RecoveryPath {
     });
   }
 
-  /** The number of regions that may delay client writes at the same time. */
-  get parallelMax(): number {
-    return this.#areClientsActive
-      ? Math.max(1, Math.floor(this.#recoveriesMax / CLIENT_SHARE))
-      : this.#recoveriesMax;
-  }
-
   /** True if the time decides when the next region is copied, so that ticks should be frequent. */
   get isRateLimited(): boolean {
-    return this.isRunning && this.#throttle.limit !== null;
-  }
-
-  get #throttle(): RecoveryThrottle {
-    return this.throttle === null && this.#areClientsActive
-      ? this.#clientThrottle
-      : this.#adminThrottle;
-  }
-
-  get #areClientsActive(): boolean {
-    return this.#state.now - this.#lastClientRequest < CLIENT_WINDOW;
+    return this.isRunning && this.#pace.isRateLimited;
   }
 
   #isFree(region: RegionIndex): boolean {

@@ -1,5 +1,5 @@
 /**
- * Limits the speed of recovery and checks, in one of two ways (recovery-path.ts sets the limit that
+ * Limits the speed of recovery and checks, in one of two ways (recovery-pace.ts sets the limit that
  * applies while clients are busy):
  *
  * - `percent` of the time in which copies run, as the kernel's raid1_resync_throttle:

@@ -1,0 +1,62 @@
+/**
+ * Decides whether clients keep the mirror busy, from the share of the time in which they wait for
+ * it. Unlike a number of requests, that share means the same for memory and for slow disks.
+ *
+ *   saturated   ├─ request ─┤·├─ request ─┤·├─ request ─┤·├─ request ─┤·
+ *   light       ├─ request ─┤··                               ├─ request ─┤··      ·  turnaround
+ */
+
+/** A client that sends its next request within this time after a reply has not paused. */
+const TURNAROUND_MS = 0.5;
+/** The time constant of the average. It spans several requests to a slow disk. */
+const AVERAGE_MS = 200;
+/** Below this share are also ten reads a second from a disk that recovery keeps busy. */
+const BUSY_SHARE = 0.6;
+
+/** Measures the `busyMs` of a tick, with a clock that is finer than ticks. */
+export class BusyTimer {
+  #inFlight = 0;
+  #lastReplyAt = Number.NEGATIVE_INFINITY;
+  #countedUntil = 0;
+  #busyMs = 0;
+
+  beginRequest(nowMs: number): void {
+    if (this.#inFlight === 0) this.#countUntil(nowMs);
+    this.#inFlight += 1;
+  }
+
+  endRequest(nowMs: number): void {
+    if (this.#inFlight === 1) this.#countUntil(nowMs);
+    this.#inFlight -= 1;
+    this.#lastReplyAt = nowMs;
+  }
+
+  /** The busy time since the previous call. */
+  take(nowMs: number): number {
+    this.#countUntil(nowMs);
+    const busyMs = this.#busyMs;
+    this.#busyMs = 0;
+    return busyMs;
+  }
+
+  #countUntil(nowMs: number): void {
+    const end = this.#inFlight > 0 ? nowMs : Math.min(nowMs, this.#lastReplyAt + TURNAROUND_MS);
+    this.#busyMs += Math.max(0, end - this.#countedUntil);
+    this.#countedUntil = nowMs;
+  }
+}
+
+export class ClientLoad {
+  #share = 0;
+
+  get isBusy(): boolean {
+    return this.#share > BUSY_SHARE;
+  }
+
+  /** Clients were busy for `busyMs` of the last `elapsedMs`. */
+  record(busyMs: number, elapsedMs: number): void {
+    if (elapsedMs <= 0) return;
+    const weight = 1 - Math.exp(-elapsedMs / AVERAGE_MS);
+    this.#share += (Math.min(1, busyMs / elapsedMs) - this.#share) * weight;
+  }
+}
