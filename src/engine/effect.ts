@@ -14,6 +14,7 @@ import type { ByteCount, ByteOffset, LegIndex, RegionIndex } from '../units.ts';
 import type { OperationId, RegionDifference, RequestId, WriteVerb } from './input.ts';
 import type { LegMask } from './leg-mask.ts';
 import type { LegFault } from './leg-set.ts';
+import type { SpeedEvent } from './read/leg-speeds.ts';
 
 /** `retry`: the request was not carried out and is to be submitted again. */
 export type ReplyOutcome = 'ok' | 'ioError' | 'noSpace' | 'retry';
@@ -43,6 +44,7 @@ export type MirrorEvent =
   | { readonly event: 'legOnline'; readonly leg: LegIndex }
   | { readonly event: 'legLostData'; readonly leg: LegIndex }
   | { readonly event: 'legLostCache'; readonly leg: LegIndex; readonly isCertain: boolean }
+  | SpeedEvent
   | { readonly event: 'logFailed' }
   | { readonly event: 'logReattached' }
   /** Recovery rewrites regions that could not be read from the leg; `region` is the first. */

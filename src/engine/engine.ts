@@ -18,7 +18,7 @@ import { SlotTable } from '../slot-table.ts';
 import { CheckPath } from './check-path.ts';
 import type { Effect, PersistentState } from './effect.ts';
 import { FlushPath } from './flush-path.ts';
-import type { AdminRequest, Input, IoOutcome, LegChange, RequestId } from './input.ts';
+import type { AdminRequest, Input, LegChange, RequestId } from './input.ts';
 import { NO_LEGS, without } from './leg-mask.ts';
 import { LogPath } from './log-path.ts';
 import { LostDataPath } from './lost-data-path.ts';
@@ -77,7 +77,8 @@ export class Engine {
     const add = (operation: LegRead | LegWrite) => this.#operations.put(operation);
     this.#writes = new WritePath(this.state, this.#log, this.#stateWriter, scheduler, add);
     const { readPolicy, remoteLegs } = options;
-    const balancer = new ReadBalancer(readPolicy, this.state.legs.legCount, remoteLegs);
+    const { legCount, speeds } = this.state.legs;
+    const balancer = new ReadBalancer(readPolicy, legCount, remoteLegs, speeds);
     this.#repair = new ReadRepair(this.state, this.#stateWriter);
     this.#lostData = new LostDataPath(this.state, this.#stateWriter);
     this.#reads = new ReadPath(this.state, balancer, this.#repair, add);
@@ -133,7 +134,7 @@ export class Engine {
         this.#flush(input.request);
         break;
       case 'legOperationEnded':
-        this.#legOperationEnded(this.#operations.take(input.operation), input.outcome);
+        this.#legOperationEnded(input);
         break;
       case 'legFlushEnded':
         this.#flushes.legFlushEnded(input.leg, input.outcome);
@@ -261,7 +262,12 @@ export class Engine {
     invariant(this.#stopPhase === 'none', 'a request arrived after stop');
   }
 
-  #legOperationEnded(operation: LegRead | LegWrite, outcome: IoOutcome): void {
+  #legOperationEnded(input: Extract<Input, { kind: 'legOperationEnded' }>): void {
+    const { outcome, tookMs } = input;
+    const operation = this.#operations.take(input.operation);
+    if (operation.type === 'read' && outcome === 'ok' && tookMs !== undefined) {
+      this.#reads.recordTime(operation, tookMs);
+    }
     if (operation.type === 'write') this.#writes.legWriteEnded(operation, outcome);
     else this.#reads.legReadEnded(operation, outcome);
   }

@@ -49,6 +49,8 @@ export type Input =
       readonly kind: 'legOperationEnded';
       readonly operation: OperationId;
       readonly outcome: IoOutcome;
+      /** How long a read took, if that was measured. */
+      readonly tookMs?: number | undefined;
     }
   | { readonly kind: 'legFlushEnded'; readonly leg: LegIndex; readonly outcome: IoOutcome }
   | { readonly kind: 'logWriteEnded'; readonly outcome: IoOutcome }

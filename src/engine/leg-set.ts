@@ -13,6 +13,7 @@ import { invariant } from '../invariant.ts';
 import type { LegIndex } from '../units.ts';
 import type { LegMask } from './leg-mask.ts';
 import { has, maskOf, NO_LEGS, union, without } from './leg-mask.ts';
+import { LegSpeeds } from './read/leg-speeds.ts';
 
 export type LegFault = 'read' | 'write' | 'sync' | 'flush';
 export type FaultLetter = 'A' | 'F' | 'D' | 'S' | 'R';
@@ -23,6 +24,7 @@ const WORST_FIRST: readonly LegFault[] = ['flush', 'write', 'sync', 'read'];
 export class LegSet {
   readonly legCount: number;
   primary: LegIndex;
+  readonly speeds: LegSpeeds;
   /** For each leg and kind: the errors since the mirror was activated. */
   readonly #counts: Record<LegFault, number>[];
   /** For each kind: the legs with an error since the mirror was last fully in sync. */
@@ -40,6 +42,7 @@ export class LegSet {
   constructor(legCount: number, primary: LegIndex) {
     this.legCount = legCount;
     this.primary = primary;
+    this.speeds = new LegSpeeds(legCount);
     this.#counts = Array.from({ length: legCount }, () => ({
       read: 0,
       write: 0,
@@ -63,10 +66,12 @@ export class LegSet {
     this.continueCounts(before, known);
   }
 
-  /** Copies only the counts, for an engine that may find nothing to copy and so would keep the letters. */
+  /** Copies only counts and speeds, for an engine that may find nothing to copy and so would keep the letters. */
   continueCounts(before: LegSet, known: readonly (LegIndex | null)[]): void {
     for (const [leg, old] of known.entries()) {
-      if (old !== null) this.#counts[leg] = { ...before.errorCounts(old) };
+      if (old === null) continue;
+      this.#counts[leg] = { ...before.errorCounts(old) };
+      this.speeds.continueFrom(before.speeds, old, leg as LegIndex);
     }
   }
 

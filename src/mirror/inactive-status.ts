@@ -106,6 +106,8 @@ function legStatus(
     letter,
     ...errors,
     outOfSyncRegions: null,
+    slow: null,
+    slowReadMs: null,
     cause,
     connection: null,
   };

@@ -135,14 +135,14 @@ export class ScriptedMirror {
   }
 
   /** Completes all operations in flight whose name starts with `beginning`. */
-  end(beginning: string, outcome: IoOutcome = 'ok'): this {
+  end(beginning: string, outcome: IoOutcome = 'ok', tookMs?: number): this {
     const names = [...this.#inFlight.keys()].filter((name) => name.startsWith(beginning));
     assert(names.length > 0, `no ${beginning} is in flight: ${[...this.#inFlight.keys()]}`);
     for (const name of names) {
       const effect = this.#inFlight.get(name);
       this.#inFlight.delete(name);
       assert(effect);
-      this.feed(endOf(effect, outcome));
+      this.feed(endOf(effect, outcome, tookMs));
     }
     return this;
   }
@@ -270,7 +270,7 @@ function nameOf(line: string): string | null {
   return /^(log|state|(copy|compare) \d+)/.exec(line)?.[0] ?? line;
 }
 
-function endOf(effect: Effect, outcome: IoOutcome): Input {
+function endOf(effect: Effect, outcome: IoOutcome, tookMs?: number): Input {
   switch (effect.kind) {
     case 'flushLeg':
       return { kind: 'legFlushEnded', leg: effect.leg, outcome };
@@ -292,7 +292,7 @@ function endOf(effect: Effect, outcome: IoOutcome): Input {
       return { kind: 'legOnline', leg: effect.leg };
     case 'readLeg':
     case 'writeLeg':
-      return { kind: 'legOperationEnded', operation: effect.operation, outcome };
+      return { kind: 'legOperationEnded', operation: effect.operation, outcome, tookMs };
     default:
       throw new TypeError(`${effect.kind} is not an operation`);
   }

@@ -82,7 +82,7 @@ export const command: Command = {
     },
     'read-policy': {
       metavar: 'POLICY',
-      help: 'leg to read from in regions that are in sync: primary, round-robin, queue (default: the least busy leg) or leg:N',
+      help: 'leg to read from in regions that are in sync: primary, round-robin, queue (default: the least busy leg that is not slow) or leg:N',
     },
     'read-only': {
       help: 'activate the mirror read-only until `activate --read-write`',

@@ -79,6 +79,11 @@ function legMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
       samples: samples(({ letter }) => [[{}, letter === 'A']]),
     },
     {
+      name: 'leg_slow',
+      help: '1 if the leg answers reads much later than another leg',
+      samples: samples(({ slow }) => [[{}, slow]]),
+    },
+    {
       name: 'leg_out_of_sync_regions',
       help: 'Regions in which the leg is out of sync',
       samples: samples(({ outOfSyncRegions }) => [[{}, outOfSyncRegions]]),

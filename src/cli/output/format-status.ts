@@ -129,7 +129,7 @@ function legLines(legs: readonly LegStatus[]): string[] {
     printable(leg.offsetBytes === 0 ? leg.path : `${leg.path}@${leg.offsetBytes}`),
     leg.state,
     ...[leg.readErrors, leg.writeErrors, leg.syncErrors, leg.flushErrors].map(count),
-    leg.primary ? 'primary' : '',
+    [...(leg.primary ? ['primary'] : []), ...(leg.slow ? ['slow'] : [])].join(', '),
   ]);
   const head = ['INDEX', 'LEG', 'STATE', 'READ', 'WRITE', 'SYNC', 'FLUSH', ''];
   const numbers = ['right', 'right', 'right', 'right'] as const;

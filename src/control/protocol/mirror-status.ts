@@ -94,6 +94,10 @@ const legStatus = converted(
     flushErrors: maybeCount,
     /** Regions in which the leg is out of sync. */
     outOfSyncRegions: newCount,
+    /** It answers reads much later than another leg. Null: inactive, or an older daemon. */
+    slow: withDefault(nullable(flag), null),
+    /** How long its reads take while it is slow. */
+    slowReadMs: newCount,
     cause,
     /** Null: a local leg, an inactive mirror, or a daemon that is older than this key. */
     connection: withDefault(nullable(legConnection), null),

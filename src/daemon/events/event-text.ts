@@ -138,6 +138,13 @@ function formatLegEvent(
         : notice('leg-out', 'warning', `${name}: now offline`, { leg, path });
     case 'legOnline':
       return notice('leg-in', 'good', `${name}: online again`, { leg, path });
+    case 'legSlow': {
+      const { readMs } = event;
+      const text = `${name}: slow, a read takes ${readMs} ms`;
+      return notice('leg-slow', 'warning', text, { leg, path, readMs });
+    }
+    case 'legFast':
+      return notice('leg-fast', 'good', `${name}: fast again`, { leg, path });
     case 'legLostData': {
       const text = `${name}: was shortened while in use and has lost data; now offline`;
       return notice('leg-lost-data', 'bad', text, { leg, path });

@@ -174,7 +174,7 @@ function legsOf(
   problems: readonly (LegProblem | null)[],
 ): LegStatus[] {
   return definition.legs.map(({ path, offsetBytes }, index) => {
-    const { errors } = legs[index] ?? { errors: null };
+    const { errors = null, slowReadMs = null } = legs[index] ?? {};
     const { state, letter, cause } =
       path === store.obstacle?.leg ? AWAITED : (problems[index] ?? GOOD);
     return {
@@ -189,6 +189,8 @@ function legsOf(
       syncErrors: errors?.sync ?? null,
       flushErrors: errors?.flush ?? null,
       outOfSyncRegions: legs[index]?.missedRegions ?? null,
+      slow: slowReadMs !== null,
+      slowReadMs,
       cause,
       connection: legs[index]?.connection ?? null,
     };
@@ -271,7 +273,17 @@ function findAttention(
     return mismatchAttention(definition, snapshot.differingRegions, primary);
   }
   if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
-  return recordAttention(input);
+  return recordAttention(input) ?? slowLegAttention(definition, snapshot);
+}
+
+function slowLegAttention(definition: MirrorDefinition, { legs }: EngineSnapshot): Attention {
+  const index = legs.findIndex(({ slowReadMs }) => slowReadMs !== null);
+  if (index < 0) return NO_ATTENTION;
+  const path = definition.legs[index]?.path;
+  return {
+    status: `leg ${path} is slow: a read takes ${legs[index]?.slowReadMs} ms`,
+    action: `check its disk or connection; to replace it: mirrorctl leg replace ${definition.name} ${index} NEW`,
+  };
 }
 
 /** Until `--io-timeout` has passed, a remote leg that is not connected still counts as good. */
@@ -306,9 +318,9 @@ const RELOADING = {
 };
 
 /** The engine knows of no problem. */
-function recordAttention({ store, checkError }: StatusInput): Attention {
+function recordAttention({ store, checkError }: StatusInput): Attention | null {
   const { regions, hosts } = store.unconfirmed;
-  if (regions === 0) return checkError === null ? NO_ATTENTION : attentionTo(checkError);
+  if (regions === 0) return checkError === null ? null : attentionTo(checkError);
   const status = `not all legs have confirmed the latest writes of ${hosts.join(', ')}`;
   return { status, action: '' };
 }

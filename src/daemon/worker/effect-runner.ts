@@ -295,12 +295,13 @@ export class EffectRunner implements NbdExport {
     if (into === null) throw new TypeError('a read needs a buffer');
     const part = partOf(into, bufferOffset, length);
     const startedAt = this.#startLegOperation(leg, 'read', length);
+    const sentAt = startedAt ?? performance.now();
     this.#options.legs.submit({ kind: 'read', leg, offset, into: part }, (error) => {
       if (error?.code === ABANDONED) reader.abandonBuffers();
       else if (reader.into !== into) reader.into?.set(part, bufferOffset);
       const failure = error ?? (mayContainHole(part) ? this.#findLoss(leg) : null);
       if (failure !== null) this.#handleError(leg, 'read', failure, [reader]);
-      this.#endLegOperation(operation, leg, startedAt, failure);
+      this.#endLegOperation(operation, leg, startedAt, failure, performance.now() - sentAt);
     });
   }
 
@@ -344,10 +345,11 @@ export class EffectRunner implements NbdExport {
     leg: LegIndex,
     startedAt: number | null,
     error: IoError | null,
+    tookMs?: number,
   ): void {
     endLegIo(this.#options.view, leg, startedAt === null ? null : microsSince(startedAt));
     const outcome = this.#outcomeOf(leg, error);
-    this.feed({ kind: 'legOperationEnded', operation, outcome });
+    this.feed({ kind: 'legOperationEnded', operation, outcome, tookMs });
   }
 
   /** Counts and reports the errors that end the engine, or come after that: it does not see them. */

@@ -27,6 +27,7 @@ export function describeEngine(
       isOffline: !has(syncMap.onlineLegs, leg),
       failure: failures.last(leg),
       missedRegions: syncMap.outOfSyncCount(leg),
+      slowReadMs: has(syncMap.onlineLegs, leg) ? legs.speeds.slowReadMs(leg) : null,
       connection: remoteLegs.statusOf(leg),
       servedData: remoteLegs.dataOf(leg),
       writtenBy: writers[leg] ?? null,

@@ -92,6 +92,8 @@ export interface EngineSnapshot extends LegSyncState {
     readonly failure: string | null;
     /** Regions in which the leg is out of sync. */
     readonly missedRegions: number;
+    /** Null: the leg is not slow. */
+    readonly slowReadMs: number | null;
     /** Null: a local leg. */
     readonly connection: LegConnection | null;
     /** What the server of a remote leg called its data when it was last connected. */

@@ -8,22 +8,32 @@
  *
  * Linux 6.12 always reads from the default mirror (drivers/md/dm-raid1.c, `choose_mirror`); RHEL's
  * kernels switched legs every 128 reads. `queue` has no model there: it selects the leg with the
- * fewest reads in flight.
+ * fewest reads in flight, and avoids legs that answer late (leg-speeds.ts).
  */
 
 import type { ReadPolicy } from '../../state/schema/definition.ts';
 import type { LegIndex } from '../../units.ts';
 import type { LegMask } from '../leg-mask.ts';
-import { has, legsOf, lowestLeg, NO_LEGS } from '../leg-mask.ts';
+import { has, legsOf, lowestLeg, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
+import { LegSpeeds } from './leg-speeds.ts';
 
 export class ReadBalancer {
   readonly #policy: ReadPolicy;
   readonly #preferred: LegIndex;
   readonly #remoteLegs: LegMask;
   readonly #inFlight: number[];
+  readonly #speeds: LegSpeeds;
+  /** Legs that have had several reads in flight since they last had none. */
+  #queuedLegs = NO_LEGS;
   #readCount = 0;
 
-  constructor(policy: ReadPolicy, legCount: number, remoteLegs = NO_LEGS) {
+  constructor(
+    policy: ReadPolicy,
+    legCount: number,
+    remoteLegs = NO_LEGS,
+    speeds = new LegSpeeds(legCount),
+  ) {
+    this.#speeds = speeds;
     this.#policy = policy;
     this.#remoteLegs = remoteLegs;
     this.#preferred = Number(policy.startsWith('leg:') ? policy.slice(4) : -1) as LegIndex;
@@ -31,7 +41,15 @@ export class ReadBalancer {
   }
 
   beginRead(leg: LegIndex): void {
-    this.#inFlight[leg] = (this.#inFlight[leg] ?? 0) + 1;
+    const before = this.#inFlight[leg] ?? 0;
+    this.#inFlight[leg] = before + 1;
+    this.#queuedLegs =
+      before === 0 ? without(this.#queuedLegs, maskOf(leg)) : union(this.#queuedLegs, maskOf(leg));
+  }
+
+  /** True if the read that has just ended on `leg` was the only one there. */
+  wasAlone(leg: LegIndex): boolean {
+    return !has(this.#queuedLegs, leg);
   }
 
   endRead(leg: LegIndex): void {
@@ -42,11 +60,11 @@ export class ReadBalancer {
    * Selects one of `candidates`, which is not empty. `isAtRest`: no write is in flight to the
    * range.
    */
-  choose(candidates: LegMask, primary: LegIndex, isAtRest: boolean): LegIndex {
+  choose(candidates: LegMask, primary: LegIndex, isAtRest: boolean, now = 0): LegIndex {
     const fallback = has(candidates, primary) ? primary : lowestLeg(candidates);
     if (!isAtRest || this.#policy === 'primary') return fallback;
     if (this.#policy === 'round-robin') return this.#next(candidates);
-    if (this.#policy === 'queue') return this.#shortestQueue(candidates, fallback);
+    if (this.#policy === 'queue') return this.#soonest(candidates, fallback, now);
     return has(candidates, this.#preferred) ? this.#preferred : fallback;
   }
 
@@ -54,6 +72,13 @@ export class ReadBalancer {
     const legs = legsOf(candidates);
     this.#readCount += 1;
     return legs[this.#readCount % legs.length] ?? lowestLeg(candidates);
+  }
+
+  #soonest(candidates: LegMask, fallback: LegIndex, now: number): LegIndex {
+    const probed = this.#speeds.legToProbe(candidates, this.#inFlight, now);
+    if (probed !== null) return probed;
+    const prompt = this.#speeds.withoutOutpaced(candidates);
+    return this.#shortestQueue(prompt, has(prompt, fallback) ? fallback : lowestLeg(prompt));
   }
 
   #shortestQueue(candidates: LegMask, fallback: LegIndex): LegIndex {

@@ -74,6 +74,14 @@ export class ReadPath {
     this.#read({ request, offset, length, bufferOffset: 0, failedLegs: NO_LEGS });
   }
 
+  /** Called before `legReadEnded` for a read that succeeded. */
+  recordTime({ leg, length }: LegRead, tookMs: number): void {
+    const { legs, syncMap, now } = this.#state;
+    const read = { leg, length, tookMs, wasAlone: this.#balancer.wasAlone(leg) };
+    const event = legs.speeds.record(read, syncMap, now);
+    if (event !== null) this.#state.emit({ kind: 'event', event });
+  }
+
   legReadEnded(operation: LegRead, outcome: IoOutcome): void {
     const { leg, failedLegs, cacheLossesAtStart } = operation;
     const { legs } = this.#state;
@@ -133,7 +141,7 @@ export class ReadPath {
     const { legs } = this.#state;
     const alive = legs.withoutErrors(readableLegs);
     const candidates = alive === NO_LEGS ? readableLegs : alive;
-    const leg = this.#balancer.choose(candidates, legs.primary, isAtRest);
+    const leg = this.#balancer.choose(candidates, legs.primary, isAtRest, this.#state.now);
     this.#balancer.beginRead(leg);
     const { request, offset, length, bufferOffset, failedLegs } = range;
     this.#state.emit({

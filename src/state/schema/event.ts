@@ -28,6 +28,10 @@ export const EVENT_NAMES = [
   'leg-out',
   /** An operation exceeded the time limit; the leg is offline until it has ended. */
   'leg-timeout',
+  /** A leg answers reads much later than another one. */
+  'leg-slow',
+  /** What `leg-slow` has reported is over. */
+  'leg-fast',
   /** A leg is online again. */
   'leg-in',
   /** The server of a remote leg is connected again after an interruption without other effects. */

@@ -26,6 +26,8 @@ export const RUNNING: MirrorStatus = {
     syncErrors: 0,
     flushErrors: 0,
     outOfSyncRegions: 0,
+    slow: false,
+    slowReadMs: null,
     cause: null,
     connection: null,
   })),
