@@ -120,17 +120,17 @@ export class Engine {
   #apply(input: Input): void {
     switch (input.kind) {
       case 'read':
-        this.#assertNotStopped();
+        this.#recordClientRequest();
         this.#reads.begin(input.request, input.offset, input.length);
         break;
       case 'write':
       case 'zero':
       case 'discard':
-        this.#assertNotStopped();
+        this.#recordClientRequest();
         this.#writes.begin(input);
         break;
       case 'flush':
-        this.#assertNotStopped();
+        this.#recordClientRequest();
         this.#flush(input.request);
         break;
       case 'legOperationEnded':
@@ -164,7 +164,7 @@ export class Engine {
         this.check.compareEnded(input.region, input.unreadable, input.difference);
         break;
       case 'tick':
-        this.#tick(input.now, input.busyMs ?? 0);
+        this.#tick(input.now, input.busyMs);
         break;
       default:
         this.#applyAdminRequest(input);
@@ -202,9 +202,9 @@ export class Engine {
     }
   }
 
-  #tick(now: number, busyMs: number): void {
-    this.state.clientLoad.record(busyMs, Math.floor(now) - this.state.now);
+  #tick(now: number, busyMs: number | undefined): void {
     this.state.now = Math.floor(now);
+    this.state.clientLoad.tick(this.state.now, busyMs);
     this.recovery.tick();
     this.check.tick();
     if (this.#stopPhase === 'none') this.#sweep.tick();
@@ -258,8 +258,9 @@ export class Engine {
     this.#writes.failBlocked();
   }
 
-  #assertNotStopped(): void {
+  #recordClientRequest(): void {
     invariant(this.#stopPhase === 'none', 'a request arrived after stop');
+    this.state.clientLoad.recordRequest();
   }
 
   #legOperationEnded(input: Extract<Input, { kind: 'legOperationEnded' }>): void {

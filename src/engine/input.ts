@@ -73,7 +73,7 @@ export type Input =
       readonly difference: RegionDifference | null;
     }
   /** `busyMs`: for how long clients kept the mirror busy since the previous tick (`BusyTimer`). */
-  | { readonly kind: 'tick'; readonly now: number; readonly busyMs?: number }
+  | { readonly kind: 'tick'; readonly now: number; readonly busyMs?: number | undefined }
   | AdminRequest;
 
 /** What happens to a leg by itself. */

@@ -166,7 +166,7 @@ describe('writes and the check', () => {
   });
 
   test('a region whose write is blocked by the log is skipped', () => {
-    const options = { onLogFailure: 'hold', recoveriesMax: 1 } as const;
+    const options = { onLogFailure: 'hold' } as const;
     const mirror = new ScriptedMirror({ log: 'disk', options }).write(1, 0, 512);
     mirror.feed({ kind: 'startCheck', check: requestOf({ end: 2 }) });
     // Write 2 waits for write 1, not for the log.

@@ -129,7 +129,7 @@ export class ScriptedMirror {
   }
 
   /** Advances the time. The sweep runs once a second. */
-  tick(by: number, busyMs = 0): this {
+  tick(by: number, busyMs?: number): this {
     this.#now += by;
     return this.feed({ kind: 'tick', now: this.#now, busyMs });
   }

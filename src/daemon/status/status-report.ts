@@ -273,7 +273,7 @@ function findAttention(
     return mismatchAttention(definition, snapshot.differingRegions, primary);
   }
   if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
-  return recordAttention(input) ?? slowLegAttention(definition, snapshot);
+  return recordAttention(input, snapshot);
 }
 
 function slowLegAttention(definition: MirrorDefinition, { legs }: EngineSnapshot): Attention {
@@ -317,10 +317,15 @@ const RELOADING = {
   hint: '',
 };
 
-/** The engine knows of no problem. */
-function recordAttention({ store, checkError }: StatusInput): Attention | null {
+/** All legs work and are in sync. */
+function recordAttention(
+  { definition, store, checkError }: StatusInput,
+  snapshot: EngineSnapshot,
+): Attention {
   const { regions, hosts } = store.unconfirmed;
-  if (regions === 0) return checkError === null ? null : attentionTo(checkError);
+  if (regions === 0) {
+    return checkError === null ? slowLegAttention(definition, snapshot) : attentionTo(checkError);
+  }
   const status = `not all legs have confirmed the latest writes of ${hosts.join(', ')}`;
   return { status, action: '' };
 }

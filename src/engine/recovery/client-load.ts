@@ -47,16 +47,26 @@ export class BusyTimer {
 }
 
 export class ClientLoad {
-  #share = 0;
+  /** Null: the ticks have no `busyMs`. */
+  #share: number | null = null;
+  #now = 0;
+  #lastRequestAt = Number.NEGATIVE_INFINITY;
 
+  /** Without a measurement, as in the simulator, each recent request counts as load. */
   get isBusy(): boolean {
+    if (this.#share === null) return this.#now - this.#lastRequestAt < AVERAGE_MS;
     return this.#share > BUSY_SHARE;
   }
 
-  /** Clients were busy for `busyMs` of the last `elapsedMs`. */
-  record(busyMs: number, elapsedMs: number): void {
-    if (elapsedMs <= 0) return;
+  recordRequest(): void {
+    this.#lastRequestAt = this.#now;
+  }
+
+  tick(now: number, busyMs: number | undefined): void {
+    const elapsedMs = now - this.#now;
+    this.#now = now;
+    if (busyMs === undefined || elapsedMs <= 0) return;
     const weight = 1 - Math.exp(-elapsedMs / AVERAGE_MS);
-    this.#share += (Math.min(1, busyMs / elapsedMs) - this.#share) * weight;
+    this.#share = (this.#share ?? 0) * (1 - weight) + Math.min(1, busyMs / elapsedMs) * weight;
   }
 }

@@ -58,10 +58,10 @@ describe('recovery', () => {
   });
 });
 
-describe('recovery while clients are busy', () => {
+describe('recovery while clients are active', () => {
   test('copies fewer regions at the same time', () => {
     const mirror = new ScriptedMirror({ outOfSync: ALL_OUT_OF_SYNC });
-    mirror.tick(500, 500).feed({ kind: 'resumeRecovery' });
+    mirror.read(1, 0, 512).end('read').feed({ kind: 'resumeRecovery' });
     expect(mirror.inFlight).toEqual(['copy 0']);
     expect(mirror.tick(201).inFlight).toHaveLength(4);
   });
@@ -70,9 +70,9 @@ describe('recovery while clients are busy', () => {
     const size = byteCount(64 * 2 ** 20);
     const geometry = RegionGeometry.of(byteCount(4 * size), size);
     const mirror = new ScriptedMirror({ outOfSync: ALL_OUT_OF_SYNC, options: { geometry } });
-    mirror.tick(500, 500).feed({ kind: 'resumeRecovery' });
+    mirror.read(1, 0, 512).end('read').feed({ kind: 'resumeRecovery' });
     expect(mirror.end('copy 0').end('copy 1').end('copy 2').inFlight).toEqual([]);
-    expect(mirror.tick(199, 199).inFlight).toEqual([]);
+    expect(mirror.tick(199).inFlight).toEqual([]);
     mirror.feed({ kind: 'throttleRecovery', throttle: { percent: 100 } });
     expect(mirror.inFlight).toEqual(['copy 3']);
   });
