@@ -81,6 +81,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     entry('recovery pause', 'Pause recovery', recovery('recoveryPause')),
     entry('recovery resume', 'Resume recovery', recovery('recoveryResume')),
     entry('recovery throttle', 'Limit the speed of recovery', recovery('recoveryThrottle')),
+    entry(
+      'recovery accept-loss',
+      'Give up bytes that no leg can read',
+      recovery('recoveryAcceptLoss'),
+    ),
   ]),
   ...task('Examine a dirty log', [
     entry('log dump', 'Print the contents of a dirty log', () => import('./commands/log-dump.ts')),

@@ -293,10 +293,11 @@ class ActiveMirror {
 
 function engineStart(tenure: Tenure, ports: Pick<EngineStart, 'shared' | 'gate'>): EngineStart {
   const { request, table, missingAtStart: missing, isReadOnly: readOnly } = tenure;
-  const { primary, area, syncIntent, blank } = tenure.plan;
+  const { primary, area, syncIntent, blank, reserves, lost } = tenure.plan;
   const [listen, io] = [withDefaultSocket(request), request.io];
   const devices = workerPartOf({ ...table, missing });
-  return { ...devices, primary, area, syncIntent, blank, ...ports, listen, readOnly, io };
+  const planned = { primary, area, syncIntent, blank, reserves, lost };
+  return { ...devices, ...planned, ...ports, listen, readOnly, io };
 }
 
 /** `attach` connects to the default socket, so it exists besides the addresses that are announced. */

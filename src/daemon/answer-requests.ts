@@ -1,5 +1,7 @@
 /** Answers the requests of the control socket, and those of other machines, for an active mirror. */
+
 import { setTimeout } from 'node:timers/promises';
+import type { ByteRanges } from '../byte-ranges.ts';
 import { formatClients } from '../control/format-clients.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
 import type { ConnectedClient, MirrorStatus } from '../control/protocol/mirror-status.ts';
@@ -12,6 +14,7 @@ import type { EventLog } from './events/event-log.ts';
 import { RECOVERY_NOTICES } from './events/event-text.ts';
 import type { LegWatch } from './leg-watch.ts';
 import type { Reload } from './reload.ts';
+import { refuseAcceptance } from './status/bytes-problem.ts';
 import { reportRegion } from './status/region-report.ts';
 import { reportStatus } from './status/status-report.ts';
 import type { StoreStatus } from './status/store-status.ts';
@@ -105,6 +108,8 @@ export class RequestHandler {
         this.#events.record(RECOVERY_NOTICES[request.ask]);
         await this.#worker.run({ command: request.ask, throttle: request.throttle });
         return { done: true };
+      case 'acceptLoss':
+        return await this.#acceptLoss(request.ranges);
       case 'why':
         return { why: await this.#explainRegion(request.region) };
       case 'check':
@@ -132,6 +137,14 @@ export class RequestHandler {
         return { deactivated: true, outOfSyncRegions: outOfSync, logClean, badLegs };
       }
     }
+  }
+
+  async #acceptLoss(ranges: ByteRanges): Promise<ControlAnswer> {
+    this.#refuseIfReadOnly();
+    const { lost } = await this.#worker.run({ command: 'snapshot' });
+    refuseAcceptance(this.#tenure.table.definition, ranges, lost);
+    await this.#worker.run({ command: 'acceptLoss', ranges });
+    return { done: true };
   }
 
   async #explainRegion(region: number): Promise<RegionFacts> {

@@ -3,6 +3,7 @@
  * request.
  *
  *   lock the region ─▶ writes in flight end ─▶ compare ─▶ unlock
+ *                       │                         ├─ unreadable: rewrite the sectors, compare again
  *                       │                         ├─ mismatch: report it
  *                       │                         └─ mismatch to repair: mark it in the log first;
  *                       │                            it then goes out of sync on the other legs
@@ -31,9 +32,11 @@ import type { LegMask } from './leg-mask.ts';
 import { has, hasSeveral, intersection, legsOf, maskOf, NO_LEGS, without } from './leg-mask.ts';
 import type { LogPath } from './log-path.ts';
 import type { MirrorState } from './mirror-state.ts';
+import type { ReadRepair } from './read/read-repair.ts';
 import { RecoveryPace } from './recovery/recovery-pace.ts';
 import type { RecoveryPath } from './recovery/recovery-path.ts';
 import { RecoveryProgress } from './recovery/recovery-progress.ts';
+import { RegionLocks } from './region/region-locks.ts';
 import type { StateWriter } from './state-writer.ts';
 
 /**
@@ -48,10 +51,10 @@ export class CheckPath {
   readonly #log: LogPath;
   readonly #stateWriter: StateWriter;
   readonly #pace: RecoveryPace;
-  /** Locked regions that wait for their writes in flight. */
-  readonly #draining = new Set<RegionIndex>();
-  /** Locked regions without writes in flight that the log has not granted yet. */
-  readonly #ungranted = new Set<RegionIndex>();
+  readonly #readRepair: ReadRepair;
+  readonly #locks: RegionLocks;
+  /** Locked regions whose unreadable sectors are being rewritten, or have been. */
+  readonly #rewritten = new Set<RegionIndex>();
   /** Locked regions that are being compared, with the legs compared. */
   readonly #comparing = new Map<RegionIndex, LegMask>();
   /** Locked regions to repair, until their mark is durable. */
@@ -69,6 +72,7 @@ export class CheckPath {
     recovery: RecoveryPath,
     log: LogPath,
     stateWriter: StateWriter,
+    readRepair: ReadRepair,
     regionsMax: number,
   ) {
     this.#state = state;
@@ -76,6 +80,11 @@ export class CheckPath {
     this.#log = log;
     this.#stateWriter = stateWriter;
     this.#pace = new RecoveryPace('check', state.clientLoad, regionsMax);
+    this.#readRepair = readRepair;
+    this.#locks = new RegionLocks(state, log, {
+      granted: (region) => this.#compare(region),
+      refused: (region) => this.#skip(region),
+    });
   }
 
   get phase(): CheckPhase {
@@ -97,15 +106,12 @@ export class CheckPath {
   }
 
   get lockedCount(): number {
-    const waiting = this.#draining.size + this.#ungranted.size;
-    return waiting + this.#comparing.size + this.#repairing.size;
+    return this.#locks.locked.size;
   }
 
   /** All regions of the check before this one are done. */
   get position(): number {
-    const waiting = [...this.#draining, ...this.#ungranted];
-    const locked = [...waiting, ...this.#comparing.keys(), ...this.#repairing];
-    return locked.reduce((first, region) => Math.min(first, region), this.#cursor);
+    return Math.min(this.#cursor, ...this.#locks.locked);
   }
 
   get regionsLeft(): number {
@@ -157,9 +163,7 @@ export class CheckPath {
    */
   advance(): void {
     if (this.#phase === 'none') return;
-    this.#compareDrained();
-    this.#skipBlocked();
-    for (const region of this.#ungranted) this.#claimInLog(region);
+    this.#locks.advance();
     this.#repairMarked();
     if (this.#phase === 'running' && this.#isLockingDue) this.#lockRegions();
     if (this.lockedCount > 0) return;
@@ -178,9 +182,15 @@ export class CheckPath {
     this.#comparing.delete(region);
     this.#isLockingDue = true;
     const { now, geometry } = this.#state;
-    if (this.lockedCount === 0) this.#pace.recordIdle(now);
-    this.progress.addBytes(geometry.lengthOf(region));
     for (const leg of legsOf(unreadable)) this.#state.recordLegError(leg, 'read');
+    if (unreadable !== NO_LEGS && !this.#rewritten.has(region) && !this.#recovery.isPaused) {
+      this.#rewritten.add(region);
+      this.#readRepair.repairLocked(region, unreadable, () => this.#compare(region));
+      return;
+    }
+    if (this.lockedCount === 1) this.#pace.recordIdle(now);
+    this.progress.addBytes(geometry.lengthOf(region));
+    if (unreadable === NO_LEGS) this.#state.badBytes.forgetUnreadable(this.#state.rangeOf(region));
     const isRepaired = this.#evaluate(region, compared, unreadable, difference);
     if (isRepaired) this.#repairing.add(region);
     else this.#unlock(region);
@@ -212,18 +222,17 @@ export class CheckPath {
 
   #lockRegions(): void {
     this.#isLockingDue = false;
-    const { now, regionHash, geometry } = this.#state;
+    const { now, geometry } = this.#state;
     while (
       this.lockedCount < this.#pace.parallelMax &&
-      this.#recovery.claimedCount === 0 &&
+      this.#recovery.claimedCount + this.#readRepair.lockedCount === 0 &&
       this.#pace.allows(now, this.lockedCount)
     ) {
       const region = this.#nextRegion();
       if (region === null) break;
       // Now, because a shared log grants the region later.
       this.#pace.recordStart(geometry.lengthOf(region), now);
-      if (regionHash.lock(region)) this.#claimInLog(region);
-      else this.#draining.add(region);
+      this.#locks.lock(region);
     }
   }
 
@@ -252,42 +261,10 @@ export class CheckPath {
     return null;
   }
 
-  #compareDrained(): void {
-    const { drainedRegions, regionHash } = this.#state;
-    if (drainedRegions.length === 0) return;
-    const locked = drainedRegions.filter((region) => regionHash.isLocked(region));
-    this.#state.drainedRegions = drainedRegions.filter((region) => !regionHash.isLocked(region));
-    for (const region of locked) {
-      this.#draining.delete(region);
-      this.#claimInLog(region);
-    }
-  }
-
-  /** Skips regions whose writes are blocked until the log is reattached. */
-  #skipBlocked(): void {
-    if (this.#log.blockedCount === 0) return;
-    for (const region of this.#draining) {
-      this.#draining.delete(region);
-      this.#skip(region);
-    }
-  }
-
   #skip(region: RegionIndex): void {
     this.#count('skipped');
     this.#isLockingDue = true;
     this.#unlock(region);
-  }
-
-  /** Skips the region if another node uses it. */
-  #claimInLog(region: RegionIndex): void {
-    const verdict = this.#state.log.claim(region);
-    if (verdict === 'later') {
-      this.#ungranted.add(region);
-      return;
-    }
-    this.#ungranted.delete(region);
-    if (verdict === 'yes') this.#compare(region);
-    else this.#skip(region);
   }
 
   #compare(region: RegionIndex): void {
@@ -364,7 +341,10 @@ export class CheckPath {
       this.#isLockingDue = true;
       if (isSafe && legs.primary === this.#request?.repairFrom) {
         this.#count('repaired');
-        this.#state.desync(region, without(syncMap.inSyncLegs(region), maskOf(legs.primary)));
+        const others = without(syncMap.inSyncLegs(region), maskOf(legs.primary));
+        // Other nodes would write the region without ending that.
+        if (log.type !== 'shared') this.#state.reserves.set(region, others);
+        this.#state.desync(region, others);
       } else if (regionHash.stateOf(region) === 'clean') {
         // Otherwise the next activation would copy the region from any primary.
         log.clear(region, syncMap.outOfSyncLegs(region));
@@ -374,9 +354,8 @@ export class CheckPath {
   }
 
   #unlock(region: RegionIndex): void {
-    const { log, syncMap, regionHash } = this.#state;
-    log.complete(region, syncMap.outOfSyncLegs(region));
-    this.#state.release(regionHash.unlock(region));
+    this.#rewritten.delete(region);
+    this.#locks.unlock(region);
   }
 }
 

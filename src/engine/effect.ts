@@ -8,6 +8,7 @@
  * the region is cleared in the log.
  */
 
+import type { ByteRanges } from '../byte-ranges.ts';
 import type { LogWrite } from '../dirty-log/dirty-log.ts';
 import type { CheckTally } from '../state/schema/check-report.ts';
 import type { ByteCount, ByteOffset, LegIndex, RegionIndex } from '../units.ts';
@@ -27,6 +28,8 @@ export interface PersistentState {
   /** The primary has lost data, and no other leg is complete. */
   readonly hasLostPrimary: boolean;
   readonly logTrusted: boolean;
+  /** See bad-bytes.ts. */
+  readonly lost: ByteRanges;
 }
 
 export type CheckEvent =
@@ -47,8 +50,14 @@ export type MirrorEvent =
   | SpeedEvent
   | { readonly event: 'logFailed' }
   | { readonly event: 'logReattached' }
-  /** Recovery rewrites regions that could not be read from the leg; `region` is the first. */
+  /** The sectors of the region that the leg cannot read are rewritten. */
   | { readonly event: 'repair'; readonly leg: LegIndex; readonly region: RegionIndex }
+  /** See bad-bytes.ts. */
+  | {
+      readonly event: 'bytesUnreadable' | 'bytesLost';
+      readonly region: RegionIndex;
+      readonly ranges: ByteRanges;
+    }
   | { readonly event: 'recoveryStarted'; readonly regions: number }
   | { readonly event: 'recoveryStalled'; readonly regions: number }
   /** All regions of the check before `next` are done. */
@@ -79,7 +88,8 @@ interface LegOperation {
 }
 
 export type Effect =
-  | ({ readonly kind: 'readLeg' } & LegOperation)
+  /** `uncached`: the page cache may fail the sectors around a bad one, too. */
+  | ({ readonly kind: 'readLeg'; readonly uncached: boolean } & LegOperation)
   | ({ readonly kind: 'writeLeg'; readonly verb: WriteVerb } & LegOperation & {
         readonly fua: boolean;
         readonly mayPunch: boolean;
@@ -98,6 +108,21 @@ export type Effect =
       readonly targets: readonly LegIndex[];
       readonly offset: ByteOffset;
       readonly length: ByteCount;
+    }
+  /**
+   * Reads a part of a region past the page cache, and writes it unless that fails. At most one in
+   * flight for each region. Ends as `transferEnded`.
+   */
+  | {
+      readonly kind: 'transferSectors';
+      readonly region: RegionIndex;
+      /** Null: zeroes are written. */
+      readonly source: LegIndex | null;
+      /** There may be none. */
+      readonly targets: readonly LegIndex[];
+      readonly offset: ByteOffset;
+      readonly length: ByteCount;
+      readonly fua: boolean;
     }
   /** The engine starts no write to the region until `compareEnded`. */
   | {

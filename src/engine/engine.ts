@@ -6,6 +6,7 @@
  *   WritePath, ReadPath, FlushPath   client requests
  *   LogPath, StateWriter             durable records: the dirty log and the state file
  *   RecoveryPath, CheckPath          copy and compare regions
+ *   ReadRepair, SalvagePath          unreadable sectors
  *   SweepPath                        clears regions in the log
  *
  * These parts share `MirrorState` and queue work for each other there. `step` processes the queues
@@ -31,6 +32,7 @@ import { ReadRepair } from './read/read-repair.ts';
 import { LogClaims } from './recovery/log-claims.ts';
 import { RecoveryMonitor, RecoveryPath } from './recovery/recovery-path.ts';
 import { RecoveryScheduler } from './recovery/recovery-scheduler.ts';
+import { SalvagePath } from './sectors/salvage-path.ts';
 import { StateWriter } from './state-writer.ts';
 import { SweepPath } from './sweep-path.ts';
 import { WritePath } from './write/write-path.ts';
@@ -40,11 +42,12 @@ export class Engine {
   readonly state: MirrorState;
   readonly recovery: RecoveryPath;
   readonly check: CheckPath;
+  readonly repair: ReadRepair;
   readonly #recoveryMonitor: RecoveryMonitor;
   readonly #log: LogPath;
   readonly #stateWriter: StateWriter;
   readonly #writes: WritePath;
-  readonly #repair: ReadRepair;
+  readonly #salvage: SalvagePath;
   readonly #reads: ReadPath;
   readonly #lostData: LostDataPath;
   readonly #flushes: FlushPath;
@@ -63,25 +66,40 @@ export class Engine {
       (pieces, isMarked) => this.#writes.logWriteEnded(pieces, isMarked),
     );
     this.#sweep = new SweepPath(this.state, this.#flushes, this.#stateWriter, this.#log);
+    this.#salvage = new SalvagePath(this.state, this.#flushes, this.#stateWriter);
+    this.repair = new ReadRepair(this.state, this.#log, this.#salvage);
     const scheduler = new RecoveryScheduler();
     const claims = new LogClaims(this.state, this.#flushes);
-    this.recovery = new RecoveryPath(this.state, scheduler, claims, options.recoveriesMax);
+    this.recovery = new RecoveryPath(
+      this.state,
+      scheduler,
+      claims,
+      this.#salvage,
+      options.recoveriesMax,
+    );
     this.#recoveryMonitor = new RecoveryMonitor(this.state, this.recovery);
     this.check = new CheckPath(
       this.state,
       this.recovery,
       this.#log,
       this.#stateWriter,
+      this.repair,
       options.recoveriesMax,
     );
     const add = (operation: LegRead | LegWrite) => this.#operations.put(operation);
-    this.#writes = new WritePath(this.state, this.#log, this.#stateWriter, scheduler, add);
+    this.#writes = new WritePath(
+      this.state,
+      this.#log,
+      this.#stateWriter,
+      this.#flushes,
+      scheduler,
+      add,
+    );
     const { readPolicy, remoteLegs } = options;
     const { legCount, speeds } = this.state.legs;
     const balancer = new ReadBalancer(readPolicy, legCount, remoteLegs, speeds);
-    this.#repair = new ReadRepair(this.state, this.#stateWriter);
-    this.#lostData = new LostDataPath(this.state, this.#stateWriter);
-    this.#reads = new ReadPath(this.state, balancer, this.#repair, add);
+    this.#lostData = new LostDataPath(this.state, this.#stateWriter, this.#salvage);
+    this.#reads = new ReadPath(this.state, balancer, this.repair, this.#stateWriter, add);
   }
 
   /** Must be durable before the first request. Later changes are effects (`writeState`). */
@@ -149,10 +167,8 @@ export class Engine {
         this.#stateWriter.writeEnded(input.outcome === 'ok');
         break;
       case 'copyEnded':
-        this.recovery.copyEnded(input.region, input.readFailed, input.failedTargets);
-        // Other nodes may make the target the primary once it has been flushed, not before.
-        if (this.state.log.type === 'shared' && !input.readFailed) this.#stateWriter.writeSoon();
-        this.#writes.answerUnblocked();
+      case 'transferEnded':
+        this.#copyEnded(input);
         break;
       case 'legOffline':
       case 'legOnline':
@@ -169,6 +185,16 @@ export class Engine {
       default:
         this.#applyAdminRequest(input);
     }
+  }
+
+  #copyEnded(input: Extract<Input, { kind: 'copyEnded' | 'transferEnded' }>): void {
+    const { region, failedTargets } = input;
+    if (input.kind === 'copyEnded')
+      this.recovery.copyEnded(region, input.readFailed, failedTargets);
+    else this.#salvage.transferEnded(region, input.read, failedTargets);
+    // Other nodes may make the target the primary once it has been flushed, not before.
+    if (this.state.log.type === 'shared') this.#stateWriter.writeSoon();
+    this.#writes.answerUnblocked();
   }
 
   #learn(news: readonly RegionNews[]): void {
@@ -191,7 +217,7 @@ export class Engine {
       case 'legOnline':
         this.state.setLegOnline(leg);
         this.recovery.retryFailed();
-        this.#repair.legOnline(leg);
+        this.repair.legOnline(leg);
         break;
       case 'legLostData':
         this.#lostData.legLostData(leg);
@@ -243,6 +269,10 @@ export class Engine {
       case 'stopCheck':
         this.check.stop();
         break;
+      case 'acceptLoss':
+        this.repair.replaceUnreadable(this.state.badBytes.accept(request.ranges));
+        this.recovery.retryFailed();
+        break;
       case 'stop':
         this.check.stop();
         this.recovery.pause();
@@ -290,7 +320,7 @@ export class Engine {
     const { state } = this;
     state.replaceOfflinePrimary();
     this.#lostData.advance();
-    this.check.advance();
+    this.#advanceLocks();
     do {
       this.#beginReleasedWrites();
       this.recovery.startCopies();
@@ -307,13 +337,19 @@ export class Engine {
       const released = state.releasedWrites;
       state.releasedWrites = [];
       for (const piece of released) this.#writes.beginPiece(piece);
-      this.check.advance();
+      this.#advanceLocks();
     }
+  }
+
+  #advanceLocks(): void {
+    this.repair.advance();
+    this.check.advance();
   }
 
   /** Each phase begins when the operations of the previous one have ended. */
   #advanceStop(): void {
-    const regionsInUse = this.recovery.claimedCount + this.check.lockedCount;
+    const regionsInUse =
+      this.recovery.claimedCount + this.check.lockedCount + this.repair.lockedCount;
     const isDrained = this.state.requestsInFlight === 0 && regionsInUse === 0;
     if (this.#stopPhase === 'draining' && isDrained && this.#flushes.isIdle) {
       this.#stopPhase = 'sweeping';

@@ -3,6 +3,7 @@
  * time. Nothing else influences the engine, so a recorded list of inputs replays a run exactly.
  */
 
+import type { ByteRanges } from '../byte-ranges.ts';
 import type { RegionNews } from '../dirty-log/dirty-log.ts';
 import type { CheckTally } from '../state/schema/check-report.ts';
 import type { Throttle } from '../state/schema/throttle.ts';
@@ -21,6 +22,9 @@ export type OperationId = number;
 
 /** The result of an operation. After a failure the leg may contain any part of the data written. */
 export type IoOutcome = 'ok' | 'failed' | 'noSpace';
+
+/** `unreadable`: the leg answers that it cannot read some sector. `failed`: any other error. */
+export type SectorRead = 'ok' | 'unreadable' | 'failed';
 
 /** The three requests that change data. All are marked in the log, ordered and mirrored alike. */
 export type WriteVerb = 'write' | 'zero' | 'discard';
@@ -62,6 +66,13 @@ export type Input =
       readonly region: RegionIndex;
       /** The source could not be read; the content of the targets is unknown. */
       readonly readFailed: boolean;
+      readonly failedTargets: LegMask;
+    }
+  | {
+      readonly kind: 'transferEnded';
+      readonly region: RegionIndex;
+      /** Unless it is `ok`, no target was written. */
+      readonly read: SectorRead;
       readonly failedTargets: LegMask;
     }
   | LegChange
@@ -107,6 +118,8 @@ export type AdminRequest =
   | { readonly kind: 'startCheck'; readonly check: CheckRequest }
   | { readonly kind: 'throttleCheck'; readonly throttle: Throttle }
   | { readonly kind: 'stopCheck' }
+  /** The administrator gives up these bytes, as far as no leg can read them. */
+  | { readonly kind: 'acceptLoss'; readonly ranges: ByteRanges }
   /** The administrator knows that the leg failed: writes are no longer blocked because of it. */
   | { readonly kind: 'acceptLegFailure'; readonly leg: LegIndex }
   /**

@@ -129,13 +129,13 @@ export class Lifecycle {
 
   /** To be called after each tick of the engine. */
   tick(engine: Engine, now: number, hasSessionEnded: boolean): LifecycleAction[] {
-    const { state, recovery, logHasFailed, blockedWrites } = engine;
+    const { state, recovery, repair, logHasFailed, blockedWrites } = engine;
     const conditions: readonly (readonly [Event, boolean])[] = [
       ['sessionEnded', hasSessionEnded],
       ['stop', this.#mustStop],
       ['logFailed', logHasFailed],
       ['logWritten', state.log.durableEpoch >= RESUMED_EPOCH],
-      ['idle', state.requestsInFlight === 0 && recovery.claimedCount === 0],
+      ['idle', state.requestsInFlight === 0 && recovery.claimedCount + repair.lockedCount === 0],
       ['timeout', now >= this.#drainDeadline],
       ['writesBlocked', blockedWrites > 0],
     ];

@@ -9,9 +9,11 @@
  * The log and the state file are written first. Until then the leg is too short, so that the next
  * activation recognizes it after a crash.
  */
+
 import type { LegIndex, RegionIndex } from '../units.ts';
 import { legsOf, maskOf, NO_LEGS, union, without } from './leg-mask.ts';
 import type { MirrorState } from './mirror-state.ts';
+import type { SalvagePath } from './sectors/salvage-path.ts';
 import type { StateWriter } from './state-writer.ts';
 
 /** The pause after the state file could not be written. */
@@ -26,13 +28,15 @@ interface Loss {
 export class LostDataPath {
   readonly #state: MirrorState;
   readonly #stateWriter: StateWriter;
+  readonly #salvage: SalvagePath;
   /** Of legs that are out of sync everywhere. */
   readonly #losses = new Map<LegIndex, Loss>();
   #retryAt = 0;
   #isStopping = false;
 
-  constructor(state: MirrorState, stateWriter: StateWriter) {
+  constructor(state: MirrorState, stateWriter: StateWriter, salvage: SalvagePath) {
     this.#state = state;
+    this.#salvage = salvage;
     this.#stateWriter = stateWriter;
   }
 
@@ -61,7 +65,9 @@ export class LostDataPath {
     for (const leg of legsOf(without(lostLegs, maskOf(legs.primary)))) {
       const loss = this.#losses.get(leg) ?? this.#desync(leg);
       const isDue = !loss.isBeingRecorded && !this.#isStopping && now >= this.#retryAt;
-      if (isDue && this.#state.isMarkSafe(loss.epoch)) this.#record(leg, loss);
+      // A salvage that still reads the leg would take its hole for data.
+      if (isDue && this.#salvage.isIdle && this.#state.isMarkSafe(loss.epoch))
+        this.#record(leg, loss);
     }
   }
 

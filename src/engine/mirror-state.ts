@@ -14,13 +14,25 @@
  * The parts do not call each other in cycles. Work that one causes for another is queued here
  * (`releasedWrites`, `drainedRegions`); the engine processes it before the step ends.
  */
+import type { ByteRange, ByteRanges } from '../byte-ranges.ts';
+import { NO_BYTES } from '../byte-ranges.ts';
 import type { DirtyLog, LogEpoch, RegionNews } from '../dirty-log/dirty-log.ts';
 import type { RegionGeometry } from '../region-geometry.ts';
 import type { LogFailurePolicy, ReadPolicy } from '../state/schema/definition.ts';
 import type { LegIndex, RegionIndex } from '../units.ts';
+import { BLOCK_BYTES_MAX } from '../units.ts';
 import type { Effect } from './effect.ts';
 import type { LegMask } from './leg-mask.ts';
-import { has, legsOf, maskOf, NO_LEGS, union, without } from './leg-mask.ts';
+import {
+  has,
+  hasSeveral,
+  intersection,
+  legsOf,
+  maskOf,
+  NO_LEGS,
+  union,
+  without,
+} from './leg-mask.ts';
 import type { LegFault } from './leg-set.ts';
 import { LegSet } from './leg-set.ts';
 import { ClientLoad } from './recovery/client-load.ts';
@@ -28,6 +40,8 @@ import { RegionHash } from './region/region-hash.ts';
 import { REGION_STATES } from './region/region-transitions.ts';
 import type { SyncMap } from './region/sync-map.ts';
 import { DesyncHistory, DifferingRegions } from './region/sync-map.ts';
+import { BadBytes } from './sectors/bad-bytes.ts';
+import { ReserveLegs } from './sectors/reserve-legs.ts';
 import type { WritePiece } from './write/write-request.ts';
 
 export interface EngineOptions {
@@ -43,6 +57,13 @@ export interface EngineOptions {
   readonly readPolicy: ReadPolicy;
   /** Legs on other machines, from which reads take longer. */
   readonly remoteLegs?: LegMask;
+  /** Legs that are being replaced. */
+  readonly leavingLegs?: LegMask;
+  readonly reserves?: ReserveLegs;
+  /** See bad-bytes.ts. */
+  readonly lost?: ByteRanges;
+  /** The unit in which legs fail to be read. */
+  readonly sectorBytes?: number;
   /** False: the primary never moves, and errors cause no event. */
   readonly handleErrors: boolean;
   readonly onLogFailure: LogFailurePolicy;
@@ -71,6 +92,10 @@ export class MirrorState {
   readonly differing: DifferingRegions;
   readonly desyncHistory = new DesyncHistory();
   readonly clientLoad = new ClientLoad();
+  readonly badBytes: BadBytes;
+  readonly reserves: ReserveLegs;
+  readonly sectorBytes: number;
+  readonly #leavingLegs: LegMask;
   readonly handleErrors: boolean;
   /** Legs on which a write or copy of the region failed since it was last cleared. */
   readonly #failedWrites = new Map<RegionIndex, LegMask>();
@@ -100,6 +125,10 @@ export class MirrorState {
     this.log = log;
     this.handleErrors = handleErrors;
     this.#holdOnFailure = options.holdOnFailure;
+    this.#leavingLegs = options.leavingLegs ?? NO_LEGS;
+    this.badBytes = new BadBytes(options.lost ?? NO_BYTES);
+    this.reserves = options.reserves ?? new ReserveLegs(geometry.regionCount);
+    this.sectorBytes = options.sectorBytes ?? Math.min(BLOCK_BYTES_MAX, geometry.regionBytes);
     this.legs = new LegSet(legsOf(syncMap.allLegs).length, primary);
     this.differing = new DifferingRegions(differing);
     for (
@@ -126,6 +155,7 @@ export class MirrorState {
   continueFrom(before: MirrorState, known: readonly (LegIndex | null)[]): void {
     this.legs.continueFrom(before.legs, known);
     this.hasUnreportedLoss = before.hasUnreportedLoss;
+    this.badBytes.continueFrom(before.badBytes, this.geometry.sizeBytes);
     for (const [leg, old] of known.entries()) {
       if (old === null) continue;
       if (has(before.undecidedLegs, old)) this.#awaitDecision(leg as LegIndex);
@@ -152,6 +182,36 @@ export class MirrorState {
   /** `isMarkSafe` for the mark of `region`. */
   hasSafeMark(region: RegionIndex): boolean {
     return this.isMarkSafe(this.regionHash.markEpochOf(region));
+  }
+
+  rangeOf(region: RegionIndex): ByteRange {
+    return { offset: this.geometry.startOf(region), length: this.geometry.lengthOf(region) };
+  }
+
+  /**
+   * The legs from which `region` can be copied, the best first. One that is being replaced comes
+   * last. Where the legs differ, the primary comes first, because clients read it.
+   */
+  sourcesOf(region: RegionIndex): LegIndex[] {
+    const usable = this.syncMap.usableLegs(region);
+    const trusted = this.differing.has(region) ? usable : this.legs.withoutErrors(usable);
+    const rank = (leg: LegIndex): number =>
+      4 * Number(has(this.#leavingLegs, leg)) +
+      2 * Number(!has(trusted, leg)) +
+      Number(leg !== this.legs.primary);
+    return legsOf(usable).sort((one, other) => rank(one) - rank(other));
+  }
+
+  /**
+   * The legs of reserve-legs.ts that can be used now. With several legs in sync there are none, because
+   * data from a reserve might reach only some of them.
+   */
+  reserveLegs(region: RegionIndex): LegMask {
+    const { syncMap, legs } = this;
+    const reserves = intersection(this.reserves.of(region), syncMap.outOfSyncLegs(region));
+    const isNeeded = !hasSeveral(syncMap.inSyncLegs(region)) && syncMap.usableLegs(region) !== 0;
+    if (reserves === NO_LEGS || !isNeeded) return NO_LEGS;
+    return without(intersection(reserves, syncMap.onlineLegs), legs.legsWithCacheLossSince(0));
   }
 
   /** `region` goes out of sync on `legs`; at least one other leg must be in sync there. */

@@ -1,6 +1,6 @@
 /**
- * Writes the engine's part of the state file: the primary, the legs that are out of sync, and
- * whether the log can be trusted. Calls back operations that must wait until it is durable.
+ * Writes the engine's part of the state file: the primary, the legs that are out of sync, whether
+ * the log can be trusted, and lost bytes. Calls back operations that must wait until it is durable.
  *
  * A write that failed on a leg is acknowledged only when the next activation would know about that
  * leg. So the file may name more damage than there is, never less. Improvements, such as a
@@ -37,8 +37,9 @@ export class StateWriter {
   }
 
   get current(): PersistentState {
-    const { legs, staleLegs: missing, hasLostPrimary } = this.#state;
-    return { primary: legs.primary, missing, hasLostPrimary, logTrusted: this.#logTrusted };
+    const { legs, staleLegs: missing, hasLostPrimary, badBytes } = this.#state;
+    const [logTrusted, lost] = [this.#logTrusted, badBytes.lost];
+    return { primary: legs.primary, missing, hasLostPrimary, logTrusted, lost };
   }
 
   /** The legs that the state file names as out of sync. */
@@ -101,7 +102,8 @@ function covers(written: PersistentState, current: PersistentState): boolean {
     written.primary === current.primary &&
     (current.missing & ~written.missing) === 0 &&
     (!current.hasLostPrimary || written.hasLostPrimary) &&
-    (current.logTrusted || !written.logTrusted)
+    (current.logTrusted || !written.logTrusted) &&
+    written.lost === current.lost
   );
 }
 
@@ -110,6 +112,7 @@ function isEqual(one: PersistentState, other: PersistentState | null): boolean {
     one.primary === other?.primary &&
     one.missing === other.missing &&
     one.hasLostPrimary === other.hasLostPrimary &&
-    one.logTrusted === other.logTrusted
+    one.logTrusted === other.logTrusted &&
+    one.lost === other.lost
   );
 }

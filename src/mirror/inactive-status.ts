@@ -4,6 +4,7 @@
  * A region counts as in sync if the next activation would not copy it.
  */
 
+import type { ByteRanges } from '../byte-ranges.ts';
 import { judgeHealth } from '../control/protocol/health.ts';
 import type { LegStatus, LogStatus, MirrorStatus } from '../control/protocol/mirror-status.ts';
 import {
@@ -11,6 +12,7 @@ import {
   LOG_STATE_OF_LETTER,
   NO_IO,
 } from '../control/protocol/mirror-status.ts';
+import { lostAttention } from '../daemon/status/bytes-problem.ts';
 import { attentionTo, mismatchAttention } from '../daemon/status/status-report.ts';
 import { quoted } from '../printable.ts';
 import { RegionGeometry } from '../region-geometry.ts';
@@ -37,7 +39,7 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
     pid: null,
     health: judgeHealth({
       isStopped: (primary === null ? faults : [faults[primary]]).every((fault) => fault !== null),
-      hasProblem: faults.some((fault) => fault !== null),
+      hasProblem: faults.some((fault) => fault !== null) || lostIn(facts).length > 0,
       outOfSyncRegions: inSync === null ? null : regionCount - inSync,
       mismatchedRegions: mismatched,
     }),
@@ -64,6 +66,8 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
     },
     check: checkStatusOf(check.report, null),
     mismatchedRegions: mismatched,
+    unreadableRanges: null,
+    lostRanges: lostIn(facts),
     exports: [],
     clients: [],
     nodes: facts.nodes,
@@ -72,6 +76,8 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
     attention: attentionOf(facts, check),
   };
 }
+
+const lostIn = ({ plan }: MirrorFacts): ByteRanges => (plan.ok ? plan.value.lost : []);
 
 function countMismatched({ report, error }: CheckFile): number | null {
   if (error !== null) return null;
@@ -153,6 +159,7 @@ function attentionOf(facts: MirrorFacts, check: CheckFile): MirrorStatus['attent
   const differing = countMismatched(check) ?? 0;
   if (differing > 0) return mismatchAttention(definition, differing, plan.value.sourcePath);
   if (check.error !== null) return attentionTo(check.error);
+  if (plan.value.lost.length > 0) return lostAttention(plan.value.lost);
   if (plan.value.copyRegions === 0) return { status: '', action: '' };
   const { copyRegions, copyBytes, sourcePath, reason } = plan.value;
   const amount = `${formatRegions(copyRegions)} (${formatBytes(copyBytes)})`;

@@ -122,6 +122,7 @@ export function isCurrent(storage: SimulatedStorage, oracle: Oracle, leg: LegInd
 function start(storage: SimulatedStorage, input: PlanInput, plan: ActivationPlan): Activation {
   const { definition, found } = input;
   const { regionCount } = plan.geometry;
+  const { recoveriesMax, sectorBytes } = storage.scenario;
   const missing = found.flatMap((leg, index) => (isMissing(leg) ? [legIndex(index)] : []));
   storage.absentLegs = maskOfLegs(missing);
   const options = optionsOfActivation(
@@ -134,7 +135,7 @@ function start(storage: SimulatedStorage, input: PlanInput, plan: ActivationPlan
   );
   return {
     ...{ definition, plan },
-    options: { ...options, recoveriesMax: storage.scenario.recoveriesMax },
+    options: { ...options, recoveriesMax, sectorBytes },
     stateFile: createStateFile(definition, plan, found, storage.newName),
   };
 }

@@ -2,6 +2,7 @@
  * Simulates the clients of a mirror and checks the replies: each request gets one reply, and fails
  * only if an operation, the log or the state file failed. The oracle checks the data that was read.
  */
+
 import type { Effect } from '../engine/effect.ts';
 import type { Input } from '../engine/input.ts';
 import { byteCount, byteOffset } from '../units.ts';

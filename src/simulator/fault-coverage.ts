@@ -21,6 +21,8 @@ export const FAULTS = [
   'a copy cannot be read',
   'a copy cannot be written',
   'a check cannot read',
+  'a sector cannot be read',
+  'a transfer of sectors fails',
   'the log fails',
   'the log does a part of a write',
   'the state file fails',
@@ -55,6 +57,7 @@ export const SITUATIONS = [
   'recovery is throttled',
   'a check begins',
   'a repair begins',
+  'a loss is accepted',
   'the mirror is stopped',
 ] as const;
 
@@ -84,6 +87,10 @@ export function conditionsOf(mirror: SimulatedMirror, event: SimulationEvent): C
       return ['a leg leaves'];
     case 'cut':
       return ['a leg loses data'];
+    case 'spoil':
+      return ['a sector cannot be read'];
+    case 'acceptLoss':
+      return ['a loss is accepted'];
     case 'return':
       return ['a leg returns'];
     case 'disconnect':
@@ -168,6 +175,8 @@ function faultsOf(
     }
     case 'copy':
       return [luck % 2 === 0 ? 'a copy cannot be written' : 'a copy cannot be read'];
+    case 'transfer':
+      return ['a transfer of sectors fails'];
     case 'compare':
       return ['a check cannot read'];
     case 'log':

@@ -26,6 +26,7 @@ export function recoverFully(mirror: SimulatedMirror): SimulatedMirror {
     current = stopMirror(current).restart();
   }
   if (!isRecovered(current)) violate(`recovery does not end: ${describe(current)}`);
+  if (current.storage.legs.some((leg) => leg.hasBadSectors)) rewriteBadSectors(current);
   if (current.storage.hasCorruption) repairCorruption(current);
   readAll(current);
   const stopped = stopMirror(current);
@@ -34,6 +35,16 @@ export function recoverFully(mirror: SimulatedMirror): SimulatedMirror {
     violate('the mirror has stopped, but the log is not clean');
   }
   return stopped;
+}
+
+/** A check finds all bad sectors; afterwards none is left on any leg. */
+function rewriteBadSectors(mirror: SimulatedMirror): void {
+  const { check, state } = mirror.engine;
+  runUntil(mirror, () => check.phase === 'none');
+  mirror.apply({ kind: 'startCheck', repairFrom: null });
+  runUntil(mirror, () => check.phase === 'none' && state.badBytes.unreadable.length === 0);
+  const leg = mirror.storage.legs.findIndex(({ hasBadSectors }) => hasBadSectors);
+  if (leg >= 0) violate(`leg ${leg} has an unreadable sector after a check`);
 }
 
 /** Repairs silent corruption, then checks that no leg differs. */
@@ -103,6 +114,7 @@ function runUntil(mirror: SimulatedMirror, isEnough: (mirror: SimulatedMirror) =
   mirror.apply({ kind: 'resumeRecovery' });
   for (let round = 0; round < ROUNDS_MAX; round += 1) {
     end(mirror, () => true);
+    mirror.apply({ kind: 'acceptLoss' });
     if (isEnough(mirror) && mirror.isIdle) return;
     mirror.apply({ kind: 'tick', by: TICK });
   }

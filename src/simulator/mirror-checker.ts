@@ -10,6 +10,7 @@
  *
  * The state of the engine itself is checked by engine-invariants.ts.
  */
+
 import type { Effect, MirrorEvent, PersistentState } from '../engine/effect.ts';
 import type { Engine } from '../engine/engine.ts';
 import { has, legsOf } from '../engine/leg-mask.ts';
@@ -21,6 +22,7 @@ import { checkEngineState } from './engine-invariants.ts';
 import type { Operation } from './operations.ts';
 import { LogOperation, WriteOperation } from './operations.ts';
 import type { Oracle } from './oracle.ts';
+import { SectorChecker } from './sector-checker.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
 import { cleanBitOf } from './simulated-storage.ts';
 import type { SimulationEvent } from './simulation-event.ts';
@@ -39,6 +41,7 @@ interface SectorRange {
 
 export class MirrorChecker {
   readonly mismatches: MismatchChecker;
+  readonly sectors: SectorChecker;
   readonly #storage: SimulatedStorage;
   readonly #engine: Engine;
   readonly #oracle: Oracle;
@@ -48,7 +51,7 @@ export class MirrorChecker {
   #primary: LegIndex;
   /** Leg failures that were reported since the mirror was last in sync. */
   readonly #reportedFailures = new Set<string>();
-  /** `inSync` was reported, and no region has been out of sync since. */
+  /** `inSync` was reported, and since then no region has been out of sync and no leg has failed. */
   #isInSyncReported = false;
   /** The error counts of offline legs, from when they went offline. */
   readonly #errorsWhenOffline = new Map<LegIndex, string>();
@@ -66,6 +69,7 @@ export class MirrorChecker {
   ) {
     this.#storage = storage;
     this.mismatches = new MismatchChecker(storage, engine);
+    this.sectors = new SectorChecker(storage, engine, oracle);
     this.#engine = engine;
     this.#oracle = oracle;
     this.#operations = operations;
@@ -94,6 +98,7 @@ export class MirrorChecker {
       if (has(this.#engine.state.syncMap.onlineLegs, leg)) continue;
       violate(`${effect.kind} uses leg ${leg}, which is offline`);
     }
+    this.sectors.beforeEffect(effect);
     switch (effect.kind) {
       case 'readLeg':
         this.#beforeRead(effect);
@@ -104,6 +109,9 @@ export class MirrorChecker {
       case 'copyRegion':
         this.mismatches.beforeCopy(effect);
         this.#beforeCopy(effect);
+        break;
+      case 'transferSectors':
+        this.#beforeTransfer(effect);
         break;
       case 'compareRegion':
         this.#beforeCompare(effect);
@@ -259,7 +267,7 @@ export class MirrorChecker {
     const last = this.#storage.regionOf(end - 1);
     for (let region = this.#storage.regionOf(first); region <= last; region += 1) {
       this.#dirtyRegions.add(region as RegionIndex);
-      for (const work of ['copy', 'compare']) {
+      for (const work of ['copy', 'compare', 'transfer']) {
         if (!this.#operations.has(`${work} ${region}`)) continue;
         violate(`region ${region} is written during its ${work}`);
       }
@@ -286,6 +294,16 @@ export class MirrorChecker {
     this.#checkMarked(region);
     const first = this.#storage.firstSectorOf(region);
     this.#checkContents(source, first, this.#storage.sectorCountOf(region), 'source of a copy');
+  }
+
+  #beforeTransfer(effect: Extract<Effect, { kind: 'transferSectors' }>): void {
+    const { region, source } = effect;
+    if (this.#regionsWrittenBy(this.#operations).has(region)) {
+      violate(`region ${region} is copied while it is written`);
+    }
+    const sectors = this.#storage.sectorsIn(effect);
+    if (source === null) return;
+    this.#checkContents(source, sectors[0] as number, sectors.length, 'source of a copy');
   }
 
   #beforeCompare({ region, legs }: Extract<Effect, { kind: 'compareRegion' }>): void {
@@ -384,6 +402,7 @@ export class MirrorChecker {
       this.#errorsWhenOffline.set(event.leg, this.#errorsOf(event.leg));
     }
     if (event.event === 'legOnline') this.#errorsWhenOffline.delete(event.leg);
+    if (event.event === 'legFailed' || event.event === 'repair') this.#isInSyncReported = false;
     if (event.event === 'inSync') {
       if (this.#isInSyncReported) violate('inSync was reported twice');
       this.#isInSyncReported = true;
@@ -489,6 +508,8 @@ function legsUsedBy(effect: Effect): readonly LegIndex[] {
       return [effect.leg];
     case 'copyRegion':
       return [effect.source, ...effect.targets];
+    case 'transferSectors':
+      return effect.source === null ? effect.targets : [effect.source, ...effect.targets];
     case 'compareRegion':
       return effect.legs;
     default:

@@ -23,6 +23,7 @@ import type { Session } from './simulated-records.ts';
 import { SessionOperation } from './simulated-records.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
 import { formatNonZeroBytes } from './simulated-storage.ts';
+import { TransferOperation } from './transfer-operation.ts';
 
 /** Selects sectors, by their position in the operation. */
 export type SectorFilter = (index: number) => boolean;
@@ -107,6 +108,10 @@ export class ReadOperation implements RemoteOperation {
 
   get target(): LegIndex {
     return this.effect.leg;
+  }
+
+  get meetsBadSector(): boolean {
+    return this.#storage.hasBadSector(this.effect.leg, this.effect);
   }
 
   land(): void {
@@ -337,12 +342,14 @@ export class CopyOperation implements Operation {
     this.#end = this.#next + effect.length / sectorBytes;
   }
 
-  /** Writes the last chunk, then reads the next one. */
   /** A copier checks the size of the source after each read. */
   get #canRead(): boolean {
-    return !this.isRefused && !this.#storage.isShort(this.effect.source);
+    const { source } = this.effect;
+    if (this.#storage.hasBadSector(source, this.effect)) return false;
+    return !this.isRefused && !this.#storage.isShort(source);
   }
 
+  /** Writes the last chunk, then reads the next one. */
   land(luck: number): void {
     if (!this.#canRead) return;
     for (const leg of this.#targets) this.#writeChunk(this.#storage, leg, ALL_SECTORS);
@@ -423,6 +430,7 @@ export class CompareOperation implements Operation {
     const { region, legs } = this.effect;
     const fails = sectorFilter(luck);
     const unreadable = legs.filter((leg, index) => {
+      if (this.#storage.hasBadSector(leg, this.effect)) return true;
       return has(this.#refused, leg) || (outcome !== 'ok' && fails(index));
     });
     const readable = legs.filter((leg) => !unreadable.includes(leg));
@@ -572,6 +580,8 @@ export function createOperation(effect: Effect, context: OperationContext): Oper
       );
     case 'copyRegion':
       return new CopyOperation(effect, storage, fencedLegs, nextWriteId);
+    case 'transferSectors':
+      return new TransferOperation(effect, storage, fencedLegs, nextWriteId());
     case 'compareRegion':
       return new CompareOperation(effect, storage, fencedLegs);
     case 'restoreLeg':

@@ -149,6 +149,14 @@ export class Oracle {
     }
   }
 
+  /** No read decides between the writes to `sector` that were interrupted, until the next write. */
+  leaveUndecided(sector: number): void {
+    for (const candidate of this.#sectors[sector] ?? []) {
+      if (candidate.hiddenByRead && !candidate.obsolete) candidate.hiddenAt = NEVER;
+      if (isVisible(candidate)) candidate.uncertainSince = NEVER;
+    }
+  }
+
   /** True if a read of `sector` may return `value` now. */
   allows(sector: number, value: number): boolean {
     return (this.#sectors[sector] ?? []).some(

@@ -44,25 +44,29 @@ export class RandomEvents {
     return { kind: 'tick', by: random.pick(TICKS) };
   }
 
-  #corruption(): SimulationEvent {
+  #damage(kind: 'rot' | 'cut' | 'spoil'): SimulationEvent {
     const { legCount, sectorCount } = this.#scenario;
     const leg = this.#random.below(legCount) as LegIndex;
-    return { kind: 'rot', leg, sector: this.#random.below(sectorCount) };
+    return { kind, leg, sector: this.#random.below(sectorCount) };
   }
 
-  #loss(): SimulationEvent {
-    const { legCount, sectorCount } = this.#scenario;
-    const leg = this.#random.below(legCount) as LegIndex;
-    return { kind: 'cut', leg, sector: this.#random.below(sectorCount) };
+  /** An older state file, which an offline fault may restore, would forget the lost bytes. */
+  #sectorEvent({ engine }: SimulatedMirror): SimulationEvent {
+    const canAccept =
+      engine.state.badBytes.unreadable.length > 0 && this.#scenario.legChanges === 0;
+    return canAccept && this.#random.chance(0.5) ? { kind: 'acceptLoss' } : this.#damage('spoil');
   }
 
   /** Returns null if there is no fault. */
   #faultEvent(mirror: SimulatedMirror): SimulationEvent | null {
     const random = this.#random;
-    const { crashes, departures, clockJumps, losses, interruptions, rots } = this.#scenario;
-    if (losses > 0 && random.chance(losses)) return this.#loss();
-    if (rots > 0 && random.chance(rots)) return this.#corruption();
-    if (interruptions > 0 && random.chance(interruptions)) return this.#interruption(mirror);
+    const { crashes, departures, clockJumps, losses, interruptions, rots, badSectors } =
+      this.#scenario;
+    const occurs = (rate: number): boolean => rate > 0 && random.chance(rate);
+    if (occurs(losses)) return this.#damage('cut');
+    if (occurs(rots)) return this.#damage('rot');
+    if (occurs(badSectors)) return this.#sectorEvent(mirror);
+    if (occurs(interruptions)) return this.#interruption(mirror);
     if (random.chance(crashes)) return { kind: 'crash', luck: this.#crashLuck() };
     if (random.chance(departures)) return this.#connectionEvent(mirror);
     if (random.chance(clockJumps)) return { kind: 'jump', by: random.pick(JUMPS) };

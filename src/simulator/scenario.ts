@@ -70,6 +70,8 @@ export interface Scenario {
    * Silent corruption of a sector. No seed chooses it, because reads may return wrong data then.
    */
   readonly rots: number;
+  /** Sectors that cannot be read until they are written. */
+  readonly badSectors: number;
   readonly crashes: number;
   /** The maximum number of client requests in flight. */
   readonly requestsMax: number;
@@ -103,6 +105,7 @@ export const NO_FAULTS: Scenario = {
   remoteLegs: NO_LEGS,
   remoteTraits: { hasFua: true, isTrusted: true },
   rots: 0,
+  badSectors: 0,
   flushErrors: 0,
   logErrors: 0,
   memoryErrors: 0,
@@ -150,7 +153,7 @@ export function scenarioOf(seed: number): Scenario {
   const rate = (rates: readonly number[]) => (hasFaults ? random.pick(rates) : 0);
   const scenario: Omit<
     Scenario,
-    'holdOnFailure' | 'blockSectors' | 'losses' | 'interruptions' | `remote${string}`
+    'holdOnFailure' | 'blockSectors' | 'losses' | 'interruptions' | 'badSectors' | `remote${string}`
   > = {
     legCount,
     sectorCount,
@@ -184,7 +187,7 @@ export function scenarioOf(seed: number): Scenario {
   const remoteTraits = { hasFua: random.chance(0.7), isTrusted: random.chance(0.7) };
   return {
     ...{ ...scenario, holdOnFailure, blockSectors, losses },
-    ...{ interruptions, remoteLegs, remoteTraits },
+    ...{ interruptions, remoteLegs, remoteTraits, badSectors: rate([0, 0, 0, 0.02, 0.1]) },
   };
 }
 

@@ -22,6 +22,8 @@ export class SimulatedDevice<Content> {
   readonly #visible: Content[];
   readonly #durable: Content[];
   #cache: CachedSector<Content>[] = [];
+  /** Sectors that cannot be read until they are written. */
+  readonly #bad = new Set<number>();
   #order = 0;
   /** The number of sector writes, like the time of a file's last modification. */
   #changes = 0;
@@ -49,6 +51,19 @@ export class SimulatedDevice<Content> {
     return this.#visible[sector] as Content;
   }
 
+  isBad(sector: number): boolean {
+    return this.#bad.has(sector);
+  }
+
+  get hasBadSectors(): boolean {
+    return this.#bad.size > 0;
+  }
+
+  /** Makes a sector unreadable. `read` still returns what it should have. */
+  spoil(sector: number): void {
+    this.#bad.add(sector);
+  }
+
   /** Returns the contents that `sector` may have after a power failure. */
   possibleContents(sector: number): Content[] {
     const cached = this.#cache.filter((entry) => entry.sector === sector);
@@ -62,6 +77,7 @@ export class SimulatedDevice<Content> {
 
   write(sector: number, content: Content, write: number): void {
     this.#visible[sector] = content;
+    this.#bad.delete(sector);
     this.#changes += 1;
     this.#order += 1;
     this.#cache.push({ order: this.#order, sector, content, write });
@@ -70,6 +86,7 @@ export class SimulatedDevice<Content> {
   /** Bypasses the cache, as with FUA: older versions of the sector cannot reappear. */
   writeDurably(sector: number, content: Content): void {
     this.corrupt(sector, content);
+    this.#bad.delete(sector);
     this.#changes += 1;
   }
 
@@ -141,6 +158,7 @@ export class SimulatedDevice<Content> {
       copy.#visible[sector] = this.#visible[sector] as Content;
     }
     copy.#cache = [...this.#cache];
+    for (const sector of this.#bad) copy.#bad.add(sector);
     copy.#order = this.#order;
     return copy;
   }
@@ -148,7 +166,7 @@ export class SimulatedDevice<Content> {
   /** Equal for devices that behave alike from now on. `nameOf` formats a content. */
   key(nameOf: (content: Content) => string): string {
     const cache = this.#cache.map(({ sector, content }) => `${sector}=${nameOf(content)}`);
-    return [this.#durable.map(nameOf), this.#visible.map(nameOf), cache].join(';');
+    return [this.#durable.map(nameOf), this.#visible.map(nameOf), cache, [...this.#bad]].join(';');
   }
 
   #latest(sector: number): Content {

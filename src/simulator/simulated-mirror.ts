@@ -8,6 +8,7 @@
  * An activation has the same order as in the daemon: resume the log, write it back, write the state
  * file, then serve clients and start recovery.
  */
+
 import { beginSession, endSession, openSession } from '../engine/activation/record-order.ts';
 import type { Effect } from '../engine/effect.ts';
 import type { Engine } from '../engine/engine.ts';
@@ -43,6 +44,7 @@ import { Session, SessionOperation } from './simulated-records.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
 import type { CrashLuck, SimulationEvent } from './simulation-event.ts';
 import { NOTHING_LOST } from './simulation-event.ts';
+import { TransferOperation } from './transfer-operation.ts';
 import { violate } from './violation.ts';
 
 export type CreateEngine = (options: EngineOptions) => Engine;
@@ -62,11 +64,15 @@ type Phase =
 
 type EndEvent = Extract<SimulationEvent, { readonly kind: 'end' }>;
 type ConnectEvent = Extract<SimulationEvent, { readonly kind: 'connect' }>;
+type DamageEvent = Extract<SimulationEvent, { readonly kind: 'cut' | 'rot' | 'spoil' }>;
 type LateEvent = Extract<SimulationEvent, { readonly kind: 'late' }>;
 type AdminEvent = Extract<
   SimulationEvent,
   { readonly kind: `${string}Recovery` | `${string}Check` }
 >;
+
+/** Their failures fail no request. */
+const BACKGROUND_OPERATIONS = [CopyOperation, CompareOperation, TransferOperation];
 
 export class SimulatedMirror {
   readonly storage: SimulatedStorage;
@@ -126,12 +132,8 @@ export class SimulatedMirror {
   apply(event: SimulationEvent): boolean {
     if (this.phase === 'opening' && !('operation' in event)) return false;
     switch (event.kind) {
-      case 'land': {
-        const operation = this.operations.get(event.operation);
-        if (operation === undefined || !this.#isAtDevice(operation)) return false;
-        operation.land(event.luck);
-        return true;
-      }
+      case 'land':
+        return this.#land(event.operation, event.luck);
       case 'end':
         return this.#end(event);
       case 'hang':
@@ -143,14 +145,15 @@ export class SimulatedMirror {
       case 'return':
         return this.#reconnect(event.leg);
       case 'cut':
-        return this.#cut(event.leg, event.sector);
+      case 'rot':
+      case 'spoil':
+        return this.#damage(event);
       case 'disconnect':
         return this.links.get(event.leg)?.disconnect() ?? false;
       case 'connect':
         return this.#connect(event);
-      case 'rot':
-        this.storage.corrupt(event.leg, event.sector, this.clients.oracle);
-        return true;
+      case 'acceptLoss':
+        return this.#acceptLoss();
       case 'tick':
       case 'jump':
         this.now = Math.max(0, this.now + event.by);
@@ -269,12 +272,34 @@ export class SimulatedMirror {
     return true;
   }
 
+  #land(name: string, luck: number): boolean {
+    const operation = this.operations.get(name);
+    if (operation === undefined || !this.#isAtDevice(operation)) return false;
+    operation.land(luck);
+    return true;
+  }
+
+  #damage({ kind, leg, sector }: DamageEvent): boolean {
+    if (kind === 'cut') return this.#cut(leg, sector);
+    if (kind === 'rot') this.storage.corrupt(leg, sector, this.clients.oracle);
+    else this.storage.legs[leg]?.spoil(sector);
+    return true;
+  }
+
+  #acceptLoss(): boolean {
+    const ranges = this.engine.state.badBytes.unreadable;
+    if (this.phase !== 'serving' || ranges.length === 0) return false;
+    this.#checker.sectors.accept(ranges);
+    this.#step({ kind: 'acceptLoss', ranges });
+    return true;
+  }
+
   #end({ operation: name, outcome: wanted, luck }: EndEvent): boolean {
     const operation = this.operations.get(name);
     if (operation === undefined) return false;
     if (operation instanceof SessionOperation && operation.isWaiting) return false;
     if (!this.#isAtDevice(operation)) return false;
-    const outcome = operation.isRefused ? 'failed' : wanted;
+    const outcome = mustFail(operation) ? 'failed' : wanted;
     const link = this.#linkOf(operation);
     if (link?.reply(operation as RemoteOperation, outcome === 'ok') === false) return true;
     this.operations.delete(name);
@@ -283,7 +308,7 @@ export class SimulatedMirror {
     const input = isDone
       ? (operation as RemoteOperation).inputOf('ok')
       : operation.end(outcome, luck);
-    if (outcome !== 'ok') this.#recordFailure(operation);
+    if (outcome !== 'ok') this.#recordError(operation);
     this.#continueAfter(operation, outcome, input);
     if (outcome !== 'ok') this.#checker.afterFailure(dirtyRegions);
     return true;
@@ -295,6 +320,9 @@ export class SimulatedMirror {
     } else if (operation instanceof RestoreOperation) {
       this.fence.reconnect(operation.leg);
       this.#bringOnline(operation.leg);
+    } else if (operation instanceof TransferOperation && input.kind === 'transferEnded') {
+      this.#checker.sectors.transferEnded(operation, input.read);
+      this.#step(input);
     } else if (operation instanceof FlushOperation && outcome !== 'ok') {
       this.#loseCache(operation.leg, operation.lost, input);
     } else {
@@ -426,12 +454,29 @@ export class SimulatedMirror {
     return true;
   }
 
+  /** A bad sector alone is no reason for a read to fail. */
+  #recordError(operation: Operation): void {
+    if (operation instanceof ReadOperation && operation.meetsBadSector && !operation.isRefused) {
+      this.#checker.sectors.readFailed(operation.effect);
+      this.#excuseRead(operation.effect.request);
+    } else {
+      this.#recordFailure(operation);
+    }
+  }
+
+  #excuseRead(request: number): void {
+    const event = this.clients.eventOf(request);
+    if (event.kind !== 'read') return;
+    const range = this.storage.bytesOf(event.sector, event.count);
+    if (this.#checker.sectors.excusesRead(request, range)) this.clients.allowFailure(request);
+  }
+
   #recordFailure(operation: Operation): void {
     const isWrite = operation instanceof WriteOperation || operation instanceof FlushOperation;
     if (isWrite) this.#checker.legFailed(operation.target);
     if (operation instanceof ReadOperation || operation instanceof WriteOperation) {
       this.clients.allowFailure(operation.effect.request);
-    } else if (!(operation instanceof CopyOperation || operation instanceof CompareOperation)) {
+    } else if (!BACKGROUND_OPERATIONS.some((kind) => operation instanceof kind)) {
       this.#canAnyRequestFail = true;
     }
   }
@@ -560,10 +605,18 @@ export class SimulatedMirror {
 
   #reply(effect: Extract<Effect, { kind: 'reply' }>): void {
     const event = this.clients.eventOf(effect.request);
+    const { request, outcome } = effect;
+    if (outcome === 'ok')
+      this.#checker.sectors.checkAnswer(request, this.clients.bufferOf(request));
+    else this.#excuseRead(request);
     this.clients.reply(effect, this.#canAnyRequestFail);
     if (effect.outcome === 'ok') this.#checker.afterSuccess(event);
     if (event.kind === 'flush' && effect.outcome === 'ok') this.#lostInFlush.clear();
   }
+}
+
+function mustFail(operation: Operation): boolean {
+  return operation.isRefused || (operation instanceof ReadOperation && operation.meetsBadSector);
 }
 
 /** A check covers the whole mirror. */

@@ -2,6 +2,7 @@
  * Simulates everything that survives the process: the legs, the log, and the records of the session
  * (simulated-records.ts).
  */
+import type { ByteRange } from '../byte-ranges.ts';
 import {
   CLEAN_BITS_OFFSET,
   encodeLogHeader,
@@ -256,6 +257,21 @@ export class SimulatedStorage {
     return Math.floor(sector / this.scenario.sectorsPerRegion);
   }
 
+  sectorsIn({ offset, length }: ByteRange): number[] {
+    const { sectorBytes } = this.scenario;
+    return Array.from({ length: length / sectorBytes }, (_, index) => offset / sectorBytes + index);
+  }
+
+  bytesOf(sector: number, count: number): ByteRange {
+    const { sectorBytes } = this.scenario;
+    return { offset: sector * sectorBytes, length: count * sectorBytes };
+  }
+
+  hasBadSector(leg: LegIndex, range: ByteRange): boolean {
+    const device = this.legs[leg];
+    return device?.hasBadSectors === true && this.sectorsIn(range).some((at) => device.isBad(at));
+  }
+
   /** True if the legs that are present are equal in `region`, except for corrupted sectors. */
   isRegionEqual(region: number, ignored = NO_LEGS): boolean {
     const first = this.firstSectorOf(region);
@@ -282,8 +298,13 @@ export class SimulatedStorage {
   corrupt(leg: LegIndex, sector: number, oracle: Oracle): void {
     const content = CORRUPT_CONTENT - sector * this.legs.length - leg;
     this.legs[leg]?.corrupt(sector, content);
-    this.#corruptSectors.add(sector);
+    this.allowDifference(sector);
     oracle.corrupt(sector, content);
+  }
+
+  /** From now on the legs may differ in `sector`, although its region is in sync. */
+  allowDifference(sector: number): void {
+    this.#corruptSectors.add(sector);
   }
 
   /** True if a sector of `region` was ever corrupted, on any leg. */

@@ -104,6 +104,10 @@ export type SimulationEvent =
   | { readonly kind: 'throttleRecovery'; readonly percent: number | null }
   /** A sector of a leg changes without an error (silent corruption). */
   | { readonly kind: 'rot'; readonly leg: LegIndex; readonly sector: number }
+  /** A sector of a leg cannot be read until it is written. */
+  | { readonly kind: 'spoil'; readonly leg: LegIndex; readonly sector: number }
+  /** The administrator gives up the bytes that are named as unreadable. */
+  | { readonly kind: 'acceptLoss' }
   /** Checks all regions; those that differ are copied from `repairFrom`. */
   | { readonly kind: 'startCheck'; readonly repairFrom: LegIndex | null }
   | { readonly kind: 'stopCheck' }

@@ -7,6 +7,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
+import { byteRanges } from '../byte-ranges.ts';
 import type { Result } from '../errors.ts';
 import { accept, MirrorError, reject } from '../errors.ts';
 import { FORMATS, versioned } from '../formats.ts';
@@ -60,6 +61,7 @@ const stateFileReader = object<StateFile>(
       { min: LEG_COUNT_MIN },
     ),
     logTrusted: flag,
+    lost: optional(byteRanges),
     logHash: nullable(text),
     sizeBytes: bytes,
     regionSizeBytes: bytes,

@@ -32,7 +32,7 @@ export interface ReadOperation {
   readonly offset: ByteOffset;
   readonly into: Uint8Array;
   /** Reads the device, not its page cache, and only the blocks of the range; best effort. */
-  readonly uncached?: true;
+  readonly uncached?: boolean;
 }
 
 export interface WriteOperation {

@@ -183,8 +183,8 @@ describe('an offline primary', () => {
       recovers: true,
     });
     mirror.endCopy(0, { readFailed: true }).endCopy(1, { readFailed: true });
-    mirror.feed({ kind: 'legOffline', leg: L0 }).effects();
-    expect(mirror.inFlight).toEqual(['copy 0', 'copy 1']);
+    mirror.end('flush').end('flush').feed({ kind: 'legOffline', leg: L0 }).effects();
+    expect(mirror.inFlight).toEqual(['transfer 0', 'transfer 1']);
     mirror.endAll().flush(1).endAll();
     expect(mirror.primary).toBe(1);
     expect(mirror.effects()).toContain('event primaryMoved 1');

@@ -239,6 +239,8 @@ function formatEffect(effect: Effect): string {
     }
     case 'copyRegion':
       return `copy ${effect.region}: ${effect.source} to ${effect.targets.join()}`;
+    case 'transferSectors':
+      return formatTransfer(effect);
     case 'compareRegion':
       return `compare ${effect.region}: ${effect.legs.join()}`;
     case 'restoreLeg':
@@ -252,11 +254,20 @@ function formatEffect(effect: Effect): string {
   }
 }
 
+function formatTransfer(effect: Extract<Effect, { kind: 'transferSectors' }>): string {
+  const { region, source, targets, offset, length } = effect;
+  const legs = `${source ?? 'zeroes'} to ${targets.join() || 'none'}`;
+  return `transfer ${region}: ${legs} at ${offset}+${length}`;
+}
+
 function formatEvent(event: MirrorEvent): string {
   if ('tally' in event) {
     const counts = Object.entries(event.tally).filter(([, count]) => count > 0);
     const tally = counts.map(([what, count]) => `${count} ${what}`).join(', ') || 'nothing';
     return `${event.event} at ${event.next}: ${tally}`;
+  }
+  if ('ranges' in event) {
+    return `${event.event} ${event.ranges.map(({ offset, length }) => `${offset}+${length}`)}`;
   }
   if (event.event === 'legOffline') return `legOffline ${event.leg}${event.isLate ? ' late' : ''}`;
   if (event.event !== 'mismatch') return Object.values(event).join(' ');
@@ -267,7 +278,7 @@ function formatEvent(event: MirrorEvent): string {
 /** The name of the operation that an effect starts, or null. */
 function nameOf(line: string): string | null {
   if (/^(reply|event|stopped)/.test(line)) return null;
-  return /^(log|state|(copy|compare) \d+)/.exec(line)?.[0] ?? line;
+  return /^(log|state|(copy|compare|transfer) \d+)/.exec(line)?.[0] ?? line;
 }
 
 function endOf(effect: Effect, outcome: IoOutcome, tookMs?: number): Input {
@@ -287,6 +298,10 @@ function endOf(effect: Effect, outcome: IoOutcome, tookMs?: number): Input {
     case 'compareRegion': {
       const unreadable = (outcome === 'ok' ? 0 : maskOf(effect.legs[0] ?? legIndex(0))) as LegMask;
       return { kind: 'compareEnded', region: effect.region, unreadable, difference: null };
+    }
+    case 'transferSectors': {
+      const read = outcome === 'ok' ? 'ok' : 'unreadable';
+      return { kind: 'transferEnded', region: effect.region, read, failedTargets: maskOfLegs([]) };
     }
     case 'restoreLeg':
       return { kind: 'legOnline', leg: effect.leg };

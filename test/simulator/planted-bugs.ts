@@ -3,6 +3,7 @@
  * no switches for them: a bug changes the inputs or effects of a real engine, replaces a method of
  * its state, or replaces a method of a class (`plant`) until it is removed again.
  */
+
 import type { LogWrite } from '../../src/dirty-log/dirty-log.ts';
 import { CLEAN_BITS_OFFSET } from '../../src/dirty-log/disk-format.ts';
 import { DiskLog } from '../../src/dirty-log/disk-log.ts';
@@ -35,6 +36,7 @@ import { NOTHING_LOST } from '../../src/simulator/simulation-event.ts';
 import type { RegionIndex } from '../../src/units.ts';
 import { legIndex } from '../../src/units.ts';
 import { ACTIVATION_BUGS } from './activation-bugs.ts';
+import { SECTOR_BUGS } from './sector-bugs.ts';
 import type { ExpectsViolation } from './violations.ts';
 
 /** The number of seeds for which `PlantedBug.seedsMin` is specified. */
@@ -881,5 +883,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...FLUSH_BUGS,
   ...RECOVERY_BUGS,
   ...LEG_BUGS,
+  ...SECTOR_BUGS,
   ...ACTIVATION_BUGS,
 ];

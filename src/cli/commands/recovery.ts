@@ -1,15 +1,23 @@
 /** The `mirrorctl recovery` commands, which control the recovery of an active mirror. */
 
+import {
+  formatByteRanges,
+  formatUnreadable,
+  refuseAcceptance,
+} from '../../daemon/status/bytes-problem.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
+import { printable } from '../../printable.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import { parseThrottle } from '../args/parse-values.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
+import { confirmLoss } from '../environment.ts';
 import type { RecoveryRequest } from '../output/format-recovery-control.ts';
 import { formatRecoveryControl } from '../output/format-recovery-control.ts';
+import { printAnswer } from '../output/print-answer.ts';
 
 export const recoveryPause: Command = {
   args: [MIRROR],
@@ -58,6 +66,48 @@ export const recoveryThrottle: Command = {
     const word = input.optional('LIMIT');
     const throttle = word === null ? null : parseThrottle(word);
     return control(environment, input, flags, { ask: 'throttleRecovery', throttle });
+  },
+};
+
+export const recoveryAcceptLoss: Command = {
+  args: [MIRROR],
+  flags: {},
+  changes: true,
+  losesData: true,
+  examples: [
+    { words: 'mirrorctl recovery accept-loss m0 -n', does: 'name the bytes that no leg can read' },
+    { words: 'mirrorctl recovery accept-loss m0', does: 'finish recovery without them' },
+  ],
+  notes: [
+    'Each leg is asked for these bytes once more. If none can read them, all legs get zeroes there, and reads of them fail until they are written.',
+    'Only the bytes that are named are given up. Recovery may find more later.',
+  ],
+
+  async run(environment, input, flags) {
+    const name = input.one('NAME');
+    const mirror = mirrorFor(environment, flags, name);
+    const status = await mirror.activeStatus();
+    const [ranges, dryRun] = [status.unreadableRanges ?? [], flags.has('dry-run')];
+    const document = { mirror: name, request: { ask: 'acceptLoss', ranges } as const, dryRun };
+    if (ranges.length === 0) {
+      printAnswer(environment, flags, document, [`${name}: no unreadable bytes are known`]);
+      return EXIT.ok;
+    }
+    refuseAcceptance(status, ranges, status.lostRanges);
+    const offline = status.legs.filter(({ state }) => state === 'out' || state === 'missing');
+    const unreadable = formatUnreadable(
+      ranges,
+      offline.map(({ path }) => printable(path)),
+    );
+    const loss = `${name}: ${unreadable}; these bytes will be lost`;
+    if (!dryRun) {
+      await confirmLoss(environment, flags, loss);
+      await mirror.ask(document.request, 'done');
+    }
+    const resume = status.recovery.paused ? `; next: mirrorctl recovery resume ${name}` : '';
+    const result = `${name}: recovery continues without ${formatByteRanges(ranges)}${resume}`;
+    printAnswer(environment, flags, document, [dryRun ? loss : result]);
+    return EXIT.ok;
   },
 };
 

@@ -11,6 +11,7 @@
  *   # EOF
  */
 
+import { bytesIn } from '../../byte-ranges.ts';
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
@@ -53,6 +54,10 @@ function mirrorMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
     metric('mismatched_regions', 'Regions in which a check found differences', (status) => {
       return status.mismatchedRegions;
     }),
+    metric('unreadable_bytes', 'Bytes that no leg can read', ({ unreadableRanges }) => {
+      return unreadableRanges && bytesIn(unreadableRanges);
+    }),
+    metric('lost_bytes', 'Bytes that were given up', ({ lostRanges }) => bytesIn(lostRanges)),
     metric('log_alive', '1 if the dirty log works', ({ log }) => log.letter === 'A'),
     metric('read_bytes_total', 'Bytes read by clients', ({ io }) => io.readBytes),
     metric('written_bytes_total', 'Bytes written by clients', ({ io }) => io.writeBytes),

@@ -9,6 +9,7 @@
  * is refused, so that newer clients notice it.
  */
 
+import { byteRanges } from '../../byte-ranges.ts';
 import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import type { MirrorErrorCode } from '../../errors.ts';
 import { EXIT_CODE_OF, MirrorError } from '../../errors.ts';
@@ -59,6 +60,8 @@ const controlRequest = tagged('ask', {
   pauseRecovery: object({ ask: oneOf('pauseRecovery') }),
   resumeRecovery: object({ ask: oneOf('resumeRecovery') }),
   throttleRecovery: object({ ask: oneOf('throttleRecovery'), throttle }),
+  /** Gives up those of the bytes that are unreadable. */
+  acceptLoss: object({ ask: oneOf('acceptLoss'), ranges: byteRanges }),
   /** Answered when the change is in effect; recovery may still have to copy. */
   change: object<ChangeRequest & { ask: 'change'; dryRun: boolean }>({
     ask: oneOf('change'),

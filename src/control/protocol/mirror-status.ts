@@ -3,6 +3,7 @@
  * answer, in one format, so that scripts, the dashboard and the socket agree. Fields are never
  * renamed or redefined, only added. An unknown value is null, never 0.
  */
+import { byteRanges } from '../../byte-ranges.ts';
 import type { ValueOf } from '../../json-reader.ts';
 import {
   amount,
@@ -225,6 +226,10 @@ export const mirrorStatus = object({
   check: nullable(checkStatus),
   /** Regions in which a check found that the legs differ, and which were not repaired since. */
   mismatchedRegions: maybeCount,
+  /** Bytes that no leg can read; null: the mirror is not active, or the daemon older than this key. */
+  unreadableRanges: withDefault(nullable(byteRanges), null),
+  /** Bytes that were given up. Reads fail until they are written. */
+  lostRanges: withDefault(byteRanges, []),
   /** NBD URIs. */
   exports: listOf(text),
   /** The NBD clients that use the mirror, one for each connection; null: unknown. */

@@ -3,6 +3,7 @@
  * and a name with fields. The text may change, names and fields may not.
  */
 
+import { bytesIn } from '../../byte-ranges.ts';
 import { formatConnection } from '../../control/format-connection.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import type { MirrorEvent } from '../../engine/effect.ts';
@@ -15,6 +16,7 @@ import { hasPassed } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { EngineEvent, EventFields, EventName } from '../../state/schema/event.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
+import { actionForUnreadable, formatUnreadable, lostAttention } from '../status/bytes-problem.ts';
 import { actionAfterDisconnect, actionAfterFailure } from '../status/leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from '../status/log-problem.ts';
 import type { DeactivationReport, FromWorker } from '../worker/worker-messages.ts';
@@ -73,11 +75,9 @@ function actionFor(event: MirrorEvent, { name, legs }: MirrorDefinition, failure
 }
 
 /** `cause` is appended to the text of a failure. */
-function describeEvent(
-  event: MirrorEvent,
-  { legs, onLogFailure }: MirrorDefinition,
-  cause: string,
-): Notice {
+function describeEvent(event: MirrorEvent, definition: MirrorDefinition, cause: string): Notice {
+  const { legs, onLogFailure } = definition;
+  if ('ranges' in event) return formatBytesEvent(event, definition);
   if ('tally' in event) return formatCheckEvent(event);
   if ('leg' in event) return formatLegEvent(event, legs[event.leg]?.path ?? '', cause);
   switch (event.event) {
@@ -112,6 +112,19 @@ function describeEvent(
       return notice('unreadable', 'bad', text, { region, legs: unreadable.join() });
     }
   }
+}
+
+function formatBytesEvent(
+  { event, region, ranges }: Extract<MirrorEvent, { ranges: unknown }>,
+  definition: MirrorDefinition,
+): Notice {
+  const fields = { region, offset: ranges[0]?.offset ?? 0, bytes: bytesIn(ranges) };
+  if (event === 'bytesLost') {
+    const { status, action } = lostAttention(ranges);
+    return notice('bytes-lost', 'bad', status, { ...fields, action });
+  }
+  const action = actionForUnreadable(definition);
+  return notice('bytes-unreadable', 'bad', formatUnreadable(ranges, []), { ...fields, action });
 }
 
 function formatLegEvent(

@@ -21,6 +21,7 @@ import { logPlaceOf } from '../../state/schema/definition.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import type { Findings } from '../leg-watch.ts';
 import type { EngineSnapshot } from '../worker/worker-messages.ts';
+import { lostAttention, unreadableAttention } from './bytes-problem.ts';
 import type { LegProblem } from './leg-problem.ts';
 import { findLegProblem } from './leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
@@ -52,7 +53,10 @@ export function reportStatus(input: StatusInput, ofEngine: EngineSnapshot): Mirr
     isStopped: store.obstacle !== null || (!isWaiting && hasNoPrimary(snapshot, problems)),
     hasProblem:
       !isWaiting &&
-      (store.stateError !== null || snapshot.logFailed || problems.some((one) => one !== null)),
+      (store.stateError !== null ||
+        snapshot.logFailed ||
+        snapshot.unreadable.length + snapshot.lost.length > 0 ||
+        problems.some((one) => one !== null)),
     outOfSyncRegions: counts.inSyncRegions === null ? null : regionCount - counts.inSyncRegions,
     mismatchedRegions: input.checkError === null ? snapshot.differingRegions : null,
   });
@@ -83,6 +87,8 @@ export function reportStatus(input: StatusInput, ofEngine: EngineSnapshot): Mirr
     },
     check: checkStatusOf(input.check, snapshot.check),
     mismatchedRegions: snapshot.differingRegions,
+    unreadableRanges: snapshot.unreadable,
+    lostRanges: snapshot.lost,
     exports: input.exports,
     clients: snapshot.clients,
     nodes: store.nodes,
@@ -244,14 +250,12 @@ function findAttention(
 ): Attention {
   const { definition, regionCount } = input;
   const outOfSync = regionCount - snapshot.inSyncRegions;
-  const amount =
-    outOfSync === 0
-      ? 'no region'
-      : `${formatRegions(outOfSync)} (${formatBytes(outOfSync * definition.regionSizeBytes)})`;
+  const amount = formatAmount(outOfSync, definition.regionSizeBytes);
   const ofStore = storeAttention(input.store);
   if (ofStore !== null) return ofStore;
   if (snapshot.logFailed) return logAttention(definition, snapshot);
   if (snapshot.blockedWrites > 0) return blockedWritesAttention(definition, snapshot, amount);
+  if (snapshot.unreadable.length > 0) return unreadableAttention(definition, snapshot);
   // A leg that works until its replacement is in sync needs no action.
   const solvable = problems.map((problem, leg) => {
     const isReplaced = definition.legs[leg]?.stage === 'leaving' && !snapshot.legs[leg]?.isOffline;
@@ -284,6 +288,11 @@ function slowLegAttention(definition: MirrorDefinition, { legs }: EngineSnapshot
     status: `leg ${path} is slow: a read takes ${legs[index]?.slowReadMs} ms`,
     action: `check its disk or connection; to replace it: mirrorctl leg replace ${definition.name} ${index} NEW`,
   };
+}
+
+function formatAmount(regions: number, regionBytes: number): string {
+  if (regions === 0) return 'no region';
+  return `${formatRegions(regions)} (${formatBytes(regions * regionBytes)})`;
 }
 
 /** Until `--io-timeout` has passed, a remote leg that is not connected still counts as good. */
@@ -322,6 +331,7 @@ function recordAttention(
   { definition, store, checkError }: StatusInput,
   snapshot: EngineSnapshot,
 ): Attention {
+  if (snapshot.lost.length > 0) return lostAttention(snapshot.lost);
   const { regions, hosts } = store.unconfirmed;
   if (regions === 0) {
     return checkError === null ? slowLegAttention(definition, snapshot) : attentionTo(checkError);
@@ -388,7 +398,7 @@ export function mismatchAttention(
   regions: number,
   primary: string,
 ): Attention {
-  const amount = `${formatRegions(regions)} (${formatBytes(regions * regionSizeBytes)})`;
+  const amount = formatAmount(regions, regionSizeBytes);
   return {
     status: `the legs differ in ${amount}, which are read from ${primary}`,
     action: `to copy from the correct leg: mirrorctl check ${name} --repair --from LEG; to see where they differ: mirrorctl check ${name} --list`,

@@ -13,6 +13,7 @@
  */
 
 import { performance } from 'node:perf_hooks';
+import { overlaps, unitsOf } from '../../byte-ranges.ts';
 import type { Unanswered } from '../../cluster/rules/shared-engine.ts';
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import {
@@ -27,7 +28,7 @@ import type { Effect, MirrorEvent, ReplyOutcome } from '../../engine/effect.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { Input, IoOutcome } from '../../engine/input.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
-import { maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
+import { legsOf, maskOf, maskOfLegs, NO_LEGS, union } from '../../engine/leg-mask.ts';
 import type { LegFault } from '../../engine/leg-set.ts';
 import { BusyTimer } from '../../engine/recovery/client-load.ts';
 import { REGION_STATES, stateRuns } from '../../engine/region/region-transitions.ts';
@@ -36,6 +37,8 @@ import { allocationExtents } from '../../nbd/server/nbd-export.ts';
 import { SlotTable } from '../../slot-table.ts';
 import type { Backend, IoError } from '../../storage/backend.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
+import type { CopyAccess } from '../../storage/copy/copy-access.ts';
+import { carryOut } from '../../storage/copy/copy-access.ts';
 import type { Copier } from '../../storage/copy/copy-pool.ts';
 import type { LegEnds } from '../../storage/leg-ends.ts';
 import { mayContainHole } from '../../storage/leg-ends.ts';
@@ -45,6 +48,7 @@ import type { LegIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
 import type { FailureCauses } from './failure-causes.ts';
 import type { LogKeeper } from './log-keeper.ts';
+import { sectorReadOf, transferSectors } from './sector-transfer.ts';
 
 export interface EffectRunnerOptions {
   readonly engine: Engine;
@@ -53,6 +57,8 @@ export interface EffectRunnerOptions {
   readonly keeper: LogKeeper;
   readonly failures: FailureCauses;
   readonly copier: Copier;
+  /** Memory that `legs` accepts. */
+  readonly buffers: Pick<CopyAccess, 'take'>;
   readonly view: EngineView;
   readonly exportName: string;
   readonly minimumBytes: number;
@@ -137,6 +143,10 @@ export class EffectRunner implements NbdExport {
   allocation(offset: number, length: number, extentsMax: number): Extent[] {
     const { engine, legs } = this.#options;
     const { primary } = engine.state.legs;
+    // A client would take a hole for zeroes, without reading it.
+    if (overlaps(engine.state.badBytes.lost, { offset, length })) {
+      return allocationExtents([{ length, hole: false }]);
+    }
     return allocationExtents(
       legs.allocation(primary, byteOffset(offset), byteCount(length), extentsMax),
     );
@@ -251,6 +261,9 @@ export class EffectRunner implements NbdExport {
       case 'copyRegion':
         this.#copyRegion(effect, copier);
         break;
+      case 'transferSectors':
+        this.#transferSectors(effect);
+        break;
       case 'compareRegion':
         this.#compareRegion(effect, copier);
         break;
@@ -289,6 +302,7 @@ export class EffectRunner implements NbdExport {
     offset,
     length,
     bufferOffset,
+    uncached,
   }: Extract<Effect, { kind: 'readLeg' }>): void {
     const reader = this.#requests.at(request);
     const { into } = reader;
@@ -296,13 +310,23 @@ export class EffectRunner implements NbdExport {
     const part = partOf(into, bufferOffset, length);
     const startedAt = this.#startLegOperation(leg, 'read', length);
     const sentAt = startedAt ?? performance.now();
-    this.#options.legs.submit({ kind: 'read', leg, offset, into: part }, (error) => {
+    this.#options.legs.submit({ kind: 'read', leg, offset, into: part, uncached }, (error) => {
       if (error?.code === ABANDONED) reader.abandonBuffers();
       else if (reader.into !== into) reader.into?.set(part, bufferOffset);
       const failure = error ?? (mayContainHole(part) ? this.#findLoss(leg) : null);
       if (failure !== null) this.#handleError(leg, 'read', failure, [reader]);
+      if (this.#stage === 'ending' && sectorReadOf(failure) === 'unreadable') {
+        this.#postponeRepair(leg, offset, length);
+      }
       this.#endLegOperation(operation, leg, startedAt, failure, performance.now() - sentAt);
     });
+  }
+
+  #postponeRepair(leg: LegIndex, offset: number, length: number): void {
+    const { state, repair } = this.#options.engine;
+    for (const unit of unitsOf({ offset, length }, state.geometry.regionBytes)) {
+      repair.postpone(state.geometry.regionOf(byteOffset(unit.offset)), maskOf(leg));
+    }
   }
 
   /** An error if the leg is shorter than the mirror. */
@@ -390,14 +414,26 @@ export class EffectRunner implements NbdExport {
     copier.copy({ source, targets, offset, length }, (outcome) => {
       if (isUnavailable(outcome.readError)) this.handleLegFailure(source);
       const readFailed = this.#outcomeOf(source, outcome.readError) !== 'ok';
-      let failedTargets = NO_LEGS;
-      for (const [place, leg] of targets.entries()) {
-        const written = this.#outcomeOf(leg, outcome.writeErrors[place] ?? null);
-        if (written !== 'ok') failedTargets = union(failedTargets, maskOf(leg));
-      }
+      const failedTargets = this.#failedLegs(targets, outcome.writeErrors);
       if (!readFailed) addTo(this.#options.view, 'recoveredBytes', length);
       this.feed({ kind: 'copyEnded', region, readFailed, failedTargets });
     });
+  }
+
+  #transferSectors(effect: Extract<Effect, { kind: 'transferSectors' }>): void {
+    const { region, source, targets } = effect;
+    const steps = transferSectors(effect, this.#options.buffers, (leg) => this.#findLoss(leg));
+    carryOut(this.#options.legs, steps, ({ readError, writeErrors }) => {
+      if (source !== null && isUnavailable(readError)) this.handleLegFailure(source);
+      if (source !== null) this.#outcomeOf(source, readError);
+      const failedTargets = this.#failedLegs(targets, writeErrors);
+      for (const leg of legsOf(failedTargets)) this.handleLegFailure(leg);
+      this.feed({ kind: 'transferEnded', region, read: sectorReadOf(readError), failedTargets });
+    });
+  }
+
+  #failedLegs(legs: readonly LegIndex[], errors: readonly (IoError | null)[]): LegMask {
+    return maskOfLegs(legs.filter((leg, at) => this.#outcomeOf(leg, errors[at] ?? null) !== 'ok'));
   }
 
   #compareRegion(effect: Extract<Effect, { kind: 'compareRegion' }>, copier: Copier): void {

@@ -51,6 +51,8 @@ export function describeEngine(
       etaSeconds: check.progress.etaSeconds(state.now, bytesToCheck),
     },
     differingRegions: state.differing.count,
+    unreadable: state.badBytes.unreadable,
+    lost: state.badBytes.lost,
   };
 }
 

@@ -220,6 +220,9 @@ class EngineWorker {
       case 'throttleCheck':
         runner.feed({ kind: command.command, throttle: command.throttle });
         break;
+      case 'acceptLoss':
+        runner.feed({ kind: 'acceptLoss', ranges: command.ranges });
+        break;
       case 'startCheck':
         // The leg to repair from must be in sync on stable storage.
         if (command.check.repairFrom !== null) await this.#flush();

@@ -115,6 +115,7 @@ export class LiveTable {
         copier: new GuardedCopier(this.#chooseCopier(remoteLegs, copier), faults, (leg) =>
           timed.refusal(leg),
         ),
+        buffers: path.payloadPool,
         view: keeper.view,
         exportName: definition.name,
         minimumBytes: definition.sectorBytes ?? BLOCK_BYTES_MIN,

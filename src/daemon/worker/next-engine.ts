@@ -1,5 +1,6 @@
 /** Creates the engine of the next table from the previous engine, if the log is on this machine. */
 
+import { commonBytes } from '../../byte-ranges.ts';
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import { CoreLog } from '../../dirty-log/core-log.ts';
 import type { DirtyLog } from '../../dirty-log/dirty-log.ts';
@@ -10,6 +11,7 @@ import { Engine } from '../../engine/engine.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
 import { legsOf, maskOf, maskOfLegs, NO_LEGS, union, without } from '../../engine/leg-mask.ts';
 import { SyncMap } from '../../engine/region/sync-map.ts';
+import { ReserveLegs } from '../../engine/sectors/reserve-legs.ts';
 import { invariant } from '../../invariant.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
@@ -33,6 +35,7 @@ export function createNextEngine(before: Engine, load: TableLoad, view: EngineVi
     known.flatMap((old, leg) => (old === null ? [leg as LegIndex] : [])),
   );
   const others = without(syncMap.allLegs, maskOf(primary));
+  const reserves = new ReserveLegs(geometry.regionCount);
   for (let number = 0; number < geometry.regionCount; number += 1) {
     const region = number as RegionIndex;
     const hasSameLength =
@@ -44,12 +47,16 @@ export function createNextEngine(before: Engine, load: TableLoad, view: EngineVi
     if (outOfSync === NO_LEGS) continue;
     syncMap.setOutOfSync(region, outOfSync);
     log.mark(region);
+    if (hasSameLength) reserves.set(region, translate(before.state.reserveLegs(region)));
   }
   const wasOffline = translate(without(previous.allLegs, previous.onlineLegs));
   const offline = union(wasOffline, maskOfLegs(missing));
   syncMap.setOnline(without(syncMap.allLegs, offline));
-  const engine = new Engine(engineOptions(definition, { geometry, log, syncMap, primary }, view));
+  const lost = commonBytes(before.state.badBytes.lost, [{ offset: 0, length: geometry.sizeBytes }]);
+  const state = { geometry, log, syncMap, primary, reserves, lost };
+  const engine = new Engine(engineOptions(definition, state, view));
   engine.state.continueFrom(before.state, known);
+  engine.repair.continueFrom(before.repair, known);
   return engine;
 }
 

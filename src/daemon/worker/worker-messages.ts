@@ -22,7 +22,9 @@
  *
  * `id` pairs an answer with its message.
  */
+
 import type { MessagePort } from 'node:worker_threads';
+import type { ByteRanges } from '../../byte-ranges.ts';
 import type { EndReason } from '../../cluster/rules/node-session.ts';
 import type { LoadedSession } from '../../cluster/run-log-client.ts';
 import type {
@@ -126,6 +128,9 @@ export interface EngineSnapshot extends LegSyncState {
   };
   /** Mismatched regions. */
   readonly differingRegions: number;
+  /** See bad-bytes.ts. */
+  readonly unreadable: ByteRanges;
+  readonly lost: ByteRanges;
   /** The NBD clients that use the mirror, one for each connection. */
   readonly clients: readonly ConnectedClient[];
   readonly backend: IoName;
@@ -158,6 +163,7 @@ export type EngineCommand =
    */
   | { readonly command: 'reattachLog' }
   | { readonly command: 'throttleRecovery'; readonly throttle: Throttle }
+  | { readonly command: 'acceptLoss'; readonly ranges: ByteRanges }
   | { readonly command: 'startCheck'; readonly check: CheckRequest }
   | { readonly command: 'throttleCheck'; readonly throttle: Throttle }
   | { readonly command: 'stopCheck' };

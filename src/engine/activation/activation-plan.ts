@@ -10,6 +10,8 @@
  * running mirror. The administrator may name any leg: then everything is copied from it, and with
  * `--yes` even if it is out of sync. Whatever is unknown counts as out of sync.
  */
+import type { ByteRanges } from '../../byte-ranges.ts';
+import { commonBytes, NO_BYTES } from '../../byte-ranges.ts';
 import { DiskLog } from '../../dirty-log/disk-log.ts';
 import type { LogArea, ResumeDecision } from '../../dirty-log/log-resume.ts';
 import { MirrorError } from '../../errors.ts';
@@ -60,6 +62,10 @@ export interface ActivationPlan {
   readonly blank: readonly LegIndex[];
   /** Legs that lose their present content, because it is not the mirror's or another was named. */
   readonly overwritten: readonly LegIndex[];
+  /** Legs that have missed no write, although the log makes them out of sync (reserve-legs.ts). */
+  readonly reserves: readonly LegIndex[];
+  /** See bad-bytes.ts. */
+  readonly lost: ByteRanges;
 }
 
 export interface PlanInput {
@@ -118,7 +124,39 @@ export function planActivation(input: PlanInput): ActivationPlan {
     overwritten: findOverwritten(input, legs, isComplete ? null : copied).filter(
       (leg) => leg !== primary,
     ),
+    reserves: findReserves(input, legs),
+    lost: findLost(definition, legs, primary),
   };
+}
+
+/** The legs that are present, and have all acknowledged writes. */
+function completeLegs({ found }: PlanInput, { stateFile, blank }: RecognizedLegs): LegIndex[] {
+  return (stateFile?.legs ?? []).flatMap(({ missesSince }, index) => {
+    const leg = legIndex(index);
+    return missesSince === null && !isMissing(found[leg]) && !blank.includes(leg) ? [leg] : [];
+  });
+}
+
+/** With a log that others have used, the state file does not know what the legs have missed. */
+function findReserves(input: PlanInput, legs: RecognizedLegs): LegIndex[] {
+  const isKnown = input.source === null && !isOtherLog(input, legs.stateFile);
+  return isKnown ? completeLegs(input, legs) : [];
+}
+
+/** Nothing is lost of a source with other data. */
+function findLost(
+  { sizeBytes }: MirrorDefinition,
+  { stateFile, verdicts }: RecognizedLegs,
+  primary: LegIndex,
+): ByteRanges {
+  const kind = verdicts[primary]?.kind;
+  if (kind === 'foreign' || kind === 'blank') return NO_BYTES;
+  return commonBytes(stateFile?.lost ?? NO_BYTES, [{ offset: 0, length: sizeBytes }]);
+}
+
+/** The log was changed or replaced after the deactivation. */
+function isOtherLog({ log }: PlanInput, stateFile: StateFile | null): boolean {
+  return log !== null && stateFile?.logHash != null && log.hash !== stateFile.logHash;
 }
 
 /**
@@ -194,9 +232,10 @@ function effectiveIntent(
 
 /** It is unknown which data is right, and nothing is copied on a guess. */
 function refuseContradictions(
-  { definition, log }: PlanInput,
+  input: PlanInput,
   { stateFile, blank, contradictions, newest }: RecognizedLegs,
 ): void {
+  const { definition, log } = input;
   const { name, logIntent, legs } = definition;
   if (contradictions.length > 0) {
     const look = `to look at a leg first: mirrorctl activate ${name} --read-only --source LEG`;
@@ -211,8 +250,8 @@ function refuseContradictions(
   const stale = stateFile?.legs.find(
     ({ missesSince }, leg) => missesSince !== null && !blank.includes(legIndex(leg)),
   );
-  const isOtherLog = log !== null && stateFile?.logHash != null && log.hash !== stateFile.logHash;
-  if (stale === undefined || !isOtherLog || logIntent !== null) return;
+  if (stale === undefined || log === null || logIntent !== null) return;
+  if (!isOtherLog(input, stateFile)) return;
   const message = `${name}: the log ${log.path} was changed or replaced after the deactivation, so it may not contain all that leg ${stale.path} lacks`;
   const hint = `${HINT_SOURCE}; if the log is right, add --accept-log`;
   throw new MirrorError('LEG_CHANGED', message, { mirror: name, path: log.path }, hint);
@@ -240,17 +279,19 @@ function isVouched({ source }: PlanInput, { verdicts }: RecognizedLegs, leg: Leg
   return leg === source && (kind === 'unproved' || kind === 'diverged');
 }
 
-/** The current primary, or a leg that can replace it. */
+/** The current primary, or a leg that can replace it if it is unusable or being replaced. */
 function findPrimary(input: PlanInput, legs: RecognizedLegs): LegIndex {
   const { stateFile, blank } = legs;
   const { definition, found } = input;
   const primary = stateFile?.primary ?? definition.source;
-  const isUsable = (leg: LegIndex) => !isMissing(found[leg]) && !blank.includes(leg);
-  if (isUsable(primary)) return primary;
-  const target = stateFile?.legs.findIndex(
-    ({ missesSince }, leg) => missesSince === null && isUsable(legIndex(leg)),
-  );
-  if (definition.handleErrors && target !== undefined && target >= 0) return legIndex(target);
+  const isLeaving = (leg: LegIndex) => definition.legs[leg]?.stage === 'leaving';
+  const targets = completeLegs(input, legs);
+  const target = targets.find((leg) => !isLeaving(leg));
+  if (!isMissing(found[primary]) && !blank.includes(primary)) {
+    return isLeaving(primary) ? (target ?? primary) : primary;
+  }
+  const [failoverTarget] = target === undefined ? targets : [target];
+  if (definition.handleErrors && failoverTarget !== undefined) return failoverTarget;
   if (blank.includes(primary)) throw blankSource(input, legs, primary);
   return primary;
 }

@@ -1,4 +1,5 @@
 /** Creates the options of an engine; at an activation, from its plan. */
+
 import { CoreLog } from '../../dirty-log/core-log.ts';
 import type { DirtyLog } from '../../dirty-log/dirty-log.ts';
 import { DiskLog } from '../../dirty-log/disk-log.ts';
@@ -12,6 +13,7 @@ import type { LegMask } from '../leg-mask.ts';
 import { maskOf, maskOfLegs, NO_LEGS, without } from '../leg-mask.ts';
 import type { EngineOptions } from '../mirror-state.ts';
 import { SyncMap } from '../region/sync-map.ts';
+import { ReserveLegs } from '../sectors/reserve-legs.ts';
 import type { ActivationPlan } from './activation-plan.ts';
 
 /** Regions that are recovered at the same time: about `RECOVERY_BYTES`, within these limits. */
@@ -31,7 +33,7 @@ export type Policies = Pick<
 >;
 
 export interface ActivationStart
-  extends Pick<ActivationPlan, 'area' | 'syncIntent' | 'primary' | 'blank'> {
+  extends Pick<ActivationPlan, 'area' | 'syncIntent' | 'primary' | 'blank' | 'reserves' | 'lost'> {
   readonly definition: MirrorDefinition;
   /** Legs that could not be opened. */
   readonly missing: readonly LegIndex[];
@@ -39,31 +41,43 @@ export interface ActivationStart
 
 /** Regions that are not clean in the log are in sync only on the primary. */
 export function optionsOfActivation(start: ActivationStart, view: RegionView): EngineOptions {
-  const { definition, primary, blank, missing } = start;
+  const { definition, primary, blank, missing, lost } = start;
   const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
   const log = openLog(start, geometry);
   const syncMap = new SyncMap(geometry.regionCount, definition.legs.length, view.missing);
   const others = without(syncMap.allLegs, maskOf(primary));
+  const reserves = new ReserveLegs(geometry.regionCount);
+  const reserveLegs = without(maskOfLegs(start.reserves), maskOf(primary));
   for (let region = 0; region < geometry.regionCount; region += 1) {
-    if (!log.isClean(region as RegionIndex)) syncMap.setOutOfSync(region as RegionIndex, others);
+    if (log.isClean(region as RegionIndex)) continue;
+    syncMap.setOutOfSync(region as RegionIndex, others);
+    reserves.set(region as RegionIndex, reserveLegs);
   }
   const copied = without(maskOfLegs(blank), maskOf(primary));
   if (copied !== NO_LEGS) setBlank(copied, syncMap, log);
   syncMap.setOnline(without(syncMap.allLegs, maskOfLegs(missing)));
-  return engineOptions(definition, { geometry, log, syncMap, primary }, view);
+  return engineOptions(definition, { geometry, log, syncMap, primary, reserves, lost }, view);
 }
 
 export function engineOptions(
   { legs, readPolicy, handleErrors, holdOnFailure, onLogFailure }: Policies,
-  state: Pick<EngineOptions, 'geometry' | 'log' | 'syncMap' | 'primary'>,
+  state: Pick<EngineOptions, 'geometry' | 'log' | 'syncMap' | 'primary' | 'reserves' | 'lost'>,
   { states, differing }: RegionView,
 ): EngineOptions {
   const fitting = Math.floor(RECOVERY_BYTES / state.geometry.regionBytes);
   const recoveriesMax = Math.min(RECOVERIES_MAX, Math.max(RECOVERIES_MIN, fitting));
   const remote = legs.flatMap(({ path }, leg) => (isNbdUri(path) ? [legIndex(leg)] : []));
   const remoteLegs = maskOfLegs(remote);
+  const leaving = legs.flatMap(({ stage }, leg) => (stage === 'leaving' ? [legIndex(leg)] : []));
   const policies = { readPolicy, remoteLegs, handleErrors, holdOnFailure, onLogFailure };
-  return { ...state, states, differing, ...policies, recoveriesMax };
+  return {
+    ...state,
+    states,
+    differing,
+    ...policies,
+    leavingLegs: maskOfLegs(leaving),
+    recoveriesMax,
+  };
 }
 
 /** Also marks the regions in the log, which the engine writes first. */

@@ -15,6 +15,7 @@
  *   label is newer than the state file, and none is older than its record.
  */
 
+import type { ByteRanges } from '../../byte-ranges.ts';
 import { invariant } from '../../invariant.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { storedSectorSize } from '../../sector-size.ts';
@@ -80,6 +81,7 @@ export function createStateFile(
     }),
     logTrusted: stateFile?.logTrusted ?? true,
     logHash: null,
+    lost: storedLost(plan.lost),
     ...(stateFile === null ? sizeOf(definition) : sizeOfLog(stateFile)),
   };
 }
@@ -197,7 +199,7 @@ function dueLabels(
  */
 export function applyState(
   stateFile: StateFile,
-  { primary, missing, hasLostPrimary, logTrusted }: PersistentState,
+  { primary, missing, hasLostPrimary, logTrusted, lost }: PersistentState,
 ): StateFile {
   invariant(!has(missing, primary), 'the primary is in sync');
   const legs = stateFile.legs.map(({ missesSince, ...record }, index) => {
@@ -212,8 +214,10 @@ export function applyState(
     return missesSince !== null && stateFile.legs[leg]?.missesSince === null;
   });
   const generation = stateFile.generation + (hasStaleLeg ? 1 : 0);
-  return { ...stateFile, generation, primary, legs, logTrusted };
+  return { ...stateFile, generation, primary, legs, logTrusted, lost: storedLost(lost) };
 }
+
+const storedLost = (lost: ByteRanges): StateFile['lost'] => (lost.length === 0 ? undefined : lost);
 
 /**
  * Ends the session after a deactivation. `stamps`: for each leg; undefined for a missing one, which

@@ -12,20 +12,27 @@
  * meanwhile: it may have returned old data. A write that fails during the read does not matter,
  * because the read may return the data from before or after it.
  *
- * A leg that could not be read while another one could is repaired (read-repair.ts). The client
- * receives an error only if no leg that is in sync can be read.
+ * If no leg can read a range as a whole, it is read sector by sector, each from any leg. The client
+ * receives an error only for a sector that no leg can read, and for lost bytes (bad-bytes.ts). Legs
+ * that have failed are repaired (read-repair.ts).
  */
+import { isInOneUnit, overlaps } from '../../byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
 import type { IoOutcome, OperationId, RequestId } from '../input.ts';
 import type { LegMask } from '../leg-mask.ts';
 import { has, intersection, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
+import type { StateWriter } from '../state-writer.ts';
 import type { ReadBalancer } from './read-balancer.ts';
 import type { ReadRepair } from './read-repair.ts';
 
 interface ReadRequest {
   readonly id: RequestId;
+  readonly offset: number;
+  readonly length: number;
+  /** `BadBytes.lossCount` when it began. */
+  readonly lossCount: number;
   rangesLeft: number;
   hasFailed: boolean;
 }
@@ -40,6 +47,8 @@ interface ReadRange {
   readonly bufferOffset: number;
   /** Legs that could not read it. */
   readonly failedLegs: LegMask;
+  /** The bytes that are read sector by sector after this one; null: it is an ordinary range. */
+  readonly restBytes: number | null;
 }
 
 /** The operation on one leg that reads a range. */
@@ -54,24 +63,37 @@ export class ReadPath {
   readonly #state: MirrorState;
   readonly #balancer: ReadBalancer;
   readonly #repair: ReadRepair;
+  readonly #stateWriter: StateWriter;
   readonly #addOperation: (operation: LegRead) => OperationId;
 
   constructor(
     state: MirrorState,
     balancer: ReadBalancer,
     repair: ReadRepair,
+    stateWriter: StateWriter,
     addOperation: (operation: LegRead) => OperationId,
   ) {
     this.#state = state;
     this.#balancer = balancer;
     this.#repair = repair;
+    this.#stateWriter = stateWriter;
     this.#addOperation = addOperation;
   }
 
   begin(id: RequestId, offset: number, length: number): void {
+    const { lossCount, lost } = this.#state.badBytes;
     this.#state.requestsInFlight += 1;
-    const request: ReadRequest = { id, rangesLeft: 1, hasFailed: false };
-    this.#read({ request, offset, length, bufferOffset: 0, failedLegs: NO_LEGS });
+    const request: ReadRequest = { id, offset, length, lossCount, rangesLeft: 1, hasFailed: false };
+    if (overlaps(lost, request)) this.#fail(request);
+    else
+      this.#read({
+        request,
+        offset,
+        length,
+        bufferOffset: 0,
+        failedLegs: NO_LEGS,
+        restBytes: null,
+      });
   }
 
   /** Called before `legReadEnded` for a read that succeeded. */
@@ -83,29 +105,59 @@ export class ReadPath {
   }
 
   legReadEnded(operation: LegRead, outcome: IoOutcome): void {
-    const { leg, failedLegs, cacheLossesAtStart } = operation;
+    const { leg, failedLegs, cacheLossesAtStart, offset, length, restBytes } = operation;
     const { legs } = this.#state;
     this.#balancer.endRead(leg);
     if (outcome !== 'ok') {
       this.#state.recordLegError(leg, 'read');
-      this.#read({ ...operation, failedLegs: union(failedLegs, maskOf(leg)) });
+      this.#readAgain({ ...operation, failedLegs: union(failedLegs, maskOf(leg)) });
     } else if (has(legs.legsWithCacheLossSince(cacheLossesAtStart), leg)) {
-      this.#read(operation);
+      this.#readAgain(operation);
     } else {
-      if (failedLegs !== NO_LEGS) this.#repairFailedLegs(operation);
-      this.#endRange(operation.request);
+      if (failedLegs !== NO_LEGS) this.#replaceFailedLegs(operation);
+      const bufferOffset = operation.bufferOffset + length;
+      if (restBytes === null || restBytes === 0) this.#endRange(operation.request);
+      else this.#readSectors(operation.request, offset + length, restBytes, bufferOffset);
     }
   }
 
-  #repairFailedLegs({ offset, length, failedLegs }: LegRead): void {
+  /** Another leg has read what `failedLegs` could not. */
+  #replaceFailedLegs(range: ReadRange): void {
+    const { failedLegs } = range;
+    if (has(failedLegs, this.#state.legs.primary) && this.#state.movePrimary(failedLegs)) {
+      this.#stateWriter.writeSoon();
+    }
+    for (const region of this.#regionsOf(range)) this.#repair.request(region, failedLegs);
+  }
+
+  #readAgain(range: ReadRange): void {
+    const { request, offset, length, bufferOffset, failedLegs } = range;
+    const isExhausted = (region: RegionIndex): boolean =>
+      without(this.#state.syncMap.usableLegs(region), failedLegs) === NO_LEGS;
+    if (!isInOneUnit(range, this.#state.sectorBytes) && this.#regionsOf(range).some(isExhausted)) {
+      this.#readSectors(request, offset, length, bufferOffset);
+    } else {
+      this.#read(range);
+    }
+  }
+
+  /** One after the other, so that a dead leg is not asked for each of them. */
+  #readSectors(request: ReadRequest, offset: number, bytes: number, bufferOffset: number): void {
+    const { sectorBytes } = this.#state;
+    const length = Math.min(bytes, sectorBytes - (offset % sectorBytes));
+    const restBytes = bytes - length;
+    this.#read({ request, offset, length, bufferOffset, failedLegs: NO_LEGS, restBytes });
+  }
+
+  #regionsOf({ offset, length }: ReadRange): RegionIndex[] {
     const { geometry } = this.#state;
     const first = geometry.regionOf(byteOffset(offset));
     const last = geometry.lastRegionOf(byteOffset(offset), byteCount(length));
-    this.#repair.repair(first, last, failedLegs);
+    return Array.from({ length: last - first + 1 }, (_, at) => (first + at) as RegionIndex);
   }
 
   /** Splits a range into the fewest parts that one leg each can answer, and reads them. */
-  #read({ request, offset, length, bufferOffset, failedLegs }: ReadRange): void {
+  #read({ request, offset, length, bufferOffset, failedLegs, restBytes }: ReadRange): void {
     const { geometry } = this.#state;
     const end = offset + length;
     const lastRegion = geometry.lastRegionOf(byteOffset(offset), byteCount(length));
@@ -121,8 +173,8 @@ export class ReadPath {
       const to = Math.min(end, (last + 1) * geometry.regionBytes);
       if (to < end) request.rangesLeft += 1;
       if (legs === NO_LEGS) {
-        request.hasFailed = true;
-        this.#endRange(request);
+        this.#repair.request(first, failedLegs);
+        this.#fail(request);
       } else {
         const range = {
           request,
@@ -130,6 +182,7 @@ export class ReadPath {
           length: to - from,
           bufferOffset: bufferOffset + from - offset,
           failedLegs,
+          restBytes,
         };
         this.#readLeg(range, legs, this.#isAtRest(first, last));
       }
@@ -143,7 +196,7 @@ export class ReadPath {
     const candidates = alive === NO_LEGS ? readableLegs : alive;
     const leg = this.#balancer.choose(candidates, legs.primary, isAtRest, this.#state.now);
     this.#balancer.beginRead(leg);
-    const { request, offset, length, bufferOffset, failedLegs } = range;
+    const { request, offset, length, bufferOffset, failedLegs, restBytes } = range;
     this.#state.emit({
       kind: 'readLeg',
       operation: this.#addOperation({
@@ -153,6 +206,7 @@ export class ReadPath {
         length,
         bufferOffset,
         failedLegs,
+        restBytes,
         leg,
         cacheLossesAtStart: legs.cacheLosses,
       }),
@@ -161,11 +215,13 @@ export class ReadPath {
       offset: byteOffset(offset),
       length: byteCount(length),
       bufferOffset,
+      uncached: restBytes !== null,
     });
   }
 
   #readableLegs(region: RegionIndex, failedLegs: LegMask): LegMask {
-    return without(this.#state.syncMap.usableLegs(region), failedLegs);
+    const legs = without(this.#state.syncMap.usableLegs(region), failedLegs);
+    return legs === NO_LEGS ? without(this.#state.reserveLegs(region), failedLegs) : legs;
   }
 
   /**
@@ -181,10 +237,20 @@ export class ReadPath {
     return true;
   }
 
+  #fail(request: ReadRequest): void {
+    request.hasFailed = true;
+    this.#endRange(request);
+  }
+
   #endRange(request: ReadRequest): void {
     request.rangesLeft -= 1;
     if (request.rangesLeft > 0) return;
     this.#state.requestsInFlight -= 1;
+    if (request.lossCount !== this.#state.badBytes.lossCount) {
+      // It may have read the zeroes that replace lost bytes.
+      this.begin(request.id, request.offset, request.length);
+      return;
+    }
     const outcome = request.hasFailed ? 'ioError' : 'ok';
     this.#state.emit({ kind: 'reply', request: request.id, outcome });
   }

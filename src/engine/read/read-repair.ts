@@ -1,77 +1,163 @@
 /**
- * Repairs regions that a leg could not read, by letting recovery rewrite them.
+ * Rewrites the sectors that a leg could not read, which makes a disk remap them.
  *
- *   read fails on a leg ─▶ another leg returns the data ─▶ the regions go out of sync on the
- *   failed leg ─▶ recovery copies them back
+ *   a read fails on a leg ─▶ lock the region ─▶ salvage it, beginning with that leg ─▶ unlock
  *
- * Writing the unreadable sectors makes a disk remap them. Whole regions are copied, because the
- * failed sector is unknown. Until then no read uses the leg in these regions.
+ * The region stays in sync on the leg, because its other sectors may be the only readable ones.
+ * One region is repaired at a time, and none while recovery is paused.
  *
- * If the failed leg is the primary, another leg becomes the primary first, and the state file is
- * written before the regions are marked: otherwise, after a crash, the next activation would copy
- * them from the failed leg. Without a failover target nothing is repaired.
- *
- * Each region is repaired once for each leg. If it cannot be read after that, other legs answer.
- * The record is cleared when the leg comes back online. After REPAIRS_MAX regions the leg is not
- * repaired any more: it should be replaced.
+ * Reads of clients cause at most ATTEMPTS_MAX repairs for each region and leg, in at most
+ * REGIONS_MAX regions: such a leg should be replaced, and other legs answer. The record is cleared
+ * when the leg comes back online.
  */
+import type { ByteRanges } from '../../byte-ranges.ts';
+import { unitsOf } from '../../byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
+import { byteOffset } from '../../units.ts';
 import type { LegMask } from '../leg-mask.ts';
-import { has, legsOf, maskOf } from '../leg-mask.ts';
+import { has, intersection, legsOf, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
+import type { LogPath } from '../log-path.ts';
 import type { MirrorState } from '../mirror-state.ts';
-import type { StateWriter } from '../state-writer.ts';
+import { RegionLocks } from '../region/region-locks.ts';
+import type { SalvagePath } from '../sectors/salvage-path.ts';
 
-const REPAIRS_MAX = 1024;
+const ATTEMPTS_MAX = 3;
+const REGIONS_MAX = 1024;
+/** The pause after a region could not be locked. */
+const RETRY_AFTER = 1_000;
 
 export class ReadRepair {
   readonly #state: MirrorState;
-  readonly #stateWriter: StateWriter;
-  /** For each leg: the regions that have been repaired. */
-  readonly #repaired: readonly Set<RegionIndex>[];
+  readonly #salvage: SalvagePath;
+  readonly #locks: RegionLocks;
+  /** The legs that could not read a region, until its repair has ended. */
+  readonly #waiting = new Map<RegionIndex, LegMask>();
+  /** As `#waiting`, but only the next engine repairs them. */
+  readonly #postponed = new Map<RegionIndex, LegMask>();
+  /** For each leg: the number of repairs in each region. */
+  readonly #attempts: readonly Map<RegionIndex, number>[];
+  /** Legs with a sector that was not repaired. They keep their letter. */
+  #unrepaired = NO_LEGS;
+  #notBefore = 0;
 
-  constructor(state: MirrorState, stateWriter: StateWriter) {
+  constructor(state: MirrorState, log: LogPath, salvage: SalvagePath) {
     this.#state = state;
-    this.#stateWriter = stateWriter;
-    this.#repaired = Array.from({ length: state.legs.legCount }, () => new Set());
+    this.#salvage = salvage;
+    this.#attempts = Array.from({ length: state.legs.legCount }, () => new Map());
+    this.#locks = new RegionLocks(state, log, {
+      granted: (region) => {
+        const legs = this.#waiting.get(region) ?? NO_LEGS;
+        this.repairLocked(region, legs, () => this.#unlock(region, legs));
+      },
+      refused: (region) => {
+        this.#notBefore = state.now + RETRY_AFTER;
+        this.#unlock(region, NO_LEGS);
+      },
+    });
   }
 
-  /**
-   * Repairs the regions `first` to `last` on the legs `failed`, after another leg could read them.
-   */
-  repair(first: RegionIndex, last: RegionIndex, failed: LegMask): void {
-    for (const leg of legsOf(failed)) {
-      if (this.#regionsToRepair(leg, first, last).length === 0) continue;
-      if (leg === this.#state.legs.primary && !this.#state.movePrimary(maskOf(leg))) continue;
-      this.#stateWriter.whenWritten((isDurable) => {
-        if (isDurable) this.#desync(leg, first, last);
-      });
+  get lockedCount(): number {
+    return this.#locks.locked.size;
+  }
+
+  /** Takes over the waiting repairs: leg i was leg `known[i]` before, null if it is new. */
+  continueFrom(before: ReadRepair, known: readonly (LegIndex | null)[]): void {
+    for (const [region, legs] of [...before.#waiting, ...before.#postponed]) {
+      if (!this.#state.geometry.contains(region)) continue;
+      for (const [leg, old] of known.entries()) {
+        if (old !== null && has(legs, old)) this.request(region, maskOf(leg as LegIndex));
+      }
+    }
+  }
+
+  /** The legs `failed` could not read some sector of `region`. */
+  request(region: RegionIndex, failed: LegMask): void {
+    const usable = intersection(failed, this.#state.syncMap.usableLegs(region));
+    for (const leg of legsOf(without(usable, this.#waiting.get(region) ?? NO_LEGS))) {
+      const attempts = this.#attempts[leg] as Map<RegionIndex, number>;
+      const count = attempts.get(region) ?? 0;
+      if (count === ATTEMPTS_MAX || (count === 0 && attempts.size === REGIONS_MAX)) {
+        this.#unrepaired = union(this.#unrepaired, maskOf(leg));
+        continue;
+      }
+      attempts.set(region, count + 1);
+      add(this.#waiting, region, maskOf(leg));
+    }
+  }
+
+  /** As `request`, for an engine that has ended because of this error. */
+  postpone(region: RegionIndex, failed: LegMask): void {
+    add(this.#postponed, region, failed);
+  }
+
+  /** Salvages the regions with bytes that were given up, which recovery does not if they are in sync. */
+  replaceUnreadable(ranges: ByteRanges): void {
+    const { geometry, syncMap, legs } = this.#state;
+    for (const range of ranges) {
+      for (const { offset } of unitsOf(range, geometry.regionBytes)) {
+        const region = geometry.regionOf(byteOffset(offset));
+        if (!syncMap.isRecoverable(region)) add(this.#waiting, region, maskOf(legs.primary));
+      }
     }
   }
 
   legOnline(leg: LegIndex): void {
-    this.#repaired[leg]?.clear();
+    this.#attempts[leg]?.clear();
+    this.#unrepaired = without(this.#unrepaired, maskOf(leg));
   }
 
-  #desync(leg: LegIndex, first: RegionIndex, last: RegionIndex): void {
-    if (leg === this.#state.legs.primary) return;
-    const regions = this.#regionsToRepair(leg, first, last);
-    for (const region of regions) {
-      this.#repaired[leg]?.add(region);
-      this.#state.desync(region, maskOf(leg));
+  /** Runs in each step, before `RecoveryPath.startCopies`. */
+  advance(): void {
+    if (this.#waiting.size === 0) return;
+    this.#locks.advance();
+    const { regionHash, now } = this.#state;
+    if (this.lockedCount > 0 || this.#salvage.isPaused || now < this.#notBefore) return;
+    for (const region of this.#waiting.keys()) {
+      if (regionHash.delaysWrites(region)) continue;
+      this.#locks.lock(region);
+      return;
     }
-    const [region] = regions;
-    if (region === undefined) return;
-    this.#state.emit({ kind: 'event', event: { event: 'repair', leg, region } });
   }
 
-  #regionsToRepair(leg: LegIndex, first: RegionIndex, last: RegionIndex): RegionIndex[] {
-    const { syncMap } = this.#state;
-    const repaired = this.#repaired[leg] ?? new Set();
-    const regions: RegionIndex[] = [];
-    for (let region = first; region <= last; region = (region + 1) as RegionIndex) {
-      if (repaired.size + regions.length === REPAIRS_MAX) break;
-      if (has(syncMap.usableLegs(region), leg) && !repaired.has(region)) regions.push(region);
+  /** Repairs a region that the caller has locked, on one of `legs` after the other. */
+  repairLocked(region: RegionIndex, legs: LegMask, done: () => void): void {
+    const [leg] = legsOf(intersection(legs, this.#state.syncMap.usableLegs(region)));
+    if (leg === undefined) {
+      done();
+      return;
     }
-    return regions;
+    this.#salvage.start({
+      region,
+      suspect: leg,
+      targets: NO_LEGS,
+      done: ({ isComplete, failedTargets }) => {
+        const rest = without(legs, maskOf(leg));
+        this.#unrepaired = union(this.#unrepaired, failedTargets);
+        const others = this.#waiting.size - Number(this.#waiting.has(region));
+        if (isComplete && rest === NO_LEGS && others === 0) this.#forgetErrors();
+        this.repairLocked(region, rest, done);
+      },
+    });
   }
+
+  /** As after recovery, the legs are good again if the mirror is in sync. */
+  #forgetErrors(): void {
+    const { legs, syncMap } = this.#state;
+    const letters = legsOf(syncMap.allLegs).map((leg) => legs.letter(leg));
+    if (this.#unrepaired !== NO_LEGS || !letters.includes('R')) return;
+    this.#state.reportIfInSync();
+  }
+
+  /** What is left of the region's repair comes after the other regions. */
+  #unlock(region: RegionIndex, tried: LegMask): void {
+    const legs = this.#waiting.get(region) ?? NO_LEGS;
+    const left = this.#salvage.isPaused ? legs : without(legs, tried);
+    this.#waiting.delete(region);
+    if (left !== NO_LEGS) this.#waiting.set(region, left);
+    this.#locks.unlock(region);
+  }
+}
+
+function add(repairs: Map<RegionIndex, LegMask>, region: RegionIndex, legs: LegMask): void {
+  repairs.set(region, union(repairs.get(region) ?? NO_LEGS, legs));
 }

@@ -5,6 +5,8 @@
  *                       │ a write fails on a leg   │ copy fails
  *                       └──────────────────────────┴───▶ nosync, tried again later
  *
+ * If the source cannot be read, the region is salvaged sector by sector (salvage-path.ts).
+ *
  * If several nodes share the log, it must grant a region before it is copied (log-claims.ts).
  *
  * How many regions are copied at the same time, and how fast, depends on clients (recovery-pace.ts).
@@ -14,18 +16,10 @@ import { invariant } from '../../invariant.ts';
 import type { Throttle } from '../../state/schema/throttle.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import type { LegMask } from '../leg-mask.ts';
-import {
-  has,
-  intersection,
-  legsOf,
-  lowestLeg,
-  maskOf,
-  NO_LEGS,
-  union,
-  without,
-} from '../leg-mask.ts';
+import { has, intersection, legsOf, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
 import { RESUMED_EPOCH } from '../mirror-state.ts';
+import type { SalvageOutcome, SalvagePath } from '../sectors/salvage-path.ts';
 import type { LogClaims } from './log-claims.ts';
 import { RecoveryPace } from './recovery-pace.ts';
 import { RecoveryProgress } from './recovery-progress.ts';
@@ -34,8 +28,6 @@ import type { RecoveryScheduler } from './recovery-scheduler.ts';
 interface RegionCopy {
   readonly source: LegIndex;
   readonly targets: LegMask;
-  /** Legs from which the region could not be read. */
-  readonly unreadable: LegMask;
   /** `LegSet.cacheLosses` when the copy started. */
   readonly cacheLossesAtStart: number;
 }
@@ -46,6 +38,7 @@ export class RecoveryPath {
   readonly #scheduler: RecoveryScheduler;
   readonly #claims: LogClaims;
   readonly #pace: RecoveryPace;
+  readonly #salvage: SalvagePath;
   readonly #copies = new Map<RegionIndex, RegionCopy>();
   /** Regions without writes in flight that the log has not granted yet. */
   readonly #ungranted = new Set<RegionIndex>();
@@ -57,12 +50,14 @@ export class RecoveryPath {
     state: MirrorState,
     scheduler: RecoveryScheduler,
     claims: LogClaims,
+    salvage: SalvagePath,
     recoveriesMax: number,
   ) {
     this.#state = state;
     this.#scheduler = scheduler;
     this.#claims = claims;
     this.#pace = new RecoveryPace('recovery', state.clientLoad, recoveriesMax);
+    this.#salvage = salvage;
   }
 
   get isPaused(): boolean {
@@ -100,10 +95,12 @@ export class RecoveryPath {
 
   pause(): void {
     this.#isPaused = true;
+    this.#salvage.isPaused = true;
   }
 
   resume(): void {
     this.#isPaused = false;
+    this.#salvage.isPaused = false;
     this.retryFailed();
   }
 
@@ -165,7 +162,7 @@ export class RecoveryPath {
     }
     this.#ungranted.delete(region);
     if (verdict === 'yes') {
-      this.#copy(region, NO_LEGS);
+      this.#copy(region);
     } else {
       const { syncMap, now } = this.#state;
       if (syncMap.isRecoverable(region)) this.#scheduler.recordFailure(region, now);
@@ -175,23 +172,39 @@ export class RecoveryPath {
   }
 
   copyEnded(region: RegionIndex, readFailed: boolean, failedTargets: LegMask): void {
-    const { now, syncMap } = this.#state;
     const copy = this.#copies.get(region);
     invariant(copy !== undefined, `region ${region} is not being copied`);
+    if (readFailed) this.#state.recordLegError(copy.source, 'sync');
+    for (const leg of legsOf(failedTargets)) this.#state.recordLegError(leg, 'sync');
+    const targets = without(copy.targets, failedTargets);
+    if (!readFailed || targets === NO_LEGS) {
+      const isRead = !readFailed && has(this.#state.syncMap.inSyncLegs(region), copy.source);
+      if (isRead && targets !== NO_LEGS) this.#forgetUnreadable(region);
+      const suppliers = maskOf(copy.source);
+      this.#endCopy(region, copy, { isComplete: isRead, suppliers, failedTargets });
+      return;
+    }
+    const done = (outcome: SalvageOutcome): void => {
+      const failed = union(failedTargets, intersection(outcome.failedTargets, targets));
+      this.#endCopy(region, copy, { ...outcome, failedTargets: failed });
+    };
+    this.#salvage.start({ region, suspect: copy.source, targets, done });
+  }
+
+  #forgetUnreadable(region: RegionIndex): void {
+    this.#state.badBytes.forgetUnreadable(this.#state.rangeOf(region));
+  }
+
+  /** The copy counts unless one of its legs may have lost cached writes meanwhile. */
+  #endCopy(region: RegionIndex, copy: RegionCopy, outcome: SalvageOutcome): void {
+    const { isComplete, suppliers, failedTargets } = outcome;
+    const { now, legs } = this.#state;
     this.#copies.delete(region);
     this.#isSearchDue = true;
     if (this.#copies.size === 0) this.#pace.recordIdle(now);
-    if (readFailed) {
-      this.#state.recordLegError(copy.source, 'sync');
-      const unreadable = union(copy.unreadable, maskOf(copy.source));
-      if (without(syncMap.usableLegs(region), unreadable) !== NO_LEGS) {
-        this.#copy(region, unreadable);
-        return;
-      }
-    }
-    for (const leg of legsOf(failedTargets)) this.#state.recordLegError(leg, 'sync');
     if (failedTargets !== NO_LEGS) this.#keepMarked(region, failedTargets);
-    const isValid = !readFailed && this.#isValid(region, copy);
+    const lossy = legs.legsWithCacheLossSince(copy.cacheLossesAtStart);
+    const isValid = isComplete && intersection(lossy, union(copy.targets, suppliers)) === NO_LEGS;
     this.#complete(region, copy.targets, isValid ? without(copy.targets, failedTargets) : NO_LEGS);
   }
 
@@ -200,17 +213,6 @@ export class RecoveryPath {
     const { log, regionHash } = this.#state;
     this.#state.recordFailedWrite(region, failedTargets);
     regionHash.recordMark(region, log.mark(region));
-  }
-
-  /**
-   * False if the source or a target may have lost cached writes during the copy, or if the region
-   * went out of sync on the source.
-   */
-  #isValid(region: RegionIndex, { source, targets, cacheLossesAtStart }: RegionCopy): boolean {
-    const { legs, syncMap } = this.#state;
-    const lossy = legs.legsWithCacheLossSince(cacheLossesAtStart);
-    const involved = union(targets, maskOf(source));
-    return intersection(lossy, involved) === NO_LEGS && has(syncMap.inSyncLegs(region), source);
   }
 
   /** Ends the recovery of a region; of `targets`, the legs `recovered` are in sync now. */
@@ -232,19 +234,18 @@ export class RecoveryPath {
   }
 
   /** Starts a copy. Completes without one if legs went offline since the region was claimed. */
-  #copy(region: RegionIndex, unreadable: LegMask): void {
+  #copy(region: RegionIndex): void {
     const { syncMap, legs, geometry, now } = this.#state;
-    const sources = without(syncMap.usableLegs(region), unreadable);
+    const [source] = this.#state.sourcesOf(region);
     const targets = intersection(syncMap.outOfSyncLegs(region), syncMap.onlineLegs);
-    if (sources === NO_LEGS || targets === NO_LEGS) {
+    if (source === undefined || targets === NO_LEGS) {
       this.#complete(region, NO_LEGS, NO_LEGS);
       return;
     }
-    const source = has(sources, legs.primary) ? legs.primary : lowestLeg(sources);
     const length = geometry.lengthOf(region);
     this.#pace.recordStart(length, now);
     const cacheLossesAtStart = legs.cacheLosses;
-    this.#copies.set(region, { source, targets, unreadable, cacheLossesAtStart });
+    this.#copies.set(region, { source, targets, cacheLossesAtStart });
     this.#state.emit({
       kind: 'copyRegion',
       region,

@@ -17,8 +17,10 @@
  * The legs to write are determined at `issue`, because they may change while the write waits. After
  * that they change only by a failure, because no region with a write in flight is copied.
  */
+import { overlaps } from '../../byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import { BLOCK_BYTES_MAX, byteCount, byteOffset } from '../../units.ts';
+import type { FlushPath } from '../flush-path.ts';
 import type { IoOutcome, OperationId, WriteInput } from '../input.ts';
 import type { LegMask } from '../leg-mask.ts';
 import { has, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
@@ -35,6 +37,7 @@ export class WritePath {
   readonly #state: MirrorState;
   readonly #log: LogPath;
   readonly #stateWriter: StateWriter;
+  readonly #flushes: FlushPath;
   readonly #scheduler: RecoveryScheduler;
   readonly #addOperation: (operation: LegWrite) => OperationId;
   readonly #blocked: BlockedWrites;
@@ -47,6 +50,7 @@ export class WritePath {
     state: MirrorState,
     log: LogPath,
     stateWriter: StateWriter,
+    flushes: FlushPath,
     scheduler: RecoveryScheduler,
     addOperation: (operation: LegWrite) => OperationId,
   ) {
@@ -55,6 +59,7 @@ export class WritePath {
     this.#order = new WriteOrder(Math.min(BLOCK_BYTES_MAX, state.geometry.regionBytes));
     this.#log = log;
     this.#stateWriter = stateWriter;
+    this.#flushes = flushes;
     this.#scheduler = scheduler;
     this.#addOperation = addOperation;
     this.#blocked = new BlockedWrites(state);
@@ -120,7 +125,24 @@ export class WritePath {
     }
     piece.operationsLeft -= 1;
     if (piece.operationsLeft > 0) return;
-    this.#end(piece, piece.failedOperations === null ? 'ok' : this.#resolveFailures(piece));
+    const result = piece.failedOperations === null ? 'ok' : this.#resolveFailures(piece);
+    const { badBytes } = this.#state;
+    if (result === 'ok') badBytes.forgetUnreadable(piece);
+    if (result === 'ok' && overlaps(badBytes.lost, piece)) this.#replaceLost(piece);
+    else this.#end(piece, result);
+  }
+
+  /**
+   * Lost bytes can be read again when their new data is durable, and the state file says so. The
+   * piece stays in flight during the flush, because a salvage may still write zeroes there.
+   */
+  #replaceLost(piece: WritePiece): void {
+    this.#flushes.flush((outcome) => {
+      const isDurable = outcome !== 'failed' && !this.#mayBeLost(piece.request);
+      if (isDurable) this.#state.badBytes.forgetLost(piece);
+      piece.request.isDegraded = true;
+      this.#end(piece, isDurable ? 'ok' : 'failed');
+    });
   }
 
   /**
@@ -155,6 +177,7 @@ export class WritePath {
       const epoch =
         regionHash.beginWrite(region) ?? regionHash.recordMark(region, log.mark(region));
       piece.epoch = Math.max(piece.epoch, epoch);
+      this.#state.reserves.set(region, NO_LEGS);
       if (!syncMap.isInSync(region)) this.#scheduler.prioritize(region);
     }
   }

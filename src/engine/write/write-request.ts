@@ -25,7 +25,7 @@ export class WriteRequest {
   outcome: WriteOutcome = 'ok';
   /**
    * A leg was out of sync in a region of this request when its piece ended; recovery may have
-   * copied it since.
+   * copied it since. Or it has replaced lost bytes.
    */
   isDegraded = false;
   /** `LegSet.cacheLosses` when the first leg operation started; before that -1. */

@@ -9,9 +9,10 @@ import { createSharedEngine } from '../../cluster/rules/shared-engine.ts';
 import type { Effect } from '../../engine/effect.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { Input, IoOutcome } from '../../engine/input.ts';
-import { maskOfLegs } from '../../engine/leg-mask.ts';
+import type { LegMask } from '../../engine/leg-mask.ts';
+import { legsOf, maskOf, maskOfLegs } from '../../engine/leg-mask.ts';
 import { SlotTable } from '../../slot-table.ts';
-import type { LegIndex } from '../../units.ts';
+import type { LegIndex, RegionIndex } from '../../units.ts';
 import { byteCount, byteOffset, legIndex } from '../../units.ts';
 import { violate } from '../violation.ts';
 import type { ClusterChecker, Copy } from './cluster-checker.ts';
@@ -184,6 +185,9 @@ export class SimulatedNode implements SharedEngine {
       case 'copyRegion':
         this.#copyRegion(effect);
         break;
+      case 'transferSectors':
+        this.#transferSectors(effect);
+        break;
       case 'compareRegion':
         this.#compareRegion(effect);
         break;
@@ -233,7 +237,10 @@ export class SimulatedNode implements SharedEngine {
     this.#send(leg, 'read', read, (isAnswered) => {
       const ok = isAnswered && leg !== failsOn;
       if (isAnswered && !ok) this.#handleFailure(leg);
-      if (isAnswered && !ok && this.#isEnding) this.#failed.add(reader);
+      if (isAnswered && !ok && this.#isEnding) {
+        this.#failed.add(reader);
+        this.engine.repair.postpone(Math.floor(block / REGION_BLOCKS) as RegionIndex, maskOf(leg));
+      }
       if (
         ok &&
         !this.#isEnding &&
@@ -245,14 +252,34 @@ export class SimulatedNode implements SharedEngine {
     });
   }
 
-  #copyRegion({ region, source, targets }: EffectOf<'copyRegion'>): void {
+  #copyRegion(effect: EffectOf<'copyRegion'>): void {
+    const { region } = effect;
+    this.#copy(effect, (readFailed, failedTargets) => {
+      this.feed({ kind: 'copyEnded', region, readFailed, failedTargets });
+    });
+  }
+
+  /** No sector is unreadable here, so the whole region is transferred. */
+  #transferSectors({ region, source, targets }: EffectOf<'transferSectors'>): void {
+    if (source === null) violate(`${this.owner} gives up bytes of region ${region}`);
+    this.#copy({ region, source, targets }, (readFailed, failedTargets) => {
+      for (const leg of legsOf(failedTargets)) this.#handleFailure(leg);
+      const read = readFailed ? 'failed' : 'ok';
+      this.feed({ kind: 'transferEnded', region, read, failedTargets });
+    });
+  }
+
+  #copy(
+    { region, source, targets }: Pick<EffectOf<'copyRegion'>, 'region' | 'source' | 'targets'>,
+    ended: (readFailed: boolean, failedTargets: LegMask) => void,
+  ): void {
     const { network, checker } = this.#parts;
     const first = region * REGION_BLOCKS;
     const copy: Copy = { owner: this.owner, region, legs: new Set([source]) };
     let contents: number[] = [];
     const end = (readFailed: boolean, failed: readonly LegIndex[]): void => {
       checker.copies.delete(copy);
-      this.feed({ kind: 'copyEnded', region, readFailed, failedTargets: maskOfLegs(failed) });
+      ended(readFailed, maskOfLegs(failed));
     };
     const read: Perform = (device) => {
       checker.copies.add(copy);
@@ -264,8 +291,8 @@ export class SimulatedNode implements SharedEngine {
     };
     network.count('copy');
     this.#send(source, 'read', read, (isRead) => {
-      if (isRead) this.#sendToAll(targets, 'write', write, (failed) => end(false, failed));
-      else end(true, []);
+      if (!isRead || targets.length === 0) end(!isRead, []);
+      else this.#sendToAll(targets, 'write', write, (failed) => end(false, failed));
     });
   }
 

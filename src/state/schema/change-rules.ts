@@ -225,7 +225,7 @@ function replaceLeg(
   return legs.flatMap((leg) => (leg === old ? [leaving, replacement] : [leg]));
 }
 
-/** The current primary if it remains in use, else the first leg that is in sync. */
+/** The current primary if it remains in use and is not being replaced, else a leg that is in sync. */
 function choosePrimary(
   definition: MirrorDefinition,
   change: MirrorChange,
@@ -244,7 +244,9 @@ function choosePrimary(
   if (change.change === 'clearLeg' && remaining >= 0) return legIndex(remaining);
   const candidates = inSync.map(indexAfter).filter((index) => index >= 0);
   if (change.change === 'setPrimary') return promoteLeg(definition, change.leg, online, candidates);
-  const [failoverTarget] = candidates;
+  const staying = candidates.find((index) => legs[index]?.stage !== 'leaving');
+  if (legs[remaining]?.stage === 'leaving' && staying !== undefined) return legIndex(staying);
+  const failoverTarget = staying ?? candidates[0];
   if (failoverTarget === undefined && legs !== before)
     throw noLegInSync(definition, change, online);
   if (change.change === 'failLeg' && remaining < 0 && !handleErrors) throw fixedPrimary(change.leg);

@@ -53,6 +53,10 @@ export const EVENT_NAMES = [
   'leg-lost-cache',
   /** A range that could not be read from a leg is rewritten from another leg. */
   'leg-repair',
+  /** No leg can read some bytes, so their region cannot be recovered. */
+  'bytes-unreadable',
+  /** Unreadable bytes were given up, after `recovery accept-loss`. */
+  'bytes-lost',
   'primary-moved',
   'log-failed',
   'log-reattached',

@@ -11,6 +11,7 @@
  *   must not become the primary.
  * - `logTrusted`: false if the log could not be written at some point. Its clean bits may be wrong,
  *   so the next activation copies every region.
+ * - `lost`: bytes that no leg could read. The legs have zeroes there, but reads must fail.
  *
  * The state file is durable before a write that makes a change necessary is acknowledged.
  *
@@ -22,6 +23,7 @@
  * Without a state file of this mirror, the log is used as the kernel would use it, with the
  * definition's `source` as the primary.
  */
+import type { ByteRanges } from '../../byte-ranges.ts';
 import { FORMATS } from '../../formats.ts';
 import type { ByteCount, LegIndex, RegionCount } from '../../units.ts';
 import type { LegPlace } from './definition.ts';
@@ -85,6 +87,8 @@ export interface StateFile extends Lineage {
   /** On disk in any order; `readStateFile` returns them in the definition's. */
   readonly legs: readonly LegRecord[];
   readonly logTrusted: boolean;
+  /** Absent if there are none. */
+  readonly lost?: ByteRanges | undefined;
   /** The hash of the log after the deactivation; null while the mirror is active. */
   readonly logHash: string | null;
   /** The size and region size for which the log was last written: the log does not contain them. */

@@ -55,7 +55,7 @@ export type Steps<Result> = Generator<
 
 /** `done` is called before this returns, if all operations end before `submit` returns. */
 export function carryOut<Result>(
-  access: CopyAccess,
+  access: Pick<CopyAccess, 'submit'>,
   steps: Steps<Result>,
   done: (result: Result) => void,
 ): void {

@@ -28,6 +28,8 @@ export function planFromLog(
     verdicts: [],
     blank: [],
     overwritten: [],
+    reserves: [],
+    lost: [],
     copyRegions,
     copyBytes: Math.min(copyRegions * regionSizeBytes, sizeBytes),
     reason: 'according to the log in etcd',

@@ -97,6 +97,8 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     },
     check: null,
     mismatchedRegions: null,
+    unreadableRanges: null,
+    lostRanges: [],
     exports: [],
     clients: [],
     nodes: [],

@@ -52,7 +52,7 @@ function planOf(edit: Partial<ActivationPlan> = {}): ActivationPlan {
     geometry: RegionGeometry.of(HOME.sizeBytes, HOME.regionSizeBytes),
     ...{ primary: A, isNamed: false, session: 2, stateFile: stateFile() },
     ...{ copyRegions: 0, copyBytes: 0, sourcePath: '', reason: '' },
-    ...{ area: null, syncIntent: null, blank: [], overwritten: [], ...edit },
+    ...{ area: null, syncIntent: null, blank: [], overwritten: [], lost: [], ...edit },
   };
 }
 
@@ -70,7 +70,7 @@ function writesOf(writes: RecordWrites, legs: readonly LegIndex[] = [A, B]): Rec
 
 const kindsOf = (writes: readonly RecordWrite[]) => writes.map(({ kind }) => kind);
 const stateWith = (missing: LegMask) => {
-  return { primary: A, missing, hasLostPrimary: false, logTrusted: true };
+  return { primary: A, missing, hasLostPrimary: false, logTrusted: true, lost: [] };
 };
 
 describe('before the log is written', () => {

@@ -12,16 +12,26 @@ describe('a read', () => {
     const mirror = new ScriptedMirror({
       legs: 3,
       outOfSync: [
-        [1, 1],
         [1, 2],
         [2, 1],
       ],
     });
     mirror.read(1, 0, 4096).end('read 1 leg 0', 'failed').effects();
-    // After leg 0 failed, legs 1 and 2 read the regions in which they are in sync; none is in
-    // region 1.
-    expect(mirror.inFlight).toEqual(['read 1 leg 1 at 0+1024', 'read 1 leg 2 at 2048+2048']);
-    expect(mirror.end('read').effects()).toEqual(['reply 1 ioError']);
+    // After leg 0 failed, legs 1 and 2 read the regions in which they are in sync.
+    expect(mirror.inFlight).toEqual(['read 1 leg 1 at 0+2048', 'read 1 leg 2 at 2048+2048']);
+    expect(mirror.end('read').effects()).toContain('reply 1 ok');
+  });
+
+  test('that no leg can answer as a whole is read by sectors, until one fails on all legs', () => {
+    const mirror = new ScriptedMirror({ options: { sectorBytes: 512 } });
+    mirror.read(1, 256, 2048).end('read', 'failed').end('read', 'failed').effects();
+    expect(mirror.inFlight).toEqual(['read 1 leg 0 at 256+256']);
+    expect(mirror.end('read', 'failed').inFlight).toEqual(['read 1 leg 1 at 256+256']);
+    mirror.end('read').effects();
+    expect(mirror.end('read', 'failed').end('read', 'failed').effects()).toEqual([
+      'read 1 leg 0 at 512+512',
+      'reply 1 ioError',
+    ]);
   });
 
   test('uses another leg after an error, and fails when all have failed', () => {

@@ -1,119 +1,99 @@
 import { describe, expect, test } from 'vitest';
-import { legIndex } from '../../../src/units.ts';
+import { maskOfLegs } from '../../../src/engine/leg-mask.ts';
+import { legIndex, regionIndex } from '../../../src/units.ts';
 import { REGION_BYTES, ScriptedMirror } from '../scripted-mirror.ts';
 
-const OF_LEG_1 = { options: { readPolicy: 'leg:1' } } as const;
+const OF_LEG_1 = { recovers: true, options: { readPolicy: 'leg:1', sectorBytes: 512 } } as const;
+const letterOf = ({ engine }: ScriptedMirror, leg: number) =>
+  engine.state.legs.letter(legIndex(leg));
+const repairsIn = (effects: readonly string[]) =>
+  effects.filter((line) => line.startsWith('event repair')).length;
 
-/** Starts a read that fails on leg 1. */
+/** Starts a read that fails on leg 1, and is answered by leg 0. */
 function failRead(mirror: ScriptedMirror, request: number, at: number, length = 512) {
-  return mirror.read(request, at, length).end(`read ${request} leg 1`, 'failed');
+  return mirror.read(request, at, length).end(`read ${request} leg 1`, 'failed').end('read');
 }
 
-describe('a region that a leg could not read', () => {
-  test('is recovered after another leg returned the data, and the client receives no error', () => {
-    const mirror = new ScriptedMirror({ ...OF_LEG_1, recovers: true });
-    failRead(mirror, 1, 0);
-    expect(mirror.inSyncLegs(0)).toEqual([0, 1]);
-    expect(mirror.effects().slice(1)).toEqual(['event legFailed 1 read', 'read 1 leg 0 at 0+512']);
-    expect(mirror.end('read').effects()).toEqual(['event repair 1 0', 'reply 1 ok']);
-    expect(mirror.inSyncLegs(0)).toEqual([0]);
-    mirror.tick(100);
-    expect(mirror.effects()).toEqual(['copy 0: 0 to 1']);
-    expect(mirror.end('copy').effects()).toEqual(['event inSync']);
-    expect([mirror.inSyncLegs(0), mirror.engine.state.legs.letter(legIndex(1))]).toEqual([
-      [0, 1],
+/** Lets leg 1 fail to read the first sector of region 0, until it is to be rewritten. */
+function findBadSector(mirror: ScriptedMirror) {
+  return mirror.end('flush').end('transfer', 'failed').end('transfer', 'failed').end('transfer');
+}
+
+describe('a sector that a leg could not read', () => {
+  test('is rewritten alone from another leg, and its region stays in sync', () => {
+    const mirror = failRead(new ScriptedMirror(OF_LEG_1), 1, 0);
+    expect(mirror.effects().slice(-3)).toEqual(['reply 1 ok', 'flush leg 0', 'flush leg 1']);
+    expect(findBadSector(mirror).effects()).toEqual([
+      'event repair 1 0',
+      'transfer 0: 1 to none at 0+1024',
+      'transfer 0: 1 to none at 0+512',
+      'transfer 0: 1 to none at 512+512',
+      'transfer 0: 0 to 1 at 0+512',
+    ]);
+    expect([mirror.inSyncLegs(0), letterOf(mirror, 1)]).toEqual([[0, 1], 'R']);
+    expect([mirror.end('transfer').effects(), letterOf(mirror, 1)]).toEqual([
+      ['event inSync'],
       'A',
     ]);
   });
 
-  test('is one of all regions of the read that are repaired', () => {
-    const mirror = new ScriptedMirror(OF_LEG_1);
-    failRead(mirror, 1, REGION_BYTES - 512, 1024).end('read');
-    expect([0, 1, 2].map((region) => mirror.inSyncLegs(region))).toEqual([[0], [0], [0, 1]]);
+  test('delays writes to its region until it is rewritten', () => {
+    const mirror = findBadSector(failRead(new ScriptedMirror(OF_LEG_1), 1, 0));
+    expect(mirror.write(2, 0, 512).inFlight).toEqual(['transfer 0']);
+    expect(mirror.end('transfer').endAll().effects()).toContain('reply 2 ok');
   });
 
-  test('is marked in the log before it is copied', () => {
-    const mirror = new ScriptedMirror({ ...OF_LEG_1, log: 'disk', recovers: true });
-    failRead(mirror, 1, 0).end('read').tick(100);
-    expect(mirror.inFlight).toEqual(['log']);
-    mirror.end('log').tick(100);
-    expect(mirror.inFlight).toEqual(['copy 0']);
+  test('leaves the leg in sync, but with a letter, if it cannot be rewritten', () => {
+    const mirror = findBadSector(failRead(new ScriptedMirror(OF_LEG_1), 1, 0));
+    const failedTargets = maskOfLegs([legIndex(1)]);
+    mirror.feed({ kind: 'transferEnded', region: regionIndex(0), read: 'ok', failedTargets });
+    expect([mirror.inSyncLegs(0), letterOf(mirror, 1)]).toEqual([[0, 1], 'S']);
   });
 
-  test('is not repaired if no leg could read it', () => {
-    const mirror = new ScriptedMirror(OF_LEG_1);
-    failRead(mirror, 1, 0).end('read', 'failed');
-    expect([mirror.effects().at(-1), mirror.inSyncLegs(0)]).toEqual(['reply 1 ioError', [0, 1]]);
+  test('is not rewritten while the leg is offline', () => {
+    const mirror = new ScriptedMirror(OF_LEG_1).read(1, 0, 512).end('read', 'failed');
+    mirror.feed({ kind: 'legOffline', leg: legIndex(1) }).end('read');
+    expect(mirror.inFlight).toEqual([]);
   });
 
-  test('is not repaired while the leg is offline', () => {
-    const mirror = new ScriptedMirror(OF_LEG_1);
-    failRead(mirror, 1, 0)
-      .feed({ kind: 'legOffline', leg: legIndex(1) })
-      .end('read');
-    expect(mirror.inSyncLegs(0)).toEqual([0, 1]);
+  test('is not rewritten until recovery is resumed', () => {
+    const mirror = failRead(new ScriptedMirror({ ...OF_LEG_1, recovers: false }), 1, 0);
+    expect(mirror.inFlight).toEqual([]);
+    expect(mirror.feed({ kind: 'resumeRecovery' }).end('flush').inFlight).toEqual(['transfer 0']);
+  });
+
+  test('is rewritten on the primary, too, also if no leg can replace it', () => {
+    const mirror = new ScriptedMirror({ outOfSync: [[1, 1]], options: { sectorBytes: 512 } });
+    mirror.read(1, 0, 512).end('read', 'failed').end('read').feed({ kind: 'resumeRecovery' });
+    expect(findBadSector(mirror).effects()).toContain('transfer 0: 1 to 0 at 0+512');
+    expect(mirror.primary).toBe(0);
   });
 });
 
-describe('a repair', () => {
-  test('that fails is tried again, and the leg is not read there meanwhile', () => {
-    const mirror = new ScriptedMirror({ ...OF_LEG_1, recovers: true });
-    failRead(mirror, 1, 0)
-      .end('read')
-      .tick(100)
-      .endCopy(0, { failedTargets: [1] });
-    mirror.tick(4_000).effects();
-    expect(mirror.read(2, 0, 512).effects()).toEqual(['read 2 leg 0 at 0+512']);
-    expect(mirror.tick(2_000).effects()).toContain('copy 0: 0 to 1');
+describe('reads of clients cause repairs', () => {
+  test('three times in a region, and again after the leg was offline', () => {
+    const mirror = new ScriptedMirror(OF_LEG_1);
+    for (const request of [1, 2, 3, 4]) failRead(mirror, request, 0).endAll();
+    expect([repairsIn(mirror.effects()), letterOf(mirror, 1)]).toEqual([3, 'R']);
+    const leg = legIndex(1);
+    mirror.feed({ kind: 'legOffline', leg }).feed({ kind: 'legOnline', leg }).endAll();
+    mirror.read(5, 0, 512).end('read', 'failed').end('read', 'failed').endAll();
+    expect(mirror.effects()).toContain('event repair 1 0');
   });
 
-  test('is made once for each region', () => {
-    const mirror = new ScriptedMirror({ ...OF_LEG_1, recovers: true });
-    failRead(mirror, 1, 0).end('read').tick(100).end('copy').effects();
-    failRead(mirror, 2, 0).end('read');
-    expect([mirror.effects().at(-1), mirror.inSyncLegs(0)]).toEqual(['reply 2 ok', [0, 1]]);
-  });
-
-  test('is made again after the leg was offline', () => {
-    const mirror = new ScriptedMirror({ ...OF_LEG_1, recovers: true });
-    failRead(mirror, 1, 0).end('read').tick(100).end('copy').tick(5_000).endAll();
-    mirror
-      .feed({ kind: 'legOffline', leg: legIndex(1) })
-      .feed({ kind: 'legOnline', leg: legIndex(1) });
-    failRead(mirror, 2, 0).end('read');
-    expect(mirror.inSyncLegs(0)).toEqual([0]);
-  });
-
-  test('is made for at most 1024 regions of a leg', () => {
+  test('in all regions of the read, but at most 1024 of a leg', () => {
     const mirror = new ScriptedMirror({ ...OF_LEG_1, regions: 1100 });
-    failRead(mirror, 1, 0, 1100 * REGION_BYTES).end('read');
-    expect(mirror.engine.state.syncMap.outOfSyncCount(legIndex(1))).toBe(1024);
+    failRead(mirror, 1, 0, 1100 * REGION_BYTES).endAll();
+    expect(repairsIn(mirror.effects())).toBe(1024);
   });
 });
 
-describe('a primary that could not be read', () => {
-  test('is repaired after another leg has durably become the primary', () => {
-    const mirror = new ScriptedMirror();
-    mirror.read(1, 0, 512).end('read', 'failed').end('read');
-    expect(mirror.effects().slice(-3)).toEqual([
-      'event primaryMoved 1',
-      'reply 1 ok',
-      'state: primary 1, missing none, log trusted',
-    ]);
-    expect(mirror.inSyncLegs(0)).toEqual([0, 1]);
-    mirror.end('state');
-    expect(mirror.inSyncLegs(0)).toEqual([1]);
-  });
-
-  test('is not repaired if the state file cannot be written', () => {
-    const mirror = new ScriptedMirror();
-    mirror.read(1, 0, 512).end('read', 'failed').end('read').end('state', 'failed');
-    expect([mirror.primary, mirror.inSyncLegs(0)]).toEqual([1, [0, 1]]);
-  });
-
-  test('is not repaired without a failover target', () => {
-    const mirror = new ScriptedMirror({ outOfSync: [[1, 1]] });
-    mirror.read(1, 0, 512).end('read', 'failed').end('read');
-    expect([mirror.primary, mirror.inSyncLegs(0)]).toEqual([0, [0, 1]]);
-  });
+test('another leg replaces a primary that could not be read', () => {
+  const mirror = new ScriptedMirror();
+  mirror.read(1, 0, 512).end('read', 'failed').end('read');
+  expect(mirror.effects().slice(-3)).toEqual([
+    'event primaryMoved 1',
+    'reply 1 ok',
+    'state: primary 1, missing none, log trusted',
+  ]);
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { NO_LEGS } from '../../../src/engine/leg-mask.ts';
+import { maskOf, NO_LEGS } from '../../../src/engine/leg-mask.ts';
 import { InvariantBroken } from '../../../src/invariant.ts';
 import { RegionGeometry } from '../../../src/region-geometry.ts';
 import { byteCount, legIndex, regionIndex } from '../../../src/units.ts';
@@ -122,15 +122,28 @@ describe('a copy that fails', () => {
     expect(mirror.inFlight).toEqual(['copy 0']);
   });
 
-  test('to read is repeated from another leg that is in sync', () => {
+  test('to read is repeated by sectors, from each leg that is in sync', () => {
     const mirror = new ScriptedMirror({ legs: 3, outOfSync: [[0, 2]], recovers: true });
     mirror.effects();
-    expect(mirror.endCopy(0, { readFailed: true }).effects()).toEqual([
-      'event legFailed 0 sync',
-      'copy 0: 1 to 2',
+    expect(mirror.endCopy(0, { readFailed: true }).effects()).toContain('event legFailed 0 sync');
+    expect(mirror.end('flush').effects()).toEqual([
+      'event repair 0 0',
+      'transfer 0: 0 to 2 at 0+1024',
     ]);
-    mirror.endCopy(0, { readFailed: true });
+    expect(mirror.end('transfer', 'failed').effects()).toContain('transfer 0: 1 to 0,2 at 0+1024');
+    expect(mirror.end('transfer', 'failed').effects()).toContain('event bytesUnreadable 0+1024');
     expect([mirror.stateOf(0), mirror.inFlight]).toEqual(['nosync', []]);
+  });
+
+  test('is not read from a leg that is being replaced, unless no other is in sync', () => {
+    const outOfSync = [
+      [0, 2],
+      [1, 1],
+      [1, 2],
+    ] as const;
+    const options = { leavingLegs: maskOf(legIndex(0)) };
+    const mirror = new ScriptedMirror({ legs: 3, outOfSync, recovers: true, options });
+    expect(mirror.effectsAtStart).toEqual(['copy 0: 1 to 2', 'copy 1: 0 to 1,2']);
   });
 
   test('on one of two targets still recovers the other', () => {

@@ -183,7 +183,13 @@ class FileSession implements Session<Files> {
   #state(): PersistentState {
     const stale = this.#stale.flatMap((regions, leg) => (regions === 0 ? [] : [legIndex(leg)]));
     const primary = legIndex(this.#primary);
-    return { primary, missing: maskOfLegs(stale), hasLostPrimary: false, logTrusted: true };
+    return {
+      primary,
+      missing: maskOfLegs(stale),
+      hasLostPrimary: false,
+      logTrusted: true,
+      lost: [],
+    };
   }
 
   #save(stale: readonly number[]): void {

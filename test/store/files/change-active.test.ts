@@ -85,7 +85,7 @@ test.each([
     const found = readStateFile(paths, definition);
     return found.ok && found.value?.logTrusted;
   };
-  const state = { primary, missing: NO_LEGS, hasLostPrimary: false, logTrusted: true };
+  const state = { primary, missing: NO_LEGS, hasLostPrimary: false, logTrusted: true, lost: [] };
   const all = [0, 1].map(legIndex);
   const known = { primary, online: all, inSync: all };
   const whileLoaded: unknown[] = [];

@@ -1,0 +1,92 @@
+/** Sets of bytes, as lists of ranges that are sorted and do not touch. A list is never modified. */
+import type { Reader } from './json-reader.ts';
+import { converted, count, listOf, object } from './json-reader.ts';
+
+export interface ByteRange {
+  readonly offset: number;
+  readonly length: number;
+}
+
+export type ByteRanges = readonly ByteRange[];
+
+export const NO_BYTES: ByteRanges = [];
+
+export const endOf = ({ offset, length }: ByteRange): number => offset + length;
+
+export const bytesIn = (ranges: ByteRanges): number =>
+  ranges.reduce((sum, { length }) => sum + length, 0);
+
+/** `ranges` may overlap, and be in any order. */
+export function joinRanges(ranges: readonly ByteRange[]): ByteRanges {
+  const joined: ByteRange[] = [];
+  for (const range of ranges.toSorted((one, other) => one.offset - other.offset)) {
+    const last = joined.at(-1);
+    if (last === undefined || endOf(last) < range.offset) {
+      if (range.length > 0) joined.push({ offset: range.offset, length: range.length });
+    } else if (endOf(range) > endOf(last)) {
+      joined[joined.length - 1] = between(last.offset, endOf(range));
+    }
+  }
+  return joined;
+}
+
+export const byteRanges: Reader<ByteRanges> = converted(
+  listOf(object({ offset: count, length: count })),
+  joinRanges,
+);
+
+export function overlaps(ranges: ByteRanges, range: ByteRange): boolean {
+  const next = ranges[firstEndingAfter(ranges, range.offset)];
+  return next !== undefined && next.offset < endOf(range);
+}
+
+/** The bytes that are in both sets. */
+export function commonBytes(ranges: ByteRanges, others: ByteRanges): ByteRanges {
+  const common: ByteRange[] = [];
+  for (const other of others) {
+    for (let at = firstEndingAfter(ranges, other.offset); at < ranges.length; at += 1) {
+      const range = ranges[at] as ByteRange;
+      if (range.offset >= endOf(other)) break;
+      const start = Math.max(range.offset, other.offset);
+      common.push(between(start, Math.min(endOf(range), endOf(other))));
+    }
+  }
+  return common;
+}
+
+/** Returns `ranges` itself if it has none of the bytes. */
+export function withoutBytes(ranges: ByteRanges, removed: ByteRanges): ByteRanges {
+  if (!removed.some((range) => overlaps(ranges, range))) return ranges;
+  const starts = [0, ...removed.map(endOf)];
+  const gaps = starts.map((start, at) =>
+    between(start, removed[at]?.offset ?? Number.MAX_SAFE_INTEGER),
+  );
+  return commonBytes(
+    ranges,
+    gaps.filter(({ length }) => length > 0),
+  );
+}
+
+/** Cuts `range` at the multiples of `unitBytes`. */
+export function* unitsOf(range: ByteRange, unitBytes: number): Generator<ByteRange> {
+  for (let at = range.offset; at < endOf(range); ) {
+    const unit = between(at, Math.min(at - (at % unitBytes) + unitBytes, endOf(range)));
+    yield unit;
+    at = endOf(unit);
+  }
+}
+
+export const isInOneUnit = ({ offset, length }: ByteRange, unitBytes: number): boolean =>
+  (offset % unitBytes) + length <= unitBytes;
+
+const between = (start: number, end: number): ByteRange => ({ offset: start, length: end - start });
+
+function firstEndingAfter(ranges: ByteRanges, offset: number): number {
+  let [low, high] = [0, ranges.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (endOf(ranges[middle] as ByteRange) > offset) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}

@@ -1,0 +1,67 @@
+/** Words the bytes that no leg can read (engine/sectors/bad-bytes.ts), and what to do about them. */
+
+import type { ByteRanges } from '../../byte-ranges.ts';
+import { bytesIn, endOf } from '../../byte-ranges.ts';
+import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import { LOST_RANGES_MAX } from '../../engine/sectors/bad-bytes.ts';
+import { MirrorError } from '../../errors.ts';
+import { formatBytes, formatCount } from '../../sizes.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { EngineSnapshot } from '../worker/worker-messages.ts';
+
+type Attention = MirrorStatus['attention'];
+
+interface NamedMirror {
+  readonly name: string;
+  readonly log: { readonly type: MirrorStatus['log']['type'] };
+}
+
+const NAMED_RANGES_MAX = 3;
+const OVERWRITE = 'write these bytes through the mirror, for example from a backup';
+
+/** `8 KiB at bytes 0-4095, 65536-69631` */
+export function formatByteRanges(ranges: ByteRanges): string {
+  const named = ranges.slice(0, NAMED_RANGES_MAX).map((one) => `${one.offset}-${endOf(one) - 1}`);
+  const others = ranges.length - named.length;
+  const more = others === 0 ? '' : ` and ${formatCount(others)} more`;
+  return `${formatBytes(bytesIn(ranges))} at bytes ${named.join(', ')}${more}`;
+}
+
+export function actionForUnreadable({ name, log }: NamedMirror): string {
+  if (log.type === 'etcd') return OVERWRITE;
+  return `${OVERWRITE}; to go on without them: mirrorctl recovery accept-loss ${name}`;
+}
+
+export function unreadableAttention(
+  definition: MirrorDefinition,
+  { unreadable, legs }: EngineSnapshot,
+): Attention {
+  const offline = definition.legs.flatMap(({ path }, leg) => (legs[leg]?.isOffline ? [path] : []));
+  return { status: formatUnreadable(unreadable, offline), action: actionForUnreadable(definition) };
+}
+
+/** `offline`: the paths of the legs that could not be asked. */
+export function formatUnreadable(ranges: ByteRanges, offline: readonly string[]): string {
+  const others = offline.length === 0 ? '' : `; ${offline.join(', ')} is offline and may have them`;
+  return `no leg can read ${formatByteRanges(ranges)}${others}`;
+}
+
+export function lostAttention(ranges: ByteRanges): Attention {
+  return { status: `lost: ${formatByteRanges(ranges)}; reads of them fail`, action: OVERWRITE };
+}
+
+/** Throws NOT_PERMITTED if `ranges` cannot be recorded beside the bytes that are `lost` already. */
+export function refuseAcceptance(
+  { name, log }: NamedMirror,
+  ranges: ByteRanges,
+  lost: ByteRanges,
+): void {
+  const refuse = (message: string, hint: string): never => {
+    throw new MirrorError('NOT_PERMITTED', message, { mirror: name }, hint);
+  };
+  if (log.type === 'etcd')
+    refuse(`${name} has a log in etcd, which cannot record lost bytes`, OVERWRITE);
+  if (ranges.length + lost.length <= LOST_RANGES_MAX) return;
+  const message = `${name} would have more than ${formatCount(LOST_RANGES_MAX)} ranges of lost bytes`;
+  refuse(message, 'deactivate the mirror, and copy the leg with ddrescue');
+}

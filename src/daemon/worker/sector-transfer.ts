@@ -1,0 +1,43 @@
+/** Carries out the effect `transferSectors` through the backend of the mirror. */
+import type { Effect } from '../../engine/effect.ts';
+import type { SectorRead } from '../../engine/input.ts';
+import type { IoError } from '../../storage/backend.ts';
+import type { CopyAccess, Steps } from '../../storage/copy/copy-access.ts';
+import { release } from '../../storage/copy/copy-access.ts';
+import { mayContainHole } from '../../storage/leg-ends.ts';
+import type { LegIndex } from '../../units.ts';
+
+/** What disks, dm-integrity and file systems with checksums answer for data that they have lost. */
+const MEDIUM_ERRORS = ['EIO', 'ENODATA', 'EILSEQ', 'EBADMSG', 'EUCLEAN'];
+
+export interface TransferOutcome {
+  readonly readError: IoError | null;
+  /** One for each target; none after a read error. */
+  readonly writeErrors: readonly (IoError | null)[];
+}
+
+/** `findLoss`: an error if the leg is too short, so that zeroes may be a hole instead of its data. */
+export function* transferSectors(
+  { source, targets, offset, length, fua }: Extract<Effect, { kind: 'transferSectors' }>,
+  buffers: Pick<CopyAccess, 'take'>,
+  findLoss: (leg: LegIndex) => IoError | null,
+): Steps<TransferOutcome> {
+  const buffer = buffers.take(length);
+  const data = buffer.data(length).fill(0);
+  if (source !== null) {
+    const [error] = yield [{ kind: 'read', leg: source, offset, into: data, uncached: true }];
+    const readError = error ?? (mayContainHole(data) ? findLoss(source) : null);
+    if (readError !== null) {
+      release(buffer, [readError]);
+      return { readError, writeErrors: [] };
+    }
+  }
+  const writeErrors = yield targets.map((leg) => ({ kind: 'write', leg, offset, from: data, fua }));
+  release(buffer, writeErrors);
+  return { readError: null, writeErrors };
+}
+
+export function sectorReadOf(error: IoError | null): SectorRead {
+  if (error === null) return 'ok';
+  return MEDIUM_ERRORS.includes(error.code) ? 'unreadable' : 'failed';
+}

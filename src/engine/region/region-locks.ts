@@ -1,0 +1,85 @@
+/**
+ * Locks regions for a check or a repair. A locked region delays writes; its state does not change.
+ *
+ *   lock ─▶ writes in flight end ─▶ the log grants the region ─▶ `granted` ─▶ unlock
+ *              └ they are blocked by the log, or another node uses the region ─▶ `refused`
+ */
+import type { RegionIndex } from '../../units.ts';
+import type { LogPath } from '../log-path.ts';
+import type { MirrorState } from '../mirror-state.ts';
+
+interface LockOwner {
+  granted(region: RegionIndex): void;
+  /** The region is still locked. */
+  refused(region: RegionIndex): void;
+}
+
+export class RegionLocks {
+  readonly #state: MirrorState;
+  readonly #log: LogPath;
+  readonly #owner: LockOwner;
+  readonly #locked = new Set<RegionIndex>();
+  /** Locked regions that wait for their writes in flight. */
+  readonly #draining = new Set<RegionIndex>();
+  /** Locked regions without writes in flight that the log has not granted yet. */
+  readonly #ungranted = new Set<RegionIndex>();
+
+  constructor(state: MirrorState, log: LogPath, owner: LockOwner) {
+    this.#state = state;
+    this.#log = log;
+    this.#owner = owner;
+  }
+
+  get locked(): ReadonlySet<RegionIndex> {
+    return this.#locked;
+  }
+
+  /** The region must not delay writes yet. */
+  lock(region: RegionIndex): void {
+    this.#locked.add(region);
+    if (this.#state.regionHash.lock(region)) this.#claimInLog(region);
+    else this.#draining.add(region);
+  }
+
+  unlock(region: RegionIndex): void {
+    const { log, syncMap, regionHash } = this.#state;
+    this.#locked.delete(region);
+    log.complete(region, syncMap.outOfSyncLegs(region));
+    this.#state.release(regionHash.unlock(region));
+  }
+
+  /** Runs in each step before `RecoveryPath.startCopies`, which would copy the drained regions. */
+  advance(): void {
+    if (this.#locked.size === 0) return;
+    this.#takeDrained();
+    if (this.#log.blockedCount > 0) {
+      for (const region of this.#draining) {
+        this.#draining.delete(region);
+        this.#owner.refused(region);
+      }
+    }
+    for (const region of this.#ungranted) this.#claimInLog(region);
+  }
+
+  #takeDrained(): void {
+    const { drainedRegions } = this.#state;
+    if (drainedRegions.length === 0) return;
+    const own = drainedRegions.filter((region) => this.#draining.has(region));
+    this.#state.drainedRegions = drainedRegions.filter((region) => !this.#draining.has(region));
+    for (const region of own) {
+      this.#draining.delete(region);
+      this.#claimInLog(region);
+    }
+  }
+
+  #claimInLog(region: RegionIndex): void {
+    const verdict = this.#state.log.claim(region);
+    if (verdict === 'later') {
+      this.#ungranted.add(region);
+      return;
+    }
+    this.#ungranted.delete(region);
+    if (verdict === 'yes') this.#owner.granted(region);
+    else this.#owner.refused(region);
+  }
+}

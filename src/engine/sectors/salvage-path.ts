@@ -1,0 +1,218 @@
+/**
+ * Salvages a region that a leg could not read: for recovery, read repair and checks.
+ *
+ *   flush the legs ─▶ transfers (salvage.ts) ─▶ record what no leg has (bad-bytes.ts)
+ *                                                 └ lost bytes: state file written ─▶ zeroes to all legs
+ *
+ * The caller keeps writes away from the region. Unlike a copy, a salvage writes to legs that are in
+ * sync, so its data must be right before it is written. Therefore the flush: afterwards no source
+ * can lose a write to the region. No mark is needed, because the legs get what they should have had.
+ */
+import type { ByteRanges } from '../../byte-ranges.ts';
+import { bytesIn, commonBytes, unitsOf, withoutBytes } from '../../byte-ranges.ts';
+import { invariant } from '../../invariant.ts';
+import type { LegIndex, RegionIndex } from '../../units.ts';
+import { byteCount, byteOffset } from '../../units.ts';
+import type { FlushPath } from '../flush-path.ts';
+import type { SectorRead } from '../input.ts';
+import type { LegMask } from '../leg-mask.ts';
+import {
+  has,
+  intersection,
+  legsOf,
+  maskOf,
+  maskOfLegs,
+  NO_LEGS,
+  union,
+  without,
+} from '../leg-mask.ts';
+import type { MirrorState } from '../mirror-state.ts';
+import type { StateWriter } from '../state-writer.ts';
+import type { Remainder, Transfer, Transfers } from './salvage.ts';
+import { PIECE_SECTORS, salvage } from './salvage.ts';
+
+export interface SalvageOutcome {
+  /** Each sector was read from some leg, or is lost. */
+  readonly isComplete: boolean;
+  /** The legs whose data was used. */
+  readonly suppliers: LegMask;
+  /** Also legs in sync, on which a sector could not be rewritten. */
+  readonly failedTargets: LegMask;
+}
+
+interface SalvageRequest {
+  readonly region: RegionIndex;
+  /** The leg that has failed. It is read first, so all its bad sectors are rewritten. */
+  readonly suspect: LegIndex;
+  /** Legs that are out of sync, and get the whole region. */
+  readonly targets: LegMask;
+  readonly done: (outcome: SalvageOutcome) => void;
+}
+
+interface Job extends SalvageRequest {
+  suppliers: LegMask;
+  failedTargets: LegMask;
+  /** Legs whose read error was counted. */
+  failedSources: LegMask;
+  /** Legs for which the event `repair` was emitted. */
+  announced: LegMask;
+  /** Continues after the transfer in flight. */
+  resume: ((read: SectorRead) => void) | null;
+}
+
+export class SalvagePath {
+  /** While true, each salvage ends incomplete after its transfer in flight. */
+  isPaused = false;
+  readonly #state: MirrorState;
+  readonly #flushes: FlushPath;
+  readonly #stateWriter: StateWriter;
+  readonly #jobs = new Map<RegionIndex, Job>();
+
+  constructor(state: MirrorState, flushes: FlushPath, stateWriter: StateWriter) {
+    this.#state = state;
+    this.#flushes = flushes;
+    this.#stateWriter = stateWriter;
+  }
+
+  get isIdle(): boolean {
+    return this.#jobs.size === 0;
+  }
+
+  start(request: SalvageRequest): void {
+    const { region, suspect, targets } = request;
+    invariant(!this.#jobs.has(region), `region ${region} is already being salvaged`);
+    const legs = { suppliers: NO_LEGS, failedTargets: NO_LEGS, failedSources: maskOf(suspect) };
+    const job: Job = { ...request, ...legs, announced: NO_LEGS, resume: null };
+    this.#jobs.set(region, job);
+    this.#flushes.flush((outcome) => {
+      if (outcome === 'failed') return this.#end(job, false);
+      const best = this.#sourcesOf(region);
+      const sources = best.toSorted((one, other) => +(other === suspect) - +(one === suspect));
+      if (sources.length > 1 && sources[0] === suspect) this.#announce(job, maskOf(suspect));
+      const { sectorBytes } = this.#state;
+      const transfers = salvage(this.#state.rangeOf(region), sources, targets, sectorBytes);
+      this.#run(job, transfers, (remainder) => this.#settle(job, sources, remainder));
+    });
+  }
+
+  transferEnded(region: RegionIndex, read: SectorRead, failedTargets: LegMask): void {
+    const job = this.#jobs.get(region);
+    invariant(job?.resume != null, `no transfer is in flight for region ${region}`);
+    for (const leg of legsOf(failedTargets)) this.#state.recordLegError(leg, 'sync');
+    job.failedTargets = union(job.failedTargets, failedTargets);
+    const { resume } = job;
+    job.resume = null;
+    resume(read);
+  }
+
+  #sourcesOf(region: RegionIndex): LegIndex[] {
+    return [...this.#state.sourcesOf(region), ...legsOf(this.#state.reserveLegs(region))];
+  }
+
+  /** `read`: the result of the previous transfer. */
+  #run<Result>(
+    job: Job,
+    transfers: Transfers<Result>,
+    done: (result: Result) => void,
+    read: SectorRead = 'ok',
+  ): void {
+    let next = transfers.next(read);
+    while (next.done !== true && !this.#canStart(job, next.value)) next = transfers.next('failed');
+    if (next.done === true) {
+      done(next.value);
+      return;
+    }
+    const { source } = next.value;
+    job.resume = (result) => {
+      if (source !== null) this.#recordRead(job, source, result);
+      this.#run(job, transfers, done, result);
+    };
+    this.#emit(job, next.value);
+  }
+
+  #canStart({ region }: Job, { source }: Transfer): boolean {
+    return source === null || (!this.isPaused && this.#sourcesOf(region).includes(source));
+  }
+
+  #emit(job: Job, { source, targets: wanted, offset, length }: Transfer): void {
+    const { region } = job;
+    const { syncMap } = this.#state;
+    job.failedTargets = union(job.failedTargets, without(wanted, syncMap.onlineLegs));
+    const targets = without(wanted, job.failedTargets);
+    const rewritten = intersection(targets, syncMap.inSyncLegs(region));
+    if (source !== null) this.#announce(job, rewritten);
+    this.#state.emit({
+      kind: 'transferSectors',
+      region,
+      source,
+      targets: legsOf(targets),
+      offset: byteOffset(offset),
+      length: byteCount(length),
+      fua: rewritten !== NO_LEGS,
+    });
+  }
+
+  #announce(job: Job, legs: LegMask): void {
+    for (const leg of legsOf(without(legs, job.announced))) {
+      this.#state.emit({ kind: 'event', event: { event: 'repair', leg, region: job.region } });
+    }
+    job.announced = union(job.announced, legs);
+  }
+
+  #recordRead(job: Job, source: LegIndex, read: SectorRead): void {
+    if (read === 'ok') {
+      job.suppliers = union(job.suppliers, maskOf(source));
+    } else if (!has(job.failedSources, source)) {
+      job.failedSources = union(job.failedSources, maskOf(source));
+      this.#state.recordLegError(source, 'read');
+    }
+  }
+
+  #settle(job: Job, sources: readonly LegIndex[], { missing, isCertain }: Remainder): void {
+    const { badBytes } = this.#state;
+    if (missing.length > 0 && !isCertain) {
+      this.#end(job, false);
+      return;
+    }
+    const found = badBytes.record(this.#state.rangeOf(job.region), missing);
+    this.#report('bytesUnreadable', job.region, found.unreadable);
+    this.#report('bytesLost', job.region, found.lost);
+    const lost = commonBytes(badBytes.lost, missing);
+    const isComplete = withoutBytes(missing, lost).length === 0;
+    if (lost.length === 0) {
+      this.#end(job, isComplete);
+      return;
+    }
+    this.#stateWriter.whenWritten((isDurable) => {
+      if (!isDurable) return this.#end(job, false);
+      const legs = union(job.targets, maskOfLegs(sources));
+      const transfers = zeroes(lost, legs, PIECE_SECTORS * this.#state.sectorBytes);
+      this.#run(job, transfers, () => this.#end(job, isComplete));
+    });
+  }
+
+  #report(event: 'bytesUnreadable' | 'bytesLost', region: RegionIndex, ranges: ByteRanges): void {
+    if (bytesIn(ranges) > 0) this.#state.emit({ kind: 'event', event: { event, region, ranges } });
+  }
+
+  #end({ region, suppliers, failedTargets, done }: Job, isComplete: boolean): void {
+    this.#jobs.delete(region);
+    const { syncMap, log, legs } = this.#state;
+    const inSync = syncMap.inSyncLegs(region);
+    const unhealed = intersection(failedTargets, inSync);
+    // A reserve may have another unacknowledged write than the leg that could not be rewritten.
+    const mayDiffer = unhealed !== NO_LEGS && without(suppliers, inSync) !== NO_LEGS;
+    if (log.type === 'shared' && without(unhealed, maskOf(legs.primary)) !== NO_LEGS) {
+      // The write may still take effect, and undo that of another node.
+      this.#state.recordFailedWrite(region, unhealed);
+      this.#state.desync(region, without(unhealed, maskOf(legs.primary)));
+    }
+    done({ isComplete: isComplete && !mayDiffer, suppliers, failedTargets });
+  }
+}
+
+function* zeroes(ranges: ByteRanges, targets: LegMask, pieceBytes: number): Transfers<void> {
+  for (const range of ranges) {
+    for (const piece of unitsOf(range, pieceBytes)) yield { source: null, targets, ...piece };
+  }
+}

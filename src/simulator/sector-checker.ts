@@ -1,0 +1,119 @@
+/**
+ * Checks the handling of unreadable sectors:
+ *
+ * - a read fails only for a sector that it has failed to get from every leg in sync, or a lost one;
+ * - a sector is lost only after the administrator has agreed, and every leg in sync has failed to read it;
+ * - zeroes replace a sector only when no crash can forget that it is lost, and are never read.
+ */
+import type { ByteRange } from '../byte-ranges.ts';
+import { overlaps } from '../byte-ranges.ts';
+import type { Effect, MirrorEvent } from '../engine/effect.ts';
+import type { Engine } from '../engine/engine.ts';
+import type { SectorRead } from '../engine/input.ts';
+import type { LegMask } from '../engine/leg-mask.ts';
+import { has, legsOf, maskOf, NO_LEGS, union, without } from '../engine/leg-mask.ts';
+import type { LegIndex, RegionIndex } from '../units.ts';
+import type { Oracle } from './oracle.ts';
+import type { SimulatedStorage } from './simulated-storage.ts';
+import type { TransferOperation } from './transfer-operation.ts';
+import { LOST_CONTENT } from './transfer-operation.ts';
+import { violate } from './violation.ts';
+
+type ReadLeg = Extract<Effect, { kind: 'readLeg' }>;
+/** For each sector the legs that could not read it. */
+type Failures = Map<number, LegMask>;
+
+export class SectorChecker {
+  readonly #storage: SimulatedStorage;
+  readonly #engine: Engine;
+  readonly #oracle: Oracle;
+  readonly #failuresOfReads = new Map<number, Failures>();
+  readonly #failuresOfTransfers: Failures = new Map();
+  /** The sectors that the administrator has given up. */
+  readonly #accepted = new Set<number>();
+
+  constructor(storage: SimulatedStorage, engine: Engine, oracle: Oracle) {
+    this.#storage = storage;
+    this.#engine = engine;
+    this.#oracle = oracle;
+  }
+
+  beforeEffect(effect: Effect): void {
+    if (effect.kind === 'event') this.#checkEvent(effect.event);
+    if (effect.kind === 'readLeg') this.#allowReserve(effect.leg, effect);
+    if (effect.kind !== 'transferSectors') return;
+    if (effect.source === null) this.#beforeZeroes(effect);
+    else this.#allowReserve(effect.source, effect);
+  }
+
+  accept(ranges: readonly ByteRange[]): void {
+    for (const sector of ranges.flatMap((range) => this.#storage.sectorsIn(range))) {
+      this.#accepted.add(sector);
+    }
+  }
+
+  /** The read has failed because of bad sectors. */
+  readFailed(effect: ReadLeg): void {
+    const failures = this.#failuresOfReads.get(effect.request) ?? new Map();
+    this.#failuresOfReads.set(effect.request, failures);
+    for (const sector of this.#storage.sectorsIn(effect)) {
+      if (this.#storage.legs[effect.leg]?.isBad(sector)) add(failures, sector, effect.leg);
+    }
+  }
+
+  transferEnded({ effect: { source }, sectors }: TransferOperation, read: SectorRead): void {
+    if (source === null || read !== 'unreadable' || sectors.length > 1) return;
+    add(this.#failuresOfTransfers, sectors[0] as number, source);
+  }
+
+  /** True if bad sectors explain a failure of this read of `range`. */
+  excusesRead(request: number, range: ByteRange): boolean {
+    if (overlaps(this.#engine.state.badBytes.lost, range)) return true;
+    const failures = [...(this.#failuresOfReads.get(request) ?? [])];
+    return failures.some(([sector, legs]) => this.#otherLegs(sector, legs) === NO_LEGS);
+  }
+
+  checkAnswer(request: number, values: readonly number[]): void {
+    if (values.includes(LOST_CONTENT)) violate(`request ${request} has read lost bytes`);
+  }
+
+  #checkEvent(event: MirrorEvent): void {
+    if (event.event !== 'bytesLost') return;
+    for (const sector of event.ranges.flatMap((range) => this.#storage.sectorsIn(range))) {
+      if (!this.#accepted.has(sector)) violate(`sector ${sector} is lost without an agreement`);
+      const failed = this.#failuresOfTransfers.get(sector) ?? NO_LEGS;
+      const [leg] = legsOf(this.#otherLegs(sector, failed));
+      if (leg !== undefined) violate(`sector ${sector} is lost, but leg ${leg} can read it`);
+    }
+  }
+
+  #beforeZeroes(range: ByteRange): void {
+    for (const sector of this.#storage.sectorsIn(range)) {
+      const bytes = this.#storage.bytesOf(sector, 1);
+      if (this.#storage.records.some(({ stateFile }) => !overlaps(stateFile?.lost ?? [], bytes))) {
+        violate(`sector ${sector} gets zeroes, but the state file does not say that it is lost`);
+      }
+      this.#storage.allowDifference(sector);
+      this.#oracle.corrupt(sector, LOST_CONTENT);
+    }
+  }
+
+  /** A leg that is out of sync may have another of the writes that a crash has interrupted. */
+  #allowReserve(leg: LegIndex, range: ByteRange): void {
+    for (const sector of this.#storage.sectorsIn(range)) {
+      const region = this.#storage.regionOf(sector) as RegionIndex;
+      if (has(this.#engine.state.reserveLegs(region), leg)) this.#oracle.leaveUndecided(sector);
+    }
+  }
+
+  /** The legs besides `legs` from which the sector could be taken. */
+  #otherLegs(sector: number, legs: LegMask): LegMask {
+    const { state } = this.#engine;
+    const region = this.#storage.regionOf(sector) as RegionIndex;
+    return without(union(state.syncMap.usableLegs(region), state.reserveLegs(region)), legs);
+  }
+}
+
+function add(failures: Failures, sector: number, leg: LegIndex): void {
+  failures.set(sector, union(failures.get(sector) ?? NO_LEGS, maskOf(leg)));
+}

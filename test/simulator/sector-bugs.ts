@@ -1,0 +1,107 @@
+/** Planted bugs in the handling of unreadable sectors (planted-bugs.ts). */
+import { NO_BYTES } from '../../src/byte-ranges.ts';
+import type { Effect } from '../../src/engine/effect.ts';
+import { Engine } from '../../src/engine/engine.ts';
+import { legsOf, maskOf, without } from '../../src/engine/leg-mask.ts';
+import type { Scenario } from '../../src/simulator/scenario.ts';
+import type { CreateEngine } from '../../src/simulator/simulated-mirror.ts';
+import type { PlantedBug } from './planted-bugs.ts';
+
+const SECTORS_FAIL: Partial<Scenario> = { badSectors: 0.15, legChanges: 0, legErrors: 0 };
+
+const changed =
+  (change: (engine: Engine) => void): CreateEngine =>
+  (options) => {
+    const engine = new Engine(options);
+    change(engine);
+    return engine;
+  };
+
+const changedTransfers = (
+  change: (effect: Extract<Effect, { kind: 'transferSectors' }>, engine: Engine) => Effect,
+) =>
+  changed((engine) => {
+    const step = engine.step.bind(engine);
+    engine.step = (input) =>
+      step(input).map((effect) =>
+        effect.kind === 'transferSectors' ? change(effect, engine) : effect,
+      );
+  });
+
+const BUGS: readonly Omit<PlantedBug, 'overrides'>[] = [
+  {
+    name: 'read fails unless one leg has the whole region',
+    violations: ['read fails without a reason'],
+    seedsMin: 10,
+    createEngine: (options) =>
+      new Engine({ ...options, sectorBytes: options.geometry.regionBytes }),
+  },
+  {
+    name: 'sector given up without asking every leg',
+    violations: ['readable sector lost'],
+    seedsMin: 20,
+    createEngine: changed(({ state }) => {
+      const sourcesOf = state.sourcesOf.bind(state);
+      state.sourcesOf = (region) => sourcesOf(region).slice(0, 1);
+    }),
+  },
+  {
+    name: 'sector given up without the administrator',
+    violations: ['sector lost without an agreement'],
+    seedsMin: 20,
+    createEngine: changed(({ state: { badBytes } }) => {
+      const record = badBytes.record.bind(badBytes);
+      badBytes.record = (range, missing) => {
+        record(range, missing);
+        badBytes.accept(missing);
+        return record(range, missing);
+      };
+    }),
+  },
+  {
+    name: 'lost bytes forgotten by the next activation',
+    violations: ['lost bytes read'],
+    seedsMin: 3,
+    createEngine: (options) => new Engine({ ...options, lost: NO_BYTES }),
+  },
+  {
+    name: 'lost bytes left out of the state file',
+    violations: ['zeroes without a record'],
+    seedsMin: 20,
+    createEngine: changed((engine) => {
+      const step = engine.step.bind(engine);
+      const withoutLost = (effect: Effect): Effect =>
+        effect.kind === 'writeState'
+          ? { ...effect, state: { ...effect.state, lost: NO_BYTES } }
+          : effect;
+      engine.step = (input) => step(input).map(withoutLost);
+    }),
+  },
+  {
+    name: 'unreadable sector not rewritten',
+    violations: ['bad sector remains'],
+    seedsMin: 20,
+    createEngine: changedTransfers((effect, { state }) => {
+      const outOfSync = legsOf(state.syncMap.outOfSyncLegs(effect.region));
+      const targets = effect.targets.filter((leg) => outOfSync.includes(leg));
+      return effect.source === null ? effect : { ...effect, targets };
+    }),
+  },
+  {
+    name: 'sector taken from a leg that has missed a write',
+    violations: ['wrong source of a copy', 'wrong source of a read'],
+    seedsMin: 5,
+    createEngine: changed(({ state }) => {
+      state.reserveLegs = (region) => {
+        const { onlineLegs } = state.syncMap;
+        const others = without(onlineLegs, state.syncMap.inSyncLegs(region));
+        return without(others, maskOf(state.legs.primary));
+      };
+    }),
+  },
+];
+
+export const SECTOR_BUGS: readonly PlantedBug[] = BUGS.map((bug) => ({
+  ...bug,
+  overrides: SECTORS_FAIL,
+}));
