@@ -133,7 +133,7 @@ class EngineWorker {
     keeper.tick();
     this.#legs.tick(now, keeper.isUnreachable);
     this.#table.tick(this.#legs.timed.elapsed);
-    runner.feed({ kind: 'tick', now });
+    runner.tick(now);
     if (this.#lifecycle.phase === 'serving') this.#checkReplaced(now);
     this.#clock.schedule(this.#tickDelay());
     this.#carryOut(this.#lifecycle.tick(engine, now, keeper.endReason !== null));
@@ -143,9 +143,7 @@ class EngineWorker {
     if (['starting', 'loading', 'draining', 'flushing'].includes(this.#lifecycle.phase))
       return TICK_EAGER_MS;
     const { recovery, check } = this.#table.engine;
-    const isThrottled =
-      recovery.isRateLimited || (check.throttle !== null && check.phase === 'running');
-    return isThrottled ? TICK_THROTTLED_MS : TICK_MS;
+    return recovery.isRateLimited || check.isRateLimited ? TICK_THROTTLED_MS : TICK_MS;
   }
 
   #checkReplaced(now: number): void {
