@@ -22,13 +22,17 @@ import type {
 /**
  * Limits of V8 for all threads that start later. After an idle period V8 would shrink the young
  * generation to 1 MiB, and then collect it 150 times a second. A request passes through more small
- * functions than V8 inlines by default.
+ * functions than V8 inlines by default. The old generation would grow to four times its live size.
  */
 export const V8_FLAGS = [
   '--min-semi-space-size=8',
+  '--heap-growing-percent=30',
   '--max-inlined-bytecode-size=1000',
   '--max-inlined-bytecode-size-cumulative=3000',
 ];
+
+/** Three semi-spaces of the size above. Under load V8 would let them grow to several times that. */
+const YOUNG_GENERATION_MIB = 24;
 
 /** The worker is started from the sources or from the compiled files, like this module. */
 const ENTRY = new URL(`./engine-worker${path.extname(import.meta.url)}`, import.meta.url);
@@ -60,6 +64,7 @@ export class WorkerClient {
       workerData: start,
       transferList: [start.gate, start.shared?.port].filter((port) => port !== undefined),
       trackUnmanagedFds: false,
+      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MIB },
     });
     this.#worker.on('message', (message: FromWorker) => {
       if ('id' in message) this.#pending.get(message.id)?.resolve(message);

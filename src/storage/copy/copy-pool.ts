@@ -47,6 +47,9 @@ type Task =
 /** Up to this many jobs use one worker, which leaves the other processors to clients. */
 const SHORT_QUEUE = 2;
 
+/** A job leaves little garbage, but V8 would let it fill tens of MiB in each worker. */
+const HEAP_LIMITS = { maxYoungGenerationSizeMb: 3 };
+
 /** The worker is started from the sources or from the compiled files, like this module. */
 const ENTRY = new URL(`./copy-worker${path.extname(import.meta.url)}`, import.meta.url);
 
@@ -217,7 +220,11 @@ export class CopyPool {
   #startWorker(): CopyWorker {
     const watchdog = new CopyWatchdog();
     const workerData: CopyWorkerStart = { ...this.#start, watchdog: watchdog.memory };
-    const thread = new Worker(ENTRY, { name: 'mirrorctl-copier', workerData });
+    const thread = new Worker(ENTRY, {
+      name: 'mirrorctl-copier',
+      workerData,
+      resourceLimits: HEAP_LIMITS,
+    });
     const queue: CopyWorker['queue'] = new Map();
     thread.on('message', (results: FromCopyWorker) => this.#handleResults(queue, results));
     thread.on('error', (error) => {
