@@ -1,8 +1,9 @@
 /**
- * The cost of a request by size of the mirror and number of connections, and the cost of an idle
- * mirror with two million regions. Legs are sparse files in memory; loads are limited by requests,
- * not by time, so that the legs stay small.
+ * The cost of a request by size of the mirror and number of connections, and the cost of a mirror
+ * of 16 TiB, idle and during recovery. Legs are sparse files in memory; loads are limited by
+ * requests, not by time, so that the legs stay small.
  */
+import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { runFioFor } from './fio.ts';
@@ -22,6 +23,7 @@ const CONNECTIONS = [1, 4, 16, 64];
 const REQUESTS = 30_000;
 const DEPTH = 64;
 const IDLE_SECONDS = 3;
+const RECOVERY_SECONDS = 15;
 /** Node.js compiles code for some time after a start. */
 const SETTLE_MS = 1000;
 
@@ -30,6 +32,7 @@ export async function benchScale(rounds: number, parent: string): Promise<string
     await bySize(rounds, parent),
     await byConnections(rounds, parent),
     await ofTwoMillionRegions(rounds, parent),
+    await whileRecovering(parent),
   ].join('\n\n');
 }
 
@@ -73,7 +76,20 @@ async function ofTwoMillionRegions(rounds: number, parent: string): Promise<stri
   return `### A mirror of 2097152 regions (medians)\n\n${table(['mirror', 'seconds until served', 'MiB resident', 'CPU when idle, %'], [['16 TiB', ...row]])}`;
 }
 
+/** An added leg makes the daemon load a second table, and then recover all regions. */
+async function whileRecovering(parent: string): Promise<string> {
+  const rows = await inMirror(parent, ['--size', '16T'], async ({ pid, state }) => {
+    mirrorctl(state, 'leg', 'add', 'm', path.join(state, '..', 'c.img'), '--yes');
+    await sleep(RECOVERY_SECONDS * 1000);
+    const peakKib = /VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
+    return [['16 TiB', residentMib(pid).toFixed(0), (Number(peakKib) / 1024).toFixed(0)]];
+  });
+  const head = ['mirror', 'MiB resident', 'MiB at most'];
+  return `### After ${RECOVERY_SECONDS} s of recovery to an added leg\n\n${table(head, rows)}`;
+}
+
 interface Engine {
+  readonly state: string;
   readonly uri: string;
   readonly pid: number;
   readonly seconds: number;
@@ -93,7 +109,12 @@ async function inMirror<Value>(
     const engine = await startMirror(state, socket);
     const seconds = (performance.now() - started) / 1000;
     try {
-      return await use({ uri: `nbd+unix:///m?socket=${socket}`, pid: engine.pid ?? 0, seconds });
+      return await use({
+        state,
+        uri: `nbd+unix:///m?socket=${socket}`,
+        pid: engine.pid ?? 0,
+        seconds,
+      });
     } finally {
       await stopServer(engine);
     }
