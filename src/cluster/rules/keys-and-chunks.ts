@@ -200,7 +200,7 @@ function textOf(
 
 /** Formats regions as Linux does CPU lists: `0-3,7`. */
 export function formatRegions(regions: Iterable<RegionIndex>): string {
-  const sorted = [...regions].sort((one, other) => one - other);
+  const sorted = new Uint32Array([...regions]).sort();
   const runs: string[] = [];
   for (let from = 0; from < sorted.length; ) {
     let to = from;

@@ -8,7 +8,7 @@
 import type { SharedChanges } from '../../dirty-log/dirty-log.ts';
 import type { RegionIndex } from '../../units.ts';
 import { CHUNK_REGIONS, chunkOf, formatRegions, parseRegions } from './keys-and-chunks.ts';
-import type { StoredTable, Writes } from './log-view.ts';
+import type { Writes } from './log-view.ts';
 import type { NodeSession } from './node-session.ts';
 import type { Answer, Compare, Progress } from './transaction.ts';
 import { all, key, OPERATIONS_MAX } from './transaction.ts';
@@ -16,25 +16,52 @@ import { putWrote } from './writes-in-gap.ts';
 
 /** Operations of a transaction besides those for chunks. */
 const FIXED_OPERATIONS = 8;
-/** Operations for a chunk besides those for its legs. */
+/** A chunk is read, and the marks in it are written. */
+const MARK_OPERATIONS = 2;
+/** Operations for a chunk that changes, besides those for its legs. */
 const CHUNK_OPERATIONS = 4;
 
 /** etcd's default limit for a request is 1.5 MiB; the rest is left for keys and comparisons. */
 const VALUE_BYTES_MAX = 1.4 * 2 ** 20;
 
-function chunksPerTransaction({ legs, regionCount }: StoredTable): number {
-  // The longest list has two of three regions: `10-11,13-14,…`.
-  const listBytes = (2 / 3) * CHUNK_REGIONS * (String(regionCount).length + 1);
-  // One for each leg but the primary, and those of marks, claims and torn regions.
-  const bySize = VALUE_BYTES_MAX / (listBytes * (legs.length + 2));
-  const byCount = (OPERATIONS_MAX - FIXED_OPERATIONS) / (CHUNK_OPERATIONS + legs.length);
-  return Math.floor(Math.min(bySize, byCount));
+/** The changes in one chunk. */
+type Part = { readonly [Kind in keyof SharedChanges]: SharedChanges[Kind][number][] } & {
+  readonly number: number;
+};
+
+function splitByChunk(changes: SharedChanges): Iterable<Part> {
+  const parts = new Map<number, Part>();
+  const partWith = (region: RegionIndex): Part => {
+    const number = chunkOf(region);
+    const part = parts.get(number) ?? {
+      number,
+      marks: [],
+      clears: [],
+      claims: [],
+      releases: [],
+      completes: [],
+    };
+    parts.set(number, part);
+    return part;
+  };
+  for (const region of changes.marks) partWith(region).marks.push(region);
+  for (const region of changes.claims) partWith(region).claims.push(region);
+  for (const region of changes.releases) partWith(region).releases.push(region);
+  for (const clear of changes.clears) partWith(clear.region).clears.push(clear);
+  for (const complete of changes.completes) partWith(complete.region).completes.push(complete);
+  return parts.values();
+}
+
+/** False if only the marks of the node change, as with each write while all legs are in sync. */
+function changesChunk({ clears, claims, releases, completes }: Part): boolean {
+  const isCopying = claims.length + releases.length + completes.length > 0;
+  return isCopying || clears.some(({ outOfSync }) => outOfSync !== 0);
 }
 
 export class LogWriter {
   readonly #session: NodeSession;
   /** The marked regions of each chunk. */
-  readonly #marks = new Map<number, ReadonlySet<RegionIndex>>();
+  readonly #marks = new Map<number, Set<RegionIndex>>();
   /** `LogView.lives` when a region was claimed. */
   readonly #livesAtClaim = new Map<RegionIndex, ReadonlyMap<string, number>>();
 
@@ -48,47 +75,71 @@ export class LogWriter {
 
   /** Returns the regions whose claim was granted. */
   *write(changes: SharedChanges): Progress<ReadonlySet<RegionIndex>> {
-    const numbers = [...new Set(regionsOf(changes).map(chunkOf))];
-    const chunksMax = chunksPerTransaction(this.#session.view.table);
     const granted = new Set<RegionIndex>();
-    for (let from = 0; from < numbers.length; from += chunksMax) {
-      const part = numbers.slice(from, from + chunksMax);
-      for (const region of yield* this.#writeChunks(changes, part)) granted.add(region);
+    for (const parts of this.#fillTransactions(splitByChunk(changes))) {
+      for (const region of yield* this.#writeChunks(parts)) granted.add(region);
     }
     return granted;
   }
 
-  *#writeChunks(changes: SharedChanges, numbers: readonly number[]): Progress<RegionIndex[]> {
-    const parts = numbers.map((number) => changesIn(changes, number));
-    const claims = parts.flatMap((part) => part.claims);
-    const claimReads = [...new Set(claims.map(chunkOf))].map((number) => all(`mark/${number}/`));
-    const reads = [...numbers.map((number) => key(`chunk/${number}`)), ...claimReads, all('life/')];
-    const marks = parts.map((part, index) => this.#marksAfter(part, numbers[index] ?? 0));
-    const leavesNoMark = (number: number, at: number): boolean =>
-      (this.#marks.has(number) || parts[at]?.completes.length !== 0) && marks[at]?.size === 0;
-    const wrote = numbers.some(leavesNoMark) ? [putWrote(this.#session.owner)] : [];
+  #fillTransactions(parts: Iterable<Part>): Part[][] {
+    const transactions: Part[][] = [];
+    let [operationsLeft, bytesLeft] = [0, 0];
+    for (const part of parts) {
+      const { operations, bytes } = this.#sizeOf(part);
+      if (operations > operationsLeft || bytes > bytesLeft) {
+        transactions.push([]);
+        [operationsLeft, bytesLeft] = [OPERATIONS_MAX - FIXED_OPERATIONS, VALUE_BYTES_MAX];
+      }
+      transactions.at(-1)?.push(part);
+      operationsLeft -= operations;
+      bytesLeft -= bytes;
+    }
+    return transactions;
+  }
+
+  /** Upper bounds. */
+  #sizeOf(part: Part): { readonly operations: number; readonly bytes: number } {
+    const { legs, regionCount } = this.#session.view.table;
+    // A list for each leg but the primary, and those of marks, claims and torn regions.
+    const regionBytes = (legs.length + 2) * (String(regionCount).length + 1);
+    // The longest list has two of three regions: `10-11,13-14,…`.
+    const listedMax = (2 / 3) * CHUNK_REGIONS;
+    if (changesChunk(part)) {
+      return { operations: CHUNK_OPERATIONS + legs.length, bytes: listedMax * regionBytes };
+    }
+    const marked = (this.#marks.get(part.number)?.size ?? 0) + part.marks.length;
+    return { operations: MARK_OPERATIONS, bytes: Math.min(marked, listedMax) * regionBytes };
+  }
+
+  *#writeChunks(parts: readonly Part[]): Progress<RegionIndex[]> {
+    const changing = parts.filter(changesChunk);
+    const claiming = parts.filter(({ claims }) => claims.length > 0);
+    const reads = [
+      ...parts.filter((part) => this.#readsChunk(part)).map(({ number }) => key(`chunk/${number}`)),
+      ...claiming.map(({ number }) => all(`mark/${number}/`)),
+      ...(changing.length > 0 ? [all('life/')] : []),
+    ];
+    const marks = parts.map((part) => this.#changeMarks(part));
+    const endsMarks = marks.some(({ endsMarks }) => endsMarks);
+    const wrote = endsMarks ? [putWrote(this.#session.owner)] : [];
     const answer = yield* this.#session.commitSurely(() => {
-      const writes = parts.map((part, index) => {
-        const number = numbers[index] ?? 0;
-        return [this.#writeChunk(part, number), this.#writeMarks(number, marks[index])];
-      });
-      const all = writes.flat();
+      const writes = [...changing.map((part) => this.#writeChunk(part)), ...marks];
       return {
-        compares: [...all.flatMap(({ compares }) => compares), ...this.#compareLives(changes)],
-        puts: [...all.flatMap(({ puts }) => puts), ...wrote],
-        deletes: all.flatMap(({ deletes }) => deletes),
+        compares: [...writes.flatMap(({ compares }) => compares), ...this.#compareLives(parts)],
+        puts: [...writes.flatMap(({ puts }) => puts), ...wrote],
+        deletes: writes.flatMap(({ deletes }) => deletes),
         reads,
       };
     });
-    for (const [index, regions] of marks.entries()) {
-      if (regions.size === 0) this.#marks.delete(numbers[index] ?? 0);
-      else this.#marks.set(numbers[index] ?? 0, regions);
-    }
     for (const { releases, completes } of parts) {
       for (const region of releases) this.#livesAtClaim.delete(region);
       for (const { region } of completes) this.#livesAtClaim.delete(region);
     }
-    return this.#grantedOf(claims, answer);
+    return this.#grantedOf(
+      claiming.flatMap(({ claims }) => claims),
+      answer,
+    );
   }
 
   /** A claim is granted if no other node had marked or claimed the region before. */
@@ -107,22 +158,31 @@ export class LogWriter {
     return granted;
   }
 
-  #marksAfter(changes: SharedChanges, number: number): ReadonlySet<RegionIndex> {
-    const marks = new Set(this.#marks.get(number));
-    for (const { region } of changes.completes) marks.add(region);
-    for (const { region } of changes.clears) marks.delete(region);
-    for (const region of changes.marks) marks.add(region);
-    return marks;
+  /** A new mark must find the claims of other nodes. A node that uses the mirror alone has none. */
+  #readsChunk(part: Part): boolean {
+    return this.#session.mode === 'shared' || part.clears.length > 0 || changesChunk(part);
   }
 
-  #writeMarks(number: number, regions: ReadonlySet<RegionIndex> = new Set()): Writes {
+  /** `endsMarks`: the node may have written in the chunk, and no mark remains to show that. */
+  #changeMarks(part: Part): Writes & { readonly endsMarks: boolean } {
+    const { number, completes, clears } = part;
+    const mayHaveWritten = this.#marks.has(number) || completes.length > 0;
+    const marks = this.#marks.get(number) ?? new Set();
+    for (const { region } of completes) marks.add(region);
+    for (const { region } of clears) marks.delete(region);
+    for (const region of part.marks) marks.add(region);
     const mark = key(`mark/${number}/${this.#session.owner}`);
-    return regions.size === 0
-      ? { compares: [], puts: [], deletes: [mark] }
-      : { compares: [], puts: [{ ...mark, value: formatRegions(regions) }], deletes: [] };
+    if (marks.size === 0) {
+      this.#marks.delete(number);
+      return { compares: [], puts: [], deletes: [mark], endsMarks: mayHaveWritten };
+    }
+    this.#marks.set(number, marks);
+    const puts = [{ key: mark.key, value: formatRegions(marks) }];
+    return { compares: [], puts, deletes: [], endsMarks: false };
   }
 
-  #writeChunk(changes: SharedChanges, number: number): Writes {
+  #writeChunk(changes: Part): Writes {
+    const { number } = changes;
     const { view, owner } = this.#session;
     const chunk = view.chunk(number).copy();
     for (const region of changes.releases) chunk.release(region, owner);
@@ -141,9 +201,9 @@ export class LogWriter {
     return legs.every((leg) => before?.get(leg) === view.lives.get(leg));
   }
 
-  #compareLives({ completes }: SharedChanges): Compare[] {
+  #compareLives(parts: readonly Part[]): Compare[] {
     const { legs, view } = this.#session;
-    return completes.length === 0
+    return parts.every(({ completes }) => completes.length === 0)
       ? []
       : legs.map((leg) => ({
           ...{ key: `life/${leg}`, target: 'modRevision', equals: view.lives.get(leg) ?? 0 },
@@ -159,15 +219,4 @@ export function regionsOf(changes: SharedChanges): RegionIndex[] {
     ...releases,
     ...[...clears, ...completes].map(({ region }) => region),
   ];
-}
-
-function changesIn(changes: SharedChanges, number: number): SharedChanges {
-  const isHere = (region: RegionIndex) => chunkOf(region) === number;
-  return {
-    marks: changes.marks.filter(isHere),
-    clears: changes.clears.filter(({ region }) => isHere(region)),
-    claims: changes.claims.filter(isHere),
-    releases: changes.releases.filter(isHere),
-    completes: changes.completes.filter(({ region }) => isHere(region)),
-  };
 }

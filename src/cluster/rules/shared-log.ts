@@ -28,6 +28,7 @@ import { RegionBitset } from '../../dirty-log/region-bitset.ts';
 import { invariant } from '../../invariant.ts';
 import type { RegionCount, RegionIndex } from '../../units.ts';
 import { byteCount, regionCount, SECTOR_BYTES } from '../../units.ts';
+import { WaitingClears } from './waiting-clears.ts';
 
 /** What the log says about a region. */
 export interface RegionFact extends RegionLegs {
@@ -35,11 +36,11 @@ export interface RegionFact extends RegionLegs {
   readonly isClaimed: boolean;
 }
 
-interface Clear {
-  readonly outOfSync: number;
-  /** The epoch of the mark. */
-  readonly epoch: LogEpoch;
-}
+/**
+ * Clears in chunks that are marked anyway cost almost nothing. A write has those of so many further
+ * chunks: few if requests wait for it, otherwise about as many as one transaction takes.
+ */
+const CLEARED_CHUNKS = { marks: 2, clears: 48 } as const;
 
 export class SharedLog implements DirtyLog {
   readonly type = 'shared';
@@ -56,7 +57,7 @@ export class SharedLog implements DirtyLog {
   readonly #copying = new Set<RegionIndex>();
   /** Changes for the next write. */
   #newMarks = new Set<RegionIndex>();
-  #clears = new Map<RegionIndex, Clear>();
+  readonly #clears = new WaitingClears();
   #newClaims = new Set<RegionIndex>();
   #releases = new Set<RegionIndex>();
   #completes = new Map<RegionIndex, number>();
@@ -85,8 +86,7 @@ export class SharedLog implements DirtyLog {
   mark(region: RegionIndex): LogEpoch {
     const marked = this.#marks.get(region);
     if (marked !== undefined) return marked;
-    const clear = this.#clears.get(region);
-    this.#clears.delete(region);
+    const clear = this.#clears.remove(region);
     if (clear === undefined) this.#newMarks.add(region);
     const epoch = clear?.epoch ?? this.#nextEpoch;
     this.#marks.set(region, epoch);
@@ -98,7 +98,7 @@ export class SharedLog implements DirtyLog {
     if (epoch === undefined) return;
     this.#marks.delete(region);
     this.#outOfSync[region] = (this.#outOfSync[region] ?? 0) | outOfSync;
-    if (!this.#newMarks.delete(region)) this.#clears.set(region, { outOfSync, epoch });
+    if (!this.#newMarks.delete(region)) this.#clears.add({ region, outOfSync, epoch });
   }
 
   admits(region: RegionIndex): boolean {
@@ -126,7 +126,7 @@ export class SharedLog implements DirtyLog {
     }
     this.#completes.set(region, outOfSync);
     this.#outOfSync[region] = outOfSync;
-    this.#clears.delete(region);
+    this.#clears.remove(region);
     this.#newMarks.delete(region);
     this.#marks.set(region, 0);
   }
@@ -134,7 +134,7 @@ export class SharedLog implements DirtyLog {
   owes(): 'nothing' | 'clears' | 'marks' {
     const urgent = [this.#newMarks, this.#newClaims, this.#releases, this.#completes];
     if (urgent.some(({ size }) => size > 0)) return 'marks';
-    return this.#clears.size > 0 ? 'clears' : 'nothing';
+    return this.#clears.isEmpty ? 'nothing' : 'clears';
   }
 
   takeWrite(): LogWrite | null {
@@ -142,15 +142,14 @@ export class SharedLog implements DirtyLog {
     if (this.#inFlight !== null || owed === 'nothing') return null;
     const changes: SharedChanges = {
       marks: [...this.#newMarks],
-      clears: [...this.#clears].map(([region, { outOfSync }]) => ({ region, outOfSync })),
+      clears: this.#clears.take([...this.#newMarks, ...this.#newClaims], CLEARED_CHUNKS[owed]),
       claims: [...this.#newClaims],
       releases: [...this.#releases],
       completes: [...this.#completes].map(([region, outOfSync]) => ({ region, outOfSync })),
     };
     this.#inFlight = changes;
-    this.#clearsInFlight = new Set(this.#clears.keys());
+    this.#clearsInFlight = new Set(changes.clears.map(({ region }) => region));
     this.#newMarks = new Set();
-    this.#clears = new Map();
     this.#newClaims = new Set();
     this.#releases = new Set();
     this.#completes = new Map();
