@@ -23,7 +23,7 @@
  * Bytes 16 to 1023 and the slack are preserved.
  *
  * Compatible with: Linux 6.12 drivers/md/dm-log.c (`disk_resume`, `disk_flush`). Different on
- * purpose: only changed blocks are written (the kernel writes the whole area), and resync work
+ * purpose: only changed blocks and small gaps are written (the kernel writes all), and resync work
  * causes no writes.
  */
 
@@ -47,6 +47,13 @@ import type { RegionBitset } from './region-bitset.ts';
 
 /** The epoch of the resume's write, and of marks that are already durable. */
 const RESUME_EPOCH: LogEpoch = 0;
+
+/**
+ * Each part of a write is a request of its own, which costs more than some unchanged blocks. So from
+ * this number of changed blocks on, those that are near each other are written as one part.
+ */
+const JOINED_BLOCKS_MIN = 4;
+const JOINED_GAP_BYTES_MAX = 32 * 1024;
 
 export interface ResumedLog {
   readonly log: DiskLog;
@@ -219,15 +226,16 @@ export class DiskLog implements DirtyLog {
 
   #copyBlocks(blocks: readonly number[]): LogWrite['parts'] {
     const parts: { offset: number; bytes: Uint8Array }[] = [];
+    const gapMax = blocks.length < JOINED_BLOCKS_MIN ? 0 : JOINED_GAP_BYTES_MAX / this.#blockBytes;
     for (let index = 0; index < blocks.length; ) {
       const first = blocks[index] ?? 0;
-      let count = 1;
-      while (blocks[index + count] === first + count) count += 1;
+      let next = first;
+      for (; (blocks[index] ?? Infinity) - next <= gapMax; index += 1)
+        next = (blocks[index] ?? 0) + 1;
       const offset = first * this.#blockBytes;
-      const end = offset + count * this.#blockBytes;
+      const end = next * this.#blockBytes;
       this.#handed.set(this.#image.subarray(offset, end), offset);
       parts.push({ offset, bytes: this.#handed.subarray(offset, end) });
-      index += count;
     }
     return parts;
   }

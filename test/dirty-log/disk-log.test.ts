@@ -6,7 +6,12 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { LogEpoch, LogWrite } from '../../src/dirty-log/dirty-log.ts';
-import { encodeLogHeader, LOG_MAGIC, LOG_VERSION } from '../../src/dirty-log/disk-format.ts';
+import {
+  encodeLogHeader,
+  LOG_MAGIC,
+  LOG_VERSION,
+  logImageBytes,
+} from '../../src/dirty-log/disk-format.ts';
 import { DiskLog } from '../../src/dirty-log/disk-log.ts';
 import { RegionGeometry } from '../../src/region-geometry.ts';
 import { byteCount, regionCount, regionIndex } from '../../src/units.ts';
@@ -423,4 +428,23 @@ describe('in any order of events', () => {
       { numRuns: 100 },
     );
   });
+});
+
+test('many changed blocks are joined with the unchanged ones between them, unless those are many', () => {
+  const geometry = RegionGeometry.of(byteCount(2 ** 40), byteCount(2 ** 20));
+  const bytes = new Uint8Array(logImageBytes(geometry.regionCount, byteCount(512)));
+  const resumed = DiskLog.resume({ ...areaOf(bytes), geometry });
+  assert(resumed.ok);
+  const { log } = resumed.value;
+  const settle = () => {
+    while (log.takeWrite() !== null) log.writeEnded(true);
+  };
+  const regions = [0, 3, 9, 200].map((block) => at(block * 4096));
+  for (const region of regions) log.mark(region);
+  settle();
+  for (const region of regions) log.clear(region, 0);
+  expect(placesOf(taken(log))).toEqual([
+    [1024, 10 * 512],
+    [1024 + 200 * 512, 512],
+  ]);
 });
