@@ -38,6 +38,8 @@ import { SweepPath } from './sweep-path.ts';
 import { WritePath } from './write/write-path.ts';
 import type { LegWrite } from './write/write-request.ts';
 
+type LogInput = Extract<Input, { kind: `log${string}` | 'gatherMarks' | 'endGathering' }>;
+
 export class Engine {
   readonly state: MirrorState;
   readonly recovery: RecoveryPath;
@@ -158,10 +160,10 @@ export class Engine {
         this.#flushes.legFlushEnded(input.leg, input.outcome);
         break;
       case 'logWriteEnded':
-        this.#log.writeEnded(input.outcome);
-        break;
+      case 'gatherMarks':
+      case 'endGathering':
       case 'logNews':
-        this.#learn(input.news);
+        this.#applyToLog(input);
         break;
       case 'stateWritten':
         this.#stateWriter.writeEnded(input.outcome === 'ok');
@@ -195,6 +197,13 @@ export class Engine {
     // Other nodes may make the target the primary once it has been flushed, not before.
     if (this.state.log.type === 'shared') this.#stateWriter.writeSoon();
     this.#writes.answerUnblocked();
+  }
+
+  #applyToLog(input: LogInput): void {
+    if (input.kind === 'logWriteEnded') this.#log.writeEnded(input.outcome);
+    else if (input.kind === 'logNews') this.#learn(input.news);
+    else if (input.kind === 'gatherMarks') this.#log.gatherMarks();
+    else this.#log.endGathering();
   }
 
   #learn(news: readonly RegionNews[]): void {

@@ -58,6 +58,9 @@ export type Input =
     }
   | { readonly kind: 'legFlushEnded'; readonly leg: LegIndex; readonly outcome: IoOutcome }
   | { readonly kind: 'logWriteEnded'; readonly outcome: IoOutcome }
+  /** Before `logWriteEnded` of a slow log: its next write may wait for marks until `endGathering`. */
+  | { readonly kind: 'gatherMarks' }
+  | { readonly kind: 'endGathering' }
   /** Other nodes have changed the shared log. */
   | { readonly kind: 'logNews'; readonly news: readonly RegionNews[] }
   | { readonly kind: 'stateWritten'; readonly outcome: IoOutcome }

@@ -30,6 +30,7 @@ import { invariant } from '../invariant.ts';
 import type { LogFailurePolicy } from '../state/schema/definition.ts';
 import type { RegionIndex } from '../units.ts';
 import type { IoOutcome } from './input.ts';
+import { MarkGathering } from './mark-gathering.ts';
 import type { MirrorState } from './mirror-state.ts';
 import { RESUMED_EPOCH } from './mirror-state.ts';
 import type { StateWriter } from './state-writer.ts';
@@ -45,6 +46,7 @@ export class LogPath {
   readonly #state: MirrorState;
   readonly #stateWriter: StateWriter;
   readonly #continue: Continue;
+  readonly #gathering = new MarkGathering();
   #policy: LogFailurePolicy;
   #waiting: WritePiece[] = [];
   #isWriting = false;
@@ -101,8 +103,17 @@ export class LogPath {
   /** Runs at the end of each step: starts a write if there are changes and none is in flight. */
   startWrite(): void {
     if (this.#isWriting || !this.#isWritable()) return;
+    if (this.#gathering.delaysLog(this.#waiting.length)) return;
     const write = this.#state.log.takeWrite();
     if (write !== null) this.#start(write);
+  }
+
+  gatherMarks(): void {
+    this.#gathering.begin(this.#waiting.length);
+  }
+
+  endGathering(): void {
+    this.#gathering.end(this.#waiting.length);
   }
 
   /**

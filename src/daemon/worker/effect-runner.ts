@@ -47,6 +47,7 @@ import { ABANDONED, REFUSED } from '../../storage/timed-backend.ts';
 import type { LegIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
 import type { FailureCauses } from './failure-causes.ts';
+import { GatheringTimer } from './gathering-timer.ts';
 import type { LogKeeper } from './log-keeper.ts';
 import { sectorReadOf, transferSectors } from './sector-transfer.ts';
 
@@ -67,6 +68,8 @@ export interface EffectRunnerOptions {
   readonly hasFastZeroes: boolean;
   /** Some leg is known to write zeroes for a discard; of a remote one only after it was connected. */
   zeroesByWriting(): boolean;
+  /** As for `TickClock`. */
+  readonly wakeWithin: (delayMs: number) => void;
 }
 
 /** Handles the effects that concern the main thread or the NBD export. */
@@ -87,6 +90,7 @@ export class EffectRunner implements NbdExport {
   readonly readOnly: boolean;
   readonly #options: EffectRunnerOptions;
   readonly #host: EngineHost;
+  readonly #gathering: GatheringTimer;
   readonly #requests = new SlotTable<BlockRequest>();
   /** The time at which each request arrived, by its slot. */
   readonly #arrivedAt: number[] = [];
@@ -105,6 +109,7 @@ export class EffectRunner implements NbdExport {
   constructor(options: EffectRunnerOptions, host: EngineHost) {
     this.#options = options;
     this.#host = host;
+    this.#gathering = new GatheringTimer((input) => this.feed(input), options.wakeWithin);
     this.exportName = options.exportName;
     this.sizeBytes = options.engine.state.geometry.sizeBytes;
     this.minimumBytes = options.minimumBytes;
@@ -202,6 +207,7 @@ export class EffectRunner implements NbdExport {
 
   feed(input: Input): void {
     if (this.#stage !== 'running') return;
+    if (input.kind === 'logWriteEnded' && input.outcome === 'ok') this.#gathering.logWriteEnds();
     this.#inputs.push(input);
     // A read that waited would count as load of its leg, and the next would use another leg's cache.
     if (!this.#isInBatch || input.kind !== 'write') this.#run();
@@ -256,6 +262,7 @@ export class EffectRunner implements NbdExport {
         break;
       case 'writeLog':
       case 'writeState':
+        if (effect.kind === 'writeLog') this.#gathering.logWriteBegins();
         this.#options.keeper.write(effect, (input) => this.feed(input));
         break;
       case 'copyRegion':

@@ -122,6 +122,7 @@ export class LiveTable {
         readOnly: context.readOnly,
         hasFastZeroes: legs.every(({ kind, traits }) => kind === 'file' && !traits.mayStall),
         zeroesByWriting: () => [...legs, ...remoteLegs].some((leg) => leg?.zeroesByWriting),
+        wakeWithin: (delayMs) => path.wakeWithin(delayMs),
       },
       context,
     );
