@@ -75,9 +75,12 @@ export function startMirror(stateDir: string, socket: string): Promise<ChildProc
   return startServer([MIRRORCTL, 'activate', 'm', ...where], socket);
 }
 
-export async function stopServer(server: ChildProcess): Promise<void> {
+export async function stopServer(
+  server: ChildProcess,
+  signal: NodeJS.Signals = 'SIGTERM',
+): Promise<void> {
   const gone = new Promise((resolve) => server.once('exit', resolve));
-  server.kill('SIGTERM');
+  server.kill(signal);
   await gone;
 }
 

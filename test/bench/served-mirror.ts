@@ -1,0 +1,98 @@
+/** The processes of a mirror with two served legs, and of the etcd that has its log. */
+import type { ChildProcess } from 'node:child_process';
+import { spawn } from 'node:child_process';
+import path from 'node:path';
+import { freePorts } from '../cluster/free-ports.ts';
+import { inScratch, MIRRORCTL, mirrorctl, startServer, stopServer } from './scratch.ts';
+
+/** Stops all servers when `use` has ended. */
+export function withServers<Value>(
+  parent: string,
+  use: (servers: Servers) => Promise<Value>,
+): Promise<Value> {
+  return inScratch(parent, async (directory) => {
+    const servers = new Servers(directory);
+    try {
+      return await use(servers);
+    } finally {
+      await servers.stop();
+    }
+  });
+}
+
+export class Servers {
+  readonly directory: string;
+  readonly #servers: ChildProcess[] = [];
+  readonly #members: ChildProcess[] = [];
+
+  constructor(directory: string) {
+    this.directory = directory;
+  }
+
+  /** Returns the URI of the log. */
+  async startEtcd(memberCount: number, dataDirectory = this.directory): Promise<string> {
+    const addresses = (await freePorts(2 * memberCount)).map((port) => `127.0.0.1:${port}`);
+    const clients = addresses.slice(0, memberCount);
+    const peers = addresses.slice(memberCount).map((address) => `http://${address}`);
+    const cluster = peers.map((peer, member) => `m${member}=${peer}`).join(',');
+    for (const [member, peer] of peers.entries()) {
+      const client = `http://${clients[member]}`;
+      const words = [
+        ...['--name', `m${member}`, '--data-dir', path.join(dataDirectory, `etcd${member}`)],
+        ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
+        ...['--listen-client-urls', client, '--advertise-client-urls', client],
+        ...['--initial-cluster', cluster],
+      ];
+      this.#members.push(spawn('etcd', words, { stdio: 'ignore' }));
+    }
+    return `etcd://${clients.join(',')}`;
+  }
+
+  /** The state directory of the machine. */
+  stateOf(machine: string): string {
+    return path.join(this.directory, machine);
+  }
+
+  /** Runs a command that serves the export `name`. */
+  async serve(
+    machine: string,
+    name: string,
+    words: readonly string[],
+  ): Promise<{ readonly uri: string; readonly server: ChildProcess }> {
+    const socket = path.join(this.directory, `${machine}-${name}.nbd`);
+    const where = ['--state-dir', this.stateOf(machine), '--listen', `unix:${socket}`];
+    const server = await startServer([MIRRORCTL, ...words, ...where], socket);
+    this.#servers.push(server);
+    return { uri: `nbd+unix:///${name}?socket=${socket}`, server };
+  }
+
+  /**
+   * Creates the mirror `name` on the machine of the same name, and returns the servers of its legs.
+   * `log`: the URI of etcd, or a file.
+   */
+  async createMirror(
+    name: string,
+    log: string,
+    makeLeg: (file: string) => void,
+  ): Promise<ChildProcess[]> {
+    const fencing = log.startsWith('etcd:') ? ['--log', log] : [];
+    const legs = await Promise.all(
+      [`${name}0`, `${name}1`].map((leg) => {
+        const file = path.join(this.directory, `${leg}.img`);
+        makeLeg(file);
+        return this.serve(name, leg, ['leg', 'serve', file, ...fencing]);
+      }),
+    );
+    const uris = legs.map(({ uri }) => uri);
+    mirrorctl(this.stateOf(name), 'create', name, ...uris, '--log', log, '--nosync', '--yes');
+    return legs.map(({ server }) => server);
+  }
+
+  async stop(): Promise<void> {
+    const isRunning = (server: ChildProcess): boolean =>
+      server.exitCode === null && server.signalCode === null;
+    for (const server of this.#servers.reverse()) if (isRunning(server)) await stopServer(server);
+    // After SIGTERM, a leader would wait for a successor.
+    await Promise.all(this.#members.filter(isRunning).map((one) => stopServer(one, 'SIGKILL')));
+  }
+}
