@@ -61,19 +61,22 @@ export class SessionPort {
 
 export class SessionClient {
   readonly port: SessionPort;
+  /** As etcd has granted them. */
+  readonly leaseSeconds: number;
   readonly #worker: Worker;
 
   /** Throws LOG_UNREACHABLE, LOG_NO_QUORUM or NOT_PERMITTED. */
   static async open(start: SessionStart): Promise<SessionClient> {
     const worker = new Worker(ENTRY, { workerData: start, name: 'mirrorctl-session' });
     const [message] = (await once(worker, 'message')) as [FromSession];
-    if (message.kind === 'opened') return new SessionClient(worker);
+    if (message.kind === 'opened') return new SessionClient(worker, message.leaseSeconds);
     await worker.terminate();
     if (message.kind === 'failed') throw restoreError(message.error);
     throw new TypeError(`unexpected message ${message.kind}`);
   }
 
-  private constructor(worker: Worker) {
+  private constructor(worker: Worker, leaseSeconds: number) {
+    this.leaseSeconds = leaseSeconds;
     this.port = new SessionPort(worker);
     this.#worker = worker;
   }

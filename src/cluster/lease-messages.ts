@@ -12,6 +12,7 @@ export interface SessionStart {
   readonly access: EtcdAccess;
   /** The mirror's. */
   readonly name: string;
+  readonly leaseSeconds: number;
 }
 
 export type ToSession =
@@ -25,7 +26,8 @@ export type ToSession =
   | { readonly kind: 'close' };
 
 export type FromSession =
-  | { readonly kind: 'opened' }
+  /** `leaseSeconds`: as etcd has granted them. */
+  | { readonly kind: 'opened'; readonly leaseSeconds: number }
   /** `hadEnded`: false if the lease is still alive. */
   | { readonly kind: 'renewed'; readonly hadEnded: boolean }
   /** `answer`: null if the lease has ended. */

@@ -38,13 +38,13 @@ const SILENT = new MirrorError(
   'etcdctl endpoint health',
 );
 
-async function run(port: MessagePort, { access, name }: SessionStart): Promise<void> {
+async function run(port: MessagePort, { access, name, leaseSeconds }: SessionStart): Promise<void> {
   const post = (message: FromSession) => port.postMessage(message);
   try {
     const client = new EtcdClient(access);
-    const lease = await EtcdLease.grant(client, CALL);
+    const lease = await EtcdLease.grant(client, leaseSeconds, CALL);
     new Session(client, lease, prefixOf(name)).serve(port);
-    post({ kind: 'opened' });
+    post({ kind: 'opened', leaseSeconds: lease.seconds });
   } catch (error) {
     if (!(error instanceof MirrorError)) throw error;
     post({ kind: 'failed', error: plainError(error) });
@@ -130,7 +130,7 @@ class Session {
 
   async #replaceEndedLease(): Promise<boolean> {
     if (await this.#lease.renew()) return false;
-    this.#lease = await EtcdLease.grant(this.#client, UNLIMITED);
+    this.#lease = await EtcdLease.grant(this.#client, this.#lease.seconds, UNLIMITED);
     return true;
   }
 

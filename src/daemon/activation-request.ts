@@ -18,6 +18,8 @@ export interface ActivationRequest {
   readonly name: string;
   readonly listen: readonly ListenAddress[];
   readonly mode: JoinMode;
+  /** Of the session in etcd, if it was chosen. */
+  readonly leaseSeconds?: number | undefined;
   /** Null: as in the definition. */
   readonly readOnly: boolean | null;
   readonly io: IoOptions;

@@ -11,6 +11,7 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { prefixOf } from '../cluster/etcd/etcd-access.ts';
 import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
+import { LEASE_SECONDS_MIN, lookIntervalMs } from '../cluster/rules/lease-times.ts';
 import { LegFence, tableIn } from '../cluster/rules/leg-fencing.ts';
 import type { LegGenerations } from '../cluster/rules/leg-proof.ts';
 import { labelKey } from '../cluster/rules/leg-proof.ts';
@@ -21,7 +22,7 @@ import type { FoundLeg } from '../engine/activation/judge-leg.ts';
 import type { LegLabel } from '../state/schema/leg-label.ts';
 import { nameActivation } from '../state/schema/lineage.ts';
 
-const RUN_MS = 200;
+const RUN_MS = lookIntervalMs(LEASE_SECONDS_MIN);
 const POLL_MS = 50;
 const RETRY_MS = 1_000;
 const RECORD_MS = 10_000;
@@ -276,7 +277,9 @@ export class LegGuard {
   #run(): void {
     const fence = this.#fence;
     if (fence === null) return;
-    this.#members = new Map([...fence.members].map((node) => [`${this.#mirror}:${node}`, node]));
+    this.#members = new Map(
+      [...fence.members.keys()].map((node) => [`${this.#mirror}:${node}`, node]),
+    );
     // Idle clients, too, learn that the leg cannot be used: they connect again and are refused.
     const mayStay = (owner: string): boolean =>
       this.#problem === null ? this.#members.has(owner) : this.admits(owner);

@@ -121,6 +121,7 @@ function daemonFlags(options: ValueOf<typeof activateOptions>): string[] {
   const values = {
     'tls-certificates': options.tlsCertificates,
     'tls-psk': options.tlsPsk,
+    lease: options.leaseSeconds,
     degraded: options.degraded,
     source: options.source,
     progress: 'none',

@@ -57,6 +57,8 @@ export type ActivateOptions = Options<
       readOnly: boolean;
       /** All but `exclusive`, the default, need a log in etcd. */
       mode: 'exclusive' | 'shared' | 'standby' | 'take-over';
+      /** With a log in etcd: when others take over from this machine. 2 to 10; default: 10. */
+      leaseSeconds: number;
       /** Whether legs may be missing. Default: `auto`, if the source is present. */
       degraded: 'auto' | 'yes' | 'no';
       /** The leg to copy from, whatever the state file says. */

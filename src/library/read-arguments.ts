@@ -86,6 +86,7 @@ export const activateOptions = object(
     plain: isSet,
     readOnly: option(flag),
     mode: option(oneOf('exclusive', 'shared', 'standby', 'take-over')),
+    leaseSeconds: option(count),
     degraded: option(oneOf('auto', 'yes', 'no')),
     source: option(legName),
     direct: isSet,

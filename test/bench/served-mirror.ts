@@ -20,6 +20,9 @@ export function withServers<Value>(
   });
 }
 
+const isRunning = (server: ChildProcess): boolean =>
+  server.exitCode === null && server.signalCode === null;
+
 export class Servers {
   readonly directory: string;
   readonly #servers: ChildProcess[] = [];
@@ -88,10 +91,15 @@ export class Servers {
     return legs.map(({ server }) => server);
   }
 
+  /** Daemons and servers of legs. */
+  async stopMirrors(signal?: NodeJS.Signals): Promise<void> {
+    for (const server of this.#servers.splice(0).reverse()) {
+      if (isRunning(server)) await stopServer(server, signal);
+    }
+  }
+
   async stop(): Promise<void> {
-    const isRunning = (server: ChildProcess): boolean =>
-      server.exitCode === null && server.signalCode === null;
-    for (const server of this.#servers.reverse()) if (isRunning(server)) await stopServer(server);
+    await this.stopMirrors();
     // After SIGTERM, a leader would wait for a successor.
     await Promise.all(this.#members.filter(isRunning).map((one) => stopServer(one, 'SIGKILL')));
   }

@@ -80,7 +80,7 @@ describeUnless(noEtcd)('etcd client', async () => {
 
   test('leased keys are deleted when the lease is revoked, and the owner notices', async () => {
     const prefix = newPrefix();
-    const lease = await EtcdLease.grant(client, LIMITS);
+    const lease = await EtcdLease.grant(client, 10, LIMITS);
     await commit(prefix, { puts: [{ key: 's', value: '', isLeased: true }] }, lease.id);
     await cluster.connect().call('LeaseRevoke', { ID: lease.id }, LIMITS);
     await lease.ended;

@@ -9,7 +9,7 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { EtcdAccess } from '../../src/cluster/etcd/etcd-access.ts';
 import { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
-import { findLeaseMsMax } from '../../src/cluster/etcd/etcd-lease.ts';
+import { EtcdLease, findLeaseMsMax } from '../../src/cluster/etcd/etcd-lease.ts';
 import { methodOf } from '../../src/cluster/etcd/etcd-messages.ts';
 import { Authority, noOpenssl } from '../nbd/certificates.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
@@ -101,4 +101,7 @@ testUnless(noOpenssl)('with TLS, an address is checked, but not sent as a name',
 testUnless(noEtcd)('a dead machine is waited for as long as etcd grants a lease', async () => {
   const client = (slowElections as EtcdCluster).connect();
   expect(await findLeaseMsMax(client, LIMITS)).toBe(26_000);
+  const lease = await EtcdLease.grant(client, 3, LIMITS);
+  expect(lease.seconds).toBe(21);
+  await lease.revoke(LIMITS);
 });

@@ -6,6 +6,7 @@
  * With `--detach` the same command runs in a child process; see daemon/process/.
  */
 
+import { LEASE_SECONDS_DEFAULT, LEASE_SECONDS_MIN } from '../../cluster/rules/lease-times.ts';
 import type { ControlServer } from '../../control/server.ts';
 import type { ActivationRequest, DegradedMode } from '../../daemon/activation-request.ts';
 import type { DaemonParent } from '../../daemon/process/background-process.ts';
@@ -71,6 +72,10 @@ export const command: Command = {
       help: 'allow writes from now on, for a mirror that was defined or imported read-only',
     },
     ...JOIN_FLAGS,
+    lease: {
+      metavar: 'SECS',
+      help: 'with a log in etcd: let other machines take over when this one has not answered for SECS seconds, from 2 to 10; default 10',
+    },
     source: {
       metavar: 'LEG',
       help: 'copy from this leg (path or index), whatever the state file says; with a log in etcd, copy all regions',
@@ -347,6 +352,7 @@ async function requestFrom(
     name,
     listen: given.length > 0 ? given : [standard],
     mode: joinModeFrom(flags),
+    leaseSeconds: leaseFrom(flags.value('lease')),
     readOnly: readOnlyFrom(flags),
     degraded: degradedModeFrom(flags),
     io: await ioOptionsFrom(environment, mirror, flags),
@@ -362,6 +368,15 @@ function joinModeFrom(flags: Flags): ActivationRequest['mode'] {
   if (flags.has('take-over')) return 'takeOver';
   if (flags.has('standby')) return 'standby';
   return flags.has('shared') ? 'shared' : 'exclusive';
+}
+
+function leaseFrom(given: string | null): number | undefined {
+  if (given === null) return undefined;
+  const seconds = parseSeconds(given);
+  const isInRange = seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_DEFAULT;
+  if (isInRange && Number.isInteger(seconds)) return seconds;
+  const range = `${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_DEFAULT}`;
+  throw invalidFlag('lease', given, `use a whole number of seconds from ${range}`);
 }
 
 function degradedModeFrom(flags: Flags): DegradedMode {
@@ -427,7 +442,7 @@ function childArguments(flags: Flags, isConfirmed: boolean): string[] {
     'no-color',
   ];
   const valued = [
-    ...['source', 'io', 'io-timeout', 'degraded'],
+    ...['source', 'io', 'io-timeout', 'degraded', 'lease'],
     ...['tls-certificates', 'tls-psk'],
   ];
   return [

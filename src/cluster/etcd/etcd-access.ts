@@ -19,7 +19,7 @@ export interface EtcdAccess {
   readonly user: { readonly name: string; readonly password: string } | null;
 }
 
-/** The lease of a dead machine ends after 10 seconds, or later if etcd had to elect a leader. */
+/** The lease of a dead machine ends after at most 10 seconds, or later if etcd had to elect a leader. */
 export const LEASE_MS_MAX = 15_000;
 
 /** Of the keys of a mirror. */

@@ -1,5 +1,5 @@
 /**
- * A lease in etcd: its keys are deleted when the process does not renew it for `LEASE_SECONDS`.
+ * A lease in etcd: its keys are deleted when the process does not renew it in time.
  *
  * Only etcd decides that a lease has ended. While etcd has no quorum, no lease ends; but a leader that
  * was paused may end it when it runs again.
@@ -7,11 +7,10 @@
 import { randomInt } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { status } from '@grpc/grpc-js';
+import { LEASE_SECONDS_DEFAULT, renewalMs } from '../rules/lease-times.ts';
 import { LEASE_MS_MAX } from './etcd-access.ts';
 import type { CallLimits, EtcdClient, EtcdError } from './etcd-client.ts';
 
-const LEASE_SECONDS = 10;
-const RENEW_MS = 2_500;
 const ID_MAX = 2 ** 48 - 1;
 
 /**
@@ -19,31 +18,35 @@ const ID_MAX = 2 ** 48 - 1;
  * slow, so it is asked for a lease, which ends unused.
  */
 export async function findLeaseMsMax(client: EtcdClient, limits: CallLimits): Promise<number> {
-  const { TTL } = await client.call('LeaseGrant', { TTL: LEASE_SECONDS }, limits);
-  return LEASE_MS_MAX + 1000 * Math.max(0, TTL - LEASE_SECONDS);
+  const { TTL } = await client.call('LeaseGrant', { TTL: LEASE_SECONDS_DEFAULT }, limits);
+  return LEASE_MS_MAX + 1000 * Math.max(0, TTL - LEASE_SECONDS_DEFAULT);
 }
 
 export class EtcdLease {
   readonly id: number;
+  /** As granted: at least one and a half election timeouts of etcd. */
+  readonly seconds: number;
   /** Resolves when the lease has ended in etcd. */
   readonly ended: Promise<void>;
   readonly #client: EtcdClient;
   readonly #stop = new AbortController();
 
-  static async grant(client: EtcdClient, limits: CallLimits): Promise<EtcdLease> {
+  static async grant(client: EtcdClient, seconds: number, limits: CallLimits): Promise<EtcdLease> {
     const id = randomInt(1, ID_MAX);
-    try {
-      await client.call('LeaseGrant', { TTL: LEASE_SECONDS, ID: id }, limits);
-    } catch (error) {
-      // The answer of an earlier attempt was lost.
-      if ((error as EtcdError).code !== status.FAILED_PRECONDITION) throw error;
-    }
-    return new EtcdLease(client, id);
+    const { TTL } = await client
+      .call('LeaseGrant', { TTL: seconds, ID: id }, limits)
+      .catch((error: EtcdError) => {
+        if (error.code !== status.FAILED_PRECONDITION) throw error;
+        // The answer of an earlier attempt was lost.
+        return client.call('LeaseKeepAlive', { ID: id }, limits);
+      });
+    return new EtcdLease(client, id, Math.max(seconds, TTL));
   }
 
-  private constructor(client: EtcdClient, id: number) {
+  private constructor(client: EtcdClient, id: number, seconds: number) {
     this.#client = client;
     this.id = id;
+    this.seconds = seconds;
     this.ended = this.#keepAlive();
   }
 
@@ -67,7 +70,7 @@ export class EtcdLease {
     const { signal } = this.#stop;
     // etcd refuses the transactions of the node, too, and they report it.
     while (!signal.aborted && (await this.renew().catch(() => true))) {
-      await setTimeout(RENEW_MS, null, { signal }).catch(() => {});
+      await setTimeout(renewalMs(this.seconds), null, { signal }).catch(() => {});
     }
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Ends the marks and claims of dead nodes, once no leg serves them any more:
  *
- *   the session has ended ─▶ every leg has written `seen` since, or was silent for 5.5 s
+ *   the session has ended ─▶ every leg has written `seen` since, or was silent (lease-times.ts)
  *                            ─▶ marked regions are torn ─▶ claims, debts and `seq` are deleted
  *
  * Several nodes may do this at the same time.
@@ -10,13 +10,11 @@ import type { LegMask } from '../../engine/leg-mask.ts';
 import { maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
 import type { LegIndex } from '../../units.ts';
 import { parseRegions } from './keys-and-chunks.ts';
+import { silenceMsOf, termsKeys } from './lease-times.ts';
 import type { NodeSession } from './node-session.ts';
 import type { Answer, Progress } from './transaction.ts';
 import { all, ask, find, findAll, key, ownerOfSession, partOf } from './transaction.ts';
 import { putWrote } from './writes-in-gap.ts';
-
-/** A leg that writes no `seen` for so long serves no node whose session has ended (leg-fencing.ts). */
-export const SILENCE = 5_500;
 
 interface Death {
   /** A revision at which the session had ended. */
@@ -44,7 +42,8 @@ export class DeadNodes {
 
   /** Removes the dead nodes that all legs have cut off, and returns the others. */
   *removeCutOff(): Progress<string[]> {
-    const look = yield* ask({ reads: [all('seq/'), all('sess/'), all('seen/')] });
+    const terms = this.#session.legs.flatMap(termsKeys);
+    const look = yield* ask({ reads: [all('seq/'), all('sess/'), ...terms] });
     const dead = deadOwners(look);
     if (dead.includes(this.#session.owner)) yield* this.#session.stop('sessionLost');
     for (const owner of this.#deaths.keys()) if (!dead.includes(owner)) this.#deaths.delete(owner);
@@ -60,9 +59,9 @@ export class DeadNodes {
     const { now, legs } = this.#session;
     const death = this.#deaths.get(owner) ?? { revision: look.revision, noticedAt: now };
     this.#deaths.set(owner, death);
-    if (now - death.noticedAt >= SILENCE) return true;
+    const isSilent = (leg: string) => now - death.noticedAt >= silenceMsOf(look, leg, owner);
     const seenBy = (leg: string) => Number(find(look, `seen/${leg}`)?.value ?? 0);
-    return legs.every((leg) => seenBy(leg) >= death.revision);
+    return legs.every((leg) => seenBy(leg) >= death.revision || isSilent(leg));
   }
 
   *#remove(owner: string): Progress<void> {

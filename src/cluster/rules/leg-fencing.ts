@@ -4,11 +4,11 @@
  *
  *   start ─▶ look ─▶ close connections of other nodes, wait until their I/O has ended ─▶ write `seen`
  *              ▲                                                                            │
- *              └──────────────────────────── every second ──────────────────────────────────┘
+ *              └──────────────────── ten times in the shortest lease ───────────────────────┘
  *
  * Invariants:
- * - a node is served only for `VALID_FOR` after the beginning of the last complete look, so a leg that
- *   writes no `seen` for longer than that serves no dead node;
+ * - a node is served only for half of its lease after the beginning of the last complete look, so a
+ *   leg that writes no `seen` for longer than that serves no dead node (lease-times.ts);
  * - when the leg may have lost unflushed writes (another life), all regions that were marked or torn
  *   are missing on it before it serves a node. If it was the primary, another leg becomes the primary
  *   first;
@@ -19,6 +19,14 @@
  */
 import type { FoundLeg, Verdict } from '../../engine/activation/judge-leg.ts';
 import { isProved } from '../../engine/activation/judge-leg.ts';
+import type { Leases } from './lease-times.ts';
+import {
+  LEASE_SECONDS_DEFAULT,
+  leasesIn,
+  lookIntervalMs,
+  putTerms,
+  validityMs,
+} from './lease-times.ts';
 import type { LossOutcome } from './leg-loss.ts';
 import { LegLoss, lossKeys } from './leg-loss.ts';
 import { judgeSharedLeg, LegGenerations, labelKey, proofKeys } from './leg-proof.ts';
@@ -32,13 +40,9 @@ import {
   findAll,
   isAsIn,
   key,
-  ownerOfSession,
   partOf,
   TransactionSequence,
 } from './transaction.ts';
-
-const VALID_FOR = 5_000;
-const LOOK_INTERVAL = 1_000;
 
 export interface LegFenceOptions {
   /** As in the table. */
@@ -57,7 +61,7 @@ export class LegFence {
   readonly #options: LegFenceOptions;
   readonly #sequence = new TransactionSequence(this.#run());
   #now = 0;
-  #members: ReadonlySet<string> = new Set();
+  #members: Leases = new Map();
   /** Nodes that may wrongly regard this leg as the primary. */
   #outdated: ReadonlySet<string> = new Set();
   /** The beginning of the last complete look. */
@@ -112,7 +116,7 @@ export class LegFence {
   }
 
   /** Nodes with a session. The caller closes the connections of all others, then calls `cutOff`. */
-  get members(): ReadonlySet<string> {
+  get members(): Leases {
     return this.#members;
   }
 
@@ -128,8 +132,8 @@ export class LegFence {
 
   /** True if the leg may carry out a request of this node now. */
   admits(owner: string, now: number): boolean {
-    const isValid = !this.#isSetBack && now - this.#lookedAt < VALID_FOR;
-    return isValid && this.#members.has(owner);
+    const lease = this.#members.get(owner);
+    return lease !== undefined && !this.#isSetBack && now - this.#lookedAt < validityMs(lease);
   }
 
   /** The same for a read. Only the primary has all writes, so the node must know which leg that is. */
@@ -143,7 +147,7 @@ export class LegFence {
       if (generations !== null) yield* this.#serve(generations);
       // A leg and its copy must not take the record from each other while no node wants them.
       const isUnwanted = generations !== null || this.#refusal !== null;
-      yield* this.#pause(isUnwanted ? Infinity : LOOK_INTERVAL);
+      yield* this.#pause(isUnwanted ? Infinity : this.#lookInterval);
     }
   }
 
@@ -151,9 +155,13 @@ export class LegFence {
   *#serve(generations: LegGenerations): Progress<void> {
     this.#generations = generations;
     while (!generations.hasBegun) yield null;
-    while (yield* this.#look(generations)) yield* this.#pause(LOOK_INTERVAL);
+    while (yield* this.#look(generations)) yield* this.#pause(this.#lookInterval);
     this.#generations = null;
-    this.#members = new Set();
+    this.#members = new Map();
+  }
+
+  get #lookInterval(): number {
+    return lookIntervalMs(Math.min(LEASE_SECONDS_DEFAULT, ...this.#members.values()));
   }
 
   *#pause(interval: number): Progress<void> {
@@ -174,7 +182,7 @@ export class LegFence {
     this.#compareSeen(look);
     if (!generations.learn(look, table)) return false;
     const stored: StoredPrimary = JSON.parse(primary.value);
-    this.#members = new Set(findAll(look, 'sess/').map(ownerOfSession));
+    this.#members = leasesIn(look);
     // Each transaction of a node proves that it knows the primary.
     const outdated = findAll(look, 'seq/').filter((seq) => seq.modRevision < primary.modRevision);
     this.#outdated = new Set(stored.leg === leg ? [] : outdated.map(partOf));
@@ -182,7 +190,11 @@ export class LegFence {
     while (!this.#isCutOff) yield null;
     const { isCommitted } = yield* ask({
       compares: [seen, labelKey(leg).key].map((name) => isAsIn(look, name)),
-      puts: [{ key: seen, value: String(look.revision) }, ...generations.record(look.revision)],
+      puts: [
+        { key: seen, value: String(look.revision) },
+        ...putTerms(leg, this.#members),
+        ...generations.record(look.revision),
+      ],
     });
     // Otherwise an earlier attempt was committed; the next look finds its value.
     if (!isCommitted) return true;

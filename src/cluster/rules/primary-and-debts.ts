@@ -9,10 +9,10 @@ import type { PersistentState } from '../../engine/effect.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
 import { has, maskOf, NO_LEGS, without } from '../../engine/leg-mask.ts';
 import type { LegIndex } from '../../units.ts';
-import { SILENCE } from './dead-nodes.ts';
+import { leasesIn, silenceMsOf, termsKeys } from './lease-times.ts';
 import type { NodeSession, StoredPrimary } from './node-session.ts';
 import type { Entry, Progress, Transaction } from './transaction.ts';
-import { ask, find, isComplete, isUnchanged, key, partOf } from './transaction.ts';
+import { all, ask, find, findAll, isComplete, isUnchanged, key, partOf } from './transaction.ts';
 
 const MOVE_TIME_MAX = 5_000;
 
@@ -93,11 +93,14 @@ export class StateRecord {
    */
   *awaitFormerPrimary(former: Entry): Progress<void> {
     const session = this.#session;
-    const seen = key(`seen/${partOf(former)}`);
-    for (const end = session.now + SILENCE; session.now < end; ) {
-      const look = yield* ask({ reads: [seen, key(former.key)] });
+    const leg = partOf(former);
+    const reads = [...termsKeys(leg), key(former.key), all('sess/'), all('seq/')];
+    for (const beganAt = session.now; ; ) {
+      const look = yield* ask({ reads });
       if (find(look, former.key) === undefined) return;
-      if (Number(find(look, seen.key)?.value ?? 0) >= former.modRevision) break;
+      if (Number(find(look, `seen/${leg}`)?.value ?? 0) >= former.modRevision) break;
+      const readers = [...leasesIn(look).keys(), ...findAll(look, 'seq/').map(partOf)];
+      if (readers.every((owner) => session.now - beganAt >= silenceMsOf(look, leg, owner))) break;
       yield* session.pause();
     }
     yield* ask({ compares: [isUnchanged(former)], deletes: [key(former.key)] });

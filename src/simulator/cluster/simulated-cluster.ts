@@ -3,6 +3,7 @@
  * of messages. ../PROMISES.md lists the faults and what is checked.
  */
 
+import { LEASE_SECONDS_DEFAULT } from '../../cluster/rules/lease-times.ts';
 import { createMirror } from '../../cluster/rules/new-mirror.ts';
 import type { JoinMode } from '../../cluster/rules/node-session.ts';
 import { changeTable } from '../../cluster/rules/table-change.ts';
@@ -14,7 +15,7 @@ import { ClusterChecker } from './cluster-checker.ts';
 import type { ClientGroup } from './simulated-client.ts';
 import { SimulatedClient } from './simulated-client.ts';
 import type { DaemonOptions } from './simulated-daemon.ts';
-import { LEASE, SimulatedDaemon } from './simulated-daemon.ts';
+import { SimulatedDaemon } from './simulated-daemon.ts';
 import { REGION_BLOCKS, SimulatedLeg } from './simulated-leg.ts';
 import type { NetworkOptions } from './simulated-network.ts';
 import { SimulatedNetwork } from './simulated-network.ts';
@@ -33,6 +34,8 @@ const RESTORE_STEPS = 30;
 /** Simulated time after the last fault. */
 const SETTLE_STEP = 2_000;
 const SETTLE_STEPS_MAX = 2_000;
+/** In seconds, for a third of the seeds. Legs serve each for longer than a `SETTLE_STEP`. */
+const MIXED_LEASES = [5, 7, LEASE_SECONDS_DEFAULT];
 
 export interface ClusterOptions extends NetworkOptions, Pick<DaemonOptions, 'changeNode'> {
   /** Several nodes at the same time; otherwise one is active and others take over. */
@@ -106,7 +109,7 @@ export class SimulatedCluster {
     this.#endFaults();
     for (let step = 0; step < RESTORE_STEPS; step += 1) this.#runInOrder(() => {});
     for (const { id, fence } of noticing) {
-      const isServing = [...fence.members].some((owner) => fence.admits(owner, this.network.now));
+      const isServing = [...fence.members.keys()].some((owner) => fence.admits(owner, this.network.now));
       if (isServing) violate(`${id} serves nodes although etcd was set back`);
     }
     return noticing.length;
@@ -153,9 +156,7 @@ export class SimulatedCluster {
   #passTime(step: number): void {
     const { network } = this;
     network.passTime(step);
-    const expired = this.#daemons.filter(
-      ({ endedAt }) => network.now - (endedAt ?? Infinity) >= LEASE,
-    );
+    const expired = this.#daemons.filter(({ hasExpired }) => hasExpired);
     for (const { lease } of expired) network.etcd.expire(lease);
     this.#daemons = this.#daemons.filter((daemon) => !expired.includes(daemon));
     for (const client of this.#group.clients) {
@@ -166,10 +167,12 @@ export class SimulatedCluster {
   }
 
   #activate(client: SimulatedClient): void {
-    const { isShared, changeNode } = this.#options;
+    const { isShared, changeNode, seed } = this.#options;
+    const leaseSeconds =
+      seed % 3 === 0 ? this.network.random.pick(MIXED_LEASES) : LEASE_SECONDS_DEFAULT;
     const isTakingOver = this.network.hasFaults && this.network.random.chance(0.1);
     const mode: JoinMode = isShared ? 'shared' : isTakingOver ? 'takeOver' : 'standby';
-    this.#daemons.push(new SimulatedDaemon(this, client, { mode, changeNode }));
+    this.#daemons.push(new SimulatedDaemon(this, client, { mode, leaseSeconds, changeNode }));
   }
 
   #request(): void {

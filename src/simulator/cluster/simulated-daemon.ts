@@ -6,6 +6,7 @@
 
 import type { Joined, JoinFailure, JoinHost, Steps } from '../../cluster/rules/join-and-rejoin.ts';
 import { JoinLoop } from '../../cluster/rules/join-and-rejoin.ts';
+import { sessionId } from '../../cluster/rules/lease-times.ts';
 import { LogClient } from '../../cluster/rules/log-client.ts';
 import type { JoinMode } from '../../cluster/rules/node-session.ts';
 import type { Unanswered } from '../../cluster/rules/shared-engine.ts';
@@ -17,10 +18,12 @@ import type { SimulatedClient } from './simulated-client.ts';
 import type { ClusterParts, ClusterRequest } from './simulated-node.ts';
 import { SimulatedNode } from './simulated-node.ts';
 
-export const LEASE = 10_000;
+/** The longest one. */
+const LEASE = 10_000;
 
 export interface DaemonOptions {
   readonly mode: JoinMode;
+  readonly leaseSeconds: number;
   /** Plants a bug in each session. */
   readonly changeNode?: ((node: SimulatedNode) => void) | undefined;
 }
@@ -54,6 +57,11 @@ export class SimulatedDaemon {
     this.#parts = parts;
     this.#options = options;
     this.#mainThread = this.#run();
+  }
+
+  get hasExpired(): boolean {
+    const deadFor = this.#parts.network.now - (this.endedAt ?? Infinity);
+    return deadFor >= 1_000 * this.#options.leaseSeconds;
   }
 
   get isServing(): boolean {
@@ -193,7 +201,7 @@ export class SimulatedDaemon {
     const { network } = this.#parts;
     return {
       now: () => network.now,
-      newId: () => network.newId(),
+      newId: () => sessionId(network.newId(), this.#options.leaseSeconds),
       createClient: (options) => {
         this.#logClient = new LogClient(options);
         return this.#logClient;

@@ -70,7 +70,7 @@ export class EtcdTenure implements Tenure {
     this.isReadOnly = request.readOnly ?? definition.readOnly;
     this.clients = new KnownClients(request.paths, definition, this.isReadOnly, contents.gap);
     const copies = describeActivation(definition, this.plan, this.isReadOnly, missing);
-    this.notes = [...copies, ...this.clients.notes];
+    this.notes = [...copies, ...this.clients.notes, ...describeLease(request, session)];
     this.missingAtStart = missing;
     // Legs that cannot be reached are offline only until they are connected.
     this.table = createTable({ definition, devices, missing: findOfflineLegs(definition) });
@@ -202,4 +202,13 @@ export class EtcdTenure implements Tenure {
     await this.#session.close();
     this.#lock.release();
   }
+}
+
+function describeLease(
+  { name, leaseSeconds }: ActivationRequest,
+  { client }: SharedSession,
+): string[] {
+  if (leaseSeconds === undefined || client.leaseSeconds === leaseSeconds) return [];
+  const granted = `the lease lasts ${client.leaseSeconds} seconds, not ${leaseSeconds}`;
+  return [`${name}: ${granted}: etcd grants at least 1.5 times its --election-timeout`];
 }

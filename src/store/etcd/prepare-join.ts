@@ -67,11 +67,11 @@ async function acquire(
   lock: MirrorLock,
   wait: ActivationWait,
 ): Promise<Tenure> {
-  const { paths, source, mode, degraded } = request;
+  const { source, degraded } = request;
   if (request.readOnly === false) await StoredMirror.with(known, allowWrites);
   if (source !== null)
     await StoredMirror.with(known, (stored) => resetSharedLog(stored, source, wait));
-  const session = await SharedSession.open(paths, known, mode, wait);
+  const session = await SharedSession.open(known, request, wait);
   try {
     const [missingLeg] = session.table.missing.values();
     if (degraded === 'no' && missingLeg !== undefined) throw missingLeg;

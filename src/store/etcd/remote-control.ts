@@ -62,7 +62,7 @@ export async function askNode(
     watch.close();
   }
   const host = hostOf(node);
-  const hint = 'try again; if that machine has died, its session ends after 10 seconds';
+  const hint = 'try again; if that machine has died, its session ends within 10 seconds';
   throw new MirrorError(
     'ENGINE_UNREACHABLE',
     `the daemon on ${host} does not answer`,

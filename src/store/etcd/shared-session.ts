@@ -11,6 +11,7 @@ import { SessionClient } from '../../cluster/lease-client.ts';
 import { restoreError } from '../../cluster/lease-messages.ts';
 import type { Joined, JoinFailure, JoinHost, Steps } from '../../cluster/rules/join-and-rejoin.ts';
 import { JoinLoop } from '../../cluster/rules/join-and-rejoin.ts';
+import { LEASE_SECONDS_DEFAULT, sessionId } from '../../cluster/rules/lease-times.ts';
 import type { LogClient, LogContents } from '../../cluster/rules/log-client.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
 import type { EndReason, JoinMode } from '../../cluster/rules/node-session.ts';
@@ -18,6 +19,7 @@ import { ownerOf } from '../../cluster/rules/owner-name.ts';
 import { all, find, partOf } from '../../cluster/rules/transaction.ts';
 import type { LoadedSession } from '../../cluster/run-log-client.ts';
 import { SharedNode } from '../../cluster/run-log-client.ts';
+import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { ActivationWait } from '../../daemon/activation-wait.ts';
 import { untilLimit } from '../../daemon/time-limit.ts';
 import { MirrorError } from '../../errors.ts';
@@ -75,13 +77,12 @@ export class SharedSession {
    * errors of `StoredMirror`, and that of a primary that cannot be replaced.
    */
   static async open(
-    paths: StatePaths,
     known: MirrorDefinition,
-    mode: JoinMode,
+    { paths, mode, leaseSeconds = LEASE_SECONDS_DEFAULT }: ActivationRequest,
     wait: ActivationWait,
   ): Promise<SharedSession> {
     const access = findEtcdAccess(etcdUriOf(known) ?? '', process.env);
-    const client = await SessionClient.open({ access, name: known.name });
+    const client = await SessionClient.open({ access, name: known.name, leaseSeconds });
     const session = new SharedSession(paths, known, mode, client);
     try {
       // Before a machine of another mirror with this name is cut off.
@@ -176,7 +177,7 @@ export class SharedSession {
     let node: SharedNode;
     return {
       now: () => performance.now(),
-      newId: randomUUID,
+      newId: () => sessionId(randomUUID(), this.client.leaseSeconds),
       createClient: (options) => {
         node = new SharedNode(this.client.port, options);
         this.joining = node.client;
@@ -219,7 +220,7 @@ export class SharedSession {
   }
 
   async #fencedError(
-    reason = 'this machine did not answer etcd for 10 seconds, or etcd was restored',
+    reason = `this machine did not answer etcd for ${this.client.leaseSeconds} seconds, or etcd was restored`,
   ): Promise<MirrorError> {
     const mirror = this.#name;
     // A machine that takes over ends this session before it begins its own.

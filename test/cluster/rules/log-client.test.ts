@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { SILENCE } from '../../../src/cluster/rules/dead-nodes.ts';
 import { LogClient } from '../../../src/cluster/rules/log-client.ts';
 import type { RegionIndex } from '../../../src/units.ts';
-import { LogNode, LogScene } from './log-scene.ts';
+import { LogNode, LogScene, SILENCE } from './log-scene.ts';
 
 const region = (index: number) => index as RegionIndex;
 

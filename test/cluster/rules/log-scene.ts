@@ -1,7 +1,11 @@
 /** A mirror with two legs in a simulated etcd, and the nodes and legs that use it. */
 
 import assert from 'node:assert/strict';
-import { SILENCE } from '../../../src/cluster/rules/dead-nodes.ts';
+import {
+  LEASE_SECONDS_DEFAULT,
+  sessionId,
+  silenceMs,
+} from '../../../src/cluster/rules/lease-times.ts';
 import { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
 import { LogClient } from '../../../src/cluster/rules/log-client.ts';
 import { createMirror } from '../../../src/cluster/rules/new-mirror.ts';
@@ -14,6 +18,7 @@ import { NO_LEGS } from '../../../src/engine/leg-mask.ts';
 import { SimulatedEtcd } from '../../../src/simulator/cluster/simulated-etcd.ts';
 import type { LegIndex, RegionIndex } from '../../../src/units.ts';
 
+export const SILENCE = silenceMs(LEASE_SECONDS_DEFAULT);
 const LEGS = ['a', 'b'];
 const TRANSACTIONS_MAX = 1_000;
 
@@ -40,9 +45,9 @@ export class LogScene {
       .map(({ key, value }) => `${key}=${value}`);
   }
 
-  join(node: string, mode: JoinMode = 'exclusive'): LogNode {
+  join(node: string, mode: JoinMode = 'exclusive', leaseSeconds = LEASE_SECONDS_DEFAULT): LogNode {
     this.#clients += 1;
-    const id = `lease${this.#clients}`;
+    const id = sessionId(`lease${this.#clients}`, leaseSeconds);
     const client = new LogClient({ node, id, mode });
     const joined = new LogNode(this, client, id);
     joined.run();

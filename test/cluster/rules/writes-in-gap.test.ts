@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
-import { SILENCE } from '../../../src/cluster/rules/dead-nodes.ts';
 import { NOTHING } from '../../../src/cluster/rules/transaction.ts';
-import { LogScene } from './log-scene.ts';
+import { LogScene, SILENCE } from './log-scene.ts';
 
 /** Also waits for dead nodes, and starts the engine. */
 function activate(scene, name, mode) {

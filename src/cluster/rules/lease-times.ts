@@ -1,0 +1,66 @@
+/**
+ * The times that follow from the lease of a node, and how the machines learn of them.
+ *
+ *   node ──`sess/NODE`──▶ server of a leg ──`terms/LEG`──▶ the nodes that outlive it
+ *        names its lease    serves it for half of that       wait a tenth longer for a silent leg
+ *
+ * A mirrorctl that knows only the default lease names none and writes no terms. Then the default
+ * applies, which is the longest; so no node waits less than a leg serves.
+ */
+import { labelKey } from './leg-proof.ts';
+import type { Answer, Entry, KeyRange, Put } from './transaction.ts';
+import { find, findAll, key, ownerOfSession } from './transaction.ts';
+
+/** Also the maximum, because machines with an earlier mirrorctl wait only for that. */
+export const LEASE_SECONDS_DEFAULT = 10;
+/** The least that etcd grants with its default election timeout. */
+export const LEASE_SECONDS_MIN = 2;
+
+export const renewalMs = (leaseSeconds: number): number => leaseSeconds * 250;
+/** How often the server of a leg looks at the sessions. */
+export const lookIntervalMs = (leaseSeconds: number): number => leaseSeconds * 100;
+/** How long it serves a node after the beginning of a look. */
+export const validityMs = (leaseSeconds: number): number => leaseSeconds * 500;
+/** A leg that writes no `seen` for so long has stopped serving the node, even with a slow clock. */
+export const silenceMs = (leaseSeconds: number): number => leaseSeconds * 550;
+
+/** The seconds of the lease, by `NODE.T`. */
+export type Leases = ReadonlyMap<string, number>;
+
+/** The value of `sess/NODE`, which others only compare. */
+export function sessionId(unique: string, leaseSeconds: number): string {
+  return leaseSeconds < LEASE_SECONDS_DEFAULT ? `${unique} lease=${leaseSeconds}` : unique;
+}
+
+function leaseOf({ value }: Entry): number {
+  return Number(/ lease=([1-9])$/.exec(value)?.[1] ?? LEASE_SECONDS_DEFAULT);
+}
+
+/** `look` has read `sess/`. */
+export function leasesIn(look: Answer): Leases {
+  return new Map(findAll(look, 'sess/').map((one) => [ownerOfSession(one), leaseOf(one)]));
+}
+
+/** Belongs into each transaction that writes `seen`. The value is a list of `NODE.T=SECONDS`. */
+export function putTerms(leg: string, leases: Leases): Put[] {
+  const short = [...leases].filter(([, seconds]) => seconds < LEASE_SECONDS_DEFAULT);
+  const value = short.map(([owner, seconds]) => `${owner}=${seconds}`).join('\n');
+  return short.length === 0 ? [] : [{ key: `terms/${leg}`, value }];
+}
+
+export function termsKeys(leg: string): KeyRange[] {
+  return [key(`terms/${leg}`), key(`seen/${leg}`), labelKey(leg)];
+}
+
+/**
+ * How long to wait for a silent leg, until it serves `owner` no more. `look` has read `termsKeys` and
+ * `sess/`. The terms are void if a server has started or looked since: it may not know them.
+ */
+export function silenceMsOf(look: Answer, leg: string, owner: string): number {
+  const [terms, ...others] = termsKeys(leg).map((range) => find(look, range.key));
+  if (terms === undefined || others.some((one) => (one?.modRevision ?? 0) > terms.modRevision)) {
+    return silenceMs(LEASE_SECONDS_DEFAULT);
+  }
+  const listed = [...terms.value.matchAll(/^(.+)=([1-9])$/gm)].find(([, one]) => one === owner);
+  return silenceMs(leasesIn(look).get(owner) ?? Number(listed?.[2] ?? LEASE_SECONDS_DEFAULT));
+}
