@@ -3,6 +3,7 @@
 import { MirrorError } from '../../errors.ts';
 import { parseEtcdUri } from '../../state/schema/etcd-uri.ts';
 import { readPemFile } from '../../storage/open/read-bounded.ts';
+import { LEASE_SECONDS_DEFAULT } from '../rules/lease-times.ts';
 
 /** Plain data, which can be sent to other threads. */
 export interface EtcdAccess {
@@ -19,8 +20,10 @@ export interface EtcdAccess {
   readonly user: { readonly name: string; readonly password: string } | null;
 }
 
-/** The lease of a dead machine ends after at most 10 seconds, or later if etcd had to elect a leader. */
-export const LEASE_MS_MAX = 15_000;
+/** A lease ends so much later if etcd had to elect a leader. */
+export const ELECTION_MS = 5_000;
+/** Until the longest lease of a dead machine has ended. */
+export const LEASE_MS_MAX = 1000 * LEASE_SECONDS_DEFAULT + ELECTION_MS;
 
 /** Of the keys of a mirror. */
 export const prefixOf = (mirror: string) => `/mirrorctl/${mirror}/`;

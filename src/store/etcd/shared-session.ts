@@ -6,7 +6,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
-import { findEtcdAccess, LEASE_MS_MAX } from '../../cluster/etcd/etcd-access.ts';
+import { ELECTION_MS, findEtcdAccess } from '../../cluster/etcd/etcd-access.ts';
 import { SessionClient } from '../../cluster/lease-client.ts';
 import { restoreError } from '../../cluster/lease-messages.ts';
 import type { Joined, JoinFailure, JoinHost, Steps } from '../../cluster/rules/join-and-rejoin.ts';
@@ -143,7 +143,7 @@ export class SharedSession {
     for (let failsForMs = 0; !this.#isClosed; failsForMs += POLL_MS) {
       const { problem } = this.client.port;
       if (problem === null) failsForMs = 0;
-      else if (failsForMs >= LEASE_MS_MAX) {
+      else if (failsForMs >= 1000 * this.client.leaseSeconds + ELECTION_MS) {
         const message = `${this.#name} has ended without cleaning its log: ${problem.message}`;
         throw restoreError({ ...problem, message });
       }
