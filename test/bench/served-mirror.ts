@@ -1,6 +1,7 @@
 /** The processes of a mirror with two served legs, and of the etcd that has its log. */
 import type { ChildProcess } from 'node:child_process';
 import { spawn } from 'node:child_process';
+import { rmSync } from 'node:fs';
 import path from 'node:path';
 import { freePorts } from '../cluster/free-ports.ts';
 import { inScratch, MIRRORCTL, mirrorctl, startServer, stopServer } from './scratch.ts';
@@ -61,12 +62,14 @@ export class Servers {
     machine: string,
     name: string,
     words: readonly string[],
-  ): Promise<{ readonly uri: string; readonly server: ChildProcess }> {
+  ): Promise<{ readonly uri: string; readonly socket: string; readonly server: ChildProcess }> {
     const socket = path.join(this.directory, `${machine}-${name}.nbd`);
     const where = ['--state-dir', this.stateOf(machine), '--listen', `unix:${socket}`];
+    // A server that was killed has left it.
+    rmSync(socket, { force: true });
     const server = await startServer([MIRRORCTL, ...words, ...where], socket);
     this.#servers.push(server);
-    return { uri: `nbd+unix:///${name}?socket=${socket}`, server };
+    return { uri: `nbd+unix:///${name}?socket=${socket}`, socket, server };
   }
 
   /**
@@ -91,15 +94,8 @@ export class Servers {
     return legs.map(({ server }) => server);
   }
 
-  /** Daemons and servers of legs. */
-  async stopMirrors(signal?: NodeJS.Signals): Promise<void> {
-    for (const server of this.#servers.splice(0).reverse()) {
-      if (isRunning(server)) await stopServer(server, signal);
-    }
-  }
-
   async stop(): Promise<void> {
-    await this.stopMirrors();
+    for (const server of this.#servers.reverse()) if (isRunning(server)) await stopServer(server);
     // After SIGTERM, a leader would wait for a successor.
     await Promise.all(this.#members.filter(isRunning).map((one) => stopServer(one, 'SIGKILL')));
   }

@@ -155,6 +155,24 @@ testUnless(noEtcd)('a machine that was stopped for long changes nothing afterwar
   client.close();
 });
 
+testUnless(noEtcd ?? missing('etcdctl'))(
+  '--lease reaches etcd and the servers of the legs',
+  async () => {
+    const { first } = await createMirror();
+    for (const seconds of ['1', '11', '2.5', 'soon']) {
+      await expect(first.activate('--lease', seconds)).rejects.toThrow('from 2 to 10');
+    }
+    await first.activate('--lease', '9');
+    const read = async (...words: string[]): Promise<string> =>
+      (await execa('etcdctl', ['--endpoints', etcd?.members[0] ?? '', ...words])).stdout;
+    const terms = await read('get', '--prefix', '--print-value-only', '/mirrorctl/m/terms/');
+    expect(terms).toMatch(/^\S+=9\n\S+=9$/);
+    const session = await read('get', '--prefix', '--write-out=fields', '/mirrorctl/m/sess/');
+    const lease = Number(/"Lease" : (\d+)/.exec(session)?.[1]).toString(16);
+    expect(await read('lease', 'timetolive', lease)).toContain('granted with TTL(9s)');
+  },
+);
+
 async function writeThrough(mirror: ScratchMirror, byte: number) {
   await mirror.activate();
   const client = await mirror.connect();

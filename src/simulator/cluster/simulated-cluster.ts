@@ -109,7 +109,9 @@ export class SimulatedCluster {
     this.#endFaults();
     for (let step = 0; step < RESTORE_STEPS; step += 1) this.#runInOrder(() => {});
     for (const { id, fence } of noticing) {
-      const isServing = [...fence.members.keys()].some((owner) => fence.admits(owner, this.network.now));
+      const isServing = [...fence.members.keys()].some((owner) =>
+        fence.admits(owner, this.network.now),
+      );
       if (isServing) violate(`${id} serves nodes although etcd was set back`);
     }
     return noticing.length;
