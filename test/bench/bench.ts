@@ -7,6 +7,9 @@
  *   direct      the same with direct I/O
  *   remote      the same with one leg over TCP on this machine: behind leg serve, and qemu-nbd for quorum
  *   foreign     the same with qemu-nbd for all
+ *   tls         the loads of `remote` that write, with TLS
+ *   connections 4 KiB writes on four connections
+ *   silence     how long clients wait for a server that is stopped or killed
  *   recovery    a whole recovery against dd, cp and nbdcopy
  *   direct-recovery   the same with direct I/O
  *   remote-recovery   the same to a leg behind qemu-nbd, against nbdcopy
@@ -29,8 +32,9 @@
 import { cpus, release, tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { benchCrowd } from './crowd.ts';
+import { benchConnections } from './four-connections.ts';
 import { benchLogCost } from './log-cost.ts';
-import { benchMatrix } from './nbd-matrix.ts';
+import { benchMatrix, MATRICES } from './nbd-matrix.ts';
 import { watchOtherLoad } from './other-load.ts';
 import {
   benchDirectRecovery,
@@ -38,10 +42,12 @@ import {
   benchRecovery,
   benchRemoteRecovery,
 } from './recovery-rate.ts';
+import { benchRemoteTls } from './remote-tls.ts';
 import { benchScale } from './scale.ts';
 import { has } from './scratch.ts';
 import { benchScreen } from './screen.ts';
 import { benchSharedLog } from './shared-log-cost.ts';
+import { benchSilence } from './silent-leg.ts';
 
 const IN_MEMORY = '/dev/shm';
 const parents = [IN_MEMORY, tmpdir()];
@@ -55,11 +61,14 @@ const seconds = quick ? 1 : 3;
 const legMib = 512;
 
 const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
-  matrix: () => benchMatrix('matrix', { rounds, seconds, legMib, parent: IN_MEMORY }),
-  buffered: () => benchMatrix('buffered', { rounds, seconds, legMib, parent: tmpdir() }),
-  direct: () => benchMatrix('direct', { rounds, seconds, legMib, parent: tmpdir() }),
-  remote: () => benchMatrix('remote', { rounds, seconds, legMib, parent: IN_MEMORY }),
-  foreign: () => benchMatrix('foreign', { rounds, seconds, legMib, parent: IN_MEMORY }),
+  matrix: () => benchMatrix(MATRICES.matrix, { rounds, seconds, legMib, parent: IN_MEMORY }),
+  buffered: () => benchMatrix(MATRICES.buffered, { rounds, seconds, legMib, parent: tmpdir() }),
+  direct: () => benchMatrix(MATRICES.direct, { rounds, seconds, legMib, parent: tmpdir() }),
+  remote: () => benchMatrix(MATRICES.remote, { rounds, seconds, legMib, parent: IN_MEMORY }),
+  foreign: () => benchMatrix(MATRICES.foreign, { rounds, seconds, legMib, parent: IN_MEMORY }),
+  tls: () => benchRemoteTls(rounds, IN_MEMORY),
+  connections: () => benchConnections(rounds, IN_MEMORY),
+  silence: () => benchSilence(rounds, IN_MEMORY),
   recovery: () => benchRecovery({ rounds, legMib: quick ? 512 : 4096, parents }),
   'direct-recovery': () =>
     benchDirectRecovery({ rounds, legMib: quick ? 512 : 2048, parents: [tmpdir()] }),
@@ -76,6 +85,8 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   recovery: [],
   'direct-recovery': [],
   remote: ['fio', 'qemu-nbd'],
+  tls: ['fio', 'qemu-nbd'],
+  silence: [],
   'shared-log': ['fio', 'etcd'],
   'remote-recovery': ['nbdcopy', 'qemu-nbd'],
 };

@@ -13,10 +13,10 @@
 import path from 'node:path';
 import { RANDOM_WRITES, runFio } from './fio.ts';
 import type { LegServer, Peer } from './peers.ts';
-import { OURS, serveLeg, serveOwnLeg, startPeers } from './peers.ts';
+import { OURS, serveLeg, serveOwnLeg, startPeers, writeKeys } from './peers.ts';
 import { cpuSeconds, inScratch, makeLeg, median, stopServer, table } from './scratch.ts';
 
-interface Cell {
+export interface Cell {
   readonly name: string;
   readonly args: readonly string[];
   readonly warmUpSeconds?: number;
@@ -24,7 +24,7 @@ interface Cell {
 
 const RANDOM_READS = ['--rw=randread', '--bs=4k', '--iodepth=32'];
 
-const ONE_CONNECTION: readonly Cell[] = [
+export const ONE_CONNECTION: readonly Cell[] = [
   { name: 'randwrite 4k QD32', args: RANDOM_WRITES },
   { name: 'randread 4k QD32', args: RANDOM_READS },
   { name: 'randwrite 4k QD1', args: ['--rw=randwrite', '--bs=4k', '--iodepth=1'] },
@@ -57,11 +57,13 @@ export const MATRICES = {
   matrix: { title: 'legs in memory', direct: false, cells: IN_MEMORY },
   remote: {
     title: 'legs in memory, one of them behind leg serve (mirrorctl) or qemu-nbd (quorum)',
+    remote: 'own',
     direct: false,
     cells: ONE_CONNECTION,
   },
   foreign: {
     title: 'legs in memory, one of them behind qemu-nbd',
+    remote: 'foreign',
     direct: false,
     cells: ONE_CONNECTION,
   },
@@ -98,23 +100,30 @@ export interface MatrixOptions {
   readonly parent: string;
 }
 
+export interface Matrix {
+  readonly title: string;
+  readonly direct: boolean;
+  readonly cells: readonly Cell[];
+  /** The servers of the second leg; none: it is local. */
+  readonly remote?: 'own' | 'own with TLS' | 'foreign';
+}
+
 export async function benchMatrix(
-  which: keyof typeof MATRICES,
+  { title, direct, cells, remote }: Matrix,
   options: MatrixOptions,
 ): Promise<string> {
-  const { title, direct, cells } = MATRICES[which];
   return inScratch(options.parent, async (directory) => {
     makeLeg(path.join(directory, 'a.img'), options.legMib, 1);
     makeLeg(path.join(directory, 'b.img'), options.legMib, 1);
     const legServers: LegServer[] = [];
     let peers: Peer[] = [];
     try {
-      if (which === 'remote' || which === 'foreign') {
-        legServers.push(await serveLeg(path.join(directory, 'b.img')));
-      }
-      if (which === 'remote') {
+      const keys = remote === 'own with TLS' ? writeKeys(directory) : null;
+      if (remote !== undefined)
+        legServers.push(await serveLeg(path.join(directory, 'b.img'), keys));
+      if (remote !== undefined && remote !== 'foreign') {
         makeLeg(path.join(directory, 'c.img'), options.legMib, 1);
-        legServers.push(await serveOwnLeg(path.join(directory, 'c.img')));
+        legServers.push(await serveOwnLeg(path.join(directory, 'c.img'), keys));
       }
       peers = await startPeers(directory, direct, legServers);
       const runs = await runRounds(cells, peers, options);

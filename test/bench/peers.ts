@@ -5,6 +5,8 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { freePorts } from '../cluster/free-ports.ts';
 import { has, MIRRORCTL, mirrorctl, startServer } from './scratch.ts';
@@ -19,31 +21,50 @@ export const OURS = 'mirrorctl';
 
 export interface LegServer {
   readonly port: number;
+  /** See `writeKeys`; null: it does not use TLS. */
+  readonly keys: string | null;
   readonly uri: string;
   readonly server: ChildProcess;
 }
 
+/** Returns a new file with a key for TLS, under the name that qemu expects. */
+export function writeKeys(directory: string): string {
+  const keys = path.join(directory, 'keys.psk');
+  writeFileSync(keys, `qemu:${randomBytes(32).toString('hex')}\n`, { mode: 0o600 });
+  return keys;
+}
+
+const credentials = (keys: string, endpoint: 'client' | 'server'): string =>
+  `--object=tls-creds-psk,id=tls,endpoint=${endpoint},dir=${path.dirname(keys)}`;
+
+const uriOf = (port: number, name: string, keys: string | null): string =>
+  keys === null
+    ? `nbd://127.0.0.1:${port}${name}`
+    : `nbds://qemu@127.0.0.1:${port}${name}?tls-psk-file=${keys}`;
+
 /** Serves `file` with `mirrorctl leg serve` over TCP on the loopback interface. */
-export async function serveOwnLeg(file: string): Promise<LegServer> {
+export async function serveOwnLeg(file: string, keys: string | null = null): Promise<LegServer> {
   const [port = 0] = await freePorts(1);
   // Created after the port was opened.
   const socket = `${file}.sock`;
   const command = [
     ...[MIRRORCTL, 'leg', 'serve', file, '--name', 'leg', '--state-dir', `${file}.state`],
     ...['--listen', `tcp:127.0.0.1:${port}`, '--listen', `unix:${socket}`],
+    ...(keys === null ? [] : ['--tls-psk', keys]),
   ];
-  return { port, uri: `nbd://127.0.0.1:${port}/leg`, server: await startServer(command, socket) };
+  return { port, keys, uri: uriOf(port, '/leg', keys), server: await startServer(command, socket) };
 }
 
 /** Serves `file` with qemu-nbd over TCP on the loopback interface, to any number of clients. */
-export async function serveLeg(file: string): Promise<LegServer> {
+export async function serveLeg(file: string, keys: string | null = null): Promise<LegServer> {
   const [port = 0] = await freePorts(1);
   const pidFile = `${file}.pid`;
   const command = [
     ...['qemu-nbd', '--format=raw', '--persistent', '--shared=0', `--pid-file=${pidFile}`],
     ...['--bind=127.0.0.1', `--port=${port}`, file],
+    ...(keys === null ? [] : [credentials(keys, 'server'), '--tls-creds=tls']),
   ];
-  return { port, uri: `nbd://127.0.0.1:${port}`, server: await startServer(command, pidFile) };
+  return { port, keys, uri: uriOf(port, '', keys), server: await startServer(command, pidFile) };
 }
 
 /**
@@ -100,10 +121,17 @@ function quorum(
     typeof legB === 'string'
       ? file('f1', legB)
       : `driver=nbd,node-name=f1,server.type=inet,server.host=127.0.0.1,server.port=${legB.port}`;
+  const keys = typeof legB === 'string' ? null : legB.keys;
   const children = 'vote-threshold=1,read-pattern=fifo,children.0=f0,children.1=f1';
   return [
     'qemu-storage-daemon',
-    ...['--blockdev', file('f0', legA), '--blockdev', second],
+    ...(keys === null ? [] : [credentials(keys, 'client')]),
+    ...[
+      '--blockdev',
+      file('f0', legA),
+      '--blockdev',
+      keys === null ? second : `${second},tls-creds=tls`,
+    ],
     ...['--blockdev', `driver=quorum,node-name=q,${children}`],
     ...['--nbd-server', `addr.type=unix,addr.path=${socket},max-connections=0`],
     ...['--export', 'type=nbd,id=e,node-name=q,name=q,writable=on'],
