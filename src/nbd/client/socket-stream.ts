@@ -1,6 +1,7 @@
 /** A socket of Node.js as a `Stream`. Works for plain and encrypted connections. */
 import type { Socket } from 'node:net';
 import { descriptorOf } from '../server/peer.ts';
+import { reuseChunks } from '../server/reused-chunks.ts';
 import type { OpenStream } from './nbd-connection.ts';
 
 /** `socket`: as returned by `openExport`. */
@@ -21,6 +22,7 @@ export function socketStream(socket: Socket): OpenStream {
     });
     if (socket.closed) setImmediate(() => receiver.closed(reason));
     else socket.on('close', () => receiver.closed(reason));
+    if ('encrypted' in socket) reuseChunks(socket);
     socket.resume();
     return {
       descriptor: () => (socket.destroyed ? -1 : descriptorOf(socket)),

@@ -11,6 +11,7 @@ import type { SessionParts, TransportFactory } from './client-connection.ts';
 import { ClientConnection } from './client-connection.ts';
 import type { PayloadPool } from './payload-buffers.ts';
 import { HeapPayloadPool } from './payload-buffers.ts';
+import { reuseChunks } from './reused-chunks.ts';
 import type { TlsSource } from './tls-server.ts';
 import { acceptTls, certificateFault } from './tls-server.ts';
 import type { Transport } from './transport.ts';
@@ -106,7 +107,7 @@ class SocketTransport implements Transport {
       at += bytes;
       this.session.received(bytes);
     }
-    if (at < chunk.length) socket.unshift(chunk.subarray(at));
+    if (at < chunk.length) socket.unshift(Buffer.from(chunk.subarray(at)));
   }
 
   #startTls(tls: TlsSource): void {
@@ -119,6 +120,7 @@ class SocketTransport implements Transport {
       if (secure === null) return;
       this.#socket = secure;
       this.session.tlsStarted(certificateFault(secure, tls));
+      reuseChunks(secure);
       this.#listen(secure);
     });
   }
