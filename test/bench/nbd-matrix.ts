@@ -98,6 +98,8 @@ export interface MatrixOptions {
   readonly legMib: number;
   /** Directory of the legs. */
   readonly parent: string;
+  /** For short cells: mirrorctl first gets requests for so long, while V8 compiles it. */
+  readonly compileSeconds?: number;
 }
 
 export interface Matrix {
@@ -126,6 +128,7 @@ export async function benchMatrix(
         legServers.push(await serveOwnLeg(path.join(directory, 'c.img'), keys));
       }
       peers = await startPeers(directory, direct, legServers);
+      await letCompile(peers, options.compileSeconds);
       const runs = await runRounds(cells, peers, options);
       return report(
         title,
@@ -137,6 +140,11 @@ export async function benchMatrix(
       for (const { server } of [...peers, ...legServers]) await stopServer(server);
     }
   });
+}
+
+async function letCompile([ours]: readonly Peer[], seconds: number | undefined): Promise<void> {
+  if (ours === undefined || seconds === undefined) return;
+  await runFio(ours.uri, ['--rw=randwrite', '--bs=4k', '--iodepth=2'], seconds);
 }
 
 /** One value per round, by `CELL/PEER`. */
@@ -164,7 +172,7 @@ async function runRounds(
 /** Measures after a warm-up, which marks regions and fills caches. */
 async function runCell(cell: Cell, { uri, server }: Peer, seconds: number): Promise<Measured> {
   const { args, warmUpSeconds = WARM_UP_SECONDS } = cell;
-  await runFio(uri, args, warmUpSeconds);
+  if (warmUpSeconds > 0) await runFio(uri, args, warmUpSeconds);
   const pid = server.pid ?? 0;
   const before = cpuSeconds(pid);
   const { iops, requests } = await runFio(uri, args, seconds);
