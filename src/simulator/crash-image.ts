@@ -71,6 +71,7 @@ export function createCrashImage(crashed: CrashedMirror, luck: CrashLuck): Crash
   // Legs are recognized under another path, so that is no reason to refuse an activation.
   const isRecognized = offlineFault === null || offlineFault === 'two legs exchange their paths';
   storage.isChanged ||= !isRecognized || storage.hasShortLegs;
+  storage.wasEverChanged ||= storage.isChanged;
   storage.past = [...storage.past, present].slice(-PAST_MAX);
   const unfinishedOperations = crashed.unfinishedOperations.filter((one) => !hasEnded(one));
   const key = `${storage.key} ${oracle.key} ${missingLegs}`;

@@ -90,6 +90,7 @@ export class MirrorChecker {
       this.#storage.scenario.sectorCount,
       'primary at activation',
     );
+    this.sectors.checkActivation();
     if (!this.#storage.isUnusedAreaIntact) violate('the unused area of the log was changed');
   }
 

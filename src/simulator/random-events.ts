@@ -50,10 +50,8 @@ export class RandomEvents {
     return { kind, leg, sector: this.#random.below(sectorCount) };
   }
 
-  /** An older state file, which an offline fault may restore, would forget the lost bytes. */
   #sectorEvent({ engine }: SimulatedMirror): SimulationEvent {
-    const canAccept =
-      engine.state.badBytes.unreadable.length > 0 && this.#scenario.legChanges === 0;
+    const canAccept = engine.state.badBytes.unreadable.length > 0;
     return canAccept && this.#random.chance(0.5) ? { kind: 'acceptLoss' } : this.#damage('spoil');
   }
 

@@ -38,6 +38,16 @@ export class SectorChecker {
     this.#oracle = oracle;
   }
 
+  checkActivation(): void {
+    const { legs, badBytes } = this.#engine.state;
+    if (this.#storage.wasEverChanged) return;
+    for (const [sector, content] of this.#storage.legs[legs.primary]?.contents.entries() ?? []) {
+      const bytes = this.#storage.bytesOf(sector, 1);
+      if (content !== LOST_CONTENT || overlaps(badBytes.lost, bytes)) continue;
+      violate(`sector ${sector} has the zeroes of lost bytes, but can be read`);
+    }
+  }
+
   beforeEffect(effect: Effect): void {
     if (effect.kind === 'event') this.#checkEvent(effect.event);
     if (effect.kind === 'readLeg') this.#allowReserve(effect.leg, effect);
@@ -74,6 +84,7 @@ export class SectorChecker {
   }
 
   checkAnswer(request: number, values: readonly number[]): void {
+    if (this.#storage.wasEverChanged) return;
     if (values.includes(LOST_CONTENT)) violate(`request ${request} has read lost bytes`);
   }
 

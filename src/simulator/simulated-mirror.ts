@@ -494,7 +494,7 @@ export class SimulatedMirror {
       for (const { sector, content } of lost) this.clients.oracle.allowLoss(sector, content);
     }
     this.#step(input);
-    if (wasPrimary && !mayLose && legs.primary === leg) {
+    if (wasPrimary && !mayLose && legs.primary === leg && this.phase !== 'failed') {
       violate(
         `leg ${leg} is still the primary, although it lost its cache and another leg is complete`,
       );

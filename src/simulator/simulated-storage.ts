@@ -72,6 +72,8 @@ export class SimulatedStorage {
   absentLegs = NO_LEGS;
   /** Something was changed since all legs were last used, so an activation may be refused. */
   isChanged: boolean;
+  /** Something was changed at any time, so the record of lost bytes may be gone. */
+  wasEverChanged = false;
   /** The last ones, in their order; at least one. */
   past: readonly PastSession[] = [];
   /** Null for a core log. */
@@ -132,6 +134,7 @@ export class SimulatedStorage {
     copy.#names = this.#names;
     copy.past = this.past;
     copy.isChanged = this.isChanged;
+    copy.wasEverChanged = this.wasEverChanged;
     for (const sector of this.#corruptSectors) copy.#corruptSectors.add(sector);
     for (const [leg, before] of this.#shortLegs) copy.#shortLegs.set(leg, before);
     return copy;

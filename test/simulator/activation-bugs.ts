@@ -156,7 +156,13 @@ const BUGS: readonly ActivationBug[] = [
 
 export const ACTIVATION_BUGS: readonly PlantedBug[] = BUGS.map((bug) => {
   const { name, seedsMin, violations, offlineFault } = bug;
-  const overrides = { offlineFault, legChanges: 0.3, crashes: 0.03, regionsBefore: 0 };
+  const overrides = {
+    badSectors: 0,
+    offlineFault,
+    legChanges: 0.3,
+    crashes: 0.03,
+    regionsBefore: 0,
+  };
   return {
     name,
     seedsMin,

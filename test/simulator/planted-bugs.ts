@@ -558,7 +558,7 @@ const REMOTE_LEG_BUGS: readonly PlantedBug[] = [
     name: 'remote leg without FUA not flushed',
     violations: ['wrong primary at activation', 'acknowledged write lost'],
     seedsMin: 1,
-    overrides: REMOTE_LEGS,
+    overrides: { ...NO_FAULTS, ...REMOTE_LEGS, interruptions: 0, crashes: 0.05 },
     createEngine: REAL_ENGINE,
     plant: () => plantCommands('write', ({ command }) => command.start > 0),
   },

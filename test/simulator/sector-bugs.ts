@@ -4,10 +4,16 @@ import type { Effect } from '../../src/engine/effect.ts';
 import { Engine } from '../../src/engine/engine.ts';
 import { legsOf, maskOf, without } from '../../src/engine/leg-mask.ts';
 import type { Scenario } from '../../src/simulator/scenario.ts';
+import { NO_FAULTS } from '../../src/simulator/scenario.ts';
 import type { CreateEngine } from '../../src/simulator/simulated-mirror.ts';
 import type { PlantedBug } from './planted-bugs.ts';
 
-const SECTORS_FAIL: Partial<Scenario> = { badSectors: 0.15, legChanges: 0, legErrors: 0 };
+const SECTORS_FAIL: Partial<Scenario> = {
+  ...NO_FAULTS,
+  sectorsPerRegion: 4,
+  badSectors: 0.15,
+  crashes: 0.02,
+};
 
 const changed =
   (change: (engine: Engine) => void): CreateEngine =>
@@ -32,14 +38,14 @@ const BUGS: readonly Omit<PlantedBug, 'overrides'>[] = [
   {
     name: 'read fails unless one leg has the whole region',
     violations: ['read fails without a reason'],
-    seedsMin: 10,
+    seedsMin: 6,
     createEngine: (options) =>
       new Engine({ ...options, sectorBytes: options.geometry.regionBytes }),
   },
   {
     name: 'sector given up without asking every leg',
     violations: ['readable sector lost'],
-    seedsMin: 20,
+    seedsMin: 8,
     createEngine: changed(({ state }) => {
       const sourcesOf = state.sourcesOf.bind(state);
       state.sourcesOf = (region) => sourcesOf(region).slice(0, 1);
@@ -80,7 +86,7 @@ const BUGS: readonly Omit<PlantedBug, 'overrides'>[] = [
   {
     name: 'unreadable sector not rewritten',
     violations: ['bad sector remains'],
-    seedsMin: 20,
+    seedsMin: 8,
     createEngine: changedTransfers((effect, { state }) => {
       const outOfSync = legsOf(state.syncMap.outOfSyncLegs(effect.region));
       const targets = effect.targets.filter((leg) => outOfSync.includes(leg));

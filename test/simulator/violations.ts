@@ -40,7 +40,7 @@ const MESSAGES = {
   'readable sector lost': /^sector \d+ is lost, but leg \d+ can read it$/,
   'sector lost without an agreement': /^sector \d+ is lost without an agreement$/,
   'zeroes without a record': /^sector \d+ gets zeroes, but the state file does not say/,
-  'lost bytes read': /^request \d+ has read lost bytes$/,
+  'lost bytes read': /^(request \d+ has read lost bytes|sector \d+ has the zeroes of lost bytes)/,
   'bad sector remains': /^leg \d+ has an unreadable sector after a check$/,
   'inSync twice': /^inSync was reported twice$/,
   'recovery does not end': /^recovery does not end/,

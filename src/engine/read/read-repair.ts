@@ -144,7 +144,7 @@ export class ReadRepair {
   #forgetErrors(): void {
     const { legs, syncMap } = this.#state;
     const letters = legsOf(syncMap.allLegs).map((leg) => legs.letter(leg));
-    if (this.#unrepaired !== NO_LEGS || !letters.includes('R')) return;
+    if (this.#unrepaired !== NO_LEGS || !this.#salvage.isIdle || !letters.includes('R')) return;
     this.#state.reportIfInSync();
   }
 
