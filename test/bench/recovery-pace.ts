@@ -53,9 +53,9 @@ async function measureRound(state: string): Promise<Record<string, Figures>> {
     for (const [name, load] of Object.entries(SATURATED)) {
       const before = await runFio(uri, ['--ramp_time=300ms', ...load], 1);
       // The ramp covers the first 128 MiB, which are not limited.
-      const during = runFio(uri, ['--ramp_time=1000ms', ...load], 1);
+      const during = runFio(uri, ['--ramp_time=1200ms', ...load], 1);
       await sleep(FIO_START_MS);
-      const rate = await recover(state, 500, 1000);
+      const rate = await recover(state, 400, 750, during);
       figures[`saturated: ${name}`] = [rate, (await during).iops / before.iops];
     }
   });
@@ -73,8 +73,13 @@ async function whilePaused<Value>(state: string, use: () => Promise<Value>): Pro
   }
 }
 
-/** Runs recovery, and returns its MiB/s in the `windowMs` after `settleMs`. */
-async function recover(state: string, settleMs: number, windowMs: number): Promise<number> {
+/** Runs recovery, and returns its MiB/s in the `windowMs` after `settleMs`. Pauses after `client`. */
+async function recover(
+  state: string,
+  settleMs: number,
+  windowMs: number,
+  client?: Promise<unknown>,
+): Promise<number> {
   const observe = async (): Promise<{ at: number; mib: number }> => {
     const { status } = requireAnswer('m', await ask(state, 'status'), 'status');
     if (!status.recovery.active) throw new Error('recovery has ended early: take larger legs');
@@ -86,6 +91,7 @@ async function recover(state: string, settleMs: number, windowMs: number): Promi
   const start = await observe();
   await sleep(windowMs);
   const end = await observe();
+  await client;
   await ask(state, 'pauseRecovery');
   return (end.mib - start.mib) / ((end.at - start.at) / 1000);
 }
