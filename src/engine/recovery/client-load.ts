@@ -8,6 +8,8 @@
 
 /** A client that sends its next request within this time after a reply has not paused. */
 const TURNAROUND_MS = 0.5;
+/** Unused turnarounds add up to this, because a saturated client also waits for a processor. */
+const TURNAROUNDS_MS_MAX = 25;
 /** The time constant of the average. It spans several requests to a slow disk. */
 const AVERAGE_MS = 200;
 /** Below this share are also ten reads a second from a disk that recovery keeps busy. */
@@ -16,7 +18,7 @@ const BUSY_SHARE = 0.6;
 /** Measures the `busyMs` of a tick, with a clock that is finer than ticks. */
 export class BusyTimer {
   #inFlight = 0;
-  #lastReplyAt = Number.NEGATIVE_INFINITY;
+  #busyUntil = Number.NEGATIVE_INFINITY;
   #countedUntil = 0;
   #busyMs = 0;
 
@@ -28,7 +30,8 @@ export class BusyTimer {
   endRequest(nowMs: number): void {
     if (this.#inFlight === 1) this.#countUntil(nowMs);
     this.#inFlight -= 1;
-    this.#lastReplyAt = nowMs;
+    const until = Math.max(this.#busyUntil, nowMs) + TURNAROUND_MS;
+    this.#busyUntil = Math.min(until, nowMs + TURNAROUNDS_MS_MAX);
   }
 
   /** The busy time since the previous call. */
@@ -40,7 +43,7 @@ export class BusyTimer {
   }
 
   #countUntil(nowMs: number): void {
-    const end = this.#inFlight > 0 ? nowMs : Math.min(nowMs, this.#lastReplyAt + TURNAROUND_MS);
+    const end = this.#inFlight > 0 ? nowMs : Math.min(nowMs, this.#busyUntil);
     this.#busyMs += Math.max(0, end - this.#countedUntil);
     this.#countedUntil = nowMs;
   }

@@ -95,6 +95,7 @@ describe.each(['recovery', 'check'] as const)('%s', (work) => {
   test.each([
     ['memory at depth 1', 4, SATURATED],
     ['memory at depth 32', 4, { takesMs: 0.1, pausesMs: 0.2, depth: 32 }],
+    ['memory and often waits for a processor', 4, { takesMs: 0.5, pausesMs: 8, depth: 32 }],
     ['a disk at depth 1', 25, { takesMs: 10, pausesMs: 0.1, depth: 1 }],
     ['a disk at depth 32', 25, { takesMs: 400, pausesMs: 0.1, depth: 32 }],
   ])('keeps 32 MiB/s and leaves 0.7 of the time to a client that saturates %s', (_, ms, client) => {
