@@ -7,7 +7,7 @@
  * Runs for ten minutes and starts with a seed from the current time, unless specified otherwise.
  * Every 20th run is crashed after each event. With `--states` or `--schedules`, all runs are
  * crashed until so many crash images were checked, and the test ends after so many schedules with
- * faults.
+ * faults, if each fault has occurred.
  *
  * `--clusters` then runs so many seeds with several nodes on one log.
  *
@@ -29,6 +29,7 @@ import { formatSeedResult, SimulationTotals } from '../../src/simulator/run-seed
 
 const LENGTHS = [100, 300, 300, 300, 2_000];
 const CRASHED_EVERY = 20;
+const COVERING_SCHEDULES_MAX = 2_000;
 const CRASHED_LENGTH = 80;
 const PROGRESS_EVERY_MS = 20_000;
 const PROGRESS_EVERY_SEEDS = 10_000;
@@ -75,6 +76,12 @@ function isGoalReached(): boolean {
   return totals.crashStates >= statesMin && totals.faultSchedules >= schedulesMin;
 }
 
+/** A rare fault may need more schedules than were asked for. */
+function isDone(): boolean {
+  const isCovered = totals.missing([...FAULTS, ...SITUATIONS]).length === 0;
+  return isGoalReached() && (isCovered || totals.schedules >= COVERING_SCHEDULES_MAX);
+}
+
 async function ask<Result>(worker: Worker, request: SeedRequest | number[]): Promise<Result> {
   const { promise, resolve, reject } = Promise.withResolvers<Result>();
   worker.once('message', resolve).once('error', reject);
@@ -86,7 +93,7 @@ async function ask<Result>(worker: Worker, request: SeedRequest | number[]): Pro
 
 async function runSeeds(): Promise<void> {
   const worker = new Worker(new URL('./worker.ts', import.meta.url));
-  while (Date.now() < endAt && !(hasGoal && isGoalReached())) {
+  while (Date.now() < endAt && !(hasGoal && isDone())) {
     const request = requestFor(nextSeed);
     nextSeed += 1;
     const result = await ask<SeedResult>(worker, request);
