@@ -102,7 +102,7 @@ export const command: Command = {
     },
     'io-timeout': {
       metavar: 'SECS',
-      help: 'treat a leg or log as failed if a request takes longer than SECS seconds; default 30',
+      help: 'treat a leg or log as failed if a request takes longer than SECS seconds; default 30, but 5 for a remote leg that is silent while another leg is complete',
     },
     on: {
       metavar: 'EVENT=COMMAND',
