@@ -8,6 +8,8 @@
  *
  * One write is in flight at a time; callbacks that arrive meanwhile wait for the next one.
  */
+import type { ByteRanges } from '../byte-ranges.ts';
+import { joinRanges } from '../byte-ranges.ts';
 import { invariant } from '../invariant.ts';
 import type { PersistentState } from './effect.ts';
 import type { LegMask } from './leg-mask.ts';
@@ -22,6 +24,7 @@ export class StateWriter {
   #logTrusted = true;
   /** The durable state; null after a failed write, because the file's content is unknown then. */
   #written: PersistentState | null;
+  #recordedLost: ByteRanges;
   /** The write in flight. */
   #writing: PersistentState | null = null;
   /** Called when the write in flight ends. */
@@ -34,6 +37,7 @@ export class StateWriter {
   constructor(state: MirrorState) {
     this.#state = state;
     this.#written = this.current;
+    this.#recordedLost = this.#written.lost;
   }
 
   get current(): PersistentState {
@@ -45,6 +49,11 @@ export class StateWriter {
   /** The legs that the state file names as out of sync. */
   get recordedMissing(): LegMask {
     return this.#written?.missing ?? NO_LEGS;
+  }
+
+  /** The bytes that the state file may list as lost, now or after the write in flight. */
+  get recordedLost(): ByteRanges {
+    return this.#recordedLost;
   }
 
   get isIdle(): boolean {
@@ -79,6 +88,7 @@ export class StateWriter {
     this.#isWriteWanted = false;
     if (this.#nextCallbacks.length === 0 && !hasImproved) return;
     this.#writing = this.current;
+    this.#recordedLost = joinRanges([...this.#recordedLost, ...this.#writing.lost]);
     this.#callbacks = this.#nextCallbacks;
     this.#nextCallbacks = [];
     this.#state.emit({ kind: 'writeState', state: this.#writing });
@@ -86,6 +96,7 @@ export class StateWriter {
 
   writeEnded(isDurable: boolean): void {
     invariant(this.#writing !== null, 'no write of the state file is in flight');
+    if (isDurable) this.#recordedLost = this.#writing.lost;
     this.#written = isDurable ? this.#writing : null;
     this.#writing = null;
     const callbacks = this.#callbacks;

@@ -72,8 +72,11 @@ export class BadBytes {
   /** `range` was written, or read from some leg. */
   forgetUnreadable(range: ByteRange): void {
     if (this.#unreadable.length === 0) return;
-    this.#unreadable = withoutBytes(this.#unreadable, [range]);
-    this.#accepted = withoutBytes(this.#accepted, [range]);
+    const rest = withoutBytes(this.#unreadable, [range]);
+    if (rest === this.#unreadable) return;
+    // A range may have been split.
+    this.#unreadable = rest.slice(0, UNREADABLE_RANGES_MAX);
+    this.#accepted = commonBytes(this.#accepted, this.#unreadable);
   }
 
   /** A write of `range` is durable. */

@@ -31,6 +31,9 @@ import type { StateWriter } from '../state-writer.ts';
 import type { Remainder, Transfer, Transfers } from './salvage.ts';
 import { PIECE_SECTORS, salvage } from './salvage.ts';
 
+/** A disk that fails every read must not displace other events, or fill the queue of the hooks. */
+const UNREADABLE_EVENTS_MAX = 32;
+
 export interface SalvageOutcome {
   /** Each sector was read from some leg, or is lost. */
   readonly isComplete: boolean;
@@ -67,6 +70,8 @@ export class SalvagePath {
   readonly #flushes: FlushPath;
   readonly #stateWriter: StateWriter;
   readonly #jobs = new Map<RegionIndex, Job>();
+  /** Since no bytes were unreadable. */
+  #unreadableEvents = 0;
 
   constructor(state: MirrorState, flushes: FlushPath, stateWriter: StateWriter) {
     this.#state = state;
@@ -174,8 +179,12 @@ export class SalvagePath {
       this.#end(job, false);
       return;
     }
+    if (badBytes.unreadable.length === 0) this.#unreadableEvents = 0;
     const found = badBytes.record(this.#state.rangeOf(job.region), missing);
-    this.#report('bytesUnreadable', job.region, found.unreadable);
+    if (found.unreadable.length > 0 && this.#unreadableEvents < UNREADABLE_EVENTS_MAX) {
+      this.#unreadableEvents += 1;
+      this.#report('bytesUnreadable', job.region, found.unreadable);
+    }
     this.#report('bytesLost', job.region, found.lost);
     const lost = commonBytes(badBytes.lost, missing);
     const isComplete = withoutBytes(missing, lost).length === 0;

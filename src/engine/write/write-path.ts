@@ -128,6 +128,7 @@ export class WritePath {
     const result = piece.failedOperations === null ? 'ok' : this.#resolveFailures(piece);
     const { badBytes } = this.#state;
     if (result === 'ok') badBytes.forgetUnreadable(piece);
+    piece.request.isDegraded ||= overlaps(this.#stateWriter.recordedLost, piece);
     if (result === 'ok' && overlaps(badBytes.lost, piece)) this.#replaceLost(piece);
     else this.#end(piece, result);
   }
