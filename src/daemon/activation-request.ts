@@ -1,4 +1,5 @@
 /** What the administrator asks of an activation. */
+import { LEASE_SECONDS_DEFAULT, LEASE_SECONDS_MIN } from '../cluster/rules/lease-times.ts';
 import type { JoinMode } from '../cluster/rules/node-session.ts';
 import type { IoOptions } from '../legs/data-path.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
@@ -12,6 +13,8 @@ import type { Hook } from './events/event-hooks.ts';
  * that is in sync.
  */
 export type DegradedMode = 'no' | 'auto' | 'yes';
+
+export const LEASE_SECONDS = { min: LEASE_SECONDS_MIN, max: LEASE_SECONDS_DEFAULT } as const;
 
 export interface ActivationRequest {
   readonly paths: StatePaths;

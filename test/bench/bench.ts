@@ -16,6 +16,9 @@
  *   foreground  the latency of a client while the mirror recovers
  *   log         the cost of a log on a device, compared with a log in memory
  *   shared-log  the cost of a log in etcd, compared with a log on a device
+ *   etcd-marks  random writes all over 1 TiB: three members of etcd against a log on a disk
+ *   disk-marks  the same with a log on a disk against a log in memory
+ *   failover    from kill -9 to the first write of a standby, by the lease
  *   scale       1 GiB to 16 TiB, 1 to 64 connections, two million regions
  *   crowd       a thousand connections, and a client that does not read
  *   screen      CPU use of the dashboard, and its effect on clients
@@ -32,6 +35,7 @@
 import { cpus, release, tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { benchCrowd } from './crowd.ts';
+import { benchFailover } from './failover-time.ts';
 import { benchConnections } from './four-connections.ts';
 import { benchLogCost } from './log-cost.ts';
 import { benchMatrix, MATRICES } from './nbd-matrix.ts';
@@ -44,6 +48,7 @@ import {
 } from './recovery-rate.ts';
 import { benchRemoteTls } from './remote-tls.ts';
 import { benchScale } from './scale.ts';
+import { benchDiskMarks, benchEtcdMarks } from './scattered-writes.ts';
 import { has } from './scratch.ts';
 import { benchScreen } from './screen.ts';
 import { benchSharedLog } from './shared-log-cost.ts';
@@ -76,6 +81,9 @@ const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
   foreground: () => benchForeground({ rounds, legMib: quick ? 2048 : 4096, parents }),
   log: () => benchLogCost({ rounds, seconds, legMib, parent: IN_MEMORY, logParents: parents }),
   'shared-log': () => benchSharedLog(rounds, seconds, IN_MEMORY),
+  'etcd-marks': () => benchEtcdMarks(rounds, IN_MEMORY, tmpdir()),
+  'disk-marks': () => benchDiskMarks(rounds, IN_MEMORY, tmpdir()),
+  failover: () => benchFailover(rounds, IN_MEMORY),
   scale: () => benchScale(rounds, IN_MEMORY),
   crowd: () => benchCrowd(seconds, IN_MEMORY),
   screen: () => benchScreen(rounds, seconds, IN_MEMORY),
@@ -88,6 +96,8 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   tls: ['fio', 'qemu-nbd'],
   silence: [],
   'shared-log': ['fio', 'etcd'],
+  'etcd-marks': ['fio', 'etcd'],
+  failover: ['etcd'],
   'remote-recovery': ['nbdcopy', 'qemu-nbd'],
 };
 

@@ -94,7 +94,7 @@ export function benchDiskMarks(rounds: number, parent: string, logParent: string
         const results: [number, number][] = [];
         // The limit on requests bounds the memory that the legs take.
         const measure = async (uri: string): Promise<number> =>
-          (await runFio(uri, [...load, '--number_ios=100000'], 4)).iops;
+          (await runFio(uri, [...load, '--number_ios=100000'], 3)).iops;
         for (let round = 0; round < rounds; round += 1) {
           results.push([await measure(core), await measure(disk)]);
         }

@@ -401,6 +401,9 @@ const ACTIVATING = only('inactive', [
   scenario('activate --inject log', async (scene) => {
     await scene.do('activate m --detach --inject log:write:delay=1');
   }),
+  scenario('activate --lease', async (scene) => {
+    await scene.do('activate m --detach --lease 9');
+  }),
   ...['--standby', '--take-over', '--shared'].map((flag) =>
     scenario(`activate ${flag}`, async (scene) => {
       await scene.do(`activate m --detach ${flag}`);

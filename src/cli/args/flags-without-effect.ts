@@ -29,6 +29,8 @@ const RULES = {
     [['init-log'], 'etcd', 'the log in etcd is kept; to copy all regions, use --source LEG'],
     [['accept-log'], 'etcd', 'the log in etcd is always used'],
     [['degraded yes'], 'etcd', 'a log in etcd needs a leg with all data; see --source'],
+    [['lease'], 'disk', 'only a log in etcd has leases'],
+    [['lease'], 'core', 'only a log in etcd has leases'],
     [['inject log:'], 'core', 'a core log is not written'],
     [['inject log:'], 'etcd', 'faults cannot be injected into etcd'],
     [['direct'], 'remote', 'their servers use the page cache'],

@@ -6,9 +6,9 @@
  * With `--detach` the same command runs in a child process; see daemon/process/.
  */
 
-import { LEASE_SECONDS_DEFAULT, LEASE_SECONDS_MIN } from '../../cluster/rules/lease-times.ts';
 import type { ControlServer } from '../../control/server.ts';
 import type { ActivationRequest, DegradedMode } from '../../daemon/activation-request.ts';
+import { LEASE_SECONDS } from '../../daemon/activation-request.ts';
 import type { DaemonParent } from '../../daemon/process/background-process.ts';
 import { findParent } from '../../daemon/process/background-process.ts';
 import type { Tenure } from '../../daemon/tenure.ts';
@@ -373,10 +373,9 @@ function joinModeFrom(flags: Flags): ActivationRequest['mode'] {
 function leaseFrom(given: string | null): number | undefined {
   if (given === null) return undefined;
   const seconds = parseSeconds(given);
-  const isInRange = seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_DEFAULT;
-  if (isInRange && Number.isInteger(seconds)) return seconds;
-  const range = `${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_DEFAULT}`;
-  throw invalidFlag('lease', given, `use a whole number of seconds from ${range}`);
+  const { min, max } = LEASE_SECONDS;
+  if (Number.isInteger(seconds) && seconds >= min && seconds <= max) return seconds;
+  throw invalidFlag('lease', given, `use a whole number of seconds from ${min} to ${max}`);
 }
 
 function degradedModeFrom(flags: Flags): DegradedMode {
