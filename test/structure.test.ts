@@ -133,6 +133,7 @@ test('modules without I/O do not read the clock, random numbers or the process',
 /** The modules of the engine worker that contain calls that block, and what these calls are for. */
 const BLOCKING_IN_ENGINE: Readonly<Record<string, string>> = {
   'nbd/client/start-tls.ts': 'keys and certificates',
+  'nbd/client/tcp-state.ts': 'sockets',
   'nbd/server/peer.ts': '/proc',
   'nbd/server/tls-server.ts': 'keys and certificates',
   'sockets/unix-socket.ts': 'sockets',

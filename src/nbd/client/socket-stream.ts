@@ -1,8 +1,7 @@
 /** A socket of Node.js as a `Stream`. Works for plain and encrypted connections. */
 import type { Socket } from 'node:net';
-import { descriptorOf } from '../server/peer.ts';
-import { reuseChunks } from '../server/reused-chunks.ts';
 import type { OpenStream } from './nbd-connection.ts';
+import { reuseChunks } from './reused-chunks.ts';
 
 /** `socket`: as returned by `openExport`. */
 export function socketStream(socket: Socket): OpenStream {
@@ -35,4 +34,10 @@ export function socketStream(socket: Socket): OpenStream {
       close: () => socket.destroy(),
     };
   };
+}
+
+/** Node.js has no public interface for the descriptor of a socket. */
+export function descriptorOf(socket: Socket): number {
+  const { _handle: handle } = socket as unknown as { readonly _handle: { readonly fd: number } };
+  return handle.fd;
 }

@@ -9,6 +9,9 @@ import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import path from 'node:path';
 import { libc } from '../../storage/syscalls/libc.ts';
+import { descriptorOf } from '../client/socket-stream.ts';
+
+export { descriptorOf };
 
 const SOL_SOCKET = 1;
 const SO_PEERCRED = 17;
@@ -80,12 +83,6 @@ function probe(socket: Socket, limitOption: number, limit: number): void {
   set(TCP_THIN_LINEAR_TIMEOUTS, 1);
   // Since Linux 6.15.
   set(TCP_RTO_MAX_MS, PROBE_MS);
-}
-
-/** Node.js has no public interface for the descriptor of a socket. */
-export function descriptorOf(socket: Socket): number {
-  const { _handle: handle } = socket as unknown as { readonly _handle: { readonly fd: number } };
-  return handle.fd;
 }
 
 function commandOf(pid: number): string | null {

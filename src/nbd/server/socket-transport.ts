@@ -7,11 +7,11 @@
 
 import type { Socket } from 'node:net';
 import type { SendBatch } from '../../storage/uring/ring-connection.ts';
+import { reuseChunks } from '../client/reused-chunks.ts';
 import type { SessionParts, TransportFactory } from './client-connection.ts';
 import { ClientConnection } from './client-connection.ts';
 import type { PayloadPool } from './payload-buffers.ts';
 import { HeapPayloadPool } from './payload-buffers.ts';
-import { reuseChunks } from './reused-chunks.ts';
 import type { TlsSource } from './tls-server.ts';
 import { acceptTls, certificateFault } from './tls-server.ts';
 import type { Transport } from './transport.ts';
