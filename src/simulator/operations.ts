@@ -9,7 +9,6 @@
  */
 
 import type { LogWrite } from '../dirty-log/dirty-log.ts';
-import { applyState, saveStateFile } from '../engine/activation/record-order.ts';
 import type { Effect } from '../engine/effect.ts';
 import type { Input, IoOutcome, RegionDifference } from '../engine/input.ts';
 import type { LegMask } from '../engine/leg-mask.ts';
@@ -19,11 +18,8 @@ import type { LegIndex } from '../units.ts';
 import { SECTOR_BYTES } from '../units.ts';
 import { SeededRandom } from './seeded-random.ts';
 import type { CachedSector } from './simulated-device.ts';
-import type { Session } from './simulated-records.ts';
-import { SessionOperation } from './simulated-records.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
 import { formatNonZeroBytes } from './simulated-storage.ts';
-import { TransferOperation } from './transfer-operation.ts';
 
 /** Selects sectors, by their position in the operation. */
 export type SectorFilter = (index: number) => boolean;
@@ -550,43 +546,5 @@ export class RestoreOperation implements Operation {
 
   interrupt(storage: SimulatedStorage, lands: SectorFilter): void {
     if (lands(0)) storage.lengthen(this.leg);
-  }
-}
-
-interface OperationContext {
-  readonly storage: SimulatedStorage;
-  readonly session: Session;
-  readonly fencedLegs: LegMask;
-  readonly bufferOf: (request: number) => number[];
-  readonly nextWriteId: NextWriteId;
-}
-
-/** Returns null if the effect needs no device. */
-export function createOperation(effect: Effect, context: OperationContext): Operation | null {
-  const { storage, session, fencedLegs, bufferOf, nextWriteId } = context;
-  const isRefused = 'leg' in effect && has(fencedLegs, effect.leg);
-  switch (effect.kind) {
-    case 'readLeg':
-      return new ReadOperation(effect, storage, isRefused, bufferOf(effect.request));
-    case 'writeLeg':
-      return new WriteOperation(effect, storage, isRefused, nextWriteId);
-    case 'flushLeg':
-      return new FlushOperation(effect.leg, storage, isRefused);
-    case 'writeLog':
-      return new LogOperation(effect.write, storage, nextWriteId);
-    case 'writeState':
-      return new SessionOperation('memory', session, ({ definition, stateFile }) =>
-        saveStateFile(definition, applyState(stateFile, effect.state)),
-      );
-    case 'copyRegion':
-      return new CopyOperation(effect, storage, fencedLegs, nextWriteId);
-    case 'transferSectors':
-      return new TransferOperation(effect, storage, fencedLegs, nextWriteId());
-    case 'compareRegion':
-      return new CompareOperation(effect, storage, fencedLegs);
-    case 'restoreLeg':
-      return new RestoreOperation(effect.leg, storage);
-    default:
-      return null;
   }
 }

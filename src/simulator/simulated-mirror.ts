@@ -22,13 +22,13 @@ import { activate } from './activation.ts';
 import { Clients } from './clients.ts';
 import type { CrashImage } from './crash-image.ts';
 import { createCrashImage } from './crash-image.ts';
+import { createOperation } from './create-operation.ts';
 import { Fence } from './fence.ts';
 import { MirrorChecker } from './mirror-checker.ts';
 import type { Operation, RemoteOperation, TimedOperation } from './operations.ts';
 import {
   CompareOperation,
   CopyOperation,
-  createOperation,
   FlushOperation,
   isRemotable,
   isTimed,
