@@ -116,7 +116,9 @@ async function connect(
   address: NbdAddress,
   exportName: string,
 ): Promise<number> {
-  const opened = await openExport({ address, tls: null }, exportName, undefined, [INFO.BLOCK_SIZE]);
+  const opened = await openExport({ address, tls: null }, exportName, undefined, {
+    infos: [INFO.BLOCK_SIZE],
+  });
   const { socket, sizeBytes, flags, limits } = opened;
   try {
     const index = driver.request({

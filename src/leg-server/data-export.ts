@@ -6,9 +6,15 @@
  */
 import type { OrderedWrite } from '../engine/write/write-order.ts';
 import { WriteOrder } from '../engine/write/write-order.ts';
-import type { BlockOutcome, BlockRequest, Extent, NbdExport } from '../nbd/server/nbd-export.ts';
+import type {
+  BlockOutcome,
+  BlockRequest,
+  Extent,
+  ExtentsDone,
+  NbdExport,
+} from '../nbd/server/nbd-export.ts';
 import { allocationExtents } from '../nbd/server/nbd-export.ts';
-import type { Backend, IoError, Operation } from '../storage/backend.ts';
+import type { AllocationRun, Backend, IoError, Operation } from '../storage/backend.ts';
 import type { LegEnds } from '../storage/leg-ends.ts';
 import { mayContainHole } from '../storage/leg-ends.ts';
 import { isNoSpace } from '../storage/syscalls/io-error.ts';
@@ -37,6 +43,7 @@ export class DataExport implements NbdExport {
   readonly exportName: string;
   readonly sizeBytes: number;
   readonly readOnly = false;
+  readonly isLeg = true;
   readonly zeroesByWriting: boolean;
   readonly #options: DataExportOptions;
   readonly #order = new WriteOrder<LegWrite>(1);
@@ -69,10 +76,13 @@ export class DataExport implements NbdExport {
     }
   }
 
-  allocation(offset: number, length: number, extentsMax: number): Extent[] {
-    const { backend } = this.#options;
-    return allocationExtents(
-      backend.allocation(LEG, byteOffset(offset), byteCount(length), extentsMax),
+  /** The lost end of a truncated file is reported as data, which then cannot be read. */
+  allocation(offset: number, length: number, runsMax: number, done: ExtentsDone): void {
+    const { backend, ends } = this.#options;
+    const into: AllocationRun[] = [];
+    const range = { leg: LEG, offset: byteOffset(offset), length: byteCount(length) };
+    backend.submit({ kind: 'allocation', ...range, runsMax, into }, (error) =>
+      done(allocationExtents(error === null && !ends.isShort(LEG) ? into : [], length)),
     );
   }
 
@@ -83,13 +93,11 @@ export class DataExport implements NbdExport {
 
   #read(request: BlockRequest, into: Uint8Array): void {
     const { backend, ends } = this.#options;
-    backend.submit(
-      { kind: 'read', leg: LEG, offset: byteOffset(request.offset), into },
-      (error) => {
-        if (error === null && mayContainHole(into) && ends.isShort(LEG)) request.done('ioError');
-        else request.done(outcomeOf(error));
-      },
-    );
+    const operation = readOf(request, into);
+    backend.submit(operation, (error) => {
+      const mayBeLost = error === null && (operation.kind === 'digest' || mayContainHole(into));
+      request.done(mayBeLost && ends.isShort(LEG) ? 'ioError' : outcomeOf(error));
+    });
   }
 
   #enqueue(write: LegWrite): void {
@@ -140,6 +148,17 @@ class LegWrite implements OrderedWrite<LegWrite> {
     this.first = Math.floor(offset / REGION_BYTES) as RegionIndex;
     this.last = Math.floor((offset + length - 1) / REGION_BYTES) as RegionIndex;
   }
+}
+
+function readOf(request: BlockRequest, into: Uint8Array): Operation {
+  const { digestBlockBytes: blockBytes, fua } = request;
+  const offset = byteOffset(request.offset);
+  if (blockBytes !== undefined) {
+    const length = byteCount(request.length);
+    return { kind: 'digest', leg: LEG, offset, length, blockBytes, into };
+  }
+  if (fua) return { kind: 'read', leg: LEG, offset, into, uncached: true };
+  return { kind: 'read', leg: LEG, offset, into };
 }
 
 function operationOf(request: BlockRequest): Operation {

@@ -13,7 +13,13 @@ import { FORMATS } from '../formats.ts';
 import { JsonFault } from '../json-reader.ts';
 import type { LegReport } from '../legs/remote/ask-server.ts';
 import { ADOPT, REPORT_BYTES } from '../legs/remote/ask-server.ts';
-import type { BlockOutcome, BlockRequest, Extent, NbdExport } from '../nbd/server/nbd-export.ts';
+import type {
+  BlockOutcome,
+  BlockRequest,
+  Extent,
+  ExtentsDone,
+  NbdExport,
+} from '../nbd/server/nbd-export.ts';
 import type { LegLabel } from '../state/schema/leg-label.ts';
 import { decodeLabel } from '../state/schema/leg-label.ts';
 import type { LegRange } from '../storage/open/label-place.ts';
@@ -61,8 +67,8 @@ export class LabelExport implements NbdExport {
     }
   }
 
-  allocation(_offset: number, length: number): Extent[] {
-    return [{ length, flags: 0 }];
+  allocation(_offset: number, length: number, _extentsMax: number, done: ExtentsDone): void {
+    done([{ length, flags: 0 }]);
   }
 
   /** Never called: the export does not offer that context. */

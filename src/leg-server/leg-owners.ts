@@ -164,19 +164,23 @@ export class LegExports implements ExportSet {
 
   /** Also checks each request, because this process may have been stopped since the last look. */
   #guarded(owner: string, client: ExportClient, guard: OwnerGuard): NbdExport {
-    return this.#withSubmit((request) => {
-      const isRead = request.verb === 'read';
-      if (!(isRead ? guard.admitsRead(owner) : guard.admits(owner))) {
-        request.done('shuttingDown');
-        client.disconnect();
-        return;
-      }
-      if (!isRead) guard.noteUse();
-      this.#data.submit(request);
-    });
+    return this.#withSubmit(
+      (request) => {
+        const isRead = request.verb === 'read';
+        if (!(isRead ? guard.admitsRead(owner) : guard.admits(owner))) {
+          request.done('shuttingDown');
+          client.disconnect();
+          return;
+        }
+        if (!isRead) guard.noteUse();
+        this.#data.submit(request);
+      },
+      () => guard.admitsRead(owner),
+    );
   }
 
-  #withSubmit(submit: (request: BlockRequest) => void): NbdExport {
+  /** A client that may not read is told that all is data, so that it tries to read. */
+  #withSubmit(submit: (request: BlockRequest) => void, mayRead = () => true): NbdExport {
     const data = this.#data;
     const { exportName, sizeBytes, readOnly } = data;
     return {
@@ -184,7 +188,11 @@ export class LegExports implements ExportSet {
       sizeBytes,
       readOnly,
       submit,
-      allocation: (offset, length, extentsMax) => data.allocation(offset, length, extentsMax),
+      isLeg: true,
+      allocation: (offset, length, extentsMax, done) => {
+        if (mayRead()) data.allocation(offset, length, extentsMax, done);
+        else done([{ length, flags: 0 }]);
+      },
       regionStates: () => [],
     };
   }

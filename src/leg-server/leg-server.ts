@@ -272,6 +272,8 @@ export class LegServer {
       seen: this.#seen ?? null,
       sizeBytes: this.sizeBytes,
       sectorBytes: this.#device.blockBytes,
+      hasDigests: true,
+      space: this.#device.space ?? null,
       diskCount: diskProgressOf(this.#device)?.read() ?? 0,
       found,
       finding: this.#watch.finding,

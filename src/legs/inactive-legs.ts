@@ -17,7 +17,7 @@ import type { ByteCount, LegIndex } from '../units.ts';
 import { openDataPath } from './data-path.ts';
 import { openLegs } from './open-legs.ts';
 import { RemoteLegs } from './remote/lost-connections.ts';
-import { RemoteBackend } from './remote/remote-backend.ts';
+import { RemoteBackend, traitsOfLegs } from './remote/remote-backend.ts';
 
 const LIMIT_MS = 30_000;
 const TICK_MS = 100;
@@ -55,7 +55,8 @@ export function openInactiveLegs(
   const timed = new TimedBackend(LIMIT_MS, ignored);
   const host = { cacheLost: ignored, reconnected: ignored };
   const remoteLegs = new RemoteLegs(timed, path, host);
-  const connected = remoteLegs.use(legs.map(({ device }) => device));
+  const devices = legs.map(({ device }) => device);
+  const connected = remoteLegs.use(devices);
   const backend = new RemoteBackend(path.openBackend(legs, null), connected);
   timed.replaceBackend(
     backend,
@@ -65,7 +66,10 @@ export function openInactiveLegs(
     timed.tick(performance.now());
     remoteLegs.tick(timed.elapsed);
   }, TICK_MS);
-  const copier = new BackendCopier(timed, path.payloadPool, () => false);
+  const copier = new BackendCopier(timed, path.payloadPool, {
+    traitsOf: traitsOfLegs(devices, connected),
+    isShort: () => false,
+  });
   const holeAt = (leg: LegIndex, at: number): number => {
     const { device, offsetBytes } = legs[leg] as CopyLeg;
     return holeLength(device.fd, offsetBytes + at, Infinity);

@@ -24,7 +24,14 @@ export const END_OF_DEVICE = 'EOF';
 /** Called with null if the whole operation succeeded. */
 export type Done = (error: IoError | null) => void;
 
-export type Operation = ReadOperation | WriteOperation | ZeroOperation | FlushOperation | LogWrite;
+export type Operation =
+  | ReadOperation
+  | WriteOperation
+  | ZeroOperation
+  | FlushOperation
+  | AllocationOperation
+  | DigestOperation
+  | LogWrite;
 
 export interface ReadOperation {
   readonly kind: 'read';
@@ -33,6 +40,8 @@ export interface ReadOperation {
   readonly into: Uint8Array;
   /** Reads the device, not its page cache, and only the blocks of the range; best effort. */
   readonly uncached?: boolean;
+  /** The range may have many zeroes, which a server should not send. */
+  readonly sparse?: true;
 }
 
 export interface WriteOperation {
@@ -62,6 +71,31 @@ export interface FlushOperation {
   readonly leg: LegIndex;
 }
 
+/** Finds holes. A leg that cannot tell reports data. */
+export interface AllocationOperation {
+  readonly kind: 'allocation';
+  readonly leg: LegIndex;
+  readonly offset: ByteOffset;
+  /** The range may reach beyond the end of the leg. */
+  readonly length: ByteCount;
+  readonly runsMax: number;
+  /** Receives 1 to `runsMax` runs from `offset` on, together at most `length` bytes. */
+  readonly into: AllocationRun[];
+}
+
+/** Hashes the blocks of a range as an uncached read returns them (block-digests.ts). */
+export interface DigestOperation {
+  readonly kind: 'digest';
+  readonly leg: LegIndex;
+  readonly offset: ByteOffset;
+  /** At most `DIGESTED_BYTES_MAX`. */
+  readonly length: ByteCount;
+  /** A power of two from `FINE_BYTES` to `DIGESTED_BYTES_MAX`. */
+  readonly blockBytes: number;
+  /** Any memory, of `digestsLength` bytes. */
+  readonly into: Uint8Array;
+}
+
 /** Writes parts of the log. Only one is in flight at a time. */
 export interface LogWrite {
   readonly kind: 'writeLog';
@@ -88,11 +122,4 @@ export interface Backend {
   submit(operation: Operation, done: Done): void;
   /** Starts reading a range into the page cache; errors are ignored. */
   prefetch(leg: LegIndex, offset: ByteOffset, length: ByteCount): void;
-  /** At most `runsMax` runs from `offset` on, never past `offset + length`. */
-  allocation(
-    leg: LegIndex,
-    offset: ByteOffset,
-    length: ByteCount,
-    runsMax: number,
-  ): AllocationRun[];
 }

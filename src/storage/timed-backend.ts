@@ -28,7 +28,7 @@
  */
 import type { ByteCount, ByteOffset, LegIndex } from '../units.ts';
 import { byteCount, byteOffset } from '../units.ts';
-import type { AllocationRun, Backend, Done, IoError, Operation, ZeroOperation } from './backend.ts';
+import type { Backend, Done, IoError, Operation, ZeroOperation } from './backend.ts';
 import type { DiskProgress } from './open/disk-progress.ts';
 import { ioError } from './syscalls/io-error.ts';
 
@@ -263,16 +263,6 @@ export class TimedBackend implements Backend {
 
   prefetch(leg: LegIndex, offset: ByteOffset, length: ByteCount): void {
     if (this.refusal(leg) === null) this.#backend?.prefetch(leg, offset, length);
-  }
-
-  allocation(
-    leg: LegIndex,
-    offset: ByteOffset,
-    length: ByteCount,
-    runsMax: number,
-  ): AllocationRun[] {
-    if (this.refusal(leg) !== null) return [{ length, hole: false }];
-    return (this.#backend as Backend).allocation(leg, offset, length, runsMax);
   }
 
   /**

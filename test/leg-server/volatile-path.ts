@@ -8,6 +8,7 @@
 import { fsyncSync, readSync, writeSync } from 'node:fs';
 import type { DataPath } from '../../src/legs/data-path.ts';
 import type { Backend, Done, Operation } from '../../src/storage/backend.ts';
+import { putDigests } from '../../src/storage/block-digests.ts';
 import { openPath } from '../nbd/server/data-paths.ts';
 
 const PAGE_BYTES = 4096;
@@ -39,6 +40,17 @@ class VolatileBackend implements Backend {
       case 'zero':
         this.#write(operation.offset, Buffer.alloc(operation.length), operation.fua);
         break;
+      case 'allocation':
+        operation.into.push({ length: operation.length, hole: false });
+        break;
+      case 'digest': {
+        // As direct I/O does, it first writes the cached pages.
+        this.#flush();
+        const data = Buffer.alloc(operation.length);
+        readSync(this.#fd, data, 0, data.length, operation.offset);
+        putDigests(data, operation.blockBytes, operation.into);
+        break;
+      }
       case 'flush':
         this.#flush();
         break;
@@ -47,10 +59,6 @@ class VolatileBackend implements Backend {
   }
 
   prefetch(): void {}
-
-  allocation(_leg: unknown, _offset: number, length: number) {
-    return [{ length, hole: false }];
-  }
 
   #write(offset: number, data: Buffer, isDurable: boolean): void {
     this.#forEachPage(offset, data.length, (page, from, at, length, index) => {

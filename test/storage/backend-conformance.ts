@@ -8,7 +8,7 @@ import { expect, test } from 'vitest';
 import type { Backend, IoError } from '../../src/storage/backend.ts';
 import type { LegIndex } from '../../src/units.ts';
 import { byteCount, byteOffset, legIndex } from '../../src/units.ts';
-import { flush, read, run, write, zero } from './operations.ts';
+import { flush, read, run, runsOf, write, zero } from './operations.ts';
 
 export interface Subject {
   /** At least two legs of `LEG_BYTES`. */
@@ -152,9 +152,9 @@ function testAllocation(name: string, create: () => Subject): void {
     await run(backend, zero(first, 0, LEG_BYTES));
     await run(backend, write(first, ones, 32_768, true));
     const range = [byteOffset(1000), byteCount(LEG_BYTES - 2000)] as const;
-    const runs = backend.allocation(first, ...range, 100);
+    const runs = await runsOf(backend, first, ...range, 100);
     expect(runs.reduce((sum, { length }) => sum + length, 0)).toBe(LEG_BYTES - 2000);
-    expect(backend.allocation(first, ...range, 1)).toEqual(runs.slice(0, 1));
+    expect(await runsOf(backend, first, ...range, 1)).toEqual(runs.slice(0, 1));
     const { bytes, start } = bytesOf(first);
     let at = start + 1000;
     for (const { length, hole } of runs) {

@@ -7,14 +7,9 @@
  *
  *   gate = (operation, end) => operation.kind === 'write' ? pending.push(end) : end(null)
  */
-import type {
-  AllocationRun,
-  Backend,
-  Done,
-  IoError,
-  Operation,
-} from '../../src/storage/backend.ts';
-import type { ByteCount, ByteOffset, LegIndex } from '../../src/units.ts';
+import type { Backend, Done, IoError, Operation } from '../../src/storage/backend.ts';
+import { putDigests } from '../../src/storage/block-digests.ts';
+import type { ByteOffset } from '../../src/units.ts';
 
 /** Ends an operation: null carries it out first, an error leaves everything unchanged. */
 export type EndOperation = (error: IoError | null) => void;
@@ -35,14 +30,14 @@ export class MemoryBackend implements Backend {
 
   prefetch(): void {}
 
-  allocation(_leg: LegIndex, _offset: ByteOffset, length: ByteCount): AllocationRun[] {
-    return length === 0 ? [] : [{ length, hole: false }];
-  }
-
   #carryOut(operation: Operation): IoError | null {
     if (operation.kind === 'flush') return null;
     if (operation.kind === 'writeLog') {
       for (const { bytes, offset } of operation.parts) this.log.set(bytes, offset);
+      return null;
+    }
+    if (operation.kind === 'allocation') {
+      operation.into.push({ length: operation.length, hole: false });
       return null;
     }
     const leg = this.legs[operation.leg] as Uint8Array;
@@ -50,6 +45,7 @@ export class MemoryBackend implements Backend {
     const range = leg.subarray(operation.offset, operation.offset + length);
     if (range.length < length) return { code: 'EIO', message: `the leg has ${leg.length} bytes` };
     if (operation.kind === 'read') operation.into.set(range);
+    else if (operation.kind === 'digest') putDigests(range, operation.blockBytes, operation.into);
     else range.set(operation.kind === 'zero' ? new Uint8Array(length) : operation.from);
     return null;
   }
@@ -57,5 +53,5 @@ export class MemoryBackend implements Backend {
 
 function lengthOf(operation: Extract<Operation, { offset: ByteOffset }>): number {
   if (operation.kind === 'read') return operation.into.length;
-  return operation.kind === 'zero' ? operation.length : operation.from.length;
+  return operation.kind === 'write' ? operation.from.length : operation.length;
 }

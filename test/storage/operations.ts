@@ -1,5 +1,11 @@
 /** Creates operations, submits them and waits for their result. */
-import type { Backend, IoError, LogPart, Operation } from '../../src/storage/backend.ts';
+import type {
+  AllocationRun,
+  Backend,
+  IoError,
+  LogPart,
+  Operation,
+} from '../../src/storage/backend.ts';
 import type { LegIndex } from '../../src/units.ts';
 import { byteCount, byteOffset } from '../../src/units.ts';
 
@@ -39,4 +45,19 @@ export function run(backend: Backend, operation: Operation): Promise<IoError | n
       resolve(error);
     });
   });
+}
+
+/** The runs of data and holes in a range. */
+export async function runsOf(
+  backend: Backend,
+  leg: LegIndex,
+  offset: number,
+  length: number,
+  runsMax: number,
+): Promise<AllocationRun[]> {
+  const into: AllocationRun[] = [];
+  const range = { offset: byteOffset(offset), length: byteCount(length) };
+  const error = await run(backend, { kind: 'allocation', leg, ...range, runsMax, into });
+  if (error !== null) throw new Error(error.message);
+  return into;
 }

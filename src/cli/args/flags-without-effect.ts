@@ -34,8 +34,6 @@ const RULES = {
     [['inject log:'], 'core', 'a core log is not written'],
     [['inject log:'], 'etcd', 'faults cannot be injected into etcd'],
     [['direct'], 'remote', 'their servers use the page cache'],
-    // After a failed flush, that cache can show data that the disk does not have.
-    [['compare'], 'remote', 'they are written completely, because reads may come from a cache'],
   ],
   'activate without TCP': [
     [['tls-psk', 'tls-certificates'], 'any', 'only --listen tcp:HOST:PORT is encrypted'],

@@ -32,10 +32,10 @@ import { legsOf, maskOf, maskOfLegs, NO_LEGS, union } from '../../engine/leg-mas
 import type { LegFault } from '../../engine/leg-set.ts';
 import { BusyTimer } from '../../engine/recovery/client-load.ts';
 import { REGION_STATES, stateRuns } from '../../engine/region/region-transitions.ts';
-import type { BlockRequest, Extent, NbdExport } from '../../nbd/server/nbd-export.ts';
+import type { BlockRequest, Extent, ExtentsDone, NbdExport } from '../../nbd/server/nbd-export.ts';
 import { allocationExtents } from '../../nbd/server/nbd-export.ts';
 import { SlotTable } from '../../slot-table.ts';
-import type { Backend, IoError } from '../../storage/backend.ts';
+import type { AllocationRun, Backend, IoError } from '../../storage/backend.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
 import type { CopyAccess } from '../../storage/copy/copy-access.ts';
 import { carryOut } from '../../storage/copy/copy-access.ts';
@@ -66,6 +66,8 @@ export interface EffectRunnerOptions {
   readonly readOnly: boolean;
   /** All legs can zero a range without writing zeroes. */
   readonly hasFastZeroes: boolean;
+  /** False for a remote leg: with a shared log, only a read finds out that its data is stale. */
+  showsHoles(leg: LegIndex): boolean;
   /** Some leg is known to write zeroes for a discard; of a remote one only after it was connected. */
   zeroesByWriting(): boolean;
   /** As for `TickClock`. */
@@ -145,16 +147,19 @@ export class EffectRunner implements NbdExport {
     this.#run();
   }
 
-  allocation(offset: number, length: number, extentsMax: number): Extent[] {
-    const { engine, legs } = this.#options;
-    const { primary } = engine.state.legs;
+  allocation(offset: number, length: number, runsMax: number, done: ExtentsDone): void {
+    const { engine, legs, showsHoles } = this.#options;
+    const leg = engine.state.legs.primary;
+    const into: AllocationRun[] = [];
+    const range = { leg, offset: byteOffset(offset), length: byteCount(length) };
     // A client would take a hole for zeroes, without reading it.
-    if (overlaps(engine.state.badBytes.lost, { offset, length })) {
-      return allocationExtents([{ length, hole: false }]);
+    const isLost = overlaps(engine.state.badBytes.lost, { offset, length });
+    if (isLost || !showsHoles(leg)) done(allocationExtents([], length));
+    else {
+      legs.submit({ kind: 'allocation', ...range, runsMax, into }, (error) =>
+        done(allocationExtents(error === null ? into : [], length)),
+      );
     }
-    return allocationExtents(
-      legs.allocation(primary, byteOffset(offset), byteCount(length), extentsMax),
-    );
   }
 
   regionStates(offset: number, length: number, extentsMax: number): Extent[] {

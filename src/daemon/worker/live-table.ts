@@ -13,7 +13,7 @@ import { invariant } from '../../invariant.ts';
 import type { DataPath } from '../../legs/data-path.ts';
 import type { LegConnections } from '../../legs/remote/leg-connections.ts';
 import type { RemoteLegs } from '../../legs/remote/lost-connections.ts';
-import { RemoteBackend } from '../../legs/remote/remote-backend.ts';
+import { RemoteBackend, traitsOfLegs } from '../../legs/remote/remote-backend.ts';
 import { RemoteProgress } from '../../legs/remote/remote-progress.ts';
 import { BLOCK_BYTES_MIN } from '../../nbd/protocol/constants.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -103,7 +103,12 @@ export class LiveTable {
     timed.replaceBackend(injectFaults(backend, context), known, isOtherLog);
     // An injected fault does not reach the disk.
     timed.watchDisks(faults.isEmpty ? legs.map(progressOf) : []);
-    const copier = new BackendCopier(timed, path.payloadPool, (leg) => this.ends.isShort(leg));
+    const copier = new BackendCopier(
+      timed,
+      path.payloadPool,
+      { traitsOf: traitsOfLegs(legs, remoteLegs), isShort: (leg) => this.ends.isShort(leg) },
+      context.copyOptions,
+    );
     this.#copyPool = new CopyPool(ringLegs, COPIERS, context.copyOptions, timed, copier);
     this.runner = new EffectRunner(
       {
@@ -121,6 +126,7 @@ export class LiveTable {
         minimumBytes: definition.sectorBytes ?? BLOCK_BYTES_MIN,
         readOnly: context.readOnly,
         hasFastZeroes: legs.every(({ kind, traits }) => kind === 'file' && !traits.mayStall),
+        showsHoles: (leg) => remoteLegs[leg] === null,
         zeroesByWriting: () => [...legs, ...remoteLegs].some((leg) => leg?.zeroesByWriting),
         wakeWithin: (delayMs) => path.wakeWithin(delayMs),
       },

@@ -10,14 +10,16 @@
  * A session keeps the export size that it was given when it connected. If the mirror is smaller
  * now, requests beyond its end fail here.
  */
-import type { BlockRequest, Extent, NbdExport } from '../../nbd/server/nbd-export.ts';
+import type { BlockRequest, Extent, ExtentsDone, NbdExport } from '../../nbd/server/nbd-export.ts';
+
+type MirrorExport = Required<Omit<NbdExport, 'isLeg'>>;
 
 export class SuspendableExport implements NbdExport {
-  #target: Required<NbdExport>;
+  #target: MirrorExport;
   /** Null unless suspended. */
   #queue: BlockRequest[] | null = null;
 
-  constructor(target: Required<NbdExport>) {
+  constructor(target: MirrorExport) {
     this.#target = target;
   }
 
@@ -49,7 +51,7 @@ export class SuspendableExport implements NbdExport {
     this.#queue ??= [];
   }
 
-  resume(target: Required<NbdExport>): void {
+  resume(target: MirrorExport): void {
     this.#target = target;
     const queue = this.#queue ?? [];
     this.#queue = null;
@@ -66,9 +68,10 @@ export class SuspendableExport implements NbdExport {
     this.#target.batch(submitAll);
   }
 
-  allocation(offset: number, length: number, extentsMax: number): Extent[] {
-    if (!this.#covers({ offset, length })) return [{ length, flags: 0 }];
-    return this.#target.allocation(offset, length, extentsMax);
+  /** The legs of a suspended table may be closed before they have answered. */
+  allocation(offset: number, length: number, extentsMax: number, done: ExtentsDone): void {
+    if (this.isSuspended || !this.#covers({ offset, length })) done([{ length, flags: 0 }]);
+    else this.#target.allocation(offset, length, extentsMax, done);
   }
 
   regionStates(offset: number, length: number, extentsMax: number): Extent[] {

@@ -75,6 +75,10 @@ const legReport = object({
   isNew: withDefault(flag, false),
   /** The latest revision of a shared log that the server has seen. */
   seen: withDefault(nullable(object({ mirror: text, revision: count })), null),
+  /** It answers `COMMAND_DIGEST`, and reports no holes in a truncated file. */
+  hasDigests: withDefault(flag, false),
+  /** See `DeviceSpace`. */
+  space: withDefault(nullable(oneOf('preallocated', 'thinDisk')), null),
   /** See `DiskProgress.read`. */
   diskCount: withDefault(count, 0),
   found: foundLeg,
@@ -93,6 +97,7 @@ export interface ServerAnswer {
 
 /** The size of the export NAME:leg, in every version: it tells the export from the data. */
 export const REPORT_BYTES = 64 * 1024;
+const USUAL_REPORT_BYTES = 4096;
 /** Written to NAME:leg before the identifier that the leg has in a shared log. */
 export const ADOPT = 'adopt ';
 const CALL_MS_MAX = 10_000;
@@ -169,7 +174,9 @@ export function copySamples(uri: string, file: string): Promise<void> {
     try {
       await handle.truncate(sizeBytes);
       const copies = starts.map(async (start) => {
-        const bytes = await client.read(start, Math.min(partBytes, sizeBytes - start));
+        const length = Math.min(partBytes, sizeBytes - start);
+        if (await client.readsAsZeroes(start, length)) return;
+        const bytes = await client.read(start, length);
         if (bytes.some((byte) => byte !== 0)) await handle.write(bytes, 0, bytes.length, start);
       });
       await Promise.all(copies);
@@ -196,7 +203,7 @@ async function withLeg<Value>(
   signal?.addEventListener('abort', () => limit.abort());
   const connect = async (suffix: string): Promise<NbdClient> => {
     const parsed = parseNbdUri(uri);
-    const opener = suffix === '' ? openWithLimits : openExport;
+    const opener = suffix === '' ? openData : openExport;
     const client = await NbdClient.open(parsed, parsed.exportName + suffix, limit.signal, opener);
     limit.signal.addEventListener('abort', () => client.close());
     return client;
@@ -216,6 +223,9 @@ async function withLeg<Value>(
   }
 }
 
+const openData: typeof openWithLimits = (uri, exportName, signal) =>
+  openWithLimits(uri, exportName, signal, { allocation: true });
+
 /** Any other error could make a leg of mirrorctl look like one of another server. */
 function ignoreUnknownExport(error: unknown): null {
   if (error instanceof MirrorError && 'exportName' in error.facts) return null;
@@ -228,7 +238,8 @@ function ignoreUnknownExport(error: unknown): null {
  */
 export async function readReport(client: NbdClient): Promise<LegReport | null> {
   if (client.sizeBytes !== REPORT_BYTES) return null;
-  const bytes = Buffer.from(await client.read(0, REPORT_BYTES));
+  const head = await client.read(0, USUAL_REPORT_BYTES);
+  const bytes = Buffer.from(head.includes(0) ? head : await client.read(0, REPORT_BYTES));
   const [json = ''] = bytes.toString('utf8').split('\0', 1);
   return json.startsWith('{') ? readJson(json, versioned(FORMATS.legReport, legReport)) : null;
 }

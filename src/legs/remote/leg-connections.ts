@@ -23,31 +23,27 @@ import {
   openWithLimits,
   requestBytesMax,
 } from '../../nbd/client/open-export.ts';
-import {
-  COMMAND,
-  COMMAND_FLAG,
-  NBD_ERROR,
-  TRANSMISSION_FLAG,
-} from '../../nbd/protocol/constants.ts';
+import { NBD_ERROR, TRANSMISSION_FLAG } from '../../nbd/protocol/constants.ts';
 import type { NbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import { parseNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import type {
   ConnectionPlace,
   LegCommand,
-  LegRequest,
   LegServer,
   SessionEffect,
   SessionInput,
 } from '../../nbd/reconnect/reconnect-rules.ts';
 import { CONNECTIONS_MAX, ReconnectRules } from '../../nbd/reconnect/reconnect-rules.ts';
 import { limitSilence, outlastSilence } from '../../nbd/server/peer.ts';
-import type { Done, LogWrite, Operation } from '../../storage/backend.ts';
+import type { Done } from '../../storage/backend.ts';
+import type { LegTraits } from '../../storage/copy/copy-access.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { ioError } from '../../storage/syscalls/io-error.ts';
+import type { LegReport } from './ask-server.ts';
 import { describeReportFault, readReport } from './ask-server.ts';
 import { SilenceWatch } from './silence-watch.ts';
-
-export type LegOperation = Exclude<Operation, LogWrite>;
+import type { LegOperation, ServerOffer } from './wire-operations.ts';
+import { requestOf, wireOperationOf } from './wire-operations.ts';
 
 export interface RemoteIo {
   openStream(socket: Socket): OpenStream;
@@ -90,15 +86,6 @@ const SILENCE_MS_MAX = 5_000;
 const FOREIGN_SILENCE_MS_MAX = 30_000;
 const NO_ANSWER = 'the server does not answer';
 const QUICK_ZEROES = TRANSMISSION_FLAG.SEND_TRIM | TRANSMISSION_FLAG.SEND_WRITE_ZEROES;
-const ZEROES = Buffer.alloc(1024 * 1024);
-
-const COMMANDS: Readonly<Record<LegCommand['kind'], number>> = {
-  read: COMMAND.READ,
-  write: COMMAND.WRITE,
-  zero: COMMAND.WRITE_ZEROES,
-  writeZeroes: COMMAND.WRITE,
-  flush: COMMAND.FLUSH,
-};
 
 export class LegConnections {
   readonly uri: NbdUri;
@@ -129,6 +116,9 @@ export class LegConnections {
   #attachments = 0;
   #roundTripMs: number | null = null;
   #zeroesByWriting = false;
+  /** For each connection. */
+  readonly #offers: ServerOffer[] = [];
+  #traits: LegTraits;
 
   /** `attachment`: higher than all numbers that this process has used for the leg. */
   constructor(device: OpenDevice, attachment: number, io: RemoteIo, host: RemoteLegHost) {
@@ -138,6 +128,7 @@ export class LegConnections {
     this.#owner = device.identity.owner ?? null;
     this.#data = device.identity.data ?? null;
     this.silence = new SilenceWatch(this.uri.address, this.#owner === null);
+    this.#traits = { isRemote: true, hasDigests: this.#owner !== null, space: undefined };
     this.#io = io;
     this.#host = host;
     this.#carryOut(this.#session.start());
@@ -160,6 +151,11 @@ export class LegConnections {
   /** The server did not offer both discards and zeroing when the leg was last attached. */
   get zeroesByWriting(): boolean {
     return this.#zeroesByWriting;
+  }
+
+  /** As of the last attachment. */
+  get traits(): LegTraits {
+    return this.#traits;
   }
 
   get status(): RemoteLegStatus {
@@ -230,24 +226,16 @@ export class LegConnections {
     }
   }
 
-  #send(connection: number, id: number, { kind, start, length, fua }: LegCommand): void {
+  #send(connection: number, id: number, command: LegCommand): void {
     const { operation } = this.#pending.get(id) as Pending;
-    const offset = operation.kind === 'flush' ? 0 : operation.offset + start;
-    const mayPunch = operation.kind !== 'zero' || operation.mayPunch;
+    const offer = this.#offers[connection] as ServerOffer;
     const sentAt = performance.now();
-    const noHole = kind === 'zero' && !mayPunch ? COMMAND_FLAG.NO_HOLE : 0;
-    this.#connections[connection]?.send({
-      command: COMMANDS[kind],
-      flags: (fua ? COMMAND_FLAG.FUA : 0) | noHole,
-      offset,
-      length,
-      from: kind === 'writeZeroes' ? ZEROES.subarray(0, length) : dataOf(operation, start, length),
-      into: operation.kind === 'read' ? partOf(operation.into, start, length) : null,
-      ended: (error) => {
-        this.#addRoundTrip(performance.now() - sentAt);
-        this.#feed({ kind: 'replied', id, error });
-      },
+    const wire = wireOperationOf(operation, command, offer, (error) => {
+      if (command.kind !== 'query') this.#addRoundTrip(performance.now() - sentAt);
+      this.#feed({ kind: 'replied', id, error });
     });
+    if (wire === null) this.#feed({ kind: 'replied', id, error: 0 });
+    else this.#connections[connection]?.send(wire);
   }
 
   /** Smoothed like the round-trip time of TCP (RFC 6298). */
@@ -277,7 +265,7 @@ export class LegConnections {
     try {
       await this.#previous;
       const open = this.#owner === null ? openWithLimits : openExport;
-      opened = await open(this.uri, this.#exportName(place), attempt.signal);
+      opened = await open(this.uri, this.#exportName(place), attempt.signal, { allocation: true });
       if (place.connection === 0) checkExport(opened, this.#device);
       // Read after the leg was attached, because another owner could change it before.
       const content = place.connection === 0 ? await this.#describe(opened, attempt.signal) : null;
@@ -302,7 +290,8 @@ export class LegConnections {
   }
 
   async #describe({ sizeBytes }: OpenExport, signal: AbortSignal): Promise<LegContent> {
-    if (this.#owner === null) return { life: null, data: `${sizeBytes} bytes` };
+    if (this.#owner === null)
+      return { life: null, data: `${sizeBytes} bytes`, hasDigests: false, space: null };
     const client = await NbdClient.open(this.uri, `${this.uri.exportName}:leg`, signal);
     try {
       const report = await readReport(client);
@@ -328,7 +317,11 @@ export class LegConnections {
       resolve();
       this.#feed({ kind: 'disconnected', place });
     });
+    const { sizeBytes, flags, hasAllocation } = opened;
+    this.#offers[place.connection] = { sizeBytes, flags, hasAllocation, isForeign };
     if (content !== null) {
+      const { hasDigests, space } = content;
+      this.#traits = { isRemote: true, hasDigests, space: space ?? undefined };
       this.#attachments += 1;
       this.#data = content.data;
       this.#problem = null;
@@ -349,7 +342,7 @@ export class LegConnections {
 }
 
 /** What `leg serve` says of a leg. */
-interface LegContent {
+interface LegContent extends Pick<LegReport, 'hasDigests' | 'space'> {
   readonly life: string | null;
   readonly data: string;
 }
@@ -380,25 +373,4 @@ function serverOf(
     hasWriteZeroes: (flags & TRANSMISSION_FLAG.SEND_WRITE_ZEROES) !== 0,
     commandBytesMax: isForeign ? requestBytesMax(limits) : Infinity,
   };
-}
-
-function requestOf(operation: LegOperation): LegRequest {
-  switch (operation.kind) {
-    case 'read':
-      return { kind: 'read', length: operation.into.length, fua: false };
-    case 'write':
-      return { kind: 'write', length: operation.from.length, fua: operation.fua };
-    case 'zero':
-      return { kind: 'zero', length: operation.length, fua: operation.fua };
-    case 'flush':
-      return { kind: 'flush', length: 0, fua: false };
-  }
-}
-
-function dataOf(operation: LegOperation, start: number, length: number): Uint8Array | null {
-  return operation.kind === 'write' ? partOf(operation.from, start, length) : null;
-}
-
-function partOf(bytes: Uint8Array, start: number, length: number): Uint8Array {
-  return length === bytes.length ? bytes : bytes.subarray(start, start + length);
 }

@@ -4,7 +4,10 @@
  *   TimedBackend ─▶ RemoteBackend ─▶ LegConnections ─▶ server
  *                        └─────────▶ local backend ─▶ files, block devices
  */
-import type { AllocationRun, Backend, Done, Operation } from '../../storage/backend.ts';
+import type { Backend, Done, Operation } from '../../storage/backend.ts';
+import type { LegTraits } from '../../storage/copy/copy-access.ts';
+import { localTraits } from '../../storage/copy/copy-access.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
 import type { ByteCount, ByteOffset, LegIndex } from '../../units.ts';
 import type { LegConnections } from './leg-connections.ts';
 
@@ -27,14 +30,12 @@ export class RemoteBackend implements Backend {
   prefetch(leg: LegIndex, offset: ByteOffset, length: ByteCount): void {
     if (this.#remoteLegs[leg] == null) this.#local.prefetch(leg, offset, length);
   }
+}
 
-  allocation(
-    leg: LegIndex,
-    offset: ByteOffset,
-    length: ByteCount,
-    runsMax: number,
-  ): AllocationRun[] {
-    if (this.#remoteLegs[leg] != null) return [{ length, hole: false }];
-    return this.#local.allocation(leg, offset, length, runsMax);
-  }
+/** `remoteLegs` as for `RemoteBackend`. The traits of a remote leg may change when it reconnects. */
+export function traitsOfLegs(
+  devices: readonly OpenDevice[],
+  remoteLegs: readonly (LegConnections | null)[],
+): (leg: LegIndex) => LegTraits {
+  return (leg) => remoteLegs[leg]?.traits ?? localTraits(devices[leg] as OpenDevice);
 }

@@ -5,6 +5,7 @@
 import type { MirrorError } from '../../errors.ts';
 import { COMMAND, COMMAND_FLAG } from '../protocol/constants.ts';
 import type { NbdAddress, NbdUri } from '../protocol/nbd-uri.ts';
+import type { WireOperation } from './nbd-connection.ts';
 import { NbdConnection } from './nbd-connection.ts';
 import type { BlockLimits, OpenExport, openWithLimits } from './open-export.ts';
 import { clientFailed, openExport } from './open-export.ts';
@@ -15,11 +16,13 @@ export class NbdClient {
   /** `TRANSMISSION_FLAG` */
   readonly flags: number;
   readonly limits: BlockLimits | null;
+  readonly #hasAllocation: boolean;
   readonly #connection: NbdConnection;
   readonly #rejections = new Set<(error: MirrorError) => void>();
   #failure: MirrorError | null = null;
 
-  private constructor({ socket, sizeBytes, flags, limits }: OpenExport) {
+  private constructor({ socket, sizeBytes, flags, limits, hasAllocation }: OpenExport) {
+    this.#hasAllocation = hasAllocation;
     this.sizeBytes = sizeBytes;
     this.flags = flags;
     this.limits = limits;
@@ -50,6 +53,21 @@ export class NbdClient {
     return into;
   }
 
+  /** False if the server does not tell. */
+  async readsAsZeroes(offset: number, length: number): Promise<boolean> {
+    if (!this.#hasAllocation) return false;
+    let zeroBytes: number | null = null;
+    const addRun = (runLength: number, isZero: boolean): void => {
+      zeroBytes ??= isZero ? runLength : 0;
+    };
+    const status = { flags: COMMAND_FLAG.REQ_ONE, addRun };
+    const asked = this.#request(COMMAND.BLOCK_STATUS, offset, length, status);
+    return await asked.then(
+      () => (zeroBytes ?? 0) >= length,
+      () => false,
+    );
+  }
+
   async write(offset: number, data: Uint8Array, fua = false): Promise<void> {
     const flags = fua ? COMMAND_FLAG.FUA : 0;
     await this.#request(COMMAND.WRITE, offset, data.length, { from: data, flags });
@@ -76,7 +94,7 @@ export class NbdClient {
     command: number,
     offset: number,
     length: number,
-    { flags = 0, from = null as Uint8Array | null, into = null as Uint8Array | null } = {},
+    { flags = 0, from = null, into = null, addRun }: Partial<WireOperation> = {},
   ): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -86,7 +104,7 @@ export class NbdClient {
       if (error === 0) resolve();
       else reject(clientFailed(`the server replied with error ${error}`));
     };
-    this.#connection.send({ command, flags, offset, length, from, into, ended });
+    this.#connection.send({ command, flags, offset, length, from, into, addRun, ended });
     return promise;
   }
 }

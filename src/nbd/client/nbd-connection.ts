@@ -7,13 +7,21 @@
  * Each operation in flight has a slot. Its number is the cookie of the request, and it contains the
  * header, which stays unchanged until the server has replied.
  *
- * Structured replies are not enabled. When the connection ends, requests in flight stay unanswered.
+ * Replies are simple or structured (reply-chunks.ts). When the connection ends, requests in flight stay unanswered.
  *
  * Source: NBD protocol document, "Request message", "Simple reply message".
  */
-import { COMMAND, SIMPLE_REPLY_MAGIC } from '../protocol/constants.ts';
-import { SIMPLE_REPLY_BYTES } from '../protocol/reply.ts';
+import {
+  CHUNK,
+  CHUNK_FLAG_DONE,
+  CHUNK_MAGIC,
+  COMMAND,
+  SIMPLE_REPLY_MAGIC,
+} from '../protocol/constants.ts';
+import { CHUNK_BYTES, SIMPLE_REPLY_BYTES } from '../protocol/reply.ts';
 import { putRequest, REQUEST_BYTES } from '../protocol/request.ts';
+import type { ChunkTarget, PartialReply } from './reply-chunks.ts';
+import { applyChunk, claimPart, DATA_OFFSET_BYTES, errorOf } from './reply-chunks.ts';
 
 /** A connected socket. Never calls its receiver during `send` or `close`. */
 export interface Stream {
@@ -42,15 +50,11 @@ export interface StreamReceiver {
 
 export type OpenStream = (receiver: StreamReceiver) => Stream;
 
-export interface WireOperation {
-  readonly command: number;
+export interface WireOperation extends ChunkTarget {
   readonly flags: number;
-  readonly offset: number;
   readonly length: number;
   /** The data of a write. */
   readonly from: Uint8Array | null;
-  /** The buffer of a read. */
-  readonly into: Uint8Array | null;
   /** `error` 0: success; else an error number of NBD. */
   ended(error: number): void;
 }
@@ -58,6 +62,8 @@ export interface WireOperation {
 export const DISCONNECT = { command: COMMAND.DISC, flags: 0, offset: 0, length: 0 } as const;
 
 const WINDOW_BYTES = 64 * 1024;
+/** The rest of a longer chunk is skipped: the end of a message, or of 4096 extents and more. */
+const PAYLOAD_BYTES_MAX = 4 + 32 * 1024;
 const SLOTS_PER_BLOCK = 128;
 const PING = { command: COMMAND.READ, flags: 0, offset: 0, length: 512, from: null } as const;
 
@@ -73,8 +79,12 @@ export class NbdConnection {
   /** The received bytes of the window that were not taken yet. */
   #start = 0;
   #end = 0;
-  /** The read whose data is incomplete, and the rest of its buffer. */
-  #reading: WireOperation | null = null;
+  /** By slot, for replies that are not complete. */
+  readonly #partial: (PartialReply | undefined)[] = [];
+  #bytesToSkip = 0;
+  /** The slot whose data is incomplete, whether that ends its reply, and the rest of its buffer. */
+  #reading: number | null = null;
+  #isLastPart = false;
   #rest: Uint8Array = new Uint8Array();
   #failure: string | null = null;
   #receivedBytes = 0;
@@ -164,9 +174,9 @@ export class NbdConnection {
     } else {
       this.#rest = this.#rest.subarray(bytes);
       if (this.#rest.length > 0) return;
-      const operation = this.#reading;
+      const slot = this.#reading;
       this.#reading = null;
-      operation.ended(0);
+      if (this.#isLastPart) this.#endReply(slot, 0);
     }
     while (this.#reading === null && this.#failure === null && this.#takeReply());
     if (this.#start < this.#end) this.#window.copyWithin(0, this.#start, this.#end);
@@ -176,33 +186,71 @@ export class NbdConnection {
 
   /** Returns false if the window contains no complete header. */
   #takeReply(): boolean {
+    const skipped = Math.min(this.#bytesToSkip, this.#end - this.#start);
+    this.#bytesToSkip -= skipped;
+    this.#start += skipped;
     if (this.#end - this.#start < SIMPLE_REPLY_BYTES) return false;
-    const error = this.#view.getUint32(this.#start + 4);
+    const magic = this.#view.getUint32(this.#start);
     const slot = this.#view.getUint32(this.#start + 12);
     const operation = this.#operations[slot] ?? null;
-    if (this.#view.getUint32(this.#start) !== SIMPLE_REPLY_MAGIC || operation === null) {
-      this.#failure = 'the server sent an invalid reply';
-      this.#stream.close();
-      return false;
-    }
+    if (operation !== null && magic === CHUNK_MAGIC) return this.#takeChunk(slot, operation);
+    if (operation === null || magic !== SIMPLE_REPLY_MAGIC) return this.#refuseReply();
+    const error = this.#view.getUint32(this.#start + 4);
     this.#start += SIMPLE_REPLY_BYTES;
-    this.#operations[slot] = null;
-    this.#freeSlots.push(slot);
-    if (error !== 0 || operation.into === null) operation.ended(error);
-    else this.#takeData(operation, operation.into);
+    if (error !== 0 || operation.into === null) this.#endReply(slot, error);
+    else this.#takeData(slot, operation.into, true);
     return true;
   }
 
-  #takeData(operation: WireOperation, into: Uint8Array): void {
+  #takeChunk(slot: number, operation: WireOperation): boolean {
+    if (this.#end - this.#start < CHUNK_BYTES) return false;
+    const isLast = (this.#view.getUint16(this.#start + 4) & CHUNK_FLAG_DONE) !== 0;
+    const type = this.#view.getUint16(this.#start + 6);
+    const length = this.#view.getUint32(this.#start + 16);
+    const isData = type === CHUNK.OFFSET_DATA;
+    const taken = isData ? DATA_OFFSET_BYTES : Math.min(length, PAYLOAD_BYTES_MAX);
+    const at = this.#start + CHUNK_BYTES;
+    if (this.#end < at + taken) return false;
+    const payload = new DataView(this.#view.buffer, this.#view.byteOffset + at, taken);
+    const reply = this.#partial[slot] ?? { parts: [], error: 0 };
+    this.#partial[slot] = reply;
+    this.#start = at + taken;
+    if (isData) {
+      const part = claimPart(operation, reply, payload, length - taken);
+      if (part === null) return this.#refuseReply();
+      this.#takeData(slot, part, isLast);
+      return true;
+    }
+    if (!applyChunk(operation, reply, type, payload)) return this.#refuseReply();
+    this.#bytesToSkip = length - taken;
+    if (isLast) this.#endReply(slot, 0);
+    return true;
+  }
+
+  #refuseReply(): false {
+    this.#failure = 'the server sent an invalid reply';
+    this.#stream.close();
+    return false;
+  }
+
+  #takeData(slot: number, into: Uint8Array, isLast: boolean): void {
     const end = Math.min(this.#end, this.#start + into.length);
     const count = end - this.#start;
     into.set(this.#window.subarray(this.#start, end));
     this.#start = end;
-    if (count === into.length) {
-      operation.ended(0);
-    } else {
-      this.#reading = operation;
+    if (count < into.length) {
+      this.#reading = slot;
+      this.#isLastPart = isLast;
       this.#rest = into.subarray(count);
-    }
+    } else if (isLast) this.#endReply(slot, 0);
+  }
+
+  #endReply(slot: number, error: number): void {
+    const operation = this.#operations[slot] as WireOperation;
+    const reply = this.#partial[slot];
+    if (reply !== undefined) this.#partial[slot] = undefined;
+    this.#operations[slot] = null;
+    this.#freeSlots.push(slot);
+    operation.ended(error || (reply === undefined ? 0 : errorOf(operation, reply)));
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Connects to an NBD server and selects an export.
  *
- *   connect ─▶ greeting ─▶ [STARTTLS ─▶ TLS handshake] ─▶ GO (name) ─▶ INFO_EXPORT, ACK ─▶ requests
+ *   connect ─▶ greeting ─▶ [STARTTLS ─▶ TLS handshake] ─▶ [base:allocation] ─▶ GO (name) ─▶ requests
  *
  * Source: NBD protocol document, "Fixed newstyle negotiation", `NBD_OPT_STARTTLS`, `NBD_OPT_GO`.
  */
@@ -37,6 +37,16 @@ export interface OpenExport {
   readonly flags: number;
   /** Null: the server has announced none. */
   readonly limits: BlockLimits | null;
+  /** The server answers BLOCK_STATUS with base:allocation. */
+  readonly hasAllocation: boolean;
+}
+
+/** What a client asks for before it selects the export. */
+export interface ExportWishes {
+  /** `INFO` types. */
+  readonly infos?: readonly number[];
+  /** base:allocation, and with it structured replies. */
+  readonly allocation?: boolean;
 }
 
 /** Source: "Size constraints". */
@@ -51,12 +61,13 @@ export async function openWithLimits(
   uri: Pick<NbdUri, 'address' | 'tls'>,
   exportName: string,
   signal?: AbortSignal,
+  wishes: Pick<ExportWishes, 'allocation'> = {},
 ): Promise<OpenExport> {
-  const asked = await openExport(uri, exportName, signal, [INFO.BLOCK_SIZE]);
+  const asked = await openExport(uri, exportName, signal, { ...wishes, infos: [INFO.BLOCK_SIZE] });
   if ((asked.limits?.minimumBytes ?? 1) <= 1) return asked;
   // qemu-nbd demands aligned requests only from a client that has asked, and tells the others so.
   leaveExport(asked);
-  const unasked = await openExport(uri, exportName, signal);
+  const unasked = await openExport(uri, exportName, signal, wishes);
   return { ...unasked, limits: unasked.limits ?? asked.limits };
 }
 
@@ -68,12 +79,12 @@ export function requestBytesMax(limits: BlockLimits | null): number {
   return Math.min(limits?.maximumBytes || PAYLOAD_BYTES_MAX, PAYLOAD_BYTES_MAX);
 }
 
-/** Throws NBD_CLIENT_FAILED. `signal` aborts the attempt. `wanted`: `INFO` to ask for. */
+/** Throws NBD_CLIENT_FAILED. `signal` aborts the attempt. */
 export async function openExport(
   { address, tls }: Pick<NbdUri, 'address' | 'tls'>,
   exportName: string,
   signal?: AbortSignal,
-  wanted: readonly number[] = [],
+  wishes: ExportWishes = {},
 ): Promise<OpenExport> {
   const plain = createConnection({ ...address, noDelay: true, keepAlive: true });
   // An error between two steps would otherwise end the process; the next step notices the end.
@@ -84,10 +95,10 @@ export async function openExport(
   try {
     const handshake = new Handshake(plain);
     await handshake.greet();
-    if (tls === null) return await handshake.select(exportName, wanted);
+    if (tls === null) return await handshake.select(exportName, wishes);
     await handshake.requestTls();
     const host = 'host' in address ? address.host : null;
-    return await new Handshake(await startTls(plain, tls, host)).select(exportName, wanted);
+    return await new Handshake(await startTls(plain, tls, host)).select(exportName, wishes);
   } catch (cause) {
     plain.destroy();
     throw cause instanceof MirrorError ? cause : clientFailed(describe(cause), cause);
@@ -148,18 +159,42 @@ class Handshake {
     throw clientFailed(`the server does not offer TLS${reasonOf(body)}`);
   }
 
-  async select(exportName: string, wanted: readonly number[]): Promise<OpenExport> {
+  async select(exportName: string, wishes: ExportWishes): Promise<OpenExport> {
+    const { infos: wanted = [], allocation = false } = wishes;
     const name = new TextEncoder().encode(exportName);
+    const hasAllocation = allocation && (await this.#selectAllocation(name));
     this.#sendOption(OPTION.GO, [u32(name.length), name, u16(wanted.length), ...wanted.map(u16)]);
     const infos = new Map<number, DataView>();
     for (;;) {
       const { type, body } = await this.#receiveReply();
-      if (type === OPTION_REPLY.ACK) return exportOf(this.#socket, infos);
+      if (type === OPTION_REPLY.ACK) return { ...exportOf(this.#socket, infos), hasAllocation };
       if (type === OPTION_REPLY.INFO) infos.set(body.getUint16(0), body);
       if (type >= OPTION_REPLY.ERR_UNSUP) {
         this.#sendOption(OPTION.ABORT, []);
         throw refusalOf(exportName, type, body);
       }
+    }
+  }
+
+  /** Structured replies cannot be disabled again, so a server without contexts is not asked for them. */
+  async #selectAllocation(name: Uint8Array): Promise<boolean> {
+    const context = new TextEncoder().encode('base:allocation');
+    const query = [u32(name.length), name, u32(1), u32(context.length), context];
+    const listed = await this.#ask(OPTION.LIST_META_CONTEXT, query);
+    if (listed.includes(OPTION_REPLY.ERR_UNSUP)) return false;
+    if (!(await this.#ask(OPTION.STRUCTURED_REPLY, [])).includes(OPTION_REPLY.ACK)) return false;
+    const selected = await this.#ask(OPTION.SET_META_CONTEXT, query);
+    return selected.length === 2 && selected[1] === OPTION_REPLY.ACK;
+  }
+
+  /** Returns the types of the replies. */
+  async #ask(option: number, data: readonly Uint8Array[]): Promise<number[]> {
+    this.#sendOption(option, data);
+    const types: number[] = [];
+    for (;;) {
+      const { type } = await this.#receiveReply();
+      types.push(type);
+      if (type === OPTION_REPLY.ACK || type >= OPTION_REPLY.ERR_UNSUP) return types;
     }
   }
 
@@ -191,7 +226,10 @@ class Handshake {
 }
 
 /** `infos`: the replies to GO, by their `INFO` type. */
-function exportOf(socket: Socket, infos: ReadonlyMap<number, DataView>): OpenExport {
+function exportOf(
+  socket: Socket,
+  infos: ReadonlyMap<number, DataView>,
+): Omit<OpenExport, 'hasAllocation'> {
   const [info, sizes] = [infos.get(INFO.EXPORT), infos.get(INFO.BLOCK_SIZE)];
   if (info === undefined) throw clientFailed('the server did not send the size of the export');
   const limits = sizes

@@ -72,6 +72,14 @@ export const COMMAND = {
   BLOCK_STATUS: 7,
 } as const;
 
+/**
+ * A request type of `leg serve` only: the digests of a range (storage/block-digests.ts). Its flags
+ * contain the logarithm of the block size, from `DIGEST_SHIFT_AT` on. The reply is a simple one,
+ * followed by the digests. A server that does not know it replies with EINVAL.
+ */
+export const COMMAND_DIGEST = 0x4d44; // "MD"
+export const DIGEST_SHIFT_AT = 8;
+
 /** "Command flags". */
 export const COMMAND_FLAG = {
   FUA: 1 << 0,
@@ -85,7 +93,13 @@ export const COMMAND_FLAG = {
 export const CHUNK_FLAG_DONE = 1 << 0;
 
 /** "Structured reply types"; errors have bit 15 set. */
-export const CHUNK = { OFFSET_DATA: 1, BLOCK_STATUS: 5, ERROR: 0x8001 } as const;
+export const CHUNK = {
+  NONE: 0,
+  OFFSET_DATA: 1,
+  OFFSET_HOLE: 2,
+  BLOCK_STATUS: 5,
+  ERROR: 0x8001,
+} as const;
 
 /** "Error values". */
 export const NBD_ERROR = {

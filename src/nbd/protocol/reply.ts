@@ -9,12 +9,13 @@
  *   bytes    0                  4       6      8          16           20
  *
  *   OFFSET_DATA    payload │ offset u64 │ data
+ *   OFFSET_HOLE    payload │ offset u64 │ length u32
  *   BLOCK_STATUS   payload │ context id u32 │ { length u32, flags u32 } …
  *   ERROR          payload │ error u32 │ text length u16 │ text
  *
  * With structured replies, errors and data are sent as chunks. A success without data stays a
- * simple reply, which is shorter. A read is answered with a single chunk, after all of its data was
- * read.
+ * simple reply, which is shorter. A read is answered after all of its data was read, with a single
+ * chunk unless a leg leaves out its zeroes (sparse-reply.ts).
  *
  * Source: NBD protocol document, "Simple reply message", "Structured reply types".
  */
@@ -23,9 +24,10 @@ import { CHUNK, CHUNK_FLAG_DONE, CHUNK_MAGIC, SIMPLE_REPLY_MAGIC } from './const
 import type { Cookie, Refusal, WireRequest } from './request.ts';
 
 export const SIMPLE_REPLY_BYTES = 16;
-const CHUNK_BYTES = 20;
+export const CHUNK_BYTES = 20;
 /** The size of the header in front of the data of a read. */
 export const DATA_CHUNK_BYTES = CHUNK_BYTES + 8;
+export const HOLE_CHUNK_BYTES = CHUNK_BYTES + 12;
 
 /** Writes `SIMPLE_REPLY_BYTES` bytes; `error` 0 is success. */
 export function putSimpleReply(into: Uint8Array, at: number, error: number, to: Cookie): void {
@@ -39,6 +41,20 @@ export function putSimpleReply(into: Uint8Array, at: number, error: number, to: 
 export function putDataChunk(into: Uint8Array, at: number, read: WireRequest): void {
   putChunk(into, at, CHUNK_FLAG_DONE, CHUNK.OFFSET_DATA, read, 8 + read.length);
   putU64(into, at + CHUNK_BYTES, read.offset);
+}
+
+/** Writes a hole, or the header of data, for a part of `read`. Parts are sent in order. */
+export function putPartChunk(
+  into: Uint8Array,
+  at: number,
+  read: WireRequest,
+  { start, end, isHole }: { start: number; end: number; isHole: boolean },
+): void {
+  const flags = end === read.length ? CHUNK_FLAG_DONE : 0;
+  if (isHole) putChunk(into, at, flags, CHUNK.OFFSET_HOLE, read, HOLE_CHUNK_BYTES - CHUNK_BYTES);
+  else putChunk(into, at, flags, CHUNK.OFFSET_DATA, read, 8 + end - start);
+  putU64(into, at + CHUNK_BYTES, read.offset + start);
+  if (isHole) putU32(into, at + DATA_CHUNK_BYTES, end - start);
 }
 
 export function encodeErrorChunk(to: Cookie, refusal: Refusal): Uint8Array {

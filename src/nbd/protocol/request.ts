@@ -15,7 +15,15 @@
  * WRITE and WRITE_ZEROES are ENOSPC and other commands EINVAL (as in both).
  */
 import { putU16, putU32, putU64 } from './big-endian.ts';
-import { COMMAND, COMMAND_FLAG, NBD_ERROR, PAYLOAD_BYTES_MAX, REQUEST_MAGIC } from './constants.ts';
+import {
+  COMMAND,
+  COMMAND_DIGEST,
+  COMMAND_FLAG,
+  DIGEST_SHIFT_AT,
+  NBD_ERROR,
+  PAYLOAD_BYTES_MAX,
+  REQUEST_MAGIC,
+} from './constants.ts';
 
 export const REQUEST_BYTES = 28;
 
@@ -45,6 +53,8 @@ export interface RequestContext {
   readonly readOnly: boolean;
   readonly structuredReplies: boolean;
   readonly metaContextCount: number;
+  /** Digests are offered. */
+  readonly isLeg?: boolean;
 }
 
 /** Decodes the request at byte `at`; null: it does not begin with the magic number. */
@@ -127,7 +137,7 @@ const RULES: readonly (CommandRule | undefined)[] = (() => {
 /** Returns the error to reply with, or null if `request` is valid. Must not be called for DISC. */
 export function checkRequest(request: WireRequest, context: RequestContext): Refusal | null {
   const rule = RULES[request.command];
-  if (rule === undefined) return UNKNOWN_COMMAND;
+  if (rule === undefined) return checkDigest(request, context);
   const acceptedFlags = context.structuredReplies ? rule.flags : rule.flags & ~DF;
   if ((request.flags & ~acceptedFlags) !== 0) return UNKNOWN_FLAG;
   if (rule.changesData && context.readOnly) return READ_ONLY;
@@ -135,6 +145,21 @@ export function checkRequest(request: WireRequest, context: RequestContext): Ref
     return request.offset === 0 && request.length === 0 ? null : FLUSH_WITH_RANGE;
   }
   return checkRange(request, rule, context);
+}
+
+const DIGEST_RULE: CommandRule = {
+  flags: 0,
+  changesData: false,
+  lengthMax: 1024 * 1024,
+  beyondEnd: READ_BEYOND_END,
+};
+/** Blocks of 4 KiB to 1 MiB. */
+const DIGEST_FLAGS = Array.from({ length: 9 }, (_, place) => (12 + place) << DIGEST_SHIFT_AT);
+
+function checkDigest(request: WireRequest, context: RequestContext): Refusal | null {
+  if (request.command !== COMMAND_DIGEST || context.isLeg !== true) return UNKNOWN_COMMAND;
+  if (!DIGEST_FLAGS.includes(request.flags)) return UNKNOWN_FLAG;
+  return checkRange(request, DIGEST_RULE, context);
 }
 
 function checkRange(

@@ -33,7 +33,8 @@ export interface LegServer {
 
 export type LegRequest =
   | { readonly kind: 'read' | 'write' | 'zero'; readonly length: number; readonly fua: boolean }
-  | { readonly kind: 'flush'; readonly length: 0; readonly fua: false };
+  /** `query`: for holes or digests. It is never sent in parts. */
+  | { readonly kind: 'flush' | 'query'; readonly length: 0; readonly fua: false };
 
 export type SessionInput =
   | { readonly kind: 'request'; readonly id: number; readonly request: LegRequest }
@@ -66,7 +67,7 @@ export type SessionEffect =
 /** One NBD request: the whole `LegRequest`, or a part of it. */
 export interface LegCommand {
   /** `writeZeroes`: a write whose data is zeroes. */
-  readonly kind: 'read' | 'write' | 'zero' | 'writeZeroes' | 'flush';
+  readonly kind: 'read' | 'write' | 'zero' | 'writeZeroes' | 'flush' | 'query';
   /** The first byte, from the start of the request's range. */
   readonly start: number;
   readonly length: number;

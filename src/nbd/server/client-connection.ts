@@ -24,8 +24,7 @@
  */
 
 import type { Socket } from 'node:net';
-import type { MetaContext } from '../protocol/constants.ts';
-import { COMMAND, COMMAND_FLAG, NBD_ERROR } from '../protocol/constants.ts';
+import { COMMAND, COMMAND_DIGEST, COMMAND_FLAG, NBD_ERROR } from '../protocol/constants.ts';
 import type { Admission, ExportChoice } from '../protocol/handshake.ts';
 import { Handshake } from '../protocol/handshake.ts';
 import {
@@ -46,6 +45,7 @@ import type { PayloadPool } from './payload-buffers.ts';
 import type { Peer } from './peer.ts';
 import { ReceiveWindow } from './receive-buffer.ts';
 import { ReplyQueue } from './reply-queue.ts';
+import { encodeSparseReply } from './sparse-reply.ts';
 import type { TlsSource } from './tls-server.ts';
 import type { Transport } from './transport.ts';
 
@@ -105,6 +105,7 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
     readOnly: true,
     structuredReplies: false,
     metaContextCount: 0,
+    isLeg: false,
   };
   /** A request whose payload was not received completely. */
   #incomplete: NbdRequest | null = null;
@@ -288,6 +289,7 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
     this.input.enlarge();
     this.#context.sizeBytes = this.#export.sizeBytes;
     this.#context.readOnly = this.#export.readOnly;
+    this.#context.isLeg = this.#export.isLeg === true;
     this.#context.structuredReplies = this.#handshake.structuredReplies;
     this.#context.metaContextCount = this.#handshake.metaContexts.length;
   }
@@ -388,7 +390,7 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
       this.#replyStatus(request);
       return;
     }
-    if (command === COMMAND.READ) {
+    if (command === COMMAND.READ || command === COMMAND_DIGEST) {
       this.#allocateBuffers(request);
     } else if (command === COMMAND.WRITE) {
       const { payload, buffer } = this.input.takePayload(length);
@@ -400,8 +402,8 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
   }
 
   #allocateBuffers(request: NbdRequest): Uint8Array {
-    const { length } = request.wire;
-    const headerBytes = this.#context.structuredReplies ? DATA_CHUNK_BYTES : SIMPLE_REPLY_BYTES;
+    const length = request.replyBytes;
+    const headerBytes = this.#sendsChunks(request) ? DATA_CHUNK_BYTES : SIMPLE_REPLY_BYTES;
     const buffer = this.#payloadPool.take(length);
     request.buffer = buffer;
     request.whole = buffer.whole(headerBytes, length);
@@ -415,35 +417,49 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
     if (outcome === 'shuttingDown' || isLeftToRepeat) this.#stopReading();
     else if (outcome !== 'ok') this.#replyError(request.wire, OUTCOME_ERRORS[outcome]);
     else if (request.whole !== null) this.#replyData(request, request.whole);
-    else this.#replies.pushSimpleReply(0, request.wire);
+    else if (request.wire.command !== COMMAND.BLOCK_STATUS)
+      this.#replies.pushSimpleReply(0, request.wire);
     if (this.#isProcessing) return;
     this.#unsentReplies += 1;
     if (this.#unsentReplies >= REPLIES_PER_SEND) this.#sendReplies();
     this.retry();
   }
 
-  #replyData({ wire, buffer }: NbdRequest, whole: Uint8Array): void {
-    if (this.#context.structuredReplies) putDataChunk(whole, 0, wire);
+  #sendsChunks({ wire }: NbdRequest): boolean {
+    return this.#context.structuredReplies && wire.command === COMMAND.READ;
+  }
+
+  #replyData(request: NbdRequest, whole: Uint8Array): void {
+    const { wire, buffer, into } = request;
+    const isChunk = this.#sendsChunks(request);
+    const maySplit = isChunk && this.#context.isLeg && (wire.flags & COMMAND_FLAG.DF) === 0;
+    const sparse = maySplit ? encodeSparseReply(wire, into as Uint8Array, this.#payloadPool) : null;
+    if (sparse !== null) {
+      buffer?.release();
+      this.#replies.push(sparse.bytes, sparse.buffer);
+      return;
+    }
+    if (isChunk) putDataChunk(whole, 0, wire);
     else putSimpleReply(whole, 0, 0, wire);
     this.#replies.push(whole, buffer);
   }
 
   #replyStatus(request: NbdRequest): void {
     const { wire } = request;
+    const served = this.#export as NbdExport;
     const extentsMax = (wire.flags & COMMAND_FLAG.REQ_ONE) !== 0 ? 1 : EXTENTS_MAX;
+    const range = [wire.offset, wire.length, extentsMax] as const;
     const contexts = this.#handshake.metaContexts;
-    contexts.forEach((context, index) => {
-      const extents = this.#listExtents(context, wire, extentsMax);
-      const isLast = index === contexts.length - 1;
-      this.#replies.push(encodeStatusChunk(wire, context.id, extents, isLast));
-    });
-    this.#requestBytes -= request.usedBytes;
-  }
-
-  #listExtents(context: MetaContext, wire: WireRequest, extentsMax: number): readonly Extent[] {
-    return context.name === 'base:allocation'
-      ? (this.#export as NbdExport).allocation(wire.offset, wire.length, extentsMax)
-      : (this.#export as NbdExport).regionStates(wire.offset, wire.length, extentsMax);
+    const reply = (allocation: readonly Extent[]): void => {
+      for (const [index, { name, id }] of this.#stage === 'closed' ? [] : contexts.entries()) {
+        const extents = name === 'base:allocation' ? allocation : served.regionStates(...range);
+        this.#replies.push(encodeStatusChunk(wire, id, extents, index === contexts.length - 1));
+      }
+      request.done('ok');
+    };
+    this.#inFlight += 1;
+    if (contexts.some(({ name }) => name === 'base:allocation')) served.allocation(...range, reply);
+    else reply([]);
   }
 
   #replyError(wire: WireRequest, refusal: Refusal): void {

@@ -23,8 +23,11 @@ export interface BlockRequest {
   readonly length: number;
   /** Read: the `length` bytes to fill. */
   readonly into: Uint8Array | null;
+  /** Read of a leg: `into` is for the digests of blocks of this size, instead of the data. */
+  readonly digestBlockBytes?: number | undefined;
   /** Write: the `length` bytes to write. */
   readonly payload: Uint8Array;
+  /** For the read of a leg: from its device, not from the page cache. */
   readonly fua: boolean;
   /** Zero: the range may become a hole. */
   readonly mayPunch: boolean;
@@ -57,9 +60,12 @@ export interface Extent {
 const HOLE_AND_ZERO = 3;
 const DATA = 0;
 
-/** The extents of base:allocation. */
-export function allocationExtents(runs: readonly AllocationRun[]): Extent[] {
-  return runs.map(({ length, hole }) => ({ length, flags: hole ? HOLE_AND_ZERO : DATA }));
+export type ExtentsDone = (extents: readonly Extent[]) => void;
+
+/** The extents of base:allocation for `length` bytes. Without `runs`, all is data. */
+export function allocationExtents(runs: readonly AllocationRun[], length: number): Extent[] {
+  if (runs.length === 0) return [{ length, flags: DATA }];
+  return runs.map((run) => ({ length: run.length, flags: run.hole ? HOLE_AND_ZERO : DATA }));
 }
 
 export interface NbdExport {
@@ -70,11 +76,13 @@ export interface NbdExport {
   readonly readOnly: boolean;
   /** See `ExportInfo`. It may change; a client keeps what it was told. */
   readonly zeroesByWriting?: boolean;
+  /** It offers digests, and the zeroes of a read are not sent if the client allows that. */
+  readonly isLeg?: boolean;
   submit(request: BlockRequest): void;
   /** Calls `submitAll`, whose writes may wait until it returns: together they take less time. */
   batch?(submitAll: () => void): void;
-  /** base:allocation: bit 0 hole, bit 1 reads as zeroes. Returns 1 to `extentsMax` extents. */
-  allocation(offset: number, length: number, extentsMax: number): Extent[];
+  /** base:allocation: bit 0 hole, bit 1 reads as zeroes. Passes 1 to `extentsMax` extents. */
+  allocation(offset: number, length: number, extentsMax: number, done: ExtentsDone): void;
   /** mirrorctl:regions: the state numbers of engine/region/region-transitions.ts. */
   regionStates(offset: number, length: number, extentsMax: number): Extent[];
 }

@@ -10,7 +10,8 @@
  */
 
 import { failInvariant, invariant } from '../../invariant.ts';
-import { COMMAND, COMMAND_FLAG } from '../protocol/constants.ts';
+import { digestsLength } from '../../storage/block-digests.ts';
+import { COMMAND, COMMAND_DIGEST, COMMAND_FLAG, DIGEST_SHIFT_AT } from '../protocol/constants.ts';
 import type { Refusal, WireRequest } from '../protocol/request.ts';
 import { payloadLength } from '../protocol/request.ts';
 import type { BlockOutcome, BlockRequest, BlockVerb } from './nbd-export.ts';
@@ -63,11 +64,25 @@ export class NbdRequest implements BlockRequest {
     const { command, length } = this.wire;
     if (this.refusal !== null) return 0;
     const hasData = command === COMMAND.READ || command === COMMAND.WRITE;
-    return OVERHEAD_BYTES + (hasData ? length : 0);
+    if (hasData) return OVERHEAD_BYTES + length;
+    return OVERHEAD_BYTES + (command === COMMAND_DIGEST ? this.replyBytes : 0);
   }
 
+  get digestBlockBytes(): number | undefined {
+    const { command, flags } = this.wire;
+    return command === COMMAND_DIGEST ? 2 ** (flags >> DIGEST_SHIFT_AT) : undefined;
+  }
+
+  /** The length of `into`. */
+  get replyBytes(): number {
+    const blockBytes = this.digestBlockBytes;
+    return blockBytes === undefined ? this.length : digestsLength(this.length, blockBytes);
+  }
+
+  /** Digests are reads, so the same rules admit them. */
   get verb(): BlockVerb {
     const { command } = this.wire;
+    if (command === COMMAND_DIGEST) return 'read';
     return VERB_OF_COMMAND[command] ?? failInvariant(`command ${command} is not for the mirror`);
   }
 

@@ -8,20 +8,37 @@
  * the engine's thread would notice a resolved promise late (ring-loop.ts).
  */
 import type { LegIndex } from '../../units.ts';
+import { byteOffset } from '../../units.ts';
 import type {
-  AllocationRun,
   Done,
+  FlushOperation,
   IoError,
+  LogWrite,
+  Operation,
   ReadOperation,
-  WriteOperation,
-  ZeroOperation,
 } from '../backend.ts';
+import { DIGESTED_BYTES_MAX } from '../block-digests.ts';
+import type { DeviceSpace } from '../open/device-properties.ts';
+import type { OpenDevice } from '../open/open-device.ts';
 import { ABANDONED } from '../timed-backend.ts';
+import type { BlockSet } from './block-set.ts';
 
 /** Larger pieces do not fit into the processor cache, smaller ones cost more system calls. */
-export const PIECE_BYTES = 1024 * 1024;
+export const PIECE_BYTES = DIGESTED_BYTES_MAX;
 
-export type CopyOperation = ReadOperation | WriteOperation | ZeroOperation;
+export type CopyOperation = Exclude<Operation, FlushOperation | LogWrite>;
+
+/** What decides how a leg is best copied and compared. */
+export interface LegTraits {
+  readonly isRemote: boolean;
+  /** False: digests would fail. They may also fail otherwise. */
+  readonly hasDigests: boolean;
+  readonly space: DeviceSpace | undefined;
+}
+
+export function localTraits({ space }: Pick<OpenDevice, 'space'>): LegTraits {
+  return { isRemote: false, hasDigests: true, space };
+}
 
 export interface CopyBuffer {
   data(length: number): Uint8Array;
@@ -30,19 +47,16 @@ export interface CopyBuffer {
 
 /** Offsets are bytes of the mirror. */
 export interface CopyAccess {
-  /** Copies are multiples of this length, except at the end of a job. */
-  readonly grainBytes: number;
   /** The length that is compared at a time. */
   readonly stretchBytes: number;
   /** Memory that `submit` accepts, up to `PIECE_BYTES`. */
   take(length: number): CopyBuffer;
-  /** As in `Backend`. */
+  /** As in `Backend`. An allocation fails with `END_OF_DEVICE` if its holes are lost data. */
   submit(operation: CopyOperation, done: Done): void;
-  /** The run that begins at `at`. An error: the range up to `end` has a hole that is lost data. */
-  runAt(leg: LegIndex, at: number, end: number): AllocationRun | IoError;
-  /** The length of the hole at `at`; 0: there is data. Faster than `runAt`. */
+  traitsOf(leg: LegIndex): LegTraits;
+  /** The length of the hole at `at`; 0: there is data. Faster than an allocation. */
   holeAt(leg: LegIndex, at: number): number;
-  /** Lets the next read of the range reach the device; best effort. */
+  /** Precedes uncached reads of the range, for an access that reads through the page cache. */
   dropCache(leg: LegIndex, at: number, length: number): void;
 }
 
@@ -84,4 +98,34 @@ export function carryOut<Result>(
 /** `errors`: of the operations on the buffer. One that was abandoned may still use it. */
 export function release(buffer: CopyBuffer, errors: readonly (IoError | null)[]): void {
   if (!errors.some((error) => error?.code === ABANDONED)) buffer.release();
+}
+
+/** Runs `all` in step with each other: their operations are in flight together. */
+export function* together<Result>(all: readonly Steps<Result>[]): Steps<Result[]> {
+  let states = all.map((steps) => steps.next([]));
+  while (states.some(({ done }) => done !== true)) {
+    const errors = [...(yield states.flatMap((state) => (state.done ? [] : state.value)))];
+    states = states.map((state, place) =>
+      state.done ? state : (all[place] as Steps<Result>).next(errors.splice(0, state.value.length)),
+    );
+  }
+  return states.map(({ value }) => value as Result);
+}
+
+/** Prefers an operation that was abandoned, because it may still use its buffer. */
+export function firstError(errors: readonly (IoError | null)[]): IoError | null {
+  return errors.find((error) => error?.code === ABANDONED) ?? errors.find(Boolean) ?? null;
+}
+
+/** Reads `blocks` to their places in `data`, which is the buffer of their piece. */
+export function readOperations(
+  leg: LegIndex,
+  blocks: BlockSet,
+  data: Uint8Array,
+  flags: Pick<ReadOperation, 'sparse' | 'uncached'>,
+): ReadOperation[] {
+  return blocks.ranges().map(({ start, end }) => {
+    const into = data.subarray(start - blocks.piece.start, end - blocks.piece.start);
+    return { kind: 'read', leg, offset: byteOffset(start), into, ...flags };
+  });
 }

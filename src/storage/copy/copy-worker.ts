@@ -34,7 +34,7 @@ os.setPriority(Math.min(os.getPriority() + NICENESS, os.constants.priority.PRIOR
 const port = parentPort ?? failInvariant('copy-worker.ts runs in a worker thread');
 const { legs, options, watchdog } = workerData as CopyWorkerStart;
 const { watch } = new CopyWatchdog(watchdog);
-const access = new DescriptorAccess(legs, options, watch);
+const access = new DescriptorAccess(legs, watch);
 const copier = new LegCopier(access, options);
 
 let results: WorkResult[] = [];

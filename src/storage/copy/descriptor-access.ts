@@ -1,17 +1,15 @@
 /**
  * Reaches local legs for a copy worker, with system calls that block its thread.
  *
- * With the option `compares` a write reads first, and writes only blocks that differ. This suits
- * legs that are slow to write, wear out, or are nearly equal.
- *
  * Legs that clients use with direct I/O are copied with direct I/O, too (direct-io.ts).
  */
 
 import fs from 'node:fs';
 import { failInvariant } from '../../invariant.ts';
 import type { LegIndex } from '../../units.ts';
-import type { AllocationRun, Done, IoError } from '../backend.ts';
+import type { AllocationOperation, DigestOperation, Done, IoError } from '../backend.ts';
 import { END_OF_DEVICE } from '../backend.ts';
+import { putDigests } from '../block-digests.ts';
 import type { Range } from '../files/allocation.ts';
 import { allocationRuns, splitAtBlocks } from '../files/allocation.ts';
 import { beginFallocate, endFallocate } from '../files/cached-reads.ts';
@@ -26,13 +24,11 @@ import {
   seekData,
 } from '../syscalls/file-calls.ts';
 import { ioError, ioErrorOfErrno } from '../syscalls/io-error.ts';
-import type { CopyAccess, CopyBuffer, CopyOperation } from './copy-access.ts';
-import { PIECE_BYTES } from './copy-access.ts';
-import type { CopyLeg, CopyOptions } from './copy-messages.ts';
+import type { CopyAccess, CopyBuffer, CopyOperation, LegTraits } from './copy-access.ts';
+import { localTraits, PIECE_BYTES } from './copy-access.ts';
+import type { CopyLeg } from './copy-messages.ts';
 import type { WatchCall } from './copy-watchdog.ts';
 
-/** The unit in which the option `compares` compares and writes. */
-const COMPARED_BYTES = 64 * 1024;
 /** The largest page size of Linux; smaller ones divide it. */
 const PAGE_BYTES_MAX = 64 * 1024;
 const HOLE_BYTES_MAX = 32 * 1024 * 1024;
@@ -45,23 +41,17 @@ interface WatchedLeg extends CopyLeg {
 }
 
 export class DescriptorAccess implements CopyAccess {
-  /** Legs with direct I/O transfer whole blocks. */
-  readonly grainBytes: number;
   /** The stretches of several legs fit into the processor cache together. */
   readonly stretchBytes = 256 * 1024;
   readonly #legs: readonly WatchedLeg[];
   readonly #free: Buffer[] = [];
-  /** Null without the option `compares`. */
-  readonly #compared: Buffer | null;
 
   /** Calls on a leg go through `watch`, which may throw to end the job. */
-  constructor(legs: readonly CopyLeg[], { compares }: CopyOptions, watch: WatchCall) {
+  constructor(legs: readonly CopyLeg[], watch: WatchCall) {
     this.#legs = legs.map((leg, index) => ({
       ...leg,
       call: (call) => watch(index as LegIndex, () => call(leg.device.fd)),
     }));
-    this.grainBytes = Math.max(1, ...legs.map(({ direct }) => direct?.blockBytes ?? 1));
-    this.#compared = compares ? pageAlignedBuffer(COMPARED_BYTES) : null;
   }
 
   take(): CopyBuffer {
@@ -71,16 +61,30 @@ export class DescriptorAccess implements CopyAccess {
 
   submit(operation: CopyOperation, done: Done): void {
     const leg = this.#leg(operation.leg);
-    if (operation.kind === 'read') done(readFully(leg, operation.into, operation.offset));
-    else if (operation.kind === 'zero') done(makeHoles(leg, operation.offset, operation.length));
-    else if (this.#compared === null) done(writeFully(leg, operation.from, operation.offset));
-    else done(writeDiffering(leg, operation.from, operation.offset, this.#compared));
+    switch (operation.kind) {
+      case 'read':
+        done(readFully(leg, operation.into, operation.offset));
+        break;
+      case 'write':
+        done(writeFully(leg, operation.from, operation.offset));
+        break;
+      case 'zero': {
+        const start = leg.offsetBytes + operation.offset;
+        if (operation.mayPunch) done(makeHoles(leg, operation.offset, operation.length));
+        else done(writeZeroes(leg, { start, end: start + operation.length }));
+        break;
+      }
+      case 'allocation':
+        done(findRuns(leg, operation));
+        break;
+      case 'digest':
+        done(this.#digest(leg, operation));
+        break;
+    }
   }
 
-  runAt(index: LegIndex, at: number, end: number): AllocationRun | IoError {
-    const leg = this.#leg(index);
-    const run = firstRun(leg, at, Infinity);
-    return run.hole && sizeOf(leg) < Math.min(at + run.length, end) ? endOfLeg(leg, at) : run;
+  traitsOf(index: LegIndex): LegTraits {
+    return localTraits(this.#leg(index).device);
   }
 
   holeAt(index: LegIndex, at: number): number {
@@ -98,16 +102,33 @@ export class DescriptorAccess implements CopyAccess {
     call((fd) => fadviseSync(fd, 'dontNeed', from, to - from));
   }
 
+  #digest(leg: WatchedLeg, operation: DigestOperation): IoError | null {
+    const { offset, length, blockBytes, into } = operation;
+    const buffer = this.take();
+    this.dropCache(operation.leg, offset, length);
+    const error = readFully(leg, buffer.data(length), offset);
+    if (error === null) putDigests(buffer.data(length), blockBytes, into);
+    buffer.release();
+    return error;
+  }
+
   #leg(index: LegIndex): WatchedLeg {
     return this.#legs[index] ?? failInvariant(`no leg ${index}`);
   }
 }
 
 /** A disk reports no holes, and while lseek waits for its lock, reads of the engine wait behind it. */
-function firstRun(leg: WatchedLeg, at: number, length: number): AllocationRun {
-  if (leg.device.kind === 'block') return { length, hole: false };
-  const [run] = leg.call((fd) => allocationRuns(fd, leg.offsetBytes + at, length, 1));
-  return run ?? failInvariant('a range that is not empty begins with a run');
+function findRuns(leg: WatchedLeg, operation: AllocationOperation): IoError | null {
+  const { offset, runsMax, into } = operation;
+  if (leg.device.kind === 'block') {
+    into.push({ length: operation.length, hole: false });
+    return null;
+  }
+  const length = Math.min(operation.length, sizeOf(leg) - offset);
+  if (length <= 0) return endOfLeg(leg, offset);
+  into.push(...leg.call((fd) => allocationRuns(fd, leg.offsetBytes + offset, length, runsMax)));
+  // The file may have been truncated during the search.
+  return sizeOf(leg) < offset + length ? endOfLeg(leg, offset) : null;
 }
 
 /** The space behind the end of a file is reported as a hole, but is an error here. */
@@ -135,23 +156,6 @@ function endOfLeg({ device }: CopyLeg, at: number): IoError {
   return ioError(END_OF_DEVICE, `${device.path}: ends before byte ${at} of the leg`);
 }
 
-/** A block that cannot be read is written, which may repair it. */
-function writeDiffering(
-  leg: WatchedLeg,
-  from: Uint8Array,
-  at: number,
-  buffer: Buffer,
-): IoError | null {
-  for (let done = 0; done < from.length; done += buffer.length) {
-    const wanted = from.subarray(done, done + buffer.length);
-    const current = buffer.subarray(0, wanted.length);
-    if (readFully(leg, current, at + done) === null && current.equals(wanted)) continue;
-    const error = writeFully(leg, wanted, at + done);
-    if (error !== null) return error;
-  }
-  return null;
-}
-
 /** In pieces, because each call has a time limit, and a disk may need as long as for writing. */
 function makeHoles(leg: WatchedLeg, at: number, length: number): IoError | null {
   for (let from = at; from < at + length; ) {
@@ -165,8 +169,6 @@ function makeHoles(leg: WatchedLeg, at: number, length: number): IoError | null 
 
 function makeHole(leg: WatchedLeg, at: number, length: number): IoError | null {
   const start = leg.offsetBytes + at;
-  const run = firstRun(leg, at, length);
-  if (run.hole && run.length === length) return null;
   const whole = { start, end: start + length };
   const { head, body, tail } = splitAtBlocks(leg.direct?.allocationBytes ?? 1, whole);
   const punched = leg.call((fd) => {

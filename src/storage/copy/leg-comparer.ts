@@ -5,20 +5,23 @@
  *   leg 1   ████▒▒██████▒███████████        returns the range from the first to the last differing sector,
  *               ├────────┤                  and a hash of it for each leg
  *
- * The range is dropped from the page cache first, because only the device shows silent corruption.
- * Ranges that are holes on all legs are equal without reading. Legs that cannot be read are left
- * out.
+ * The page cache is bypassed, because only the device shows silent corruption. Ranges that are holes
+ * on all legs are equal without reading. Of a leg whose server sends digests, only the blocks that
+ * differ from another leg are read. Legs that cannot be read are left out.
  *
  * The caller makes sure that the range is not written meanwhile.
  */
 import { createHash } from 'node:crypto';
 import type { LegIndex } from '../../units.ts';
-import { byteOffset, SECTOR_BYTES } from '../../units.ts';
+import { SECTOR_BYTES } from '../../units.ts';
 import type { IoError } from '../backend.ts';
+import { FINE_BYTES, putDigests } from '../block-digests.ts';
 import type { Range } from '../files/allocation.ts';
+import { BlockSet } from './block-set.ts';
 import type { CopyAccess, CopyBuffer, Steps } from './copy-access.ts';
-import { release } from './copy-access.ts';
+import { firstError, PIECE_BYTES, readOperations, release, together } from './copy-access.ts';
 import type { CompareJob, CompareOutcome } from './copy-messages.ts';
+import { digestOperation, haveEqualDigest, partsOf } from './leg-digests.ts';
 
 export interface ComparedLeg {
   readonly leg: LegIndex;
@@ -28,7 +31,7 @@ export interface ComparedLeg {
 }
 
 export interface Stretch extends Range {
-  /** The data of the legs without an error, in their buffers; none if all have a hole. */
+  /** The data of the legs without an error, in their buffers; none if they were not read. */
   readonly contents: readonly Buffer[];
   /** From the first to the last sector that differs, counted from `start`; null: they are equal. */
   readonly differing: Range | null;
@@ -72,7 +75,11 @@ export function* compareStretch(
   if (holeEnd < end) holeEnd -= holeEnd % access.stretchBytes;
   if (holeEnd > start) return { start, end: holeEnd, contents: [], differing: null };
   const stop = stretchEnd(access, start, end);
-  const contents = yield* readLegs(legs, start, stop);
+  const range = { start, end: stop };
+  if (yield* haveEqualDigests(access, readable(legs), range)) {
+    return { ...range, contents: [], differing: null };
+  }
+  const contents = yield* readLegs(access, legs, range);
   return { start, end: stop, contents, differing: differingSectors(contents) };
 }
 
@@ -88,16 +95,60 @@ function readable(legs: readonly ComparedLeg[]): ComparedLeg[] {
   return legs.filter(({ error }) => error === null);
 }
 
-function* readLegs(all: readonly ComparedLeg[], start: number, end: number): Steps<Buffer[]> {
+function sendsDigests(access: CopyAccess, { leg }: ComparedLeg): boolean {
+  const { isRemote, hasDigests } = access.traitsOf(leg);
+  return isRemote && hasDigests;
+}
+
+/** False if that is not known. */
+function* haveEqualDigests(
+  access: CopyAccess,
+  legs: readonly ComparedLeg[],
+  range: Range,
+): Steps<boolean> {
+  if (!legs.some((one) => sendsDigests(access, one))) return false;
+  if (!legs.every(({ leg }) => access.traitsOf(leg).hasDigests)) return false;
+  const digests = legs.map(({ leg }) => digestOperation(leg, range, PIECE_BYTES));
+  if (firstError(yield digests) !== null) return false;
+  return digests.every(({ into }) => haveEqualDigest(into, digests[0]?.into ?? into, 0));
+}
+
+function* readBlocks(one: ComparedLeg, blocks: BlockSet): Steps<void> {
+  const data = one.buffer.data(blocks.piece.end - blocks.piece.start);
+  const flags = { uncached: true, sparse: true } as const;
+  one.error = firstError(yield readOperations(one.leg, blocks, data, flags));
+}
+
+/** Takes the blocks with equal digests from `model`, the data of another leg, and reads the others. */
+function* readDiffering(one: ComparedLeg, range: Range, model: Uint8Array): Steps<void> {
+  one.buffer.data(model.length).set(model);
+  const blocks = new BlockSet(range);
+  for (const blockBytes of [PIECE_BYTES, FINE_BYTES]) {
+    const operation = digestOperation(one.leg, range, blockBytes);
+    if (firstError(yield [operation]) !== null) break;
+    const expected = new Uint8Array(operation.into.length);
+    putDigests(model, blockBytes, expected);
+    for (const [block, part] of partsOf(range, blockBytes).entries()) {
+      if (haveEqualDigest(operation.into, expected, block)) blocks.delete(part);
+    }
+    if (blocks.isEmpty) return;
+  }
+  yield* readBlocks(one, blocks);
+}
+
+function* readLegs(access: CopyAccess, all: readonly ComparedLeg[], range: Range): Steps<Buffer[]> {
+  const { start, end } = range;
   const legs = readable(all);
-  const offset = byteOffset(start);
-  const errors = yield legs.map(({ leg, buffer }) => ({
-    kind: 'read',
-    leg,
-    offset,
-    into: buffer.data(end - start),
-  }));
-  for (const [place, one] of legs.entries()) one.error = errors[place] ?? null;
+  const served = legs.filter((one) => sendsDigests(access, one));
+  if (served.length === legs.length) served.shift();
+  const others = legs.filter((one) => !served.includes(one));
+  yield* together(others.map((one) => readBlocks(one, new BlockSet(range))));
+  const model = readable(others)[0]?.buffer.data(end - start);
+  yield* together(
+    served.map((one) =>
+      model === undefined ? readBlocks(one, new BlockSet(range)) : readDiffering(one, range, model),
+    ),
+  );
   return readable(legs).map(({ buffer }) => {
     const data = buffer.data(end - start);
     return Buffer.from(data.buffer, data.byteOffset, data.length);
@@ -114,7 +165,7 @@ function* hashLegs(
   const hashes = new Map(legs.map((one) => [one, createHash('sha256')]));
   for (let at = Math.max(offset, start - (start % access.stretchBytes)); at < end; ) {
     const stop = stretchEnd(access, at, offset + length);
-    const contents = yield* readLegs(legs, at, stop);
+    const contents = yield* readLegs(access, legs, { start: at, end: stop });
     for (const [place, one] of readable(legs).entries()) {
       hashes
         .get(one)

@@ -1,33 +1,36 @@
 /**
- * Copies ranges of the mirror from one leg to others. Sparse files stay sparse:
+ * Copies ranges of the mirror from one leg to others, in pieces (piece-copier.ts):
  *
- *   source    ████████░░░░░░░░████        data is copied in pieces
- *   target    ▒▒▒▒▒▒▒▒▒▒▒▒░░░░▒▒▒▒        holes of the source are punched where the target has data
+ *   source    ████████░░██░░░░░░░░░░░░░░░░████
+ *   pieces    ├──────┤├──────┤├──────────┤├──┤        a long hole is one piece
  *
- * Each piece is read once and written to each target, so an error always belongs to one leg. Up to
- * `PIECES_MAX` are in flight, over all jobs: a slow connection is kept busy, and uses little memory.
+ * Up to `PIECES_MAX` are in flight, over all jobs: a slow connection is kept busy, and uses little
+ * memory.
  *
  * The caller makes sure that the range is not written meanwhile, and flushes the targets.
  */
-import type { LegIndex } from '../../units.ts';
-import { byteCount, byteOffset } from '../../units.ts';
-import type { AllocationRun, IoError } from '../backend.ts';
+import { FINE_BYTES } from '../block-digests.ts';
 import type { Range } from '../files/allocation.ts';
-import type { CopyAccess, CopyOperation, Steps } from './copy-access.ts';
-import { carryOut, PIECE_BYTES, release } from './copy-access.ts';
+import type { CopyAccess, Steps } from './copy-access.ts';
+import { carryOut, PIECE_BYTES } from './copy-access.ts';
 import type { CopyJob, CopyOptions, CopyOutcome } from './copy-messages.ts';
+import { LegHoles } from './leg-holes.ts';
+import type { CopyErrors } from './piece-copier.ts';
+import { PieceCopier } from './piece-copier.ts';
 
 const PIECES_MAX = 16;
+/** The holes of the source are listed for so many bytes at a time. */
+const SURVEYED_BYTES = 32 * PIECE_BYTES;
 
-interface Progress {
-  readonly job: CopyJob;
+interface Progress extends CopyErrors {
   readonly done: (outcome: CopyOutcome) => void;
   readonly end: number;
   /** The offset of the next piece. */
   next: number;
   inFlight: number;
-  readError: IoError | null;
-  readonly writeErrors: (IoError | null)[];
+  /** The holes of the source up to `surveyed`. */
+  holes: readonly Range[];
+  surveyed: number;
   bytesCopied: number;
   bytesSkippedAsHoles: number;
 }
@@ -35,19 +38,17 @@ interface Progress {
 export class LegCopier {
   readonly #access: CopyAccess;
   readonly #compares: boolean;
+  readonly #holes = new LegHoles();
+  readonly #pieces: PieceCopier;
   #inFlight = 0;
   /** Jobs with pieces that were not started. */
   readonly #waiting: Progress[] = [];
   #isStarting = false;
-  /**
-   * The last run of data found in each source, because finding its end may be slow. Data that has
-   * become a hole since is copied as zeroes, which is correct. Holes are not cached.
-   */
-  readonly #dataRuns = new Map<LegIndex, Range>();
 
-  constructor(access: CopyAccess, { compares }: CopyOptions) {
+  constructor(access: CopyAccess, options: CopyOptions) {
     this.#access = access;
-    this.#compares = compares;
+    this.#compares = options.compares;
+    this.#pieces = new PieceCopier(access, this.#holes, options);
   }
 
   /** `done` may be called before `copy` returns. */
@@ -61,6 +62,8 @@ export class LegCopier {
       end: offset + length,
       next: offset,
       inFlight: 0,
+      holes: [],
+      surveyed: offset,
       readError: null,
       writeErrors: targets.map(() => null),
       bytesCopied: 0,
@@ -73,77 +76,39 @@ export class LegCopier {
     if (this.#isStarting) return;
     this.#isStarting = true;
     while (this.#waiting.length > 0 && this.#inFlight < PIECES_MAX) {
-      const progress = this.#waiting[0] as Progress;
-      const at = progress.next;
-      const piece = canContinue(progress) ? this.#nextPiece(progress) : null;
-      progress.next = piece === null ? progress.end : at + piece.length;
-      if (progress.next === progress.end) this.#waiting.shift();
+      const progress = this.#waiting.shift() as Progress;
       this.#inFlight += 1;
       progress.inFlight += 1;
-      if (piece === null) this.#endPiece(progress);
-      else
-        carryOut(this.#access, this.#copyPiece(progress, at, piece), () =>
-          this.#endPiece(progress),
-        );
+      carryOut(this.#access, this.#copyPiece(progress), () => this.#endPiece(progress));
     }
     this.#isStarting = false;
   }
 
-  /** In whole grains, so part of a hole may count as data. Null: the source has lost data. */
-  #nextPiece(progress: Progress): AllocationRun | null {
-    const { job, next, end } = progress;
-    const run = this.#runAt(job.source, next, end);
-    if ('code' in run) {
-      progress.readError = run;
-      return null;
+  /** The job waits for its next piece again as soon as the length of this one is known. */
+  *#copyPiece(progress: Progress): Steps<void> {
+    const { job, next: start, end } = progress;
+    if (start >= progress.surveyed && canContinue(progress)) {
+      progress.surveyed = Math.min(start + SURVEYED_BYTES, end);
+      const range = { start, end: progress.surveyed };
+      const { holes, lost } = yield* this.#holes.within(job.source, range);
+      progress.holes = holes;
+      if (lost?.at === start) progress.readError ??= lost.error;
+      else progress.surveyed = lost?.at ?? progress.surveyed;
     }
-    const { grainBytes } = this.#access;
-    const rest = end - next;
-    if (run.hole && run.length >= rest) return { length: rest, hole: true };
-    const grains = run.length / grainBytes;
-    if (run.hole && grains >= 1) return { length: Math.floor(grains) * grainBytes, hole: true };
-    return { length: Math.min(Math.ceil(grains) * grainBytes, PIECE_BYTES, rest), hole: false };
-  }
-
-  #runAt(source: LegIndex, at: number, end: number): AllocationRun | IoError {
-    const known = this.#dataRuns.get(source);
-    if (known !== undefined && known.start <= at && at < known.end) {
-      return { length: known.end - at, hole: false };
-    }
-    const run = this.#access.runAt(source, at, end);
-    if ('hole' in run && !run.hole) this.#dataRuns.set(source, { start: at, end: at + run.length });
-    return run;
-  }
-
-  *#copyPiece(progress: Progress, at: number, piece: AllocationRun): Steps<void> {
-    const [offset, length] = [byteOffset(at), byteCount(piece.length)];
-    if (piece.hole) {
-      yield* toTargets(progress, (leg) => ({
-        kind: 'zero',
-        leg,
-        offset,
-        length,
-        mayPunch: true,
-        fua: false,
-      }));
-      progress.bytesSkippedAsHoles += length;
+    if (!canContinue(progress) || start === end) {
+      progress.next = end;
       return;
     }
-    const buffer = this.#access.take(length);
-    const data = buffer.data(length);
-    let errors = yield [{ kind: 'read', leg: progress.job.source, offset, into: data }];
-    progress.readError ??= errors[0] ?? null;
-    if (progress.readError === null) {
-      errors = yield* toTargets(progress, (leg) => ({
-        kind: 'write',
-        leg,
-        offset,
-        from: data,
-        fua: false,
-      }));
-    }
-    if (canContinue(progress)) progress.bytesCopied += length;
-    release(buffer, errors);
+    const { piece, holes } = cutPiece(progress);
+    progress.next = piece.end;
+    if (piece.end < end) this.#waiting.unshift(progress);
+    this.#startPieces();
+    const holeBytes = holes.reduce((sum, hole) => sum + hole.end - hole.start, 0);
+    if (holeBytes === piece.end - start) yield* this.#pieces.copyHole(progress, piece);
+    else yield* this.#pieces.copyData(progress, piece, holes);
+    if (!canContinue(progress)) return;
+    progress.bytesSkippedAsHoles += holeBytes;
+    progress.bytesCopied += piece.end - start - holeBytes;
   }
 
   #endPiece(progress: Progress): void {
@@ -162,14 +127,13 @@ function canContinue({ readError, writeErrors }: Progress): boolean {
   return readError === null && writeErrors.includes(null);
 }
 
-/** Leaves out the targets that have failed. */
-function* toTargets(
-  { job, writeErrors }: Progress,
-  operationOn: (leg: LegIndex) => CopyOperation,
-): Steps<readonly (IoError | null)[]> {
-  const targets = job.targets.filter((_, place) => writeErrors[place] === null);
-  const errors = yield targets.map(operationOn);
-  for (const [at, leg] of targets.entries())
-    writeErrors[job.targets.indexOf(leg)] ??= errors[at] ?? null;
-  return errors;
+/** The next piece, and the holes of the source within it. */
+function cutPiece({ next: start, surveyed, holes }: Progress): { piece: Range; holes: Range[] } {
+  const holeEnd = holes.find((hole) => hole.start <= start && start < hole.end)?.end ?? start;
+  const whole = holeEnd === surveyed ? holeEnd : holeEnd - ((holeEnd - start) % FINE_BYTES);
+  const end = Math.max(whole, Math.min(start + PIECE_BYTES, surveyed));
+  const within = holes
+    .filter((hole) => hole.end > start && hole.start < end)
+    .map((hole) => ({ start: Math.max(hole.start, start), end: Math.min(hole.end, end) }));
+  return { piece: { start, end }, holes: within };
 }

@@ -9,7 +9,7 @@
  * An injected write error leaves the device unchanged. The simulator covers partial writes.
  */
 import type { ByteCount, ByteOffset, LegIndex } from '../../units.ts';
-import type { AllocationRun, Backend, Done, Operation } from '../backend.ts';
+import type { Backend, Done, Operation } from '../backend.ts';
 import { ioError } from '../syscalls/io-error.ts';
 import type { FaultKind, FaultVerb, InjectedFault } from './injected-fault.ts';
 
@@ -75,6 +75,10 @@ export class FaultyBackend implements Backend {
   }
 
   submit(operation: Operation, done: Done): void {
+    if (operation.kind === 'allocation') {
+      this.#backend.submit(operation, done);
+      return;
+    }
     const faulty = faultyOperation(operation);
     const kind = this.#plan.next(faulty);
     if (kind === null) {
@@ -91,30 +95,20 @@ export class FaultyBackend implements Backend {
   prefetch(leg: LegIndex, offset: ByteOffset, length: ByteCount): void {
     this.#backend.prefetch(leg, offset, length);
   }
-
-  allocation(
-    leg: LegIndex,
-    offset: ByteOffset,
-    length: ByteCount,
-    runsMax: number,
-  ): AllocationRun[] {
-    return this.#backend.allocation(leg, offset, length, runsMax);
-  }
 }
 
-function faultyOperation(operation: Operation): FaultyOperation {
+function faultyOperation(operation: Exclude<Operation, { kind: 'allocation' }>): FaultyOperation {
   if (operation.kind === 'writeLog') return faultyLogWrite(operation);
   const { kind, leg: target } = operation;
   if (kind === 'flush') return { target, verbs: ['flush'], range: null };
   const { offset: start } = operation;
   const end = start + lengthOf(operation);
-  return { target, verbs: [kind], range: { start, end } };
+  return { target, verbs: [kind === 'digest' ? 'read' : kind], range: { start, end } };
 }
 
 function lengthOf(operation: Extract<Operation, { offset: ByteOffset }>): number {
   if (operation.kind === 'read') return operation.into.length;
-  if (operation.kind === 'zero') return operation.length;
-  return operation.from.length;
+  return operation.kind === 'write' ? operation.from.length : operation.length;
 }
 
 function faultyLogWrite({

@@ -13,6 +13,7 @@ import {
   ENXIO,
   EOPNOTSUPP,
   fallocateAsync,
+  seekAsync,
   seekData,
   seekHole,
 } from '../syscalls/file-calls.ts';
@@ -45,7 +46,11 @@ export function allocationRuns(
  * `allocationRuns` on file systems that search for the end of data page by page, such as tmpfs.
  */
 export function holeLength(fd: number, start: number, length: number): number {
-  const data = seekData(fd, start);
+  return lengthBefore(seekData(fd, start), start, length);
+}
+
+/** `data`: the result of `seekData`. */
+function lengthBefore(data: number, start: number, length: number): number {
   if (data === ENXIO) return length;
   return data > start ? Math.min(data - start, length) : 0;
 }
@@ -53,9 +58,37 @@ export function holeLength(fd: number, start: number, length: number): number {
 function runAt(fd: number, at: number, end: number): AllocationRun {
   const length = holeLength(fd, at, end - at);
   if (length > 0) return { length, hole: true };
-  const hole = seekHole(fd, at);
+  return dataRun(seekHole(fd, at), at, end);
+}
+
+function dataRun(hole: number, at: number, end: number): AllocationRun {
   // `hole` is an errno, or at `at` if the file changed between the two calls. A run is never empty.
   return { length: (hole > at ? Math.min(hole, end) : end) - at, hole: false };
+}
+
+/** As `allocationRuns`, in libuv's thread pool, because lseek may wait for the disk. Adds to `runs`. */
+export function addRunsAsync(
+  fd: number,
+  { start, end }: Range,
+  runsMax: number,
+  runs: AllocationRun[],
+  ended: () => void,
+): void {
+  const add = (run: AllocationRun): void => {
+    runs.push(run);
+    if (runs.length >= runsMax || start + run.length === end) ended();
+    else addRunsAsync(fd, { start: start + run.length, end }, runsMax, runs, ended);
+  };
+  const addData = (): void => seekAsync(fd, 'hole', start, (at) => add(dataRun(at, start, end)));
+  if (runs.at(-1)?.hole === true) {
+    addData();
+    return;
+  }
+  seekAsync(fd, 'data', start, (data) => {
+    const length = lengthBefore(data, start, end - start);
+    if (length > 0) add({ length, hole: true });
+    else addData();
+  });
 }
 
 /** Bytes, half-open. */

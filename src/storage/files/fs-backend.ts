@@ -11,6 +11,7 @@
  *   read     small and in the page cache; tmpfs        all others
  *   write    tmpfs                                     all others
  *   flush    tmpfs                                     all others
+ *   holes    tmpfs                                     all others
  *   zero                                               always
  *
  * A buffered write to a local file usually only copies into the page cache, but it blocks while the
@@ -22,8 +23,9 @@ import fs from 'node:fs';
 import { failInvariant, invariant } from '../../invariant.ts';
 import type { ByteCount, ByteOffset, LegIndex } from '../../units.ts';
 import type {
-  AllocationRun,
+  AllocationOperation,
   Backend,
+  DigestOperation,
   Done,
   IoError,
   LogPart,
@@ -31,10 +33,12 @@ import type {
   ZeroOperation,
 } from '../backend.ts';
 import { END_OF_DEVICE } from '../backend.ts';
+import { DIGESTED_BYTES_MAX, putDigestsAsync } from '../block-digests.ts';
 import type { OpenDevice } from '../open/open-device.ts';
 import { withSideFailures } from '../open/side-flush.ts';
 import {
   fadviseAsync,
+  pageAlignedBuffer,
   preadNowait,
   preadSync,
   pwriteDurablyAsync,
@@ -42,7 +46,7 @@ import {
 } from '../syscalls/file-calls.ts';
 import { ioError, ioErrorOfCause, ioErrorOfErrno } from '../syscalls/io-error.ts';
 import type { Zeroing } from './allocation.ts';
-import { allocationRuns, cachedZeroing, zeroRange } from './allocation.ts';
+import { addRunsAsync, allocationRuns, cachedZeroing, zeroRange } from './allocation.ts';
 import { beginDiskRead, endDiskRead, mayReadCached } from './cached-reads.ts';
 import { ConcurrencyLimit, threadsPerDevice } from './concurrency-limit.ts';
 import { DurableWrites } from './durable-writes.ts';
@@ -61,6 +65,9 @@ interface Leg {
 
 /** Larger reads would delay other clients if they ran on the calling thread. */
 const SYNC_READ_BYTES_MAX = 256 * 1024;
+
+/** Each digest in progress has a buffer. */
+const DIGESTS_MAX = 4;
 
 /** The devices are closed by the code that opened them. */
 export class FsBackend implements Backend {
@@ -102,6 +109,12 @@ export class FsBackend implements Backend {
       case 'zero':
         device.zero(start + operation.offset, operation, done);
         break;
+      case 'allocation':
+        device.findRuns(start + operation.offset, operation, done);
+        break;
+      case 'digest':
+        device.digest(start + operation.offset, operation, done);
+        break;
       case 'flush':
         device.flush(done);
         break;
@@ -111,18 +124,6 @@ export class FsBackend implements Backend {
   prefetch(leg: LegIndex, offset: ByteOffset, length: ByteCount): void {
     const { device, offset: start } = this.#leg(leg);
     device.prefetch(start + offset, length);
-  }
-
-  allocation(
-    leg: LegIndex,
-    offset: ByteOffset,
-    length: ByteCount,
-    runsMax: number,
-  ): AllocationRun[] {
-    const { device, offset: start } = this.#leg(leg);
-    // lseek waits for requests that hang, or for a server.
-    if (device.mayStall) return [{ length, hole: false }];
-    return allocationRuns(device.fd, start + offset, length, runsMax);
   }
 
   #leg(index: LegIndex): Leg {
@@ -137,6 +138,8 @@ class FsDevice {
   readonly #zeroing: Zeroing;
   readonly #durable: DurableWrites;
   readonly #readsSync: boolean;
+  readonly #digestLimit = new ConcurrencyLimit(DIGESTS_MAX);
+  readonly #digestBuffers: Buffer[] = [];
 
   constructor(device: OpenDevice, limit: ConcurrencyLimit, zeroing = cachedZeroing(device)) {
     const { traits } = device;
@@ -148,10 +151,6 @@ class FsDevice {
       withSideFailures(device, (done) => this.#sync(done)),
     );
     this.#readsSync = mayReadCached(device);
-  }
-
-  get mayStall(): boolean {
-    return this.#device.traits.mayStall;
   }
 
   get fd(): number {
@@ -212,6 +211,35 @@ class FsDevice {
   flush(done: Done): void {
     if (this.#device.traits.inMemory) done(null);
     else this.#inPool((ended) => this.#durable.flush(ended), done);
+  }
+
+  findRuns(position: number, { length, runsMax, into }: AllocationOperation, done: Done): void {
+    const { mayStall, inMemory } = this.#device.traits;
+    // lseek holds a lock of a disk while it waits for requests that hang, or it waits for a server.
+    if (mayStall) into.push({ length, hole: false });
+    else if (inMemory) into.push(...allocationRuns(this.fd, position, length, runsMax));
+    else {
+      const range = { start: position, end: position + length };
+      this.#inPool((ended) => addRunsAsync(this.fd, range, runsMax, into, () => ended(null)), done);
+      return;
+    }
+    done(null);
+  }
+
+  digest(position: number, { length, blockBytes, into }: DigestOperation, done: Done): void {
+    this.#digestLimit.enter(() => {
+      const buffer = this.#digestBuffers.pop() ?? pageAlignedBuffer(DIGESTED_BYTES_MAX);
+      const data = buffer.subarray(0, length);
+      const end = (error: IoError | null): void => {
+        this.#digestBuffers.push(buffer);
+        this.#digestLimit.leave();
+        done(error);
+      };
+      this.readUncached(data, position, (error) => {
+        if (error !== null) end(error);
+        else putDigestsAsync(data, blockBytes, into, () => end(null));
+      });
+    });
   }
 
   prefetch(position: number, length: number): void {

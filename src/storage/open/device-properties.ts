@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import { withErrno } from '../syscalls/file-calls.ts';
 import { libc } from '../syscalls/libc.ts';
 import type { DeviceIdentity } from './device-identity.ts';
-import { readSysfs } from './device-identity.ts';
+import { backingFileOf, readSysfs, statOf } from './device-identity.ts';
 
 export interface FileSystemTraits {
   readonly name: string;
@@ -62,11 +62,34 @@ export function fileSystemOf(path: string): FileSystemTraits {
  */
 export function zeroesByWriting({ kind, id }: DeviceIdentity, traits: FileSystemTraits): boolean {
   if (kind !== 'block') return traits.mayStall ? traits.name !== 'ceph' : traits.name === 'ramfs';
-  const directory = `/sys/dev/block/${id.slice('block '.length)}`;
-  // A partition has the queue of its disk.
-  const limit = (name: string): string | null =>
-    readSysfs(`${directory}/queue/${name}`) ?? readSysfs(`${directory}/../queue/${name}`);
-  return limit('write_zeroes_max_bytes') === '0' || limit('discard_max_bytes') === '0';
+  return ['write_zeroes', 'discard'].some((command) => queueLimit(id, command) === '0');
+}
+
+/** A partition has the queue of its disk. */
+function queueLimit(id: string, command: string): string | null {
+  const [directory, name] = [`/sys/dev/block/${id.slice('block '.length)}`, `${command}_max_bytes`];
+  return readSysfs(`${directory}/queue/${name}`) ?? readSysfs(`${directory}/../queue/${name}`);
+}
+
+/**
+ * Devices on which recovery does not simply turn zeroes into holes:
+ *
+ *   preallocated   a file without holes, or a loop device over one   its blocks stay allocated
+ *   thinDisk       it can discard, but zeroes only by writing, as    it is read first, and zeroes
+ *                  a thin volume of LVM does                         are not written over zeroes
+ */
+export type DeviceSpace = 'preallocated' | 'thinDisk';
+
+/** The unit of `st_blocks`. */
+const STAT_BLOCK_BYTES = 512n;
+
+export function spaceOf(fd: number, { kind, id }: DeviceIdentity): DeviceSpace | undefined {
+  const backing = kind === 'block' ? backingFileOf(id.slice('block '.length)) : null;
+  const stat = backing === null ? fs.fstatSync(fd, { bigint: true }) : statOf(backing);
+  const isFull = stat?.isFile() && stat.size > 0n && stat.blocks * STAT_BLOCK_BYTES >= stat.size;
+  if (isFull) return 'preallocated';
+  if (kind !== 'block' || queueLimit(id, 'write_zeroes') !== '0') return undefined;
+  return queueLimit(id, 'discard') === '0' ? undefined : 'thinDisk';
 }
 
 const BLKSSZGET = 0x1268; // logical block size, an int

@@ -34,11 +34,12 @@ import { errnoText, formatErrno } from '../syscalls/io-error.ts';
 import { describeHolder, loopDevicesOver, THIS_PROCESS } from './device-holders.ts';
 import type { DeviceIdentity, DeviceRange } from './device-identity.ts';
 import { backingFileOf, findOverlap, identityAt, identityOf } from './device-identity.ts';
-import type { FileSystemTraits } from './device-properties.ts';
+import type { DeviceSpace, FileSystemTraits } from './device-properties.ts';
 import {
   BLOCK_DEVICE_TRAITS,
   blockDeviceSize,
   fileSystemOf,
+  spaceOf,
   zeroesByWriting,
 } from './device-properties.ts';
 import { checkLocking, isLockedElsewhere, lockFile } from './file-locks.ts';
@@ -80,6 +81,8 @@ export interface OpenDevice {
   readonly nowaitReads: boolean;
   /** It has no quick way to discard a range so that it reads as zeroes, or none is known. */
   readonly zeroesByWriting: boolean;
+  /** When it was opened. */
+  readonly space?: DeviceSpace | undefined;
   readonly sideFlushes: SideFlushes;
   readonly diskLock: DiskLock;
 }
@@ -184,6 +187,7 @@ function openLocal(request: DeviceRequest, identity: DeviceIdentity): OpenDevice
       traits,
       nowaitReads: supportsNowait(fd),
       zeroesByWriting: zeroesByWriting(identity, traits),
+      space: spaceOf(fd, identity),
       sideFlushes: newSideFlushes(),
       diskLock: newDiskLock(),
     };

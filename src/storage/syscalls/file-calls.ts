@@ -202,6 +202,17 @@ export function seekHole(fd: number, position: number): number {
   return withErrno(libc().lseek(fd, position, SEEK_HOLE));
 }
 
+/** `seekData` or `seekHole` in libuv's thread pool. */
+export function seekAsync(
+  fd: number,
+  wanted: 'data' | 'hole',
+  position: number,
+  ended: (result: number) => void,
+): void {
+  const whence = wanted === 'data' ? SEEK_DATA : SEEK_HOLE;
+  libc().lseek.async(fd, position, whence, (_, result) => ended(withErrno(result)));
+}
+
 /**
  * Allocates page-aligned memory. Copying large amounts to or from it is up to a third faster,
  * because processors are slow between addresses that differ by little modulo 4 KiB.

@@ -33,7 +33,7 @@ interface Libc {
   readonly pwritev2: Deferrable<
     (fd: number, pieces: bigint, count: number, position: number, flags: number) => number
   >;
-  readonly lseek: (fd: number, position: number, whence: number) => number;
+  readonly lseek: Deferrable<(fd: number, position: number, whence: number) => number>;
   readonly fallocate: Deferrable<
     (fd: number, mode: number, offset: number, length: number) => number
   >;

@@ -1,6 +1,6 @@
 /**
- * Carries out operations through io_uring. Zeroing, prefetching, uncached reads and finding holes are
- * rare and use `FsBackend`.
+ * Carries out operations through io_uring. Zeroing, prefetching, uncached reads, digests and finding
+ * holes are rare and use `FsBackend`.
  *
  * Clients' data is already in native memory, where the kernel can access it at any time. The log's
  * bits are in the JavaScript heap, so each log write copies them.
@@ -8,7 +8,7 @@
 import { availableParallelism } from 'node:os';
 import { failInvariant } from '../../invariant.ts';
 import type { ByteCount, ByteOffset, LegIndex } from '../../units.ts';
-import type { AllocationRun, Backend, Done, Operation } from '../backend.ts';
+import type { Backend, Done, Operation } from '../backend.ts';
 import type { BackendLeg, LogDevice } from '../files/fs-backend.ts';
 import { FsBackend, writeLogParts } from '../files/fs-backend.ts';
 import type { DirectAccess } from '../open/direct-io.ts';
@@ -81,6 +81,10 @@ export class RingBackend implements Backend {
         this.#fs.submit({ ...operation, fua: false }, operation.fua ? ended : done);
         break;
       }
+      case 'allocation':
+      case 'digest':
+        this.#fs.submit(operation, done);
+        break;
       case 'writeLog': {
         const log = this.#log ?? failInvariant('a mirror with a core log writes no log');
         writeLogParts(log, operation.parts, operation.durable, done);
@@ -92,15 +96,6 @@ export class RingBackend implements Backend {
   prefetch(leg: LegIndex, offset: ByteOffset, length: ByteCount): void {
     // Direct I/O does not use the page cache.
     if (!this.#leg(leg).device.isDirect) this.#fs.prefetch(leg, offset, length);
-  }
-
-  allocation(
-    leg: LegIndex,
-    offset: ByteOffset,
-    length: ByteCount,
-    runsMax: number,
-  ): AllocationRun[] {
-    return this.#fs.allocation(leg, offset, length, runsMax);
   }
 
   #logDevice(parts: RingParts, log: OpenDevice): LogDevice {

@@ -23,8 +23,13 @@ class TestExport implements NbdExport {
     submitAll();
   }
 
-  allocation(_: number, length: number) {
-    return [{ length, flags: 3 }];
+  allocation(
+    _: number,
+    length: number,
+    _max: number,
+    done: (extents: { length: number; flags: number }[]) => void,
+  ) {
+    done([{ length, flags: 3 }]);
   }
 
   regionStates(_: number, length: number) {
@@ -53,7 +58,7 @@ test('requests during a suspension are submitted in order to the next export', (
   expect(outcomes).toEqual(['0 ok', '20 ok', '10 ok', '150 ok']);
 });
 
-test('requests beyond the end of a mirror that became smaller fail', () => {
+test('requests beyond the end of a mirror that became smaller fail', async () => {
   const [before, after] = [new TestExport(100), new TestExport(50)];
   const suspendable = new SuspendableExport(before);
   const outcomes: string[] = [];
@@ -63,7 +68,11 @@ test('requests beyond the end of a mirror that became smaller fail', () => {
   suspendable.submit(requestAt(41, outcomes));
   suspendable.submit(requestAt(40, outcomes));
   expect([outcomes, after.offsets]).toEqual([['90 noSpace', '41 ioError', '40 ok'], [40]]);
-  expect(suspendable.allocation(45, 10, 9)).toEqual([{ length: 10, flags: 0 }]);
+  expect(await new Promise((done) => suspendable.allocation(45, 10, 9, done))).toEqual([
+    { length: 10, flags: 0 },
+  ]);
   expect(suspendable.regionStates(45, 10, 9)).toEqual([{ length: 10, flags: 0 }]);
-  expect(suspendable.allocation(40, 10, 9)).toEqual([{ length: 10, flags: 3 }]);
+  expect(await new Promise((done) => suspendable.allocation(40, 10, 9, done))).toEqual([
+    { length: 10, flags: 3 },
+  ]);
 });

@@ -4,7 +4,7 @@ import { LegConnections } from '../../../src/legs/remote/leg-connections.ts';
 import { remoteDevice } from '../../../src/legs/remote/remote-leg.ts';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
 import { socketStream } from '../../../src/nbd/client/socket-stream.ts';
-import { ADMITS, ENDS_WITH_DISC, REFUSES, scriptedServer } from './scripted-server.ts';
+import { ADMITS, ENDS_WITH_DISC, NO_CONTEXTS, REFUSES, scriptedServer } from './scripted-server.ts';
 
 test.each(['0001', '0003'])(
   'the client sets only the offered handshake flags %s',
@@ -26,7 +26,7 @@ test.each([
   ['is closed', 1024 * 1024, { connected: true }],
   ['is too short', 2 * 1024 * 1024, { problem: 'the leg has become shorter' }],
 ])('a leg that %s is left with NBD_CMD_DISC', async (_, sizeBytes, status) => {
-  const { path, received } = await scriptedServer('0003', ADMITS);
+  const { path, received } = await scriptedServer('0003', NO_CONTEXTS + ADMITS);
   const device = remoteDevice(`nbd+unix:///b?socket=${path}`, { sizeBytes, owner: null });
   const io = { openStream: socketStream, wakeWithin: () => {} };
   const leg = new LegConnections(device, 1, io, { cacheLost: () => {} });

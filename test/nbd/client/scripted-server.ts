@@ -11,6 +11,8 @@ const REPLY_TO_GO = '0003e889045565a9 00000007';
 /** An export of 1 MiB that can flush. */
 export const ADMITS = `${REPLY_TO_GO} 00000003 0000000c 0000 0000000000100000 0005 ${REPLY_TO_GO} 00000001 00000000`;
 export const REFUSES = `${REPLY_TO_GO} 80000006 00000000`;
+/** The answer to NBD_OPT_LIST_META_CONTEXT of a server that does not know it. */
+export const NO_CONTEXTS = '0003e889045565a9 00000009 80000001 00000000';
 /** NBD_CMD_DISC with any cookie, as the last message. */
 export const ENDS_WITH_DISC = /2560951300000002[0-9a-f]{16}0{24}$/;
 

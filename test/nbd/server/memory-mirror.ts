@@ -6,7 +6,12 @@
  * through the five states.
  */
 import assert from 'node:assert/strict';
-import type { BlockRequest, Extent, NbdExport } from '../../../src/nbd/server/nbd-export.ts';
+import type {
+  BlockRequest,
+  Extent,
+  ExtentsDone,
+  NbdExport,
+} from '../../../src/nbd/server/nbd-export.ts';
 
 const BLOCK_BYTES = 4096;
 const REGION_BYTES = 1024 * 1024;
@@ -67,9 +72,11 @@ export class MemoryMirror implements NbdExport {
     while (this.pending.length > 0) this.complete(0);
   }
 
-  allocation(offset: number, length: number, extentsMax: number): Extent[] {
-    return listExtents(offset, length, extentsMax, BLOCK_BYTES, (block) =>
-      this.#written[block] === 1 ? 0 : STATE_HOLE_AND_ZERO,
+  allocation(offset: number, length: number, extentsMax: number, done: ExtentsDone): void {
+    done(
+      listExtents(offset, length, extentsMax, BLOCK_BYTES, (block) =>
+        this.#written[block] === 1 ? 0 : STATE_HOLE_AND_ZERO,
+      ),
     );
   }
 

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Backend, Done, Operation } from '../../../src/storage/backend.ts';
 import { BackendCopier } from '../../../src/storage/copy/backend-copier.ts';
+import { localTraits } from '../../../src/storage/copy/copy-access.ts';
 import type { CopyOutcome } from '../../../src/storage/copy/copy-messages.ts';
 import { byteCount, byteOffset, legIndex } from '../../../src/units.ts';
 
@@ -12,10 +13,12 @@ function startCopy(length: number) {
   const operations: { readonly operation: Operation; readonly done: Done }[] = [];
   let buffersInUse = 0;
   const backend: Backend = {
-    submit: (operation, done) => void operations.push({ operation, done }),
+    submit: (operation, done) => {
+      if (operation.kind !== 'allocation') return void operations.push({ operation, done });
+      operation.into.push({ length: MIB, hole: operation.leg === 0 && operation.offset === MIB });
+      done(null);
+    },
     prefetch: () => {},
-    allocation: (_, offset) =>
-      offset === MIB ? [{ length: MIB, hole: true }] : [{ length: MIB, hole: false }],
   };
   const buffers = {
     take: (bytes: number) => {
@@ -23,10 +26,13 @@ function startCopy(length: number) {
       const release = () => {
         buffersInUse -= 1;
       };
-      return { data: () => new Uint8Array(bytes), release };
+      return { data: () => new Uint8Array(bytes).fill(1), release };
     },
   };
-  const copier = new BackendCopier(backend, buffers, () => false);
+  const copier = new BackendCopier(backend, buffers, {
+    traitsOf: () => localTraits({}),
+    isShort: () => false,
+  });
   const outcomes: CopyOutcome[] = [];
   const range = { offset: byteOffset(0), length: byteCount(length) };
   const legs = { source: legIndex(0), targets: [legIndex(1)] };

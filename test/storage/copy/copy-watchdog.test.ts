@@ -71,7 +71,7 @@ testUnless(noCacheControl)(
     const [device] = openForTest(legAt(file));
     if (device === undefined) throw new Error('no device');
     const legs = [{ device, offsetBytes: byteCount(SECTOR_BYTES), direct: null, end: null }];
-    const access = new DescriptorAccess(legs, { compares: false }, (_, call) => call());
+    const access = new DescriptorAccess(legs, (_, call) => call());
     dropFromCache(file, device.fd);
     fs.readFileSync(file);
     expect(cachedBytes(file)).toBe(64 * PAGE);
@@ -91,7 +91,7 @@ test('no call punches more than 32 MiB of a long hole', () => {
   for (const at of places) fs.writeSync(device.fd, 'x', at);
   const left = new Set<number>();
   const legs = [{ device, offsetBytes: byteCount(0), direct: null, end: null }];
-  const access = new DescriptorAccess(legs, { compares: false }, (_, call) => {
+  const access = new DescriptorAccess(legs, (_, call) => {
     const result = call();
     left.add(places.filter((at) => bytesAt(file, at, 1)[0] !== 0).length);
     return result;
@@ -101,5 +101,5 @@ test('no call punches more than 32 MiB of a long hole', () => {
   access.submit({ kind: 'zero', leg: L0, ...range, mayPunch: true, fua: false }, (error) =>
     errors.push(error),
   );
-  expect([errors, [...left]]).toEqual([[null], [3, 2, 1, 0]]);
+  expect([errors, [...left]]).toEqual([[null], [2, 1, 0]]);
 });

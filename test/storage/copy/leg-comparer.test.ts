@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { HeapPayloadPool } from '../../../src/nbd/server/payload-buffers.ts';
 import { BackendCopier } from '../../../src/storage/copy/backend-copier.ts';
-import { carryOut } from '../../../src/storage/copy/copy-access.ts';
+import { carryOut, localTraits } from '../../../src/storage/copy/copy-access.ts';
 import type {
   CompareJob,
   CompareOutcome,
@@ -47,7 +47,7 @@ const jobOver = (legs: readonly CopyLeg[], offset: number, length: number) => ({
 
 /** As a copy worker does. */
 function compare(legs: readonly CopyLeg[], job: CompareJob): CompareOutcome {
-  const access = new DescriptorAccess(legs, { compares: false }, (_, call) => call());
+  const access = new DescriptorAccess(legs, (_, call) => call());
   const outcomes: CompareOutcome[] = [];
   carryOut(access, compareLegs(access, job), (outcome) => outcomes.push(outcome));
   return outcomes[0] as CompareOutcome;
@@ -139,7 +139,10 @@ test('comparing through a backend returns the same result', async () => {
   other[600] = 1;
   for (const at of [size - 9000, size - 5]) other[at] = 1;
   const legs = legsWith(one, other, one, one.subarray(0, size - SECTOR_BYTES));
-  const copier = new BackendCopier(new FsBackend(legs, null), new HeapPayloadPool(), () => false);
+  const copier = new BackendCopier(new FsBackend(legs, null), new HeapPayloadPool(), {
+    traitsOf: () => localTraits({}),
+    isShort: () => false,
+  });
   for (const job of [jobOver(legs, 0, size), jobOver(legs, 1024, size - 2048)]) {
     const expected = compare(legs, job);
     const found = await new Promise<CompareOutcome>((resolve) => copier.compare(job, resolve));

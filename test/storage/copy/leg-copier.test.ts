@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { CopyLeg, CopyOutcome } from '../../../src/storage/copy/copy-messages.ts';
 import { DescriptorAccess } from '../../../src/storage/copy/descriptor-access.ts';
 import { LegCopier } from '../../../src/storage/copy/leg-copier.ts';
@@ -56,7 +56,7 @@ function withDirectIo(legs: readonly CopyLeg[]): CopyLeg[] {
 }
 
 function copierOf(legs: readonly CopyLeg[], compares = false): LegCopier {
-  return new LegCopier(new DescriptorAccess(legs, { compares }, (_, call) => call()), { compares });
+  return new LegCopier(new DescriptorAccess(legs, (_, call) => call()), { compares });
 }
 
 /** Copies from leg 0 to all the others. */
@@ -229,8 +229,9 @@ test('copies unaligned ranges that are larger than a chunk', () => {
 });
 
 test('holes become holes, and existing holes are not changed', () => {
-  const files = [image(4 * MIB), image(4 * MIB, 7)];
+  const files = [image(4 * MIB), image(4 * MIB)];
   write(files[0] ?? '', MIB, Buffer.alloc(MIB, 3));
+  write(files[1] ?? '', 64 * KIB, Buffer.alloc(4 * MIB - 64 * KIB, 7));
   const legs = legsOver(files);
   const copier = copierOf(legs);
   // The data first, then the holes behind and before it.
@@ -250,6 +251,31 @@ test('holes become holes, and existing holes are not changed', () => {
   const changed = fs.statSync(files[1] ?? '').mtimeMs;
   expect(copy(legs, 2 * MIB, 2 * MIB).bytesSkippedAsHoles).toBe(2 * MIB);
   expect(fs.statSync(files[1] ?? '').mtimeMs).toBe(changed);
+});
+
+test('stored zeroes become holes, except in a file that has none', () => {
+  const files = [image(MIB, 0), image(MIB), image(MIB, 7)];
+  for (let at = 0; at < MIB; at += 64 * KIB) write(files[0] ?? '', at, Buffer.alloc(4 * KIB, 3));
+  const legs = legsOver(files);
+  expect(copy(legs, 0, MIB)).toMatchObject(withoutErrors(2));
+  for (const file of files)
+    assert.deepEqual(fs.readFileSync(file), fs.readFileSync(files[0] ?? ''));
+  const [, thin, full] = files.map((file) => fs.statSync(file).blocks * 512);
+  expect(thin).toBeLessThanOrEqual(68 * KIB);
+  expect(full).toBeGreaterThanOrEqual(MIB);
+});
+
+test('a thin disk that cannot punch holes is not written where it has zeroes', () => {
+  const files = [image(2 * MIB), image(2 * MIB, 0)];
+  write(files[0] ?? '', 0, Buffer.alloc(64 * KIB, 3));
+  write(files[1] ?? '', MIB, Buffer.alloc(10, 7));
+  const legs = legsOver(files).map((leg) => legOf({ ...leg.device, space: 'thinDisk' }, 0));
+  const access = new DescriptorAccess(legs, (_, call) => call());
+  const submit = vi.spyOn(access, 'submit');
+  copy(legs, 0, 2 * MIB, new LegCopier(access, { compares: false }));
+  const zeroed = submit.mock.calls.filter(([{ kind }]) => kind === 'zero');
+  expect(zeroed.map(([zero]) => zero)).toMatchObject([{ offset: MIB, length: 64 * KIB }]);
+  assert.deepEqual(fs.readFileSync(files[1] ?? ''), fs.readFileSync(files[0] ?? ''));
 });
 
 test('copies positions above 4 GiB', () => {

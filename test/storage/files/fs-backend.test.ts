@@ -9,7 +9,7 @@ import type { OpenDevice } from '../../../src/storage/open/open-device.ts';
 import { byteCount, byteOffset, legIndex } from '../../../src/units.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { LEG_BYTES, testBackend } from '../backend-conformance.ts';
-import { flush, read, run, write, writeLog, zero } from '../operations.ts';
+import { flush, read, run, runsOf, write, writeLog, zero } from '../operations.ts';
 import type { WritePolicy } from '../scratch-devices.ts';
 import {
   atEnd,
@@ -245,12 +245,12 @@ test('zeroing frees blocks only if it may punch holes', async () => {
   expect(blocks()).toBeGreaterThanOrEqual(before);
   expect(await run(backend, zero(first, 0, half, { fua: true }))).toBeNull();
   expect(blocks()).toBeLessThan(before);
-  expect(backend.allocation(first, byteOffset(0), byteCount(2 ** 20), 10)).toEqual([
+  expect(await runsOf(backend, first, byteOffset(0), byteCount(2 ** 20), 10)).toEqual([
     { length: 2 ** 19, hole: true },
     { length: 2 ** 19, hole: false },
   ]);
   const upperHalf = new FsBackend([{ device, offsetBytes: half }], null);
-  const runs = upperHalf.allocation(first, byteOffset(0), half, 10);
+  const runs = await runsOf(upperHalf, first, byteOffset(0), half, 10);
   expect(runs).toEqual([{ length: 2 ** 19, hole: false }]);
 });
 

@@ -35,7 +35,7 @@ const { libc } = await import('../../../src/storage/syscalls/libc.ts');
 const calls = await import('../../../src/storage/syscalls/file-calls.ts');
 const { FsBackend } = await import('../../../src/storage/files/fs-backend.ts');
 const { openDevices } = await import('../../../src/storage/open/open-device.ts');
-const { run, write, zero } = await import('../operations.ts');
+const { run, runsOf, write, zero } = await import('../operations.ts');
 const { byteCount, byteOffset, legIndex } = await import('../../../src/units.ts');
 
 const file = path.join(directory, `${manner}.img`);
@@ -72,6 +72,6 @@ console.log(
     written: fs.readFileSync(file, 'latin1').slice(100, 107),
     zero: await run(backend, zero(legIndex(0), 4096, 8192, { fua: true })),
     zeroed: fs.readFileSync(file).subarray(4095, 12_289).lastIndexOf(0),
-    runs: backend.allocation(legIndex(0), byteOffset(0), byteCount(65_536), 9),
+    runs: await runsOf(backend, legIndex(0), byteOffset(0), byteCount(65_536), 9),
   }),
 );

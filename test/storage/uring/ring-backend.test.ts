@@ -110,7 +110,6 @@ function withNativeMemory(backend: Backend): Backend {
       } else backend.submit(operation, visiting(done));
     },
     prefetch: (...args) => backend.prefetch(...args),
-    allocation: (...args) => backend.allocation(...args),
   };
 }
 
