@@ -13,6 +13,8 @@
  *   recovery    a whole recovery against dd, cp and nbdcopy
  *   direct-recovery   the same with direct I/O
  *   remote-recovery   the same to a leg behind qemu-nbd, against nbdcopy
+ *   thin        the space and the network traffic of a new leg of a thin mirror
+ *   digests     the network traffic of recovery and checks of an equal leg behind leg serve
  *   foreground  the latency of a client while the mirror recovers
  *   log         the cost of a log on a device, compared with a log in memory
  *   shared-log  the cost of a log in etcd, compared with a log on a device
@@ -53,6 +55,7 @@ import { has } from './scratch.ts';
 import { benchScreen } from './screen.ts';
 import { benchSharedLog } from './shared-log-cost.ts';
 import { benchSilence } from './silent-leg.ts';
+import { benchDigests, benchThin } from './transferred-bytes.ts';
 
 const IN_MEMORY = '/dev/shm';
 const parents = [IN_MEMORY, tmpdir()];
@@ -78,6 +81,8 @@ const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
   'direct-recovery': () =>
     benchDirectRecovery({ rounds, legMib: quick ? 512 : 2048, parents: [tmpdir()] }),
   'remote-recovery': () => benchRemoteRecovery(rounds, quick ? 1024 : 2048, IN_MEMORY),
+  thin: () => benchThin(tmpdir()),
+  digests: () => benchDigests(tmpdir()),
   foreground: () => benchForeground({ rounds, legMib: quick ? 2048 : 4096, parents }),
   log: () => benchLogCost({ rounds, seconds, legMib, parent: IN_MEMORY, logParents: parents }),
   'shared-log': () => benchSharedLog(rounds, seconds, IN_MEMORY),
@@ -91,6 +96,8 @@ const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
 /** Programs that a section requires; the other sections require fio. */
 const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   recovery: [],
+  thin: [],
+  digests: [],
   'direct-recovery': [],
   remote: ['fio', 'qemu-nbd'],
   tls: ['fio', 'qemu-nbd'],
