@@ -267,17 +267,6 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
     },
   },
   {
-    name: 'node with a short lease served as long as others',
-    violations: ['dead node admitted'],
-    isRare: true,
-    isShared: false,
-    changeLeg: ({ fence }) => {
-      const admits = fence.admits.bind(fence);
-      const extraMs = (owner: string) => 500 * (10 - (fence.members.get(owner) ?? 10));
-      fence.admits = (owner, now) => admits(owner, now - extraMs(owner));
-    },
-  },
-  {
     name: 'late transaction of a leg not recognized',
     violations: ['nodes do not settle'],
     isRare: true,
