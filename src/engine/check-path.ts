@@ -29,7 +29,16 @@ import type { LegIndex, RegionIndex } from '../units.ts';
 import type { CheckEvent } from './effect.ts';
 import type { CheckRequest, RegionDifference } from './input.ts';
 import type { LegMask } from './leg-mask.ts';
-import { has, hasSeveral, intersection, legsOf, maskOf, NO_LEGS, without } from './leg-mask.ts';
+import {
+  has,
+  hasSeveral,
+  intersection,
+  legsOf,
+  maskOf,
+  NO_LEGS,
+  union,
+  without,
+} from './leg-mask.ts';
 import type { LogPath } from './log-path.ts';
 import type { MirrorState } from './mirror-state.ts';
 import type { ReadRepair } from './read/read-repair.ts';
@@ -53,8 +62,8 @@ export class CheckPath {
   readonly #pace: RecoveryPace;
   readonly #readRepair: ReadRepair;
   readonly #locks: RegionLocks;
-  /** Locked regions whose unreadable sectors are being rewritten, or have been. */
-  readonly #rewritten = new Set<RegionIndex>();
+  /** Locked regions, with the legs whose unreadable sectors are being rewritten, or have been. */
+  readonly #rewritten = new Map<RegionIndex, LegMask>();
   /** Locked regions that are being compared, with the legs compared. */
   readonly #comparing = new Map<RegionIndex, LegMask>();
   /** Locked regions to repair, until their mark is durable. */
@@ -183,9 +192,12 @@ export class CheckPath {
     this.#isLockingDue = true;
     const { now, geometry } = this.#state;
     for (const leg of legsOf(unreadable)) this.#state.recordLegError(leg, 'read');
-    if (unreadable !== NO_LEGS && !this.#rewritten.has(region) && !this.#recovery.isPaused) {
-      this.#rewritten.add(region);
-      this.#readRepair.repairLocked(region, unreadable, () => this.#compare(region));
+    // A comparison ends when one leg is left, so the next one may find bad sectors on that leg.
+    const rewritten = this.#rewritten.get(region) ?? NO_LEGS;
+    const untried = without(unreadable, rewritten);
+    if (untried !== NO_LEGS && !this.#recovery.isPaused) {
+      this.#rewritten.set(region, union(rewritten, untried));
+      this.#readRepair.repairLocked(region, untried, () => this.#compare(region));
       return;
     }
     if (this.lockedCount === 1) this.#pace.recordIdle(now);

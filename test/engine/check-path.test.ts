@@ -250,6 +250,20 @@ describe('a leg that the check cannot read', () => {
     ]);
   });
 
+  test('is rewritten once, also if it is found only after another leg was rewritten', () => {
+    const mirror = checked({ end: 1 }, { recovers: true });
+    const rewrites = (leg: number): boolean => {
+      mirror.endCompare(0, 'aa', [leg]);
+      return mirror.inFlight.length > 0;
+    };
+    for (const leg of [0, 1]) {
+      expect(rewrites(leg)).toBe(true);
+      expect(mirror.end('flush').effects()).toContain(`event repair ${leg} 0`);
+      mirror.end('transfer 0');
+    }
+    expect(rewrites(0)).toBe(false);
+  });
+
   test('makes the check skip the region if only one other leg is left', () => {
     const mirror = checked({ end: 1 }).end('compare 0', 'failed');
     expect(mirror.effects().at(-1)).toBe('event checkFinished at 1: 1 skipped, 1 unreadable');
