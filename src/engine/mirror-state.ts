@@ -238,7 +238,10 @@ export class MirrorState {
       const others = outOfSync as LegMask;
       const after = isComplete ? others : union(before, others);
       if (after === before) continue;
-      this.syncMap.setInSync(region, without(before, after));
+      const recovered = without(before, after);
+      // The node that has copied the region could read all of it.
+      if (recovered !== NO_LEGS) this.badBytes.forgetUnreadable(this.rangeOf(region));
+      this.syncMap.setInSync(region, recovered);
       this.syncMap.setOutOfSync(region, after);
       this.differing.setInSyncLegs(region, this.syncMap.inSyncLegs(region));
       this.regionHash.applyNews(region, after === NO_LEGS);

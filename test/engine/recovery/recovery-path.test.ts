@@ -135,6 +135,16 @@ describe('a copy that fails', () => {
     expect([mirror.stateOf(0), mirror.inFlight]).toEqual(['nosync', []]);
   });
 
+  test('leaves no unreadable bytes behind when another machine completes it', () => {
+    const mirror = new ScriptedMirror({ outOfSync: [[0, 1]], recovers: true });
+    const { badBytes } = mirror.engine.state;
+    mirror.endCopy(0, { readFailed: true }).end('flush').end('transfer', 'failed');
+    expect(badBytes.unreadable).toHaveLength(1);
+    const news = [{ region: regionIndex(0), outOfSync: 0, isComplete: true }];
+    mirror.feed({ kind: 'logNews', news });
+    expect(badBytes.unreadable).toEqual([]);
+  });
+
   test('is not read from a leg that is being replaced, unless no other is in sync', () => {
     const outOfSync = [
       [0, 2],
