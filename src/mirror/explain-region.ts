@@ -1,7 +1,14 @@
 /** Explains in sentences why a region is in its state, and what happens to it next. Pure. */
 
+import type { ByteRange, ByteRanges } from '../byte-ranges.ts';
+import { commonBytes } from '../byte-ranges.ts';
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
 import type { RegionFacts } from '../control/protocol/region-facts.ts';
+import {
+  actionForUnreadable,
+  formatUnreadable,
+  lostAttention,
+} from '../daemon/status/bytes-problem.ts';
 import type { RegionState } from '../engine/region/region-transitions.ts';
 import { formatDuration, formatRegions } from '../sizes.ts';
 import type { CheckReport } from '../state/schema/check-report.ts';
@@ -183,6 +190,31 @@ function nextOffline(status: MirrorStatus, primary: number, reason: string): str
   return `the next activation copies it from ${pathOf(status, primary)}: ${reason}`;
 }
 
+/** Adds the bytes of `region` that no leg can read, or that were given up. */
+export function withBadBytes(
+  explanation: Explanation,
+  status: MirrorStatus,
+  region: number,
+): Explanation {
+  const { regionSizeBytes, unreadableRanges, lostRanges } = status;
+  const range: ByteRange = { offset: region * regionSizeBytes, length: regionSizeBytes };
+  const unreadable: ByteRanges = commonBytes(unreadableRanges ?? [], [range]);
+  const lost: ByteRanges = commonBytes(lostRanges, [range]);
+  const problems: MirrorStatus['attention'][] = [
+    ...(unreadable.length === 0
+      ? []
+      : [{ status: formatUnreadable(unreadable, []), action: actionForUnreadable(status) }]),
+    ...(lost.length === 0 ? [] : [lostAttention(lost)]),
+  ];
+  const [worst] = problems;
+  if (worst === undefined) return explanation;
+  return {
+    ...explanation,
+    because: [...explanation.because, ...problems.map((problem) => problem.status)],
+    next: `${explanation.next}; ${worst.action}`,
+  };
+}
+
 /** Formats what the last check found in `region`. */
 export function formatRegionCheck(report: CheckReport | null, region: number): string {
   if (report === null) return 'never checked';
@@ -194,5 +226,9 @@ export function formatRegionCheck(report: CheckReport | null, region: number): s
     return repaired ? `${when}: ${where}; repaired by recovery` : `${when}: ${where}`;
   }
   if (region < report.first || region >= report.end) return 'not part of the last check';
-  return region < report.next ? `${when}: no differences` : 'not reached by the last check';
+  if (region >= report.next) return 'not reached by the last check';
+  // The report only counts the regions that were skipped.
+  const { skipped } = report.tally;
+  if (skipped === 0) return `${when}: no differences`;
+  return `${when}: no differences, unless it is among ${formatRegions(skipped)} that could not be compared`;
 }

@@ -7,7 +7,12 @@ import { readEvents } from '../state/event-file.ts';
 import type { CheckReport } from '../state/schema/check-report.ts';
 import { isEngineMissing } from './daemon-connection.ts';
 import type { Explanation } from './explain-region.ts';
-import { explainActive, explainInactive, formatRegionCheck } from './explain-region.ts';
+import {
+  explainActive,
+  explainInactive,
+  formatRegionCheck,
+  withBadBytes,
+} from './explain-region.ts';
 import { inactiveStatus } from './inactive-status.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -46,7 +51,7 @@ async function askDaemon(
   const status = await mirror.activeStatus();
   const { check } = await mirror.ask({ ask: 'check' }, 'check');
   return {
-    ...explainActive(why, status),
+    ...withBadBytes(explainActive(why, status), status, region),
     from: 'engine',
     clean: why.logClean,
     connections: status.legs.flatMap(({ index, connection }) =>
@@ -63,6 +68,7 @@ async function askStore(mirror: MirrorAccess, region: number): Promise<Omit<Regi
   const clean = facts.readCleanRegions()(region);
   const known = stateFile.ok ? stateFile.value : null;
   const check = readCheckFile(paths, definition).report;
+  const status = inactiveStatus(paths, facts);
   const explanation = explainInactive(
     {
       state: clean ? 'clean' : 'nosync',
@@ -72,10 +78,16 @@ async function askStore(mirror: MirrorAccess, region: number): Promise<Omit<Regi
       differs: isDiffering(check, region),
       lastEvent: readEvents(paths, name).events.at(-1) ?? null,
     },
-    inactiveStatus(paths, facts),
+    status,
   );
   const checked = formatRegionCheck(check, region);
-  return { ...explanation, from: 'log', clean, connections: null, check: checked };
+  return {
+    ...withBadBytes(explanation, status, region),
+    from: 'log',
+    clean,
+    connections: null,
+    check: checked,
+  };
 }
 
 function isDiffering(check: CheckReport | null, region: number): boolean {

@@ -208,6 +208,31 @@ test('why reports a pending log write and the result of the last check', async (
   expect((await found('10')).check).toBe('2026-01-01T00:00:00Z: no differences');
   expect((await found('30')).check).toBe('not reached by the last check');
   expect((await found('4')).check).toBe('not part of the last check');
+
+  const partial = { ...check, tally: { ...EMPTY_TALLY, compared: 13, skipped: 2 } };
+  const other = await benchWithEngine(facts, {}, partial);
+  expect((await other.json('why', 'm0', '10')).document.check).toBe(
+    '2026-01-01T00:00:00Z: no differences, unless it is among 2 regions that could not be compared',
+  );
+});
+
+test('why names the bytes of the region that are unreadable or lost', async () => {
+  const ranges = [{ offset: 10 * KIB, length: 4 * KIB }];
+  const explain = async (facts: RegionFacts, status: Partial<MirrorStatus>, region: string) => {
+    const bench = await benchWithEngine(facts, { ...status, regionSizeBytes: 4 * KIB });
+    return (await bench.json('why', 'm0', region)).document;
+  };
+  expect(await explain(NOSYNC, { unreadableRanges: ranges }, '2')).toMatchObject({
+    because: expect.arrayContaining(['no leg can read 2 KiB at bytes 10240-12287']),
+    next: expect.stringMatching(/^recovery copies it next; .*recovery accept-loss m0$/),
+  });
+  expect(await explain(CLEAN, { lostRanges: ranges }, '3')).toMatchObject({
+    because: expect.arrayContaining(['lost: 2 KiB at bytes 12288-14335; reads of them fail']),
+    next: 'nothing until the next write; write these bytes through the mirror, for example from a backup',
+  });
+  expect((await explain(CLEAN, { lostRanges: ranges }, '4')).next).toBe(
+    'nothing until the next write',
+  );
 });
 
 describe('for an inactive mirror', () => {
