@@ -42,6 +42,8 @@ test('a rebuild names what no leg can read, and ends when that is given up', asy
   expect(data.equals(contentOf('c.img'))).toBe(true);
   const named = `no leg can read 4 KiB at bytes ${FIRST}-${FIRST + SECTOR - 1}`;
   expect((await mirror.status()).attention.status).toContain(named);
+  const waited = await mirror.run('wait', 'm', '--until', 'idle', '--timeout', '0.01');
+  expect(waited.stderr).toContain(named);
   const asked = await mirror.run('recovery', 'accept-loss', 'm');
   expect(asked.stderr).toContain(`${named}; these bytes will be lost [CONFIRMATION_NEEDED]`);
 

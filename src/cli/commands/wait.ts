@@ -87,8 +87,9 @@ function findObstacle(
   until: string,
 ): { readonly reason: string; readonly action: string } {
   const { name, activity, check, attention, mismatchedRegions } = status;
-  // A mirror can be idle although a leg is offline.
-  if (until !== 'idle' && attention.action !== '') {
+  // A mirror can be idle although a leg is offline, but not while recovery meets unreadable bytes.
+  const isStalled = activity === 'recovering' && (status.unreadableRanges?.length ?? 0) > 0;
+  if ((until !== 'idle' || isStalled) && attention.action !== '') {
     return { reason: `${attention.status}: ${attention.action}`, action: attention.action };
   }
   if (activity === 'paused') {
