@@ -11,7 +11,7 @@
  * when the leg comes back online.
  */
 import type { ByteRanges } from '../../byte-ranges.ts';
-import { unitsOf } from '../../byte-ranges.ts';
+import { overlaps, unitsOf } from '../../byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import { byteOffset } from '../../units.ts';
 import type { LegMask } from '../leg-mask.ts';
@@ -39,6 +39,8 @@ export class ReadRepair {
   /** Legs with a sector that was not repaired. They keep their letter. */
   #unrepaired = NO_LEGS;
   #notBefore = 0;
+  /** There were unreadable bytes after the previous step. */
+  #hadUnreadable = false;
 
   constructor(state: MirrorState, log: LogPath, salvage: SalvagePath) {
     this.#state = state;
@@ -77,6 +79,8 @@ export class ReadRepair {
       const attempts = this.#attempts[leg] as Map<RegionIndex, number>;
       const count = attempts.get(region) ?? 0;
       if (count === ATTEMPTS_MAX || (count === 0 && attempts.size === REGIONS_MAX)) {
+        // Bytes that no leg can read keep the letters themselves, until they are written.
+        if (overlaps(this.#state.badBytes.unreadable, this.#state.rangeOf(region))) continue;
         this.#unrepaired = union(this.#unrepaired, maskOf(leg));
         continue;
       }
@@ -108,6 +112,9 @@ export class ReadRepair {
 
   /** Runs in each step, before `RecoveryPath.startCopies`. */
   advance(): void {
+    const hasUnreadable = this.#state.badBytes.unreadable.length > 0;
+    if (this.#hadUnreadable && !hasUnreadable && this.#waiting.size === 0) this.#forgetErrors();
+    this.#hadUnreadable = hasUnreadable;
     if (this.#waiting.size === 0) return;
     this.#locks.advance();
     const { regionHash, now } = this.#state;

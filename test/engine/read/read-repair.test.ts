@@ -50,6 +50,20 @@ describe('a sector that a leg could not read', () => {
     expect([mirror.inSyncLegs(0), letterOf(mirror, 1)]).toEqual([[0, 1], 'S']);
   });
 
+  test('leaves no letter after it is written, if no leg could read it', () => {
+    const mirror = new ScriptedMirror(OF_LEG_1);
+    for (let request = 1; request <= 5; request += 1) {
+      mirror.read(request, 0, 512).end('read', 'failed').end('read', 'failed');
+      while (mirror.inFlight.length > 0) {
+        const [next = ''] = mirror.inFlight;
+        mirror.end(next, next.startsWith('transfer') ? 'failed' : 'ok');
+      }
+    }
+    expect([letterOf(mirror, 0), letterOf(mirror, 1)]).toEqual(['R', 'R']);
+    mirror.write(6, 0, REGION_BYTES).endAll();
+    expect([letterOf(mirror, 0), letterOf(mirror, 1)]).toEqual(['A', 'A']);
+  });
+
   test('is not rewritten while the leg is offline', () => {
     const mirror = new ScriptedMirror(OF_LEG_1).read(1, 0, 512).end('read', 'failed');
     mirror.feed({ kind: 'legOffline', leg: legIndex(1) }).end('read');
