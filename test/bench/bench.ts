@@ -16,6 +16,8 @@
  *   thin        the space and the network traffic of a new leg of a thin mirror
  *   digests     the network traffic of recovery and checks of an equal leg behind leg serve
  *   foreground  the latency of a client while the mirror recovers
+ *   pace        the rate of recovery beside a light and a saturated client
+ *   slow-leg    reads while one leg answers in 200 ms
  *   log         the cost of a log on a device, compared with a log in memory
  *   shared-log  the cost of a log in etcd, compared with a log on a device
  *   etcd-marks  random writes all over 1 TiB: three members of etcd against a log on a disk
@@ -42,6 +44,7 @@ import { benchConnections } from './four-connections.ts';
 import { benchLogCost } from './log-cost.ts';
 import { benchMatrix, MATRICES } from './nbd-matrix.ts';
 import { watchOtherLoad } from './other-load.ts';
+import { benchRecoveryPace } from './recovery-pace.ts';
 import {
   benchDirectRecovery,
   benchForeground,
@@ -55,6 +58,7 @@ import { has } from './scratch.ts';
 import { benchScreen } from './screen.ts';
 import { benchSharedLog } from './shared-log-cost.ts';
 import { benchSilence } from './silent-leg.ts';
+import { benchSlowLeg } from './slow-leg.ts';
 import { benchDigests, benchThin } from './transferred-bytes.ts';
 
 const IN_MEMORY = '/dev/shm';
@@ -84,6 +88,8 @@ const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
   thin: () => benchThin(tmpdir()),
   digests: () => benchDigests(tmpdir()),
   foreground: () => benchForeground({ rounds, legMib: quick ? 2048 : 4096, parents }),
+  pace: () => benchRecoveryPace(rounds, IN_MEMORY),
+  'slow-leg': () => benchSlowLeg(rounds, IN_MEMORY),
   log: () => benchLogCost({ rounds, seconds, legMib, parent: IN_MEMORY, logParents: parents }),
   'shared-log': () => benchSharedLog(rounds, seconds, IN_MEMORY),
   'etcd-marks': () => benchEtcdMarks(rounds, IN_MEMORY, tmpdir()),
