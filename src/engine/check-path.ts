@@ -35,6 +35,7 @@ import {
   intersection,
   legsOf,
   maskOf,
+  maskOfLegs,
   NO_LEGS,
   union,
   without,
@@ -318,12 +319,15 @@ export class CheckPath {
         event: { event: 'unreadable', region, legs: legsOf(unreadable) },
       });
     }
-    if (!hasSeveral(readable)) {
+    // A leg with bad sectors may differ in another one.
+    const hashed = maskOfLegs(difference?.hashes.map(({ leg }) => leg) ?? []);
+    const comparable = union(readable, intersection(hashed, inSync));
+    if (!hasSeveral(comparable)) {
       this.#count('skipped');
       return false;
     }
     this.#count('compared');
-    const mismatch = difference === null ? null : differenceAmong(difference, readable);
+    const mismatch = difference === null ? null : differenceAmong(difference, comparable);
     if (mismatch === null) {
       if (readable === inSync) differing.remove(region);
       return false;

@@ -152,7 +152,9 @@ export class ScriptedMirror {
    */
   endCompare(region: number, contents: string, unreadable: readonly number[] = []): this {
     assert(this.#inFlight.delete(`compare ${region}`));
-    const hashes = [...contents].map((sha256, leg) => ({ leg: legIndex(leg), sha256 }));
+    const hashes = [...contents]
+      .map((sha256, leg) => ({ leg: legIndex(leg), sha256 }))
+      .filter(({ leg }) => !unreadable.includes(leg));
     const isEqual = new Set(contents).size < 2;
     return this.feed({
       kind: 'compareEnded',

@@ -91,6 +91,11 @@ function remarkLines(name: string, report: CheckReport): string[] {
           `not compared, because out of sync, on one leg only, or in use by another machine: ${formatRegions(tally.skipped)}`,
         ]
       : []),
+    ...(tally.unreadable > 0
+      ? [
+          `bad sectors are rewritten only while ${name} is active and writable, if another leg has them`,
+        ]
+      : []),
     ...(unlisted > 0
       ? [`mismatches of earlier checks, not listed: ${formatRegions(unlisted)}`]
       : []),

@@ -1,14 +1,13 @@
 /** Carries out the effect `transferSectors` through the backend of the mirror. */
+
 import type { Effect } from '../../engine/effect.ts';
 import type { SectorRead } from '../../engine/input.ts';
 import type { IoError } from '../../storage/backend.ts';
 import type { CopyAccess, Steps } from '../../storage/copy/copy-access.ts';
 import { release } from '../../storage/copy/copy-access.ts';
 import { mayContainHole } from '../../storage/leg-ends.ts';
+import { isMediumError } from '../../storage/syscalls/io-error.ts';
 import type { LegIndex } from '../../units.ts';
-
-/** What disks, dm-integrity and file systems with checksums answer for data that they have lost. */
-const MEDIUM_ERRORS = ['EIO', 'ENODATA', 'EILSEQ', 'EBADMSG', 'EUCLEAN'];
 
 export interface TransferOutcome {
   readonly readError: IoError | null;
@@ -39,5 +38,5 @@ export function* transferSectors(
 
 export function sectorReadOf(error: IoError | null): SectorRead {
   if (error === null) return 'ok';
-  return MEDIUM_ERRORS.includes(error.code) ? 'unreadable' : 'failed';
+  return isMediumError(error) ? 'unreadable' : 'failed';
 }

@@ -7,16 +7,19 @@
  *
  * The page cache is bypassed, because only the device shows silent corruption. Ranges that are holes
  * on all legs are equal without reading. Of a leg whose server sends digests, only the blocks that
- * differ from another leg are read. Legs that cannot be read are left out.
+ * differ from another leg are read. A leg is left out where it cannot be read.
  *
  * The caller makes sure that the range is not written meanwhile.
  */
+
 import { createHash } from 'node:crypto';
+import { unitsOf } from '../../byte-ranges.ts';
 import type { LegIndex } from '../../units.ts';
-import { SECTOR_BYTES } from '../../units.ts';
+import { BLOCK_BYTES_MAX, byteCount, byteOffset, SECTOR_BYTES } from '../../units.ts';
 import type { IoError } from '../backend.ts';
 import { FINE_BYTES, putDigests } from '../block-digests.ts';
 import type { Range } from '../files/allocation.ts';
+import { isMediumError } from '../syscalls/io-error.ts';
 import { BlockSet } from './block-set.ts';
 import type { CopyAccess, CopyBuffer, Steps } from './copy-access.ts';
 import { firstError, PIECE_BYTES, readOperations, release, together } from './copy-access.ts';
@@ -37,7 +40,26 @@ export interface Stretch extends Range {
   readonly differing: Range | null;
 }
 
+/** A leg with more is not asked for each sector: it may be dead. */
+const BAD_SECTORS_MAX = 16;
+
+/** Around bad sectors the others are compared one by one; the first that differs is returned. */
 export function* compareLegs(access: CopyAccess, job: CompareJob): Steps<CompareOutcome> {
+  const whole = yield* compareRange(access, job);
+  const hasBadSector = whole.unreadable.some(({ error }) => isMediumError(error));
+  if (!hasBadSector || whole.difference !== null) return whole;
+  let badSectors = 0;
+  for (const { offset, length } of unitsOf(job, BLOCK_BYTES_MAX)) {
+    const sector = { legs: job.legs, offset: byteOffset(offset), length: byteCount(length) };
+    const { unreadable, difference } = yield* compareRange(access, sector);
+    if (difference !== null) return { ...whole, difference };
+    badSectors += unreadable.length;
+    if (badSectors > BAD_SECTORS_MAX) break;
+  }
+  return whole;
+}
+
+function* compareRange(access: CopyAccess, job: CompareJob): Steps<CompareOutcome> {
   const { offset, length } = job;
   const end = offset + length;
   const legs = job.legs.map(

@@ -53,3 +53,8 @@ export function formatErrno(code = 'unknown error'): string {
   const text = ERRNO_TEXTS[code] ?? (number === undefined ? null : errnoText(-number));
   return text == null ? code : `${text} (${code})`;
 }
+
+/** What disks, dm-integrity and file systems with checksums answer for data that they have lost. */
+const MEDIUM_ERRORS = ['EIO', 'ENODATA', 'EILSEQ', 'EBADMSG', 'EUCLEAN'];
+
+export const isMediumError = ({ code }: IoError): boolean => MEDIUM_ERRORS.includes(code);

@@ -125,6 +125,23 @@ test('a leg that is too short is reported; the others are compared', () => {
   expect(difference?.hashes.map(({ leg }) => leg)).toEqual([0, 2]);
 });
 
+test('a difference beside a bad sector is found', () => {
+  const [one, other] = [Buffer.alloc(65_536, 1), Buffer.alloc(65_536, 1)];
+  other[20_000] = 2;
+  const legs = legsWith(one, other);
+  const access = new DescriptorAccess(legs, (_, call) => call());
+  const submit = access.submit.bind(access);
+  access.submit = (operation, done) => {
+    const isBad = operation.kind === 'read' && operation.leg === 0 && operation.offset < 4096;
+    if (isBad) done({ code: 'EIO', message: 'bad sector' });
+    else submit(operation, done);
+  };
+  const outcomes: CompareOutcome[] = [];
+  carryOut(access, compareLegs(access, jobOver(legs, 0, 65_536)), (found) => outcomes.push(found));
+  const difference = { offset: 19_968, length: 512 };
+  expect(outcomes).toMatchObject([{ unreadable: [{ leg: 0 }], difference }]);
+});
+
 test('the space behind the end of a leg does not count as zeroes', () => {
   const legs = legsWith(new Uint8Array(0), new Uint8Array(0));
   fs.ftruncateSync(legs[0]?.device.fd ?? -1, LEG_OFFSET + 2048);
