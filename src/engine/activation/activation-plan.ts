@@ -288,7 +288,9 @@ function findPrimary(input: PlanInput, legs: RecognizedLegs): LegIndex {
   const targets = completeLegs(input, legs);
   const target = targets.find((leg) => !isLeaving(leg));
   if (!isMissing(found[primary]) && !blank.includes(primary)) {
-    return isLeaving(primary) ? (target ?? primary) : primary;
+    // Later the administrator may have chosen it again.
+    const isJustReplaced = isLeaving(primary) && definition.legs[primary + 1]?.stage === 'joining';
+    return isJustReplaced ? (target ?? primary) : primary;
   }
   const [failoverTarget] = target === undefined ? targets : [target];
   if (definition.handleErrors && failoverTarget !== undefined) return failoverTarget;
