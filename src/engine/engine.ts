@@ -117,6 +117,10 @@ export class Engine {
     return this.#writes.blockedCount + this.#log.blockedCount;
   }
 
+  get isLogIdle(): boolean {
+    return this.#log.isIdle;
+  }
+
   get logHasFailed(): boolean {
     return this.#log.hasFailed;
   }

@@ -230,8 +230,13 @@ test('a request that fails on all legs is the only one to fail, and each error i
   const reads = await Promise.allSettled([client.read(MIB, BLOCK), client.read(0, BLOCK)]);
   client.close();
   expect(reads.map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
-  expect((await first.status()).legs).toMatchObject([{ readErrors: 1 }, { readErrors: 1 }]);
-  expect((await first.do('events', 'm')).match(/: read error: .*EIO/g)).toHaveLength(2);
+  const { legs } = await first.status();
+  const events = await first.do('events', 'm');
+  for (const { path: leg, readErrors } of legs) {
+    expect(readErrors).toBeGreaterThan(0);
+    expect(events).toContain(`${leg}: read error: `);
+  }
+  expect(events).toContain(`no leg can read 4 KiB at bytes ${MIB}-`);
 });
 
 test('after etcd has lost changes, the administrator must name the source', async () => {
@@ -292,4 +297,16 @@ test('a deactivation does not wait for etcd for ever', async () => {
   etcd?.signal(0, 'SIGSTOP');
   const { stderr } = await first.run('deactivate', 'm').finally(() => etcd?.signal(0, 'SIGCONT'));
   expect(stderr).toContain('m has ended without cleaning its log');
+});
+
+test('a read waits for the repair of the primary, although the other leg has a bad sector, too', async () => {
+  const { first, second } = await createMirror();
+  await second.activate('--shared');
+  // The first sector is good again after the three reads that find it.
+  const client = await first.serve(['0:read:eio@1M+4kx3', '1:read:eio@1032k+4k'], '--shared');
+  const data = Buffer.alloc(REGION, 7);
+  await client.write(MIB, data);
+  expect(data.equals(await client.read(MIB, REGION))).toBe(true);
+  const events = await first.do('events', 'm');
+  expect([/rewriting it/.test(events), /now the primary/.test(events)]).toEqual([true, false]);
 });

@@ -13,7 +13,7 @@
  */
 
 import { performance } from 'node:perf_hooks';
-import { overlaps, unitsOf } from '../../byte-ranges.ts';
+import { overlaps } from '../../byte-ranges.ts';
 import type { Unanswered } from '../../cluster/rules/shared-engine.ts';
 import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import {
@@ -48,6 +48,7 @@ import type { LegIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
 import type { FailureCauses } from './failure-causes.ts';
 import { GatheringTimer } from './gathering-timer.ts';
+import { HeldReads } from './held-reads.ts';
 import type { LogKeeper } from './log-keeper.ts';
 import { sectorReadOf, transferSectors } from './sector-transfer.ts';
 
@@ -92,6 +93,7 @@ export class EffectRunner implements NbdExport {
   readonly readOnly: boolean;
   readonly #options: EffectRunnerOptions;
   readonly #host: EngineHost;
+  readonly #heldReads: HeldReads;
   readonly #gathering: GatheringTimer;
   readonly #requests = new SlotTable<BlockRequest>();
   /** The time at which each request arrived, by its slot. */
@@ -111,6 +113,7 @@ export class EffectRunner implements NbdExport {
   constructor(options: EffectRunnerOptions, host: EngineHost) {
     this.#options = options;
     this.#host = host;
+    this.#heldReads = new HeldReads(options.engine);
     this.#gathering = new GatheringTimer((input) => this.feed(input), options.wakeWithin);
     this.exportName = options.exportName;
     this.sizeBytes = options.engine.state.geometry.sizeBytes;
@@ -208,6 +211,7 @@ export class EffectRunner implements NbdExport {
 
   tick(now: number): void {
     this.feed({ kind: 'tick', now, busyMs: this.#busyTimer.take(performance.now()) });
+    if (this.#stage === 'running') this.#heldReads.tick();
   }
 
   feed(input: Input): void {
@@ -307,15 +311,8 @@ export class EffectRunner implements NbdExport {
     blockRequest.done(outcome satisfies ReplyOutcome);
   }
 
-  #readLeg({
-    operation,
-    request,
-    leg,
-    offset,
-    length,
-    bufferOffset,
-    uncached,
-  }: Extract<Effect, { kind: 'readLeg' }>): void {
+  #readLeg(effect: Extract<Effect, { kind: 'readLeg' }>, isRepeated = false): void {
+    const { operation, request, leg, offset, length, bufferOffset, uncached } = effect;
     const reader = this.#requests.at(request);
     const { into } = reader;
     if (into === null) throw new TypeError('a read needs a buffer');
@@ -326,19 +323,39 @@ export class EffectRunner implements NbdExport {
       if (error?.code === ABANDONED) reader.abandonBuffers();
       else if (reader.into !== into) reader.into?.set(part, bufferOffset);
       const failure = error ?? (mayContainHole(part) ? this.#findLoss(leg) : null);
-      if (failure !== null) this.#handleError(leg, 'read', failure, [reader]);
-      if (this.#stage === 'ending' && sectorReadOf(failure) === 'unreadable') {
-        this.#postponeRepair(leg, offset, length);
+      if (!this.#mustHold(leg, failure)) {
+        if (failure !== null) this.#handleError(leg, 'read', failure, [reader]);
+        this.#endLegOperation(operation, leg, startedAt, failure, performance.now() - sentAt);
+        return;
       }
-      this.#endLegOperation(operation, leg, startedAt, failure, performance.now() - sentAt);
+      endLegIo(this.#options.view, leg, null);
+      this.#holdRead(effect, failure as IoError, isRepeated);
     });
   }
 
-  #postponeRepair(leg: LegIndex, offset: number, length: number): void {
-    const { state, repair } = this.#options.engine;
-    for (const unit of unitsOf({ offset, length }, state.geometry.regionBytes)) {
-      repair.postpone(state.geometry.regionOf(byteOffset(unit.offset)), maskOf(leg));
+  #mustHold(leg: LegIndex, failure: IoError | null): boolean {
+    if (failure === null || this.#stage !== 'running') return false;
+    const { engine, keeper } = this.#options;
+    const isPrimary = leg === engine.state.legs.primary;
+    return keeper.isUsedByOthers && isPrimary && sectorReadOf(failure) === 'unreadable';
+  }
+
+  #holdRead(
+    effect: Extract<Effect, { kind: 'readLeg' }>,
+    error: IoError,
+    isRepeated: boolean,
+  ): void {
+    const { leg, request } = effect;
+    this.#options.failures.outcomeOf(leg, error);
+    if (!isRepeated) {
+      this.#heldReads.repair(leg, effect, () => this.#readLeg(effect, true));
+      return;
     }
+    this.#heldReads.hold(() => {
+      this.#handleError(leg, 'read', error, [this.#requests.at(request)]);
+      this.#heldReads.postpone(leg, effect);
+      this.feed({ kind: 'legOperationEnded', operation: effect.operation, outcome: 'failed' });
+    });
   }
 
   /** An error if the leg is shorter than the mirror. */

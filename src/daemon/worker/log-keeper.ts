@@ -37,6 +37,8 @@ export interface LogKeeper {
   readonly endReason: EndReason | null;
   /** Then the servers of the legs do not answer either. */
   readonly isUnreachable: boolean;
+  /** Other machines may use the mirror at the same time; see `endsWithPrimary`. */
+  readonly isUsedByOthers: boolean;
   /** `feed` receives the inputs for the engine. */
   start(feed: Feed): void;
   tick(): void;
@@ -76,6 +78,7 @@ class LocalKeeper implements LogKeeper {
   readonly abandonsEngines = false;
   readonly endReason = null;
   readonly isUnreachable = false;
+  readonly isUsedByOthers = false;
   readonly #writesLog: boolean;
   readonly #host: KeeperHost;
 
@@ -138,6 +141,7 @@ class EtcdKeeper implements LogKeeper, SharedEngine {
   readonly view: EngineView;
   readonly contents: SharedEngine['contents'];
   readonly abandonsEngines = true;
+  readonly isUsedByOthers: boolean;
   readonly #node: SharedNode;
   readonly #link: EtcdLink;
 
@@ -145,6 +149,7 @@ class EtcdKeeper implements LogKeeper, SharedEngine {
     invariant(load.session !== undefined, 'a table of a shared log has a session');
     this.#node = new SharedNode(link.session, load.session.options, load.session.snapshot);
     this.#link = link;
+    this.isUsedByOthers = load.session.options.mode === 'shared';
     this.contents = this.#node.client.contents;
     this.view = viewFor(load);
     this.engine = createSharedEngine(this.contents, load, this.view);

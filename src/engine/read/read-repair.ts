@@ -62,6 +62,15 @@ export class ReadRepair {
     return this.#locks.locked.size;
   }
 
+  /** No repair can be made now, or none is waiting. */
+  get isIdle(): boolean {
+    return this.lockedCount === 0 && (this.#waiting.size === 0 || this.#salvage.isPaused);
+  }
+
+  get isSalvaging(): boolean {
+    return this.lockedCount > 0 && !this.#salvage.isIdle;
+  }
+
   /** Takes over the waiting repairs: leg i was leg `known[i]` before, null if it is new. */
   continueFrom(before: ReadRepair, known: readonly (LegIndex | null)[]): void {
     for (const [region, legs] of [...before.#waiting, ...before.#postponed]) {
