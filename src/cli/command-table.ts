@@ -81,11 +81,7 @@ export const COMMANDS: readonly CommandEntry[] = [
     entry('recovery pause', 'Pause recovery', recovery('recoveryPause')),
     entry('recovery resume', 'Resume recovery', recovery('recoveryResume')),
     entry('recovery throttle', 'Limit the speed of recovery', recovery('recoveryThrottle')),
-    entry(
-      'recovery accept-loss',
-      'Give up bytes that no leg can read',
-      recovery('recoveryAcceptLoss'),
-    ),
+    entry('recovery skip', 'Give up bytes that no leg can read', recovery('recoverySkip')),
   ]),
   ...task('Examine a dirty log', [
     entry('log dump', 'Print the contents of a dirty log', () => import('./commands/log-dump.ts')),

@@ -31,7 +31,7 @@ async function complete(bench: Bench, line: string): Promise<string[]> {
 
 test.each([
   ['mirrorctl rec', ['recovery']],
-  ['mirrorctl recovery ', ['pause', 'resume', 'throttle']],
+  ['mirrorctl recovery ', ['pause', 'resume', 'skip', 'throttle']],
   ['mirrorctl --json recovery th', ['throttle']],
   ['mirrorctl status ', ['home', 'm0']],
   ['mirrorctl status m0 h', ['home']],

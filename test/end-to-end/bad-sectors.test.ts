@@ -44,10 +44,10 @@ test('a rebuild names what no leg can read, and ends when that is given up', asy
   expect((await mirror.status()).attention.status).toContain(named);
   const waited = await mirror.run('wait', 'm', '--until', 'idle', '--timeout', '0.01');
   expect(waited.stderr).toContain(named);
-  const asked = await mirror.run('recovery', 'accept-loss', 'm');
+  const asked = await mirror.run('recovery', 'skip', 'm');
   expect(asked.stderr).toContain(`${named}; these bytes will be lost [CONFIRMATION_NEEDED]`);
 
-  await mirror.do('recovery', 'accept-loss', 'm', '--yes');
+  expect(await mirror.do('recovery', 'skip', 'm', '--yes')).toContain('m: gave up 4 KiB');
   await mirror.inSync();
   await mirror.kill();
   expect(await mirror.status()).toMatchObject({ health: 'degraded', lostRanges: ranges });

@@ -200,8 +200,8 @@ const CHANGES = [
   scenario('recovery resume', async (scene) => {
     await scene.do('recovery resume m');
   }),
-  scenario('recovery accept-loss', async (scene) => {
-    expect(await scene.do('recovery accept-loss m')).toContain('no unreadable bytes are known');
+  scenario('recovery skip', async (scene) => {
+    expect(await scene.do('recovery skip m')).toContain('no unreadable bytes are known');
   }),
   scenario('recovery throttle', async (scene) => {
     await scene.do('recovery throttle m 20MiB/s');

@@ -1,5 +1,8 @@
 /** The `mirrorctl recovery` commands, which control the recovery of an active mirror. */
 
+import type { ByteRanges } from '../../byte-ranges.ts';
+import { commonBytes } from '../../byte-ranges.ts';
+import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import {
   formatByteRanges,
   formatUnreadable,
@@ -7,6 +10,7 @@ import {
 } from '../../daemon/status/bytes-problem.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
+import type { Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
@@ -18,6 +22,10 @@ import { confirmLoss } from '../environment.ts';
 import type { RecoveryRequest } from '../output/format-recovery-control.ts';
 import { formatRecoveryControl } from '../output/format-recovery-control.ts';
 import { printAnswer } from '../output/print-answer.ts';
+
+const POLL_MS = 100;
+/** A disk needs seconds for each bad sector. */
+const LOSS_MS_MAX = 60_000;
 
 export const recoveryPause: Command = {
   args: [MIRROR],
@@ -69,14 +77,14 @@ export const recoveryThrottle: Command = {
   },
 };
 
-export const recoveryAcceptLoss: Command = {
+export const recoverySkip: Command = {
   args: [MIRROR],
   flags: {},
   changes: true,
   losesData: true,
   examples: [
-    { words: 'mirrorctl recovery accept-loss m0 -n', does: 'name the bytes that no leg can read' },
-    { words: 'mirrorctl recovery accept-loss m0', does: 'finish recovery without them' },
+    { words: 'mirrorctl recovery skip m0 -n', does: 'name the bytes that no leg can read' },
+    { words: 'mirrorctl recovery skip m0', does: 'finish recovery without them' },
   ],
   notes: [
     'Each leg is asked for these bytes once more. If none can read them, all legs get zeroes there, and reads of them fail until they are written.',
@@ -100,16 +108,43 @@ export const recoveryAcceptLoss: Command = {
       offline.map(({ path }) => printable(path)),
     );
     const loss = `${name}: ${unreadable}; these bytes will be lost`;
-    if (!dryRun) {
-      await confirmLoss(environment, flags, loss);
-      await mirror.ask(document.request, 'done');
+    if (dryRun) {
+      printAnswer(environment, flags, document, [loss]);
+      return EXIT.ok;
     }
-    const resume = status.recovery.paused ? `; next: mirrorctl recovery resume ${name}` : '';
-    const result = `${name}: recovery continues without ${formatByteRanges(ranges)}${resume}`;
-    printAnswer(environment, flags, document, [dryRun ? loss : result]);
+    await confirmLoss(environment, flags, loss);
+    await mirror.ask(document.request, 'done');
+    const result = formatAcceptance(await awaitLoss(environment, mirror, ranges), ranges);
+    printAnswer(environment, flags, document, [`${name}: ${result}`]);
     return EXIT.ok;
   },
 };
+
+/** Until each leg was asked again, a crash would forget the agreement. */
+async function awaitLoss(
+  environment: Environment,
+  mirror: Mirror,
+  ranges: ByteRanges,
+): Promise<MirrorStatus> {
+  for (let waitedMs = 0; ; waitedMs += POLL_MS) {
+    const status = await mirror.activeStatus();
+    const isOver = commonBytes(status.unreadableRanges ?? [], ranges).length === 0;
+    if (isOver || status.recovery.paused || waitedMs >= LOSS_MS_MAX) return status;
+    await environment.sleep(POLL_MS);
+  }
+}
+
+function formatAcceptance(status: MirrorStatus, ranges: ByteRanges): string {
+  const { name, unreadableRanges, lostRanges, recovery } = status;
+  const left = commonBytes(unreadableRanges ?? [], ranges);
+  if (left.length > 0) {
+    const next = recovery.paused ? `mirrorctl recovery resume ${name}` : `mirrorctl status ${name}`;
+    return `${formatByteRanges(left)} will be given up when each leg has failed again; next: ${next}`;
+  }
+  const lost = commonBytes(lostRanges, ranges);
+  if (lost.length === 0) return 'a leg could read the bytes after all; nothing is lost';
+  return `gave up ${formatByteRanges(lost)}; reads of them fail until they are written`;
+}
 
 async function control(
   environment: Environment,

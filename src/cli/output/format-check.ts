@@ -88,7 +88,7 @@ function remarkLines(name: string, report: CheckReport): string[] {
   return [
     ...(tally.skipped > 0
       ? [
-          `not compared, because out of sync, on one leg only, or in use by another machine: ${formatRegions(tally.skipped)}`,
+          `not compared, because out of sync, readable on one leg only, or in use by another machine: ${formatRegions(tally.skipped)}`,
         ]
       : []),
     ...(tally.unreadable > 0

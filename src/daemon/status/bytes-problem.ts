@@ -29,7 +29,7 @@ export function formatByteRanges(ranges: ByteRanges): string {
 
 export function actionForUnreadable({ name, log }: NamedMirror): string {
   if (log.type === 'etcd') return OVERWRITE;
-  return `${OVERWRITE}; to go on without them: mirrorctl recovery accept-loss ${name}`;
+  return `${OVERWRITE}; to go on without them: mirrorctl recovery skip ${name}`;
 }
 
 export function unreadableAttention(

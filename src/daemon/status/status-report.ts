@@ -268,7 +268,7 @@ function findAttention(
     const path = definition.legs[problems.indexOf(worst)]?.path;
     const use = worst.usesOld ? '; the mirror uses the old one until it is deactivated' : '';
     const status = `leg ${path} ${worst.cause}${use}; ${amount} out of sync`;
-    return { status, action: worst.action };
+    return { status, action: actionFor(input, worst) };
   }
   const ofConnection = connectionAttention(definition, snapshot);
   if (ofConnection !== null) return ofConnection;
@@ -278,6 +278,13 @@ function findAttention(
   }
   if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
   return recordAttention(input, snapshot);
+}
+
+/** Bad sectors of a read-only mirror are not rewritten. */
+function actionFor({ definition, readOnly }: StatusInput, { letter, action }: LegProblem): string {
+  if (!readOnly || letter !== 'R') return action;
+  const { name } = definition;
+  return `to rewrite its bad sectors: mirrorctl deactivate ${name} && mirrorctl activate ${name} --read-write && mirrorctl check ${name}`;
 }
 
 function slowLegAttention(definition: MirrorDefinition, { legs }: EngineSnapshot): Attention {

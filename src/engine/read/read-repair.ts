@@ -39,6 +39,8 @@ export class ReadRepair {
   /** Legs with a sector that was not repaired. They keep their letter. */
   #unrepaired = NO_LEGS;
   #notBefore = 0;
+  /** The start of the waiting repairs was reported. Scripts expect that before `inSync`. */
+  #hasStarted = false;
   /** There were unreadable bytes after the previous step. */
   #hadUnreadable = false;
 
@@ -130,9 +132,17 @@ export class ReadRepair {
     if (this.lockedCount > 0 || this.#salvage.isPaused || now < this.#notBefore) return;
     for (const region of this.#waiting.keys()) {
       if (regionHash.delaysWrites(region)) continue;
+      this.#reportStart();
       this.#locks.lock(region);
       return;
     }
+  }
+
+  #reportStart(): void {
+    if (this.#hasStarted) return;
+    this.#hasStarted = true;
+    const event = { event: 'recoveryStarted', regions: this.#waiting.size } as const;
+    this.#state.emit({ kind: 'event', event });
   }
 
   /** Repairs a region that the caller has locked, on one of `legs` after the other. */
@@ -170,6 +180,7 @@ export class ReadRepair {
     const left = this.#salvage.isPaused ? legs : without(legs, tried);
     this.#waiting.delete(region);
     if (left !== NO_LEGS) this.#waiting.set(region, left);
+    if (this.#waiting.size === 0) this.#hasStarted = false;
     this.#locks.unlock(region);
   }
 }

@@ -55,7 +55,7 @@ export const EVENT_NAMES = [
   'leg-repair',
   /** No leg can read some bytes, so their region cannot be recovered. */
   'bytes-unreadable',
-  /** Unreadable bytes were given up, after `recovery accept-loss`. */
+  /** Unreadable bytes were given up, after `recovery skip`. */
   'bytes-lost',
   'primary-moved',
   'log-failed',

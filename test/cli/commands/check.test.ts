@@ -88,7 +88,7 @@ describe('of an active mirror', () => {
         'm0: 9 of 10 regions (36 KiB) compared in 0:00:02: the legs differ in 2 regions',
         'REGION  OFFSET  LENGTH  a.img         b.img',
         '     3   12800     512  aaaaaaaaaaaa  bbbbbbbbbbbb',
-        'not compared, because out of sync, on one leg only, or in use by another machine: 1 region',
+        'not compared, because out of sync, readable on one leg only, or in use by another machine: 1 region',
         'mismatches of earlier checks, not listed: 1 region',
         'nothing was changed; to repair: mirrorctl check m0 --repair --from LEG',
         '',

@@ -224,7 +224,7 @@ test('why names the bytes of the region that are unreadable or lost', async () =
   };
   expect(await explain(NOSYNC, { unreadableRanges: ranges }, '2')).toMatchObject({
     because: expect.arrayContaining(['no leg can read 2 KiB at bytes 10240-12287']),
-    next: expect.stringMatching(/^recovery copies it next; .*recovery accept-loss m0$/),
+    next: expect.stringMatching(/^recovery copies it next; .*recovery skip m0$/),
   });
   expect(await explain(CLEAN, { lostRanges: ranges }, '3')).toMatchObject({
     because: expect.arrayContaining(['lost: 2 KiB at bytes 12288-14335; reads of them fail']),

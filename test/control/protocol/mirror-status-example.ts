@@ -43,6 +43,8 @@ export const RUNNING: MirrorStatus = {
   },
   check: null,
   mismatchedRegions: 0,
+  unreadableRanges: [],
+  lostRanges: [],
   exports: ['nbd+unix:///m0?socket=/run/m0.nbd'],
   clients: [{ address: null, pid: 4712, command: 'qemu-nbd' }],
   nodes: [],
