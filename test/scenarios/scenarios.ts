@@ -201,7 +201,7 @@ const CHANGES = [
     await scene.do('recovery resume m');
   }),
   scenario('recovery skip', async (scene) => {
-    expect(await scene.do('recovery skip m')).toContain('no unreadable bytes are known');
+    expect((await scene.do('recovery skip m')).stdout).toContain('no unreadable bytes are known');
   }),
   scenario('recovery throttle', async (scene) => {
     await scene.do('recovery throttle m 20MiB/s');
