@@ -2,6 +2,8 @@
  * Finds the holes of legs for the copier. A leg that cannot tell has none: reading or writing it is
  * always correct, and reports its errors.
  */
+import type { ByteRange, ByteRanges } from '../../byte-ranges.ts';
+import { endOf, joinRanges, NO_BYTES } from '../../byte-ranges.ts';
 import type { LegIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
 import type { AllocationOperation, IoError } from '../backend.ts';
@@ -12,6 +14,7 @@ import type { Steps } from './copy-access.ts';
 /** How far ahead the end of a run of data is searched, which saves the question for later pieces. */
 const LOOK_AHEAD_BYTES = 1024 * 1024 * 1024;
 const RUNS_MAX = 4096;
+const KNOWN_RUNS_MAX = 64;
 
 export interface FoundHoles {
   readonly holes: readonly Range[];
@@ -21,10 +24,11 @@ export interface FoundHoles {
 
 export class LegHoles {
   /**
-   * The last run of data found in each leg, because finding its end may be slow. Data that has become
-   * a hole since is read as zeroes, or zeroed again. Holes are not cached.
+   * Runs of data found in each leg, because finding their end may be slow, and regions that clients
+   * write are copied in any order. Data that has become a hole since is read as zeroes, or zeroed
+   * again. Holes are not cached.
    */
-  readonly #dataRuns = new Map<LegIndex, Range>();
+  readonly #dataRuns = new Map<LegIndex, ByteRanges>();
   /** Legs whose last range had a hole; the next one is not expected to be all data. */
   readonly #sparse = new Set<LegIndex>();
 
@@ -45,21 +49,33 @@ export class LegHoles {
   }
 
   #skipData(leg: LegIndex, at: number): number {
-    const known = this.#dataRuns.get(leg);
-    return known !== undefined && known.start <= at ? Math.max(at, known.end) : at;
+    const known = this.#dataRuns.get(leg)?.findLast(({ offset }) => offset <= at);
+    return known === undefined ? at : Math.max(at, endOf(known));
+  }
+
+  /** If there are too many, the shortest of the others is forgotten. */
+  #addData(leg: LegIndex, run: ByteRange): void {
+    let known = this.#dataRuns.get(leg) ?? NO_BYTES;
+    if (known.length === KNOWN_RUNS_MAX) {
+      const shortest = known.reduce((one, other) => (other.length < one.length ? other : one));
+      known = known.filter((one) => one !== shortest);
+    }
+    this.#dataRuns.set(leg, joinRanges([...known, run]));
   }
 
   /** Adds the holes before `end` to `holes`. Returns the end of the runs. */
   #addRuns({ leg, offset, into }: AllocationOperation, end: number, holes: Range[]): number {
     let at: number = offset;
+    let lastData: ByteRange | null = null;
     for (const { hole, length } of into) {
-      if (!hole) this.#dataRuns.set(leg, { start: at, end: at + length });
+      if (!hole) lastData = { offset: at, length };
       else if (at < end) {
         const start = holes.at(-1)?.end === at ? (holes.pop() as Range).start : at;
         holes.push({ start, end: Math.min(at + length, end) });
       }
       at += length;
     }
+    if (lastData !== null) this.#addData(leg, lastData);
     return at;
   }
 }
