@@ -440,7 +440,8 @@ export class EffectRunner implements NbdExport {
 
   #copyRegion(effect: Extract<Effect, { kind: 'copyRegion' }>, copier: Copier): void {
     const { region, source, targets, offset, length } = effect;
-    copier.copy({ source, targets, offset, length }, (outcome) => {
+    const isUnflushed = this.#options.engine.state.regionHash.writtenAt(region) !== null;
+    copier.copy({ source, targets, offset, length, isUnflushed }, (outcome) => {
       if (isUnavailable(outcome.readError)) this.handleLegFailure(source);
       const readFailed = this.#outcomeOf(source, outcome.readError) !== 'ok';
       const failedTargets = this.#failedLegs(targets, outcome.writeErrors);

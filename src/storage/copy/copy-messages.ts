@@ -32,6 +32,11 @@ export interface CopyJob {
   readonly targets: readonly LegIndex[];
   readonly offset: ByteOffset;
   readonly length: ByteCount;
+  /**
+   * The range was written since the last flush. If the write-back has failed, only the cache of the
+   * source has the data, so its digests would be wrong.
+   */
+  readonly isUnflushed?: boolean;
 }
 
 export interface CopyOutcome {

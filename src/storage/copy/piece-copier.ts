@@ -73,7 +73,9 @@ export class PieceCopier {
   /** `holes`: those of the source within `piece`, which has at most `PIECE_BYTES`. */
   *copyData(errors: CopyErrors, piece: Range, holes: readonly Range[]): Steps<void> {
     const { source } = errors.job;
-    const targets = yield* together(writable(errors).map((leg) => this.#plan(source, leg, piece)));
+    const targets = yield* together(
+      writable(errors).map((leg) => this.#plan(errors.job, leg, piece)),
+    );
     const wanted = new BlockSet(piece, (from) => targets.some(({ blocks }) => blocks.has(from)));
     if (wanted.isEmpty) return;
     for (const hole of holes) wanted.delete(hole);
@@ -92,10 +94,10 @@ export class PieceCopier {
     release(buffer, results);
   }
 
-  *#plan(source: LegIndex, leg: LegIndex, piece: Range): Steps<Target> {
+  *#plan({ source, isUnflushed }: CopyJob, leg: LegIndex, piece: Range): Steps<Target> {
     const whole = { leg, blocks: new BlockSet(piece), isCompared: false };
     const traits = [source, leg].map((one) => this.#access.traitsOf(one));
-    if (!traits.some(({ isRemote }) => isRemote)) return whole;
+    if (isUnflushed === true || !traits.some(({ isRemote }) => isRemote)) return whole;
     if (!traits.every(({ hasDigests }) => hasDigests)) return whole;
     const misses = this.#misses.get(leg) ?? { count: 0, skips: 0 };
     this.#misses.set(leg, misses);

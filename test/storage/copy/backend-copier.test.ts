@@ -9,7 +9,7 @@ import { byteCount, byteOffset, legIndex } from '../../../src/units.ts';
 const MIB = 1024 * 1024;
 
 /** The source has a hole in its second MiB. */
-function startCopy(length: number) {
+function startCopy(length: number, { isRemote = false, isUnflushed = false } = {}) {
   const operations: { readonly operation: Operation; readonly done: Done }[] = [];
   let buffersInUse = 0;
   const backend: Backend = {
@@ -30,13 +30,13 @@ function startCopy(length: number) {
     },
   };
   const copier = new BackendCopier(backend, buffers, {
-    traitsOf: () => localTraits({}),
+    traitsOf: () => ({ ...localTraits({}), isRemote }),
     isShort: () => false,
   });
   const outcomes: CopyOutcome[] = [];
   const range = { offset: byteOffset(0), length: byteCount(length) };
   const legs = { source: legIndex(0), targets: [legIndex(1)] };
-  copier.copy({ ...legs, ...range }, (outcome) => outcomes.push(outcome));
+  copier.copy({ ...legs, ...range, isUnflushed }, (outcome) => outcomes.push(outcome));
   return { operations, outcomes, buffersInUse: () => buffersInUse };
 }
 
@@ -69,4 +69,10 @@ test('a buffer that an abandoned write may still use is not used again', () => {
   operations.shift()?.done({ code: 'ETIMEDOUT', message: '' });
   expect(outcomes).toMatchObject([{ writeErrors: [{ code: 'ETIMEDOUT' }] }]);
   expect(buffersInUse()).toBe(1);
+});
+
+test('a remote copy begins with digests, unless the disk of the source may lack its data', () => {
+  const firstOf = (isUnflushed: boolean) =>
+    startCopy(MIB, { isRemote: true, isUnflushed }).operations[0]?.operation.kind;
+  expect([firstOf(false), firstOf(true)]).toEqual(['digest', 'read']);
 });
