@@ -191,7 +191,14 @@ test('the letter and the state of a leg must agree', () => {
 });
 
 test('a status without one of its keys is refused, except those that older daemons lack', () => {
-  const added = ['clients', 'nodes', 'recoverableRegions', 'standbys'];
+  const added = [
+    'clients',
+    'lostRanges',
+    'nodes',
+    'recoverableRegions',
+    'standbys',
+    'unreadableRanges',
+  ];
   const required = Object.keys(RUNNING).filter((key) => !added.includes(key));
   const damaged = required.map((key) => {
     const status = Object.fromEntries(Object.entries(RUNNING).filter(([name]) => name !== key));
