@@ -74,10 +74,10 @@ describe('under a load of writes', () => {
       fresh('n');
       await mirror.do('recovery', 'pause', 'm');
       await mirror.do('leg', 'replace', 'm', at('a'), at('n'), '--yes');
-      expect([await legs(), defined()]).toEqual(['a* n b', 'leavinga n b']);
+      expect([await legs(), defined()]).toEqual(['a n b*', 'leavinga n b']);
       await load.round();
       await mirror.do('recovery', 'resume', 'm');
-      await expect.poll(legs, WAIT_LIMIT).toBe('n* b');
+      await expect.poll(legs, WAIT_LIMIT).toBe('n b*');
       const old = content('a');
       await load.round();
       await load.end();

@@ -40,7 +40,9 @@ const definitionOf = (mirror: ScratchMirror) =>
 /** The minimum block size that the active mirror announces over NBD. */
 async function announced({ stateDir }: ScratchMirror): Promise<number | undefined> {
   const address = { path: path.join(stateDir, 'run/m.nbd') };
-  const opened = await openExport({ address, tls: null }, 'm', undefined, [INFO.BLOCK_SIZE]);
+  const opened = await openExport({ address, tls: null }, 'm', undefined, {
+    infos: [INFO.BLOCK_SIZE],
+  });
   leaveExport(opened);
   return opened.limits?.minimumBytes;
 }

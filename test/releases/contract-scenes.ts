@@ -351,6 +351,8 @@ async function remote(session: Session): Promise<void> {
   await session.activate('--io-timeout 100');
   await session.json(...REPORTS);
   await session.metrics();
+  // The round trip is known only after a request.
+  await session.write();
   await session.until('a reported interruption', async () => {
     await server.kill();
     await setTimeout(INTERRUPTION_MS);
