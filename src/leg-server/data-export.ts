@@ -49,6 +49,8 @@ export class DataExport implements NbdExport {
   readonly #order = new WriteOrder<LegWrite>(1);
   /** Writes that `#start` is starting. */
   #ready: LegWrite[] = [];
+  #writeCount = 0;
+  #idleCallbacks: (() => void)[] = [];
 
   constructor(options: DataExportOptions) {
     this.#options = options;
@@ -91,6 +93,12 @@ export class DataExport implements NbdExport {
     return [];
   }
 
+  /** Resolves when no write is in flight. Those of a closed connection go on. */
+  writesEnded(): Promise<void> {
+    if (this.#writeCount === 0) return Promise.resolve();
+    return new Promise((resolve) => this.#idleCallbacks.push(resolve));
+  }
+
   #read(request: BlockRequest, into: Uint8Array): void {
     const { backend, ends } = this.#options;
     const operation = readOf(request, into);
@@ -101,6 +109,7 @@ export class DataExport implements NbdExport {
   }
 
   #enqueue(write: LegWrite): void {
+    this.#writeCount += 1;
     if (this.#order.enter(write)) this.#write(write);
   }
 
@@ -117,6 +126,8 @@ export class DataExport implements NbdExport {
     const ended = (error: IoError | null) => {
       for (const next of this.#order.leave(write)) this.#start(next);
       this.#end(request, error);
+      this.#writeCount -= 1;
+      if (this.#writeCount === 0) for (const resolve of this.#idleCallbacks.splice(0)) resolve();
     };
     // A write to the last byte would hide that the leg was truncated.
     const isAtEnd = request.offset + request.length === this.sizeBytes;

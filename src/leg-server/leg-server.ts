@@ -46,6 +46,9 @@ import { LegGuard } from './run-leg-fencing.ts';
 import { ServedLegWatch } from './served-leg-watch.ts';
 import { prepareServedSize, reportedStamp } from './served-size.ts';
 
+/** After that the server ends without a stamp, as if it had crashed. */
+const DRAIN_MS_MAX = 5_000;
+
 export interface LegServerOptions {
   /** See `legPaths`. */
   readonly paths: StatePaths;
@@ -76,6 +79,7 @@ export class LegServer {
   readonly #failure = Promise.withResolvers<never>();
   #state: ServedLeg;
   #hasLabelFailed = false;
+  #isDrained = false;
   #announcedLabel: boolean | null = null;
 
   /**
@@ -174,20 +178,33 @@ export class LegServer {
     await this.#watch.close();
     const seen = this.#guard?.seen;
     if (seen !== undefined) this.#recordSeen(seen);
-    await (this.#guard?.close((lastLabel) => this.#settle(lastLabel)) ?? this.#listener.close());
+    await (this.#guard?.close((lastLabel) => this.#settle(lastLabel)) ?? this.#drain());
     this.#options.etcd?.close();
     this.#dataPath.close();
     this.#ends.close();
-    if (this.#device.kind === 'file') {
+    if (this.#device.kind === 'file' && this.#isDrained) {
       const stamp = legStamp(fs.fstatSync(this.#device.fd, { bigint: true }));
       this.#record({ ...this.#state, stamp });
     }
     closeDevices([this.#device]);
   }
 
+  /** A write that ends after the stamp was taken would look like that of another program. */
+  async #drain(): Promise<void> {
+    await this.#listener.close();
+    this.#isDrained = await new Promise((resolve) => {
+      const timer = setTimeout(resolve, DRAIN_MS_MAX, false);
+      void this.#data.writesEnded().then(() => {
+        clearTimeout(timer);
+        resolve(true);
+      });
+    });
+  }
+
   /** Resolves with the stamp of the leg; null if it cannot be flushed. */
   async #settle(lastLabel: () => Promise<void>): Promise<string | null> {
-    await this.#listener.close();
+    await this.#drain();
+    if (!this.#isDrained) return null;
     await lastLabel();
     const outcome = await new Promise((done) => {
       const flush = { verb: 'flush', offset: 0, length: 0, abandonBuffers: () => {} } as const;

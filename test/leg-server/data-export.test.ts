@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { DataExport } from '../../src/leg-server/data-export.ts';
 import type { BlockOutcome, BlockRequest } from '../../src/nbd/server/nbd-export.ts';
@@ -48,4 +49,14 @@ test('a long chain of overlapping writes that end immediately does not overflow 
   endsImmediately = true;
   pending.get(100)?.(null);
   expect(outcomes).toEqual(Array(10_000).fill('ok'));
+});
+
+test('the end of the writes is reported after the last one', async () => {
+  endsImmediately = false;
+  pending.get(20)?.(null);
+  write(500_000, 10);
+  const ended = data.writesEnded().then(() => 'ended');
+  expect(await Promise.race([ended, setImmediate('in flight')])).toBe('in flight');
+  pending.get(500_000)?.(null);
+  expect(await ended).toBe('ended');
 });
