@@ -15,11 +15,12 @@ import { Scene } from './scene.ts';
 import type { Setting } from './setting.ts';
 import { holds } from './setting.ts';
 
-/** Any two words of each of these also occur together in a setting that remains. */
+/** Each kind of log, of legs and of state remains. */
 const NOT_IN_SAMPLE = [
   'disk log, remote legs, inactive',
-  'core log, local legs, inactive',
+  'core log, inactive',
   'core log, remote legs, active',
+  'etcd, remote legs, inactive',
 ];
 
 export async function runScenarios(
