@@ -1,6 +1,7 @@
 /** A served leg: its data, its label, and its life, which tells whether writes may be lost. */
-import { mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { LegServer } from '../../src/leg-server/leg-server.ts';
 import type { DataPath } from '../../src/legs/data-path.ts';
@@ -10,6 +11,7 @@ import { encodeLabel } from '../../src/state/schema/leg-label.ts';
 import type { Backend } from '../../src/storage/backend.ts';
 import { openPath } from '../nbd/server/data-paths.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
 
 const SIZE = 1024 * 1024;
 const LABEL = {
@@ -196,4 +198,29 @@ describe('the life of a leg', () => {
     });
     expect(await changesLife(nothing, { change })).toBe(true);
   });
+});
+
+test('a server stops only after the write of a connection that has broken', async () => {
+  const held: (() => Promise<unknown>)[] = [];
+  const close = await serve({
+    change: (backend) => ({
+      prefetch: () => {},
+      submit: (operation, done) => {
+        held.push(() => new Promise((ended) => backend.submit(operation, ended)).then(done));
+      },
+    }),
+  });
+  const client = await connect('b/m/1');
+  for (const at of [0, 4096]) client.write(at, Buffer.from('late')).catch(() => {});
+  await expect.poll(() => held.length, WAIT_LIMIT).toBe(2);
+  client.close();
+  // Its reply cannot be sent, so the server closes the connection.
+  await held[0]?.();
+  const order: string[] = [];
+  const closed = close().then(() => order.push('stopped'));
+  await expect.poll(() => existsSync(address().path), WAIT_LIMIT).toBe(false);
+  for (let turn = 0; turn < 100; turn += 1) await setImmediate();
+  await held[1]?.().then(() => order.push('written'));
+  await closed;
+  expect(order).toEqual(['written', 'stopped']);
 });
