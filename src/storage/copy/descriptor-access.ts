@@ -5,6 +5,7 @@
  */
 
 import fs from 'node:fs';
+import { unitsOf } from '../../byte-ranges.ts';
 import { failInvariant } from '../../invariant.ts';
 import type { LegIndex } from '../../units.ts';
 import type { AllocationOperation, DigestOperation, Done, IoError } from '../backend.ts';
@@ -158,11 +159,9 @@ function endOfLeg({ device }: CopyLeg, at: number): IoError {
 
 /** In pieces, because each call has a time limit, and a disk may need as long as for writing. */
 function makeHoles(leg: WatchedLeg, at: number, length: number): IoError | null {
-  for (let from = at; from < at + length; ) {
-    const to = Math.min(from - (from % HOLE_BYTES_MAX) + HOLE_BYTES_MAX, at + length);
-    const error = makeHole(leg, from, to - from);
+  for (const unit of unitsOf({ offset: at, length }, HOLE_BYTES_MAX)) {
+    const error = makeHole(leg, unit.offset, unit.length);
     if (error !== null) return error;
-    from = to;
   }
   return null;
 }
