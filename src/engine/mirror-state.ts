@@ -15,12 +15,12 @@
  * (`releasedWrites`, `drainedRegions`); the engine processes it before the step ends.
  */
 import type { ByteRange, ByteRanges } from '../byte-ranges.ts';
-import { NO_BYTES } from '../byte-ranges.ts';
+import { NO_BYTES, unitsOf } from '../byte-ranges.ts';
 import type { DirtyLog, LogEpoch, RegionNews } from '../dirty-log/dirty-log.ts';
 import type { RegionGeometry } from '../region-geometry.ts';
 import type { LogFailurePolicy, ReadPolicy } from '../state/schema/definition.ts';
 import type { LegIndex, RegionIndex } from '../units.ts';
-import { BLOCK_BYTES_MAX } from '../units.ts';
+import { BLOCK_BYTES_MAX, byteOffset } from '../units.ts';
 import type { Effect } from './effect.ts';
 import type { LegMask } from './leg-mask.ts';
 import {
@@ -182,6 +182,11 @@ export class MirrorState {
   /** `isMarkSafe` for the mark of `region`. */
   hasSafeMark(region: RegionIndex): boolean {
     return this.isMarkSafe(this.regionHash.markEpochOf(region));
+  }
+
+  regionsOf(range: ByteRange): RegionIndex[] {
+    const units = [...unitsOf(range, this.geometry.regionBytes)];
+    return units.map(({ offset }) => this.geometry.regionOf(byteOffset(offset)));
   }
 
   rangeOf(region: RegionIndex): ByteRange {

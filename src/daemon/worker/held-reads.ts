@@ -9,11 +9,9 @@
  * with the next bad sector.
  */
 import type { ByteRange } from '../../byte-ranges.ts';
-import { unitsOf } from '../../byte-ranges.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { maskOf } from '../../engine/leg-mask.ts';
-import type { LegIndex, RegionIndex } from '../../units.ts';
-import { byteOffset } from '../../units.ts';
+import type { LegIndex } from '../../units.ts';
 
 /** Another machine may keep a region marked for longer. */
 const HOLD_MS_MAX = 3_000;
@@ -34,7 +32,8 @@ export class HeldReads {
   /** Calls `release` when the range was repaired on `leg`, or that has not been possible. */
   repair(leg: LegIndex, range: ByteRange, release: () => void): void {
     this.#engine.state.recordLegError(leg, 'read');
-    for (const region of this.#regionsOf(range)) this.#engine.repair.request(region, maskOf(leg));
+    for (const region of this.#engine.state.regionsOf(range))
+      this.#engine.repair.request(region, maskOf(leg));
     this.hold(release);
   }
 
@@ -44,7 +43,8 @@ export class HeldReads {
 
   /** The engine has ended because of the error, so the next one tries the repair. */
   postpone(leg: LegIndex, range: ByteRange): void {
-    for (const region of this.#regionsOf(range)) this.#engine.repair.postpone(region, maskOf(leg));
+    for (const region of this.#engine.state.regionsOf(range))
+      this.#engine.repair.postpone(region, maskOf(leg));
   }
 
   /** Called after each tick of the engine. */
@@ -56,11 +56,5 @@ export class HeldReads {
     const due = this.#held.filter(isDue);
     this.#held = this.#held.filter((read) => !isDue(read));
     for (const { release } of due) release();
-  }
-
-  #regionsOf(range: ByteRange): RegionIndex[] {
-    const { geometry } = this.#engine.state;
-    const units = [...unitsOf(range, geometry.regionBytes)];
-    return units.map(({ offset }) => geometry.regionOf(byteOffset(offset)));
   }
 }

@@ -127,14 +127,17 @@ export class ReadPath {
     if (has(failedLegs, this.#state.legs.primary) && this.#state.movePrimary(failedLegs)) {
       this.#stateWriter.writeSoon();
     }
-    for (const region of this.#regionsOf(range)) this.#repair.request(region, failedLegs);
+    for (const region of this.#state.regionsOf(range)) this.#repair.request(region, failedLegs);
   }
 
   #readAgain(range: ReadRange): void {
     const { request, offset, length, bufferOffset, failedLegs } = range;
     const isExhausted = (region: RegionIndex): boolean =>
       without(this.#state.syncMap.usableLegs(region), failedLegs) === NO_LEGS;
-    if (!isInOneUnit(range, this.#state.sectorBytes) && this.#regionsOf(range).some(isExhausted)) {
+    if (
+      !isInOneUnit(range, this.#state.sectorBytes) &&
+      this.#state.regionsOf(range).some(isExhausted)
+    ) {
       this.#readSectors(request, offset, length, bufferOffset);
     } else {
       this.#read(range);
@@ -147,13 +150,6 @@ export class ReadPath {
     const length = Math.min(bytes, sectorBytes - (offset % sectorBytes));
     const restBytes = bytes - length;
     this.#read({ request, offset, length, bufferOffset, failedLegs: NO_LEGS, restBytes });
-  }
-
-  #regionsOf({ offset, length }: ReadRange): RegionIndex[] {
-    const { geometry } = this.#state;
-    const first = geometry.regionOf(byteOffset(offset));
-    const last = geometry.lastRegionOf(byteOffset(offset), byteCount(length));
-    return Array.from({ length: last - first + 1 }, (_, at) => (first + at) as RegionIndex);
   }
 
   /** Splits a range into the fewest parts that one leg each can answer, and reads them. */

@@ -11,9 +11,8 @@
  * when the leg comes back online.
  */
 import type { ByteRanges } from '../../byte-ranges.ts';
-import { overlaps, unitsOf } from '../../byte-ranges.ts';
+import { overlaps } from '../../byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
-import { byteOffset } from '../../units.ts';
 import type { LegMask } from '../leg-mask.ts';
 import { has, intersection, legsOf, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { LogPath } from '../log-path.ts';
@@ -107,10 +106,9 @@ export class ReadRepair {
 
   /** Salvages the regions with bytes that were given up, which recovery does not if they are in sync. */
   replaceUnreadable(ranges: ByteRanges): void {
-    const { geometry, syncMap, legs } = this.#state;
+    const { syncMap, legs } = this.#state;
     for (const range of ranges) {
-      for (const { offset } of unitsOf(range, geometry.regionBytes)) {
-        const region = geometry.regionOf(byteOffset(offset));
+      for (const region of this.#state.regionsOf(range)) {
         if (!syncMap.isRecoverable(region)) add(this.#waiting, region, maskOf(legs.primary));
       }
     }
