@@ -32,6 +32,7 @@ export const FORMATS = {
     schema: 'mirrorctl.sidecar/5',
     migrations: { 1: addIdentities, 2: addPlaces, 3: addGenerations, 4: addLineage },
   },
+  settings: { schema: 'mirrorctl.settings/1' },
   checkReport: { schema: 'mirrorctl.check/1' },
   event: { schema: 'mirrorctl.event/1', mayLackSchema: true },
   historyRecord: { schema: 'mirrorctl.history/1', mayLackSchema: true },

@@ -1,11 +1,11 @@
 /** What the administrator asks of an activation. */
-import { LEASE_SECONDS_DEFAULT, LEASE_SECONDS_MIN } from '../cluster/rules/lease-times.ts';
+
 import type { JoinMode } from '../cluster/rules/node-session.ts';
 import type { IoOptions } from '../legs/data-path.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
 import type { StatePaths } from '../state/paths.ts';
 import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
-import type { Hook } from './events/event-hooks.ts';
+import type { LiveSettings } from './live-settings.ts';
 
 /**
  * Which legs may be missing: `no`, none; `auto`, those without which another leg can be the source;
@@ -13,8 +13,6 @@ import type { Hook } from './events/event-hooks.ts';
  * that is in sync.
  */
 export type DegradedMode = 'no' | 'auto' | 'yes';
-
-export const LEASE_SECONDS = { min: LEASE_SECONDS_MIN, max: LEASE_SECONDS_DEFAULT } as const;
 
 export interface ActivationRequest {
   readonly paths: StatePaths;
@@ -33,6 +31,6 @@ export interface ActivationRequest {
   readonly logIntent: MirrorDefinition['logIntent'];
   /** `--yes`: also copy from a leg that is out of sync. */
   readonly confirmed: boolean;
-  readonly hooks: readonly Hook[];
+  readonly settings: LiveSettings;
   readonly dryRun: boolean;
 }

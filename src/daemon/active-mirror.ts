@@ -93,8 +93,11 @@ class ActiveMirror {
     this.#tenure = tenure;
     this.#onEvent = onEvent;
     this.stopped.catch(() => {}); // `serving` also rejects, and callers may wait only for that
-    this.#hooks = new EventHooks(definition.name, request.hooks, process.env, (message) =>
-      report(notice('hook-failed', 'warning', message)),
+    this.#hooks = new EventHooks(
+      definition.name,
+      request.settings.current.hooks,
+      process.env,
+      (message) => report(notice('hook-failed', 'warning', message)),
     );
     this.#events = new EventLog(request.paths, definition.name, isReadOnly, (event) => {
       this.#hooks.run(event);

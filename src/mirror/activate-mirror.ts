@@ -1,6 +1,8 @@
 /** Activates a mirror in the background: its daemon is `mirrorctl activate` in a process of its own. */
+
 import path from 'node:path';
 import type { ActivationRequest } from '../daemon/activation-request.ts';
+import { LiveSettings } from '../daemon/live-settings.ts';
 import type { Serving } from '../daemon/process/background-process.ts';
 import { startDaemon } from '../daemon/process/background-process.ts';
 import { readDefinition } from '../state/definition-file.ts';
@@ -41,7 +43,7 @@ export async function planActivation(
     source: null,
     logIntent: null,
     confirmed,
-    hooks: [],
+    settings: new LiveSettings(paths, name),
     dryRun: true,
   };
   const { notes, loss, close } = await mirror.prepareActivation(request);

@@ -9,14 +9,7 @@ import { formatBytes, formatRegions } from '../sizes.ts';
 import { readAttachment } from '../state/attachment-file.ts';
 import { lockMirror } from '../state/mirror-lock.ts';
 import type { StatePaths } from '../state/paths.ts';
-import {
-  checkPath,
-  definitionPath,
-  eventsPath,
-  historyPath,
-  messagesPath,
-  stateFilePath,
-} from '../state/paths.ts';
+import { definitionPath, recordPaths } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import { removeFile } from '../state/write-file.ts';
 import { announceDisks } from '../storage/open/announce-disks.ts';
@@ -75,11 +68,7 @@ function refuseAttached(paths: StatePaths, name: string): void {
 function filesOf(paths: StatePaths, { name, log }: MirrorDefinition, keepLog: boolean): string[] {
   return [
     ...(log.type === 'disk' && log.ours && !keepLog ? [log.path] : []),
-    messagesPath(paths, name),
-    historyPath(paths, name),
-    eventsPath(paths, name),
-    checkPath(paths, name),
-    stateFilePath(paths, name),
+    ...recordPaths(paths, name),
     definitionPath(paths, name),
   ].filter((file) => existsSync(file));
 }

@@ -4,6 +4,7 @@
  *   STATE_DIR/NAME.json         definition            RUNTIME_DIR/NAME.control   control socket
  *   STATE_DIR/NAME.state.json   state file            RUNTIME_DIR/NAME.nbd       NBD socket
  *   STATE_DIR/NAME.lock         activation lock       RUNTIME_DIR/NAME.disk      file of nbdfuse
+ *   STATE_DIR/NAME.settings     settings of this machine
  *   STATE_DIR/NAME.attached     what `attach` has done, for `detach`
  *   STATE_DIR/NAME.attach-lock  lock of the process that keeps the device connected
  *   STATE_DIR/NAME.clients      clients that use the mirror or wait for it
@@ -79,6 +80,8 @@ export const definitionPath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.json`);
 export const stateFilePath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.state.json`);
+export const settingsPath = ({ stateDir }: StatePaths, name: string): string =>
+  path.join(stateDir, `${name}.settings`);
 export const activationLockPath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.lock`);
 export const attachmentPath = ({ stateDir }: StatePaths, name: string) =>
@@ -105,6 +108,13 @@ export const nbdSocketPath = ({ runtimeDir }: StatePaths, name: string) =>
   path.join(runtimeDir, `${name}.nbd`);
 export const fuseDiskPath = ({ runtimeDir }: StatePaths, name: string) =>
   path.join(runtimeDir, `${name}.disk`);
+
+/** The files that `remove` deletes and a rename takes along, besides the definition and the log. */
+export function recordPaths(paths: StatePaths, name: string): string[] {
+  return [messagesPath, historyPath, eventsPath, checkPath, stateFilePath, settingsPath].map(
+    (pathOf) => pathOf(paths, name),
+  );
+}
 
 /** The name of the mirror that the file defines; null for other files. */
 export function nameOfDefinition(fileName: string): string | null {

@@ -5,9 +5,9 @@
  *                   └──── log dump ────┘
  */
 import { MirrorError } from '../../errors.ts';
+import { nearestWord } from '../../nearest-word.ts';
 import type { CommandEntry } from '../command.ts';
 import { GLOBAL_FLAGS } from './common-arguments.ts';
-import { nearestWord } from './nearest-word.ts';
 import { isFlag, readFlag } from './parse-arguments.ts';
 
 export type FoundCommand =

@@ -14,10 +14,10 @@
 import meow from 'meow';
 import type { MirrorError } from '../../errors.ts';
 import { invariant } from '../../invariant.ts';
+import { nearestWord } from '../../nearest-word.ts';
 import { parseSeconds } from '../../sizes.ts';
 import type { Argument, Flag } from './declared-arguments.ts';
 import { takesPath, valueKindOf } from './declared-arguments.ts';
-import { nearestWord } from './nearest-word.ts';
 import { conflict, invalidFlag, usageError } from './usage-errors.ts';
 
 export type FlagTable = Readonly<Record<string, Flag>>;

@@ -1,12 +1,13 @@
-/** Parsers for the values of arguments and flags: times, limits, hooks. */
+/** Parsers for the values of arguments and flags: times, hooks. */
 
-import type { Hook } from '../../daemon/events/event-hooks.ts';
-import type { MirrorError } from '../../errors.ts';
-import { parseSeconds, parseSize } from '../../sizes.ts';
-import { HOOK_EVENTS } from '../../state/schema/event.ts';
-import type { Throttle } from '../../state/schema/throttle.ts';
+import { parseSeconds } from '../../sizes.ts';
+import type { SettingPair } from '../../state/schema/settings/setting-rules.ts';
+import {
+  findSetting,
+  HOOK_PREFIX,
+  unknownEvent,
+} from '../../state/schema/settings/setting-rules.ts';
 import type { Flag } from '../command.ts';
-import { nearestWord } from './nearest-word.ts';
 import { usageError } from './usage-errors.ts';
 
 /** For the commands that add legs to a mirror. */
@@ -57,40 +58,13 @@ function parseDate(word: string): Date | null {
   return new Date(`${date}T${time}${zone.toUpperCase()}`);
 }
 
-const PERCENT_MAX = 100;
-
-/** Parses a speed limit: `50%`, `50`, `20MiB`, `20MiB/s`. Throws USAGE or SIZE_MALFORMED. */
-export function parseThrottle(word: string): NonNullable<Throttle> {
-  const [, digits, sign] = /^(\d+(?:\.\d+)?)(%?)$/.exec(word) ?? [];
-  if (digits !== undefined) {
-    const percent = Number(digits);
-    if (percent > 0 && percent <= PERCENT_MAX) return { percent };
-    // 200 could mean percent or bytes, so it is refused.
-    const range = `a percentage is above 0 and at most ${PERCENT_MAX}`;
-    throw invalidLimit(word, sign === '%' ? range : 'a rate needs a unit');
-  }
-  const bytesPerSecond = parseSize(word.replace(/\/s$/, ''), 'the rate');
-  if (bytesPerSecond === 0) throw invalidLimit(word, 'a rate is above 0');
-  return { bytesPerSecond };
-}
-
-function invalidLimit(word: string, reason: string): MirrorError {
-  const hint = 'use for example 50% (of the time) or 20MiB/s';
-  return usageError(`invalid limit: ${word}: ${reason}`, hint);
-}
-
-const HOOKED_EVENTS: readonly Hook['event'][] = ['any', ...HOOK_EVENTS];
-
 /** Parses EVENT=COMMAND, a command to run when an event occurs. Throws USAGE. */
-export function parseHook(text: string): Hook {
-  const [, name = '', command = ''] = /^([^=]*)=(.*)$/s.exec(text) ?? [];
+export function parseHook(text: string): SettingPair {
+  const [, event = '', command = ''] = /^([^=]*)=(.*)$/s.exec(text) ?? [];
   if (command.trim() === '') {
     const hint = "use EVENT=COMMAND, for example leg-failed='mail -s mirror root'";
     throw usageError(`--on ${text}: missing command`, hint);
   }
-  const event = HOOKED_EVENTS.find((known) => known === name);
-  if (event !== undefined) return { event, command };
-  const near = nearestWord(name, HOOKED_EVENTS);
-  const hint = `${near === null ? '' : `did you mean ${near}? `}events: ${HOOKED_EVENTS.join(', ')}`;
-  throw usageError(`--on: unknown event: ${name}`, hint);
+  if (findSetting(HOOK_PREFIX + event) === undefined) throw unknownEvent('--on', event);
+  return [HOOK_PREFIX + event, command];
 }

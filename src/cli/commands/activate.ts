@@ -8,7 +8,7 @@
 
 import type { ControlServer } from '../../control/server.ts';
 import type { ActivationRequest, DegradedMode } from '../../daemon/activation-request.ts';
-import { LEASE_SECONDS } from '../../daemon/activation-request.ts';
+import { LiveSettings } from '../../daemon/live-settings.ts';
 import type { DaemonParent } from '../../daemon/process/background-process.ts';
 import { findParent } from '../../daemon/process/background-process.ts';
 import type { Tenure } from '../../daemon/tenure.ts';
@@ -26,6 +26,7 @@ import { readDefinition } from '../../state/definition-file.ts';
 import { controlSocketPath, makeRuntimeDirectory, nbdSocketPath } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { HOOK_EVENTS } from '../../state/schema/event.ts';
+import { LEASE_SECONDS } from '../../state/schema/lease-seconds.ts';
 import { parseInjectedFault } from '../../storage/faults/injected-fault.ts';
 import { lockCode, restartAsIoFlusher } from '../../storage/syscalls/io-flusher.ts';
 import { legIndex } from '../../units.ts';
@@ -359,7 +360,7 @@ async function requestFrom(
     source: source === null ? null : resolveLeg(await mirror.definition(), source, environment.cwd),
     logIntent: logIntentFrom(flags),
     confirmed: flags.has('yes'),
-    hooks: flags.values('on').map(parseHook),
+    settings: new LiveSettings(paths, name, flags.values('on').map(parseHook)),
     dryRun: flags.has('dry-run'),
   };
 }

@@ -11,9 +11,9 @@ import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { parseSize } from '../../sizes.ts';
 import type { NamedChange } from '../../state/schema/named-change.ts';
+import { parseThrottle } from '../../state/schema/throttle.ts';
 import type { MirrorRequest, Operation, Outcome } from '../../tui/overlays/state-directory.ts';
 import { expandHome } from '../args/expand-home.ts';
-import { parseThrottle } from '../args/parse-values.ts';
 import { formatChange } from '../change/confirm-change.ts';
 import {
   formatCheckControl,

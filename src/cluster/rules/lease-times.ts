@@ -7,14 +7,13 @@
  * A mirrorctl that knows only the default lease names none and writes no terms. Then the default
  * applies, which is the longest; so no node waits less than a leg serves.
  */
+import { LEASE_SECONDS } from '../../state/schema/lease-seconds.ts';
 import { labelKey } from './leg-proof.ts';
 import type { Answer, Entry, KeyRange, Put } from './transaction.ts';
 import { find, findAll, key, ownerOfSession } from './transaction.ts';
 
-/** Also the maximum, because machines with an earlier mirrorctl wait only for that. */
-export const LEASE_SECONDS_DEFAULT = 10;
-/** The least that etcd grants with its default election timeout. */
-export const LEASE_SECONDS_MIN = 2;
+export const LEASE_SECONDS_DEFAULT = LEASE_SECONDS.max;
+export const LEASE_SECONDS_MIN = LEASE_SECONDS.min;
 
 export const renewalMs = (leaseSeconds: number): number => leaseSeconds * 250;
 /** How often the server of a leg looks at the sessions. */

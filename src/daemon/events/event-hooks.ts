@@ -12,15 +12,12 @@
  * MIRRORCTL_TIME, MIRRORCTL_TEXT, and each field by its name (MIRRORCTL_LEG, MIRRORCTL_PATH,
  * MIRRORCTL_REGION, …).
  */
+
 import type { ChildProcess } from 'node:child_process';
 import { spawn } from 'node:child_process';
-import type { EngineEvent, EventName } from '../../state/schema/event.ts';
+import type { EngineEvent } from '../../state/schema/event.ts';
 import { HOOK_EVENTS } from '../../state/schema/event.ts';
-
-export interface Hook {
-  readonly event: EventName | 'any';
-  readonly command: string;
-}
+import type { Hook } from '../../state/schema/settings/setting-table.ts';
 
 export interface HookLimits {
   readonly runMsMax: number;

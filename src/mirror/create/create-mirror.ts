@@ -1,4 +1,6 @@
 /** Creates a mirror, or defines one on this machine that another machine has created. */
+
+import { rmSync } from 'node:fs';
 import { MirrorError } from '../../errors.ts';
 import { agreeToLose } from '../../legs/examine-legs.ts';
 import { findMissingProtection } from '../../legs/missing-protection.ts';
@@ -6,8 +8,15 @@ import { refuseUnfitServers } from '../../legs/remote/unfit-servers.ts';
 import { findDefinition, writeDefinition } from '../../state/definition-file.ts';
 import { lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
-import { checkMirrorName, definitionPath } from '../../state/paths.ts';
+import { checkMirrorName, definitionPath, settingsPath } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { SettingPair } from '../../state/schema/settings/setting-rules.ts';
+import {
+  initialSettings,
+  overlay,
+  refuseUnfit,
+} from '../../state/schema/settings/setting-rules.ts';
+import { writeSettings } from '../../state/settings-file.ts';
 import { writeStateFile } from '../../state/state-file.ts';
 import { fetchDefinition, openStore } from '../../store/open-store.ts';
 import { createFiles } from './new-files.ts';
@@ -25,13 +34,15 @@ export interface PlannedCreation extends NewMirror {
   apply(): Promise<void>;
 }
 
-/** Changes nothing. */
+/** Changes nothing. `settings`: checked pairs of this machine. */
 export async function prepareCreation(
   paths: StatePaths,
   options: CreateOptions,
+  settings: readonly SettingPair[] = [],
 ): Promise<PlannedCreation> {
   refuseExisting(paths, options.name);
   const mirror = await planMirror(paths, options);
+  refuseUnfit(settings, mirror.definition);
   await refuseUnfitServers(options.legs, options.readOnly);
   const { makes, input, losses, firstActivation } = mirror;
   const definition = agreeToLose(mirror.definition, losses);
@@ -42,7 +53,7 @@ export async function prepareCreation(
     await whileNew(paths, definition.name, () =>
       createFiles(makes, () => {
         if (input.stateFile !== null) writeStateFile(paths, definition.name, input.stateFile);
-        writeDefinition(paths, definition);
+        writeNewMirror(paths, definition, settings);
       }),
     );
   };
@@ -59,8 +70,23 @@ export async function importMirror(
 ): Promise<MirrorDefinition> {
   refuseExisting(paths, name);
   const definition = await fetchDefinition(name, uri);
-  if (!dryRun) await whileNew(paths, name, () => writeDefinition(paths, definition));
+  if (!dryRun) await whileNew(paths, name, () => writeNewMirror(paths, definition));
   return definition;
+}
+
+/** The definition is last, because with it the mirror exists. The caller has locked the name. */
+export function writeNewMirror(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  settings: readonly SettingPair[] = [],
+): void {
+  writeSettings(paths, definition, overlay(initialSettings(), settings));
+  try {
+    writeDefinition(paths, definition);
+  } catch (error) {
+    rmSync(settingsPath(paths, definition.name), { force: true });
+    throw error;
+  }
 }
 
 /** Locks the name, and checks again: another process may have created the mirror meanwhile. */

@@ -16,14 +16,13 @@ import {
 import type { LvmEvidence } from '../../dirty-log/foreign/lvm-volume.ts';
 import { readLvm } from '../../dirty-log/foreign/lvm-volume.ts';
 import { MirrorError } from '../../errors.ts';
-import { writeDefinition } from '../../state/definition-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { defaultLogPath, makeDirectory } from '../../state/paths.ts';
 import type { LegDefinition } from '../../state/schema/definition.ts';
 import { openReadOnly } from '../../storage/open/read-only-file.ts';
 import { writeNewFile } from '../../storage/open/write-new-file.ts';
 import { byteCount } from '../../units.ts';
-import { whileNew } from './create-mirror.ts';
+import { whileNew, writeNewMirror } from './create-mirror.ts';
 import type { NewMirror } from './plan-mirror.ts';
 import { planMirror } from './plan-mirror.ts';
 
@@ -152,7 +151,7 @@ async function define(
   try {
     const options = createOptionsOf(paths, name, plan, log === null ? null : file);
     const mirror = await planMirror(paths, { ...options, readOnly });
-    writeDefinition(paths, mirror.definition);
+    writeNewMirror(paths, mirror.definition);
     return mirror;
   } catch (error) {
     if (log !== null) rmSync(file, { force: true });

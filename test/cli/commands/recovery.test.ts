@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { parseThrottle } from '../../../src/cli/args/parse-values.ts';
 import type { ControlRequest } from '../../../src/control/protocol/messages.ts';
 import { MirrorError } from '../../../src/errors.ts';
+import { parseThrottle } from '../../../src/state/schema/throttle.ts';
 import { RUNNING } from '../../control/protocol/mirror-status-example.ts';
 import { HOME } from '../../state/example-definition.ts';
 import { Bench } from '../run-command.ts';

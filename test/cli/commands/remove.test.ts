@@ -40,6 +40,7 @@ test('remove deletes all files in the state directory, and does not change the l
     out: [
       `removed ${bench.at('state/m0.log')}`,
       `removed ${bench.at('state/m0.messages')}`,
+      `removed ${bench.at('state/m0.settings')}`,
       `removed ${bench.at('state/m0.json')}`,
       `kept ${bench.at('a.img')}`,
       `kept ${bench.at('b.img')}`,
@@ -60,7 +61,7 @@ test('--keep-log keeps the log; a log that existed before create is always kept'
   await other.run('create', 'm0', 'a.img', 'b.img', '--size', '8M', '--log', 'their.log');
   expect((await other.json('remove', 'm0')).document).toEqual({
     mirror: 'm0',
-    removed: [other.at('state/m0.json')],
+    removed: [other.at('state/m0.settings'), other.at('state/m0.json')],
     kept: [other.at('a.img'), other.at('b.img'), other.at('their.log')],
     ...{ loss: null, dryRun: false },
   });

@@ -51,7 +51,7 @@ function newWriter(area: ActivationPlan['area'] = null): HistoryWriter {
       degraded: 'auto' as const,
       source: null,
     },
-    ...{ hooks: [], logIntent: null, confirmed: false, dryRun: false },
+    ...{ logIntent: null, confirmed: false, dryRun: false },
     io: { backend: 'fs', direct: false, timeoutMs: 1, comparesCopies: false, faults: [] },
   } as const;
   return new HistoryWriter({ request, definition: HOME, plan }, states, (text) =>

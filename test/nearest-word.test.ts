@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { nearestWord } from '../../../src/cli/args/nearest-word.ts';
+import { nearestWord } from '../src/nearest-word.ts';
 
 const COMMANDS = ['status', 'list', 'log dump', 'log verify', 'create', 'activate', 'deactivate'];
 

@@ -1,0 +1,61 @@
+/**
+ * The settings of an activation, in the main thread of its daemon: those in NAME.settings, and over
+ * them the flags. Values never arrive in a request, so no other machine can send a command.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { readDefinition } from '../state/definition-file.ts';
+import type { StatePaths } from '../state/paths.ts';
+import type { SettingPair } from '../state/schema/settings/setting-rules.ts';
+import { findSetting, overlay, settingsOf } from '../state/schema/settings/setting-rules.ts';
+import type { Settings } from '../state/schema/settings/setting-table.ts';
+import { readStoredSettings } from '../state/settings-file.ts';
+
+export type SettingsListener = (current: Settings, before: Settings) => void | Promise<void>;
+
+const needsRestart = ([key]: SettingPair): boolean => findSetting(key)?.needsRestart === true;
+
+export class LiveSettings {
+  /** In effect. Those that need a restart keep their first value. */
+  current: Settings;
+  readonly #paths: StatePaths;
+  readonly #name: string;
+  #stored: readonly SettingPair[];
+  #overrides: readonly SettingPair[];
+  readonly #listeners: SettingsListener[] = [];
+
+  /** `overrides`: checked pairs. Throws the errors of `readDefinition` and `readStoredSettings`. */
+  constructor(paths: StatePaths, name: string, overrides: readonly SettingPair[] = []) {
+    this.#paths = paths;
+    this.#name = name;
+    this.#overrides = overrides;
+    this.#stored = this.#read();
+    this.current = settingsOf(overlay(this.#stored, overrides));
+  }
+
+  /** `set` returns when the listeners have ended, and prints a `MirrorError` of theirs. */
+  onChange(listener: SettingsListener): void {
+    this.#listeners.push(listener);
+  }
+
+  /** Reads the file again. `changed`: the keys that were just set, which ends their override. */
+  async reload(changed: readonly string[] = []): Promise<void> {
+    const live = this.#read().filter((pair) => !needsRestart(pair));
+    this.#stored = [...this.#stored.filter(needsRestart), ...live];
+    this.#overrides = this.#overrides.filter(
+      (pair) => needsRestart(pair) || !changed.includes(pair[0]),
+    );
+    await this.#apply();
+  }
+
+  async #apply(): Promise<void> {
+    const before = this.current;
+    const current = settingsOf(overlay(this.#stored, this.#overrides));
+    if (isDeepStrictEqual(current, before)) return;
+    this.current = current;
+    await Promise.all(this.#listeners.map(async (listener) => await listener(current, before)));
+  }
+
+  #read(): readonly SettingPair[] {
+    return readStoredSettings(this.#paths, readDefinition(this.#paths, this.#name));
+  }
+}
