@@ -33,8 +33,9 @@ export const BLOCK_BYTES_MAX = 4096;
 
 /** dm's limit: the region count is a 32-bit number (Linux 6.12 dm-log.c, `create_log_context`). */
 export const REGION_COUNT_MAX = 2 ** 32 - 1;
-/** dm's limits: one primary and eight copy destinations (`DM_KCOPYD_MAX_REGIONS` + 1). */
-export const LEG_COUNT_MIN = 2;
+export const LEG_COUNT_MIN = 1;
+/** dm's limits: one primary and one to eight copy destinations (`DM_KCOPYD_MAX_REGIONS` + 1). */
+export const DM_LEG_COUNT_MIN = 2;
 export const LEG_COUNT_MAX = 9;
 
 export const sectorCount = (value: number): SectorCount =>

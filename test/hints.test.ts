@@ -30,6 +30,8 @@ const REVIEWED: readonly string[] = [
   'state/schema/change-rules.ts: offline',
   'storage/open/open-device.ts: offsetBytes + (lengthBytes ?? 0)',
   "storage/open/open-device.ts: lengthBytes === null ? 'SIZE' : offsetBytes + lengthBytes",
+  // Quoted before.
+  "cli/scan/format-devices.ts: words.join(' ')",
   // Options.
   'legs/leg-address.ts: offset',
   'store/etcd/shared-session.ts: flag',

@@ -1,7 +1,6 @@
 /** Waits until an active mirror has reached a state. */
 import { requireAnswer } from '../control/client.ts';
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
-import { LEG_COUNT_MIN } from '../units.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -37,7 +36,7 @@ export async function waitUntil(
 
 /** The old leg of `leg replace` is detached shortly after the new one is in sync. */
 async function isReplacing(mirror: MirrorAccess, status: MirrorStatus): Promise<boolean> {
-  if (status.legs.length === LEG_COUNT_MIN) return false;
+  if (status.legs.length === 1) return false;
   const { legs } = await (await mirror.store()).readDefinition();
   return legs.length !== status.legs.length || legs.some(({ stage }) => stage === 'leaving');
 }

@@ -339,7 +339,8 @@ export class MirrorChecker {
     if (!this.#storage.isRegionEqual(region, this.#engine.state.lostLegs)) {
       violate(`region ${region} is ${state}, but its legs differ`);
     }
-    if (!this.#storage.isRegionDurable(region)) {
+    // What a cache loses makes legs differ only if there are several.
+    if (this.#storage.legs.length > 1 && !this.#storage.isRegionDurable(region)) {
       violate(`region ${region} is ${state}, but partly in the cache of a leg`);
     }
     for (const operations of [this.#operations, this.#hung]) {

@@ -52,7 +52,9 @@ export interface SimulationRequest {
 /** Runs events chosen by the seed, then checks liveness. */
 export function simulate(request: SimulationRequest): SimulationReport {
   const { seed, length, overrides, createEngine = REAL_ENGINE } = request;
-  const scenario = { ...scenarioOf(seed), ...overrides };
+  const chosen = { ...scenarioOf(seed), ...overrides };
+  // Bad sectors are rewritten from another leg.
+  const scenario = chosen.legCount === 1 ? { ...chosen, badSectors: 0 } : chosen;
   const random = new RandomEvents(seed, scenario);
   return run(scenario, createEngine, (mirror, count) =>
     count < length ? random.next(mirror) : null,

@@ -11,6 +11,7 @@
  */
 
 import type { ChangePlan, ChangeRequest, LengthenedFile } from '../control/protocol/change-plan.ts';
+import { ONE_LEG } from '../engine/activation/activation-plan.ts';
 import { maskOfLegs } from '../engine/leg-mask.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import { formatBytes } from '../sizes.ts';
@@ -22,7 +23,7 @@ import {
   withMovedLeg,
 } from '../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
-import { isSameLeg } from '../state/schema/definition.ts';
+import { isSameLeg, keepsOneLeg } from '../state/schema/definition.ts';
 import type { StateFile } from '../state/schema/recorded-state.ts';
 import { addedLeg, withSecondPlace } from '../state/state-file.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
@@ -167,6 +168,9 @@ function formatPlan(
 }
 
 function formatLoss(before: MirrorDefinition, next: MirrorDefinition): string | null {
+  if (keepsOneLeg(next.legs) && !keepsOneLeg(before.legs)) {
+    return `${before.name} would have only leg ${next.legs.at(-1)?.path}, and no redundancy`;
+  }
   const lostBytes = before.sizeBytes - next.sizeBytes;
   if (lostBytes <= 0) return null;
   return `the last ${formatBytes(lostBytes)} of ${before.name} (from byte ${next.sizeBytes} on) become inaccessible; a file system that uses them is damaged`;
@@ -181,6 +185,8 @@ export function estimateFromMap(
   missing: Uint16Array,
   next: MirrorDefinition,
 ): CopyEstimate {
+  const sourcePath = next.legs[next.source]?.path ?? '';
+  if (next.legs.length === 1) return { copyRegions: 0, copyBytes: 0, sourcePath, reason: ONE_LEG };
   const current = RegionGeometry.of(before.sizeBytes, before.regionSizeBytes);
   const geometry = RegionGeometry.of(next.sizeBytes, next.regionSizeBytes);
   const previous = previousLegs(before, next);
@@ -205,7 +211,7 @@ export function estimateFromMap(
   const where = next.legs.some(({ offline }) => offline) ? ' on the legs that are online' : '';
   const reason =
     copyRegions === 0 ? `all regions are in sync${where}` : reasonFor(addedLeg?.path, isLarger);
-  return { copyRegions, copyBytes, sourcePath: next.legs[next.source]?.path ?? '', reason };
+  return { copyRegions, copyBytes, sourcePath, reason };
 }
 
 function reasonFor(addedLeg: string | undefined, isLarger: boolean): string {

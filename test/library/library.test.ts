@@ -170,7 +170,7 @@ test('wrong arguments are refused with a MirrorError that names them', async () 
     ['MIRROR_EXISTS', 'm already', () => createMirror('m', legs, { stateDir })],
     ['USAGE', 'legs must be a list', () => createMirror('n', any('a b'), { stateDir })],
     ['USAGE', 'legs[1]', () => createMirror('n', [at('x'), 'a\0'], { stateDir })],
-    ['USAGE', 'legs, not 1', () => createMirror('n', [at('x')], { stateDir })],
+    ['USAGE', 'legs, not 0', () => createMirror('n', [], { stateDir })],
     ['USAGE', 'sizeBytes', () => createMirror('n', legs, { stateDir, sizeBytes: any('1G') })],
     ['USAGE', 'options', () => createMirror('n', legs, { stateDir, sizeBytes: any(1n) })],
     ['GEOMETRY_INVALID', '1000', () => createMirror('n', legs, { stateDir, sizeBytes: 1000 })],

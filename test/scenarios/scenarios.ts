@@ -144,6 +144,16 @@ const CHANGES = [
       await scene.verify();
     });
   }),
+  scenario('leg remove --yes', async (scene) => {
+    const [removed, kept] = scene.legs;
+    await scene.do(`leg remove m ${removed} --yes`);
+    await scene.whileActive(async () => {
+      await scene.write(3);
+      await scene.waitUntil('healthy');
+    });
+    expect([scene.staleRegions(removed), scene.staleRegions(kept)]).toEqual([[3], []]);
+    await scene.do(`leg add m ${removed} --yes`);
+  }),
   scenario('leg replace', async (scene) => {
     const [kept, added] = [scene.legs[1], scene.spare];
     await scene.do(`leg replace m 0 ${added} --yes`);
@@ -423,6 +433,22 @@ const DEFINING = [
       await scene.remove();
       scene.overwrite(scene.legs[0], 0, randomBytes(scene.data.length));
       await scene.create('--source 1 --sync');
+    }),
+    scenario('create with one leg', async (scene) => {
+      const [first, second] = scene.legs;
+      scene.legs = [first];
+      expect((await scene.create('')).stdout).toContain('nothing to copy');
+      await scene.activate();
+      await scene.write();
+      await scene.mirror.kill();
+      await scene.mirror.do(
+        'activate',
+        'm',
+        '--detach',
+        ...(scene.is('etcd') ? ['--take-over'] : []),
+      );
+      await scene.waitUntil('healthy');
+      await scene.do(`leg add m ${second} --yes`);
     }),
     scenario('create --nosync', async (scene) => {
       await scene.create('--nosync');

@@ -125,7 +125,6 @@ const INVALID: readonly (readonly [key: string, edit: Record<string, unknown>])[
   ['regionSizeBytes', { regionSizeBytes: 512 }],
   ['regionSizeBytes', { sizeBytes: 1000 }],
   ['legs', { legs: [] }],
-  ['legs', { legs: HOME.legs.slice(0, 1) }],
   [
     'legs',
     { legs: Array.from({ length: 10 }, (_, index) => ({ path: `/${index}`, offsetBytes: 0 })) },

@@ -91,7 +91,7 @@ test.each<[string, object]>([
     },
   ],
   ['legs[0].path', { legs: [{ ...STATE.legs[0], path: 'a.img' }, STATE.legs[1]] }],
-  ['legs', { legs: [STATE.legs[0]] }],
+  ['legs', { legs: [] }],
   ['logTrusted', { logTrusted: 0 }],
   ['sizeBytes', { sizeBytes: 0.5 }],
   ['regionCount', { regionCount: 2 ** 32 }],

@@ -72,7 +72,8 @@ test('the action menu shows what applies to the mirror, with the commands', asyn
   const text = await app.until(/Actions/);
   expect(text).toMatch(/Bring b\.img back online +mirrorctl leg clear m0 1/);
   expect(text).toMatch(/Take a\.img offline +mirrorctl leg fail m0 0/);
-  expect(text).not.toMatch(/Take b\.img offline|Remove/);
+  expect(text).toMatch(/Remove b\.img +mirrorctl leg remove m0 1/);
+  expect(text).not.toMatch(/Take b\.img offline|Remove a/);
 });
 
 test('bringing a leg back online shows how much will be copied', async () => {

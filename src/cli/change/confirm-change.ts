@@ -7,7 +7,7 @@
 
 import type { ChangePlan, PlannedLeg } from '../../control/protocol/change-plan.ts';
 import type { ExitCode } from '../../errors.ts';
-import { EXIT } from '../../errors.ts';
+import { EXIT, MirrorError } from '../../errors.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import type { PlannedLegChange } from '../../mirror/new-leg.ts';
 import { printable } from '../../printable.ts';
@@ -32,6 +32,7 @@ export async function changeMirror(
     if (!flags.has('json') && !dryRun && !isSwitch(planned.change)) {
       environment.printError(`${formatPlan(planned, false).map(printable).join('\n')}\n`);
     }
+    if (!dryRun) refuseOneLeg(environment, flags, planned);
     if (!dryRun) await confirmLoss(environment, flags, planned.plan.loss);
     for (const line of planned.missingProtection) {
       environment.printError(`${planned.definition.name}: ${printable(line)}\n`);
@@ -42,6 +43,15 @@ export async function changeMirror(
   } finally {
     planned.close();
   }
+}
+
+/** Scripts rely on LEG_NEEDED for a `leg remove` that would leave one leg. */
+function refuseOneLeg({ canAsk }: Environment, flags: Flags, planned: PlannedLegChange): void {
+  const { definition, change, plan } = planned;
+  if (change.change !== 'removeLeg' || plan.loss === null || canAsk || flags.has('yes')) return;
+  const leg = findLegIndex(definition, change.leg);
+  const hint = `to confirm, add --yes; to replace it: mirrorctl leg replace ${definition.name} ${leg} NEW`;
+  throw new MirrorError('LEG_NEEDED', plan.loss, { path: change.leg.path }, hint);
 }
 
 /** Lines: the plan of a dry run, or the result. */

@@ -1,5 +1,5 @@
 /**
- * `mirrorctl create NAME LEG LEG [LEG…]`: defines a mirror and creates missing files. All checks
+ * `mirrorctl create NAME LEG [LEG…]`: defines a mirror and creates missing files. All checks
  * come first; after a failure no new file remains.
  */
 
@@ -39,7 +39,7 @@ export const command: Command = {
       completes: 'file',
     },
   ],
-  usage: 'NAME LEG LEG [LEG…]',
+  usage: 'NAME LEG [LEG…]',
   flags: {
     log: {
       metavar: 'core|PATH|URI',
@@ -105,6 +105,7 @@ export const command: Command = {
       words: 'mirrorctl create m1 x.img y.img --size 4G',
       does: 'create two image files and mirror them',
     },
+    { words: 'mirrorctl create m5 a.img', does: 'start with one leg; `leg add` adds the second' },
     {
       words: 'mirrorctl create m3 a.img nbds://host2/b',
       does: 'mirror a file to a leg that `leg serve` serves on host2',

@@ -1,5 +1,5 @@
 /**
- * `mirrorctl import NAME LEG LEG…`: defines a mirror again whose state directory is lost, from the
+ * `mirrorctl import NAME LEG…`: defines a mirror again whose state directory is lost, from the
  * labels of its legs.
  *
  * `mirrorctl import NAME etcd://HOST,…`: defines a mirror of another machine here, too.
@@ -57,7 +57,7 @@ export const command: Command = {
       help: 'with --lvm, the mirror to import, if there are several',
     },
   },
-  usage: 'NAME LEG LEG… | NAME etcd://HOST,… | NAME --lvm PV…',
+  usage: 'NAME LEG… | NAME etcd://HOST,… | NAME --lvm PV…',
   changes: true,
   losesData: true,
   examples: [

@@ -96,13 +96,14 @@ export const legRemove: Command = {
   args: [MIRROR, LEG],
   flags: {},
   changes: true,
+  losesData: true,
   examples: [
     { words: 'mirrorctl leg remove m0 c.img', does: 'remove c.img from m0' },
     { words: 'mirrorctl leg remove m0 2', does: 'remove leg 2' },
   ],
   notes: [
     'The data on the leg is kept. If the leg is the primary, another leg becomes the primary. Removing the new leg of `leg replace` cancels the replacement.',
-    'Fails if no other leg is in sync in every region, or if only one leg would remain.',
+    'Fails if no other leg is in sync in every region. Asks first if only one leg would remain; a script needs --yes for that.',
   ],
   run: changeLeg('removeLeg'),
 };

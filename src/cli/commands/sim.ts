@@ -41,7 +41,7 @@ export const command: Command = {
       completes: 'mirror',
       help: 'simulate a mirror with the legs, sizes, log and policies of NAME',
     },
-    legs: { metavar: 'N', help: 'number of legs, 2 to 9; default 2' },
+    legs: { metavar: 'N', help: 'number of legs, 1 to 9; default 2' },
     size: { metavar: 'SIZE', help: 'size of the mirror; default 4GiB' },
     'region-size': {
       metavar: 'SIZE',
@@ -266,7 +266,7 @@ function createModel(
 }
 
 function legCountFrom(flags: Flags): number {
-  const value = flags.value('legs') ?? String(LEG_COUNT_MIN);
+  const value = flags.value('legs') ?? '2';
   const count = Number(value);
   if (Number.isInteger(count) && count >= LEG_COUNT_MIN && count <= LEG_COUNT_MAX) return count;
   throw invalidFlag('legs', value, `use ${LEG_COUNT_MIN} to ${LEG_COUNT_MAX}`);

@@ -16,6 +16,7 @@ export const command: Command = {
   examples: [{ words: 'mirrorctl table m0', does: 'print the device-mapper table of m0' }],
   notes: [
     'The format is that of `dmsetup table`. Block devices are MAJOR:MINOR, files are paths, with blanks as \\040. `mirrorctl create --from-table` reads the line.',
+    'dm-mirror needs two legs, so a mirror with one leg is printed as a linear target, as LVM would load it.',
   ],
 
   async run(environment, input, flags) {

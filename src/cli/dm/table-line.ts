@@ -22,8 +22,8 @@ import type { ByteCount } from '../../units.ts';
 import {
   byteCount,
   bytesToSectors,
+  DM_LEG_COUNT_MIN,
   LEG_COUNT_MAX,
-  LEG_COUNT_MIN,
   SECTOR_BYTES,
 } from '../../units.ts';
 import { escapeField, LineReader } from './line-reader.ts';
@@ -121,8 +121,8 @@ function takeRegionSize(reader: LineReader, sizeBytes: ByteCount): ByteCount {
 }
 
 function takeLegs(reader: LineReader): TableLeg[] {
-  const counted = `the number of legs, ${LEG_COUNT_MIN} to ${LEG_COUNT_MAX}`;
-  const count = reader.takeNumber(counted, LEG_COUNT_MIN, LEG_COUNT_MAX);
+  const counted = `the number of legs, ${DM_LEG_COUNT_MIN} to ${LEG_COUNT_MAX}`;
+  const count = reader.takeNumber(counted, DM_LEG_COUNT_MIN, LEG_COUNT_MAX);
   return Array.from({ length: count }, (_, index) => ({
     device: reader.take(`the device of leg ${index}`),
     offsetBytes: takeSectors(reader, `the offset of leg ${index} in sectors`, 0),
@@ -139,9 +139,15 @@ function takeFeatures(reader: LineReader): Pick<MirrorTable, 'handleErrors' | 'k
   return { handleErrors, keepLog };
 }
 
-/** Formats a line of `dmsetup table`, with the name in front. */
+/** Formats a line of `dmsetup table`, with the name in front. One leg is a linear target. */
 export function formatTableLine(definition: MirrorDefinition, nameDevice: DeviceNamer): string {
   const device = (path: string) => escapeField(nameDevice(path));
+  const start = `${definition.name}: 0 ${bytesToSectors(definition.sizeBytes)}`;
+  const legs = definition.legs.flatMap((leg) => [
+    device(leg.path),
+    bytesToSectors(leg.offsetBytes),
+  ]);
+  if (definition.legs.length < DM_LEG_COUNT_MIN) return [start, 'linear', ...legs].join(' ');
   const logArguments = [
     ...(definition.log.type === 'disk' ? [device(definition.log.path)] : []),
     bytesToSectors(definition.regionSizeBytes),
@@ -152,10 +158,10 @@ export function formatTableLine(definition: MirrorDefinition, nameDevice: Device
     ...(definition.onLogFailure === 'readonly' ? ['keep_log'] : []),
   ];
   return [
-    `${definition.name}: 0 ${bytesToSectors(definition.sizeBytes)} mirror`,
+    `${start} mirror`,
     ...[definition.log.type, logArguments.length, ...logArguments],
     definition.legs.length,
-    ...definition.legs.flatMap((leg) => [device(leg.path), bytesToSectors(leg.offsetBytes)]),
+    ...legs,
     ...(features.length === 0 ? [] : [features.length, ...features]),
   ].join(' ');
 }

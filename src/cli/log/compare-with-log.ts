@@ -37,6 +37,10 @@ export function chooseLegs(
   const legs =
     words.length === 0 ? (definition?.legs ?? []) : words.map((word) => parseLeg(word, cwd));
   if (legs.length >= 2) return legs;
+  if (words.length === 0 && definition !== null) {
+    const message = `${definition.name} has one leg, and a comparison needs at least two`;
+    throw usageError(message, 'omit --legs, or list that leg and a copy of it after --legs');
+  }
   const hint = 'list them after --legs, or give a mirror’s name instead of a log';
   throw new MirrorError(
     'USAGE',

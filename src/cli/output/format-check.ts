@@ -13,6 +13,7 @@ import { printable } from '../../printable.ts';
 import { formatBytes, formatDuration, formatRate, formatRegions } from '../../sizes.ts';
 import type { CheckFinding, CheckReport, CheckStatus } from '../../state/schema/check-report.ts';
 import { countMismatches } from '../../state/schema/check-report.ts';
+import { formatOneLeg } from '../../state/schema/definition.ts';
 import { formatShare } from './progress.ts';
 import { tableLines } from './text-layout.ts';
 
@@ -82,7 +83,8 @@ function findingRow(finding: CheckFinding, legCount: number, source: string): st
 }
 
 function remarkLines(name: string, report: CheckReport): string[] {
-  const { tally, findings } = report;
+  const { tally, findings, legs } = report;
+  if (legs.length === 1) return [`${name} has ${formatOneLeg(name)}`];
   const mismatches = countMismatches(report);
   const unlisted = mismatches - findings.filter(({ repaired }) => !repaired).length;
   return [

@@ -33,6 +33,7 @@ import {
   formatRate,
   formatRegions,
 } from '../../sizes.ts';
+import { formatOneLeg } from '../../state/schema/definition.ts';
 import { formatCheckStatus } from './format-check.ts';
 import { formatShare } from './progress.ts';
 import { tableLines } from './text-layout.ts';
@@ -55,6 +56,7 @@ export function formatStatus(status: ObservedStatus): string[] {
       ? []
       : [labelled('check', formatCheckStatus(status.check, status.mismatchedRegions))]),
     ...legLines(status.legs),
+    ...(status.legs.length === 1 ? [labelled('note', formatOneLeg(status.name))] : []),
     ...status.legs.flatMap(({ index, connection }) =>
       connection === null
         ? []

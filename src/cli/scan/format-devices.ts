@@ -11,7 +11,7 @@ import { isFree } from '../../legs/scan-storage.ts';
 import { printable, quoted } from '../../printable.ts';
 import { formatBytes } from '../../sizes.ts';
 import { describeContent } from '../../storage/open/device-content.ts';
-import { byteCount, LEG_COUNT_MIN } from '../../units.ts';
+import { byteCount } from '../../units.ts';
 import type { Alignment } from '../output/text-layout.ts';
 import { tableLines } from '../output/text-layout.ts';
 
@@ -48,14 +48,10 @@ export function formatMovedLeg({ mirror, path, offsetBytes }: MovedLeg): string 
 }
 
 /** The command that defines the mirror again. */
-export function formatUnknownMirror({ name, legs, legCount, sizeBytes }: UnknownMirror): string[] {
+export function formatUnknownMirror({ name, legs, legCount }: UnknownMirror): string[] {
   const words = legs.map(({ path, offsetBytes }) =>
     quoted(offsetBytes === 0 ? path : `${path}@${offsetBytes}`),
   );
   const found = `mirror ${name} is not defined here; ${legs.length} of its ${legCount} legs were found`;
-  const next =
-    legs.length < LEG_COUNT_MIN
-      ? `create ${name} ${words.join(' ')} NEW_LEG --size ${sizeBytes}`
-      : `import ${name} ${words.join(' ')}`;
-  return [found, `next: mirrorctl ${next}`].map(printable);
+  return [found, `next: mirrorctl import ${name} ${words.join(' ')}`].map(printable);
 }

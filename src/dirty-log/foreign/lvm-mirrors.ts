@@ -10,7 +10,7 @@ import type { Result } from '../../errors.ts';
 import { accept, MirrorError, reject } from '../../errors.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes } from '../../sizes.ts';
-import { byteCount, LEG_COUNT_MAX, LEG_COUNT_MIN, SECTOR_BYTES } from '../../units.ts';
+import { byteCount, DM_LEG_COUNT_MIN, LEG_COUNT_MAX, SECTOR_BYTES } from '../../units.ts';
 import { cleanBitsIn, decodeLogHeader, logImageBytes } from '../disk-format.ts';
 import type { LvmLogicalVolume, LvmSegment, LvmVolumeGroup } from './lvm-metadata.ts';
 
@@ -175,8 +175,8 @@ export function planLvmImport(
   mirror: LvmMirror,
   paths: ReadonlyMap<string, string>,
 ): Result<LvmImport, Unmappable> {
-  if (mirror.legs.length < LEG_COUNT_MIN || mirror.legs.length > LEG_COUNT_MAX) {
-    const supported = `${LEG_COUNT_MIN} to ${LEG_COUNT_MAX} are supported`;
+  if (mirror.legs.length < DM_LEG_COUNT_MIN || mirror.legs.length > LEG_COUNT_MAX) {
+    const supported = `${DM_LEG_COUNT_MIN} to ${LEG_COUNT_MAX} are supported`;
     return reject(unmappable(`${mirror.lv} has ${mirror.legs.length} legs; ${supported}`));
   }
   const legs: LvmLeg[] = [];

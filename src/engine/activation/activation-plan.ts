@@ -358,7 +358,10 @@ function wholeMirror(geometry: RegionGeometry): { copyRegions: number; copyBytes
 }
 
 /** `no-data`: there is no log yet, and the legs are equal because they are empty. */
-type Basis = ResumeDecision['basis'] | 'core' | 'no-data';
+type Basis = ResumeDecision['basis'] | 'core' | 'no-data' | 'one-leg';
+
+/** Why nothing is copied. */
+export const ONE_LEG = 'there is one leg';
 
 interface CopyEstimate {
   readonly copyRegions: number;
@@ -382,6 +385,8 @@ function planLog(
   const isNew = stateFile === null && ['core', 'empty', 'init', 'nosync'].includes(plan.basis);
   const isEmpty = isNew && found.every((leg) => leg?.isEmpty);
   if (isEmpty) return { ...planWith('nosync'), basis: 'no-data' };
+  // No copy would ever clear the marks that a crash has left.
+  if (definition.legs.length === 1) return { ...planWith('nosync'), basis: 'one-leg' };
   // A log that is neither on disk nor in memory is planned only when it is created.
   const isNewLog = plan.basis === 'core' && definition.log.type !== 'core';
   return isNewLog ? { ...plan, basis: 'empty' } : plan;
@@ -421,6 +426,8 @@ function formatReason(basis: Basis, { isDistrusted, isNamed, wasActive }: Circum
   switch (basis) {
     case 'no-data':
       return 'the legs are empty';
+    case 'one-leg':
+      return ONE_LEG;
     case 'core':
       return 'a core log does not survive a deactivation';
     case 'empty':

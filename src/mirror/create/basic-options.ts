@@ -42,5 +42,5 @@ function parseLog(word: string | null, cwd: string): CreateOptions['log'] {
 
 export function wrongLegCount(count: number): MirrorError {
   const message = `a mirror has ${LEG_COUNT_MIN} to ${LEG_COUNT_MAX} legs, not ${count}`;
-  return new MirrorError('USAGE', message, {}, 'usage: mirrorctl create NAME LEG LEG [LEG…]');
+  return new MirrorError('USAGE', message, {}, 'usage: mirrorctl create NAME LEG [LEG…]');
 }

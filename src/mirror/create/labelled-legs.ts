@@ -3,10 +3,9 @@
 import { MirrorError } from '../../errors.ts';
 import { findOnlineLegs } from '../../legs/examine-legs.ts';
 import { parseLeg } from '../../legs/leg-address.ts';
-import { quoted } from '../../printable.ts';
 import type { LegDefinition } from '../../state/schema/definition.ts';
 import type { LegLabel } from '../../state/schema/leg-label.ts';
-import { byteCount, LEG_COUNT_MIN } from '../../units.ts';
+import { byteCount } from '../../units.ts';
 import type { CreateOptions } from './plan-mirror.ts';
 
 interface LabelledLeg {
@@ -51,10 +50,6 @@ async function readLabel(leg: LegDefinition): Promise<LabelledLeg> {
 
 function refuseMixture(name: string, legs: readonly LabelledLeg[]): void {
   const [first, ...others] = legs as [LabelledLeg, ...LabelledLeg[]];
-  if (others.length + 1 < LEG_COUNT_MIN) {
-    const hint = `with one leg, create the mirror anew: mirrorctl create ${name} ${quoted(first.leg.path)} NEW`;
-    throw usageError(`a mirror has at least ${LEG_COUNT_MIN} legs`, hint);
-  }
   const stranger = others.find(({ label }) => label.mirror !== first.label.mirror);
   if (stranger !== undefined) {
     const message = `${first.leg.path} is a leg of ${first.label.name}, but ${stranger.leg.path} of ${stranger.label.name}`;

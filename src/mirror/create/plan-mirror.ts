@@ -39,7 +39,7 @@ import type {
   ReadPolicy,
   SyncIntent,
 } from '../../state/schema/definition.ts';
-import { DEFINITION_SCHEMA } from '../../state/schema/definition.ts';
+import { DEFINITION_SCHEMA, formatOneLeg } from '../../state/schema/definition.ts';
 import type { LegLabel } from '../../state/schema/leg-label.ts';
 import { describeContent } from '../../storage/open/device-content.ts';
 import type { DeviceRequest, OpenDevice } from '../../storage/open/open-device.ts';
@@ -139,7 +139,7 @@ export async function planMirror(paths: StatePaths, options: CreateOptions): Pro
 
 /** A mirror from a table or from labels has existed before, with the same size. */
 async function findSurprises(
-  { isTable, labels, legs }: CreateOptions,
+  { name, isTable, labels, legs }: CreateOptions,
   { source, sizeBytes }: MirrorDefinition,
   missing: readonly LegDefinition[],
 ): Promise<SourceFindings> {
@@ -148,7 +148,8 @@ async function findSurprises(
     isTable || labels !== null || missing.includes(leg)
       ? NO_FINDINGS
       : await examineSource({ ...leg, lengthBytes: sizeBytes }, () => dataBytesOf(leg));
-  return { cut, cautions: [...cautions, ...findSharedDisks([], legs)] };
+  const ofLegs = legs.length === 1 ? [formatOneLeg(name)] : findSharedDisks([], legs);
+  return { cut, cautions: [...cautions, ...ofLegs] };
 }
 
 const MADE_BY_CREATE = { ...UNRECOGNIZABLE, isEmpty: true };

@@ -193,18 +193,11 @@ export function findLegIndex({ name, legs }: MirrorDefinition, leg: LegPlace): L
 }
 
 /** Removing the replacement of a leaving leg cancels the replacement: the leaving leg stays. */
-function removeLeg(
-  { name, legs }: MirrorDefinition,
-  removed: LegDefinition,
-): readonly LegDefinition[] {
-  const remaining = legs.flatMap((leg, index) => {
+function removeLeg({ legs }: MirrorDefinition, removed: LegDefinition): readonly LegDefinition[] {
+  return legs.flatMap((leg, index) => {
     if (leg === removed) return [];
     return leg.stage === 'leaving' && legs[index + 1] === removed ? [withoutStage(leg)] : [leg];
   });
-  if (remaining.length >= LEG_COUNT_MIN) return remaining;
-  const message = `${name} has ${legs.length} legs and needs at least ${LEG_COUNT_MIN}`;
-  const hint = `to replace it: mirrorctl leg replace ${name} ${legs.indexOf(removed)} NEW`;
-  throw new MirrorError('LEG_NEEDED', message, { path: removed.path }, hint);
 }
 
 function replaceLeg(
@@ -297,9 +290,17 @@ function noLegInSync(
   const others = definition.legs.flatMap((leg, index) =>
     'leg' in change && isSameLeg(leg, change.leg) ? [] : [legIndex(index)],
   );
+  if (others.length === 0) return onlyLeg(definition.name, path, online.length > 0);
   const message = `no leg other than ${path} is in sync`;
   const hint = syncHint(definition, others, online);
   return new MirrorError('LEG_NEEDED', message, { path }, hint);
+}
+
+function onlyLeg(name: string, path: string, isOnline: boolean): MirrorError {
+  const hint = isOnline
+    ? `add another one first: mirrorctl leg add ${name} NEW`
+    : `restore it; to see what is wrong: mirrorctl status ${name}`;
+  return new MirrorError('LEG_NEEDED', `${path} is the only leg of ${name}`, { path }, hint);
 }
 
 /** How one of `wanted` gets in sync. */

@@ -57,6 +57,15 @@ export function isSameLeg(one: LegPlace, other: LegPlace): boolean {
   return one.path === other.path && one.offsetBytes === other.offsetBytes;
 }
 
+/** True if one leg is all that the mirror has, or keeps when a replacement has ended. */
+export function keepsOneLeg(legs: readonly { readonly stage?: LegStage | null }[]): boolean {
+  return legs.filter(({ stage }) => stage !== 'leaving').length === 1;
+}
+
+export function formatOneLeg(name: string): string {
+  return `one leg, so no redundancy; to add another: mirrorctl leg add ${name} NEW`;
+}
+
 export type LogDefinition =
   | { readonly type: 'core' }
   | {
@@ -112,7 +121,7 @@ export interface MirrorDefinition {
   readonly regionSizeBytes: ByteCount;
   /** Absent: 512. See sector-size.ts. */
   readonly sectorBytes?: number;
-  /** Two to nine, in the order of the dm table. */
+  /** One to nine, in the order of the dm table. */
   readonly legs: readonly LegDefinition[];
   readonly log: LogDefinition;
   /**

@@ -86,6 +86,7 @@ function repairItems(dashboard: Dashboard, status: MirrorStatus, leg: LegStatus)
 function legItems(dashboard: Dashboard, status: MirrorStatus, leg: LegStatus): MenuItem[] {
   const { name, legs } = status;
   const file = baseName(leg.path);
+  const hasOtherLeg = legs.some((other) => other !== leg && isOnline(other));
   return [
     ...(isOnline(leg) ? [actionItem(dashboard, `Take ${file} offline`, failLeg(status, leg))] : []),
     {
@@ -94,7 +95,7 @@ function legItems(dashboard: Dashboard, status: MirrorStatus, leg: LegStatus): M
       run: () =>
         openLegForm(dashboard, `Replace ${file}`, status, (path) => replaceLeg(status, leg, path)),
     },
-    ...(legs.length > 2 ? [actionItem(dashboard, `Remove ${file}`, removeLeg(status, leg))] : []),
+    ...(hasOtherLeg ? [actionItem(dashboard, `Remove ${file}`, removeLeg(status, leg))] : []),
   ];
 }
 
@@ -152,7 +153,7 @@ export function openCreateForm(dashboard: Dashboard): void {
       { label: 'name', hint: 'letters, digits, - and _' },
       {
         label: 'legs',
-        hint: 'two or more numbers or paths; the data of the first is kept',
+        hint: 'one or more numbers or paths; the data of the first is kept',
         deviceBytes: 1,
       },
       { label: 'size', hint: 'as 1G, to create files that do not exist; empty: size of the legs' },

@@ -126,7 +126,7 @@ export function removeLeg(status: MirrorStatus, leg: LegStatus): MirrorAction {
     request: { kind: 'change', change: { change: 'removeLeg', leg: leg.index } },
     args: ['leg', 'remove', status.name, String(leg.index)],
     consequences: [
-      `${status.legs.length - 1} legs remain. The data on this one is kept, but no longer updated;`,
+      `${status.legs.length === 2 ? 'One leg remains' : `${status.legs.length - 1} legs remain`}. The data on this one is kept, but no longer updated;`,
       'adding it again copies everything.',
     ],
     confirmation: status.name,

@@ -125,11 +125,12 @@ function firstLeg({ dashboard, status, height }: PanelProps): number {
   return Math.min(dashboard.scrolls.legs, Math.max(0, status.legs.length - height + 1));
 }
 
-/** Describes which legs the panel shows; empty if it shows all. */
+/** Describes which legs the panel shows; empty if it shows all of several. */
 export function formatVisibleLegs(props: PanelProps): string {
   const first = firstLeg(props);
   const { length } = props.status.legs;
   const rows = props.height - 1;
+  if (length === 1) return 'no redundancy';
   return rows >= length ? '' : `${first + 1} to ${first + rows} of ${length}`;
 }
 

@@ -162,7 +162,7 @@ describe('leg add refuses', () => {
     expect((await bench.run('leg', 'add', 'm', 'i.img')).code).toBe(0);
     expect(legsOf(bench)).toBe('a b c d e f g h +i');
     const tenth = await bench.run('leg', 'add', 'm', 'j.img');
-    expect([tenth.code, tenth.aside]).toEqual([64, expect.stringContaining('2 to 9 legs')]);
+    expect([tenth.code, tenth.aside]).toEqual([64, expect.stringContaining('1 to 9 legs')]);
   });
 
   test.each<[string, string, number, (bench: Bench) => void]>([
@@ -229,7 +229,7 @@ describe('leg remove', () => {
     expect(legsOf(bench)).toBe('a c');
   });
 
-  test('refuses to leave one leg', async () => {
+  test('refuses to leave one leg without --yes', async () => {
     const bench = await deactivatedMirror('ab');
     const { code, aside } = await bench.run('leg', 'remove', 'm', 'b.img');
     expect([code, aside]).toEqual([75, expect.stringContaining('leg replace m')]);

@@ -339,8 +339,7 @@ describe('create fails', () => {
   };
 
   test.each([
-    [['m0'], 64, 'a mirror has 2 to 9 legs, not 0'],
-    [['m0', 'a.img'], 64, 'a mirror has 2 to 9 legs, not 1'],
+    [['m0'], 64, 'a mirror has 1 to 9 legs, not 0'],
     [['.m0', 'a.img', 'b.img'], 64, '[NAME_MALFORMED]'],
     [['m0.state', 'a.img', 'b.img'], 64, '[NAME_MALFORMED]'],
     [['m0', 'neither.img', 'none.img'], 66, '[LEG_NOT_FOUND]'],

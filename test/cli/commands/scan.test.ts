@@ -86,7 +86,7 @@ test('scan finds the legs of a mirror whose state directory is lost, and prints 
     },
   ]);
   expect((await bench.run('scan', 'x')).out).toContain(
-    `next: mirrorctl create home ${bench.at('x')} NEW_LEG --size ${MIB}\n`,
+    `next: mirrorctl import home ${bench.at('x')}\n`,
   );
 });
 

@@ -28,7 +28,7 @@ test('a table without a version is of the first one', () => {
 
 test.each([
   ['table', '', 'is not JSON'],
-  ['table', table({ legs: ['a'] }), 'legs has 1 items'],
+  ['table', table({ legs: [] }), 'legs has 0 items'],
   ['table', table({ definition: '{' }), 'definition is not JSON'],
   ['table', table({ definition: definition.replace('/1', '/2') }), 'mirror/2 of a later'],
   ['primary', 'v2:x', 'is not JSON'],

@@ -80,8 +80,9 @@ describe('removing a leg', () => {
     expect(legsOf(change(mirrorOf('abc'), remove('b')))).toBe('a c');
   });
 
-  test('is refused if one leg would remain, or for an unknown leg', () => {
-    expect(() => change(mirrorOf('ab'), remove('b'))).toThrow(code('LEG_NEEDED'));
+  test('is refused if no leg would remain, or for an unknown leg', () => {
+    expect(legsOf(change(mirrorOf('ab'), remove('b')))).toBe('a');
+    expect(() => change(mirrorOf('a'), remove('a'))).toThrow(code('LEG_NEEDED'));
     expect(() => change(mirrorOf('abc'), remove('d'))).toThrow(code('LEG_NOT_FOUND'));
   });
 
