@@ -56,7 +56,7 @@ export function explainActive(local: RegionFacts, status: MirrorStatus): Explana
   return {
     state,
     because: [
-      ...MEANINGS[state],
+      ...meaningsOf(facts),
       ...(missing.length > 0
         ? [`in sync: ${pathsOf(status, holders)}; out of sync: ${pathsOf(status, missing)}`]
         : []),
@@ -73,6 +73,12 @@ export function explainActive(local: RegionFacts, status: MirrorStatus): Explana
     writes: { inFlight: writesInFlight, delayed: delayedWrites },
     next: nextActive(facts, status),
   };
+}
+
+/** The first meaning of a state in sync says that the legs are equal, which a check may disprove. */
+function meaningsOf({ state, differs }: RegionFacts): readonly string[] {
+  const isDisproved = differs && (state === 'clean' || state === 'dirty');
+  return isDisproved ? MEANINGS[state].slice(1) : MEANINGS[state];
 }
 
 function stateOnAllMachines({ state, markedBy, claimedBy }: RegionFacts): RegionState {
@@ -100,7 +106,7 @@ function nextActive(facts: RegionFacts, status: MirrorStatus): string {
   if (state === 'recovering') return 'after the copy it is in sync, and waiting writes continue';
   if (state === 'quiescing')
     return `the copy starts when ${countOf(writesInFlight, 'write')} completed`;
-  if (missing.length === 0) return nextInSync(facts);
+  if (missing.length === 0) return nextInSync(facts, status);
   const outHolders = holders.filter((leg) => outOfService.includes(leg));
   if (!isWork && outHolders.length === holders.length) {
     return `recovery needs ${pathsOf(status, holders)}, the only leg in sync; to bring it online: mirrorctl leg clear ${status.name} ${holders[0]}`;
@@ -114,9 +120,11 @@ function nextActive(facts: RegionFacts, status: MirrorStatus): string {
   return nextWork(facts);
 }
 
-function nextInSync({ state, differs, writesInFlight }: RegionFacts): string {
-  if (differs)
-    return 'nothing until you choose the correct leg: mirrorctl check --repair --from LEG';
+const nextAfterMismatch = ({ name }: MirrorStatus): string =>
+  `nothing until you choose the correct leg: mirrorctl check ${name} --repair --from LEG`;
+
+function nextInSync({ state, differs, writesInFlight }: RegionFacts, status: MirrorStatus): string {
+  if (differs) return nextAfterMismatch(status);
   if (state === 'clean') return 'nothing until the next write';
   if (writesInFlight > 0) return 'some seconds after its last write it becomes clean';
   return 'after some seconds without writes the legs are flushed, and it becomes clean';
@@ -162,7 +170,9 @@ export function explainInactive(facts: FileFacts, status: MirrorStatus): Explana
     return {
       ...{ state, since, holders: null, missing: null, writes: null },
       because: differs ? [differ] : ['the log records it as clean, so it is not copied'],
-      next: 'nothing at the next activation',
+      next: differs
+        ? `after the next activation, ${nextAfterMismatch(status)}`
+        : 'nothing at the next activation',
     };
   }
   return {
@@ -225,10 +235,22 @@ export function formatRegionCheck(report: CheckReport | null, region: number): s
     const where = `${length} bytes differed at byte ${offset}`;
     return repaired ? `${when}: ${where}; repaired by recovery` : `${when}: ${where}`;
   }
+  // The report has details of only some mismatches.
+  if (isDiffering(report, region)) return 'the legs differ';
+  if (report.state === 'outdated') return 'not checked since a leg was copied completely';
   if (region < report.first || region >= report.end) return 'not part of the last check';
   if (region >= report.next) return 'not reached by the last check';
-  // The report only counts the regions that were skipped.
-  const { skipped } = report.tally;
+  // The report only counts the regions that were skipped, or that a leg could not read.
+  const skipped = Math.max(report.tally.skipped, report.tally.unreadable);
   if (skipped === 0) return `${when}: no differences`;
   return `${when}: no differences, unless it is among ${formatRegions(skipped)} that could not be compared`;
+}
+
+export function isDiffering(check: CheckReport | null, region: number): boolean {
+  const runs = check?.differing ?? [];
+  for (let place = 0; place < runs.length; place += 2) {
+    const first = runs[place] ?? 0;
+    if (region >= first && region < first + (runs[place + 1] ?? 0)) return true;
+  }
+  return false;
 }

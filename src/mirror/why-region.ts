@@ -4,13 +4,13 @@ import { MirrorError } from '../errors.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import { readCheckFile } from '../state/check-file.ts';
 import { readEvents } from '../state/event-file.ts';
-import type { CheckReport } from '../state/schema/check-report.ts';
 import { isEngineMissing } from './daemon-connection.ts';
 import type { Explanation } from './explain-region.ts';
 import {
   explainActive,
   explainInactive,
   formatRegionCheck,
+  isDiffering,
   withBadBytes,
 } from './explain-region.ts';
 import { inactiveStatus } from './inactive-status.ts';
@@ -88,13 +88,4 @@ async function askStore(mirror: MirrorAccess, region: number): Promise<Omit<Regi
     connections: null,
     check: checked,
   };
-}
-
-function isDiffering(check: CheckReport | null, region: number): boolean {
-  const runs = check?.differing ?? [];
-  for (let place = 0; place < runs.length; place += 2) {
-    const first = runs[place] ?? 0;
-    if (region >= first && region < first + (runs[place + 1] ?? 0)) return true;
-  }
-  return false;
 }

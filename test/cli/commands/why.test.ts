@@ -216,6 +216,24 @@ test('why reports a pending log write and the result of the last check', async (
   );
 });
 
+test.each([CLEAN, DIRTY])('why agrees with a check about a $state region', async (facts) => {
+  const check: CheckReport = {
+    ...{ schema: 'mirrorctl.check/1', uuid: 'u', legs: [], regionSizeBytes: 4096 },
+    ...{ state: 'finished', startedAt: 'x', updatedAt: '2026-01-01T00:00:00.123Z' },
+    ...{ regionCount: 100, first: 5, next: 50, end: 50, repairFrom: null, throttle: null },
+    ...{ tally: EMPTY_TALLY, findings: [], differing: [2, 1, 9, 1] },
+  };
+  const bench = await benchWithEngine({ ...facts, differs: true }, {}, check);
+  for (const region of ['2', '9']) {
+    const { document } = await bench.json('why', 'm0', region);
+    expect(document.because.join()).not.toMatch(/are equal|is in sync/);
+    expect(document.next).toContain('mirrorctl check m0 --repair --from LEG');
+    expect(document.check).toBe('the legs differ');
+  }
+  const later = await benchWithEngine(facts, {}, { ...check, state: 'outdated' });
+  expect((await later.json('why', 'm0', '10')).document.check).toContain('not checked since');
+});
+
 test('why names the bytes of the region that are unreadable or lost', async () => {
   const ranges = [{ offset: 10 * KIB, length: 4 * KIB }];
   const explain = async (facts: RegionFacts, status: Partial<MirrorStatus>, region: string) => {
