@@ -55,6 +55,7 @@ export const EXIT_CODE_OF = {
   MIRROR_UNKNOWN: EXIT.noInput,
   REGION_UNKNOWN: EXIT.noInput,
   CHECK_UNKNOWN: EXIT.noInput,
+  HOOK_UNKNOWN: EXIT.noInput,
 
   ENGINE_UNREACHABLE: EXIT.engineUnavailable,
   LOG_UNREACHABLE: EXIT.engineUnavailable,

@@ -35,6 +35,7 @@ export const FORMATS = {
   settings: { schema: 'mirrorctl.settings/1' },
   checkReport: { schema: 'mirrorctl.check/1' },
   event: { schema: 'mirrorctl.event/1', mayLackSchema: true },
+  health: { schema: 'mirrorctl.health/1' },
   historyRecord: { schema: 'mirrorctl.history/1', mayLackSchema: true },
   attachment: { schema: 'mirrorctl.attachment/1', mayLackSchema: true },
   clients: { schema: 'mirrorctl.clients/1' },

@@ -119,3 +119,17 @@ export function formatDuration(seconds: number): string {
   const two = (value: number) => String(value).padStart(2, '0');
   return `${Math.floor(whole / 3600)}:${two(Math.floor(whole / 60) % 60)}:${two(whole % 60)}`;
 }
+
+const PERIODS = [
+  ['day', 86_400],
+  ['hour', 3600],
+  ['minute', 60],
+] as const;
+
+/** Returns `3 days`, rounded down to the largest unit of which it has two, or exactly one. */
+export function formatPeriod(seconds: number): string {
+  const fitting = PERIODS.find(([, size]) => seconds >= 2 * size || seconds === size);
+  const [unit, size] = fitting ?? ['second', 1];
+  const count = Math.floor(seconds / size);
+  return `${count} ${unit}${count === 1 ? '' : 's'}`;
+}

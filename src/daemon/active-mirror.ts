@@ -18,11 +18,13 @@ import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
 import { expected, MirrorError } from '../errors.ts';
 import { InvariantBroken } from '../invariant.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
+import { HealthFile } from '../state/health-file.ts';
 import { nbdSocketPath } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { ActivationRequest } from './activation-request.ts';
 import { workerPartOf } from './active-table.ts';
 import { RequestHandler } from './answer-requests.ts';
+import { Alerts } from './events/alerts.ts';
 import { EventHooks } from './events/event-hooks.ts';
 import { EventLog } from './events/event-log.ts';
 import type { Notice } from './events/event-text.ts';
@@ -40,6 +42,7 @@ import { HistoryWriter } from './status/history-writer.ts';
 import { NOTHING_TO_ADD } from './status/store-status.ts';
 import type { Tenure, TenureHost } from './tenure.ts';
 import { untilLimit } from './time-limit.ts';
+import { Upkeep } from './upkeep.ts';
 import { WorkerClient } from './worker/worker-client.ts';
 import type {
   DeactivationReport,
@@ -71,9 +74,9 @@ class ActiveMirror {
   readonly stopped = this.#stopped.promise;
   exports: readonly string[] = [];
   readonly legWatch: LegWatch;
+  readonly upkeep: Upkeep;
   readonly #tenure: Tenure;
   readonly #onEvent: (notice: Notice) => void;
-  readonly #hooks: EventHooks;
   readonly #events: EventLog;
   /** Null for a read-only mirror. */
   readonly #history: HistoryWriter | null;
@@ -93,14 +96,21 @@ class ActiveMirror {
     this.#tenure = tenure;
     this.#onEvent = onEvent;
     this.stopped.catch(() => {}); // `serving` also rejects, and callers may wait only for that
-    this.#hooks = new EventHooks(
+    const hooks = new EventHooks(
       definition.name,
       request.settings.current.hooks,
       process.env,
       (message) => report(notice('hook-failed', 'warning', message)),
     );
+    const file = new HealthFile(request.paths, definition.name, isReadOnly);
+    this.upkeep = new Upkeep(tenure, new Alerts(definition.name, file, hooks, report), {
+      status: () => this.status(),
+      answer: (asked) => this.answer(asked),
+      report,
+    });
     this.#events = new EventLog(request.paths, definition.name, isReadOnly, (event) => {
-      this.#hooks.run(event);
+      hooks.run(event);
+      this.upkeep.noteEvent(event);
       tenure.recorded(event);
     });
     const warn = (text: string) => this.#events.record(notice('history-ended', 'warning', text));
@@ -148,8 +158,9 @@ class ActiveMirror {
 
   async #findBadLegs(): Promise<readonly string[]> {
     try {
-      const { legs } = await this.#requests.status(NOTHING_TO_ADD);
-      return legs
+      const status = await this.#requests.status(NOTHING_TO_ADD);
+      this.upkeep.stop(status);
+      return status.legs
         .filter(({ letter }) => letter === 'D')
         .map(({ path, cause }) => `leg ${path} ${cause}`);
     } catch (error) {
@@ -169,7 +180,10 @@ class ActiveMirror {
       reload: (load, loaded) => this.#reload.load(load, loaded),
       closeWhenUnused: (device, unused) => this.#reload.closeWhenUnused(device, unused),
       answer: (request) => this.serving.then(() => this.answer(request)),
-      recordEvents: (events) => this.#events.recordOthers(events),
+      recordEvents: (events) => {
+        this.#events.recordOthers(events);
+        this.upkeep.noteOthersEvents(events);
+      },
       report: (what) => this.#report(what),
       recordHistory: (event) => this.#history?.handleEvent({ event }),
       fail: (error) => this.#fail(error),
@@ -252,6 +266,7 @@ class ActiveMirror {
     if (error !== null) this.#report(notice('record-unreadable', 'warning', error.message));
     this.#serving.resolve();
     this.#failOn(this.legWatch.run());
+    this.#failOn(this.upkeep.run());
     await this.#reload.resumeCheck();
   }
 
@@ -267,6 +282,7 @@ class ActiveMirror {
 
   /** Stops the worker; `#handleExit` does the rest. */
   #fail(error: unknown): void {
+    this.upkeep.fail(error);
     this.#serving.reject(error);
     this.#stopped.reject(error);
     this.#worker.terminate();
@@ -284,12 +300,13 @@ class ActiveMirror {
     } finally {
       const closed = this.#reload.close();
       if (report !== null) this.#events.record(stopNotice(report));
+      if (report !== null) this.upkeep.end();
       this.#history?.end();
       await closed;
       await this.#tenure.release();
     }
-    await this.#hooks.close();
     if (report === null) throw new InvariantBroken('the engine worker exited unexpectedly');
+    await this.upkeep.alerts.close();
     this.#stopped.resolve(report);
   }
 }

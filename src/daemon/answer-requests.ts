@@ -19,6 +19,7 @@ import { reportRegion } from './status/region-report.ts';
 import { reportStatus } from './status/status-report.ts';
 import type { StoreStatus } from './status/store-status.ts';
 import type { Tenure } from './tenure.ts';
+import type { Upkeep } from './upkeep.ts';
 import type { WorkerClient } from './worker/worker-client.ts';
 import type { DeactivationReport } from './worker/worker-messages.ts';
 
@@ -30,6 +31,7 @@ interface ServedMirror {
   readonly exports: readonly string[];
   readonly isStopping: boolean;
   readonly legWatch: LegWatch;
+  readonly upkeep: Upkeep;
   stop(): Promise<DeactivationReport>;
 }
 
@@ -64,6 +66,7 @@ export class RequestHandler {
     const { check } = this.#reload;
     // A deactivation also pauses recovery, but then no command should resume it.
     const paused = snapshot.recovery.paused && !this.#mirror.isStopping;
+    const report = check.reportAt(snapshot);
     return reportStatus(
       {
         ...table,
@@ -74,7 +77,8 @@ export class RequestHandler {
         store,
         ...findings,
         faults: request.io.faults.map(({ text }) => text),
-        check: check.reportAt(snapshot),
+        ...this.#mirror.upkeep.describe(report),
+        check: report,
         checkError: check.error,
       },
       { ...snapshot, recovery: { ...snapshot.recovery, paused } },
@@ -96,6 +100,8 @@ export class RequestHandler {
         return this.#reload.map.counters();
       case 'events':
         return { events: this.#events.since(request.since) };
+      case 'testAlert':
+        return { tested: await this.#mirror.upkeep.alerts.test() };
       case 'log':
         return this.#copyLog();
       case 'pauseRecovery':

@@ -5,6 +5,7 @@
  */
 import type { DeactivationReport } from '../daemon/worker/worker-messages.ts';
 import { MirrorError } from '../errors.ts';
+import { HealthFile } from '../state/health-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { askWaiting } from './ask-waiting.ts';
@@ -23,6 +24,7 @@ export async function deactivate(
 ): Promise<DeactivationReport | null> {
   if ((await askWaiting(mirror, { ask: 'deactivate', confirmed })) !== null) {
     await waitForRelease(mirror);
+    endAlerts(mirror.paths, mirror.name);
     return null;
   }
   const { outOfSyncRegions, logClean, badLegs } = await mirror
@@ -35,10 +37,17 @@ export async function deactivate(
   return { outOfSync: outOfSyncRegions, logClean, badLegs };
 }
 
+/** `status --alert` reports a mirror whose daemon has died, until the administrator accepts that. */
+function endAlerts(paths: StatePaths, name: string): void {
+  const file = new HealthFile(paths, name);
+  if (file.read().shouldBeActive) file.recordDeactivation();
+}
+
 /** Throws MIRROR_BUSY if there is a daemon, which has no control socket at its start and end. */
 function refuseMissing(paths: StatePaths, name: string): never {
   const daemon = findDaemon(paths, name);
   if (daemon === null) {
+    endAlerts(paths, name);
     throw new MirrorError('ENGINE_UNREACHABLE', `${name} is not active`, { mirror: name });
   }
   const message = `${name} is being activated or deactivated by process ${daemon.pid ?? 'unknown'}`;

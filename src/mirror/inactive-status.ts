@@ -13,7 +13,9 @@ import {
   NO_IO,
 } from '../control/protocol/mirror-status.ts';
 import { lostAttention } from '../daemon/status/bytes-problem.ts';
+import { findInactiveErrors } from '../daemon/status/record-errors.ts';
 import { attentionTo, mismatchAttention } from '../daemon/status/status-report.ts';
+import type { MirrorError } from '../errors.ts';
 import { quoted } from '../printable.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import { formatBytes, formatRegions } from '../sizes.ts';
@@ -30,6 +32,8 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
   const check = readCheckFile(paths, definition);
   const mismatched = countMismatched(check);
   const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
+  const unreadable = findInactiveErrors(paths, definition);
+  const errors = [facts.stateFile.ok ? null : facts.stateFile.error, check.error, ...unreadable];
   const blank = plan.ok ? plan.value.blank : [];
   const inSync =
     definition.log.type === 'core' || !plan.ok ? null : regionCount - plan.value.copyRegions;
@@ -40,6 +44,7 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
     health: judgeHealth({
       isStopped: (primary === null ? faults : [faults[primary]]).every((fault) => fault !== null),
       hasProblem: faults.some((fault) => fault !== null) || lostIn(facts).length > 0,
+      hasRecordError: unreadable.length > 0,
       outOfSyncRegions: inSync === null ? null : regionCount - inSync,
       mismatchedRegions: mismatched,
     }),
@@ -55,16 +60,11 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
       legStatus(leg, index, index === primary, faults[index] ?? blankCause(leg, index, blank)),
     ),
     log: logStatus(definition, plan.ok),
-    recovery: {
-      active: false,
-      paused: false,
-      doneRegions: inSync,
-      totalRegions: regionCount,
-      bytesPerSecond: null,
-      etaSeconds: null,
-      throttle: null,
-    },
+    recovery: { ...NO_RECOVERY, doneRegions: inSync, totalRegions: regionCount },
     check: checkStatusOf(check.report, null),
+    checkSchedule: null,
+    hooks: null,
+    recordErrors: errors.flatMap((error) => error?.message ?? []),
     mismatchedRegions: mismatched,
     unreadableRanges: null,
     lostRanges: lostIn(facts),
@@ -73,9 +73,17 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
     nodes: facts.nodes,
     standbys: facts.standbys ?? [],
     io: NO_IO,
-    attention: attentionOf(facts, check),
+    attention: attentionOf(facts, check, unreadable),
   };
 }
+
+const NO_RECOVERY = {
+  active: false,
+  paused: false,
+  bytesPerSecond: null,
+  etaSeconds: null,
+  throttle: null,
+};
 
 const lostIn = ({ plan }: MirrorFacts): ByteRanges => (plan.ok ? plan.value.lost : []);
 
@@ -145,7 +153,11 @@ function actionForLeg(
   return `restore ${quoted(path)}; to replace it: mirrorctl leg replace ${name} ${leg} NEW; if it has another name or address: mirrorctl leg clear ${name} PLACE`;
 }
 
-function attentionOf(facts: MirrorFacts, check: CheckFile): MirrorStatus['attention'] {
+function attentionOf(
+  facts: MirrorFacts,
+  check: CheckFile,
+  unreadable: readonly MirrorError[],
+): MirrorStatus['attention'] {
   const { definition, faults, stateFile, plan } = facts;
   // Nothing can be done about a leg without it.
   if (!stateFile.ok) return attentionTo(stateFile.error);
@@ -158,7 +170,8 @@ function attentionOf(facts: MirrorFacts, check: CheckFile): MirrorStatus['attent
   if (!plan.ok) return attentionTo(plan.error);
   const differing = countMismatched(check) ?? 0;
   if (differing > 0) return mismatchAttention(definition, differing, plan.value.sourcePath);
-  if (check.error !== null) return attentionTo(check.error);
+  const [error = check.error] = unreadable;
+  if (error !== null) return attentionTo(error);
   if (plan.value.lost.length > 0) return lostAttention(plan.value.lost);
   if (plan.value.copyRegions === 0) return { status: '', action: '' };
   const { copyRegions, copyBytes, sourcePath, reason } = plan.value;

@@ -12,16 +12,17 @@ import type { MirrorFacts } from '../store/mirror-store.ts';
 import { askWaiting } from './ask-waiting.ts';
 import { isEngineMissing } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
+import { withUpkeep } from './upkeep-status.ts';
 
 export async function readStatus(mirror: MirrorAccess): Promise<ObservedStatus> {
   const { paths, name } = mirror;
   // A damaged definition is an error, also while a daemon answers.
-  readDefinition(paths, name);
+  const definition = readDefinition(paths, name);
   const waiting = await askWaiting(mirror);
   const known = await mirror
     .activeStatus()
     .catch((error: unknown) => readFromStore(mirror, error, waiting !== null));
-  const status = { ...known, waiting };
+  const status = { ...withUpkeep(mirror, definition, known), waiting };
   const attachment = readAttachment(paths, name);
   if (attachment === null) return { ...status, attached: null };
   const { device, stale } = attachment;

@@ -11,6 +11,7 @@
  *   STATE_DIR/NAME.log          dirty log, unless `create` was given another
  *   STATE_DIR/NAME.events       event log
  *   STATE_DIR/NAME.check        report of the last check
+ *   STATE_DIR/NAME.health       the last alert, and whether the mirror should be active
  *   STATE_DIR/NAME.history      earlier states of the dirty log
  *   STATE_DIR/NAME.messages     output of processes in the background
  *
@@ -100,6 +101,8 @@ export const eventsPath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.events`);
 export const checkPath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.check`);
+export const healthPath = ({ stateDir }: StatePaths, name: string): string =>
+  path.join(stateDir, `${name}.health`);
 export const controlSocketPath = ({ runtimeDir }: StatePaths, name: string) =>
   path.join(runtimeDir, `${name}.control`);
 export const waitingSocketPath = ({ runtimeDir }: StatePaths, name: string) =>
@@ -111,9 +114,15 @@ export const fuseDiskPath = ({ runtimeDir }: StatePaths, name: string) =>
 
 /** The files that `remove` deletes and a rename takes along, besides the definition and the log. */
 export function recordPaths(paths: StatePaths, name: string): string[] {
-  return [messagesPath, historyPath, eventsPath, checkPath, stateFilePath, settingsPath].map(
-    (pathOf) => pathOf(paths, name),
-  );
+  return [
+    messagesPath,
+    historyPath,
+    eventsPath,
+    checkPath,
+    healthPath,
+    stateFilePath,
+    settingsPath,
+  ].map((pathOf) => pathOf(paths, name));
 }
 
 /** The name of the mirror that the file defines; null for other files. */

@@ -138,8 +138,8 @@ export const command: Command = {
       does: 'allow writes to an imported mirror',
     },
     {
-      words: "mirrorctl activate m0 --on leg-failed='wall $MIRRORCTL_TEXT'",
-      does: 'notify all users when a leg fails',
+      words: "mirrorctl activate m0 --on health-changed='wall $MIRRORCTL_TEXT'",
+      does: 'notify all users when the health changes',
     },
     {
       words: 'mirrorctl activate m0 --inject 1:write:eio@1M+64kx3',
@@ -151,24 +151,22 @@ export const command: Command = {
     'With --degraded yes and without the source, regions that only the source has in sync cannot be read, and writes fail unless another leg is in sync in all regions.',
     'After a timeout, a leg gets no further requests until the old one has completed; the other legs stay in use.',
     'In a FAULT, LEG is a leg or log; OP is read, write, flush, zero or any; KIND is eio, enospc, hang or delay=MS. The first fault that matches a request applies. `status` lists injected faults.',
-    `EVENT is any, or one of ${HOOK_EVENTS.join(', ')}. COMMAND can use the variables MIRRORCTL_EVENT, MIRRORCTL_MIRROR, MIRRORCTL_TIME, MIRRORCTL_TEXT and the fields of the event, such as MIRRORCTL_LEG, MIRRORCTL_PATH and MIRRORCTL_REGION. Commands run one at a time, for at most a minute each, and never delay the mirror. At most 64 wait; further ones are dropped. A command that fails or is dropped causes the event hook-failed.`,
+    `EVENT is any, or one of ${HOOK_EVENTS.join(', ')}. COMMAND can use the variables MIRRORCTL_EVENT, MIRRORCTL_MIRROR, MIRRORCTL_TIME, MIRRORCTL_TEXT and the fields of the event, such as MIRRORCTL_LEG, MIRRORCTL_PATH and MIRRORCTL_REGION. Commands run one at a time, for at most a minute each, and never delay the mirror. At most 64 wait; further ones are dropped, except for health-changed, whose own commands wait for no others. A command that fails or is dropped causes the event hook-failed.`,
     'SIGTERM and SIGINT deactivate the mirror as `deactivate` does. They also end an activation that still waits.',
   ],
 
   async run(environment, input, flags) {
-    if (flags.has('accept-log') && flags.has('init-log')) {
-      throw conflict('--accept-log', '--init-log');
-    }
-    if (flags.has('read-only') && flags.has('read-write')) {
-      throw conflict('--read-only', '--read-write');
-    }
-    const [mode, otherMode] = Object.keys(JOIN_FLAGS).filter((flag) => flags.has(flag));
-    if (otherMode !== undefined) throw conflict(`--${mode}`, `--${otherMode}`);
+    refuseConflicts(flags);
     const withDashboard = wantsDashboard(environment, flags);
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const parent = findParent(mirror.paths, mirror.name, 'activate');
+    let request: ActivationRequest | null = null;
+    let hasServed = false;
+    const onServing = (): void => {
+      hasServed = true;
+    };
     try {
-      const request = await requestFrom(environment, mirror, flags);
+      request = await requestFrom(environment, mirror, flags);
       const definition = readDefinition(mirror.paths, mirror.name);
       warnWithoutEffect(environment, 'activate', flags, definition);
       if (request.listen.every((address) => 'unix' in address)) {
@@ -181,13 +179,40 @@ export const command: Command = {
         restartAsIoFlusher();
         lockCode();
       }
-      return await activate(environment, mirror, request, flags, { withDashboard, parent });
+      return await activate(environment, mirror, request, flags, {
+        withDashboard,
+        parent,
+        onServing,
+      });
     } catch (error) {
       parent?.reportFailure(error);
+      if (parent === null && !hasServed)
+        await reportFailure(environment, mirror, flags, request, error);
       throw error;
     }
   },
 };
+
+function refuseConflicts(flags: Flags): void {
+  const groups = [['accept-log', 'init-log'], ['read-only', 'read-write'], Object.keys(JOIN_FLAGS)];
+  for (const group of groups) {
+    const [one, other] = group.filter((flag) => flags.has(flag));
+    if (other !== undefined) throw conflict(`--${one}`, `--${other}`);
+  }
+}
+
+/** Alerts, unless a person sees the error or no file may be written. */
+async function reportFailure(
+  environment: Environment,
+  mirror: Mirror,
+  flags: Flags,
+  request: ActivationRequest | null,
+  error: unknown,
+): Promise<void> {
+  if (environment.canAsk || flags.has('dry-run') || flags.has('read-only')) return;
+  const { reportFailedActivation } = await import('../../mirror/report-absence.ts');
+  await reportFailedActivation(mirror, error, request?.settings.current.hooks ?? null);
+}
 
 /** Asks here before data is lost, because the daemon has no terminal. */
 async function detach(
@@ -220,6 +245,8 @@ interface Circumstances {
   readonly withDashboard: boolean;
   /** Null without `--detach`. */
   readonly parent: DaemonParent | null;
+  /** From then on, the daemon reports an error itself. */
+  onServing(): void;
 }
 
 async function activate(
@@ -305,7 +332,7 @@ async function serve(
   { tenure, interruption }: Acquired,
   flags: Flags,
   notes: readonly string[],
-  { withDashboard, parent }: Circumstances,
+  { withDashboard, parent, onServing }: Circumstances,
 ): Promise<ExitCode> {
   const { serveControl } = await import('../../control/server.ts');
   const { activateMirror } = await import('../../daemon/active-mirror.ts');
@@ -314,6 +341,7 @@ async function serve(
   const mirror = await activateMirror(tenure, ({ text }) =>
     foreground.say(`${name}: ${printable(text)}\n`),
   );
+  onServing();
   const stop = () => void mirror.stop();
   interruption.addEventListener('abort', stop, { once: true });
   let control: ControlServer | null = null;
@@ -333,6 +361,8 @@ async function serve(
     await foreground.end();
     await stopped;
     await control?.close();
+    // After an error the process exits, which would end the hooks that report it.
+    await mirror.upkeep.alerts.close();
   }
   const result = await mirror.stopped;
   environment.printError(`${name}: ${formatDeactivated(result)}\n`);

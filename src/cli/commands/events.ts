@@ -5,23 +5,40 @@ import { printable } from '../../printable.ts';
 import { EVENT_NAMES } from '../../state/schema/event.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
+import { conflict } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 
 export const command: Command = {
   args: [MIRROR],
-  flags: { follow: { help: 'print new events until the mirror is deactivated' } },
+  flags: {
+    follow: { help: 'print new events until the mirror is deactivated' },
+    test: {
+      help: 'run the hooks for health-changed with a test message, and say whether they worked',
+    },
+  },
   changes: false,
   examples: [
     { words: 'mirrorctl events m0', does: 'show recent events' },
     { words: 'mirrorctl events m0 --follow --json', does: 'print new events as JSON' },
+    { words: 'mirrorctl events m0 --test', does: 'test the alert' },
   ],
   notes: [
     'The last 256 events are stored, also while the mirror is inactive. Events are numbered without gaps. With a log in etcd, those of other machines begin with their host name.',
     `With --json each line is an object with mirror, number, at (RFC 3339), kind (good, plain, warning, bad), event, text, and fields that depend on the event, such as leg, path and region. Events: ${EVENT_NAMES.join(', ')}.`,
+    'With --test, the daemon of an active mirror runs the hooks, so they have the same environment and rights as in an emergency. MIRRORCTL_REASON is test, and no event is recorded.',
   ],
+  exitCodes: {
+    [EXIT.findings]: 'with --test: a hook has failed',
+    [EXIT.noInput]: 'with --test: there is no hook',
+  },
 
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    if (flags.has('test')) {
+      if (flags.has('follow')) throw conflict('--test', '--follow');
+      const { printTest } = await import('../output/print-alerts.ts');
+      return await printTest(environment, flags, mirror);
+    }
     const onProblem = (problem: string) => environment.printError(`${printable(problem)}\n`);
     for await (const event of mirror.events({ follow: flags.has('follow'), onProblem })) {
       const { at, kind, text } = event;

@@ -9,7 +9,7 @@ import { EXIT } from '../../errors.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { listStatuses, Mirror } from '../../mirror/mirror.ts';
 import { parseSeconds } from '../../sizes.ts';
-import { listMirrors } from '../../state/definition-file.ts';
+import { listMirrors, readDefinition } from '../../state/definition-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
@@ -51,6 +51,14 @@ export const command: Command = {
       help: 'text (default); json, same as --json; dm, as `dmsetup status`; mdstat, as /proc/mdstat; openmetrics, for Prometheus',
     },
     check: { help: 'exit with code 1 unless all mirrors are healthy' },
+    alert: {
+      help: 'for a timer: instead of printing the status, run the hooks for health-changed if a mirror should be active and no daemon answers',
+    },
+    expect: {
+      metavar: 'NAME',
+      multiple: true,
+      help: 'with --alert: this mirror should be active unless it was deactivated since the machine started',
+    },
   },
   changes: false,
   examples: [
@@ -64,17 +72,21 @@ export const command: Command = {
       words: 'mirrorctl status --check >/dev/null || mail …',
       does: 'send a mail if a mirror is not healthy',
     },
+    { words: 'mirrorctl status --alert', does: 'report daemons that have died' },
   ],
   notes: [
     'The status of an inactive mirror comes from its definition, log and legs. Unknown values are null in JSON, and - in the format dm.',
+    'A mirror should be active from `activate` until `deactivate` or SIGTERM. --alert reports it once and then daily, and also repeats an alert whose hook has failed. It prints only what it reports.',
   ],
   exitCodes: {
-    [EXIT.findings]: 'with --check: a mirror is not healthy',
+    [EXIT.findings]:
+      'with --check: a mirror is not healthy; with --alert: no hook has delivered an alert',
     [EXIT.badConfig]: 'a definition is damaged; the other mirrors are still shown',
   },
 
   async run(environment, input, flags) {
     const paths = statePathsFor(environment, flags);
+    if (wantsAlert(flags)) return await alert(environment, paths, input.all('NAME'), flags);
     const format = formatFrom(flags);
     const given = flags.value('watch');
     // In `--watch 5m`, 5m may be the name of a mirror.
@@ -95,6 +107,37 @@ export const command: Command = {
     return flags.has('check') && !healthy ? EXIT.findings : EXIT.ok;
   },
 };
+
+function wantsAlert(flags: Flags): boolean {
+  if (!flags.has('alert')) {
+    if (flags.has('expect')) throw usageError('--expect requires --alert', 'add --alert');
+    return false;
+  }
+  const other = ['watch', 'format', 'check'].find((flag) => flags.has(flag));
+  if (other !== undefined) throw conflict('--alert', `--${other}`);
+  return true;
+}
+
+/** A damaged definition is reported like a daemon that has died. */
+async function alert(
+  environment: Environment,
+  paths: StatePaths,
+  names: readonly string[],
+  flags: Flags,
+): Promise<ExitCode> {
+  const known = listMirrors(paths);
+  const wanted = [...(names.length === 0 ? known : names), ...flags.values('expect')];
+  const mirrors = known.filter((name) => wanted.includes(name));
+  const { printAbsences } = await import('../output/print-alerts.ts');
+  const code = await printAbsences(
+    environment,
+    flags,
+    mirrors.map((name) => new Mirror(paths, name, environment)),
+  );
+  // Throws MIRROR_UNKNOWN; last, so that a wrong name keeps no other mirror from being reported.
+  for (const name of wanted) if (!known.includes(name)) readDefinition(paths, name);
+  return code;
+}
 
 /** A damaged definition fails the command only if the mirror is named. */
 function readStatuses(

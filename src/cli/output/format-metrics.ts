@@ -12,7 +12,11 @@
  */
 
 import { bytesIn } from '../../byte-ranges.ts';
-import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type {
+  LegStatus,
+  MirrorStatus,
+  ObservedStatus,
+} from '../../control/protocol/mirror-status.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
 
@@ -41,13 +45,18 @@ export function formatMetrics(listed: readonly Listed[]): string {
   return [...metrics.flatMap(metricLines), '# EOF', ''].join('\n');
 }
 
-function mirrorMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
-  const metric = (name: string, help: string, read: (status: MirrorStatus) => Sample[1]) => ({
+function mirrorMetrics(mirrors: readonly ObservedStatus[]): Metric[] {
+  const metric = (name: string, help: string, read: (status: ObservedStatus) => Sample[1]) => ({
     ...{ name, help },
     samples: mirrors.map((status): Sample => [{ mirror: status.name }, read(status)]),
   });
   return [
     metric('active', '1 if the mirror is active', ({ active }) => active),
+    metric(
+      'should_be_active',
+      '1 from an activation on this machine until a deactivation',
+      (status) => status.shouldBeActive,
+    ),
     metric('size_bytes', 'Size of the mirror', ({ sizeBytes }) => sizeBytes),
     metric('regions', 'Regions of the mirror', ({ regionCount }) => regionCount),
     metric('in_sync_regions', 'Regions in sync', ({ inSyncRegions }) => inSyncRegions),
@@ -59,6 +68,20 @@ function mirrorMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
     }),
     metric('lost_bytes', 'Bytes that were given up', ({ lostRanges }) => bytesIn(lostRanges)),
     metric('log_alive', '1 if the dirty log works', ({ log }) => log.letter === 'A'),
+    metric(
+      'last_check_age_seconds',
+      'Time since the last complete check',
+      ({ checkSchedule }) => checkSchedule?.ageSeconds ?? null,
+    ),
+    metric('check_due_timestamp_seconds', 'When the next scheduled check is due', (status) => {
+      const dueAt = status.checkSchedule?.dueAt ?? null;
+      return dueAt === null ? null : Math.floor(Date.parse(dueAt) / 1000);
+    }),
+    metric(
+      'failed_hooks',
+      'Hooks whose last run has failed',
+      ({ hooks }) => hooks?.filter(({ failure }) => failure !== null).length ?? null,
+    ),
     metric('read_bytes_total', 'Bytes read by clients', ({ io }) => io.readBytes),
     metric('written_bytes_total', 'Bytes written by clients', ({ io }) => io.writeBytes),
     metric('reads_total', 'Reads by clients', ({ io }) => io.reads),

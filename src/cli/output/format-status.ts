@@ -35,6 +35,7 @@ import {
 } from '../../sizes.ts';
 import { formatOneLeg } from '../../state/schema/definition.ts';
 import { formatCheckStatus } from './format-check.ts';
+import { formatHook, formatSchedule } from './format-upkeep.ts';
 import { formatShare } from './progress.ts';
 import { tableLines } from './text-layout.ts';
 
@@ -49,12 +50,17 @@ export function formatStatus(status: ObservedStatus): string[] {
     ...(attention.status === '' ? [] : [labelled('status', attention.status)]),
     ...(attention.action === '' ? [] : [labelled('action', attention.action)]),
     ...waitingLines(status),
+    ...absenceLines(status),
     ...(status.recovery.active || status.recovery.paused
       ? [labelled('recovery', formatRecovery(status))]
       : []),
     ...(status.check === null
       ? []
       : [labelled('check', formatCheckStatus(status.check, status.mismatchedRegions))]),
+    ...(status.checkSchedule === null
+      ? []
+      : [labelled('checked', formatSchedule(status.checkSchedule))]),
+    labelled('size', formatBytes(status.sizeBytes)),
     ...legLines(status.legs),
     ...(status.legs.length === 1 ? [labelled('note', formatOneLeg(status.name))] : []),
     ...status.legs.flatMap(({ index, connection }) =>
@@ -69,6 +75,7 @@ export function formatStatus(status: ObservedStatus): string[] {
     ...(status.clients === null || status.clients.length === 0
       ? []
       : [labelled('clients', formatClients(status.clients))]),
+    ...hookLines(status),
   ];
 }
 
@@ -95,6 +102,18 @@ function waitingLines({ waiting }: ObservedStatus): string[] {
     labelled(standby ? 'standby' : 'waiting', `process ${pid} waits ${reason}`),
     ...(action === '' ? [] : [labelled('action', action)]),
   ];
+}
+
+function absenceLines({ name, active, waiting, shouldBeActive }: ObservedStatus): string[] {
+  if (active || waiting !== null || !shouldBeActive) return [];
+  return [
+    labelled('daemon', `has died or not started; to start it: mirrorctl activate ${name} --detach`),
+  ];
+}
+
+function hookLines({ hooks }: MirrorStatus): string[] {
+  if (hooks?.length === 0) return [labelled('hooks', 'none')];
+  return (hooks ?? []).map((hook) => labelled('hook', formatHook(hook)));
 }
 
 function formatState({ active, health, activity, pid, nodes, log }: MirrorStatus): string {

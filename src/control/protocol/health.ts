@@ -6,6 +6,8 @@ export interface HealthFacts {
   readonly isStopped: boolean;
   /** A leg, the log or the state file has a problem. */
   readonly hasProblem: boolean;
+  /** A file of the mirror in the state directory cannot be read. */
+  readonly hasRecordError: boolean;
   /** Null: unknown. */
   readonly outOfSyncRegions: number | null;
   /** Regions in which a check found that the legs differ; null: its report cannot be read. */
@@ -19,5 +21,5 @@ export function judgeHealth(facts: HealthFacts): Health {
   if (hasProblem) return 'degraded';
   if (outOfSyncRegions === null) return 'unknown';
   if (outOfSyncRegions > 0 || (mismatchedRegions ?? 0) > 0) return 'degraded';
-  return mismatchedRegions === null ? 'unknown' : 'ok';
+  return mismatchedRegions === null || facts.hasRecordError ? 'unknown' : 'ok';
 }

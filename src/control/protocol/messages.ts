@@ -38,6 +38,7 @@ import { changePlan } from './change-plan.ts';
 import { mirrorStatus } from './mirror-status.ts';
 import { regionFacts } from './region-facts.ts';
 import { counterReading, mapChanges } from './region-map.ts';
+import { hookTest } from './upkeep-status.ts';
 import { waitingActivation } from './waiting-activation.ts';
 
 const VERSION = 1;
@@ -56,6 +57,8 @@ const controlRequest = tagged('ask', {
   counters: object({ ask: oneOf('counters') }),
   /** Events after number `since`, as far as they are in memory. */
   events: object({ ask: oneOf('events'), since: count }),
+  /** Answered when the hooks for `health-changed` have ended. */
+  testAlert: object({ ask: oneOf('testAlert') }),
   log: object({ ask: oneOf('log') }),
   pauseRecovery: object({ ask: oneOf('pauseRecovery') }),
   resumeRecovery: object({ ask: oneOf('resumeRecovery') }),
@@ -119,6 +122,7 @@ const ANSWERS = {
   map: object({ map: mapChanges }),
   counters: object({ counters: counterReading }),
   events: object({ events: listOf(engineEvent) }),
+  tested: object({ tested: listOf(hookTest) }),
   log: object({ log: logCopy }),
   plan: object({ plan: changePlan }),
   why: object({ why: regionFacts }),

@@ -20,6 +20,7 @@ import {
 } from '../../json-reader.ts';
 import { checkStatus } from '../../state/schema/check-report.ts';
 import { throttle } from '../../state/schema/throttle.ts';
+import { checkSchedule, hookStatus } from './upkeep-status.ts';
 import type { WaitingActivation } from './waiting-activation.ts';
 
 export const STATUS_SCHEMA = 'mirrorctl.status/1';
@@ -224,6 +225,12 @@ export const mirrorStatus = object({
   recovery: recoveryStatus,
   /** The current or last check of the legs; null if there was none. */
   check: nullable(checkStatus),
+  /** Null: the daemon is older than this key. */
+  checkSchedule: withDefault(nullable(checkSchedule), null),
+  /** Those of this machine; null: unknown. */
+  hooks: withDefault(nullable(listOf(hookStatus)), null),
+  /** Why files of the mirror in the state directory cannot be read or written. */
+  recordErrors: withDefault(listOf(text), []),
   /** Regions in which a check found that the legs differ, and which were not repaired since. */
   mismatchedRegions: maybeCount,
   /** Bytes that no leg can read; null: the mirror is not active, or the daemon older than this key. */
@@ -258,6 +265,8 @@ export type ObservedStatus = MirrorStatus & {
   readonly attached: AttachedDevice | null;
   /** On this machine. */
   readonly waiting: WaitingActivation | null;
+  /** On this machine: from an activation, also one that has failed, until a deactivation. */
+  readonly shouldBeActive: boolean;
 };
 
 export interface StatusDocument {

@@ -20,6 +20,7 @@ import type { CheckFile } from '../../state/check-file.ts';
 import { readCheckFile, refuseLaterReport, writeCheckReport } from '../../state/check-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
+import { isComplete } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import type { Notice } from '../events/event-text.ts';
@@ -255,6 +256,7 @@ export class ActiveCheck {
     this.writeReport();
     this.close();
     for (const resolve of this.#stopWaiters.splice(0)) resolve();
+    if (event.event === 'checkFinished') return withCompleteness(what, this.report);
     if (event.event !== 'checkStopped' || state === 'stopped') return what;
     const verb = state === 'paused' ? 'paused' : 'interrupted';
     return { ...what, event: 'check-paused', text: `check ${verb} at region ${next}` };
@@ -288,4 +290,9 @@ export class ActiveCheck {
     const hint = `to start one: mirrorctl check ${name}`;
     return new MirrorError('CHECK_UNKNOWN', `${name} has no unfinished check`, {}, hint);
   }
+}
+
+function withCompleteness(what: Notice, report: CheckReport | null): Notice {
+  const complete = report !== null && isComplete(report) ? 'yes' : 'no';
+  return { ...what, fields: { ...what.fields, complete } };
 }

@@ -7,7 +7,13 @@
  */
 import { RegionGeometry } from '../../region-geometry.ts';
 import type { CheckFinding, CheckReport } from '../../state/schema/check-report.ts';
-import { CHECK_SCHEMA, EMPTY_TALLY, FINDINGS_MAX } from '../../state/schema/check-report.ts';
+import {
+  CHECK_SCHEMA,
+  EMPTY_TALLY,
+  FINDINGS_MAX,
+  isComplete,
+  lastCompleteAt,
+} from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { Throttle } from '../../state/schema/throttle.ts';
 
@@ -99,7 +105,11 @@ export class CheckRecorder {
   }
 
   #set(report: CheckReport): CheckReport {
-    this.#report = { ...report, updatedAt: this.#now().toISOString() };
+    const updatedAt = this.#now().toISOString();
+    const completedAt = isComplete(report)
+      ? updatedAt
+      : this.#report && lastCompleteAt(this.#report);
+    this.#report = { ...report, updatedAt, ...(completedAt !== null && { completedAt }) };
     return this.#report;
   }
 }

@@ -1,23 +1,20 @@
 /**
- * Runs the commands of `activate --on EVENT=COMMAND` when their event occurs.
+ * Runs the commands of the settings `on.EVENT` when their event occurs.
  *
- *   event ─▶ queue of at most `waitingMax` ─▶ one at a time: sh -c COMMAND, for at most `runMsMax`
+ *   event ─▶ queue of at most `waitingMax` ─▶ one at a time, for at most `runMsMax`
  *                └─ full: the command is dropped and reported
  *
- * The mirror never waits for a command, and a failing command does not affect it. Each command is a
- * process group, so that its child processes are killed with it. At a deactivation the queue has
- * `closeMsMax` left.
- *
- * The environment of a command describes the event: MIRRORCTL_EVENT, MIRRORCTL_MIRROR,
- * MIRRORCTL_TIME, MIRRORCTL_TEXT, and each field by its name (MIRRORCTL_LEG, MIRRORCTL_PATH,
- * MIRRORCTL_REGION, …).
+ * `health-changed` is never dropped, and each command of `on.health-changed` has a queue of its own.
+ * The mirror never waits for a command, and a failing command does not affect it. At a deactivation
+ * the queues have `closeMsMax` left.
  */
-
-import type { ChildProcess } from 'node:child_process';
-import { spawn } from 'node:child_process';
+import type { HookTest } from '../../control/protocol/upkeep-status.ts';
 import type { EngineEvent } from '../../state/schema/event.ts';
 import { HOOK_EVENTS } from '../../state/schema/event.ts';
 import type { Hook } from '../../state/schema/settings/setting-table.ts';
+import type { Notice } from './event-text.ts';
+import type { Variables } from './hook-process.ts';
+import { eventVariables, HookProcess } from './hook-process.ts';
 
 export interface HookLimits {
   readonly runMsMax: number;
@@ -25,124 +22,132 @@ export interface HookLimits {
   readonly waitingMax: number;
 }
 
-const LIMITS: HookLimits = { runMsMax: 60_000, closeMsMax: 5_000, waitingMax: 64 };
+export const HOOK_LIMITS: HookLimits = { runMsMax: 60_000, closeMsMax: 5_000, waitingMax: 64 };
 
-interface Run {
-  readonly hook: Hook;
-  readonly event: EngineEvent;
+const ALERT = 'health-changed';
+
+interface Queue {
+  /** With the command that runs. */
+  length: number;
+  emptied: Promise<unknown>;
 }
 
 export class EventHooks {
+  /** May be replaced; commands that wait already still run. */
+  current: readonly Hook[];
+  /** True when all commands for the latest `health-changed` have succeeded. */
+  lastAlert: Promise<boolean> = Promise.resolve(true);
+  /** `failure`: null if the command has succeeded. */
+  onEnded: (command: string, failure: string | null) => void = () => {};
   readonly #mirror: string;
-  readonly #hooks: readonly Hook[];
-  readonly #env: Readonly<Record<string, string | undefined>>;
+  readonly #env: Variables;
   readonly #reportFailure: (message: string) => void;
   readonly #limits: HookLimits;
-  readonly #queue: Run[] = [];
-  #child: ChildProcess | null = null;
-  #idle: (() => void) | null = null;
+  /** By the command of an alert; null: all others. */
+  readonly #queues = new Map<string | null, Queue>();
+  readonly #running = new Map<HookProcess, string>();
   #isClosed = false;
 
   /** `reportFailure` is called for each command that failed or was dropped. */
   constructor(
     mirror: string,
     hooks: readonly Hook[],
-    env: Readonly<Record<string, string | undefined>>,
+    env: Variables,
     reportFailure: (message: string) => void,
-    limits = LIMITS,
+    limits = HOOK_LIMITS,
   ) {
     this.#mirror = mirror;
-    this.#hooks = hooks;
+    this.current = hooks;
     this.#env = env;
     this.#reportFailure = reportFailure;
     this.#limits = limits;
-    process.once('exit', () => kill(this.#child));
+  }
+
+  get alertCommands(): string[] {
+    return this.#hooksFor(ALERT).map(({ command }) => command);
   }
 
   run(event: EngineEvent): void {
-    if (this.#isClosed || !HOOK_EVENTS.includes(event.event)) return;
-    for (const hook of this.#hooks) {
-      if (hook.event !== event.event && hook.event !== 'any') continue;
-      if (this.#queue.length < this.#limits.waitingMax) this.#queue.push({ hook, event });
-      else
-        this.#reportFailure(`${hook.command}: dropped, ${this.#queue.length} commands are waiting`);
-    }
-    this.#next();
+    if (!HOOK_EVENTS.includes(event.event)) return;
+    const runs = this.#hooksFor(event.event).map((hook) => this.#enqueue(hook, event));
+    if (event.event !== ALERT) return;
+    this.lastAlert = Promise.all(runs).then((results) => results.every(Boolean));
   }
 
-  /** Resolves when the queue is empty or was cancelled. */
-  async close(): Promise<void> {
-    if (this.#child === null) return;
-    const emptied = new Promise<void>((resolve) => {
-      this.#idle = resolve;
+  /** Runs the commands for `what` now, and keeps their output. */
+  test(what: Notice): Promise<HookTest[]> {
+    const event = { ...what, at: new Date().toISOString() };
+    const tests = this.#hooksFor(what.event).map(async (hook) => {
+      const started = this.#start(hook.command, event, 'pipe');
+      const failure = await this.#finish(hook.command, started);
+      return { ...hook, failure, output: started.output };
     });
+    return Promise.all(tests);
+  }
+
+  /** Null: it does not run now. */
+  runningSeconds(command: string): number | null {
+    const [found] = [...this.#running].find(([, one]) => one === command) ?? [];
+    if (found === undefined) return null;
+    return Math.max(0, Math.floor((Date.now() - found.startedAtMs) / 1000));
+  }
+
+  /** Resolves when the queues are empty or were cancelled. */
+  async close(): Promise<void> {
     const timer = setTimeout(() => this.#cancel(), this.#limits.closeMsMax);
-    await emptied;
+    await Promise.all([...this.#queues.values()].map(({ emptied }) => emptied));
     clearTimeout(timer);
-    this.#isClosed = true;
+    this.#cancel();
   }
 
   #cancel(): void {
     this.#isClosed = true;
-    this.#queue.length = 0;
-    kill(this.#child);
+    for (const running of this.#running.keys()) running.kill();
   }
 
-  #next(): void {
-    if (this.#child !== null) return;
-    const run = this.#queue.shift();
-    if (run === undefined) {
-      this.#idle?.();
-      return;
+  #hooksFor(event: string): Hook[] {
+    return this.current.filter((hook) => hook.event === event || hook.event === 'any');
+  }
+
+  /** True when the command has succeeded. */
+  async #enqueue({ command, event: wanted }: Hook, event: EngineEvent): Promise<boolean> {
+    const key = wanted === ALERT ? command : null;
+    const queue = this.#queues.get(key) ?? { length: 0, emptied: Promise.resolve() };
+    this.#queues.set(key, queue);
+    if (queue.length > this.#limits.waitingMax && event.event !== ALERT) {
+      this.#reportFailure(`${command}: dropped, ${queue.length - 1} commands are waiting`);
+      return false;
     }
-    const { command } = run.hook;
-    const child = spawn('sh', ['-c', command], {
-      env: { ...this.#env, ...eventEnvironment(this.#mirror, run.event) },
-      stdio: ['ignore', 'inherit', 'inherit'],
-      detached: true,
-    });
-    this.#child = child;
-    let isLate = false;
-    const timer = setTimeout(() => {
-      isLate = true;
-      kill(child);
-    }, this.#limits.runMsMax);
-    let ended = (why: string | null) => {
-      ended = () => {};
-      clearTimeout(timer);
-      this.#child = null;
-      if (why !== null) this.#reportFailure(`${command}: ${why}`);
-      this.#next();
-    };
-    child.once('error', (error) => ended(error.message));
-    child.once('exit', (code, signal) => {
-      if (isLate) ended(`killed after ${this.#limits.runMsMax / 1000} s`);
-      else if (this.#isClosed) ended(null);
-      else if (code === null) ended(`killed by ${signal}`);
-      else ended(code === 0 ? null : `exit code ${code}`);
+    queue.length += 1;
+    const run = queue.emptied.then(() => this.#runNow(command, event));
+    queue.emptied = run;
+    return await run.finally(() => {
+      queue.length -= 1;
     });
   }
-}
 
-/** Also kills the child processes. */
-function kill(child: ChildProcess | null): void {
-  if (child?.pid === undefined) return;
-  try {
-    process.kill(-child.pid, 'SIGKILL');
-  } catch {
-    // The process has already ended.
+  async #runNow(command: string, event: EngineEvent): Promise<boolean> {
+    if (this.#isClosed) return false;
+    const failure = await this.#finish(command, this.#start(command, event, 'inherit'));
+    if (failure !== null && !this.#isClosed) this.#reportFailure(`${command}: ${failure}`);
+    return failure === null;
   }
-}
 
-function eventEnvironment(mirror: string, event: EngineEvent): Record<string, string> {
-  const fields = Object.entries(event.fields).map(([key, value]) => {
-    return [`MIRRORCTL_${key.toUpperCase()}`, String(value)];
-  });
-  return {
-    ...Object.fromEntries(fields),
-    MIRRORCTL_EVENT: event.event,
-    MIRRORCTL_MIRROR: mirror,
-    MIRRORCTL_TIME: event.at,
-    MIRRORCTL_TEXT: event.text,
-  };
+  #start(
+    command: string,
+    event: Omit<EngineEvent, 'number'>,
+    output: 'inherit' | 'pipe',
+  ): HookProcess {
+    const env = { ...this.#env, ...eventVariables(this.#mirror, event) };
+    const started = new HookProcess(command, env, this.#limits.runMsMax, output);
+    this.#running.set(started, command);
+    return started;
+  }
+
+  async #finish(command: string, started: HookProcess): Promise<string | null> {
+    const failure = await started.ended;
+    this.#running.delete(started);
+    this.onEnded(command, failure);
+    return failure;
+  }
 }

@@ -27,7 +27,11 @@ import { findLegProblem } from './leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
 import type { StoreStatus } from './store-status.ts';
 
-export interface StatusInput extends Findings {
+export interface UpkeepFacts extends Pick<MirrorStatus, 'hooks' | 'checkSchedule'> {
+  readonly recordErrors: readonly MirrorError[];
+}
+
+export interface StatusInput extends Findings, UpkeepFacts {
   readonly definition: MirrorDefinition;
   readonly regionCount: number;
   readonly pid: number;
@@ -55,19 +59,20 @@ export function reportStatus(input: StatusInput, ofEngine: EngineSnapshot): Mirr
       !isWaiting &&
       (store.stateError !== null ||
         snapshot.logFailed ||
+        isLogLost(input) ||
+        snapshot.blockedWrites > 0 ||
         snapshot.unreadable.length + snapshot.lost.length > 0 ||
         problems.some((one) => one !== null)),
+    hasRecordError: input.recordErrors.length > 0,
     outOfSyncRegions: counts.inSyncRegions === null ? null : regionCount - counts.inSyncRegions,
     mismatchedRegions: input.checkError === null ? snapshot.differingRegions : null,
   });
-  const activity = activityOf(snapshot);
-  const { recovery } = snapshot;
   return {
     name: definition.name,
     active: true,
     pid: input.pid,
     health,
-    activity,
+    activity: activityOf(snapshot),
     sizeBytes: definition.sizeBytes,
     regionSizeBytes: definition.regionSizeBytes,
     regionCount,
@@ -76,16 +81,11 @@ export function reportStatus(input: StatusInput, ofEngine: EngineSnapshot): Mirr
     recoverableRegions: snapshot.recovery.regionsLeft,
     legs: legsOf(input, snapshot, problems),
     log: logOf(input, snapshot),
-    recovery: {
-      active: activity === 'recovering',
-      paused: recovery.paused,
-      doneRegions: snapshot.inSyncRegions,
-      totalRegions: regionCount,
-      bytesPerSecond: activity === 'recovering' ? recovery.bytesPerSecond : null,
-      etaSeconds: activity === 'recovering' ? recovery.etaSeconds : null,
-      throttle: recovery.throttle,
-    },
+    recovery: recoveryOf(snapshot, regionCount),
     check: checkStatusOf(input.check, snapshot.check),
+    checkSchedule: input.checkSchedule,
+    hooks: input.hooks,
+    recordErrors: [store.stateError, ...input.recordErrors].flatMap((one) => one?.message ?? []),
     mismatchedRegions: snapshot.differingRegions,
     unreadableRanges: snapshot.unreadable,
     lostRanges: snapshot.lost,
@@ -95,6 +95,19 @@ export function reportStatus(input: StatusInput, ofEngine: EngineSnapshot): Mirr
     standbys: store.standbys,
     io: ioOf(view, snapshot),
     attention: withFaults(input.faults, findAttention(input, snapshot, problems)),
+  };
+}
+
+function recoveryOf(snapshot: EngineSnapshot, regionCount: number): MirrorStatus['recovery'] {
+  const [{ recovery }, activity] = [snapshot, activityOf(snapshot)];
+  return {
+    active: activity === 'recovering',
+    paused: recovery.paused,
+    doneRegions: snapshot.inSyncRegions,
+    totalRegions: regionCount,
+    bytesPerSecond: activity === 'recovering' ? recovery.bytesPerSecond : null,
+    etaSeconds: activity === 'recovering' ? recovery.etaSeconds : null,
+    throttle: recovery.throttle,
   };
 }
 
@@ -206,18 +219,24 @@ function legsOf(
 const AWAITED = { state: 'out', letter: 'D', cause: 'is offline' } as const;
 const GOOD = { state: 'alive', letter: 'A', cause: null } as const;
 
-function logOf(
-  { definition, targets }: StatusInput,
-  { logFailed, logFailure }: EngineSnapshot,
-): LogStatus {
-  const { log, legs } = definition;
+function logOf(input: StatusInput, { logFailed, logFailure }: EngineSnapshot): LogStatus {
+  const { log } = input.definition;
   const path = logPlaceOf(log);
   if (logFailed) {
     const cause = formatErrno(logFailure ?? undefined);
     return { type: log.type, path, state: 'write-failed', letter: 'D', cause };
   }
-  const isLost = (targets[legs.length]?.leadsTo ?? 'same') !== 'same';
-  return { type: log.type, path, state: 'alive', letter: 'A', cause: isLost ? LOG_LOST : null };
+  return {
+    type: log.type,
+    path,
+    state: 'alive',
+    letter: 'A',
+    cause: isLogLost(input) ? LOG_LOST : null,
+  };
+}
+
+function isLogLost({ definition, targets }: StatusInput): boolean {
+  return (targets[definition.legs.length]?.leadsTo ?? 'same') !== 'same';
 }
 
 const LOG_LOST = 'the open file has no path any more, or another one';
@@ -334,14 +353,17 @@ const RELOADING = {
 };
 
 /** All legs work and are in sync. */
-function recordAttention(
-  { definition, store, checkError }: StatusInput,
-  snapshot: EngineSnapshot,
-): Attention {
+function recordAttention(input: StatusInput, snapshot: EngineSnapshot): Attention {
+  const { definition, store, checkError, recordErrors } = input;
+  if (isLogLost(input)) {
+    const status = `the dirty log cannot be written at ${logPlaceOf(definition.log)}: it was deleted, renamed or replaced`;
+    return { status, action: `mirrorctl log reattach ${definition.name}` };
+  }
   if (snapshot.lost.length > 0) return lostAttention(snapshot.lost);
   const { regions, hosts } = store.unconfirmed;
   if (regions === 0) {
-    return checkError === null ? slowLegAttention(definition, snapshot) : attentionTo(checkError);
+    const [error = checkError] = recordErrors;
+    return error === null ? slowLegAttention(definition, snapshot) : attentionTo(error);
   }
   const status = `not all legs have confirmed the latest writes of ${hosts.join(', ')}`;
   return { status, action: '' };

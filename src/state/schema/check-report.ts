@@ -18,6 +18,7 @@ import {
   nullable,
   object,
   oneOf,
+  optional,
   text,
 } from '../../json-reader.ts';
 import { throttle } from './throttle.ts';
@@ -83,6 +84,8 @@ const report = object({
   /** RFC 3339, both. */
   startedAt: text,
   updatedAt: text,
+  /** RFC 3339: the end of the last complete check, which may be an earlier one. */
+  completedAt: optional(text),
   first: count,
   next: count,
   end: count,
@@ -97,7 +100,9 @@ const report = object({
    */
   differing: listOf(count),
 });
-export type CheckReport = ValueOf<typeof report>;
+export type CheckReport = Omit<ValueOf<typeof report>, 'completedAt'> & {
+  readonly completedAt?: string | undefined;
+};
 
 export const checkReport: Reader<CheckReport> = converted(report, (value, at) => {
   const { first, next, end, regionCount, legs, repairFrom, differing } = value;
@@ -180,4 +185,14 @@ export function countMismatches({ differing }: CheckReport): number {
 /** False if the check found a mismatch or could not read a leg. */
 export function hasPassed({ different, unreadable }: CheckTally): boolean {
   return different + unreadable === 0;
+}
+
+/** It has tried all regions. One that a leg cannot read is skipped in every check. */
+export function isComplete({ state, first, end, regionCount, tally }: CheckReport): boolean {
+  return state === 'finished' && end - first === regionCount && tally.skipped <= tally.unreadable;
+}
+
+/** Null: there was none. Earlier versions do not write `completedAt`. */
+export function lastCompleteAt(found: CheckReport): string | null {
+  return found.completedAt ?? (isComplete(found) ? found.updatedAt : null);
 }

@@ -9,7 +9,11 @@ import type { Reader, ValueOf } from '../../json-reader.ts';
 import { count, JsonFault, matching, object, oneOf, recordOf, text } from '../../json-reader.ts';
 
 export const EVENT_NAMES = [
+  /** The alert: see alert-rule.ts. */
+  'health-changed',
   'activated',
+  /** The previous daemon of this machine has ended without a deactivation. */
+  'crashed',
   /** A leg was missing at the activation. */
   'degraded',
   'deactivated',

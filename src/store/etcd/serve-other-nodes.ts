@@ -10,6 +10,7 @@ import type { NodeSummary } from '../../cluster/rules/log-summary.ts';
 import type { Change, Put } from '../../cluster/rules/transaction.ts';
 import { all } from '../../cluster/rules/transaction.ts';
 import { decodeRequest, encodeAnswer, encodeError } from '../../control/protocol/messages.ts';
+import { isCompleteCheck } from '../../daemon/check/scheduled-checks.ts';
 import { notice } from '../../daemon/events/event-text.ts';
 import type { TenureHost } from '../../daemon/tenure.ts';
 import { untilLimit } from '../../daemon/time-limit.ts';
@@ -76,8 +77,12 @@ export class OtherNodes {
 
   publish(event: EngineEvent): void {
     const { node } = this;
+    // Its text has the command, which may contain a password.
+    if (event.event === 'hook-failed') return;
     const value = encodeEvent(withOrigin(event, node));
-    const key = `nodes/event/${node}/${event.number % EVENTS_STORED}`;
+    // The schedule of other machines needs that check until the next one.
+    const place = isCompleteCheck(event) ? 'check' : event.number % EVENTS_STORED;
+    const key = `nodes/event/${node}/${place}`;
     this.#published = this.#published.then(() => this.#put({ key, value }));
   }
 
@@ -131,7 +136,11 @@ export class OtherNodes {
     this.#answeredIds = [id, ...this.#answeredIds.slice(0, IDS_KEPT)];
     let line: string;
     try {
-      line = encodeAnswer(await host.answer(decodeRequest(unpackMessage(value))));
+      const answer = await host.answer(decodeRequest(unpackMessage(value)));
+      // Hooks stay on their machine.
+      line = encodeAnswer(
+        'status' in answer ? { status: { ...answer.status, hooks: null } } : answer,
+      );
     } catch (error) {
       const malformed = new MirrorError('CONTROL_REQUEST_MALFORMED', String(error));
       line = encodeError(error instanceof MirrorError ? error : malformed);

@@ -3,6 +3,7 @@
 import { Text } from 'ink';
 import { formatNodes } from '../../control/format-nodes.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import { formatPeriod } from '../../sizes.ts';
 import type { Dashboard } from '../dashboard.ts';
 import {
   formatElapsed,
@@ -146,7 +147,7 @@ function alertOf(dashboard: Dashboard): AlertText {
   if (attention.status === '') {
     return {
       meaning: 'faint',
-      problem: 'every region is in sync',
+      problem: `every region is in sync${describeUpkeep(status)}`,
       advice: describeClients(status),
     };
   }
@@ -155,6 +156,15 @@ function alertOf(dashboard: Dashboard): AlertText {
     problem: shortenLegPaths(attention.status, status),
     advice: (attention.action === '' && formatNodes(status)) || addKeys(dashboard, status),
   };
+}
+
+function describeUpkeep({ checkSchedule, hooks }: MirrorStatus): string {
+  const failed = hooks?.some(({ failure }) => failure !== null) ? '; a hook has failed' : '';
+  if (checkSchedule === null) return failed;
+  const { ageSeconds } = checkSchedule;
+  const last =
+    ageSeconds === null ? 'no complete check yet' : `last check ${formatPeriod(ageSeconds)} ago`;
+  return `; ${last}${failed}`;
 }
 
 function describeClients(status: MirrorStatus): string {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { writeStateFile } from '../../../src/state/state-file.ts';
 import { byteCount } from '../../../src/units.ts';
-import { RUNNING } from '../../control/protocol/mirror-status-example.ts';
+import { RUNNING, WITHOUT_SETTINGS } from '../../control/protocol/mirror-status-example.ts';
 import { HOME, recordOf, stateFileOf } from '../../state/example-definition.ts';
 import { Bench } from '../run-command.ts';
 
@@ -19,6 +19,7 @@ test('show prints status, definition, state file and paths', async () => {
   expect(code).toBe(0);
   expect(document).toEqual({
     ...RUNNING,
+    ...WITHOUT_SETTINGS,
     name: 'home',
     attached: null,
     waiting: null,

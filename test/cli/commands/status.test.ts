@@ -15,7 +15,7 @@ import type { MirrorStatus, ObservedStatus } from '../../../src/control/protocol
 import { MirrorError } from '../../../src/errors.ts';
 import { lockMirror } from '../../../src/state/mirror-lock.ts';
 import { byteCount } from '../../../src/units.ts';
-import { OBSERVED } from '../../control/protocol/mirror-status-example.ts';
+import { OBSERVED, WITHOUT_SETTINGS } from '../../control/protocol/mirror-status-example.ts';
 import { HOME } from '../../state/example-definition.ts';
 import { attachLoop, noLoopDevices, testUnless } from '../../storage/scratch-devices.ts';
 import { MemoryTerminal } from '../../tui/terminal/memory-terminal.ts';
@@ -57,6 +57,7 @@ test('formatStatus shows a recovery', () => {
     '  status: leg b.img failed a write',
     '  action: check b.img',
     'recovery: 29.6 % of 64 MiB, 212 MiB/s, 0:00:13 to go',
+    '    size: 64 MiB',
     '    legs: INDEX  LEG          STATE         READ  WRITE  SYNC  FLUSH',
     '          0      /data/a.img  alive            0      0     0      0  primary',
     '          1      /data/b.img  write-failed     0      1     0      0',
@@ -84,9 +85,10 @@ test('formatStatus shows the block device and where it is mounted', () => {
 });
 
 test('formatStatus leaves out empty lines for a healthy mirror', () => {
-  expect(formatStatus({ ...OBSERVED, exports: [] }).slice(0, 3)).toEqual([
+  expect(formatStatus({ ...OBSERVED, exports: [] }).slice(0, 4)).toEqual([
     '  mirror: m0',
     '   state: OK (process 4711)',
+    '    size: 64 MiB',
     '    legs: INDEX  LEG          STATE  READ  WRITE  SYNC  FLUSH',
   ]);
 });
@@ -164,10 +166,12 @@ test('the status of an active mirror comes from its daemon, in all formats', asy
     schema: 'mirrorctl.status/1',
     observedAt: '2026-01-02T03:04:05.678Z',
     invalid: [],
-    mirrors: [RECOVERING],
+    mirrors: [{ ...RECOVERING, ...WITHOUT_SETTINGS }],
   });
   expect((await bench.run('status', '--format', 'json')).out).toBe(`${JSON.stringify(document)}\n`);
-  expect((await bench.run('status')).out).toBe(`${formatStatus(RECOVERING).join('\n')}\n`);
+  expect((await bench.run('status')).out).toBe(
+    `${formatStatus({ ...RECOVERING, ...WITHOUT_SETTINGS }).join('\n')}\n`,
+  );
   expect((await bench.run('status', '--format', 'dm')).out).toBe(
     'm0: 0 131072 mirror 2 /data/a.img /data/b.img 38/128 1 AD 3 disk /data/m0.log A\n',
   );

@@ -192,9 +192,12 @@ test('the letter and the state of a leg must agree', () => {
 
 test('a status without one of its keys is refused, except those that older daemons lack', () => {
   const added = [
+    'checkSchedule',
     'clients',
+    'hooks',
     'lostRanges',
     'nodes',
+    'recordErrors',
     'recoverableRegions',
     'standbys',
     'unreadableRanges',

@@ -42,6 +42,9 @@ export const RUNNING: MirrorStatus = {
     throttle: null,
   },
   check: null,
+  checkSchedule: null,
+  hooks: null,
+  recordErrors: [],
   mismatchedRegions: 0,
   unreadableRanges: [],
   lostRanges: [],
@@ -64,4 +67,16 @@ export const RUNNING: MirrorStatus = {
   attention: { status: '', action: '' },
 };
 
-export const OBSERVED: ObservedStatus = { ...RUNNING, attached: null, waiting: null };
+export const OBSERVED: ObservedStatus = {
+  ...RUNNING,
+  attached: null,
+  waiting: null,
+  shouldBeActive: false,
+};
+
+/** What a command adds for a mirror without settings, if its daemon does not know these keys. */
+export const WITHOUT_SETTINGS = {
+  checkSchedule: { lastCompleteAt: null, ageSeconds: null, everySeconds: null, dueAt: null },
+  hooks: [],
+  shouldBeActive: false,
+};

@@ -1,0 +1,76 @@
+/** Starts a check of an active mirror when one is due (state/schema/check-schedule.ts) and possible. */
+import type { CheckRequest } from '../../control/protocol/messages.ts';
+import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { CheckSchedule } from '../../control/protocol/upkeep-status.ts';
+import type { CheckReport } from '../../state/schema/check-report.ts';
+import { isComplete, lastCompleteAt } from '../../state/schema/check-report.ts';
+import { checkDueMs } from '../../state/schema/check-schedule.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { EngineEvent } from '../../state/schema/event.ts';
+import type { Settings } from '../../state/schema/settings/setting-table.ts';
+
+export interface ScheduleFacts {
+  readonly report: CheckReport | null;
+  /** Null: no checks are scheduled. */
+  readonly everyMs: number | null;
+  readonly firstActiveMs: number | null;
+  /** The ends of the complete checks of other machines. */
+  readonly elsewhereMs: readonly number[];
+}
+
+/** Null if the mirror is not checked by itself: one leg has nothing to be compared with. */
+export function checkEveryMs(
+  settings: Settings,
+  { legs }: MirrorDefinition,
+  isReadOnly: boolean,
+): number | null {
+  return isReadOnly || legs.length < 2 ? null : settings['check-every'];
+}
+
+export function describeSchedule(facts: ScheduleFacts, nowMs: number): CheckSchedule {
+  const { report, everyMs, firstActiveMs, elsewhereMs } = facts;
+  const hereMs = Date.parse((report && lastCompleteAt(report)) ?? '');
+  const completeMs = [hereMs, ...elsewhereMs].filter(Number.isFinite);
+  const lastMs = completeMs.length === 0 ? null : Math.max(...completeMs);
+  const startMs = firstActiveMs ?? lastMs;
+  const brokenOffMs = report !== null && isBrokenOff(report) ? Date.parse(report.updatedAt) : null;
+  const dueMs =
+    everyMs === null || startMs === null
+      ? null
+      : checkDueMs({ everyMs, firstActiveMs: startMs, completeMs, brokenOffMs }, nowMs);
+  return {
+    lastCompleteAt: lastMs === null ? null : new Date(lastMs).toISOString(),
+    ageSeconds: lastMs === null ? null : Math.max(0, Math.floor((nowMs - lastMs) / 1000)),
+    everySeconds: everyMs === null ? null : everyMs / 1000,
+    dueAt: dueMs === null ? null : new Date(dueMs).toISOString(),
+  };
+}
+
+function isBrokenOff(report: CheckReport): boolean {
+  const { state, first, end, regionCount } = report;
+  if (state === 'finished') return end - first === regionCount && !isComplete(report);
+  return state === 'stopped' || state === 'paused';
+}
+
+export function isCompleteCheck({ event, fields }: EngineEvent): boolean {
+  const { complete } = fields;
+  return event === 'check-finished' && complete === 'yes';
+}
+
+/** Continues a paused check of all regions, and never repairs. Null: none is due or possible. */
+export function findDueCheck(status: MirrorStatus, nowMs: number): CheckRequest | null {
+  const { checkSchedule, health, activity, legs, nodes, standbys, regionCount } = status;
+  const isDue = Date.parse(checkSchedule?.dueAt ?? '') <= nowMs;
+  const good = legs.filter(({ letter, outOfSyncRegions }) => letter !== 'D' && !outOfSyncRegions);
+  const isIdle = activity === 'idle' && health !== 'failed' && status.inSyncRegions !== null;
+  // All machines see the same list, so one of them checks.
+  const users = nodes.filter(
+    ({ alive, node }) => alive && standbys.every((one) => one.node !== node),
+  );
+  const isOurTurn =
+    status.log.type !== 'etcd' ||
+    (users[0]?.local === true && users.every(({ claimedRegions }) => claimedRegions === 0));
+  if (!isDue || !isIdle || !isOurTurn || good.length < 2) return null;
+  const whole = { first: 0, end: regionCount };
+  return { ask: 'startCheck', ...whole, repairFrom: null, throttle: null, anew: false };
+}

@@ -1,0 +1,94 @@
+/** What the event `health-changed` says: its text alone is a complete message. */
+import { hostname } from 'node:os';
+import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import { printable } from '../../printable.ts';
+import type { AlertReason, Observation } from '../../state/schema/alert-rule.ts';
+import type { EngineEvent } from '../../state/schema/event.ts';
+import type { Alert, ReportedHealth } from '../../state/schema/health-record.ts';
+import type { Notice } from './event-text.ts';
+import { notice } from './event-text.ts';
+
+export interface Condition extends Observation {
+  readonly cause: string;
+  readonly action: string;
+}
+
+const trouble = (path: string): string => `trouble with ${path}`;
+/** A leg that is lost after bad sectors is a further problem; the reverse is not. */
+const loss = (path: string): string[] => [trouble(path), `loss of ${path}`];
+
+function problemsOfLeg({ path, letter, cause }: LegStatus): string[] {
+  if (cause === null) return [];
+  return letter === 'A' || letter === 'R' ? [trouble(path)] : loss(path);
+}
+
+/** The leg may be back in sync before the next look at the status. */
+export function isLossOfLeg({ event }: EngineEvent): boolean {
+  return ['leg-failed', 'leg-repair', 'leg-timeout', 'leg-lost-data'].includes(event);
+}
+
+/** What is wrong besides the legs: by the name of the problem, its description. */
+function otherProblems(status: MirrorStatus): (readonly [string, string])[] {
+  const { log, mismatchedRegions, unreadableRanges, lostRanges, recordErrors } = status;
+  const found = [
+    ['log', log.letter === 'A' && log.cause === null ? null : 'the dirty log cannot be written'],
+    ['mismatch', (mismatchedRegions ?? 0) > 0 ? 'the legs differ' : null],
+    [
+      'bytes',
+      (unreadableRanges ?? []).length + lostRanges.length > 0 ? 'some bytes cannot be read' : null,
+    ],
+    ['records', recordErrors[0] ?? null],
+  ] as const;
+  return found.flatMap(([name, text]) => (text === null ? [] : [[name, text] as const]));
+}
+
+/** `losses`: the texts of recent events for which `isLossOfLeg` holds, by the path of the leg. */
+export function conditionOf(status: MirrorStatus, losses: ReadonlyMap<string, string>): Condition {
+  const { health, legs, attention } = status;
+  if (health === 'ok' && losses.size === 0) {
+    return { health, problems: [], healing: [], cause: 'all legs are in sync', action: '' };
+  }
+  const others = otherProblems(status);
+  const problems = [
+    ...legs.flatMap(problemsOfLeg),
+    ...[...losses.keys()].flatMap(loss),
+    ...others.map(([name]) => name),
+  ];
+  // `attention` names only the most important problem.
+  const further = [
+    ...legs.map(({ path, cause }) => (cause === null ? losses.get(path) : `leg ${path} ${cause}`)),
+    ...others.map(([, text]) => text),
+  ].filter((text = '') => !attention.status.includes(text));
+  return {
+    health: health === 'failed' || losses.size === 0 ? health : 'degraded',
+    problems: [...new Set(problems)],
+    healing: legs.flatMap(({ path, outOfSyncRegions }) => (outOfSyncRegions ? loss(path) : [])),
+    cause: [attention.status, ...further].filter((text) => text !== '').join('; '),
+    action: attention.action || `mirrorctl status ${status.name}`,
+  };
+}
+
+/** No daemon serves the mirror, although one should. */
+export function withoutDaemon(cause: string, action: string): Condition {
+  return { health: 'failed', problems: ['daemon'], healing: [], cause, action };
+}
+
+/** One line, so that it can be the subject of a mail. */
+export function wordAlert(
+  mirror: string,
+  { health, cause, action }: Pick<Condition, 'health' | 'cause' | 'action'>,
+  previous: ReportedHealth,
+  reason: AlertReason | 'test',
+): Pick<Alert, 'health' | 'text' | 'fields'> {
+  const [host, now] = [hostname(), health.toUpperCase()];
+  const state =
+    previous === health ? `is still ${now}` : `is ${now}, was ${previous.toUpperCase()}`;
+  const head = `mirror ${mirror} on ${host}${reason === 'test' ? '' : ` ${state}`}`;
+  const text = `${head}: ${cause}${action === '' ? '' : `. Next step: ${action}`}`;
+  const fields = { health, previous, reason, host, cause, action };
+  return { health, text: printable(text), fields };
+}
+
+export function alertNotice({ health, text, fields }: ReturnType<typeof wordAlert>): Notice {
+  return notice('health-changed', health === 'ok' ? 'good' : 'bad', text, fields);
+}

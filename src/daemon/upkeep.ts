@@ -1,0 +1,171 @@
+/**
+ * Lets an active mirror look after itself. It reads its own status after each event and every few
+ * seconds, so the alert and `status` cannot disagree:
+ *
+ *   status ─┬─▶ state/schema/alert-rule.ts ─▶ the event `health-changed`
+ *           └─▶ check/scheduled-checks.ts ──▶ a check
+ */
+import { setTimeout } from 'node:timers/promises';
+import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
+import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import { expected, MirrorError } from '../errors.ts';
+import { AlertRule } from '../state/schema/alert-rule.ts';
+import type { CheckReport } from '../state/schema/check-report.ts';
+import type { EngineEvent } from '../state/schema/event.ts';
+import {
+  checkEveryMs,
+  describeSchedule,
+  findDueCheck,
+  isCompleteCheck,
+} from './check/scheduled-checks.ts';
+import { conditionOf, isLossOfLeg, withoutDaemon } from './events/alert-text.ts';
+import type { Alerts } from './events/alerts.ts';
+import type { Notice } from './events/event-text.ts';
+import { notice } from './events/event-text.ts';
+import { RecordErrors } from './status/record-errors.ts';
+import type { UpkeepFacts } from './status/status-report.ts';
+import type { Tenure } from './tenure.ts';
+
+const TICK_MS = 250;
+/** Without an event. With a log in etcd, each look reads that log. */
+const TICKS_PER_LOOK = 20;
+
+interface UpkeepHost {
+  status(): Promise<MirrorStatus>;
+  answer(request: ControlRequest): Promise<ControlAnswer>;
+  report(notice: Notice): void;
+}
+
+export class Upkeep {
+  readonly alerts: Alerts;
+  readonly #tenure: Tenure;
+  readonly #host: UpkeepHost;
+  readonly #rule = new AlertRule();
+  readonly #records = new RecordErrors();
+  /** See `conditionOf`. They count until the rule has decided. */
+  readonly #losses = new Map<string, string>();
+  /** The last complete check of each other machine. */
+  readonly #checkedElsewhere = new Map<unknown, number>();
+  #phase: 'starting' | 'serving' | 'stopping' | 'ended' = 'starting';
+  #hasNews = true;
+  /** The store had a problem at the last look. */
+  #hadStoreProblem = false;
+
+  constructor(tenure: Tenure, alerts: Alerts, host: UpkeepHost) {
+    this.#tenure = tenure;
+    this.alerts = alerts;
+    this.#host = host;
+    tenure.request.settings.onChange(({ hooks }) => {
+      alerts.hooks.current = hooks;
+      alerts.file.update({ alertCommands: alerts.hooks.alertCommands });
+      this.#hasNews = true;
+    });
+  }
+
+  /** The mirror serves. Resolves when it stops. */
+  async run(): Promise<void> {
+    this.#begin();
+    for (let tick = 0; ; tick += 1) {
+      await setTimeout(TICK_MS, null, { ref: false });
+      if (this.#phase !== 'serving') return;
+      if (this.#hasNews || this.#rule.isSettling || tick % TICKS_PER_LOOK === 0) {
+        // At first, the checks of other machines are not known yet.
+        await this.#look(tick >= TICKS_PER_LOOK || this.#tenure.markedByOthers === null);
+      }
+    }
+  }
+
+  noteEvent(event: EngineEvent): void {
+    const { path } = event.fields;
+    if (isLossOfLeg(event)) this.#losses.set(String(path), event.text);
+    this.#hasNews = true;
+  }
+
+  noteOthersEvents(events: readonly EngineEvent[]): void {
+    for (const { at, fields } of events.filter(isCompleteCheck)) {
+      const { node } = fields;
+      this.#checkedElsewhere.set(node, Date.parse(at));
+    }
+  }
+
+  describe(report: CheckReport | null): UpkeepFacts {
+    const { request, table, isReadOnly } = this.#tenure;
+    const facts = {
+      report,
+      everyMs: checkEveryMs(request.settings.current, table.definition, isReadOnly),
+      firstActiveMs: this.alerts.file.read().firstActiveMs,
+      elsewhereMs: [...this.#checkedElsewhere.values()],
+    };
+    return {
+      hooks: this.alerts.describeHooks(),
+      checkSchedule: describeSchedule(facts, Date.now()),
+      recordErrors: this.#records.find(request.paths, table.definition),
+    };
+  }
+
+  /** The deactivation begins. `status` lacks what the store knows. */
+  stop(status: MirrorStatus): void {
+    if (this.#phase !== 'serving') return;
+    this.#phase = 'stopping';
+    if (!this.#hadStoreProblem) this.#judge(status, true);
+  }
+
+  /** The mirror is deactivated, and still locked. */
+  end(): void {
+    if (this.#phase === 'ended') return;
+    this.#phase = 'ended';
+    this.alerts.file.update({ isOpen: false });
+    this.alerts.file.recordDeactivation();
+  }
+
+  /** An error ends the daemon. The command reports one before the mirror serves. */
+  fail(error: unknown): void {
+    if (this.#phase === 'starting' || this.#phase === 'ended') return;
+    this.#phase = 'ended';
+    const { name } = this.#tenure.request;
+    const known = error instanceof MirrorError ? error : null;
+    if (known?.code === 'NODE_FENCED') this.alerts.file.update({ isOpen: false });
+    const cause = `its daemon has ended: ${known?.message ?? String(error)}`;
+    const condition = withoutDaemon(cause, known?.hint || `mirrorctl activate ${name} --detach`);
+    void this.alerts.send(condition, 'change', Date.now());
+  }
+
+  #begin(): void {
+    if (this.#phase !== 'starting') return;
+    this.#phase = 'serving';
+    const { file, hooks } = this.alerts;
+    const { isOpen, firstActiveMs } = file.read();
+    if (isOpen) this.#host.report(CRASHED);
+    file.update({
+      isOpen: true,
+      shouldBeActive: true,
+      firstActiveMs: firstActiveMs ?? Date.now(),
+      alertCommands: hooks.alertCommands,
+    });
+  }
+
+  async #look(mayCheck: boolean): Promise<void> {
+    this.#hasNews = false;
+    // An error means that the worker has ended.
+    const status = await this.#host.status().catch(expected);
+    if (status instanceof MirrorError || this.#phase !== 'serving') return;
+    this.#hadStoreProblem = status.recordErrors.length > 0 || status.inSyncRegions === null;
+    this.#judge(status, false);
+    const check = mayCheck ? findDueCheck(status, Date.now()) : null;
+    // It is refused during a change of the mirror, for example; the next look tries again.
+    if (check !== null) await this.#host.answer(check).catch(expected);
+  }
+
+  #judge(status: MirrorStatus, isLast: boolean): void {
+    const [condition, nowMs] = [conditionOf(status, this.#losses), Date.now()];
+    const reason = this.#rule.look(this.alerts.file.read().alert, condition, nowMs, isLast);
+    if (!this.#rule.isSettling) this.#losses.clear();
+    if (reason !== null) void this.alerts.send(condition, reason, nowMs);
+  }
+}
+
+const CRASHED = notice(
+  'crashed',
+  'warning',
+  'the previous daemon was not deactivated: it has crashed or was killed, or the machine has stopped',
+);

@@ -1,0 +1,169 @@
+/**
+ * Alerts without a daemon: of an activation that has failed, of a daemon that has died or hangs, and
+ * the test of the hooks.
+ */
+import type { ObservedStatus } from '../control/protocol/mirror-status.ts';
+import type { HookTest } from '../control/protocol/upkeep-status.ts';
+import type { Condition } from '../daemon/events/alert-text.ts';
+import { withoutDaemon } from '../daemon/events/alert-text.ts';
+import { Alerts } from '../daemon/events/alerts.ts';
+import { EventHooks, HOOK_LIMITS } from '../daemon/events/event-hooks.ts';
+import { EventLog } from '../daemon/events/event-log.ts';
+import type { Notice } from '../daemon/events/event-text.ts';
+import { notice } from '../daemon/events/event-text.ts';
+import { attempt, EXIT, expected, MirrorError } from '../errors.ts';
+import { bootId } from '../state/attachment-file.ts';
+import { readDefinition } from '../state/definition-file.ts';
+import { HealthFile } from '../state/health-file.ts';
+import { findDaemon } from '../state/mirror-lock.ts';
+import { findAlertReason, needsRetry } from '../state/schema/alert-rule.ts';
+import type { Hook } from '../state/schema/settings/setting-table.ts';
+import { readSettings } from '../state/settings-file.ts';
+import { askWaiting } from './ask-waiting.ts';
+import { ANSWER_MS_MAX } from './daemon-connection.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+import { readStatus } from './read-status.ts';
+
+const ASK_EVERY_MS = 500;
+/** Until then, the hook of another process may still run. */
+const RETRY_AFTER_MS = HOOK_LIMITS.runMsMax + 10_000;
+
+export interface SentAlert {
+  readonly text: string;
+  /** False: a hook has failed, or there is none. */
+  readonly delivered: boolean;
+}
+
+/** `given`: the hooks of an activation, with those of its flags. */
+function openAlerts(mirror: MirrorAccess, given: readonly Hook[] | null = null): Alerts {
+  const { paths, name, surroundings } = mirror;
+  const file = new HealthFile(paths, name);
+  const stored = attempt(() => readSettings(paths, readDefinition(paths, name)).hooks);
+  const last = file
+    .read()
+    .alertCommands.map((command): Hook => ({ event: 'health-changed', command }));
+  const report = (what: Notice): void =>
+    new EventLog(paths, name, mirror.isActiveHere(), (event) => hooks.run(event)).record(what);
+  const hooks = new EventHooks(
+    name,
+    given ?? (stored.ok ? stored.value : last),
+    surroundings.env,
+    (message) => report(notice('hook-failed', 'warning', message)),
+  );
+  return new Alerts(name, file, hooks, report);
+}
+
+/** Runs the hooks of an alert: in the daemon of this machine, if there is one. Throws HOOK_UNKNOWN. */
+export async function testAlert(mirror: MirrorAccess): Promise<readonly HookTest[]> {
+  const { paths, name } = mirror;
+  const hasDaemon = mirror.isActiveHere() && (await askWaiting(mirror)) === null;
+  const limitMs = HOOK_LIMITS.runMsMax + ANSWER_MS_MAX;
+  const tested = hasDaemon
+    ? (await mirror.ask({ ask: 'testAlert' }, 'tested', limitMs, 'here')).tested
+    : await openAlerts(mirror, readSettings(paths, readDefinition(paths, name)).hooks).test();
+  if (tested.length > 0) return tested;
+  const hint = `add one: mirrorctl set ${name} on.health-changed=COMMAND`;
+  throw new MirrorError('HOOK_UNKNOWN', `${name} has no hook for alerts`, { mirror: name }, hint);
+}
+
+/**
+ * For an activation that no person watches. `hooks`: null if the error came before they were known.
+ * A service that tries again each second causes one alert.
+ */
+export async function reportFailedActivation(
+  mirror: MirrorAccess,
+  error: unknown,
+  hooks: readonly Hook[] | null,
+): Promise<void> {
+  const { pid = process.pid } = findDaemon(mirror.paths, mirror.name) ?? {};
+  if (!(error instanceof MirrorError) || pid !== process.pid) return;
+  const { NOTIFY_SOCKET } = mirror.surroundings.env;
+  const isService = NOTIFY_SOCKET !== undefined;
+  const isNoFailure = ['MIRROR_ACTIVE', 'MIRROR_BUSY', 'MIRROR_UNKNOWN', 'INTERRUPTED'];
+  if (isNoFailure.includes(error.code) || (error.code === 'USAGE' && !isService)) return;
+  const alerts = openAlerts(mirror, hooks);
+  if (alerts.hooks.alertCommands.length === 0 && !isService) return;
+  alerts.file.update({ shouldBeActive: true });
+  const needsTerminal = error.exitCode === EXIT.usage || error.hint === '';
+  const action = needsTerminal ? `mirrorctl activate ${mirror.name} --detach` : error.hint;
+  const condition = withoutDaemon(`it cannot be activated: ${error.message}`, action);
+  await Promise.all([sendIfDue(mirror, alerts, condition), alerts.close()]);
+}
+
+/**
+ * Alerts if the mirror should be active and no daemon answers, or repeats an alert whose hook has
+ * failed. `startsAtBoot`: it should be active unless it was deactivated since the machine started.
+ */
+export async function reportAbsence(
+  mirror: MirrorAccess,
+  startsAtBoot: boolean,
+): Promise<SentAlert | null> {
+  const alerts = openAlerts(mirror);
+  const { file } = alerts;
+  const isAnswering = await daemonAnswers(mirror);
+  if (!isAnswering && startsAtBoot && file.read().deactivatedIn !== bootId()) {
+    file.update({ shouldBeActive: true });
+  }
+  const status =
+    !isAnswering && file.read().shouldBeActive ? await readStatus(mirror).catch(expected) : null;
+  // Read again, because a deactivation may have been in progress.
+  const { shouldBeActive, isOpen, alert } = file.read();
+  const condition = status && shouldBeActive ? explainAbsence(mirror.name, status, isOpen) : null;
+  const sent = condition && (await sendIfDue(mirror, alerts, condition));
+  const nowMs = mirror.surroundings.now().getTime();
+  if (sent !== null || alert === null || !needsRetry(alert, RETRY_AFTER_MS, nowMs)) return sent;
+  return await resultOf(alerts, alerts.repeat(alert, nowMs));
+}
+
+/** A daemon has no socket while it starts and stops. */
+async function daemonAnswers(mirror: MirrorAccess): Promise<boolean> {
+  const { now, sleep } = mirror.surroundings;
+  const endMs = now().getTime() + ANSWER_MS_MAX;
+  while (mirror.isActiveHere() && now().getTime() < endMs && (await askWaiting(mirror)) === null) {
+    const answer = await mirror
+      .ask({ ask: 'status' }, 'status', ANSWER_MS_MAX, 'here')
+      .catch(expected);
+    if (!(answer instanceof MirrorError)) return true;
+    await sleep(ASK_EVERY_MS);
+  }
+  return false;
+}
+
+/** Null: all is as it should be. */
+function explainAbsence(
+  name: string,
+  status: ObservedStatus | MirrorError,
+  hasCrashed: boolean,
+): Condition | null {
+  if (status instanceof MirrorError) return withoutDaemon(status.message, status.hint);
+  const { waiting, active, pid, health, attention } = status;
+  if (waiting !== null) {
+    const cause = `its activation waits ${waiting.reason}`;
+    return waiting.kind === 'machine' ? null : withoutDaemon(cause, waiting.action);
+  }
+  if (pid !== null) {
+    return health === 'unknown' ? withoutDaemon(attention.status, attention.action) : null;
+  }
+  if (active && !hasCrashed) return null;
+  const cause = [
+    hasCrashed ? 'its daemon has ended without a deactivation' : 'it is not active',
+    active ? 'another machine uses the mirror' : attention.status,
+  ];
+  const action = `mirrorctl activate ${name} --detach; to end these alerts: mirrorctl deactivate ${name}`;
+  return withoutDaemon(cause.filter((text) => text !== '').join('; '), action);
+}
+
+async function sendIfDue(
+  { surroundings }: MirrorAccess,
+  alerts: Alerts,
+  condition: Condition,
+): Promise<SentAlert | null> {
+  const nowMs = surroundings.now().getTime();
+  const reason = findAlertReason(alerts.file.read().alert, condition, nowMs);
+  return reason && (await resultOf(alerts, alerts.send(condition, reason, nowMs)));
+}
+
+async function resultOf({ file, hooks }: Alerts, sending: Promise<boolean>): Promise<SentAlert> {
+  const text = file.read().alert?.text ?? '';
+  return { text, delivered: (await sending) && hooks.alertCommands.length > 0 };
+}

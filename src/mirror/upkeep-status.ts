@@ -1,0 +1,32 @@
+/** Adds to a status what the files of this machine say about hooks, checks and its daemon. */
+import type { MirrorStatus, ObservedStatus } from '../control/protocol/mirror-status.ts';
+import { checkEveryMs, describeSchedule } from '../daemon/check/scheduled-checks.ts';
+import { describeHook } from '../daemon/events/alerts.ts';
+import { attempt } from '../errors.ts';
+import { readCheckFile } from '../state/check-file.ts';
+import { HealthFile } from '../state/health-file.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import { readSettings } from '../state/settings-file.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+
+/** What a daemon has answered stays. One of an earlier version schedules no checks. */
+export function withUpkeep(
+  { paths, name, surroundings }: MirrorAccess,
+  definition: MirrorDefinition,
+  status: MirrorStatus,
+): MirrorStatus & Pick<ObservedStatus, 'shouldBeActive'> {
+  const { shouldBeActive, firstActiveMs, hookFailures } = new HealthFile(paths, name).read();
+  const read = attempt(() => readSettings(paths, definition));
+  const settings = read.ok ? read.value : null;
+  const hooks =
+    status.hooks ?? settings?.hooks.map((hook) => describeHook(hook, hookFailures, null)) ?? null;
+  if (status.checkSchedule !== null) return { ...status, hooks, shouldBeActive };
+  const { report } = readCheckFile(paths, definition);
+  const everyMs =
+    status.active || settings === null
+      ? null
+      : checkEveryMs(settings, definition, definition.readOnly);
+  const facts = { report, everyMs, firstActiveMs, elsewhereMs: [] };
+  const checkSchedule = describeSchedule(facts, surroundings.now().getTime());
+  return { ...status, hooks, checkSchedule, shouldBeActive };
+}

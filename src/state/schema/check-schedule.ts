@@ -1,0 +1,30 @@
+/** Decides when the next scheduled check is due. Times are milliseconds of the wall clock. */
+
+/** After a check that was stopped, paused or incomplete, unless checks are more frequent. */
+const POSTPONE_MS = 24 * 3_600_000;
+/** The clocks of machines differ. A time that is further ahead comes from a clock that was wrong. */
+const AHEAD_MS_MAX = 3_600_000;
+
+export interface CheckTimes {
+  readonly everyMs: number;
+  /** Counts while there was no complete check. */
+  readonly firstActiveMs: number;
+  /** The ends of complete checks, on any machine. */
+  readonly completeMs: readonly number[];
+  /** When the last check was stopped or paused, or ended with regions skipped; null: it was not. */
+  readonly brokenOffMs: number | null;
+}
+
+/** A wrong clock causes a check too many, and never delays one. */
+export function checkDueMs(times: CheckTimes, nowMs: number): number {
+  const { everyMs, firstActiveMs, completeMs, brokenOffMs } = times;
+  const after = (starts: readonly number[], waitMs: number): number[] =>
+    starts.filter((start) => start <= nowMs + AHEAD_MS_MAX).map((start) => start + waitMs);
+  const regular = after(completeMs.length > 0 ? completeMs : [firstActiveMs], everyMs);
+  const postponed = after(
+    brokenOffMs === null ? [] : [brokenOffMs],
+    Math.min(everyMs, POSTPONE_MS),
+  );
+  const limits = [...regular, ...postponed];
+  return limits.length === 0 ? nowMs : Math.max(...limits);
+}
