@@ -8,6 +8,7 @@
  * get errors until `detach`. If this process is killed, the block device remains; `attach` then takes
  * it over.
  */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -19,6 +20,7 @@ import { quoted } from '../printable.ts';
 import { readAttachment, writeAttachment } from '../state/attachment-file.ts';
 import { findStartTicks, readClients } from '../state/clients-file.ts';
 import { readDefinition } from '../state/definition-file.ts';
+import { locateSockets } from '../state/locate-daemon.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { fuseDiskPath, messagesPath, nbdSocketPath } from '../state/paths.ts';
 import { ATTACHED_DEVICE } from '../state/schema/waiting-clients.ts';
@@ -40,8 +42,9 @@ export async function keepAttached(
   parent: DaemonParent,
 ): Promise<void> {
   const isReady = (device: string) => parent.reportServing({ exports: [device], notes: [] });
-  if (checkDriver() !== null) return await keepFuseFile(paths, name, isReady);
-  const address = { path: nbdSocketPath(paths, name) };
+  const located = locateSockets(paths, name);
+  if (checkDriver() !== null) return await keepFuseFile(located, name, isReady);
+  const address = { path: nbdSocketPath(located, name) };
   const connected = (index: number): void => {
     link(devicePath(name), `../nbd${index}`);
     isReady(devicePath(name));

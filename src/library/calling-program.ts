@@ -1,8 +1,10 @@
 /** What a `Mirror` uses of the program that has imported the library. */
+
 import { readlinkSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { MirrorError } from '../errors.ts';
 import type { Surroundings } from '../mirror/surroundings.ts';
+import { locateMirror } from '../state/locate-daemon.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { findStatePaths } from '../state/paths.ts';
 
@@ -11,13 +13,19 @@ export interface CallingProgram extends Pick<Surroundings, 'env' | 'cwd'> {
   readonly paths: StatePaths;
 }
 
-export function callingProgram(stateDir: string | null): CallingProgram {
+/** `name`: of a mirror that exists already, which may be in another directory of this user. */
+export function callingProgram(stateDir: string | null, name?: string): CallingProgram {
   // These are meant for the program, not for a daemon: its loaders, its debugger, its service.
   const { NODE_OPTIONS: _options, NOTIFY_SOCKET: _socket, ...inherited } = process.env;
   // As in bin/mirrorctl.
   const env = { UV_THREADPOOL_SIZE: '16', ...inherited };
   const cwd = workingDirectory();
-  return { env, cwd, paths: findStatePaths({ stateDir, env, cwd, uid: process.geteuid?.() ?? 0 }) };
+  const inputs = { stateDir, env, cwd, uid: process.geteuid?.() ?? 0 };
+  return {
+    env,
+    cwd,
+    paths: name === undefined ? findStatePaths(inputs) : locateMirror(inputs, name),
+  };
 }
 
 /** Unlike `process.cwd()`, it does not fail if the directory was removed. */

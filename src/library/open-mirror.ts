@@ -46,8 +46,9 @@ export async function createMirror(
 
 /** Throws MIRROR_UNKNOWN if the state directory has no such mirror. */
 export async function openMirror(name: string, options: OpenOptions = {}): Promise<Mirror> {
-  const program = callingProgram(readArgument(options, 'options', openOptions).stateDir);
-  readDefinition(program.paths, readArgument(name, 'name', text));
+  const { stateDir } = readArgument(options, 'options', openOptions);
+  const program = callingProgram(stateDir, readArgument(name, 'name', text));
+  readDefinition(program.paths, name);
   return new LibraryMirror(program, name);
 }
 

@@ -1,9 +1,11 @@
 /** Reaches an activation on this machine that still waits (daemon/activation-wait.ts). */
+
 import { existsSync } from 'node:fs';
 import { askDaemon, requireAnswer } from '../control/client.ts';
 import type { ControlRequest } from '../control/protocol/messages.ts';
 import type { WaitingActivation } from '../control/protocol/waiting-activation.ts';
 import { MirrorError } from '../errors.ts';
+import { locateSockets } from '../state/locate-daemon.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { waitingSocketPath } from '../state/paths.ts';
@@ -20,7 +22,7 @@ export async function askWaiting(
   { paths, name }: NamedMirror,
   request: ControlRequest = { ask: 'status' },
 ): Promise<WaitingActivation | null> {
-  const socket = waitingSocketPath(paths, name);
+  const socket = waitingSocketPath(locateSockets(paths, name), name);
   if (!existsSync(socket)) return null;
   try {
     return requireAnswer(name, await askDaemon(socket, request, ANSWER_MS_MAX), 'waiting').waiting;

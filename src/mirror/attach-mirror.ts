@@ -5,6 +5,7 @@
  *
  * The attacher is `mirrorctl attach` in a process of its own; see attach/attacher.ts.
  */
+
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { devicePath, kernelName } from '../attach/attacher.ts';
@@ -15,6 +16,7 @@ import { MirrorError } from '../errors.ts';
 import { quoted } from '../printable.ts';
 import { readAttachment, removeAttachment, writeAttachment } from '../state/attachment-file.ts';
 import { readDefinition } from '../state/definition-file.ts';
+import { locateSockets } from '../state/locate-daemon.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
 import { fuseDiskPath } from '../state/paths.ts';
 import { findMountPoint } from '../storage/open/device-holders.ts';
@@ -40,7 +42,7 @@ export async function prepareAttachment(
   readDefinition(paths, name);
   const obstacle = findObstacle();
   const wanted: AttachedDevice = {
-    device: obstacle === null ? devicePath(name) : fuseDiskPath(paths, name),
+    device: obstacle === null ? devicePath(name) : fuseDiskPath(locateSockets(paths, name), name),
     mountPoint: directory === null ? null : path.resolve(surroundings.cwd, directory),
   };
   checkMount(name, wanted, obstacle);

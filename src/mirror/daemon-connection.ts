@@ -7,6 +7,7 @@ import { ControlClient } from '../control/client.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
 import { MirrorError } from '../errors.ts';
 import { readDefinition } from '../state/definition-file.ts';
+import { locateSockets } from '../state/locate-daemon.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { checkMirrorName, controlSocketPath } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
@@ -45,7 +46,7 @@ export class DaemonConnection {
     this.#name = name;
     this.#timeoutMs = timeoutMs;
     this.#mayAskOthers = !isLocalOnly;
-    this.#local = new ControlClient(controlSocketPath(paths, name), timeoutMs);
+    this.#local = new ControlClient(controlSocketPath(locateSockets(paths, name), name), timeoutMs);
   }
 
   /** The definition may be damaged or missing; only if there is no daemon, its error is thrown. */

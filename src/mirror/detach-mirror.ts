@@ -6,8 +6,9 @@
  * Programs cannot be stopped while they wait for a mirror that is not active. So then the device is
  * disconnected first, which lets their requests fail.
  */
+
 import { closeSync, constants, openSync, rmSync, statSync } from 'node:fs';
-import { kernelName } from '../attach/attacher.ts';
+import { devicePath, kernelName } from '../attach/attacher.ts';
 import { disconnectKernelDevice, findKernelDevice } from '../attach/kernel-device.ts';
 import { runMount } from '../attach/run-mount.ts';
 import type { ConnectedClient } from '../control/protocol/mirror-status.ts';
@@ -15,7 +16,6 @@ import { MirrorError } from '../errors.ts';
 import type { Attachment } from '../state/attachment-file.ts';
 import { readAttachment, removeAttachment } from '../state/attachment-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
-import { fuseDiskPath } from '../state/paths.ts';
 import { describeHolder, findMountPoint, loopDevicesOver } from '../storage/open/device-holders.ts';
 import type { DeviceIdentity } from '../storage/open/device-identity.ts';
 import { deviceNumber, identityOf, readSysfs, statOf } from '../storage/open/device-identity.ts';
@@ -72,7 +72,7 @@ async function detach(
     if (mountPoint !== null) await runMount(UNMOUNT_HINT, 'umount', mountPoint);
   };
   if (isActive) await unmount();
-  if (device !== fuseDiskPath(paths, name)) disconnect(name, device, isActive);
+  if (device === devicePath(name)) disconnect(name, device, isActive);
   else if (isMountedFile(device)) await runMount(UNMOUNT_HINT, 'fusermount3', '-u', device);
   if (!isActive) await unmount();
   for (let waited = 0; waited < ATTACHER_MS_MAX; waited += CHECK_EVERY_MS) {

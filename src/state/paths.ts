@@ -5,6 +5,8 @@
  *   STATE_DIR/NAME.state.json   state file            RUNTIME_DIR/NAME.nbd       NBD socket
  *   STATE_DIR/NAME.lock         activation lock       RUNTIME_DIR/NAME.disk      file of nbdfuse
  *   STATE_DIR/NAME.settings     settings of this machine
+ *   STATE_DIR/NAME.set-lock     lock of the command that changes them
+ *   STATE_DIR/NAME.renamed      definition of a rename that is in progress
  *   STATE_DIR/NAME.attached     what `attach` has done, for `detach`
  *   STATE_DIR/NAME.attach-lock  lock of the process that keeps the device connected
  *   STATE_DIR/NAME.clients      clients that use the mirror or wait for it
@@ -24,8 +26,9 @@
  *
  * The directories of root do not depend on the XDG variables, because sudo may pass on those of the
  * user. A relative path in an XDG variable is ignored (XDG Base Directory Specification 0.8).
+ * locate-daemon.ts finds the directories of mirrors that another environment has activated.
  */
-import { chmodSync, mkdirSync, statSync } from 'node:fs';
+import { chmodSync, lstatSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { MirrorError } from '../errors.ts';
 import { reasonOf } from './file-errors.ts';
@@ -48,17 +51,22 @@ export interface PathInputs {
 export function findStatePaths({ stateDir, env, cwd, uid }: PathInputs): StatePaths {
   const { MIRRORCTL_STATE_DIR, XDG_STATE_HOME, XDG_RUNTIME_DIR } = env;
   const named = stateDir ?? (MIRRORCTL_STATE_DIR || null);
-  if (named !== null) {
-    const resolved = path.resolve(cwd, named);
-    return { stateDir: resolved, runtimeDir: path.join(resolved, 'run') };
-  }
+  if (named !== null) return withOwnSockets({ stateDir: path.resolve(cwd, named) });
   if (uid === 0) return { stateDir: '/var/lib/mirrorctl', runtimeDir: '/run/mirrorctl' };
   const found = path.join(absolute(XDG_STATE_HOME) ?? homeState(env), 'mirrorctl');
   const runtime = absolute(XDG_RUNTIME_DIR);
-  return {
-    stateDir: found,
-    runtimeDir: runtime === null ? path.join(found, 'run') : path.join(runtime, 'mirrorctl'),
-  };
+  if (runtime === null) return withOwnSockets({ stateDir: found });
+  return { stateDir: found, runtimeDir: path.join(runtime, 'mirrorctl') };
+}
+
+/** With the runtime directory that needs no variable. */
+export function withOwnSockets({ stateDir }: Pick<StatePaths, 'stateDir'>): StatePaths {
+  return { stateDir, runtimeDir: path.join(stateDir, 'run') };
+}
+
+/** In the default state directory of a home: a link to the one in XDG_STATE_HOME. */
+export function signpostPath(HOME: string | undefined): string | null {
+  return absolute(HOME) === null ? null : path.join(homeState({ HOME }), 'mirrorctl', 'elsewhere');
 }
 
 function homeState({ HOME }: PathInputs['env']): string {
@@ -83,6 +91,10 @@ export const stateFilePath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.state.json`);
 export const settingsPath = ({ stateDir }: StatePaths, name: string): string =>
   path.join(stateDir, `${name}.settings`);
+export const settingsLockPath = ({ stateDir }: StatePaths, name: string): string =>
+  path.join(stateDir, `${name}.set-lock`);
+export const renamedPath = ({ stateDir }: StatePaths, name: string): string =>
+  path.join(stateDir, `${name}.renamed`);
 export const activationLockPath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.lock`);
 export const attachmentPath = ({ stateDir }: StatePaths, name: string) =>
@@ -153,7 +165,26 @@ export function isMirrorName(name: string): boolean {
 export function makeRuntimeDirectory({ runtimeDir }: StatePaths): void {
   makeDirectory(runtimeDir);
   refuseForeign(runtimeDir);
-  chmodSync(runtimeDir, 0o700);
+  // Another mirror may have opened its socket to others.
+  if ((statSync(runtimeDir).mode & 0o777) !== SEARCHABLE) chmodSync(runtimeDir, 0o700);
+}
+
+const SEARCHABLE = 0o711;
+
+/**
+ * Lets others reach the sockets whose modes admit them. A state directory around the runtime directory
+ * is opened, too, unless that would expose a file.
+ */
+export function openRuntimeDirectory({ stateDir, runtimeDir }: StatePaths): void {
+  chmodSync(runtimeDir, SEARCHABLE);
+  if (path.dirname(runtimeDir) !== stateDir) return;
+  const others = readdirSync(stateDir).map((file) => path.join(stateDir, file));
+  const isExposed = (file: string): boolean => {
+    const found = lstatSync(file, { throwIfNoEntry: false });
+    return file !== runtimeDir && found?.isSymbolicLink() === false && (found.mode & 0o077) !== 0;
+  };
+  const isPrivate = (statSync(stateDir).mode & 0o777) === 0o700;
+  if (isPrivate && !others.some(isExposed)) chmodSync(stateDir, SEARCHABLE);
 }
 
 /**

@@ -3,6 +3,7 @@
 import { MirrorError } from '../../errors.ts';
 import { Mirror } from '../../mirror/mirror.ts';
 import { listMirrors } from '../../state/definition-file.ts';
+import { locateMirror } from '../../state/locate-daemon.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { findStatePaths } from '../../state/paths.ts';
@@ -11,12 +12,22 @@ import type { Environment } from '../environment.ts';
 import type { Flags } from './parse-arguments.ts';
 import { usageError } from './usage-errors.ts';
 
-export function statePathsFor({ env, cwd, uid }: Environment, flags: Flags): StatePaths {
+/** For what is created: the directories of this environment. */
+export function ownPathsFor({ env, cwd, uid }: Environment, flags: Flags): StatePaths {
   return findStatePaths({ stateDir: flags.value('state-dir'), env, cwd, uid });
 }
 
+/** The directories that have the mirror `name`, or any mirror; see state/locate-daemon.ts. */
+export function statePathsFor(
+  { env, cwd, uid }: Environment,
+  flags: Flags,
+  name: string | null = null,
+): StatePaths {
+  return locateMirror({ stateDir: flags.value('state-dir'), env, cwd, uid }, name);
+}
+
 export function mirrorFor(environment: Environment, flags: Flags, name: string): Mirror {
-  return new Mirror(statePathsFor(environment, flags), name, environment);
+  return new Mirror(statePathsFor(environment, flags, name), name, environment);
 }
 
 const SCREEN_MS_MAX = 5_000;

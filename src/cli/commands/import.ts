@@ -26,7 +26,7 @@ import { printable } from '../../printable.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { isEtcdUri } from '../../state/schema/etcd-uri.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { ownPathsFor } from '../args/find-mirror.ts';
 import { warnWithoutEffect } from '../args/flags-without-effect.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { PLAIN_FLAG } from '../args/parse-values.ts';
@@ -85,7 +85,7 @@ export const command: Command = {
 
   async run(environment, input, flags) {
     const name = input.one('NAME');
-    const paths = statePathsFor(environment, flags);
+    const paths = ownPathsFor(environment, flags);
     refuseExisting(paths, name);
     const [first = ''] = input.all('LEG');
     if (isEtcdUri(first)) return importShared(environment, paths, name, input.one('LEG'), flags);

@@ -2,6 +2,7 @@
 
 import { EXIT } from '../../errors.ts';
 import { printable } from '../../printable.ts';
+import { locateSockets } from '../../state/locate-daemon.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import {
   checkPath,
@@ -36,7 +37,7 @@ export const command: Command = {
     const status = await mirror.status();
     const read = readStateFile(paths, definition);
     const stateFile = read.ok ? read.value : null;
-    const files = filesOf(paths, definition.name);
+    const files = filesOf(locateSockets(paths, definition.name), definition.name);
     // Scripts may still use `sidecar`, the earlier name of the state file.
     const earlier = { sidecar: stateFile, files: { ...files, sidecar: files.stateFile } };
     const known = read.ok ? stateFile : { damaged: read.error.message };

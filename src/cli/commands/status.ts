@@ -85,7 +85,7 @@ export const command: Command = {
   },
 
   async run(environment, input, flags) {
-    const paths = statePathsFor(environment, flags);
+    const paths = statePathsFor(environment, flags, input.all('NAME')[0]);
     if (wantsAlert(flags)) return await alert(environment, paths, input.all('NAME'), flags);
     const format = formatFrom(flags);
     const given = flags.value('watch');

@@ -20,7 +20,10 @@ export const command: Command = {
   ],
 
   async run(environment, input, flags) {
-    const definition = readDefinition(statePathsFor(environment, flags), input.one('NAME'));
+    const definition = readDefinition(
+      statePathsFor(environment, flags, input.one('NAME')),
+      input.one('NAME'),
+    );
     const table = formatTableLine(definition, nameDevice);
     printAnswer(environment, flags, { name: definition.name, table }, [table]);
     return EXIT.ok;

@@ -25,7 +25,7 @@ export const command: Command = {
 
   async run(environment, input, flags) {
     requireTerminal(environment, 'mirrorctl status --watch');
-    const paths = statePathsFor(environment, flags);
+    const paths = statePathsFor(environment, flags, input.optional('NAME'));
     const name = chooseMirror(paths, input.optional('NAME'));
     readDefinition(paths, name);
     const { runWallboard } = await import('../../tui/wallboard/run-wallboard.ts');

@@ -134,7 +134,7 @@ async function sourceFor(
       showMirrors: false,
     };
   }
-  const paths = statePathsFor(environment, flags);
+  const paths = statePathsFor(environment, flags, named);
   const names = listMirrors(paths);
   const showMirrors = named === null && names.length > 1;
   const name = showMirrors ? firstActive(paths, names) : chooseMirror(paths, named);

@@ -38,7 +38,7 @@ export function historyOf(
   flags: Flags,
   name: string,
 ): { readonly definition: MirrorDefinition; readonly path: string } & LogHistory {
-  const paths = statePathsFor(environment, flags);
+  const paths = statePathsFor(environment, flags, name);
   const definition = readDefinition(paths, name);
   const path = historyPath(paths, name);
   const history = readHistory(paths, definition);
@@ -77,7 +77,11 @@ export function readLogAt(
   const blockBytes = byteCount(SECTOR_BYTES);
   const bytes = encodeLog(bits, blockBytes);
   const shown = `${name} at ${record.at} (record ${record.number}, ${record.moment})`;
-  const facts = factsOfMirror(flags, statePathsFor(environment, flags), definition);
+  const facts = factsOfMirror(
+    flags,
+    statePathsFor(environment, flags, definition.name),
+    definition,
+  );
   const regionSizeBytes = byteCount(record.regionSizeBytes);
   return {
     excerpt: { path: shown, bytes, roomBytes: bytes.length, blockBytes },

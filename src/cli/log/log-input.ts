@@ -77,7 +77,7 @@ export async function readLogInput(
     definition === null
       ? mirrorFacts(flags)
       : await withLegFacts(
-          factsOfMirror(flags, statePathsFor(environment, flags), definition),
+          factsOfMirror(flags, statePathsFor(environment, flags, definition.name), definition),
           definition,
         );
   const givenBlock = blockSizeFrom(flags);
@@ -147,7 +147,7 @@ function findLog(environment: Environment, word: string, flags: Flags): LogPlace
   const asPath = path.resolve(environment.cwd, word);
   if (existsSync(asPath)) return { ...whole, shown: word, path: asPath };
   const definition = MIRROR_NAME_PATTERN.test(word)
-    ? findDefinition(statePathsFor(environment, flags), word)
+    ? findDefinition(statePathsFor(environment, flags, word), word)
     : null;
   if (definition !== null) return { ...whole, ...logOf(definition), definition };
   const [, before, offset] = WITH_OFFSET.exec(word) ?? [];
@@ -252,7 +252,7 @@ async function readLiveLog(
   name: string,
   flags: Flags,
 ): Promise<LogInput> {
-  const paths = statePathsFor(environment, flags);
+  const paths = statePathsFor(environment, flags, name);
   const definition = readDefinition(paths, name);
   const excerpt = await readLiveExcerpt(mirrorFor(environment, flags, name));
   const { path } = excerpt;

@@ -78,7 +78,7 @@ function traitsFor({ env }: Environment, flags: Flags): TerminalTraits {
 }
 
 function isInactive(environment: Environment, flags: Flags, { kind, name }: Source): boolean {
-  return kind === 'live' && findDaemon(statePathsFor(environment, flags), name) === null;
+  return kind === 'live' && findDaemon(statePathsFor(environment, flags, name), name) === null;
 }
 
 /** Shows an inactive mirror: its status from its files, its regions from its log. */

@@ -1,0 +1,150 @@
+/**
+ * Finds mirrors and their daemons whatever environment started them. paths.ts derives directories
+ * from XDG_STATE_HOME and XDG_RUNTIME_DIR, which a login sets, but cron and sudo do not.
+ *
+ *   state directory    that of this environment, if it has the mirror
+ *                      >  that of a daemon of the same user and home
+ *                      >  without XDG_STATE_HOME: the one that ~/.local/state/mirrorctl/elsewhere names
+ *                      >  under sudo: likewise for the invoking user
+ *   runtime directory  that of the process that has locked the mirror
+ *
+ * The directories of a process follow from its arguments and environment in /proc, so this also works
+ * for daemons of earlier versions. A state directory that was named is never left.
+ */
+import { spawnSync } from 'node:child_process';
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs';
+import path from 'node:path';
+import { listMirrors } from './definition-file.ts';
+import { findDaemon } from './mirror-lock.ts';
+import type { PathInputs, StatePaths } from './paths.ts';
+import {
+  activationLockPath,
+  controlSocketPath,
+  findStatePaths,
+  makeDirectory,
+  signpostPath,
+  waitingSocketPath,
+  withOwnSockets,
+} from './paths.ts';
+
+/** The directories that have the mirror `name`; null: any mirror. Those of `inputs` if none has. */
+export function locateMirror(inputs: PathInputs, name: string | null): StatePaths {
+  const own = findStatePaths(inputs);
+  const { MIRRORCTL_STATE_DIR, SUDO_UID = '' } = inputs.env;
+  if (inputs.stateDir !== null || MIRRORCTL_STATE_DIR) return own;
+  const namesIn = (paths: StatePaths): readonly string[] =>
+    orNull(() => listMirrors(paths).filter((one) => name === null || one === name)) ?? [];
+  const uid = inputs.uid === 0 ? Number(SUDO_UID) : inputs.uid;
+  if (!(uid > 0) || namesIn(own).length > 0) return own;
+  const { HOME, XDG_STATE_HOME } = inputs.env;
+  const running = daemonsOf(uid)
+    .filter(({ env: { HOME: home } }) => inputs.uid === 0 || home === HOME)
+    .flatMap(defaultDirectoriesOf)
+    .find((paths) => namesIn(paths).some((one) => findDaemon(paths, one) !== null));
+  // The variable may have been set to keep mirrors apart, so then only daemons count.
+  const homes = inputs.uid === 0 ? homesOfInvoker(inputs, uid) : XDG_STATE_HOME ? [] : [HOME];
+  const found = running ?? homes.flatMap(directoriesOf).find((one) => namesIn(one).length > 0);
+  if (found === undefined) return own;
+  // A daemon that this command starts has its sockets where this environment says.
+  const env = { ...inputs.env, XDG_STATE_HOME: path.dirname(found.stateDir) };
+  return inputs.uid === 0 ? withOwnSockets(found) : findStatePaths({ ...inputs, env });
+}
+
+/** Also if the daemon was given its directory, because `--detach` passes a default one on, too. */
+function defaultDirectoriesOf(daemon: PathInputs): StatePaths[] {
+  const { HOME, XDG_STATE_HOME } = daemon.env;
+  const own = orNull(() =>
+    findStatePaths({ ...daemon, stateDir: null, env: { HOME, XDG_STATE_HOME } }),
+  );
+  return [...(own === null ? [] : [own]), ...directoriesOf(HOME)];
+}
+
+function homesOfInvoker({ env }: PathInputs, uid: number): (string | undefined)[] {
+  const { SUDO_HOME, HOME } = env;
+  const { stdout } = spawnSync('getent', ['passwd', String(uid)], { encoding: 'utf8' });
+  return [SUDO_HOME, stdout?.split(':')[5], HOME];
+}
+
+/** The default state directory in a home, and the one that its signpost names. */
+function directoriesOf(home: string | undefined): StatePaths[] {
+  const signpost = signpostPath(home);
+  if (signpost === null) return [];
+  const directories = [path.dirname(signpost), orNull(() => readlinkSync(signpost))];
+  return directories.flatMap((stateDir) => (stateDir === null ? [] : withOwnSockets({ stateDir })));
+}
+
+/** After an activation in XDG_STATE_HOME. Without the link, its daemon is still found. */
+export function leaveSignpost({ stateDir }: StatePaths, env: PathInputs['env']): void {
+  const { HOME, XDG_STATE_HOME = '' } = env;
+  const signpost = signpostPath(HOME);
+  if (signpost === null || stateDir !== path.join(XDG_STATE_HOME, 'mirrorctl')) return;
+  if ([path.dirname(signpost), orNull(() => readlinkSync(signpost))].includes(stateDir)) return;
+  orNull(() => {
+    makeDirectory(path.dirname(signpost));
+    rmSync(signpost, { force: true });
+    symlinkSync(stateDir, signpost);
+  });
+}
+
+const ACTIVATE_WORDS = ['activate', 'up', 'start'];
+
+/** The processes of a user that may be daemons. */
+function daemonsOf(uid: number): PathInputs[] {
+  return (orNull(() => readdirSync('/proc')) ?? []).flatMap((pid) => {
+    const isCandidate = (): boolean =>
+      statSync(`/proc/${pid}`).uid === uid &&
+      readWords(pid, 'cmdline').some((word) => ACTIVATE_WORDS.includes(word));
+    return (/^\d+$/.test(pid) && orNull(isCandidate) && orNull(() => inputsOf(pid))) || [];
+  });
+}
+
+function inputsOf(pid: string): PathInputs {
+  const words = readWords(pid, 'cmdline').flatMap((word) => word.split(/(?<=^--state-dir)=/));
+  const flag = words.indexOf('--state-dir');
+  const variables = readWords(pid, 'environ').map((word) => word.split(/=(.*)/s, 2));
+  return {
+    stateDir: flag < 0 ? null : (words[flag + 1] ?? null),
+    env: Object.fromEntries(variables),
+    cwd: `/proc/${pid}/cwd`,
+    uid: statSync(`/proc/${pid}`).uid,
+  };
+}
+
+function readWords(pid: string, file: 'cmdline' | 'environ'): string[] {
+  return readFileSync(`/proc/${pid}/${file}`, 'utf8').split('\0');
+}
+
+/** `paths` with the runtime directory in which the daemon of the mirror listens, if there is one. */
+export function locateSockets(paths: StatePaths, name: string): StatePaths {
+  const pid = orNull(() => /^\d+/.exec(readFileSync(activationLockPath(paths, name), 'utf8'))?.[0]);
+  if (pid == null) return paths;
+  const ofHolder = orNull(() => {
+    const found = findStatePaths(inputsOf(pid));
+    // The number may be that of another process by now.
+    if (realpathSync(found.stateDir) !== realpathSync(paths.stateDir)) return null;
+    const hasOwnSockets = found.runtimeDir === withOwnSockets(found).runtimeDir;
+    return hasOwnSockets ? withOwnSockets(paths) : { ...paths, runtimeDir: found.runtimeDir };
+  });
+  const listens = (one: StatePaths): boolean =>
+    existsSync(controlSocketPath(one, name)) || existsSync(waitingSocketPath(one, name));
+  return [ofHolder ?? paths, withOwnSockets(paths)].find(listens) ?? paths;
+}
+
+/** Processes end, and directories of others cannot be read. */
+function orNull<Value>(read: () => Value): Value | null {
+  try {
+    return read();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === undefined) throw error;
+    return null;
+  }
+}
