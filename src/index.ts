@@ -18,3 +18,4 @@ export type {
 } from './library/public-types.ts';
 export type { EngineEvent as MirrorEvent } from './state/schema/event.ts';
 export type { NamedChange as Change } from './state/schema/named-change.ts';
+export type { SettingsReport } from './state/schema/settings/setting-report.ts';

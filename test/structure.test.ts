@@ -32,7 +32,10 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   state: ['dirty-log', 'nbd/protocol', 'state/schema', 'storage'],
   legs: ['control/protocol', 'dirty-log', 'engine', ...NBD, 'nbd/reconnect', ...STATE, 'storage'],
   'leg-server': [...CLUSTER, 'engine', 'legs', ...NBD, ...STATE, 'storage'],
-  daemon: [...CLUSTER, ...CONTROL, 'dirty-log', 'engine', 'legs', ...NBD, ...STATE, 'storage'],
+  daemon: [
+    ...[...CLUSTER, ...CONTROL, 'dirty-log', 'engine', 'legs', ...NBD, 'sockets'],
+    ...[...STATE, 'storage'],
+  ],
   store: [...CLUSTER, ...CONTROL, 'daemon', 'dirty-log', 'engine', 'legs', ...STATE, 'storage'],
   attach: ['daemon', ...NBD, ...STATE, 'storage'],
   mirror: [
@@ -42,6 +45,7 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'dirty-log',
     'engine',
     'legs',
+    'sockets',
     ...STATE,
     'storage',
     'store',
@@ -51,7 +55,7 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   tui: [...CONTROL, 'dirty-log', 'engine', 'state/schema'],
   cli: [
     ...[...CONTROL, ...NBD, ...STATE, 'attach', 'cluster', 'daemon', 'dirty-log', 'engine'],
-    ...['leg-server', 'legs', 'mirror', 'simulator', 'storage', 'tui'],
+    ...['leg-server', 'legs', 'mirror', 'simulator', 'sockets', 'storage', 'tui'],
   ],
 };
 

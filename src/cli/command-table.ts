@@ -14,6 +14,7 @@ export const COMMANDS: readonly CommandEntry[] = [
       'Define a mirror from its legs, from etcd, or from LVM',
       () => import('./commands/import.ts'),
     ),
+    entry('set', 'Show or change the settings of a mirror', () => import('./commands/set.ts')),
     entry('scan', 'List disks and images, and legs on them', () => import('./commands/scan.ts')),
     entry('remove', 'Remove a mirror, but not its legs', () => import('./commands/remove.ts'), [
       'destroy',

@@ -10,8 +10,15 @@
 
 import { printable } from '../printable.ts';
 import { findDefinition, listMirrors } from '../state/definition-file.ts';
+import { locateMirror } from '../state/locate-daemon.ts';
 import type { StatePaths } from '../state/paths.ts';
-import { findStatePaths } from '../state/paths.ts';
+import {
+  findSetting,
+  HOOK_PREFIX,
+  HOOKED_EVENTS,
+  ROWS,
+} from '../state/schema/settings/setting-rules.ts';
+import { HOOK } from '../state/schema/settings/setting-table.ts';
 import { flagsOf, GLOBAL_FLAGS } from './args/common-arguments.ts';
 import { valueKindOf } from './args/declared-arguments.ts';
 import type { Argument, Command, CommandEntry, Flag } from './command.ts';
@@ -72,6 +79,8 @@ export async function completeLine(
   const before = separate.slice(0, -1).filter((word) => word !== '=');
   const line = new TypedLine();
   for (const word of before) await line.add(word, table);
+  const setting = settingAt(line, words);
+  if (setting !== null) return setting;
   const candidates = candidatesFor(line, typed, location, table);
   if (typeof candidates === 'string') return [candidates];
   // Candidates replace the whole word: after `--flag=` they begin with it, too.
@@ -79,6 +88,32 @@ export async function completeLine(
   return candidates
     .filter(([word]) => word.startsWith(typed))
     .map(([word, description]) => `${prefix}${word}\t${description}`);
+}
+
+/** Null unless the cursor is in the value of KEY=VALUE, of which bash makes three words. */
+function settingAt(
+  { command, args, pending }: TypedLine,
+  words: readonly string[],
+): string[] | null {
+  const expected = pending ?? argumentAt(command?.args ?? [], args.length);
+  const last = words.at(-1) ?? '';
+  const count = last === '=' ? 2 : words.at(-2) === '=' ? 3 : 1;
+  const [, key, typed = ''] = /^([^-=][^=]*)=(.*)$/s.exec(words.slice(-count).join('')) ?? [];
+  if (expected?.completes !== 'setting' || key === undefined) return null;
+  const { choices = [], completes } = findSetting(key) ?? {};
+  if (completes !== undefined) return [`:${completes}`];
+  const prefix = count === 1 ? `${key}=` : '';
+  return choices.filter((word) => word.startsWith(typed)).map((word) => `${prefix}${word}\t`);
+}
+
+/** The many hooks appear after `on.`. */
+function settingCandidates(typed: string): Candidate[] {
+  const hooks = typed.startsWith(HOOK_PREFIX) ? HOOKED_EVENTS.map((event) => `${event}=`) : [''];
+  return [
+    ...[...ROWS].map(([key, { help }]): Candidate => [`${key}=`, help]),
+    ...hooks.map((event): Candidate => [HOOK_PREFIX + event, HOOK.help]),
+    ['name=', 'rename the mirror'],
+  ];
 }
 
 /** `--flag=value` as two words. bash makes three of it, the second being `=`. */
@@ -98,7 +133,7 @@ function candidatesFor(
   if (pending === null && command === null) return commandCandidates(line.name, table);
   const expected = pending ?? argumentAt(command?.args ?? [], args.length);
   if (expected?.choices !== undefined) return expected.choices.map((choice) => [choice, '']);
-  const paths = findStatePaths({ stateDir: line.stateDir, ...location });
+  const paths = locateMirror({ stateDir: line.stateDir, ...location }, null);
   const legs = isLeg(expected) ? legCandidates(paths, line) : [];
   if (legs.some(([path]) => path.startsWith(typed))) return legs;
   switch (expected?.completes) {
@@ -106,6 +141,8 @@ function candidatesFor(
       return listMirrors(paths).map((name) => [name, '']);
     case 'command':
       return commandCandidates(args.join(' '), table);
+    case 'setting':
+      return settingCandidates(typed);
     case 'file':
       return ':file';
     case 'directory':
@@ -190,6 +227,7 @@ _mirrorctl() {
     printf -v quoted %q "$word"
     [[ $current == '~/'* && $word == '~/'* ]] && quoted=\${quoted#\\\\} word=$HOME\${word:1}
     [[ $word == *['$\`']* && -d $word ]] && quoted+=/ && compopt -o nospace
+    [[ $word == *= || $word == on. ]] && compopt -o nospace 2>/dev/null
     COMPREPLY+=("$quoted")
   done
 }
@@ -198,17 +236,19 @@ complete -F _mirrorctl mirrorctl
   zsh: `#compdef mirrorctl
 # Completion of mirrorctl for zsh: mirrorctl completion zsh > ~/.zfunc/_mirrorctl
 _mirrorctl() {
-  local -a found candidates
+  local -a found candidates suffix
   local line
   found=("\${(@f)$("\${(Q)words[1]}" __complete "\${(@Q)words[2,CURRENT]}" 2>/dev/null)}")
   case $found[1] in
-    :file) compset -P '--*='; _files ;;
-    :directory) compset -P '--*='; _files -/ ;;
+    :file) compset -P '(--|tls-)*='; _files ;;
+    :directory) compset -P '(--|tls-)*='; _files -/ ;;
     ?*)
       for line in $found; do
         candidates+=("\${\${\${line%%$'\\t'*}//\\\\/\\\\\\\\}//:/\\\\:}:\${line#*$'\\t'}")
       done
-      _describe mirrorctl candidates ;;
+      # A value or an event follows without a blank.
+      [[ \${found[1]%%$'\\t'*} == (*=|on.) ]] && suffix=(-S '')
+      _describe mirrorctl candidates "\${suffix[@]}" ;;
   esac
 }
 if [[ $funcstack[1] == _mirrorctl ]]; then _mirrorctl; else compdef _mirrorctl mirrorctl; fi
@@ -217,7 +257,7 @@ if [[ $funcstack[1] == _mirrorctl ]]; then _mirrorctl; else compdef _mirrorctl m
 function __mirrorctl_complete
     set -l words (commandline -opc)
     set -l current (commandline -ct)
-    set -l flag (string match -r -- '^--[^=]+=' $current)
+    set -l flag (string match -r -- '^(?:--|tls-)[^=]+=' $current)
     set -l file (string replace -- "$flag" '' $current)
     set -l found ($words[1] __complete $words[2..-1] "$current" 2>/dev/null)
     switch "$found[1]"

@@ -1,10 +1,12 @@
-/** What the administrator asks of an activation. */
+/** What the administrator asks of an activation: by the settings of the mirror, and by flags. */
 
 import type { JoinMode } from '../cluster/rules/node-session.ts';
 import type { IoOptions } from '../legs/data-path.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
 import type { StatePaths } from '../state/paths.ts';
+import { nbdSocketPath } from '../state/paths.ts';
 import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
+import { listenAddresses } from './listen-addresses.ts';
 import type { LiveSettings } from './live-settings.ts';
 
 /**
@@ -33,4 +35,39 @@ export interface ActivationRequest {
   readonly confirmed: boolean;
   readonly settings: LiveSettings;
   readonly dryRun: boolean;
+}
+
+const IO_TIMEOUT_MS = 30_000;
+
+/** An activation with nothing but `settings`. Throws like `listenAddresses`. */
+export function requestFromSettings(
+  paths: StatePaths,
+  name: string,
+  settings: LiveSettings,
+  findCertificates: () => string | null,
+): ActivationRequest {
+  const { current } = settings;
+  const listen = listenAddresses(current, findCertificates);
+  return {
+    paths,
+    name,
+    settings,
+    listen: listen.length > 0 ? listen : [{ unix: nbdSocketPath(paths, name) }],
+    mode: current.join,
+    leaseSeconds: settings.pairs.some(([key]) => key === 'lease') ? current.lease : undefined,
+    degraded: current.degraded,
+    io: {
+      backend: current.io,
+      direct: current.direct,
+      timeoutMs: current['io-timeout'] ?? IO_TIMEOUT_MS,
+      isTimeoutGiven: current['io-timeout'] !== null,
+      comparesCopies: current.compare,
+      faults: [],
+    },
+    readOnly: null,
+    source: null,
+    logIntent: null,
+    confirmed: false,
+    dryRun: false,
+  };
 }

@@ -10,6 +10,7 @@
  * the legs can differ, and a one-time `nosync` is reset before the first request, so it can never
  * make later writes count as equal.
  */
+
 import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
 import type { EndReason } from '../cluster/rules/node-session.ts';
@@ -36,6 +37,7 @@ import {
   withConnectionProblem,
   writtenNotice,
 } from './events/event-text.ts';
+import { followThrottle } from './follow-settings.ts';
 import { LegWatch } from './leg-watch.ts';
 import { Reload } from './reload.ts';
 import { HistoryWriter } from './status/history-writer.ts';
@@ -125,6 +127,7 @@ class ActiveMirror {
       exit: () => this.#failOn(this.#handleExit()),
     });
     this.#worker = worker;
+    followThrottle(request, worker);
     this.#reload = new Reload({ tenure, worker, history, report });
     this.legWatch = new LegWatch(tenure, {
       command: (command) => this.#failOn(worker.run(command).catch(expected)),
@@ -317,7 +320,8 @@ function engineStart(tenure: Tenure, ports: Pick<EngineStart, 'shared' | 'gate'>
   const [listen, io] = [withDefaultSocket(request), request.io];
   const devices = workerPartOf({ ...table, missing });
   const planned = { primary, area, syncIntent, blank, reserves, lost };
-  return { ...devices, ...planned, ...ports, listen, readOnly, io };
+  const { throttle } = request.settings.current;
+  return { ...devices, ...planned, ...ports, listen, readOnly, io, throttle };
 }
 
 /** `attach` connects to the default socket, so it exists besides the addresses that are announced. */

@@ -3,13 +3,17 @@
 import { setTimeout } from 'node:timers/promises';
 import type { ByteRanges } from '../byte-ranges.ts';
 import { formatClients } from '../control/format-clients.ts';
+import type { ChangeRequest } from '../control/protocol/change-plan.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
 import type { ConnectedClient, MirrorStatus } from '../control/protocol/mirror-status.ts';
 import type { RegionFacts } from '../control/protocol/region-facts.ts';
 import { stateRuns } from '../engine/region/region-transitions.ts';
 import { MirrorError } from '../errors.ts';
 import { quoted } from '../printable.ts';
+import { speedLimit } from '../state/schema/settings/setting-kinds.ts';
+import type { Throttle } from '../state/schema/throttle.ts';
 import { regionCount } from '../units.ts';
+import { answerSettings } from './answer-settings.ts';
 import type { EventLog } from './events/event-log.ts';
 import { RECOVERY_NOTICES } from './events/event-text.ts';
 import type { LegWatch } from './leg-watch.ts';
@@ -111,9 +115,9 @@ export class RequestHandler {
         this.#events.record(RECOVERY_NOTICES[request.ask]);
         return { done: true };
       case 'throttleRecovery':
-        this.#events.record(RECOVERY_NOTICES[request.ask]);
-        await this.#worker.run({ command: request.ask, throttle: request.throttle });
-        return { done: true };
+        return await this.#throttleRecovery(request.throttle);
+      case 'settings':
+        return { settings: await answerSettings(this.#tenure, request.changed) };
       case 'acceptLoss':
         return await this.#acceptLoss(request.ranges);
       case 'why':
@@ -131,18 +135,28 @@ export class RequestHandler {
         this.#tenure.refuseWhileChanging();
         await this.#reload.check.handle(request);
         return { done: true };
-      case 'change': {
-        this.#refuseIfReadOnly();
-        const { change, growLegs, dryRun } = request;
-        const newFile = dryRun ? request.newFile : undefined;
-        return { plan: await this.#tenure.change({ change, growLegs, newFile }, dryRun) };
-      }
+      case 'change':
+        return await this.#change(request, request.dryRun);
       case 'deactivate': {
         if (!request.confirmed) await this.#refuseLoss();
         const { outOfSync, logClean, badLegs } = await this.#mirror.stop();
         return { deactivated: true, outOfSyncRegions: outOfSync, logClean, badLegs };
       }
     }
+  }
+
+  /** Overrides the setting until the deactivation. */
+  async #throttleRecovery(throttle: Throttle): Promise<ControlAnswer> {
+    this.#events.record(RECOVERY_NOTICES.throttleRecovery);
+    await this.#tenure.request.settings.override(['throttle', speedLimit.format(throttle)]);
+    return { done: true };
+  }
+
+  async #change(request: ChangeRequest, dryRun: boolean): Promise<ControlAnswer> {
+    const { change, growLegs } = request;
+    if (change.change !== 'setPolicies') this.#refuseIfReadOnly();
+    const newFile = dryRun ? request.newFile : undefined;
+    return { plan: await this.#tenure.change({ change, growLegs, newFile }, dryRun) };
   }
 
   async #acceptLoss(ranges: ByteRanges): Promise<ControlAnswer> {

@@ -2,11 +2,18 @@
  * The settings of an activation, in the main thread of its daemon: those in NAME.settings, and over
  * them the flags. Values never arrive in a request, so no other machine can send a command.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { readDefinition } from '../state/definition-file.ts';
 import type { StatePaths } from '../state/paths.ts';
+import { textOf } from '../state/schema/settings/setting-report.ts';
 import type { SettingPair } from '../state/schema/settings/setting-rules.ts';
-import { findSetting, overlay, settingsOf } from '../state/schema/settings/setting-rules.ts';
+import {
+  findConflict,
+  findSetting,
+  overlay,
+  settingsOf,
+} from '../state/schema/settings/setting-rules.ts';
 import type { Settings } from '../state/schema/settings/setting-table.ts';
 import { readStoredSettings } from '../state/settings-file.ts';
 
@@ -23,13 +30,34 @@ export class LiveSettings {
   #overrides: readonly SettingPair[];
   readonly #listeners: SettingsListener[] = [];
 
-  /** `overrides`: checked pairs. Throws the errors of `readDefinition` and `readStoredSettings`. */
+  /**
+   * `overrides`: checked pairs; they also displace stored ones that conflict with them. Throws the errors
+   * of `readDefinition` and `readStoredSettings`.
+   */
   constructor(paths: StatePaths, name: string, overrides: readonly SettingPair[] = []) {
     this.#paths = paths;
     this.#name = name;
-    this.#overrides = overrides;
     this.#stored = this.#read();
-    this.current = settingsOf(overlay(this.#stored, overrides));
+    const displaced = this.#stored.filter((pair) => findConflict([pair, ...overrides], [pair[0]]));
+    const defaults = displaced.map(([key]): SettingPair => [key, textOf([], key)]);
+    this.#overrides = overlay(defaults, overrides);
+    this.current = settingsOf(this.pairs);
+  }
+
+  /** The texts of `current`. */
+  get pairs(): readonly SettingPair[] {
+    return overlay(this.#stored, this.#overrides);
+  }
+
+  /** The keys whose stored values do not apply. */
+  get overridden(): readonly string[] {
+    return this.#overrides.map(([key]) => key);
+  }
+
+  /** Until the deactivation, or until the key is set. */
+  async override(pair: SettingPair): Promise<void> {
+    this.#overrides = overlay(this.#overrides, [pair]);
+    await this.#apply();
   }
 
   /** `set` returns when the listeners have ended, and prints a `MirrorError` of theirs. */
@@ -49,7 +77,7 @@ export class LiveSettings {
 
   async #apply(): Promise<void> {
     const before = this.current;
-    const current = settingsOf(overlay(this.#stored, this.#overrides));
+    const current = settingsOf(this.pairs);
     if (isDeepStrictEqual(current, before)) return;
     this.current = current;
     await Promise.all(this.#listeners.map(async (listener) => await listener(current, before)));

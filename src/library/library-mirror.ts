@@ -15,7 +15,10 @@ import {
   namedChange,
   readArgument,
   removeOptions,
+  setOptions,
+  settingTexts,
   waitOptions,
+  word,
 } from './read-arguments.ts';
 
 type ResultOf<Method extends Exclude<keyof PublicMirror, 'name'>> = ReturnType<
@@ -85,6 +88,22 @@ export class LibraryMirror implements PublicMirror {
     });
   }
 
+  settings(): ResultOf<'settings'> {
+    return this.#call(null, (mirror) => mirror.settings());
+  }
+
+  async set(values: unknown, options: unknown = {}): ResultOf<'set'> {
+    const pairs = Object.entries(readArgument(values, 'values', settingTexts));
+    const { dryRun, reset: resets } = readArgument(options, 'options', setOptions);
+    return await this.#call(null, (mirror) => mirror.set({ pairs, resets, dryRun }));
+  }
+
+  async rename(name: unknown): ResultOf<'rename'> {
+    const next = readArgument(name, 'name', word);
+    await this.#call(null, (mirror) => mirror.rename(next, false));
+    return new LibraryMirror(this.#program, next);
+  }
+
   async remove(options: unknown = {}): ResultOf<'remove'> {
     const { confirmed, keepLog } = readArgument(options, 'options', removeOptions);
     return await this.#call(null, async (mirror) => {
@@ -124,11 +143,14 @@ function daemonFlags(options: ValueOf<typeof activateOptions>): string[] {
     lease: options.leaseSeconds,
     degraded: options.degraded,
     source: options.source,
+    join: mode === 'exclusive' ? mode : null,
     progress: 'none',
   };
   const switches = {
-    plain: options.plain,
-    direct: options.direct,
+    plain: options.plain === true,
+    'no-plain': options.plain === false,
+    direct: options.direct === true,
+    'no-direct': options.direct === false,
     yes: options.confirmed,
     'read-only': readOnly === true,
     'read-write': readOnly === false,

@@ -2,11 +2,13 @@
  * The interface of the library. What is released here keeps working. Its declarations are part of
  * the package, so this file imports only from modules that need no types of Node.js.
  */
+
 import type { ChangePlan } from '../control/protocol/change-plan.ts';
 import type { ObservedStatus } from '../control/protocol/mirror-status.ts';
 import type { LogDump } from '../dirty-log/inspect/log-dump.ts';
 import type { EngineEvent } from '../state/schema/event.ts';
 import type { LegName, NamedChange } from '../state/schema/named-change.ts';
+import type { SettingsReport } from '../state/schema/settings/setting-report.ts';
 
 /** Each option may be left out or `undefined`. */
 type Options<Values> = { readonly [Key in keyof Values]?: Values[Key] | undefined };
@@ -42,6 +44,7 @@ export type CreateOptions = OpenOptions &
     }
   >;
 
+/** Each option overrides the stored setting for this activation. */
 export type ActivateOptions = Options<
   Confirmable &
     Abortable & {
@@ -114,6 +117,21 @@ export interface Mirror {
     change: NamedChange,
     options?: Options<Confirmable & { dryRun: boolean }>,
   ): Promise<ChangePlan>;
+
+  /** All settings and hooks, as `mirrorctl set NAME` lists them. */
+  settings(): Promise<SettingsReport>;
+
+  /**
+   * Stores all of the values or none. Keys and texts are those of `mirrorctl set`; null returns to the
+   * default, or removes a hook. `reset`: as `--reset`.
+   */
+  set(
+    values: Readonly<Record<string, string | boolean | number | null>>,
+    options?: Options<{ dryRun: boolean; reset: boolean }>,
+  ): Promise<SettingsReport>;
+
+  /** Of an inactive mirror. Returns it under its new name; this object keeps the old one. */
+  rename(name: string): Promise<Mirror>;
 
   /** Deletes the definition and the log of an inactive mirror, but not its legs. */
   remove(options?: Options<Confirmable & { keepLog: boolean }>): Promise<{

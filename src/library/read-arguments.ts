@@ -11,6 +11,7 @@ import {
   matching,
   object,
   oneOf,
+  recordOf,
   tagged,
   withDefault,
 } from '../json-reader.ts';
@@ -60,6 +61,15 @@ export const deactivateOptions = object({ confirmed: isSet }, 'refuse');
 export const changeOptions = object({ confirmed: isSet, dryRun: isSet }, 'refuse');
 export const removeOptions = object({ confirmed: isSet, keepLog: isSet }, 'refuse');
 
+export const setOptions = object({ dryRun: isSet, reset: isSet }, 'refuse');
+
+/** As `set` takes them. */
+export const settingTexts = recordOf((value, at): string => {
+  if (value === null) return '';
+  if (['string', 'boolean', 'number'].includes(typeof value)) return String(value);
+  throw new JsonFault(at, 'must be a string, a boolean, a number or null');
+});
+
 export const logOptions = object(
   { offsetBytes: option(bytes), sizeBytes: option(size), regionSizeBytes: option(size) },
   'refuse',
@@ -83,13 +93,13 @@ export const activateOptions = object(
     listen: option(listOf(word, { min: 1 })),
     tlsCertificates: option(word),
     tlsPsk: option(word),
-    plain: isSet,
+    plain: option(flag),
     readOnly: option(flag),
     mode: option(oneOf('exclusive', 'shared', 'standby', 'take-over')),
     leaseSeconds: option(count),
     degraded: option(oneOf('auto', 'yes', 'no')),
     source: option(legName),
-    direct: isSet,
+    direct: option(flag),
     confirmed: isSet,
     signal,
   },

@@ -1,17 +1,16 @@
 /** Activates a mirror in the background: its daemon is `mirrorctl activate` in a process of its own. */
 
 import path from 'node:path';
-import type { ActivationRequest } from '../daemon/activation-request.ts';
+import { requestFromSettings } from '../daemon/activation-request.ts';
+import { findCertificates } from '../daemon/listen-addresses.ts';
 import { LiveSettings } from '../daemon/live-settings.ts';
 import type { Serving } from '../daemon/process/background-process.ts';
 import { startDaemon } from '../daemon/process/background-process.ts';
 import { readDefinition } from '../state/definition-file.ts';
-import { nbdSocketPath } from '../state/paths.ts';
+import { withOwnSockets } from '../state/paths.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
-export const IO_TIMEOUT_MS = 30_000;
-
-/** An activation without options. Nothing is locked meanwhile. */
+/** An activation with the stored settings. Nothing is locked meanwhile. */
 export interface PlannedActivation {
   /** How much will be copied, from which leg and why; missing legs. */
   readonly notes: readonly string[];
@@ -26,27 +25,10 @@ export async function planActivation(
   confirmed: boolean,
 ): Promise<PlannedActivation> {
   const { paths, name } = mirror;
-  const request: ActivationRequest = {
-    paths,
-    name,
-    listen: [{ unix: nbdSocketPath(paths, name) }],
-    mode: 'exclusive',
-    readOnly: null,
-    degraded: 'auto',
-    io: {
-      backend: 'auto',
-      direct: false,
-      timeoutMs: IO_TIMEOUT_MS,
-      comparesCopies: false,
-      faults: [],
-    },
-    source: null,
-    logIntent: null,
-    confirmed,
-    settings: new LiveSettings(paths, name),
-    dryRun: true,
-  };
-  const { notes, loss, close } = await mirror.prepareActivation(request);
+  const settings = new LiveSettings(paths, name);
+  const certificates = (): string | null => findCertificates(mirror.surroundings.env);
+  const request = { ...requestFromSettings(paths, name, settings, certificates), confirmed };
+  const { notes, loss, close } = await mirror.prepareActivation({ ...request, dryRun: true });
   close();
   const flags = ['--progress', 'none', ...(confirmed || loss !== null ? ['--yes'] : [])];
   return { notes, loss, apply: () => startCommand(mirror, 'activate', flags) };
@@ -61,8 +43,16 @@ export async function startCommand(
 ): Promise<Serving> {
   // An unknown mirror must not leave files behind.
   readDefinition(paths, name);
-  // `--state-dir` also moves the sockets. If they are elsewhere, both directories are the defaults.
-  const isNamed = paths.runtimeDir === path.join(paths.stateDir, 'run');
+  // `--state-dir` also moves the sockets. If they are elsewhere, the environment names both directories.
+  const isNamed = paths.runtimeDir === withOwnSockets(paths).runtimeDir;
   const words = [command, name, ...flags, ...(isNamed ? ['--state-dir', paths.stateDir] : [])];
-  return await startDaemon(surroundings, paths, name, command, words, onWaiting);
+  const { cwd, env } = surroundings;
+  const { XDG_STATE_HOME } = env;
+  const moved = XDG_STATE_HOME && !isNamed && { XDG_STATE_HOME: path.dirname(paths.stateDir) };
+  const caller = {
+    cwd,
+    env: { ...env, ...moved },
+    interruption: () => surroundings.interruption(),
+  };
+  return await startDaemon(caller, paths, name, command, words, onWaiting);
 }

@@ -20,6 +20,7 @@ import { formatRegions } from '../sizes.ts';
 import type { MirrorChange } from '../state/schema/change-rules.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { NamedChange } from '../state/schema/named-change.ts';
+import { settleSettings } from '../state/settings-file.ts';
 import { byteCount, legIndex } from '../units.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
@@ -72,6 +73,7 @@ export async function prepareChange(
       isActive,
       seconds: longer(estimateSeconds(plan.sourcePath, plan.copyBytes), throttledSeconds),
       apply: async () => {
+        await settleSettings(mirror.paths, mirror.name, () => mirror.definition());
         const done = await apply(losses);
         return done.reason === plan.reason ? { ...done, reason } : done;
       },

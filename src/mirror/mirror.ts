@@ -22,11 +22,14 @@ import type { StatePaths } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { EngineEvent } from '../state/schema/event.ts';
 import type { NamedChange } from '../state/schema/named-change.ts';
+import type { SettingsReport } from '../state/schema/settings/setting-report.ts';
+import { settleSettings } from '../state/settings-file.ts';
 import type { MirrorStore, PreparedActivation } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
 import type { PlannedActivation } from './activate-mirror.ts';
 import { askWaiting, refuseWaiting } from './ask-waiting.ts';
 import type { PlannedAttachment } from './attach-mirror.ts';
+import type { SettingsChange } from './change-settings.ts';
 import type { MirrorCheck } from './check-legs.ts';
 import { ANSWER_MS_MAX, DaemonConnection } from './daemon-connection.ts';
 import type { PlannedDetachment } from './detach-mirror.ts';
@@ -97,6 +100,21 @@ export class Mirror implements MirrorAccess {
     return await (await import('./new-leg.ts')).prepareLegChange(this, change);
   }
 
+  async settings(): Promise<SettingsReport> {
+    return await (await import('./change-settings.ts')).showSettings(this);
+  }
+
+  async set(change: SettingsChange): Promise<SettingsReport> {
+    return await (await import('./change-settings.ts')).changeSettings(this, change);
+  }
+
+  /** Returns the mirror under the name that it has afterwards. */
+  async rename(name: string, dryRun: boolean): Promise<Mirror> {
+    await refuseWaiting(this);
+    await (await import('./rename-mirror.ts')).renameMirror(this, name, dryRun);
+    return dryRun ? this : new Mirror(this.paths, name, this.surroundings);
+  }
+
   async check(): Promise<MirrorCheck> {
     return await (await import('./check-legs.ts')).openCheck(this);
   }
@@ -113,6 +131,8 @@ export class Mirror implements MirrorAccess {
     if (inherited === undefined) await refuseWaiting(this);
     const lock = inherited ?? lockMirror(this.paths, this.name, 'activate');
     try {
+      if (!request.dryRun)
+        await settleSettings(this.paths, this.name, () => store.readDefinition());
       return await store.prepareActivation(request, lock);
     } catch (error) {
       lock.release();

@@ -58,7 +58,7 @@ export async function prepareRemoval(
 }
 
 /** Programs that use the block device would wait for a mirror that cannot be activated. */
-function refuseAttached(paths: StatePaths, name: string): void {
+export function refuseAttached(paths: StatePaths, name: string): void {
   if (readAttachment(paths, name) === null) return;
   const hint = `mirrorctl detach ${name}`;
   throw new MirrorError('MIRROR_BUSY', `${name} is attached`, { mirror: name }, hint);

@@ -5,16 +5,22 @@
  * with the key and is never overwritten or repaired, because it may be the only record of where the
  * legs are.
  */
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { attempt, MirrorError } from '../errors.ts';
 import { announceDisks } from '../storage/open/announce-disks.ts';
 import { definitionReader } from './definition-reader.ts';
 import { cannotRead } from './file-errors.ts';
 import { readJsonFile } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
-import { checkMirrorName, definitionPath, makeDirectory, nameOfDefinition } from './paths.ts';
+import {
+  checkMirrorName,
+  definitionPath,
+  makeDirectory,
+  nameOfDefinition,
+  renamedPath,
+} from './paths.ts';
 import type { MirrorDefinition } from './schema/definition.ts';
-import { replaceFile } from './write-file.ts';
+import { removeFile, replaceFile } from './write-file.ts';
 
 /** The names of all mirrors, sorted. Empty if the state directory does not exist. */
 export function listMirrors({ stateDir }: StatePaths): readonly string[] {
@@ -46,7 +52,18 @@ const KNOWN_SHOWN_MAX = 10;
 /** Null if the mirror does not exist. Throws REGISTRY_INVALID. */
 export function findDefinition(paths: StatePaths, name: string): MirrorDefinition | null {
   checkMirrorName(name);
-  return readJsonFile(definitionPath(paths, name), definitionReader(name));
+  const found = attempt(() => readJsonFile(definitionPath(paths, name), definitionReader(name)));
+  if (found.ok) return found.value;
+  const { key } = found.error.facts;
+  const renamed = key === 'name' ? findRenamed(paths, name) : null;
+  if (renamed === null) throw found.error;
+  return renamed;
+}
+
+/** The definition that an interrupted rename to `name` has prepared (mirror/rename-mirror.ts). */
+export function findRenamed(paths: StatePaths, name: string): MirrorDefinition | null {
+  const found = attempt(() => readJsonFile(renamedPath(paths, name), definitionReader(name)));
+  return found.ok ? found.value : null;
 }
 
 /** Null also for an invalid definition; `mirrorctl list` reports it. */
@@ -63,5 +80,7 @@ export function writeDefinition(paths: StatePaths, definition: MirrorDefinition)
   makeDirectory(paths.stateDir);
   const before = findValidDefinition(paths, definition.name)?.legs ?? [];
   replaceFile(definitionPath(paths, definition.name), `${JSON.stringify(definition, null, 2)}\n`);
+  const renamed = renamedPath(paths, definition.name);
+  if (existsSync(renamed)) removeFile(renamed);
   announceDisks([...before, ...definition.legs].map(({ path }) => path));
 }

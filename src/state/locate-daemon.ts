@@ -8,7 +8,7 @@
  *                      >  under sudo: likewise for the invoking user
  *   runtime directory  that of the process that has locked the mirror
  *
- * The directories of a process follow from its arguments and environment in /proc, so this also works
+ * The directories of a process follow from its environment in /proc, so this also works
  * for daemons of earlier versions. A state directory that was named is never left.
  */
 import { spawnSync } from 'node:child_process';
@@ -31,6 +31,7 @@ import {
   controlSocketPath,
   findStatePaths,
   makeDirectory,
+  nbdSocketPath,
   signpostPath,
   waitingSocketPath,
   withOwnSockets,
@@ -62,9 +63,7 @@ export function locateMirror(inputs: PathInputs, name: string | null): StatePath
 /** Also if the daemon was given its directory, because `--detach` passes a default one on, too. */
 function defaultDirectoriesOf(daemon: PathInputs): StatePaths[] {
   const { HOME, XDG_STATE_HOME } = daemon.env;
-  const own = orNull(() =>
-    findStatePaths({ ...daemon, stateDir: null, env: { HOME, XDG_STATE_HOME } }),
-  );
+  const own = orNull(() => findStatePaths({ ...daemon, env: { HOME, XDG_STATE_HOME } }));
   return [...(own === null ? [] : [own]), ...directoriesOf(HOME)];
 }
 
@@ -95,24 +94,22 @@ export function leaveSignpost({ stateDir }: StatePaths, env: PathInputs['env']):
   });
 }
 
-const ACTIVATE_WORDS = ['activate', 'up', 'start'];
+/** meow makes it the whole command line of each command, so a `--state-dir` cannot be seen. */
+const PROCESS_TITLE = 'mirrorctl';
 
 /** The processes of a user that may be daemons. */
 function daemonsOf(uid: number): PathInputs[] {
   return (orNull(() => readdirSync('/proc')) ?? []).flatMap((pid) => {
     const isCandidate = (): boolean =>
-      statSync(`/proc/${pid}`).uid === uid &&
-      readWords(pid, 'cmdline').some((word) => ACTIVATE_WORDS.includes(word));
+      statSync(`/proc/${pid}`).uid === uid && readWords(pid, 'cmdline')[0] === PROCESS_TITLE;
     return (/^\d+$/.test(pid) && orNull(isCandidate) && orNull(() => inputsOf(pid))) || [];
   });
 }
 
 function inputsOf(pid: string): PathInputs {
-  const words = readWords(pid, 'cmdline').flatMap((word) => word.split(/(?<=^--state-dir)=/));
-  const flag = words.indexOf('--state-dir');
   const variables = readWords(pid, 'environ').map((word) => word.split(/=(.*)/s, 2));
   return {
-    stateDir: flag < 0 ? null : (words[flag + 1] ?? null),
+    stateDir: null,
     env: Object.fromEntries(variables),
     cwd: `/proc/${pid}/cwd`,
     uid: statSync(`/proc/${pid}`).uid,
@@ -127,16 +124,20 @@ function readWords(pid: string, file: 'cmdline' | 'environ'): string[] {
 export function locateSockets(paths: StatePaths, name: string): StatePaths {
   const pid = orNull(() => /^\d+/.exec(readFileSync(activationLockPath(paths, name), 'utf8'))?.[0]);
   if (pid == null) return paths;
+  const own = withOwnSockets(paths);
   const ofHolder = orNull(() => {
     const found = findStatePaths(inputsOf(pid));
     // The number may be that of another process by now.
     if (realpathSync(found.stateDir) !== realpathSync(paths.stateDir)) return null;
     const hasOwnSockets = found.runtimeDir === withOwnSockets(found).runtimeDir;
-    return hasOwnSockets ? withOwnSockets(paths) : { ...paths, runtimeDir: found.runtimeDir };
+    return hasOwnSockets ? own : { ...paths, runtimeDir: found.runtimeDir };
   });
-  const listens = (one: StatePaths): boolean =>
-    existsSync(controlSocketPath(one, name)) || existsSync(waitingSocketPath(one, name));
-  return [ofHolder ?? paths, withOwnSockets(paths)].find(listens) ?? paths;
+  const madeAt = (socket: string): number => orNull(() => statSync(socket).mtimeMs) ?? 0;
+  // A daemon that crashed has left its sockets, maybe in the other directory.
+  const startedAt = (one: StatePaths): number =>
+    Math.max(madeAt(nbdSocketPath(one, name)), madeAt(waitingSocketPath(one, name)));
+  const [latest = own] = [own, ofHolder ?? paths].sort((a, b) => startedAt(b) - startedAt(a));
+  return startedAt(latest) > 0 || existsSync(controlSocketPath(own, name)) ? latest : paths;
 }
 
 /** Processes end, and directories of others cannot be read. */

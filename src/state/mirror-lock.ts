@@ -33,6 +33,7 @@ import {
   attachmentLockPath,
   checkMirrorName,
   makeStateDirectory,
+  settingsLockPath,
 } from './paths.ts';
 
 const { O_RDWR, O_CREAT, O_NOFOLLOW, O_RDONLY } = constants;
@@ -41,9 +42,9 @@ const { EAGAIN } = os.constants.errno;
 /**
  * `activate`: locked while the mirror is active. `change`: while a command writes or removes its
  * files. `serve`: while the leg of that name is served. `attach`: a lock of its own, while a process
- * keeps the mirror's block device connected.
+ * keeps the mirror's block device connected. `set`: likewise, while a command changes the settings.
  */
-export type LockPurpose = 'activate' | 'change' | 'serve' | 'attach';
+export type LockPurpose = 'activate' | 'change' | 'serve' | 'attach' | 'set';
 
 export interface MirrorLock {
   /** For a child process, which calls `inheritLock`. */
@@ -68,10 +69,10 @@ export function lockMirror(paths: StatePaths, name: string, purpose: LockPurpose
     const outcome = lockFile(fd, 'write');
     if (outcome === 0 && isFileOfName(fd, file)) return createLock(fd, file, purpose);
     closeSync(fd);
-    if (outcome === -EAGAIN) throw lockedElsewhere(name, readHolder(file));
+    if (outcome === -EAGAIN) throw lockedElsewhere(name, readHolder(file), purpose);
     if (outcome !== 0) throw cannotLock(file, outcome);
   }
-  throw lockedElsewhere(name, null);
+  throw lockedElsewhere(name, null, purpose);
 }
 
 /** The lock that the parent process has passed as descriptor `fd`; null if it has not. */
@@ -121,6 +122,7 @@ export function findDaemon(
 }
 
 function lockPath(paths: StatePaths, name: string, purpose: LockPurpose): string {
+  if (purpose === 'set') return settingsLockPath(paths, name);
   return purpose === 'attach' ? attachmentLockPath(paths, name) : activationLockPath(paths, name);
 }
 
@@ -171,7 +173,7 @@ function isFileOfName(fd: number, file: string): boolean {
 function readHolder(file: string): Holder | null {
   try {
     const [, pid, purpose] =
-      /^(\d+) (activate|change|serve|attach)\n/.exec(readText(file) ?? '') ?? [];
+      /^(\d+) (activate|change|serve|attach|set)\n/.exec(readText(file) ?? '') ?? [];
     return pid === undefined ? null : { pid: Number(pid), purpose: purpose as LockPurpose };
   } catch {
     // The file is only needed for the message.
@@ -179,10 +181,10 @@ function readHolder(file: string): Holder | null {
   }
 }
 
-function lockedElsewhere(name: string, holder: Holder | null): MirrorError {
+function lockedElsewhere(name: string, holder: Holder | null, wanted: LockPurpose): MirrorError {
   const by = holder?.pid == null ? 'another process' : `process ${holder.pid}`;
   const facts = { mirror: name, ...(holder?.pid == null ? {} : { pid: holder.pid }) };
-  if (holder?.purpose === 'change') {
+  if (holder?.purpose === 'change' || wanted === 'set') {
     return new MirrorError('MIRROR_BUSY', `${by} is changing ${name}`, facts, 'try again');
   }
   if (holder?.purpose === 'serve') {

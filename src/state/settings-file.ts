@@ -9,18 +9,20 @@
  * Keys of later versions are kept. A file with the uuid of another mirror is ignored: an earlier
  * mirrorctl leaves it behind when it removes a mirror.
  */
-import { MirrorError } from '../errors.ts';
+
+import { attempt, expected, MirrorError } from '../errors.ts';
 import { FORMATS, versioned } from '../formats.ts';
 import type { Reader } from '../json-reader.ts';
 import { converted, JsonFault, object, optional, recordOf, text } from '../json-reader.ts';
 import { quoted } from '../printable.ts';
 import { isOfLaterVersion, readJsonFile } from './json-file.ts';
+import { lockMirror } from './mirror-lock.ts';
 import type { StatePaths } from './paths.ts';
 import { makeDirectory, settingsPath } from './paths.ts';
-import type { MirrorDefinition } from './schema/definition.ts';
+import type { MirrorDefinition, Policies } from './schema/definition.ts';
 import type { SettingPair } from './schema/settings/setting-rules.ts';
 import { findSetting, settingsOf } from './schema/settings/setting-rules.ts';
-import type { Policies, Settings } from './schema/settings/setting-table.ts';
+import type { Settings } from './schema/settings/setting-table.ts';
 import { replaceFile } from './write-file.ts';
 
 const pairs: Reader<SettingPair[]> = converted(recordOf(text), (texts, at) => {
@@ -59,6 +61,29 @@ export function readStoredSettings(
     ([field, value]) => definition[field as keyof Policies] === value,
   );
   return isCommitted ? next.values : values;
+}
+
+/**
+ * Ends a change that was interrupted, before something else changes the policies on which it depends.
+ * Does nothing if `set` still runs, or the file cannot be used.
+ */
+export async function settleSettings(
+  paths: StatePaths,
+  name: string,
+  readDefinition: () => Promise<MirrorDefinition>,
+): Promise<void> {
+  const found = attempt(() => readSettingsFile(paths, name));
+  if (!found.ok || found.value?.next === undefined) return;
+  const lock = attempt(() => lockMirror(paths, name, 'set'));
+  if (!lock.ok) return;
+  try {
+    const definition = await readDefinition();
+    writeSettings(paths, definition, readStoredSettings(paths, definition));
+  } catch (error) {
+    expected(error);
+  } finally {
+    lock.value.release();
+  }
 }
 
 function readSettingsFile(paths: StatePaths, name: string): ReturnType<typeof settingsFile> | null {

@@ -10,12 +10,13 @@
  * FILE.new.
  *
  * All functions are synchronous: the state file must be on disk before a write is acknowledged.
- * None follows a symbolic link, through which another user could direct root to any file.
+ * None writes through a symbolic link, through which another user could direct root to any file.
  */
 
 import {
   closeSync,
   constants,
+  copyFileSync,
   fstatSync,
   fsyncSync,
   openSync,
@@ -43,6 +44,31 @@ export function replaceFile(file: string, text: string): void {
   } catch (cause) {
     removeQuietly(fresh);
     throw cannotWrite(file, 'write', cause);
+  }
+}
+
+/** `target` must not exist. Durable when it returns. Throws STATE_WRITE_FAILED. */
+export function copyFile(source: string, target: string): void {
+  let fd: number | null = null;
+  try {
+    copyFileSync(source, target, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
+    fd = openSync(target, constants.O_RDONLY | O_NOFOLLOW);
+    fsyncSync(fd);
+    syncDirectory(path.dirname(target));
+  } catch (cause) {
+    throw cannotWrite(target, 'write', cause);
+  } finally {
+    if (fd !== null) closeSync(fd);
+  }
+}
+
+/** Within one directory, atomically. Durable when it returns. Throws STATE_WRITE_FAILED. */
+export function moveFile(source: string, target: string): void {
+  try {
+    renameSync(source, target);
+    syncDirectory(path.dirname(target));
+  } catch (cause) {
+    throw cannotWrite(target, 'write', cause);
   }
 }
 

@@ -16,7 +16,7 @@ import type { MirrorError, Result } from '../errors.ts';
 import type { ContentLoss } from '../legs/examine-legs.ts';
 import type { EventFile } from '../state/event-file.ts';
 import type { MirrorLock } from '../state/mirror-lock.ts';
-import type { LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
+import type { LegPlace, MirrorDefinition, Policies } from '../state/schema/definition.ts';
 import type { StateFile } from '../state/schema/recorded-state.ts';
 
 export interface MirrorStore {
@@ -39,6 +39,8 @@ export interface MirrorStore {
   /** Which leg the file, disk or export at `place` is, or is a copy of. Null: none, or unreadable. */
   recognizeLeg(place: LegPlace): Promise<RecognizedLeg | null>;
   prepareChange(request: ChangeRequest): Promise<PreparedChange>;
+  /** Needs no legs. Daemons use them when `apply` has resolved, all but `readOnly`. */
+  preparePolicies(policies: Partial<Policies>): Promise<PreparedPolicies>;
   /** What is removed besides the files of this machine. The caller has locked the mirror. */
   prepareRemoval(facts: MirrorFacts, keepsLog: boolean): PreparedRemoval;
 }
@@ -96,6 +98,11 @@ export interface PreparedChange {
   readonly throttledSeconds: number | null;
   /** `losses`: what the administrator agreed to lose. Returns the plan as carried out. */
   apply(losses: readonly ContentLoss[]): Promise<ChangePlan>;
+  close(): void;
+}
+
+export interface PreparedPolicies {
+  apply(): Promise<unknown>;
   close(): void;
 }
 

@@ -194,3 +194,15 @@ test('wrong arguments are refused with a MirrorError that names them', async () 
     expect.soft(error, String(call)).toMatchObject(expected);
   }
 });
+
+test('settings are stored, listed and renamed with their mirror', async () => {
+  const { mirror } = await scratchMirror();
+  await mirror.set({ direct: true, 'io-timeout': 90, 'check-every': null });
+  expect((await failureOf(mirror.set({ compare: true, io: 'aio' }))).code).toBe('USAGE');
+  const { settings } = await (await mirror.rename('other')).settings();
+  const stored = settings.filter(({ source }) => source === 'stored');
+  expect(stored.map(({ key, value }) => `${key}=${value}`)).toEqual([
+    'direct=on',
+    'io-timeout=1m30s',
+  ]);
+});

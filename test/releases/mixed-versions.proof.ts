@@ -269,3 +269,21 @@ testUnless(first.reason)(
     expect([...'abc'].map((leg) => hasNewData(machine, leg))).toEqual([true, true, true]);
   },
 );
+
+testUnless(second.reason)(
+  'set stores for a daemon of a release, which keeps the file',
+  async () => {
+    const old = newMachine(OLD.program);
+    const current = old.with(MIRRORCTL);
+    await startMirror(old, 'a.img', 'b.img');
+    const { stdout, stderr } = await current.run('set', 'm', 'throttle=50%');
+    expect(`${stderr}\n${stdout}`).toMatch(/earlier version.*throttle is 50%.*needs a restart/s);
+    const refused = await current.run('set', 'm', 'hold-on-failure=on', 'direct=on');
+    expect(refused.stderr).toMatch(/another version.*restart it: mirrorctl deactivate m/);
+    await runLines(old, 'leg set m 1 --prefer', 'deactivate m --yes');
+    expect((await current.do('set', 'm')).match(/^\S+(?= .*stored$)/gm)).toEqual([
+      'throttle',
+      'read-policy',
+    ]);
+  },
+);

@@ -84,6 +84,6 @@ async function play({ name, run }: Scenario, scene: Scene, setting: Setting): Pr
 }
 
 function isCommand(name: string, line: string): boolean {
-  const words = line.split(/[ :]/);
+  const words = line.split(/[ :=]/);
   return name.split(' ').every((word) => words.includes(word));
 }

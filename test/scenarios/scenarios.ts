@@ -50,6 +50,18 @@ const USING = [
     await scene.do('deactivate m');
     expect((await scene.status()).active).toBe(false);
   }),
+  scenario('set', async (scene) => {
+    const policy = async () => (await scene.json('show m')).definition.holdOnFailure;
+    const { settings } = await scene.json('set m hold-on-failure=on throttle=90%');
+    expect([settings.filter(({ needsRestart }) => needsRestart), await policy()]).toEqual([
+      [],
+      true,
+    ]);
+    if (scene.is('active'))
+      expect((await scene.status()).recovery.throttle).toEqual({ percent: 90 });
+    await scene.do('set m --reset hold-on-failure=');
+    expect(await policy()).toBe(false);
+  }),
   scenario('wait', async (scene) => {
     await scene.do('wait m --until in-sync --timeout 60');
   }),
@@ -374,6 +386,12 @@ const ACTIVATING = only('inactive', [
     expect((await scene.status()).io.backend).toBe('fs');
     await expect.poll(() => existsSync(mark), WAIT_LIMIT).toBe(true);
     await scene.deactivate();
+  }),
+  scenario('activate with flags for settings', async (scene) => {
+    const access = `--socket-group ${process.getegid?.()} --socket-mode 0600`;
+    const off = '--no-direct --no-compare --no-plain --join exclusive';
+    await scene.do(`activate m --detach --throttle 90% ${access} ${off}`);
+    expect((await scene.status()).recovery.throttle).toEqual({ percent: 90 });
   }),
   scenario('activate --tls-psk', async (scene) => {
     const keys = path.join(scene.mirror.directory, 'keys.psk');

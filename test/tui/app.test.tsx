@@ -325,3 +325,22 @@ test('go to region reports invalid input and regions after the last one', async 
   app.press('g@1MiB\r');
   await app.until(/ 2 clean /);
 });
+
+test('S lists all settings on 80x24, and changes one after a confirmation', async () => {
+  const engine = new ScriptedEngine(100);
+  const directory = new ScriptedDirectory([engine]);
+  const app = renderApp(engine, { directory });
+  app.dashboard.resize(80, 24);
+  await app.until(/OK/);
+  app.press('S');
+  await app.until(/Settings of m0/, /spare-after +10m +10m +default/);
+  app.press('j'.repeat(40));
+  await app.until(/read-only +off/, /on\.EVENT/);
+  app.press('\r');
+  await app.until(/event: _/);
+  app.press('any\rtrue\r');
+  await app.until(/\$ mirrorctl set m0 on\.any=true/);
+  app.press('y');
+  await app.until(/done: set m0/);
+  expect(directory.ran).toEqual(['set m0 on.any=true']);
+});

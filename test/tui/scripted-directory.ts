@@ -1,4 +1,6 @@
 /** A state directory that lists given mirrors and records the operations that it is asked to apply. */
+import { formatSettings } from '../../src/cli/output/format-settings.ts';
+import { reportSettings } from '../../src/state/schema/settings/setting-report.ts';
 import type {
   DeviceList,
   ListedMirror,
@@ -44,6 +46,10 @@ export class ScriptedDirectory implements StateDirectory {
 
   async explain(_name: string, region: number): Promise<readonly string[]> {
     return this.explanations.get(region) ?? [];
+  }
+
+  async settings(): Promise<Outcome> {
+    return { isDone: true, lines: formatSettings({ settings: reportSettings([], null) }).slice(1) };
   }
 
   async plan(): Promise<Outcome> {

@@ -1,7 +1,7 @@
 /** How a command declares its arguments and flags, for the parser, the help and the completion. */
 
 /** What the shell completes an argument or the value of a flag with. */
-export type Completes = 'mirror' | 'file' | 'directory' | 'command' | 'nothing';
+export type Completes = 'mirror' | 'file' | 'directory' | 'command' | 'setting' | 'nothing';
 
 export interface Argument {
   /** In capitals, as the help shows it. */

@@ -2,8 +2,11 @@
  * Warns about flags that mean nothing for a kind of log or leg, or beside another flag. They are not
  * refused, so that one script serves all mirrors. docs/limits.md lists them.
  */
+
 import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { textOf } from '../../state/schema/settings/setting-report.ts';
+import type { SettingPair } from '../../state/schema/settings/setting-rules.ts';
 import type { Environment } from '../environment.ts';
 import type { Flags } from './parse-arguments.ts';
 
@@ -48,19 +51,40 @@ export function warnWithoutEffect(
   environment: Environment,
   command: keyof typeof RULES,
   flags: Flags,
-  { name, log, legs }: MirrorDefinition,
+  definition: MirrorDefinition,
 ): void {
+  for (const [flag, sentence] of applying(RULES[command], definition)) {
+    if (!isGiven(flags, flag)) continue;
+    environment.printError(`${definition.name}: --${flag.replace(/:$/, '')} ${sentence}\n`);
+  }
+}
+
+/** The same for the settings that have such flags, as sentences. */
+export function findSettingsWithoutEffect(
+  pairs: readonly SettingPair[],
+  definition: MirrorDefinition,
+): string[] {
+  const rules = applying([...RULES.create, ...RULES.activate], definition);
+  const chosen = pairs.filter(([key, text]) => text !== '' && text !== textOf([], key));
+  return chosen.flatMap(([key, text]) => {
+    const found = rules.find(([flag]) => {
+      const [name, start = ''] = flag.split(' ');
+      return name === key && text.startsWith(start);
+    });
+    return found === undefined ? [] : `${key}=${text} ${found[1]}`;
+  });
+}
+
+function applying(
+  rules: readonly Rule[],
+  { log, legs }: MirrorDefinition,
+): (readonly [flag: string, sentence: string])[] {
   const scopes: Scope[] = ['any', log.type];
   if (legs.some(({ path }) => isNbdUri(path))) scopes.push('remote');
-  const rules: readonly Rule[] = RULES[command];
-  for (const [candidates, scope, why] of rules.filter((rule) => scopes.includes(rule[1]))) {
-    for (const flag of candidates.filter((candidate) => isGiven(flags, candidate))) {
-      const where = scope === 'remote' ? ' on remote legs' : '';
-      environment.printError(
-        `${name}: --${flag.replace(/:$/, '')} has no effect${where}: ${why}\n`,
-      );
-    }
-  }
+  return rules.flatMap(([flags, scope, why]) => {
+    const sentence = `has no effect${scope === 'remote' ? ' on remote legs' : ''}: ${why}`;
+    return scopes.includes(scope) ? flags.map((flag) => [flag, sentence] as const) : [];
+  });
 }
 
 function isGiven(flags: Flags, flag: string): boolean {

@@ -1,13 +1,17 @@
-/** Parsers for the values of arguments and flags: times, hooks. */
+/** Parsers for the values of arguments and flags: times, hooks, settings. */
 
+import { quoted } from '../../printable.ts';
 import { parseSeconds } from '../../sizes.ts';
 import type { SettingPair } from '../../state/schema/settings/setting-rules.ts';
 import {
   findSetting,
   HOOK_PREFIX,
+  requireSetting,
   unknownEvent,
 } from '../../state/schema/settings/setting-rules.ts';
 import type { Flag } from '../command.ts';
+import type { Environment } from '../environment.ts';
+import { expandHome } from './expand-home.ts';
 import { usageError } from './usage-errors.ts';
 
 /** For the commands that add legs to a mirror. */
@@ -67,4 +71,17 @@ export function parseHook(text: string): SettingPair {
   }
   if (findSetting(HOOK_PREFIX + event) === undefined) throw unknownEvent('--on', event);
   return [HOOK_PREFIX + event, command];
+}
+
+/** Parses KEY=VALUE of `set`, in which no shell has expanded `~/`. Throws USAGE. */
+export function parseSetting(
+  word: string,
+  location: Pick<Environment, 'env' | 'cwd'>,
+): SettingPair {
+  const [, key = word, text] = /^([^=]*)=(.*)$/s.exec(word) ?? [];
+  if (text === undefined) {
+    const values = key === 'name' ? 'the new name' : requireSetting(key).values;
+    throw usageError(`missing value: ${word}`, `use ${quoted(key)}=VALUE with ${values}`);
+  }
+  return [key, findSetting(key)?.completes === undefined ? text : expandHome(text, location)];
 }

@@ -7,43 +7,47 @@
  */
 
 import type { ControlServer } from '../../control/server.ts';
-import type { ActivationRequest, DegradedMode } from '../../daemon/activation-request.ts';
+import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import { requestFromSettings } from '../../daemon/activation-request.ts';
+import { findCertificates } from '../../daemon/listen-addresses.ts';
 import { LiveSettings } from '../../daemon/live-settings.ts';
 import type { DaemonParent } from '../../daemon/process/background-process.ts';
 import { findParent } from '../../daemon/process/background-process.ts';
 import type { Tenure } from '../../daemon/tenure.ts';
 import type { ExitCode } from '../../errors.ts';
-import { EXIT, MirrorError } from '../../errors.ts';
+import { EXIT, expected, MirrorError } from '../../errors.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
 import { findLeg, resolveLeg } from '../../legs/leg-address.ts';
-import { IO_TIMEOUT_MS } from '../../mirror/activate-mirror.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
-import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import { tryAddresses } from '../../nbd/server/nbd-listener.ts';
 import { printable } from '../../printable.ts';
-import { parseSeconds } from '../../sizes.ts';
+import { findGroup } from '../../sockets/socket-access.ts';
 import { readDefinition } from '../../state/definition-file.ts';
-import { controlSocketPath, makeRuntimeDirectory, nbdSocketPath } from '../../state/paths.ts';
+import { leaveSignpost } from '../../state/locate-daemon.ts';
+import { makeRuntimeDirectory } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { HOOK_EVENTS } from '../../state/schema/event.ts';
-import { LEASE_SECONDS } from '../../state/schema/lease-seconds.ts';
+import { HOOK } from '../../state/schema/settings/setting-table.ts';
 import { parseInjectedFault } from '../../storage/faults/injected-fault.ts';
 import { lockCode, restartAsIoFlusher } from '../../storage/syscalls/io-flusher.ts';
 import { legIndex } from '../../units.ts';
 import { announceServing, printExports } from '../activate/announce-serving.ts';
 import { MIRROR } from '../args/common-arguments.ts';
+import { valueKindOf } from '../args/declared-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { warnWithoutEffect } from '../args/flags-without-effect.ts';
-import { listenAddresses, TLS_FLAGS } from '../args/listen-flags.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { parseHook } from '../args/parse-values.ts';
-import { conflict, invalidFlag } from '../args/usage-errors.ts';
+import { keysOf, readSettingFlags, settingFlags } from '../args/setting-flags.ts';
+import { conflict } from '../args/usage-errors.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
 import { Foreground, TUI_FLAGS, wantsDashboard } from '../screen/foreground.ts';
 import { formatDeactivated, formatEnded } from './deactivate.ts';
+
+const SETTING_FLAGS = settingFlags(keysOf('activate'), true);
 
 /** At most one of them may be given. */
 const JOIN_FLAGS: Command['flags'] = {
@@ -61,22 +65,13 @@ const JOIN_FLAGS: Command['flags'] = {
 export const command: Command = {
   args: [MIRROR],
   flags: {
-    listen: {
-      metavar: 'ADDRESS',
-      multiple: true,
-      help: 'serve NBD at unix:PATH or tcp:HOST:PORT; default unix:RUNTIME_DIR/NAME.nbd',
-    },
-    ...TLS_FLAGS,
+    ...SETTING_FLAGS,
     detach: { help: 'run in the background' },
     'read-only': { help: 'serve reads only, and write to no leg or log' },
     'read-write': {
       help: 'allow writes from now on, for a mirror that was defined or imported read-only',
     },
     ...JOIN_FLAGS,
-    lease: {
-      metavar: 'SECS',
-      help: 'with a log in etcd: let other machines take over when this one has not answered for SECS seconds, from 2 to 10; default 10',
-    },
     source: {
       metavar: 'LEG',
       help: 'copy from this leg (path or index), whatever the state file says; with a log in etcd, copy all regions',
@@ -85,30 +80,10 @@ export const command: Command = {
       help: 'use the log even if its number of regions is wrong, or if legs were written while the mirror was inactive: after a resize or a use by the kernel',
     },
     'init-log': { help: 'overwrite the log with a new one, and copy all regions' },
-    io: {
-      metavar: 'BACKEND',
-      choices: ['auto', 'uring', 'fs'],
-      help: 'I/O backend: uring (io_uring), fs (Node.js), or auto (default): uring if available',
-    },
-    direct: {
-      help: 'bypass the page cache (O_DIRECT) where file system and alignment allow it',
-    },
-    compare: {
-      help: 'let recovery compare the legs and write only blocks that differ',
-    },
-    degraded: {
-      metavar: 'MODE',
-      choices: ['auto', 'yes', 'no'],
-      help: 'activate without legs that are missing, unreadable or too small: auto (default), only if the source is present; yes, also without the source; no, never',
-    },
-    'io-timeout': {
-      metavar: 'SECS',
-      help: 'treat a leg or log as failed if a request takes longer than SECS seconds; default 30, but 5 for a remote leg that is silent while another leg is complete',
-    },
     on: {
       metavar: 'EVENT=COMMAND',
       multiple: true,
-      help: 'run a shell command when an event occurs: leg-failed, mismatch, any, …',
+      help: HOOK.help,
     },
     inject: {
       metavar: 'FAULT',
@@ -147,6 +122,7 @@ export const command: Command = {
     },
   ],
   notes: [
+    'The activation uses the settings of the mirror (see `set`). A flag overrides its setting for this activation only.',
     'Before the first write, the command prints how many regions recovery will copy, from which leg and why.',
     'With --degraded yes and without the source, regions that only the source has in sync cannot be read, and writes fail unless another leg is in sync in all regions.',
     'After a timeout, a leg gets no further requests until the old one has completed; the other legs stay in use.',
@@ -194,7 +170,11 @@ export const command: Command = {
 };
 
 function refuseConflicts(flags: Flags): void {
-  const groups = [['accept-log', 'init-log'], ['read-only', 'read-write'], Object.keys(JOIN_FLAGS)];
+  const groups = [
+    ['accept-log', 'init-log'],
+    ['read-only', 'read-write'],
+    [...Object.keys(JOIN_FLAGS), 'join'],
+  ];
   for (const group of groups) {
     const [one, other] = group.filter((flag) => flags.has(flag));
     if (other !== undefined) throw conflict(`--${one}`, `--${other}`);
@@ -272,6 +252,7 @@ async function activate(
   try {
     await confirmLoss(environment, flags, prepared.loss);
     makeRuntimeDirectory(request.paths);
+    leaveSignpost(request.paths, environment.env);
     // Before the activation uses up options that hold once, such as `create --nosync`. A daemon that
     // this one replaces may still have the address.
     if (request.mode !== 'standby' && request.mode !== 'takeOver')
@@ -334,7 +315,8 @@ async function serve(
   notes: readonly string[],
   { withDashboard, parent, onServing }: Circumstances,
 ): Promise<ExitCode> {
-  const { serveControl } = await import('../../control/server.ts');
+  const { serveControlSockets } = await import('../../daemon/control-sockets.ts');
+  const { followSocketAccess } = await import('../../daemon/follow-settings.ts');
   const { activateMirror } = await import('../../daemon/active-mirror.ts');
   const { paths, name } = tenure.request;
   const foreground = new Foreground(environment, flags, name);
@@ -346,13 +328,21 @@ async function serve(
   interruption.addEventListener('abort', stop, { once: true });
   let control: ControlServer | null = null;
   try {
-    const socketPath = controlSocketPath(paths, name);
-    control = await serveControl(socketPath, (request) => mirror.answer(request));
+    const warnings = followSocketAccess(tenure.request).map((one) => printable(`${name}: ${one}`));
+    printNotes(environment, warnings);
+    control = await serveControlSockets(paths, name, (request) => mirror.answer(request));
+    // Until now, `set` could not announce a change.
+    await tenure.request.settings.reload().catch(expected);
     if (interruption.aborted) {
       stop();
       parent?.reportFailure(interruption.reason);
     } else {
-      announceServing(environment, flags, { exports: mirror.exports, notes }, parent);
+      announceServing(
+        environment,
+        flags,
+        { exports: mirror.exports, notes: [...notes, ...warnings] },
+        parent,
+      );
     }
     foreground.begin(mirror, withDashboard);
     await mirror.stopped;
@@ -375,43 +365,29 @@ async function requestFrom(
   flags: Flags,
 ): Promise<ActivationRequest> {
   const { paths, name } = mirror;
-  const given = listenAddresses(environment, flags);
-  const standard: ListenAddress = { unix: nbdSocketPath(paths, name) };
+  const { cwd, env, uid } = environment;
+  const overrides = [
+    ...readSettingFlags(SETTING_FLAGS, flags, cwd),
+    ...['standby', 'shared']
+      .filter((mode) => flags.has(mode))
+      .map((mode) => ['join', mode] as const),
+    ...flags.values('on').map(parseHook),
+  ];
+  const group = flags.value('socket-group');
+  if (group !== null && group !== 'none') findGroup(group);
+  const settings = new LiveSettings(paths, name, overrides);
+  const request = requestFromSettings(paths, name, settings, () => findCertificates(env, uid));
   const source = flags.value('source');
   return {
-    paths,
-    name,
-    listen: given.length > 0 ? given : [standard],
-    mode: joinModeFrom(flags),
-    leaseSeconds: leaseFrom(flags.value('lease')),
+    ...request,
+    mode: flags.has('take-over') ? 'takeOver' : request.mode,
     readOnly: readOnlyFrom(flags),
-    degraded: degradedModeFrom(flags),
-    io: await ioOptionsFrom(environment, mirror, flags),
-    source: source === null ? null : resolveLeg(await mirror.definition(), source, environment.cwd),
+    io: { ...request.io, faults: await faultsFrom(environment, mirror, flags) },
+    source: source === null ? null : resolveLeg(await mirror.definition(), source, cwd),
     logIntent: logIntentFrom(flags),
     confirmed: flags.has('yes'),
-    settings: new LiveSettings(paths, name, flags.values('on').map(parseHook)),
     dryRun: flags.has('dry-run'),
   };
-}
-
-function joinModeFrom(flags: Flags): ActivationRequest['mode'] {
-  if (flags.has('take-over')) return 'takeOver';
-  if (flags.has('standby')) return 'standby';
-  return flags.has('shared') ? 'shared' : 'exclusive';
-}
-
-function leaseFrom(given: string | null): number | undefined {
-  if (given === null) return undefined;
-  const seconds = parseSeconds(given);
-  const { min, max } = LEASE_SECONDS;
-  if (Number.isInteger(seconds) && seconds >= min && seconds <= max) return seconds;
-  throw invalidFlag('lease', given, `use a whole number of seconds from ${min} to ${max}`);
-}
-
-function degradedModeFrom(flags: Flags): DegradedMode {
-  const mode = flags.value('degraded');
-  return mode === 'no' || mode === 'yes' ? mode : 'auto';
 }
 
 /** Null: as defined. */
@@ -420,35 +396,16 @@ function readOnlyFrom(flags: Flags): boolean | null {
   return flags.has('read-write') ? false : null;
 }
 
-async function ioOptionsFrom(
+async function faultsFrom(
   environment: Environment,
   mirror: Mirror,
   flags: Flags,
-): Promise<IoOptions> {
-  const io = flags.value('io');
-  const backend = io === 'uring' || io === 'fs' ? io : 'auto';
-  if (backend === 'fs' && flags.has('direct')) throw conflict('--direct', '--io fs');
-  const given = flags.value('io-timeout');
-  const limit = { timeoutMs: timeoutFrom(given), isTimeoutGiven: given !== null };
-  const direct = flags.has('direct');
-  const comparesCopies = flags.has('compare');
+): Promise<IoOptions['faults']> {
   const injected = flags.values('inject');
-  if (injected.length === 0) return { backend, direct, ...limit, comparesCopies, faults: [] };
+  if (injected.length === 0) return [];
   const definition = await mirror.definition();
   const legOf = (word: string) => legIndex(findLeg(definition, word, environment.cwd));
-  const faults = injected.map((words) => parseInjectedFault(words, legOf));
-  return { backend, direct, ...limit, comparesCopies, faults };
-}
-
-function timeoutFrom(given: string | null): number {
-  if (given === null) return IO_TIMEOUT_MS;
-  const seconds = parseSeconds(given);
-  if (seconds >= 0.001 && seconds < 1_000_000) return Math.round(seconds * 1000);
-  throw invalidFlag(
-    'io-timeout',
-    given,
-    'use a number of seconds above 0, or a unit: 30s, 5m; at most 11d',
-  );
+  return injected.map((words) => parseInjectedFault(words, legOf));
 }
 
 function logIntentFrom(flags: Flags): MirrorDefinition['logIntent'] {
@@ -458,33 +415,19 @@ function logIntentFrom(flags: Flags): MirrorDefinition['logIntent'] {
 
 /** The command line of the child: all flags but `--detach`, `--state-dir` and the dashboard's. */
 function childArguments(flags: Flags, isConfirmed: boolean): string[] {
-  const plain = [
-    ...[
-      ...Object.keys(JOIN_FLAGS),
-      'read-only',
-      'read-write',
-      'accept-log',
-      'init-log',
-      'direct',
-      'compare',
-      'plain',
-    ],
-    'no-color',
-  ];
-  const valued = [
-    ...['source', 'io', 'io-timeout', 'degraded', 'lease'],
-    ...['tls-certificates', 'tls-psk'],
-  ];
+  const own = ['detach', 'progress', ...Object.keys(TUI_FLAGS)];
+  const given = Object.entries(command.flags).filter(
+    ([name]) => flags.has(name) && !own.includes(name),
+  );
+  const words = given.flatMap(([name, flag]) => {
+    if (valueKindOf(flag) === 'none') return `--${name}`;
+    const values = flag.multiple ? flags.values(name) : [flags.value(name)];
+    return values.map((value) => `--${name}=${value}`);
+  });
   return [
-    ...['listen', 'inject', 'on'].flatMap((flag) =>
-      flags.values(flag).flatMap((value) => [`--${flag}`, value]),
-    ),
-    ...plain.filter((flag) => flags.has(flag)).map((flag) => `--${flag}`),
+    ...words,
+    ...(flags.has('no-color') ? ['--no-color'] : []),
     ...(isConfirmed ? ['--yes'] : []),
     ...['--progress', flags.value('progress') ?? 'none'],
-    ...valued.flatMap((flag) => {
-      const value = flags.value(flag);
-      return value === null ? [] : [`--${flag}`, value];
-    }),
   ];
 }

@@ -9,18 +9,21 @@ import { wrongLegCount } from '../../mirror/create/basic-options.ts';
 import { prepareCreation, refuseExisting } from '../../mirror/create/create-mirror.ts';
 import { printable } from '../../printable.ts';
 import type { StatePaths } from '../../state/paths.ts';
-import { LOG_FAILURE_POLICIES } from '../../state/schema/definition.ts';
+import { isPolicy } from '../../state/schema/settings/setting-rules.ts';
 import { LEG_COUNT_MAX } from '../../units.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
+import { ownPathsFor } from '../args/find-mirror.ts';
 import { warnWithoutEffect } from '../args/flags-without-effect.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import { PLAIN_FLAG } from '../args/parse-values.ts';
+import { keysOf, readSettingFlags, settingFlags } from '../args/setting-flags.ts';
 import type { Command } from '../command.ts';
 import { readCreateOptions } from '../create/create-options.ts';
 import { documentOf, formatMirror } from '../create/describe-mirror.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 import { printAnswer } from '../output/print-answer.ts';
+
+const SETTING_FLAGS = settingFlags(keysOf('create'));
 
 export const command: Command = {
   args: [
@@ -66,26 +69,9 @@ export const command: Command = {
       metavar: 'LEG',
       help: 'leg to copy from, path or index; default the first',
     },
-    'no-handle-errors': {
-      help: 'disable the feature handle_errors of dm-mirror: no failover of the primary, no error events',
-    },
-    'hold-on-failure': {
-      help: 'if a write fails on a leg, block it until you run `leg clear`, `leg fail`, `leg replace` or `leg remove`',
-    },
-    'on-log-failure': {
-      metavar: 'core|readonly|hold',
-      choices: LOG_FAILURE_POLICIES,
-      help: 'writes after a failure of the log: core (default) accepts them, and the next activation copies all regions; readonly fails writes to regions that are not marked yet; hold blocks these until `log reattach`',
-    },
+    ...SETTING_FLAGS,
     'keep-log': {
       help: 'same as --on-log-failure readonly; the feature keep_log of dm-mirror',
-    },
-    'read-policy': {
-      metavar: 'POLICY',
-      help: 'leg to read from in regions that are in sync: primary, round-robin, queue (default: the least busy leg that is not slow) or leg:N',
-    },
-    'read-only': {
-      help: 'activate the mirror read-only until `activate --read-write`',
     },
     'accept-log': {
       help: 'use an existing log even if its number of regions is wrong',
@@ -125,13 +111,15 @@ export const command: Command = {
   ],
 
   async run(environment, input, flags) {
-    const paths = statePathsFor(environment, flags);
+    const paths = ownPathsFor(environment, flags);
     const name = input.one('NAME');
     refuseExisting(paths, name);
     const legs = await legsFrom(environment, paths, name, input, flags);
     const options = readCreateOptions(name, legs, flags, environment.cwd);
+    const given = readSettingFlags(SETTING_FLAGS, flags, environment.cwd);
+    const settings = given.filter(([key]) => !isPolicy(key));
     const dryRun = flags.has('dry-run');
-    const mirror = await prepareCreation(paths, options);
+    const mirror = await prepareCreation(paths, options, settings);
     warnWithoutEffect(environment, 'create', flags, mirror.definition);
     for (const line of mirror.cautions) environment.printError(`${name}: ${printable(line)}\n`);
     if (!dryRun) {

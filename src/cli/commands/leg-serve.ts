@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 import type { EtcdAccess } from '../../cluster/etcd/etcd-access.ts';
 import { findEtcdAccess } from '../../cluster/etcd/etcd-access.ts';
+import { findCertificates } from '../../daemon/listen-addresses.ts';
 import type { DaemonParent } from '../../daemon/process/background-process.ts';
 import { findParent, startDaemon } from '../../daemon/process/background-process.ts';
 import type { ExitCode } from '../../errors.ts';
@@ -21,8 +22,8 @@ import { lockMirror } from '../../state/mirror-lock.ts';
 import { legPaths, makeRuntimeDirectory, nbdSocketPath } from '../../state/paths.ts';
 import { MIRROR_NAME_PATTERN } from '../../state/schema/definition.ts';
 import { announceServing, printExports } from '../activate/announce-serving.ts';
-import { statePathsFor } from '../args/find-mirror.ts';
-import { findCertificates, listenAddresses, TLS_FLAGS, tlsFrom } from '../args/listen-flags.ts';
+import { ownPathsFor } from '../args/find-mirror.ts';
+import { listenAddresses, TLS_FLAGS, tlsFrom } from '../args/listen-flags.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
@@ -97,7 +98,7 @@ function requestFrom(environment: Environment, input: Input, flags: Flags): Serv
     const hint = 'choose one with --name: letters, digits, dots, dashes and underscores';
     throw new MirrorError('NAME_MALFORMED', `invalid leg name: ${name}`, { name }, hint);
   }
-  const paths = legPaths(statePathsFor(environment, flags));
+  const paths = legPaths(ownPathsFor(environment, flags));
   const size = flags.value('size');
   const log = flags.value('log');
   return {
@@ -112,7 +113,9 @@ function requestFrom(environment: Environment, input: Input, flags: Flags): Serv
 
 /** All interfaces, with TLS or `--plain`. */
 function standardAddresses(environment: Environment, flags: Flags): ListenAddress[] | null {
-  const certificates = flags.has('plain') ? null : findCertificates(environment);
+  const certificates = flags.has('plain')
+    ? null
+    : findCertificates(environment.env, environment.uid);
   const found = certificates === null ? null : { certificates, pskFile: null };
   const tls = tlsFrom(environment, flags) ?? found;
   return tls === null && !flags.has('plain') ? null : [{ host: '', port: NBD_PORT, tls }];

@@ -67,7 +67,7 @@ export const recoveryThrottle: Command = {
   ],
   notes: [
     'Without a limit, recovery runs at full speed unless clients keep the mirror busy for most of the time. Then it is slowed to 32 MiB per second, after the first 128 MiB.',
-    'The limit applies until it is changed or the mirror is deactivated.',
+    'The limit applies until it is changed or the mirror is deactivated. `set NAME throttle=LIMIT` stores one.',
   ],
 
   run(environment, input, flags) {

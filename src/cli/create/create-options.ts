@@ -16,6 +16,7 @@ import type {
   SyncIntent,
 } from '../../state/schema/definition.ts';
 import { LOG_FAILURE_POLICIES } from '../../state/schema/definition.ts';
+import { readsFrom } from '../../state/schema/settings/setting-kinds.ts';
 import type { ByteCount } from '../../units.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { conflict, invalidFlag, usageError } from '../args/usage-errors.ts';
@@ -127,7 +128,6 @@ const CONFLICTS = [
   ['accept-log', 'nosync'],
   ['keep-log', 'no-handle-errors'],
   ['keep-log', 'on-log-failure'],
-  ['hold-on-failure', 'no-handle-errors'],
 ] as const;
 
 function refuseConflicts(flags: Flags): void {
@@ -143,9 +143,6 @@ function logFailurePolicyOf(flags: Flags): LogFailurePolicy {
   const policy = LOG_FAILURE_POLICIES.find((one) => one === given);
   if (policy === undefined) {
     throw invalidFlag('on-log-failure', given, `use ${LOG_FAILURE_POLICIES.join(', ')}`);
-  }
-  if (policy === 'readonly' && flags.has('no-handle-errors')) {
-    throw conflict('--on-log-failure readonly', '--no-handle-errors');
   }
   return policy;
 }
@@ -167,9 +164,8 @@ function sizeOf(flags: Flags, flag: 'size' | 'region-size' | 'sector-size'): Byt
 
 function readPolicyOf(flags: Flags, legCount: number): ReadPolicy {
   const given = flags.value('read-policy') ?? 'queue';
-  if (given === 'primary' || given === 'round-robin' || given === 'queue') return given;
-  const [, leg] = /^leg:(\d)$/.exec(given) ?? [];
-  if (leg !== undefined && Number(leg) < legCount) return `leg:${Number(leg)}`;
+  const policy = readsFrom.parse(given);
+  if (policy !== undefined && !(Number(policy.slice('leg:'.length)) >= legCount)) return policy;
   const hint = `use primary, round-robin, queue, or leg:0 to leg:${legCount - 1}`;
   throw invalidFlag('read-policy', given, hint);
 }

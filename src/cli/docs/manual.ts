@@ -30,6 +30,7 @@ const FILES: readonly (readonly [string, string])[] = [
     'definition of a mirror. STATE_DIR is /var/lib/mirrorctl for root, otherwise $XDG_STATE_HOME/mirrorctl or ~/.local/state/mirrorctl',
   ],
   ['STATE_DIR/NAME.state.json', 'state file: the primary, and which legs are out of sync'],
+  ['STATE_DIR/NAME.settings', 'settings and hooks of this machine; see set'],
   ['STATE_DIR/NAME.log', 'dirty log, unless create --log names another file'],
   [
     'RUNTIME_DIR/NAME.control, NAME.nbd',

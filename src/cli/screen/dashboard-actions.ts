@@ -1,4 +1,5 @@
 /** Plans and applies the actions of the dashboard with `Mirror`, in the words of the commands. */
+
 import { MirrorError } from '../../errors.ts';
 import { formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import { refusePlainLegs } from '../../legs/leg-address.ts';
@@ -14,6 +15,7 @@ import type { NamedChange } from '../../state/schema/named-change.ts';
 import { parseThrottle } from '../../state/schema/throttle.ts';
 import type { MirrorRequest, Operation, Outcome } from '../../tui/overlays/state-directory.ts';
 import { expandHome } from '../args/expand-home.ts';
+import { parseSetting } from '../args/parse-values.ts';
 import { formatChange } from '../change/confirm-change.ts';
 import {
   formatCheckControl,
@@ -27,6 +29,7 @@ import { formatMirror } from '../create/describe-mirror.ts';
 import { notConfirmed } from '../environment.ts';
 import type { RecoveryRequest } from '../output/format-recovery-control.ts';
 import { formatRecoveryControl } from '../output/format-recovery-control.ts';
+import { formatSettingChanges, formatSettings } from '../output/format-settings.ts';
 import { errorLine } from '../output/report-error.ts';
 
 /** Throws CONFIRMATION_NEEDED unless the user accepts the loss. */
@@ -58,16 +61,25 @@ export async function explainRegion(mirror: Mirror, region: number): Promise<rea
   return formatRegion(await mirror.definition(), region, await mirror.why(region), '');
 }
 
-/** No error ends the dashboard, which may run in the process of a daemon. */
-async function withPlan(
+export function listSettings(mirror: Mirror): Promise<Outcome> {
+  return outcomeOf(async () => formatSettings(await mirror.settings()).slice(1));
+}
+
+function withPlan(
   mirror: Mirror,
   request: MirrorRequest,
   use: (planned: PlannedAction) => Promise<readonly string[]>,
 ): Promise<Outcome> {
-  try {
+  return outcomeOf(async () => {
     const planned = await prepare(mirror, request);
-    const lines = await use(planned).finally(planned.close);
-    return { isDone: true, lines: lines.map(printable) };
+    return await use(planned).finally(planned.close);
+  });
+}
+
+/** No error ends the dashboard, which may run in the process of a daemon. */
+async function outcomeOf(run: () => Promise<readonly string[]>): Promise<Outcome> {
+  try {
+    return { isDone: true, lines: (await run()).map(printable) };
   } catch (error) {
     const bug = `mirrorctl: bug in mirrorctl: ${printable(String(error))} [BUG]`;
     return { isDone: false, lines: [error instanceof MirrorError ? errorLine(error) : bug] };
@@ -82,6 +94,8 @@ function prepare(mirror: Mirror, request: MirrorRequest): Promise<PlannedAction>
       return activate(mirror);
     case 'deactivate':
       return deactivate(mirror);
+    case 'set':
+      return set(mirror, request.setting);
     case 'change':
       return change(mirror, withHome(mirror, request.change));
     case 'pauseRecovery':
@@ -146,6 +160,15 @@ async function deactivate(mirror: Mirror): Promise<PlannedAction> {
       return [report === null ? formatEnded(name) : `${name} is ${formatDeactivated(report)}`];
     },
   };
+}
+
+async function set(mirror: Mirror, setting: string): Promise<PlannedAction> {
+  const pairs = [parseSetting(setting, mirror.surroundings)];
+  const run = async (dryRun: boolean): Promise<string[]> => {
+    const report = await mirror.set({ pairs, dryRun });
+    return [...report.warnings, ...formatSettingChanges(mirror.name, report, dryRun)];
+  };
+  return { lines: await run(true), apply: () => run(false) };
 }
 
 /** No shell has seen the path of a new leg. */

@@ -7,7 +7,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { listStatuses, Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
-import { findStatePaths } from '../../state/paths.ts';
+import { locateMirror } from '../../state/locate-daemon.ts';
 import type { Host } from '../../tui/overlays/overlay.ts';
 import type { DeviceList, StateDirectory } from '../../tui/overlays/state-directory.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
@@ -42,7 +42,8 @@ export async function openScreen(
   options: ScreenOptions,
 ): Promise<void> {
   const { stateDir } = options;
-  const directory = source.kind === 'live' ? await openStateDirectory(environment, stateDir) : null;
+  const directory =
+    source.kind === 'live' ? await openStateDirectory(environment, stateDir, source.name) : null;
   const { terminalTraits } = await import('../../tui/terminal/terminal-traits.ts');
   const wanted = { noColour: flags.has('no-color'), ascii: options.ascii ?? false };
   const common = {
@@ -73,17 +74,21 @@ export async function openScreen(
 async function openStateDirectory(
   environment: Environment,
   stateDir: string | null,
+  shown: string,
 ): Promise<StateDirectory> {
   const { env, cwd, uid } = environment;
-  const paths = findStatePaths({ stateDir, env, cwd, uid });
+  const paths = locateMirror({ stateDir, env, cwd, uid }, shown);
   const open = (name: string): Mirror => new Mirror(paths, name, environment);
   // Not at the first action: an upgrade may have replaced the file by then.
-  const { applyAction, explainRegion, planAction } = await import('./dashboard-actions.ts');
+  const { applyAction, explainRegion, listSettings, planAction } = await import(
+    './dashboard-actions.ts'
+  );
   return {
     mirrors: () => listStatuses(paths, environment),
     devices: (sizeBytes) => listDevices(stateDirArguments(stateDir), sizeBytes),
     source: (name) => daemonSource(open(name)),
     explain: (name, region) => explainRegion(open(name), region).catch(() => []),
+    settings: (name) => listSettings(open(name)),
     plan: (operation) => planAction(open(operation.mirror), operation),
     apply: (operation, ask) => applyAction(open(operation.mirror), operation, ask),
   };

@@ -33,6 +33,7 @@ import { mirrorChange } from '../../state/schema/change-rules.ts';
 import { checkReport } from '../../state/schema/check-report.ts';
 import { engineEvent } from '../../state/schema/event.ts';
 import { throttle } from '../../state/schema/throttle.ts';
+import { activeSettings } from './active-settings.ts';
 import type { ChangeRequest } from './change-plan.ts';
 import { changePlan } from './change-plan.ts';
 import { mirrorStatus } from './mirror-status.ts';
@@ -76,6 +77,8 @@ const controlRequest = tagged('ask', {
     /** Answer with the plan and change nothing. */
     dryRun: flag,
   }),
+  /** `changed`: the keys that `set` has stored; the daemon reads them itself. Null: only asks. */
+  settings: object({ ask: oneOf('settings'), changed: nullable(listOf(text)) }),
   why: object({ ask: oneOf('why'), region: count }),
   /** The report of the current or last check. */
   check: object({ ask: oneOf('check') }),
@@ -125,6 +128,7 @@ const ANSWERS = {
   tested: object({ tested: listOf(hookTest) }),
   log: object({ log: logCopy }),
   plan: object({ plan: changePlan }),
+  settings: object({ settings: activeSettings }),
   why: object({ why: regionFacts }),
   /** Null: there was no check. */
   check: object({ check: nullable(checkReport) }),

@@ -15,6 +15,7 @@ import type { CheckTally } from '../../state/schema/check-report.ts';
 import { hasPassed } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { EngineEvent, EventFields, EventName } from '../../state/schema/event.ts';
+import { pairsOfPolicies } from '../../state/schema/settings/setting-rules.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import { actionForUnreadable, formatUnreadable, lostAttention } from '../status/bytes-problem.ts';
 import { actionAfterDisconnect, actionAfterFailure } from '../status/leg-problem.ts';
@@ -299,6 +300,10 @@ export function formatChange(change: DefinitionChange): string {
       return `leg ${change.leg.path}: made the primary`;
     case 'setReads':
       return `read policy changed to ${change.readPolicy}`;
+    case 'setPolicies': {
+      const pairs = pairsOfPolicies(change.policies);
+      return `set ${pairs.map((pair) => pair.join('=')).join(' ')}`;
+    }
     case 'resize':
       return `resized to ${formatBytes(change.sizeBytes)}`;
   }

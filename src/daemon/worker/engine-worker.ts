@@ -110,6 +110,8 @@ class EngineWorker {
       this.#context,
     );
     this.#legs.setMissing(start.missing);
+    const { throttle } = start;
+    if (throttle !== null) this.#table.runner.feed({ kind: 'throttleRecovery', throttle });
     this.#export = new SuspendableExport(this.#table.runner);
     const countConnections = (count: number) => setConnections(this.#table.keeper.view, count);
     const exports = gateClients(this.#export, start.gate);

@@ -60,6 +60,8 @@ export interface EngineStart extends ActivationStart {
   readonly gate: MessagePort;
   readonly readOnly: boolean;
   readonly io: IoOptions;
+  /** Of recovery. */
+  readonly throttle: Throttle;
   /** The layout is defined in control/protocol/engine-counters.ts. */
   readonly view: SharedArrayBuffer;
 }

@@ -1,5 +1,5 @@
 /**
- * Computes the definition of a mirror after a change of its legs, primary, read policy or size.
+ * Computes the definition of a mirror after a change of its legs, primary, policies or size.
  *
  *   add      a b      ─▶ a b c          c is `joining`: out of sync in every region
  *   remove   a b c    ─▶ a c
@@ -22,6 +22,7 @@ import {
   nullable,
   object,
   oneOf,
+  optional,
   tagged,
   text,
 } from '../../json-reader.ts';
@@ -30,11 +31,25 @@ import { hasTooManyRegions, refuseTooManyRegions } from '../../region-limit.ts';
 import { checkSectors } from '../../sector-size.ts';
 import type { LegIndex } from '../../units.ts';
 import { byteCount, LEG_COUNT_MAX, LEG_COUNT_MIN, legIndex } from '../../units.ts';
-import type { LegDefinition, LegPlace, MirrorDefinition, ReadPolicy } from './definition.ts';
-import { isSameLeg, readPolicy } from './definition.ts';
+import type {
+  LegDefinition,
+  LegPlace,
+  MirrorDefinition,
+  Policies,
+  ReadPolicy,
+} from './definition.ts';
+import { isSameLeg, LOG_FAILURE_POLICIES, readPolicy } from './definition.ts';
 
 const bytes = converted(count, byteCount);
 const leg = object({ path: text, offsetBytes: bytes });
+
+const policies = object<Partial<Policies>>({
+  readPolicy: optional(readPolicy),
+  onLogFailure: optional(oneOf(...LOG_FAILURE_POLICIES)),
+  holdOnFailure: optional(flag),
+  handleErrors: optional(flag),
+  readOnly: optional(flag),
+});
 
 export const mirrorChange = tagged('change', {
   addLeg: object({ change: oneOf('addLeg'), leg }),
@@ -51,6 +66,7 @@ export const mirrorChange = tagged('change', {
   moveLeg: object({ change: oneOf('moveLeg'), leg, to: leg, isBlank: flag }),
   setPrimary: object({ change: oneOf('setPrimary'), leg }),
   setReads: object({ change: oneOf('setReads'), readPolicy }),
+  setPolicies: object({ change: oneOf('setPolicies'), policies }),
   resize: object({ change: oneOf('resize'), sizeBytes: bytes }),
   /** Leaves the definition as it is and rewrites the log. */
   reattachLog: object({ change: oneOf('reattachLog') }),
@@ -88,7 +104,8 @@ export function changeDefinition(
   checkSectors(sizeBytes, definition.sectorBytes);
   const reads =
     change.change === 'setReads' ? change.readPolicy : adjustReadPolicy(definition, legs);
-  return { ...definition, legs, sizeBytes, readPolicy: reads, source };
+  const changed = change.change === 'setPolicies' ? change.policies : {};
+  return { ...definition, legs, sizeBytes, readPolicy: reads, source, ...changed };
 }
 
 /** The definition with the leg of `moveLeg` at its new place; for other changes, the same one. */

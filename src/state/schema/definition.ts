@@ -149,3 +149,9 @@ export interface MirrorDefinition {
 
 /** A mirror's name is used as a file name, a socket name and an NBD export name. */
 export const MIRROR_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
+
+/** What `set` can change in a definition. */
+export type Policies = Pick<
+  MirrorDefinition,
+  'readPolicy' | 'onLogFailure' | 'holdOnFailure' | 'handleErrors' | 'readOnly'
+>;

@@ -28,7 +28,7 @@ import {
   findReplacedLeg,
   previousLegs,
 } from '../../state/schema/change-rules.ts';
-import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import type { LegPlace, MirrorDefinition, Policies } from '../../state/schema/definition.ts';
 import { legIndex } from '../../units.ts';
 import { estimateFromMap, planChange } from '../plan-change.ts';
 import type { SharedLegs } from './examine-shared-legs.ts';
@@ -147,11 +147,22 @@ async function refreshServers(
 
 /** Makes a mirror writable that was created read-only, for all later activations. */
 export async function allowWrites(stored: StoredMirror): Promise<void> {
+  await changePolicies(stored, { readOnly: false }, 'writes are allowed');
+}
+
+/** For all machines. Returns the new definition. Throws MIRROR_BUSY like a change. */
+export async function changePolicies(
+  stored: StoredMirror,
+  policies: Partial<Policies>,
+  change = formatChange({ change: 'setPolicies', policies }),
+): Promise<MirrorDefinition> {
   const { log, definition } = await stored.read();
-  if (!definition.readOnly) return;
+  if (isDeepStrictEqual(definition, { ...definition, ...policies })) return definition;
   const source = legIndex(log.table.legs.indexOf(log.primary));
-  const next = await nextTable(stored, log, definition, { ...definition, source, readOnly: false });
-  await commit(stored, log, { ...next, table: { ...next.table, change: 'writes are allowed' } });
+  const changed = { ...definition, source, ...policies };
+  const next = await nextTable(stored, log, definition, changed);
+  await commit(stored, log, { ...next, table: { ...next.table, change } });
+  return changed;
 }
 
 /** Everything will be copied from `source`. Throws MIRROR_ACTIVE, or an error of that leg. */

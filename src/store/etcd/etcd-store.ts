@@ -11,7 +11,7 @@ import { writeDefinition } from '../../state/definition-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import { findDaemon } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
-import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import type { LegPlace, MirrorDefinition, Policies } from '../../state/schema/definition.ts';
 import { etcdUriOf, parseEtcdUri } from '../../state/schema/etcd-uri.ts';
 import { legIndex } from '../../units.ts';
 import type {
@@ -20,10 +20,11 @@ import type {
   OtherMachines,
   PreparedActivation,
   PreparedChange,
+  PreparedPolicies,
   PreparedRemoval,
   RecognizedLeg,
 } from '../mirror-store.ts';
-import { prepareTableChange } from './change-shared-mirror.ts';
+import { changePolicies, prepareTableChange } from './change-shared-mirror.ts';
 import type { SharedLegs } from './examine-shared-legs.ts';
 import { examineSharedLegs, recognizeSharedLeg } from './examine-shared-legs.ts';
 import { nodeName } from './node-name.ts';
@@ -153,6 +154,14 @@ export class EtcdStore implements MirrorStore {
       stored.close();
       throw error;
     }
+  }
+
+  async preparePolicies(policies: Partial<Policies>): Promise<PreparedPolicies> {
+    const apply = async (): Promise<void> => {
+      const next = await StoredMirror.with(this.#known, (one) => changePolicies(one, policies));
+      if (findDaemon(this.#paths, next.name) === null) writeDefinition(this.#paths, next);
+    };
+    return { apply, close: () => {} };
   }
 
   /** Without the log, other machines cannot use the mirror any more. */

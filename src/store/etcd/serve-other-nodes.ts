@@ -136,8 +136,17 @@ export class OtherNodes {
     this.#answeredIds = [id, ...this.#answeredIds.slice(0, IDS_KEPT)];
     let line: string;
     try {
-      const answer = await host.answer(decodeRequest(unpackMessage(value)));
+      const request = decodeRequest(unpackMessage(value));
       // Hooks stay on their machine.
+      if (request.ask === 'settings') {
+        throw new MirrorError(
+          'NOT_PERMITTED',
+          'settings belong to one machine',
+          {},
+          'run `set` there',
+        );
+      }
+      const answer = await host.answer(request);
       line = encodeAnswer(
         'status' in answer ? { status: { ...answer.status, hooks: null } } : answer,
       );

@@ -9,19 +9,22 @@ import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { MirrorError } from '../../errors.ts';
 import { InvariantBroken } from '../../invariant.ts';
 import { eraseLabels } from '../../legs/examine-legs.ts';
+import { readDefinition, writeDefinition } from '../../state/definition-file.ts';
 import { readEvents } from '../../state/event-file.ts';
 import { isOfLaterVersion } from '../../state/json-file.ts';
+import { locateSockets } from '../../state/locate-daemon.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
-import { findDaemon } from '../../state/mirror-lock.ts';
+import { findDaemon, lockMirror } from '../../state/mirror-lock.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { controlSocketPath } from '../../state/paths.ts';
-import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import type { LegPlace, MirrorDefinition, Policies } from '../../state/schema/definition.ts';
 import type {
   MirrorFacts,
   MirrorStore,
   OtherMachines,
   PreparedActivation,
   PreparedChange,
+  PreparedPolicies,
   PreparedRemoval,
   RecognizedLeg,
 } from '../mirror-store.ts';
@@ -98,7 +101,7 @@ export class FileStore implements MirrorStore {
       const { prepareInactiveChange } = await import('./change-inactive.ts');
       return await prepareInactiveChange(this.#paths, name, request);
     }
-    const socket = controlSocketPath(this.#paths, name);
+    const socket = controlSocketPath(locateSockets(this.#paths, name), name);
     const change = async (dryRun: boolean): Promise<ChangePlan> => {
       const answer = await askDaemon(socket, { ask: 'change', ...request, dryRun }, CHANGE_MS_MAX);
       return requireAnswer(name, answer, 'plan').plan;
@@ -107,6 +110,20 @@ export class FileStore implements MirrorStore {
     const limit = plan.copyBytes === 0 ? null : await readSpeedLimit(socket, name);
     const throttledSeconds = limit === null ? null : plan.copyBytes / limit;
     return { plan, isActive: true, throttledSeconds, apply: () => change(false), close: () => {} };
+  }
+
+  async preparePolicies(policies: Partial<Policies>): Promise<PreparedPolicies> {
+    const [paths, { name }] = [this.#paths, this.#definition];
+    if (findDaemon(paths, name) !== null) {
+      const change = { change: 'setPolicies', policies } as const;
+      const { apply, close } = await this.prepareChange({ change, growLegs: false });
+      return { apply: () => apply([]), close };
+    }
+    const lock = lockMirror(paths, name, 'change');
+    return {
+      apply: async () => writeDefinition(paths, { ...readDefinition(paths, name), ...policies }),
+      close: () => lock.release(),
+    };
   }
 
   prepareRemoval({ definition, stateFile }: MirrorFacts): PreparedRemoval {

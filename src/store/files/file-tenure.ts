@@ -1,4 +1,5 @@
 /** The tenure of a mirror whose facts are in files: the locks of the mirror and of its devices. */
+
 import { setTimeout } from 'node:timers/promises';
 import type { ChangePlan, ChangeRequest } from '../../control/protocol/change-plan.ts';
 import type { RegionFacts } from '../../control/protocol/region-facts.ts';
@@ -15,6 +16,7 @@ import type { PersistentState } from '../../engine/effect.ts';
 import { expected, MirrorError } from '../../errors.ts';
 import { InvariantBroken } from '../../invariant.ts';
 import { quoted } from '../../printable.ts';
+import { readDefinition, writeDefinition } from '../../state/definition-file.ts';
 import type { MirrorLock } from '../../state/mirror-lock.ts';
 import type { LegPlace } from '../../state/schema/definition.ts';
 import type { EngineEvent } from '../../state/schema/event.ts';
@@ -131,8 +133,16 @@ export class FileTenure implements Tenure {
     return facts;
   }
 
-  change(request: ChangeRequest, dryRun: boolean): Promise<ChangePlan> {
-    return this.#changes.change(request, dryRun);
+  async change(request: ChangeRequest, dryRun: boolean): Promise<ChangePlan> {
+    const { change } = request;
+    if (change.change !== 'setPolicies' || !this.isReadOnly) {
+      return await this.#changes.change(request, dryRun);
+    }
+    // Loading a table writes the log and the labels, so the policies wait for the next activation.
+    const plan = await this.#changes.change(request, true);
+    const { paths, name } = this.request;
+    if (!dryRun) writeDefinition(paths, { ...readDefinition(paths, name), ...change.policies });
+    return plan;
   }
 
   refuseWhileChanging(): void {

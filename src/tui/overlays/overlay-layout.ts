@@ -56,7 +56,9 @@ export function itemAt(dashboard: Dashboard, y: number): number | null {
   const { rect, lines } = layOutOverlay(dashboard, overlay);
   const headings = overlay.kind === 'mirrors' ? LIST_HEADING_LINES : 0;
   const index = y - rect.y - 1 - headings;
-  return index >= 0 && index < lines.length - headings - HINT_LINES ? index : null;
+  const count = lines.length - headings - HINT_LINES;
+  if (index < 0 || index >= count) return null;
+  return overlay.kind === 'menu' ? index + firstShown(overlay.selected, count) : index;
 }
 
 /** Of the text, in characters. */
@@ -148,7 +150,7 @@ function formLines(overlay: OverlayOf<'form'>, size: Size): OverlayLine[] {
     ),
     { text: `${label}: ${text}_`, style: 'strong' },
     ...(offersDevices(overlay) ? deviceLines(overlay, size) : []),
-    { text: hint, style: 'faint' },
+    ...wrapLine(hint, size.width, 'faint'),
     { text: `enter: ${isLast ? 'show what it does' : 'next'}   esc: cancel`, style: 'faint' },
   ];
 }
@@ -208,18 +210,25 @@ function choiceLines({ choices }: OverlayOf<'choice'>): OverlayLine[] {
   ];
 }
 
+/** A menu that is too long scrolls with its selection. */
+function firstShown(selected: number, count: number): number {
+  return Math.max(0, selected - count + 1);
+}
+
 function menuLines({ items, selected }: OverlayOf<'menu'>, { height }: Size): OverlayLine[] {
   const count = height - HINT_LINES;
-  const first = Math.max(0, Math.min(selected - count + 1, items.length - count));
+  const first = firstShown(selected, count);
+  const position = items.length > count ? `${selected + 1} of ${items.length}   ` : '';
+  const enter = items[selected]?.command === undefined ? 'change' : 'show what it does';
   const labelWidth = Math.max(...items.map(({ label }) => label.length));
   return [
     ...items.slice(first, first + count).map(
       ({ label, command }, index): OverlayLine => ({
-        text: `${label.padEnd(labelWidth)}   mirrorctl ${command}`,
+        text: command === undefined ? label : `${label.padEnd(labelWidth)}   mirrorctl ${command}`,
         style: first + index === selected ? 'selected' : 'plain',
       }),
     ),
-    { text: 'arrows: select   enter: show what it does   esc: close', style: 'faint' },
+    { text: `${position}arrows: select   enter: ${enter}   esc: close`, style: 'faint' },
   ];
 }
 

@@ -6,7 +6,7 @@ import type { DeviceList, Outcome } from './state-directory.ts';
 export interface MenuItem {
   readonly label: string;
   /** The command that does the same, shown beside the label. */
-  readonly command: string;
+  readonly command?: string;
   readonly run: () => void;
 }
 

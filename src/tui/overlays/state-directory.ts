@@ -16,6 +16,8 @@ export type MirrorRequest =
   | { readonly kind: 'create'; readonly legs: readonly string[]; readonly size: string }
   | { readonly kind: 'activate' | 'deactivate' | 'pauseRecovery' | 'resumeRecovery' }
   | { readonly kind: 'throttleRecovery'; readonly limit: string }
+  /** `setting`: KEY=VALUE. */
+  | { readonly kind: 'set'; readonly setting: string }
   | { readonly kind: 'change'; readonly change: NamedChange }
   | { readonly kind: 'startCheck'; readonly repairFrom: number | null }
   | { readonly kind: 'pauseCheck' | 'resumeCheck' };
@@ -51,6 +53,8 @@ export interface StateDirectory {
   source(name: string): Source;
   /** The lines of `mirrorctl why` below its title; none if the mirror does not answer. */
   explain(name: string, region: number): Promise<readonly string[]>;
+  /** The lines of `mirrorctl set` below its heading; each begins with its key. */
+  settings(name: string): Promise<Outcome>;
   /** Changes nothing, and holds no lock afterwards. */
   plan(operation: Operation): Promise<Outcome>;
   /** Plans again, because the mirror may have changed. `ask` confirms a loss. */

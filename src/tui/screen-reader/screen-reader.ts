@@ -194,7 +194,8 @@ function describeOverlay(dashboard: Dashboard, overlay: Overlay): string[] {
   const { title, lines } = layOutOverlay(dashboard, overlay);
   if (overlay.kind === 'menu') {
     const items = overlay.items.map(
-      ({ label, command }, index) => `${index + 1}: ${label}, mirrorctl ${command}.`,
+      ({ label, command }, index) =>
+        `${index + 1}: ${label}${command === undefined ? '' : `, mirrorctl ${command}`}.`,
     );
     return [title, ...items, 'Type a number, or esc.'];
   }

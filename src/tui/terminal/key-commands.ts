@@ -1,9 +1,11 @@
 /** The dashboard's commands, from which follow the keys, the help, the key bar and `:`. */
+
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { openActionMenu, openThrottleForm } from '../overlays/action-menu.ts';
 import type { MirrorAction } from '../overlays/mirror-actions.ts';
 import { deactivate, pauseOrResumeRecovery } from '../overlays/mirror-actions.ts';
+import { openSettingsMenu } from '../overlays/settings-menu.ts';
 import type { RegionAppearance } from '../watch/region-map-copy.ts';
 import { REGION_APPEARANCES } from '../watch/region-map-copy.ts';
 
@@ -44,6 +46,9 @@ const KEY_COMMANDS: readonly KeyCommand[] = [
   onPresent('mirrors', ['M'], 'mirrors', 'list the mirrors', (dashboard) =>
     dashboard.showOverlay({ kind: 'mirrors', selected: null, onlyProblems: false }),
   ),
+  onPresent('settings', ['S'], null, 'list the settings of the mirror', (dashboard) => {
+    void openSettingsMenu(dashboard);
+  }),
   onMap('zoom in', ['+', '='], 'zoom', 'show fewer regions, around the cursor', ({ map }) =>
     map.zoom(4),
   ),
@@ -150,6 +155,7 @@ export function availableCommands(dashboard: Dashboard): readonly KeyCommand[] {
   const isLive = watch.source.kind === 'live';
   const isAvailable: Readonly<Record<string, boolean>> = {
     mirrors: settings.directory !== null && isLive,
+    settings: settings.directory !== null && isLive,
     charts: isLive,
   };
   return KEY_COMMANDS.filter(

@@ -118,13 +118,16 @@ export const leaseSeconds: Kind<number> = {
   choices: [],
 };
 
+/** A smaller number would be written with an exponent. */
+const PERCENT_MIN = 0.000_001;
+
 export const speedLimit: Kind<Throttle> = orWord<NonNullable<Throttle>>('off', {
   parse: (text) => {
     const parsed = attempt(() => parseThrottle(text));
     return parsed.ok ? parsed.value : undefined;
   },
   format: (limit) => {
-    if ('percent' in limit) return `${limit.percent}%`;
+    if ('percent' in limit) return `${Math.max(limit.percent, PERCENT_MIN)}%`;
     const bytes = Math.ceil(limit.bytesPerSecond);
     const [name, size] = BYTE_UNITS.find(([, unit]) => bytes % unit === 0) ?? ['B', 1];
     return `${bytes / size}${name}/s`;
@@ -152,7 +155,7 @@ const PORT_MAX = 65_535;
 const TCP = /^tcp:(?:\[([^\]]+)\]|([^:]+)):(\d+)$/;
 
 /** `unix:PATH` or `tcp:HOST:PORT`. */
-export function parseAddress(text: string): Address | undefined {
+function parseAddress(text: string): Address | undefined {
   if (/^unix:[^\0]+$/.test(text)) return { unix: text.slice('unix:'.length) };
   const [, six, four, digits] = TCP.exec(text) ?? [];
   const host = six ?? four;

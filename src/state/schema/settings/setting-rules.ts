@@ -1,9 +1,11 @@
 /** Turns the texts of settings into values, and refuses those that are unknown or invalid. */
+
 import { MirrorError } from '../../../errors.ts';
 import { nearestWord } from '../../../nearest-word.ts';
+import type { Policies } from '../definition.ts';
 import { HOOK_EVENTS } from '../event.ts';
-import type { Hook, Setting, SettingContext, Settings } from './setting-table.ts';
-import { HOOK, POLICIES, SETTINGS } from './setting-table.ts';
+import type { Hook, Policy, Setting, SettingContext, Settings } from './setting-table.ts';
+import { CONFLICTS, HOOK, POLICIES, SETTINGS } from './setting-table.ts';
 
 /** A setting as it is typed and stored. Flags may give several hooks for one event. */
 export type SettingPair = readonly [key: string, text: string];
@@ -102,4 +104,40 @@ export function initialSettings(): SettingPair[] {
   return LOCAL_ROWS.flatMap(([key, setting]): SettingPair[] =>
     setting.initial === undefined ? [] : [[key, setting.format(setting.initial)]],
   );
+}
+
+const POLICY_ROWS: readonly (readonly [string, Policy])[] = Object.entries(POLICIES);
+
+export function isPolicy(key: string): boolean {
+  return Object.hasOwn(POLICIES, key);
+}
+
+export function pairsOfPolicies(policies: Partial<Policies>): SettingPair[] {
+  const given = POLICY_ROWS.filter(([, { field }]) => policies[field] !== undefined);
+  return given.map(([key, policy]) => [key, policy.format(policies[policy.field])]);
+}
+
+/** `pairs` are checked. */
+export function policiesOf(pairs: readonly SettingPair[]): Partial<Policies> {
+  const texts = new Map(pairs);
+  const given = POLICY_ROWS.flatMap(([key, policy]) => {
+    const text = texts.get(key);
+    return text === undefined ? [] : [[policy.field, policy.parse(text)]];
+  });
+  return Object.fromEntries(given);
+}
+
+/** Two of the checked pairs that exclude each other. `keys`: one of them must have such a key. */
+export function findConflict(
+  pairs: readonly SettingPair[],
+  keys: readonly string[] = pairs.map(([key]) => key),
+): readonly [SettingPair, SettingPair] | null {
+  const find = (wanted: string): SettingPair | undefined =>
+    pairs.find(([key, text]) => wanted === `${key}=${text}` || (wanted === key && text !== 'none'));
+  for (const conflict of CONFLICTS) {
+    const [one, other] = conflict.map(find);
+    if (one === undefined || other === undefined) continue;
+    if (keys.includes(one[0]) || keys.includes(other[0])) return [one, other];
+  }
+  return null;
 }

@@ -5,7 +5,7 @@
  *   SETTINGS, HOOK   belong to one machine, in NAME.settings; never in etcd or on a leg
  *   POLICIES         are keys of the definition, which all machines of a mirror share
  */
-import type { MirrorDefinition } from '../definition.ts';
+import type { MirrorDefinition, Policies } from '../definition.ts';
 import { LOG_FAILURE_POLICIES } from '../definition.ts';
 import type { EventName } from '../event.ts';
 import { LEASE_SECONDS } from '../lease-seconds.ts';
@@ -50,6 +50,7 @@ function row<Value>(
 }
 
 const AT_ACTIVATION = { flagOf: 'activate', needsRestart: true } as const;
+const SOCKET_PATH_MAX = 107;
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
 
@@ -72,6 +73,10 @@ export const SETTINGS = {
     ...AT_ACTIVATION,
     default: [],
     help: 'serve NBD at unix:PATH or tcp:HOST:PORT; default unix:RUNTIME_DIR/NAME.nbd',
+    refuse: (list) =>
+      list.some((one) => 'unix' in one && one.unix.length > SOCKET_PATH_MAX)
+        ? `the path of a socket has at most ${SOCKET_PATH_MAX} bytes`
+        : null,
   }),
   'socket-group': row(groupOrNone, {
     default: null,
@@ -143,11 +148,6 @@ export const HOOK: Setting<string> = row(shellCommand, {
   help: 'run a shell command when an event occurs: leg-failed, mismatch, any, …',
 });
 
-export type Policies = Pick<
-  MirrorDefinition,
-  'readPolicy' | 'onLogFailure' | 'holdOnFailure' | 'handleErrors' | 'readOnly'
->;
-
 export interface Policy<Value = unknown> extends Setting<Value> {
   readonly field: keyof Policies;
 }
@@ -187,6 +187,16 @@ export const POLICIES = {
     help: 'activate the mirror read-only until `activate --read-write`',
   }),
 } as const;
+
+/** Values that exclude each other. A key alone stands for any path. */
+export const CONFLICTS: readonly (readonly [string, string])[] = [
+  ['direct=on', 'io=fs'],
+  ['tls-certificates', 'tls-psk'],
+  ['plain=on', 'tls-certificates'],
+  ['plain=on', 'tls-psk'],
+  ['hold-on-failure=on', 'handle-errors=off'],
+  ['on-log-failure=readonly', 'handle-errors=off'],
+];
 
 export interface Hook {
   readonly event: EventName | 'any';

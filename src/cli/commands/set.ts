@@ -1,0 +1,102 @@
+/** `mirrorctl set NAME [KEY=VALUE…]`: shows or changes the settings of a mirror, or renames it. */
+
+import type { ExitCode } from '../../errors.ts';
+import { EXIT } from '../../errors.ts';
+import type { Mirror } from '../../mirror/mirror.ts';
+import { printable } from '../../printable.ts';
+import { readDefinition } from '../../state/definition-file.ts';
+import { HOOKED_EVENTS, ROWS } from '../../state/schema/settings/setting-rules.ts';
+import { MIRROR } from '../args/common-arguments.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
+import { findSettingsWithoutEffect } from '../args/flags-without-effect.ts';
+import type { Flags } from '../args/parse-arguments.ts';
+import { parseSetting } from '../args/parse-values.ts';
+import { usageError } from '../args/usage-errors.ts';
+import type { Command } from '../command.ts';
+import type { Environment } from '../environment.ts';
+import { formatSettingChanges, formatSettings } from '../output/format-settings.ts';
+import { printAnswer } from '../output/print-answer.ts';
+
+const SCHEMA = 'mirrorctl.set/1';
+
+const SETTING_NOTES: readonly string[] = [...ROWS].map(([key, setting]) => {
+  const { help, values, initial, format, needsRestart } = setting;
+  const fresh = initial === undefined ? '' : `, for a new mirror ${format(initial)}`;
+  const restart = needsRestart ? ' Needs a restart.' : '';
+  return `${key}: ${help}. Values: ${values}. Default: ${format(setting.default)}${fresh}.${restart}`;
+});
+
+export const command: Command = {
+  args: [
+    MIRROR,
+    {
+      name: 'SETTING',
+      help: 'KEY=VALUE; KEY= alone returns to the default, or removes a hook',
+      min: 0,
+      max: Infinity,
+      completes: 'setting',
+    },
+  ],
+  usage: 'NAME [KEY=VALUE…]',
+  flags: {
+    reset: {
+      help: 'discard the settings and hooks of this machine, also damaged ones; the policies of `create` stay',
+    },
+  },
+  changes: true,
+  examples: [
+    { words: 'mirrorctl set m0', does: 'list the settings of m0' },
+    { words: 'mirrorctl set m0 direct=on check-every=7d', does: 'change two settings' },
+    {
+      words: "mirrorctl set m0 on.leg-failed='wall $MIRRORCTL_TEXT'",
+      does: 'notify all users when a leg fails',
+    },
+    { words: 'mirrorctl set m0 socket-group=kvm', does: 'let the group kvm connect to m0' },
+    { words: 'mirrorctl set m0 throttle=', does: 'return to the default' },
+    { words: 'mirrorctl set m0 name=home', does: 'rename m0 while it is inactive' },
+  ],
+  notes: [
+    'Settings are stored with the mirror, all of one command or none. An active mirror uses them immediately, unless they need a restart. Flags of `activate` override them for one activation.',
+    ...SETTING_NOTES,
+    `on.EVENT: a shell command to run when the event occurs, as with \`activate --on\`. Events: ${HOOKED_EVENTS.join(', ')}.`,
+    'name: another name for an inactive mirror without a log in etcd. It keeps its history, events and settings.',
+  ],
+
+  async run(environment, input, flags) {
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const { paths, name } = mirror;
+    const pairs = input.all('SETTING').map((word) => parseSetting(word, environment));
+    const [resets, dryRun] = [flags.has('reset'), flags.has('dry-run')];
+    const newName = new Map(pairs).get('name');
+    if (newName !== undefined) {
+      if (pairs.length === 1 && !resets) return await rename(environment, flags, mirror, newName);
+      throw usageError('name cannot be changed together with other settings', 'give it alone');
+    }
+    const shows = pairs.length === 0 && !resets;
+    const report = await (shows ? mirror.settings() : mirror.set({ pairs, resets, dryRun }));
+    const unused = findSettingsWithoutEffect(pairs, readDefinition(paths, name));
+    const warnings = [...unused, ...report.warnings];
+    for (const warning of warnings) environment.printError(`${name}: ${printable(warning)}\n`);
+    const lines = shows ? formatSettings(report) : formatSettingChanges(name, report, dryRun);
+    const document = { schema: SCHEMA, mirror: name, dryRun, ...report, warnings };
+    printAnswer(environment, flags, document, lines);
+    return EXIT.ok;
+  },
+};
+
+async function rename(
+  environment: Environment,
+  flags: Flags,
+  mirror: Mirror,
+  after: string,
+): Promise<ExitCode> {
+  const [before, dryRun] = [mirror.name, flags.has('dry-run')];
+  const renamed = await mirror.rename(after, dryRun);
+  const changes = [{ key: 'name', before, after }];
+  const document = { schema: SCHEMA, mirror: renamed.name, dryRun, changes };
+  printAnswer(environment, flags, document, [
+    `${before} ${dryRun ? 'would be' : 'is'} renamed to ${after}`,
+    'its socket, export, block device and service follow the name; adjust what refers to them',
+  ]);
+  return EXIT.ok;
+}

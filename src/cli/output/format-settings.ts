@@ -1,0 +1,55 @@
+/** The texts of `set`: all settings as a table, and what a change has done. */
+import { printable } from '../../printable.ts';
+import type { SettingState, SettingsReport } from '../../state/schema/settings/setting-report.ts';
+import { padEnd, widthOf } from '../../text-width.ts';
+
+/** A longer cell, such as a command, shifts only the rest of its own line. */
+const COLUMN_WIDTH_MAX = 20;
+
+const shown = (value: string): string => (value === '' ? '-' : printable(value));
+
+export function formatSettings({ settings }: Pick<SettingsReport, 'settings'>): string[] {
+  const rows = [
+    ['SETTING', 'VALUE', 'DEFAULT', 'SOURCE'],
+    ...settings.map((one) => [one.key, shown(one.value), shown(one.default), formatSource(one)]),
+    ['on.EVENT', '-', '-', 'default'],
+  ];
+  const widthAt = (column: number): number =>
+    Math.max(
+      ...rows.map((row) => widthOf(row[column] ?? '')).filter((one) => one <= COLUMN_WIDTH_MAX),
+    );
+  return rows.map((row) =>
+    row
+      .map((cell, column) => padEnd(cell, widthAt(column)))
+      .join('  ')
+      .trimEnd(),
+  );
+}
+
+function formatSource({ source, activeValue, overridden, needsRestart }: SettingState): string {
+  const now = shown(activeValue ?? '');
+  if (overridden) return `${source}; this activation has ${now}`;
+  if (!needsRestart) return source;
+  return `${source}; needs a restart${activeValue === null ? '' : ` (now ${now})`}`;
+}
+
+export function formatSettingChanges(
+  name: string,
+  { settings, changes }: SettingsReport,
+  dryRun: boolean,
+): string[] {
+  const waits = ({ key }: { readonly key: string }): boolean =>
+    settings.some(
+      (one) =>
+        one.key === key && (one.needsRestart || (one.activeValue ?? one.value) !== one.value),
+    );
+  const lines = changes.map((change) => {
+    const { key, before, after } = change;
+    const [is, was] = dryRun ? ['would be', 'is'] : ['is', 'was'];
+    const now = after === '' ? `${key} ${is} not set` : `${key} ${is} ${shown(after)}`;
+    const earlier = before === after || before === '' ? '' : ` (${was} ${shown(before)})`;
+    return `${name}: ${now}${earlier}${waits(change) ? '; needs a restart' : ''}`;
+  });
+  const restart = `to restart it: mirrorctl deactivate ${name} && mirrorctl activate ${name} --detach`;
+  return [...lines, ...(changes.some(waits) && !dryRun ? [restart] : [])];
+}

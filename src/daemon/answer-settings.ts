@@ -1,0 +1,30 @@
+/** Answers the request `settings`, with which `set` announces a change and learns what is in effect. */
+import type { ActiveSettings } from '../control/protocol/active-settings.ts';
+import { overlay, pairsOfPolicies } from '../state/schema/settings/setting-rules.ts';
+import { findSocketWarnings } from './follow-settings.ts';
+import type { Tenure } from './tenure.ts';
+
+/** `changed`: see `LiveSettings.reload`; null: only asks. */
+export async function answerSettings(
+  tenure: Tenure,
+  changed: readonly string[] | null,
+): Promise<ActiveSettings> {
+  const { request, isReadOnly } = tenure;
+  const { settings } = request;
+  if (changed !== null) {
+    // Waits for a table that is being loaded from etcd.
+    await tenure.readStatus();
+    await settings.reload(changed);
+  }
+  const policies = pairsOfPolicies({ ...tenure.table.definition, readOnly: isReadOnly });
+  const values = new Map<string, string>();
+  // Flags may give several hooks for one event.
+  for (const [key, text] of overlay(settings.pairs, policies)) {
+    values.set(key, values.has(key) ? `${values.get(key)}; ${text}` : text);
+  }
+  return {
+    values: Object.fromEntries(values),
+    overridden: [...settings.overridden, ...(request.readOnly === true ? ['read-only'] : [])],
+    warnings: findSocketWarnings(request),
+  };
+}

@@ -1,0 +1,54 @@
+/** Carries out the settings that concern the engine and its sockets, now and after each change. */
+import { isDeepStrictEqual } from 'node:util';
+import { attempt } from '../errors.ts';
+import { findClosedDirectory, findGroup, setSocketAccess } from '../sockets/socket-access.ts';
+import { nbdSocketPath, openRuntimeDirectory } from '../state/paths.ts';
+import type { Settings } from '../state/schema/settings/setting-table.ts';
+import type { ActivationRequest } from './activation-request.ts';
+import type { WorkerClient } from './worker/worker-client.ts';
+
+/** The engine starts with the first limit. */
+export function followThrottle({ settings }: ActivationRequest, worker: WorkerClient): void {
+  settings.onChange(async ({ throttle }, before) => {
+    if (isDeepStrictEqual(throttle, before.throttle)) return;
+    await worker.run({ command: 'throttleRecovery', throttle });
+  });
+}
+
+function accessOf(settings: Settings): { readonly group: string | null; readonly mode: number } {
+  const group = settings['socket-group'];
+  return { group, mode: settings['socket-mode'] ?? (group === null ? 0o600 : 0o660) };
+}
+
+/** When the sockets exist. Returns warnings: the mirror is served also if others cannot connect. */
+export function followSocketAccess(request: ActivationRequest): readonly string[] {
+  const { settings } = request;
+  settings.onChange((current, before) => {
+    if (!isDeepStrictEqual(accessOf(current), accessOf(before))) setAccess(request);
+  });
+  if (accessOf(settings.current).mode === 0o600) return [];
+  const done = attempt(() => setAccess(request));
+  return done.ok ? findSocketWarnings(request) : [`${done.error.message}; ${done.error.hint}`];
+}
+
+function announcedSockets({ listen }: ActivationRequest): string[] {
+  return listen.flatMap((address) => ('unix' in address ? address.unix : []));
+}
+
+function setAccess(request: ActivationRequest): void {
+  const { paths, name, settings } = request;
+  const { group, mode } = accessOf(settings.current);
+  const gid = group === null ? null : findGroup(group);
+  const sockets = announcedSockets(request);
+  for (const socket of sockets) setSocketAccess(socket, gid, mode);
+  if (mode !== 0o600 && sockets.includes(nbdSocketPath(paths, name))) openRuntimeDirectory(paths);
+}
+
+/** Sentences on what keeps other users from the sockets that are open to them. */
+export function findSocketWarnings(request: ActivationRequest): readonly string[] {
+  const { group, mode } = accessOf(request.settings.current);
+  if (mode === 0o600) return [];
+  const gid = attempt(() => (group === null ? null : findGroup(group)));
+  if (!gid.ok) return [gid.error.message];
+  return announcedSockets(request).flatMap((one) => findClosedDirectory(one, gid.value) ?? []);
+}

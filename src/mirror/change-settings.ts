@@ -1,0 +1,260 @@
+/**
+ * Reads and changes the settings of a mirror:
+ *
+ *   check ─▶ lock the settings ─▶ plan ─▶ write (state/settings-file.ts) ─▶ tell the daemon
+ *
+ * The command writes the file itself, and the daemon only reads it again. So an active and an
+ * inactive mirror are changed alike, and no request carries a shell command.
+ */
+import { existsSync } from 'node:fs';
+import path from 'node:path';
+import type { ActiveSettings } from '../control/protocol/active-settings.ts';
+import { findCertificates, listenAddresses } from '../daemon/listen-addresses.ts';
+import { attempt, expected, MirrorError } from '../errors.ts';
+import { findGroup } from '../sockets/socket-access.ts';
+import { readDefinition } from '../state/definition-file.ts';
+import { isOfLaterVersion } from '../state/json-file.ts';
+import type { MirrorLock } from '../state/mirror-lock.ts';
+import { lockMirror } from '../state/mirror-lock.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { SettingState, SettingsReport } from '../state/schema/settings/setting-report.ts';
+import { reportSettings, textOf } from '../state/schema/settings/setting-report.ts';
+import type { SettingPair } from '../state/schema/settings/setting-rules.ts';
+import {
+  checkSetting,
+  findConflict,
+  findSetting,
+  initialSettings,
+  isPolicy,
+  overlay,
+  pairsOfPolicies,
+  policiesOf,
+  refuseUnfit,
+  requireSetting,
+  settingsOf,
+} from '../state/schema/settings/setting-rules.ts';
+import { readStoredSettings, writeSettings } from '../state/settings-file.ts';
+import type { PreparedPolicies } from '../store/mirror-store.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+
+const LOCK_POLL_MS = 20;
+/** The other command may wait for requests in flight, or for other machines. */
+const LOCK_MS_MAX = 60_000;
+/** A setting may make the daemon load another table. */
+const APPLY_MS_MAX = 600_000;
+
+export interface SettingsChange {
+  /** As they were typed. An empty text returns to the default. */
+  readonly pairs: readonly SettingPair[];
+  /** Begin with the settings of a new mirror instead of those of this machine. */
+  readonly resets?: boolean;
+  readonly dryRun: boolean;
+}
+
+export async function showSettings(mirror: MirrorAccess): Promise<SettingsReport> {
+  const definition = await currentDefinition(mirror, false);
+  const stored = withPolicies(readStoredSettings(mirror.paths, definition), definition);
+  return report(mirror, stored, await askDaemon(mirror, null), []);
+}
+
+/** After an error nothing is changed, unless its message says so. */
+export async function changeSettings(
+  mirror: MirrorAccess,
+  change: SettingsChange,
+): Promise<SettingsReport> {
+  const given = checkPairs(mirror, change.pairs);
+  // An unknown mirror must not leave files behind.
+  readDefinition(mirror.paths, mirror.name);
+  const lock = change.dryRun ? null : await lockSettings(mirror);
+  let prepared: PreparedPolicies | null = null;
+  try {
+    const plan = await planSettings(mirror, given, change.resets === true);
+    const { changes, after } = plan;
+    const policies = changes.filter(({ key, before, after }) => isPolicy(key) && before !== after);
+    const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
+    if (policies.length > 0) prepared = await (await mirror.store()).preparePolicies(changed);
+    if (change.dryRun) {
+      return report(mirror, after, predict(await askDaemon(mirror, null), changes), changes);
+    }
+    const local = after.filter(([key]) => !isPolicy(key));
+    if (prepared !== null) {
+      writeSettings(mirror.paths, plan.definition, plan.local, {
+        values: local,
+        policies: changed,
+      });
+      await prepared.apply();
+    }
+    writeSettings(mirror.paths, plan.definition, local);
+    const keys = changes.map(({ key }) => key);
+    return report(mirror, after, await askDaemon(mirror, keys), changes);
+  } finally {
+    prepared?.close();
+    lock?.release();
+  }
+}
+
+function checkPairs({ surroundings }: MirrorAccess, pairs: readonly SettingPair[]): SettingPair[] {
+  return pairs.map(([key, text], index) => {
+    requireSetting(key);
+    if (pairs.findIndex(([other]) => other === key) !== index) {
+      throw new MirrorError('USAGE', `${key} is given twice`, { key }, 'give it once');
+    }
+    const resolve = (file: string): string => path.resolve(surroundings.cwd, file);
+    return text === '' ? [key, text] : checkSetting([key, text], key, resolve);
+  });
+}
+
+/** Waits for another command that changes them. Throws MIRROR_BUSY. */
+export async function lockSettings({
+  paths,
+  name,
+  surroundings,
+}: MirrorAccess): Promise<MirrorLock> {
+  for (let waitedMs = 0; ; waitedMs += LOCK_POLL_MS) {
+    const lock = attempt(() => lockMirror(paths, name, 'set'));
+    if (lock.ok) return lock.value;
+    if (lock.error.code !== 'MIRROR_BUSY' || waitedMs >= LOCK_MS_MAX) throw lock.error;
+    await surroundings.sleep(LOCK_POLL_MS);
+    surroundings.interruption().throwIfAborted();
+  }
+}
+
+/** The settings of this machine can be changed also while etcd does not answer. */
+async function currentDefinition(
+  mirror: MirrorAccess,
+  isNeeded: boolean,
+): Promise<MirrorDefinition> {
+  const found = await mirror.definition().catch(expected);
+  if (!(found instanceof MirrorError)) return found;
+  if (isNeeded) throw found;
+  return readDefinition(mirror.paths, mirror.name);
+}
+
+function withPolicies(local: readonly SettingPair[], definition: MirrorDefinition): SettingPair[] {
+  const chosen = pairsOfPolicies(definition).filter(([key, text]) => text !== textOf([], key));
+  return [...local.filter(([key]) => !isPolicy(key)), ...chosen];
+}
+
+interface SettingsPlan {
+  readonly definition: MirrorDefinition;
+  /** Of this machine, before the change. */
+  readonly local: readonly SettingPair[];
+  /** With the policies. */
+  readonly after: readonly SettingPair[];
+  readonly changes: SettingsReport['changes'];
+}
+
+async function planSettings(
+  mirror: MirrorAccess,
+  given: readonly SettingPair[],
+  resets: boolean,
+): Promise<SettingsPlan> {
+  const definition = await currentDefinition(
+    mirror,
+    given.some(([key]) => isPolicy(key)),
+  );
+  const read = attempt(() => readStoredSettings(mirror.paths, definition));
+  if (!read.ok && (!resets || isOfLaterVersion(read.error))) throw read.error;
+  const local = read.ok ? read.value : [];
+  const before = withPolicies(local, definition);
+  const base = resets ? withPolicies(initialSettings(), definition) : before;
+  const isKept = ([key, text]: SettingPair): boolean =>
+    text !== '' && !(isPolicy(key) && text === textOf([], key));
+  const after = overlay(base, given).filter(isKept);
+  const reset = resets ? [...local, ...initialSettings()].filter(([key]) => findSetting(key)) : [];
+  const keys = [...new Set([...reset, ...given].map(([key]) => key))];
+  refuseUnfit(given.filter(isKept), definition);
+  refuseCombination(mirror, after, keys);
+  const changes = keys.map((key) => ({
+    key,
+    before: textOf(before, key),
+    after: textOf(after, key),
+  }));
+  return { definition, local, after, changes };
+}
+
+/** Refuses what would let the next activation fail, as far as `keys` are the cause. */
+function refuseCombination(
+  { surroundings }: MirrorAccess,
+  after: readonly SettingPair[],
+  keys: readonly string[],
+): void {
+  const conflict = findConflict(after, keys)?.map((pair) => pair.join('='));
+  if (conflict !== undefined) {
+    const hint = 'change both in one command; KEY= returns to the default';
+    throw new MirrorError('USAGE', conflict.join(' conflicts with '), {}, hint);
+  }
+  const settings = settingsOf(after);
+  const group = settings['socket-group'];
+  if (group !== null && keys.includes('socket-group')) findGroup(group);
+  for (const key of ['tls-certificates', 'tls-psk'] as const) {
+    const file = settings[key];
+    if (file === null || !keys.includes(key) || existsSync(file)) continue;
+    const hint = `use ${requireSetting(key).values}`;
+    throw new MirrorError('USAGE', `invalid ${key}: ${file} does not exist`, { key }, hint);
+  }
+  if (!keys.some((key) => /^(listen|plain|tls-.*)$/.test(key))) return;
+  const listen = attempt(() => listenAddresses(settings, () => findCertificates(surroundings.env)));
+  if (listen.ok) return;
+  const { code, message, facts } = listen.error;
+  const hint = 'also set tls-certificates=DIR or tls-psk=FILE; in a trusted network plain=on';
+  throw new MirrorError(code, message.replace('--listen ', 'listen='), facts, hint);
+}
+
+/** `earlier`: it is of a version without settings. `silent`: it starts, waits, stops or hangs. */
+type DaemonAnswer = ActiveSettings | 'none' | 'earlier' | 'silent';
+
+/** `changed`: the keys that were stored; null: only asks. */
+async function askDaemon(
+  mirror: MirrorAccess,
+  changed: readonly string[] | null,
+): Promise<DaemonAnswer> {
+  if (!mirror.isActiveHere()) return 'none';
+  const limitMs = changed === null ? undefined : APPLY_MS_MAX;
+  const answer = await mirror
+    .ask({ ask: 'settings', changed }, 'settings', limitMs, 'here')
+    .catch(expected);
+  if (!(answer instanceof MirrorError)) return answer.settings;
+  const { code, message, facts, hint } = answer;
+  if (code === 'CONTROL_REQUEST_MALFORMED') return 'earlier';
+  if (code === 'ENGINE_UNREACHABLE') return 'silent';
+  if (changed === null) throw answer;
+  throw new MirrorError(code, `the settings are stored, but ${message}`, facts, hint, answer);
+}
+
+/** What the daemon would answer after the changes. */
+function predict(daemon: DaemonAnswer, changes: SettingsReport['changes']): DaemonAnswer {
+  if (typeof daemon === 'string') return daemon;
+  const live = changes.filter(({ key }) => requireSetting(key).needsRestart !== true);
+  return {
+    values: { ...daemon.values, ...Object.fromEntries(live.map(({ key, after }) => [key, after])) },
+    overridden: daemon.overridden.filter((key) => live.every((one) => one.key !== key)),
+    warnings: [],
+  };
+}
+
+function report(
+  { name }: MirrorAccess,
+  stored: readonly SettingPair[],
+  daemon: DaemonAnswer,
+  changes: SettingsReport['changes'],
+): SettingsReport {
+  if (typeof daemon !== 'string') {
+    return { settings: reportSettings(stored, daemon), changes, warnings: daemon.warnings };
+  }
+  const needsRestart = ({ key, source }: SettingState): boolean => {
+    if (daemon === 'earlier' && source === 'stored' && !isPolicy(key)) return true;
+    const isChanged = changes.some((one) => one.key === key && one.before !== one.after);
+    return daemon !== 'none' && isChanged && requireSetting(key).needsRestart === true;
+  };
+  const settings = reportSettings(stored, null).map((one) => ({
+    ...one,
+    needsRestart: needsRestart(one),
+  }));
+  const warnings = {
+    none: [],
+    earlier: [`the daemon of ${name} is an earlier version of mirrorctl, which knows no settings`],
+    silent: [`the daemon of ${name} does not answer yet; it reads the settings when it serves`],
+  }[daemon];
+  return { settings, changes, warnings };
+}

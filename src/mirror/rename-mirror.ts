@@ -1,0 +1,112 @@
+/**
+ * Gives an inactive mirror another name:
+ *
+ *   NEW.renamed ─▶ copy records and log to NEW.* ─▶ OLD.json becomes NEW.json ─▶ write it ─▶ remove OLD.*
+ *
+ * The third step is one rename(2), so after a crash exactly one of the names is a mirror, and has all
+ * files. Until the fourth, NEW.json contains the old name, and NEW.renamed is read in its place
+ * (state/definition-file.ts). Links instead of copies would let a later mirror of the other name write
+ * to the files of this one. Legs are recognized by uuids; their labels get the name at the next
+ * activation.
+ */
+import { existsSync } from 'node:fs';
+import { attempt, MirrorError } from '../errors.ts';
+import { quoted } from '../printable.ts';
+import { readClients } from '../state/clients-file.ts';
+import { findRenamed, readDefinition, writeDefinition } from '../state/definition-file.ts';
+import type { MirrorLock } from '../state/mirror-lock.ts';
+import { lockMirror } from '../state/mirror-lock.ts';
+import type { StatePaths } from '../state/paths.ts';
+import {
+  clientsPath,
+  defaultLogPath,
+  definitionPath,
+  recordPaths,
+  renamedPath,
+} from '../state/paths.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import { copyFile, moveFile, removeFile, replaceFile } from '../state/write-file.ts';
+import { lockSettings } from './change-settings.ts';
+import { refuseExisting } from './create/create-mirror.ts';
+import type { MirrorAccess } from './mirror-access.ts';
+import { refuseAttached } from './remove-mirror.ts';
+
+/** Throws USAGE, NAME_MALFORMED, MIRROR_EXISTS, MIRROR_ACTIVE, MIRROR_BUSY or CANNOT_CREATE. */
+export async function renameMirror(
+  mirror: MirrorAccess,
+  newName: string,
+  dryRun: boolean,
+): Promise<void> {
+  const { paths, name } = mirror;
+  refuseShared(readDefinition(paths, name));
+  if (newName === name) return;
+  refuseExisting(paths, newName);
+  const locks: MirrorLock[] = [];
+  try {
+    locks.push(await lockSettings(mirror));
+    for (const one of [name, newName]) locks.push(lockMirror(paths, one, 'change'));
+    refuseExisting(paths, newName);
+    refuseAttached(paths, name);
+    refuseClients(paths, name);
+    const definition = readDefinition(paths, name);
+    const renamed = withName(paths, definition, newName);
+    if (!dryRun) carryOut(paths, definition, renamed);
+  } finally {
+    for (const lock of locks) lock.release();
+  }
+}
+
+function refuseShared({ name, log }: MirrorDefinition): void {
+  if (log.type !== 'etcd') return;
+  const message = `${name} cannot be renamed: etcd, the other machines and the servers of its legs know it by that name`;
+  const hint = 'keep the name, or remove the mirror and create another one on its legs';
+  throw new MirrorError('USAGE', message, { mirror: name }, hint);
+}
+
+/** They would wait for a socket and an export that do not return. */
+function refuseClients(paths: StatePaths, name: string): void {
+  if (readClients(paths, name) === null) return;
+  const message = `clients may still wait for ${name} under this name`;
+  const hint = `stop them; if they ran on other hosts, then: rm ${quoted(clientsPath(paths, name))}`;
+  throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
+}
+
+/** A log in the default place moves, because a new mirror of the old name would use that file. */
+function withName(paths: StatePaths, definition: MirrorDefinition, name: string): MirrorDefinition {
+  const { log, uuid } = definition;
+  if (log.type !== 'disk' || log.path !== defaultLogPath(paths, definition.name)) {
+    return { ...definition, name };
+  }
+  const path = defaultLogPath(paths, name);
+  if (existsSync(path) && findRenamed(paths, name)?.uuid !== uuid) {
+    const hint = `use another name, or move ${quoted(path)} away`;
+    throw new MirrorError('CANNOT_CREATE', `the log cannot move: ${path} exists`, { path }, hint);
+  }
+  return { ...definition, name, log: { ...log, path } };
+}
+
+function carryOut(paths: StatePaths, before: MirrorDefinition, after: MirrorDefinition): void {
+  const filesOf = (name: string): string[] => [
+    ...recordPaths(paths, name),
+    ...(after.log === before.log ? [] : [defaultLogPath(paths, name)]),
+  ];
+  const [sources, targets] = [filesOf(before.name), filesOf(after.name)];
+  // Completes an earlier rename that was interrupted.
+  if (existsSync(renamedPath(paths, before.name))) writeDefinition(paths, before);
+  const copied = attempt(() => {
+    replaceFile(renamedPath(paths, after.name), JSON.stringify(after));
+    for (const [index, target] of targets.entries()) {
+      removeFile(target);
+      const source = sources[index] ?? '';
+      if (existsSync(source)) copyFile(source, target);
+    }
+  });
+  if (!copied.ok) {
+    for (const file of [...targets, renamedPath(paths, after.name)])
+      attempt(() => removeFile(file));
+    throw copied.error;
+  }
+  moveFile(definitionPath(paths, before.name), definitionPath(paths, after.name));
+  writeDefinition(paths, after);
+  for (const file of sources) removeFile(file);
+}

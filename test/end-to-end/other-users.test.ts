@@ -1,0 +1,80 @@
+/** Mirrors as other users, cron and sudo reach them. */
+import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import path from 'node:path';
+import { execa, execaSync } from 'execa';
+import { expect, onTestFinished } from 'vitest';
+import { missing, testUnless } from '../storage/scratch-devices.ts';
+import { MIRRORCTL, ScratchMirror } from './scratch-mirror.ts';
+
+const [UID, GID] = [54_321, 54_322];
+const { PATH } = process.env;
+
+const asUser = (gid: number): string[] => [`--reuid=${UID}`, `--regid=${gid}`, '--clear-groups'];
+
+function reasonAgainst(...command: string[]): string | null {
+  const { failed } = execaSync('setpriv', [...asUser(GID), ...command], { reject: false });
+  return failed ? `needs root, setpriv, and another user who can run ${command[0]}` : null;
+}
+
+function openDirectory(): string {
+  const directory = mkdtempSync('/tmp/mc-');
+  chmodSync(directory, 0o755);
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  return directory;
+}
+
+testUnless(missing('nbdinfo') ?? reasonAgainst('true'))(
+  'the group of the socket can use the mirror, but cannot control it',
+  async () => {
+    const mirror = await ScratchMirror.create(openDirectory(), 2, 'zero');
+    const socket = (kind: string): string => path.join(mirror.stateDir, `run/m.${kind}`);
+    const connects = async (gid: number): Promise<boolean> => {
+      const words = [...asUser(gid), 'nbdinfo', '--size', `nbd+unix:///m?socket=${socket('nbd')}`];
+      return !(await execa('setpriv', words, { reject: false })).failed;
+    };
+    await mirror.activate();
+    expect(await connects(GID)).toBe(false);
+    expect((await mirror.run('set', 'm', `socket-group=${GID}`)).stderr).toBe('');
+    expect([await connects(GID), await connects(GID + 1)]).toEqual([true, false]);
+    expect(statSync(socket('control')).mode & 0o777).toBe(0o600);
+    await mirror.do('deactivate', 'm', '--yes');
+    await mirror.activate();
+    expect(await connects(GID)).toBe(true);
+    chmodSync(mirror.directory, 0o700);
+    expect((await mirror.run('set', 'm')).stderr).toContain(`chmod go+x ${mirror.directory}`);
+    chmodSync(mirror.directory, 0o755);
+    await mirror.do('set', 'm', 'socket-group=');
+    expect(await connects(GID)).toBe(false);
+  },
+);
+
+testUnless(reasonAgainst('test', '-x', MIRRORCTL) ?? reasonAgainst(process.execPath, '-v'))(
+  'a login, cron and sudo find the same daemon',
+  async () => {
+    const HOME = openDirectory();
+    const login = { XDG_RUNTIME_DIR: `${HOME}/run`, XDG_STATE_HOME: `${HOME}/state` };
+    mkdirSync(login.XDG_RUNTIME_DIR);
+    for (const one of [HOME, login.XDG_RUNTIME_DIR]) chownSync(one, UID, GID);
+    const run = async (words: string[], variables: object): Promise<string> => {
+      const env = { PATH, HOME, ...variables };
+      const options = { env, extendEnv: false, cwd: HOME, reject: false, all: true };
+      return (await execa('setpriv', words, options)).all ?? '';
+    };
+    const user = (variables: object, line: string): Promise<string> =>
+      run([...asUser(GID), MIRRORCTL, ...line.split(' ')], variables);
+    onTestFinished(async () => void (await user(login, 'deactivate m --yes')));
+    await user(login, 'create m a b --size 1M');
+
+    await user(login, 'activate m --detach');
+    expect(await user({}, 'show m')).toContain(`${login.XDG_RUNTIME_DIR}/mirrorctl/m.control`);
+    const sudo = { HOME: '/', SUDO_UID: `${UID}`, SUDO_HOME: HOME };
+    expect(await run([MIRRORCTL, 'status', 'm'], sudo)).toMatch(/state: OK.*nbd\+unix/s);
+    // As the end of the last login does.
+    rmSync(`${login.XDG_RUNTIME_DIR}/mirrorctl`, { recursive: true });
+    expect(await user({}, 'deactivate m')).toContain('m is deactivated');
+
+    expect(await user({}, 'activate m --detach')).toContain(`${HOME}/state/mirrorctl/run/m.nbd`);
+    expect(await user(login, 'status m')).toMatch(/state: OK.*nbd\+unix/s);
+    expect(await user({ XDG_STATE_HOME: HOME }, 'status')).toMatch(/state: OK.*nbd\+unix/s);
+  },
+);
