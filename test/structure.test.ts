@@ -50,12 +50,13 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'storage',
     'store',
   ],
+  owners: ['control/protocol', 'mirror', 'nbd/protocol', 'storage'],
   library: ['control/protocol', 'dirty-log', 'legs', 'mirror', ...STATE],
   'index.ts': ['control/protocol', 'dirty-log', 'library', 'state/schema'],
   tui: [...CONTROL, 'dirty-log', 'engine', 'state/schema'],
   cli: [
     ...[...CONTROL, ...NBD, ...STATE, 'attach', 'cluster', 'daemon', 'dirty-log', 'engine'],
-    ...['leg-server', 'legs', 'mirror', 'simulator', 'sockets', 'storage', 'tui'],
+    ...['leg-server', 'legs', 'mirror', 'owners', 'simulator', 'sockets', 'storage', 'tui'],
   ],
 };
 

@@ -118,14 +118,17 @@ function hasData(fd: number, { offsetBytes, lengthBytes }: ContentRange): boolea
 const NOT_RECOGNIZED = 2;
 const AMBIVALENT = 8;
 
+/** Users other than root often have no sbin in their PATH. */
+export function pathWithSbin({ PATH }: Readonly<Record<string, string | undefined>>): string {
+  return [...(PATH ? [PATH] : []), '/usr/sbin', '/sbin'].join(':');
+}
+
 /** Null if blkid recognizes nothing. */
 function probe(blkid: string, path: string, offsetBytes: number): DeviceContent | null {
-  const { PATH = '' } = process.env;
   const { status, stdout, stderr, error } = spawnSync(
     blkid,
     ['--probe', '--output', 'udev', '--offset', String(offsetBytes), path],
-    // Users other than root often have no sbin in their PATH.
-    { encoding: 'latin1', env: { PATH: `${PATH}:/usr/sbin:/sbin` } },
+    { encoding: 'latin1', env: { PATH: pathWithSbin(process.env) } },
   );
   if (error !== undefined) {
     const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
@@ -138,7 +141,7 @@ function probe(blkid: string, path: string, offsetBytes: number): DeviceContent 
 }
 
 /** Null for an empty partition, of which blkid reports the entry in the partition table. */
-function parseProbe(output: string): DeviceContent | null {
+export function parseProbe(output: string): DeviceContent | null {
   const lines = output.matchAll(/^(\w+)=(.*)$/gm);
   const values = new Map(Array.from(lines, ([, name = '', value = '']) => [name, decode(value)]));
   const fieldOf = (name: string) => values.get(name) ?? null;
