@@ -10,6 +10,7 @@ import type {
   MirrorCheck,
   StartCheck,
 } from '../../mirror/check-legs.ts';
+import type { Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
@@ -22,11 +23,12 @@ import { mirrorFor } from '../args/find-mirror.ts';
 import { warnWithoutEffect } from '../args/flags-without-effect.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { conflict, invalidFlag, usageError } from '../args/usage-errors.ts';
+import { checkedBytes } from '../check/checked-bytes.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 import { formatCheck } from '../output/format-check.ts';
-import { printAnswer } from '../output/print-answer.ts';
+import { printWithOwners } from '../output/print-owners.ts';
 import { ByteRate, PROGRESS_FLAG, Progress } from '../output/progress.ts';
 
 export const command: Command = {
@@ -70,6 +72,7 @@ export const command: Command = {
   notes: [
     'Clients can use the mirror during a check; only writes to the region that is being compared wait. Recovery and clients have priority. Regions that are out of sync are skipped.',
     'A check cannot know which leg is correct, so it changes nothing unless you name that leg with --repair --from. The leg becomes the primary, and recovery copies the regions that differ. Until then they are read only from the primary.',
+    'The result names the partitions that hold mismatches, unreadable and lost bytes; for ext2, ext3 and ext4 also the files, if debugfs is installed.',
     'Ctrl-C pauses a check, and --resume continues it. After a crash or a deactivation it continues at the next activation. A repair requires an active mirror.',
   ],
   exitCodes: {
@@ -78,17 +81,18 @@ export const command: Command = {
   },
 
   async run(environment, input, flags): Promise<ExitCode> {
-    const check = await mirrorFor(environment, flags, input.one('NAME')).check();
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const check = await mirror.check();
     const { definition, isActive } = check;
     const action = actionFrom(flags);
-    if (action !== null) return control(environment, check, flags, action);
+    if (action !== null) return control(environment, mirror, check, flags, action);
     if (flags.has('list')) {
       // A script would take the list for the result of a repair.
       const repair = ['repair', 'from'].find((flag) => flags.has(flag));
       if (repair !== undefined) throw conflict('--list', `--${repair}`);
       warnWithoutEffect(environment, 'check --list', flags, definition);
       const report = await check.lastReport();
-      print(environment, definition.name, report, flags);
+      await print(environment, mirror, report, flags);
       return report.differing.length > 0 ? EXIT.findings : EXIT.ok;
     }
     const request = requestFrom(environment, definition, flags);
@@ -104,7 +108,7 @@ export const command: Command = {
       await confirmLoss(environment, flags, formatRepairLoss(definition, request));
     }
     await check.start(request);
-    return follow(environment, check, flags);
+    return follow(environment, mirror, check, flags);
   },
 };
 
@@ -123,6 +127,7 @@ function actionFrom(flags: Flags): Action | null {
 
 async function control(
   environment: Environment,
+  mirror: Mirror,
   check: MirrorCheck,
   flags: Flags,
   action: Action,
@@ -133,7 +138,7 @@ async function control(
   if (dryRun) await check.requireUnfinished();
   else await check.control({ ask });
   const report = await check.currentReport();
-  if (action === 'resume' && !dryRun) return follow(environment, check, flags);
+  if (action === 'resume' && !dryRun) return follow(environment, mirror, check, flags);
   if (flags.has('json')) environment.print(`${JSON.stringify({ name, dryRun, ...report })}\n`);
   else environment.print(`${formatCheckControl(name, ask, report, dryRun)}\n`);
   return EXIT.ok;
@@ -203,6 +208,7 @@ export function formatRepairLoss(
 /** Shows the check until its end, unless `--no-wait` is given. */
 async function follow(
   environment: Environment,
+  mirror: Mirror,
   check: MirrorCheck,
   flags: Flags,
 ): Promise<ExitCode> {
@@ -226,7 +232,7 @@ async function follow(
     shown = doneBytes;
   };
   const { report, legs } = await check.finish(show).finally(() => progress.end());
-  return printResult(environment, name, report, flags, legs);
+  return printResult(environment, mirror, report, flags, legs);
 }
 
 export function formatRunning(name: string): string {
@@ -243,14 +249,15 @@ function jobOf(subject: string) {
 }
 
 /** `legs`: those of an active mirror, of which some may be missing or offline. */
-function printResult(
+async function printResult(
   environment: Environment,
-  name: string,
+  mirror: Mirror,
   report: CheckReport,
   flags: Flags,
   legs: FinishedCheck['legs'],
-): ExitCode {
-  print(environment, name, report, flags);
+): Promise<ExitCode> {
+  const { name } = mirror;
+  await print(environment, mirror, report, flags);
   const badLegs = legs.filter(({ letter }) => letter === 'D');
   for (const { path, cause } of badLegs) {
     // Daemons of the first release name no cause.
@@ -260,6 +267,15 @@ function printResult(
   return hasPassed(report.tally) && badLegs.length === 0 ? EXIT.ok : EXIT.findings;
 }
 
-function print(environment: Environment, name: string, report: CheckReport, flags: Flags): void {
-  printAnswer(environment, flags, { name, ...report }, formatCheck(name, report));
+async function print(
+  environment: Environment,
+  mirror: Mirror,
+  report: CheckReport,
+  flags: Flags,
+): Promise<void> {
+  const { name } = mirror;
+  const answer = { document: { name, ...report }, lines: formatCheck(name, report) };
+  const groups = await checkedBytes(mirror, report);
+  const interruption = environment.interruption();
+  await printWithOwners(environment, flags, mirror, answer, groups, { interruption });
 }

@@ -16,12 +16,14 @@ import { parseThrottle } from '../../state/schema/throttle.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
+import { unreadableBytes } from '../check/checked-bytes.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
 import type { RecoveryRequest } from '../output/format-recovery-control.ts';
 import { formatRecoveryControl } from '../output/format-recovery-control.ts';
 import { printAnswer } from '../output/print-answer.ts';
+import { describeOwners } from '../output/print-owners.ts';
 
 const POLL_MS = 100;
 /** A disk needs seconds for each bad sector. */
@@ -96,7 +98,9 @@ export const recoverySkip: Command = {
     const mirror = mirrorFor(environment, flags, name);
     const status = await mirror.activeStatus();
     const [ranges, dryRun] = [status.unreadableRanges ?? [], flags.has('dry-run')];
-    const document = { mirror: name, request: { ask: 'acceptLoss', ranges } as const, dryRun };
+    const { keys, lines: owners } = await describeOwners(mirror, [unreadableBytes(ranges)]);
+    const request = { ask: 'acceptLoss', ranges } as const;
+    const document = { mirror: name, request, dryRun, ...keys };
     if (ranges.length === 0) {
       printAnswer(environment, flags, document, [`${name}: no unreadable bytes are known`]);
       return EXIT.ok;
@@ -109,11 +113,12 @@ export const recoverySkip: Command = {
     );
     const loss = `${name}: ${unreadable}; these bytes will be lost`;
     if (dryRun) {
-      printAnswer(environment, flags, document, [loss]);
+      printAnswer(environment, flags, document, [loss, ...owners]);
       return EXIT.ok;
     }
+    if (owners.length > 0 && !flags.has('json')) environment.print(`${owners.join('\n')}\n`);
     await confirmLoss(environment, flags, loss);
-    await mirror.ask(document.request, 'done');
+    await mirror.ask(request, 'done');
     const result = formatAcceptance(await awaitLoss(environment, mirror, ranges), ranges);
     printAnswer(environment, flags, document, [`${name}: ${result}`]);
     return EXIT.ok;

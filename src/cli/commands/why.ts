@@ -15,8 +15,9 @@ import { byteOffset } from '../../units.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { usageError } from '../args/usage-errors.ts';
+import { explainedBytes } from '../check/checked-bytes.ts';
 import type { Command } from '../command.ts';
-import { printAnswer } from '../output/print-answer.ts';
+import { printWithOwners } from '../output/print-owners.ts';
 import { twoColumns } from '../output/text-layout.ts';
 
 export const command: Command = {
@@ -42,21 +43,22 @@ export const command: Command = {
   ],
   notes: [
     'Shows which legs are in sync, the write or error that caused the state, the position of the region in the log, the result of the last check, and what happens next. Some facts are available only while the mirror is active; with --json they are null otherwise.',
+    'Also names the partition. For @OFFSET, a mismatch, and unreadable or lost bytes it names the files of ext2, ext3 and ext4, if debugfs is installed.',
   ],
 
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const definition = await mirror.definition();
     const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
-    const region = parseRegion(input.one('REGION'), geometry);
+    const { region, offset } = parseRegion(input.one('REGION'), geometry);
     const answer = await mirror.why(region);
     const first = region * geometry.regionBytes;
     const bytes = [first, Math.min(first + geometry.regionBytes, geometry.sizeBytes)] as const;
     const title = `region ${region} of ${definition.name}: bytes ${bytes[0]} to ${bytes[1] - 1} (at ${formatBytes(first)})`;
-    printAnswer(environment, flags, documentOf(definition, region, bytes, answer), [
-      title,
-      ...formatRegion(definition, region, answer, '  '),
-    ]);
+    const document = documentOf(definition, region, bytes, answer);
+    const lines = [title, ...formatRegion(definition, region, answer, '  ')];
+    const asked = await explainedBytes(mirror, { offset: first, length: bytes[1] - first }, offset);
+    await printWithOwners(environment, flags, mirror, { document, lines }, ...asked);
     return EXIT.ok;
   },
 };
@@ -129,10 +131,14 @@ function logBitOf(
 }
 
 /** Throws USAGE, SIZE_MALFORMED or REGION_UNKNOWN. */
-function parseRegion(word: string, geometry: RegionGeometry): number {
+function parseRegion(
+  word: string,
+  geometry: RegionGeometry,
+): { readonly region: number; readonly offset: number | null } {
   if (word.startsWith('@')) {
     const offset = parseSize(word.slice(1), 'the offset');
-    if (offset < geometry.sizeBytes) return geometry.regionOf(byteOffset(offset));
+    if (offset < geometry.sizeBytes)
+      return { region: geometry.regionOf(byteOffset(offset)), offset };
     const hint = `the mirror has ${geometry.sizeBytes} bytes`;
     throw new MirrorError(
       'REGION_UNKNOWN',
@@ -144,5 +150,5 @@ function parseRegion(word: string, geometry: RegionGeometry): number {
   if (!/^\d{1,15}$/.test(word)) {
     throw usageError(`invalid region: ${word}`, 'use its number, or @OFFSET');
   }
-  return Number(word);
+  return { region: Number(word), offset: null };
 }

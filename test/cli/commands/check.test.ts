@@ -73,6 +73,8 @@ async function benchWithEngine(...reports: (CheckReport | null)[]) {
   return { bench, asked };
 }
 
+const NO_LEG =
+  'partitions and files are not named: cannot open leg /data/a.img: no such file or directory (ENOENT)';
 const START = {
   ...{ ask: 'startCheck', first: 0, end: 10, repairFrom: null, throttle: null, anew: false },
 } as const;
@@ -91,6 +93,7 @@ describe('of an active mirror', () => {
         'not compared, because out of sync, readable on one leg only, or in use by another machine: 1 region',
         'mismatches of earlier checks, not listed: 1 region',
         'nothing was changed; to repair: mirrorctl check m0 --repair --from LEG',
+        `note: ${NO_LEG}`,
         '',
       ],
     });
@@ -104,7 +107,8 @@ describe('of an active mirror', () => {
     const { bench, asked } = await benchWithEngine(REPORT, FINISHED);
     const { document } = await bench.json('check', 'm0', '--throttle', '5%');
     expect(asked).toEqual([{ ask: 'throttleCheck', throttle: { percent: 5 } }]);
-    expect(document).toEqual({ name: 'm0', ...FINISHED });
+    const owners = [{ offset: 12800, length: 512, owners: [] }];
+    expect(document).toEqual({ name: 'm0', ...FINISHED, owners, ownerNotes: [NO_LEG] });
   });
 
   test('check does not join a check of other regions', async () => {

@@ -39,6 +39,9 @@ const CLEAN: RegionFacts = {
 
 const DIRTY: RegionFacts = { ...CLEAN, state: 'dirty', logClean: false };
 
+const NO_LEG =
+  'partitions and files are not named: cannot open leg /data/a.img: no such file or directory (ENOENT)';
+
 /** Leg 1 missed it; it is recovery's work. */
 const NOSYNC: RegionFacts = {
   ...{ ...DIRTY, state: 'nosync', holders: [0], missing: [1], isWork: true, workBefore: 0 },
@@ -83,6 +86,7 @@ test('why explains a region by number and by offset', async () => {
     '                the log records it as dirty until it is copied',
     '                in sync: /data/a.img; out of sync: /data/b.img',
     '  next:         waits for recovery; 1,434 regions before it, about 0:00:13',
+    `note: ${NO_LEG}`,
     '',
   ]);
   expect((await bench.run('why', 'm0', '@36k')).out).toBe(out);
@@ -171,6 +175,8 @@ describe('why says since when and why a region is in its state', () => {
 test('why --json has the same facts', async () => {
   const { document } = await (await benchWithEngine(NOSYNC)).json('why', 'm0', '99');
   expect(document).toEqual({
+    owners: [{ offset: 99 * 4096, length: 1024, owners: [] }],
+    ownerNotes: [NO_LEG],
     ...{ schema: 'mirrorctl.why/1', name: 'm0', region: 99, bytes: [99 * 4 * KIB, 397 * KIB] },
     ...{ state: 'nosync', from: 'engine', holders: [0], missing: [1] },
     because: expect.arrayContaining(['in sync: /data/a.img; out of sync: /data/b.img']),
