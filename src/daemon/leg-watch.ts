@@ -41,6 +41,8 @@ export interface Findings {
   /** Where the paths of the legs lead, then that of the log if it is on disk. */
   readonly targets: readonly PathTarget[];
   readonly loops: readonly (LoopUse | null)[];
+  /** The remote legs whose servers have found them too short. The engine watches local ones. */
+  readonly shortened: readonly boolean[];
 }
 
 /** Each question costs a connection. A server reports a write sooner, by closing those of the data. */
@@ -55,6 +57,8 @@ export class LegWatch {
   readonly #known = new WeakMap<OpenDevice, Map<number, LegFinding>>();
   /** The latest answers of servers. */
   readonly #answers = new WeakMap<OpenDevice, LegFinding>();
+  /** They have lost data, even if they get their size again. */
+  readonly #shortened = new WeakSet<OpenDevice>();
   #lastLook: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
@@ -86,6 +90,7 @@ export class LegWatch {
     const answer = await readRemoteLeg(device.path).catch(expected);
     if (answer instanceof MirrorError || answer.report === null) return;
     this.#answers.set(device, answer.report.finding);
+    if (answer.report.found.isShort) this.#shortened.add(device);
   }
 
   /** Also acts on what it finds. Does not wait long for legs that hang. */
@@ -142,7 +147,7 @@ export class LegWatch {
       this.#report({ mirror: definition.name, index, path }, previous, finding);
       return loop;
     });
-    return { targets, loops };
+    return { targets, loops, shortened: devices.map((device) => this.#shortened.has(device)) };
   }
 
   #protect(

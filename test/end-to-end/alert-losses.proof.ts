@@ -88,6 +88,7 @@ const WAYS: readonly Way[] = [
   },
   {
     name: 'it is truncated',
+    needs: 'file',
     lose: then(({ file }) => truncateSync(file), use),
     restore: ({ file }) => truncateSync(file, 2 * MIB),
   },
@@ -132,6 +133,12 @@ const WAYS: readonly Way[] = [
     isAtStart: true,
     lose: ({ file }) => truncateSync(file),
     restore: then(empty, clear(1)),
+  },
+  {
+    name: 'it is truncated on its server',
+    needs: 'server',
+    lose: ({ file }) => truncateSync(file),
+    restore: ({ mirror }) => mirror.do('leg', 'remove', 'm', '1', '--yes'),
   },
   { name: 'its server dies', needs: 'server', lose: then(kill, use), restore: start },
   {
@@ -210,5 +217,30 @@ describe.each(['disk', 'core', 'etcd'])(
         ]);
       });
     }
+  },
+);
+
+testUnless(noEtcd ?? (IS_SAMPLE ? 'not in the sample' : null))(
+  'a machine that takes over knows the last check, and only the one that is cut off alerts',
+  async () => {
+    const { mirror: first } = await create('etcd', WAYS[0] as Way);
+    const second = new ScratchMirror(memoryDirectory(), []);
+    await second.do('import', 'm', etcd?.uri ?? '');
+    const [here, there] = [Inbox.of(first), Inbox.of(second)];
+    await first.activate();
+    await first.do('set', 'm', 'check-every=1s');
+    const lastCheck = async (mirror: ScratchMirror) =>
+      (await mirror.status()).checkSchedule?.lastCompleteAt;
+    await expect.poll(() => lastCheck(first), WAIT_LIMIT).not.toBeNull();
+    await first.do('set', 'm', 'check-every=off');
+    await first.do('wait', 'm', '--until', 'idle');
+    const checkedMs = Date.parse((await lastCheck(first)) ?? '');
+    await second.activate('--take-over');
+    expect(await here.until(1)).toMatch(/^failed .*was cut off from m: taken over/);
+    await expect.poll(() => lastCheck(second), WAIT_LIMIT).not.toBeNull();
+    expect(Date.parse((await lastCheck(second)) ?? '')).toBeGreaterThanOrEqual(checkedMs);
+    await expect.poll(async () => (await first.status()).pid, WAIT_LIMIT).toBeNull();
+    await first.do('status', '--alert');
+    expect([here.healths, there.healths]).toEqual([['failed'], []]);
   },
 );

@@ -40,6 +40,7 @@ interface LegFacts {
   readonly missing: MirrorError | null;
   readonly leadsTo: PathTarget['leadsTo'];
   readonly loop: LoopUse | null;
+  readonly isShortened: boolean;
   readonly isPrimary: boolean;
   readonly leg: EngineSnapshot['legs'][number];
 }
@@ -62,6 +63,10 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
   }
   if (leg.writtenBy !== null) return writtenProblem(place, leg.writtenBy, facts.isPrimary);
   if (leadsTo !== 'same') return targetProblem(place, leadsTo);
+  if (facts.isShortened) {
+    const cause = 'was shortened on its server, and has lost data';
+    return { state: 'missing', letter: 'D', cause, action: replace };
+  }
   if (leg.isOffline) return offlineProblem(place, leg);
   return failureProblem(place, leg) ?? (loop && loopProblem(place, loop));
 }

@@ -173,7 +173,7 @@ function withFaults(faults: readonly string[], { status, action }: Attention): A
 
 /** For each leg why it is not a good copy; null: it is. */
 function findProblems(
-  { definition, missing, targets, loops }: StatusInput,
+  { definition, missing, targets, loops, shortened }: StatusInput,
   snapshot: EngineSnapshot,
 ): readonly (LegProblem | null)[] {
   return definition.legs.map(({ path }, index) => {
@@ -183,7 +183,8 @@ function findProblems(
     const error = missing.get(index) ?? null;
     const leadsTo = targets[index]?.leadsTo ?? 'same';
     const [loop, isPrimary] = [loops[index] ?? null, index === snapshot.primary];
-    return findLegProblem(place, { missing: error, leadsTo, loop, isPrimary, leg });
+    const isShortened = shortened[index] === true;
+    return findLegProblem(place, { missing: error, leadsTo, loop, isShortened, isPrimary, leg });
   });
 }
 
