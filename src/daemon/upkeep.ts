@@ -150,6 +150,7 @@ export class Upkeep {
     const status = await this.#host.status().catch(expected);
     if (status instanceof MirrorError || this.#phase !== 'serving') return;
     this.#hadStoreProblem = status.recordErrors.length > 0 || status.inSyncRegions === null;
+    this.alerts.file.restore();
     this.#judge(status, false);
     const check = mayCheck ? findDueCheck(status, Date.now()) : null;
     // It is refused during a change of the mirror, for example; the next look tries again.

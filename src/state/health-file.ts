@@ -40,6 +40,7 @@ export class HealthFile {
     const record = found.ok ? found.value : null;
     const isOfOther = this.#uuid !== null && (record?.uuid ?? this.#uuid) !== this.#uuid;
     if (record !== null && !isOfOther) this.#known = record;
+    else this.#isUnwritten = this.#known !== NO_HEALTH_RECORD;
     return this.#known;
   }
 
@@ -52,6 +53,11 @@ export class HealthFile {
     // A hook may end after the mirror was removed.
     const mayWrite = this.#mayWrite && existsSync(this.#definitionFile);
     this.#isUnwritten = !mayWrite || !attempt(() => replaceFile(this.#file, text)).ok;
+  }
+
+  /** Writes what could not be written before, or was deleted or damaged since. */
+  restore(): void {
+    this.update({});
   }
 
   /** The administrator wants the mirror to be inactive. */

@@ -256,9 +256,10 @@ describe('commands that are run on events', () => {
     );
     await check();
     // Commands that still wait when the engine stops have only a few seconds left.
-    await expect.poll(said, WAIT_LIMIT).toHaveLength(5);
+    await expect.poll(said, WAIT_LIMIT).toHaveLength(6);
     await mirror.do('deactivate', 'm');
-    expect(said()).toEqual([
+    // The alert comes during or after the check.
+    expect(said().toSpliced(said().indexOf('health-changed'), 1)).toEqual([
       ...['activated', 'check-started', 'm 1', 'mismatch', 'check-finished', 'deactivated'],
     ]);
     const events = (await mirror.do('events', 'm', '--json')).split('\n').map((line) => {

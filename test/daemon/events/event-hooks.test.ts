@@ -99,3 +99,17 @@ test('hook-failed runs no commands', () => {
   hooks.run(event('hook-failed'));
   expect(failures).toEqual([]);
 });
+
+test('an alert is not dropped from a full queue, and its own hook waits for no other', async () => {
+  const { hooks, said } = hooksFor(
+    [
+      { event: 'mismatch', command: 'until [ -s "$SAID" ]; do sleep 0.05; done' },
+      { event: 'any', command: say('any $MIRRORCTL_EVENT') },
+      { event: 'health-changed', command: say('alert') },
+    ],
+    { waitingMax: 0 },
+  );
+  hooks.run(event('mismatch'));
+  hooks.run(event('health-changed'));
+  expect([await hooks.lastAlert, said()]).toEqual([true, ['alert', 'any health-changed']]);
+});

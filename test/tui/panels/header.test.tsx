@@ -62,6 +62,14 @@ test('the alert shows the clients if every region is in sync', () => {
   ]);
 });
 
+test('the alert shows the last check and a failed hook within 80 columns', () => {
+  const checkSchedule = { lastCompleteAt: '', ageSeconds: 3e5, everySeconds: null, dueAt: null };
+  const failure = { at: '', reason: 'exit code 1' };
+  const hooks = [{ event: 'any', command: 'false', runningSeconds: null, failure }];
+  const [line] = alertOf({ status: { checkSchedule, hooks } });
+  expect(line).toBe(' every region is in sync; last check 3 days ago; a hook has failed');
+});
+
 test('the alert shows a problem, for how long it has lasted, and what to do', () => {
   const engine = new ScriptedEngine(0);
   const directory = new ScriptedDirectory([engine]);

@@ -1,0 +1,128 @@
+/** Alerts, hooks and scheduled checks of real daemons. alert-losses.proof.ts loses legs. */
+import { mkdirSync, readFileSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { expect, test } from 'vitest';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import { Inbox } from './alerted-mirror.ts';
+import { memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
+
+async function createMirror(legCount = 2) {
+  const mirror = await ScratchMirror.create(memoryDirectory(), legCount, 'zero', '--nosync');
+  const fileOf = (suffix: string): string => path.join(mirror.stateDir, `m.${suffix}`);
+  /** Makes the last alert older. */
+  const age = (hours: number): void => {
+    const record = JSON.parse(readFileSync(fileOf('health'), 'utf8'));
+    record.alert.atMs -= hours * 3_600_000;
+    writeFileSync(fileOf('health'), JSON.stringify(record));
+  };
+  return { mirror, inbox: Inbox.of(mirror), fileOf, age };
+}
+
+test('a second lost leg is a further alert, also behind a hook that hangs', async () => {
+  const { mirror, inbox } = await createMirror(3);
+  const [, b = '', c = ''] = mirror.legs;
+  const flag = path.join(mirror.directory, 'hang');
+  writeFileSync(flag, '');
+  await mirror.activate('--on', `activated=while [ -e ${flag} ]; do sleep 0.2; done; exit 3`);
+  rmSync(b);
+  expect(await inbox.until(1)).toMatch(/mirror m on \S+ is DEGRADED, was OK: leg .*Next step: /);
+  rmSync(c);
+  expect(await inbox.until(2)).toContain(`${c} was deleted`);
+  expect(await mirror.do('status', 'm')).toMatch(/hook: activated \(running for \d+ s\): while/);
+  rmSync(flag);
+  await expect.poll(() => mirror.do('status', 'm'), WAIT_LIMIT).toMatch(/FAILED .*, exit code 3\)/);
+  await mirror.do('deactivate', 'm');
+  expect(inbox.lines).toHaveLength(2);
+});
+
+test('a dead daemon is reported once and then daily, and the next one reports the crash', async () => {
+  const { mirror, inbox, age, fileOf } = await createMirror();
+  await mirror.activate();
+  expect(await mirror.do('status', '--alert')).toBe('');
+  writeFileSync(fileOf('health'), '{');
+  await expect.poll(() => readFileSync(fileOf('health'), 'utf8'), WAIT_LIMIT).toContain('isOpen');
+  await mirror.kill();
+  expect(await mirror.do('status', 'm')).toContain('daemon: has died or not started');
+  expect(await mirror.do('status', '--alert')).toContain('has ended without a deactivation');
+  age(23);
+  await mirror.do('status', '--alert');
+  expect(inbox.healths).toEqual(['failed']);
+  age(1);
+  expect(await mirror.do('status', '--alert')).toContain('is still FAILED');
+  await mirror.activate();
+  expect(await inbox.until(3)).toContain('is OK, was FAILED');
+  await mirror.do('deactivate', 'm');
+  await mirror.do('status', '--alert', '--expect', 'm');
+  expect(inbox.lines).toHaveLength(3);
+  expect((await mirror.do('events', 'm', '--json')).match(/"event":"crashed"/g)).toHaveLength(1);
+});
+
+test('a failed activation is one alert, also if it cannot read the hook', async () => {
+  const { mirror, inbox, fileOf, age } = await createMirror();
+  await mirror.activate();
+  await mirror.do('deactivate', 'm');
+  writeFileSync(fileOf('settings'), '{');
+  expect(await mirror.status()).toMatchObject({ health: 'unknown', hooks: null });
+  for (const _ of [1, 2]) expect((await mirror.run('activate', 'm', '--detach')).exitCode).toBe(78);
+  expect(inbox.lines).toEqual([expect.stringMatching(/cannot be activated: .*m\.settings/)]);
+  await mirror.run('deactivate', 'm');
+  age(24);
+  expect(await mirror.do('status', '--alert')).toBe('');
+});
+
+test('the timer repeats an alert whose hook has failed in the daemon', async () => {
+  const { mirror, inbox, age } = await createMirror();
+  await mirror.activate('--on', 'health-changed=echo "$MIRRORCTL_REASON"; exit 1');
+  const tested = await mirror.run('events', 'm', '--test');
+  expect(tested).toMatchObject({
+    exitCode: 1,
+    stdout: expect.stringMatching(/code 1.*\n {2}test/),
+  });
+  await mirror.do('leg', 'fail', 'm', '1');
+  await mirror.do('deactivate', 'm');
+  age(0.1);
+  await mirror.do('status', '--alert');
+  age(0.1);
+  await mirror.do('status', '--alert');
+  expect(inbox.healths).toEqual(['degraded']);
+  expect(await mirror.do('events', 'm', '--test')).toContain('on.health-changed worked');
+});
+
+test('an active mirror is not healthy while one of its files cannot be read', async () => {
+  const { mirror, inbox, fileOf } = await createMirror();
+  await mirror.activate();
+  await mirror.do('check', 'm');
+  for (const file of ['state.json', 'settings', 'check', 'events', 'log'].map(fileOf)) {
+    renameSync(file, `${file}.away`);
+    mkdirSync(file);
+    const { health, attention } = await mirror.status();
+    expect([health === 'ok', attention.status]).toEqual([false, expect.stringContaining(file)]);
+    if (file.endsWith('log')) await inbox.until(1);
+    rmdirSync(file);
+    renameSync(`${file}.away`, file);
+    expect((await mirror.status()).health).toBe('ok');
+  }
+});
+
+test('a scheduled check finds a mismatch, alerts, and repairs nothing', async () => {
+  const { mirror, inbox } = await createMirror();
+  await mirror.activate();
+  writeFileSync(mirror.legs[1] ?? '', 'x', { flag: 'r+' });
+  await mirror.do('set', 'm', 'check-every=1s');
+  expect(await inbox.until(1)).toContain('the legs differ in 1 region');
+  await mirror.do('deactivate', 'm');
+  expect(mirror.legsAreEqual()).toBe(false);
+  expect(await mirror.do('status', 'm')).toMatch(/checked: \d+ seconds? ago; every 1 second, due/);
+  expect(await mirror.do('status', '--format', 'openmetrics')).toContain('last_check_age_seconds{');
+});
+
+test.each([
+  ['events m --test', 66, 'mirrorctl set m on.health-changed=COMMAND'],
+  ['events m --test --follow', 64, 'conflicts'],
+  ['status --expect m', 64, 'add --alert'],
+  ['status --alert --expect other', 66, 'no mirror other'],
+])('%s is refused', async (line, exitCode, words) => {
+  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero');
+  const refused = { exitCode, stderr: expect.stringContaining(words) };
+  expect(await mirror.run(...line.split(' '))).toMatchObject(refused);
+});
