@@ -1,0 +1,32 @@
+# Alerts for the metrics of `mirrorctl status --format openmetrics`. Add this file to `rule_files` in prometheus.yml.
+groups:
+  - name: mirrorctl
+    rules:
+      # A mirror whose status cannot be read has no mirrorctl_active.
+      - alert: MirrorUnhealthy
+        expr: mirrorctl_healthy == 0 unless mirrorctl_active == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} is not healthy; run mirrorctl status'
+      - alert: MirrorNotActive
+        expr: mirrorctl_should_be_active == 1 and mirrorctl_active == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} should be active, but has no daemon'
+      - alert: MirrorCheckOverdue
+        expr: time() - mirrorctl_check_due_timestamp_seconds > 3 * 86400 and mirrorctl_active == 1
+        labels: { severity: warning }
+        annotations:
+          summary: 'The check of mirror {{ $labels.mirror }} is three days overdue'
+      - alert: MirrorHookFailed
+        expr: mirrorctl_failed_hooks > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'A hook of mirror {{ $labels.mirror }} has failed'
+      - alert: MirrorMetricsStale
+        expr: time() - node_textfile_mtime_seconds{file=~"(.*/)?mirrorctl.prom"} > 900
+        labels: { severity: warning }
+        annotations:
+          summary: 'The metrics of mirrorctl were not written for 15 minutes'

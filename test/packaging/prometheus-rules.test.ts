@@ -1,0 +1,66 @@
+/** Lets promtool evaluate the packaged rules on the metrics that the program prints. */
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { expect } from 'vitest';
+import { formatMetrics } from '../../src/cli/output/format-metrics.ts';
+import { MirrorError } from '../../src/errors.ts';
+import { OBSERVED } from '../control/protocol/mirror-status-example.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { missing, testUnless } from '../storage/scratch-devices.ts';
+
+const RULES = path.resolve(import.meta.dirname, '../../packaging/prometheus/mirrorctl.rules.yml');
+
+const dueOnDay = (day: number) => ({
+  ageSeconds: 1,
+  dueAt: new Date(day * 86_400_000).toISOString(),
+});
+const MIRRORS = {
+  fine: { shouldBeActive: true, checkSchedule: dueOnDay(-2), hooks: [{ failure: null }] },
+  degraded: { health: 'degraded' },
+  stopped: { active: false, health: 'unknown', checkSchedule: dueOnDay(-9) },
+  dead: { active: false, shouldBeActive: true },
+  unchecked: { checkSchedule: dueOnDay(-4) },
+  mute: { hooks: [{ failure: { at: '', reason: 'exit code 1' } }] },
+};
+
+testUnless(missing('promtool'))('each rule fires for its mirror, and for no other', () => {
+  const metrics = formatMetrics([
+    ...Object.entries(MIRRORS).map(([name, one]) => ({
+      name,
+      status: { ...OBSERVED, name, ...one },
+    })),
+    { name: 'damaged', fault: new MirrorError('REGISTRY_INVALID', 'not JSON') },
+  ]);
+  const lines = `${metrics}node_textfile_mtime_seconds{file="/x/mirrorctl.prom"} 0`;
+  const series = [...lines.matchAll(/^([^#].*) (\S+)$/gm)].map(([, name, value]) => {
+    return { series: name, values: `${value}+0x20` };
+  });
+  const firing = [
+    'alertname="MirrorUnhealthy",mirror="degraded"',
+    'alertname="MirrorUnhealthy",mirror="damaged"',
+    'alertname="MirrorNotActive",mirror="dead"',
+    'alertname="MirrorCheckOverdue",mirror="unchecked"',
+    'alertname="MirrorHookFailed",mirror="mute"',
+    'alertname="MirrorMetricsStale"',
+  ].map((labels) => ({ labels: `{${labels}}`, value: 1 }));
+  const expr = 'sum by (alertname, mirror) (ALERTS{alertstate="firing"})';
+  const file = path.join(scratchDirectory(), 'test.yml');
+  writeFileSync(
+    file,
+    `rule_files: [${JSON.stringify(RULES)}]
+tests:
+  - interval: 1m
+    input_series: ${JSON.stringify(series)}
+    promql_expr_test:
+      - { expr: ${JSON.stringify(expr)}, eval_time: 18m, exp_samples: ${JSON.stringify(firing)} }
+`,
+  );
+  for (const words of [
+    ['check', 'rules', RULES],
+    ['test', 'rules', file],
+  ]) {
+    const { status, stdout, stderr } = spawnSync('promtool', words, { encoding: 'utf8' });
+    expect(status, stdout + stderr).toBe(0);
+  }
+});
