@@ -66,7 +66,7 @@ function parseDate(word: string): Date | null {
 export function parseHook(text: string): SettingPair {
   const [, event = '', command = ''] = /^([^=]*)=(.*)$/s.exec(text) ?? [];
   if (command.trim() === '') {
-    const hint = "use EVENT=COMMAND, for example leg-failed='mail -s mirror root'";
+    const hint = "use EVENT=COMMAND, for example health-changed='mail -s mirror root'";
     throw usageError(`--on ${text}: missing command`, hint);
   }
   if (findSetting(HOOK_PREFIX + event) === undefined) throw unknownEvent('--on', event);

@@ -27,7 +27,7 @@ function openForm(dashboard: Dashboard, name: string, key: string): void {
     dashboard.showMessage('this dashboard is read-only', true);
     return;
   }
-  const event: FormField = { label: 'event', hint: 'any, leg-failed, mismatch, …' };
+  const event: FormField = { label: 'event', hint: 'health-changed, any, mismatch, …' };
   const value: FormField = {
     label: 'value',
     hint: `${(findSetting(key) ?? HOOK).values}; empty: the default`,

@@ -1,0 +1,137 @@
+/** Runs the recipes of docs/operating.md, and compares docs/events.md with the program. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import path from 'node:path';
+import { text } from 'node:stream/consumers';
+import { execa } from 'execa';
+import { expect, onTestFinished, test } from 'vitest';
+import { EVENT_NAMES } from '../../../src/state/schema/event.ts';
+import { noFuse } from '../../end-to-end/no-fuse.ts';
+import { ScratchMirror } from '../../end-to-end/scratch-mirror.ts';
+import { scratchDirectory } from '../../scratch-directory.ts';
+import { missing, noFreezing, noMounts, testUnless } from '../../storage/scratch-devices.ts';
+import { WAIT_LIMIT } from '../../wait-limit.ts';
+import { examplesOf, ROOT, readDocument } from './documents.ts';
+
+const ODD_NAME = 'b "x" \'y\'\n$(touch ran) `touch ran`; %s \\';
+
+function recipe(heading: string): string[] {
+  const [, chapter = ''] = readDocument('docs/operating.md').split(`# ${heading}\n`);
+  return (examplesOf(chapter)[0] ?? []).map(({ command }) => command);
+}
+
+/** The mirror m0 in a directory that is also in PATH. */
+async function createMirror(secondLeg: string, size = '1M') {
+  const directory = scratchDirectory();
+  const mirror = new ScratchMirror(directory, []);
+  await mirror.do('create', 'm0', 'a.img', `./${secondLeg}`, '--size', size);
+  onTestFinished(async () => void (await mirror.run('deactivate', 'm0', '--yes')));
+  const { PATH } = process.env;
+  const env = { PATH: `${directory}:${ROOT}/bin:${PATH}`, MIRRORCTL_STATE_DIR: mirror.stateDir };
+  const run = (lines: readonly string[]) =>
+    execa('bash', ['-ec', lines.join('\n')], { cwd: directory, env: { ...env, no_proxy: '*' } });
+  return { mirror, run, at: (name: string): string => path.join(directory, name) };
+}
+
+const ACTIVATE = 'mirrorctl activate m0 --detach';
+
+test('docs/events.md explains each event', () => {
+  const [, table = ''] = readDocument('docs/events.md').split('## All events');
+  const names = [...table.matchAll(/^\| (`.*?`) \|/gm)].flatMap(([, cell = '']) =>
+    cell.split(', '),
+  );
+  expect(names.toSorted()).toEqual(EVENT_NAMES.map((name) => `\`${name}\``).toSorted());
+});
+
+test.each([
+  ['By mail', recipe('By mail')],
+  [
+    'The first ten minutes',
+    recipe('The first ten minutes').filter((line) => /set|--test/.test(line)),
+  ],
+])('%s: the mail names a leg, whatever its name', async (_, lines) => {
+  const { run, at } = await createMirror(ODD_NAME);
+  writeFileSync(at('mail'), `#!/bin/sh\n{ printf '%s|' "$@"; cat; } >>'${at('sent')}'\n`, {
+    mode: 0o755,
+  });
+  const sent = (): string => readFileSync(at('sent'), 'utf8');
+  await run([...lines, ACTIVATE]);
+  expect(sent()).toMatch(/^-s\|.*m0 on .*\|root\|/);
+  expect(sent()).toContain('this is a test');
+  rmSync(at(ODD_NAME));
+  await expect.poll(sent, WAIT_LIMIT).toContain(`${ODD_NAME.replace('\n', '\\n')} was deleted`);
+  expect(existsSync(at('ran'))).toBe(false);
+});
+
+testUnless(missing('jq') ?? missing('curl'))(
+  'the webhook gets JSON, and its failure is seen',
+  async () => {
+    const received: unknown[] = [];
+    let status = 200;
+    const server = createServer((request, response) => {
+      void text(request).then((body) => {
+        received.push(JSON.parse(body));
+        response.writeHead(status).end();
+      });
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void server.close());
+    const url = `http://127.0.0.1:${server.address().port}/`;
+    const { mirror, run, at } = await createMirror(ODD_NAME);
+    await run([
+      ...recipe('By webhook').map((line) => line.replaceAll(/https?:[^\s']*/g, url)),
+      ACTIVATE,
+    ]);
+    rmSync(at(ODD_NAME));
+    await expect
+      .poll(() => received, WAIT_LIMIT)
+      .toMatchObject([
+        { health: 'ok', text: expect.stringContaining('this is a test') },
+        { health: 'degraded', cause: expect.stringContaining(ODD_NAME) },
+      ]);
+    status = 500;
+    const failed = { exitCode: 1, stdout: expect.stringMatching(/failed, exit code 22.*\n.*500/) };
+    expect(await mirror.run('events', 'm0', '--test')).toMatchObject(failed);
+  },
+);
+
+test('the lines for cron and Prometheus work', async () => {
+  const { run, at } = await createMirror('b.img');
+  const lines = [...readDocument('docs/operating.md').matchAll(/^(?:@reboot|\*\/5[ *]+) (.*)/gm)];
+  const [alert = '', boot = ''] = lines.map(([, command]) => command);
+  const { stdout } = await run([
+    `${boot} >/dev/null`,
+    alert,
+    ...recipe('With Prometheus').slice(1),
+  ]);
+  expect(stdout).toBe('');
+  expect(readFileSync(at('mirrorctl.prom'), 'utf8')).toContain('should_be_active{mirror="m0"} 1');
+});
+
+for (const [kind, other, size] of [
+  ['ext4', 'XFS', '16M'],
+  ['xfs', 'ext4', '300M'],
+] as const) {
+  const reason = noFuse ?? noFreezing ?? noMounts ?? missing(`mkfs.${kind}`);
+  testUnless(reason)(`the backup of a mounted ${kind} has data that was not synced`, async () => {
+    const { mirror, run, at } = await createMirror('b.img', size);
+    const { device } = JSON.parse(await mirror.do('attach', 'm0', '--json'));
+    onTestFinished(async () => {
+      for (const name of ['mnt', 'srv']) spawnSync('umount', [at(name)]);
+      await mirror.run('detach', 'm0', '--yes');
+    });
+    for (const name of ['srv', 'mnt']) mkdirSync(at(name));
+    execFileSync(`mkfs.${kind}`, ['-q', device]);
+    execFileSync('mount', ['-o', 'loop', device, at('srv')]);
+    writeFileSync(at('srv/file'), 'new data');
+    const lines = recipe('Back up a mounted file system').filter((line) => !line.endsWith(other));
+    const { stdout } = await run([
+      ...lines.map((line) => line.replaceAll(/ \/(srv|mnt)/g, ' ./$1')),
+      'mirrorctl wait m0 --until healthy',
+      'tar -xOf backup.tar ./file',
+    ]);
+    expect(stdout).toMatch(/new data$/);
+  });
+}
