@@ -3,11 +3,13 @@
  *
  *   request ─▶ the daemon flushes legs, cleans the log, answers ─▶ it releases its locks
  */
+
 import type { DeactivationReport } from '../daemon/worker/worker-messages.ts';
 import { MirrorError } from '../errors.ts';
 import { HealthFile } from '../state/health-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
 import type { StatePaths } from '../state/paths.ts';
+import { refuseForeignState } from '../state/paths.ts';
 import { askWaiting } from './ask-waiting.ts';
 import { isEngineMissing } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
@@ -40,7 +42,9 @@ export async function deactivate(
 /** `status --alert` reports a mirror whose daemon has died, until the administrator accepts that. */
 function endAlerts(paths: StatePaths, name: string): void {
   const file = new HealthFile(paths, name);
-  if (file.read().shouldBeActive) file.recordDeactivation();
+  if (!file.read().shouldBeActive) return;
+  refuseForeignState(paths);
+  file.recordDeactivation();
 }
 
 /** Throws MIRROR_BUSY if there is a daemon, which has no control socket at its start and end. */

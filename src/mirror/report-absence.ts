@@ -2,6 +2,7 @@
  * Alerts without a daemon: of an activation that has failed, of a daemon that has died or hangs, and
  * the test of the hooks.
  */
+
 import type { ObservedStatus } from '../control/protocol/mirror-status.ts';
 import type { HookTest } from '../control/protocol/upkeep-status.ts';
 import type { Condition } from '../daemon/events/alert-text.ts';
@@ -16,6 +17,7 @@ import { bootId } from '../state/attachment-file.ts';
 import { readDefinition } from '../state/definition-file.ts';
 import { HealthFile } from '../state/health-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
+import { refuseForeignState } from '../state/paths.ts';
 import { findAlertReason, needsRetry } from '../state/schema/alert-rule.ts';
 import type { Hook } from '../state/schema/settings/setting-table.ts';
 import { readSettings } from '../state/settings-file.ts';
@@ -37,6 +39,7 @@ export interface SentAlert {
 /** `given`: the hooks of an activation, with those of its flags. */
 function openAlerts(mirror: MirrorAccess, given: readonly Hook[] | null = null): Alerts {
   const { paths, name, surroundings } = mirror;
+  refuseForeignState(paths);
   const file = new HealthFile(paths, name);
   const stored = attempt(() => readSettings(paths, readDefinition(paths, name)).hooks);
   const last = file
@@ -81,6 +84,7 @@ export async function reportFailedActivation(
   const isService = NOTIFY_SOCKET !== undefined;
   const isNoFailure = ['MIRROR_ACTIVE', 'MIRROR_BUSY', 'MIRROR_UNKNOWN', 'INTERRUPTED'];
   if (isNoFailure.includes(error.code) || (error.code === 'USAGE' && !isService)) return;
+  if (!attempt(() => refuseForeignState(mirror.paths)).ok) return;
   const alerts = openAlerts(mirror, hooks);
   if (alerts.hooks.alertCommands.length === 0 && !isService) return;
   alerts.file.update({ shouldBeActive: true });

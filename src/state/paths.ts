@@ -28,7 +28,7 @@
  * user. A relative path in an XDG variable is ignored (XDG Base Directory Specification 0.8).
  * locate-daemon.ts finds the directories of mirrors that another environment has activated.
  */
-import { chmodSync, lstatSync, mkdirSync, readdirSync, statSync } from 'node:fs';
+import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { MirrorError } from '../errors.ts';
 import { reasonOf } from './file-errors.ts';
@@ -187,13 +187,18 @@ export function openRuntimeDirectory({ stateDir, runtimeDir }: StatePaths): void
   if (isPrivate && !others.some(isExposed)) chmodSync(stateDir, SEARCHABLE);
 }
 
+/** Creates the state directory. Throws like `refuseForeignState`. */
+export function makeStateDirectory(paths: StatePaths): void {
+  makeDirectory(paths.stateDir);
+  refuseForeignState(paths);
+}
+
 /**
- * Creates the state directory. Throws NOT_PERMITTED for root if it belongs to another user, who
- * could decide which files root writes.
+ * Throws NOT_PERMITTED for root if the state directory belongs to another user, who could decide which
+ * files root writes, and which hooks it runs.
  */
-export function makeStateDirectory({ stateDir }: StatePaths): void {
-  makeDirectory(stateDir);
-  if (process.geteuid?.() === 0) refuseForeign(stateDir);
+export function refuseForeignState({ stateDir }: StatePaths): void {
+  if (process.geteuid?.() === 0 && existsSync(stateDir)) refuseForeign(stateDir);
 }
 
 function refuseForeign(directory: string): void {

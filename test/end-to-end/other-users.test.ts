@@ -1,5 +1,14 @@
 /** Mirrors as other users, cron and sudo reach them. */
-import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import path from 'node:path';
 import { execa, execaSync } from 'execa';
 import { expect, onTestFinished } from 'vitest';
@@ -76,5 +85,26 @@ testUnless(reasonAgainst('test', '-x', MIRRORCTL) ?? reasonAgainst(process.execP
     expect(await user({}, 'activate m --detach')).toContain(`${HOME}/state/mirrorctl/run/m.nbd`);
     expect(await user(login, 'status m')).toMatch(/state: OK.*nbd\+unix/s);
     expect(await user({ XDG_STATE_HOME: HOME }, 'status')).toMatch(/state: OK.*nbd\+unix/s);
+  },
+);
+
+testUnless(reasonAgainst('true'))(
+  'root runs no hook of another user, and leaves no file',
+  async () => {
+    const mirror = await ScratchMirror.create(openDirectory(), 2, 'zero');
+    const mark = path.join(mirror.directory, 'mark');
+    await mirror.do('set', 'm', `on.health-changed=touch ${mark}`);
+    chownSync(mirror.stateDir, UID, GID);
+    const files = readdirSync(mirror.stateDir);
+    for (const line of [
+      'events m --test',
+      'status --alert --expect m',
+      'activate m --detach',
+      'set m io=fs',
+    ]) {
+      expect((await mirror.run(...line.split(' '))).stderr).toContain(`belongs to user ${UID}`);
+    }
+    await mirror.run('deactivate', 'm');
+    expect([existsSync(mark), readdirSync(mirror.stateDir)]).toEqual([false, files]);
   },
 );
