@@ -6,6 +6,7 @@
  * The command writes the file itself, and the daemon only reads it again. So an active and an
  * inactive mirror are changed alike, and no request carries a shell command.
  */
+
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import type { ActiveSettings } from '../control/protocol/active-settings.ts';
@@ -35,6 +36,7 @@ import {
 } from '../state/schema/settings/setting-rules.ts';
 import { readStoredSettings, writeSettings } from '../state/settings-file.ts';
 import type { PreparedPolicies } from '../store/mirror-store.ts';
+import { ANSWER_MS_MAX } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
 const LOCK_POLL_MS = 20;
@@ -73,9 +75,8 @@ export async function changeSettings(
     const policies = changes.filter(({ key, before, after }) => isPolicy(key) && before !== after);
     const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
     if (policies.length > 0) prepared = await (await mirror.store()).preparePolicies(changed);
-    if (change.dryRun) {
-      return report(mirror, after, predict(await askDaemon(mirror, null), changes), changes);
-    }
+    const daemon = await askDaemon(mirror, null);
+    if (change.dryRun) return report(mirror, after, predict(daemon, changes), changes);
     const local = after.filter(([key]) => !isPolicy(key));
     if (prepared !== null) {
       writeSettings(mirror.paths, plan.definition, plan.local, {
@@ -86,7 +87,8 @@ export async function changeSettings(
     }
     writeSettings(mirror.paths, plan.definition, local);
     const keys = changes.map(({ key }) => key);
-    return report(mirror, after, await askDaemon(mirror, keys), changes);
+    const limitMs = daemon === 'silent' ? ANSWER_MS_MAX : APPLY_MS_MAX;
+    return report(mirror, after, await askDaemon(mirror, keys, limitMs), changes);
   } finally {
     prepared?.close();
     lock?.release();
@@ -208,9 +210,9 @@ type DaemonAnswer = ActiveSettings | 'none' | 'earlier' | 'silent';
 async function askDaemon(
   mirror: MirrorAccess,
   changed: readonly string[] | null,
+  limitMs = ANSWER_MS_MAX,
 ): Promise<DaemonAnswer> {
   if (!mirror.isActiveHere()) return 'none';
-  const limitMs = changed === null ? undefined : APPLY_MS_MAX;
   const answer = await mirror
     .ask({ ask: 'settings', changed }, 'settings', limitMs, 'here')
     .catch(expected);
@@ -254,7 +256,7 @@ function report(
   const warnings = {
     none: [],
     earlier: [`the daemon of ${name} is an earlier version of mirrorctl, which knows no settings`],
-    silent: [`the daemon of ${name} does not answer yet; it reads the settings when it serves`],
+    silent: [`the daemon of ${name} does not answer; it reads the settings when it continues`],
   }[daemon];
   return { settings, changes, warnings };
 }

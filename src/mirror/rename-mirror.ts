@@ -9,7 +9,7 @@
  * to the files of this one. Legs are recognized by uuids; their labels get the name at the next
  * activation.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, lstatSync } from 'node:fs';
 import { attempt, MirrorError } from '../errors.ts';
 import { quoted } from '../printable.ts';
 import { readClients } from '../state/clients-file.ts';
@@ -71,12 +71,12 @@ function refuseClients(paths: StatePaths, name: string): void {
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }
 
-/** A log in the default place moves, because a new mirror of the old name would use that file. */
+/** A log file in the default place moves, because a new mirror of the old name would use that file. */
 function withName(paths: StatePaths, definition: MirrorDefinition, name: string): MirrorDefinition {
   const { log, uuid } = definition;
-  if (log.type !== 'disk' || log.path !== defaultLogPath(paths, definition.name)) {
-    return { ...definition, name };
-  }
+  const own = defaultLogPath(paths, definition.name);
+  const isFile = lstatSync(own, { throwIfNoEntry: false })?.isFile() !== false;
+  if (log.type !== 'disk' || log.path !== own || !isFile) return { ...definition, name };
   const path = defaultLogPath(paths, name);
   if (existsSync(path) && findRenamed(paths, name)?.uuid !== uuid) {
     const hint = `use another name, or move ${quoted(path)} away`;

@@ -1,10 +1,14 @@
 /** A mirror that two machines use at the same time, while a third one observes and changes it. */
+
 import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, vi } from 'vitest';
 import { all, NOTHING } from '../../src/cluster/rules/transaction.ts';
+import { DaemonConnection } from '../../src/mirror/daemon-connection.ts';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { withOwnSockets } from '../../src/state/paths.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -310,3 +314,23 @@ test('a read waits for the repair of the primary, although the other leg has a b
   const events = await first.do('events', 'm');
   expect([/rewriting it/.test(events), /now the primary/.test(events)]).toEqual([true, false]);
 });
+
+testUnless(noEtcd ?? (IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : null))(
+  'a policy changes for all machines, and a hook stays on its own',
+  async () => {
+    const { first, second, observer, load } = await shareMirror();
+    await first.do('set', 'm', 'on.any=: secret');
+    await observer.do('set', 'm', 'hold-on-failure=on');
+    await load.round();
+    for (const machine of [first, second]) {
+      const read = () => machine.do('set', 'm');
+      await expect.poll(read, WAIT_LIMIT).toMatch(/^hold-on-failure +on +off +stored$/m);
+    }
+    await load.end();
+    expect(await second.do('set', 'm')).not.toContain('secret');
+    const paths = withOwnSockets(observer);
+    const relayed = new DaemonConnection(paths, 'm', WAIT_LIMIT.timeout);
+    const asked = relayed.ask({ ask: 'settings', changed: null }).finally(relayed.close);
+    await expect(asked).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
+  },
+);

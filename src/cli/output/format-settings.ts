@@ -51,5 +51,6 @@ export function formatSettingChanges(
     return `${name}: ${now}${earlier}${waits(change) ? '; needs a restart' : ''}`;
   });
   const restart = `to restart it: mirrorctl deactivate ${name} && mirrorctl activate ${name} --detach`;
-  return [...lines, ...(changes.some(waits) && !dryRun ? [restart] : [])];
+  const service = `if it is a service: systemctl restart mirrorctl@${name}`;
+  return [...lines, ...(changes.some(waits) && !dryRun ? [restart, service] : [])];
 }

@@ -1,5 +1,12 @@
 /** `set` on inactive mirrors. end-to-end/settings.test.ts has the daemons. */
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { readDefinition } from '../../../src/state/definition-file.ts';
@@ -149,4 +156,12 @@ test('a rename is refused for a name that is invalid, taken, or has a log', asyn
   }
   expect(filesOf(bench)).toEqual(before);
   expect(existsSync(bench.at('x.json'))).toBe(false);
+});
+
+test('a log that is a link stays where it is when its mirror is renamed', async () => {
+  const bench = await benchWithMirror();
+  renameSync(bench.at('state/m0.log'), bench.at('disk'));
+  symlinkSync(bench.at('disk'), bench.at('state/m0.log'));
+  await bench.run('set', 'm0', 'name=m1');
+  expect(readDefinition(bench.paths, 'm1').log).toMatchObject({ path: bench.at('state/m0.log') });
 });
