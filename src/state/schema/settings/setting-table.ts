@@ -145,7 +145,7 @@ export const SETTINGS = {
 /** The row of each `on.EVENT`. */
 export const HOOK: Setting<string> = row(shellCommand, {
   default: '',
-  help: 'run a shell command when an event occurs: leg-failed, mismatch, any, …',
+  help: 'run a shell command when an event occurs: health-changed, mismatch, any, …',
 });
 
 export interface Policy<Value = unknown> extends Setting<Value> {
