@@ -17,7 +17,7 @@ import { readDefinition } from '../state/definition-file.ts';
 import { isOfLaterVersion } from '../state/json-file.ts';
 import type { MirrorLock } from '../state/mirror-lock.ts';
 import { lockMirror } from '../state/mirror-lock.ts';
-import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { MirrorDefinition, Policies } from '../state/schema/definition.ts';
 import type { SettingState, SettingsReport } from '../state/schema/settings/setting-report.ts';
 import { reportSettings, textOf } from '../state/schema/settings/setting-report.ts';
 import type { SettingPair } from '../state/schema/settings/setting-rules.ts';
@@ -74,7 +74,7 @@ export async function changeSettings(
     const { changes, after } = plan;
     const policies = changes.filter(({ key, before, after }) => isPolicy(key) && before !== after);
     const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
-    if (policies.length > 0) prepared = await (await mirror.store()).preparePolicies(changed);
+    if (policies.length > 0) prepared = await preparePolicies(mirror, changed);
     const daemon = await askDaemon(mirror, null);
     if (change.dryRun) return report(mirror, after, predict(daemon, changes), changes);
     const local = after.filter(([key]) => !isPolicy(key));
@@ -93,6 +93,18 @@ export async function changeSettings(
     prepared?.close();
     lock?.release();
   }
+}
+
+async function preparePolicies(
+  mirror: MirrorAccess,
+  policies: Partial<Policies>,
+): Promise<PreparedPolicies> {
+  const prepared = await (await mirror.store()).preparePolicies(policies).catch(expected);
+  if (!(prepared instanceof MirrorError)) return prepared;
+  if (prepared.code !== 'CONTROL_REQUEST_MALFORMED') throw prepared;
+  const keys = pairsOfPolicies(policies).map(([key]) => key);
+  const message = `the daemon of ${mirror.name} is an earlier version of mirrorctl, which cannot change ${keys.join(', ')}; nothing was set`;
+  throw new MirrorError(prepared.code, message, {}, prepared.hint, prepared);
 }
 
 function checkPairs({ surroundings }: MirrorAccess, pairs: readonly SettingPair[]): SettingPair[] {

@@ -279,7 +279,9 @@ testUnless(second.reason)(
     const { stdout, stderr } = await current.run('set', 'm', 'throttle=50%');
     expect(`${stderr}\n${stdout}`).toMatch(/earlier version.*throttle is 50%.*needs a restart/s);
     const refused = await current.run('set', 'm', 'hold-on-failure=on', 'direct=on');
-    expect(refused.stderr).toMatch(/another version.*restart it: mirrorctl deactivate m/);
+    expect(refused.stderr).toMatch(
+      /cannot change hold-on-failure.*restart it: mirrorctl deactivate m/,
+    );
     await runLines(old, 'leg set m 1 --prefer', 'deactivate m --yes');
     expect((await current.do('set', 'm')).match(/^\S+(?= .*stored$)/gm)).toEqual([
       'throttle',
