@@ -25,6 +25,7 @@ import type { StatePaths } from '../state/paths.ts';
 import { fuseDiskPath, messagesPath, nbdSocketPath } from '../state/paths.ts';
 import { ATTACHED_DEVICE } from '../state/schema/waiting-clients.ts';
 import { checkDriver, keepKernelDevice } from './kernel-device.ts';
+import { findWantedSize } from './wanted-size.ts';
 
 /** The name of the device in /dev and for the driver. */
 export const kernelName = (name: string) => `mirrorctl/${name}`;
@@ -50,7 +51,8 @@ export async function keepAttached(
     isReady(devicePath(name));
   };
   const mustEnd = (): boolean => endsAsStale(paths, name, ATTACHED_DEVICE);
-  await keepKernelDevice(kernelName(name), address, name, connected, mustEnd);
+  const wantedBytes = (): number | null => findWantedSize(paths, name);
+  await keepKernelDevice(kernelName(name), address, name, connected, mustEnd, wantedBytes);
   // Another mirror may get the number of the device.
   rmSync(devicePath(name), { force: true });
 }

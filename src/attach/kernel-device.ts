@@ -27,6 +27,7 @@ import {
   lostDevice,
 } from '../nbd/protocol/netlink.ts';
 import { descriptorOf } from '../nbd/server/peer.ts';
+import { readSysfs } from '../storage/open/device-identity.ts';
 import { formatErrno } from '../storage/syscalls/io-error.ts';
 import { libc } from '../storage/syscalls/libc.ts';
 import { SECTOR_BYTES } from '../units.ts';
@@ -44,6 +45,7 @@ const DATAGRAM_BYTES_MAX = 16 * 1024;
 
 const RECONNECT_SECONDS_MAX = 24 * 60 * 60;
 const RECONNECT_EVERY_MS = 200;
+const ASK_MS_MAX = 2_000;
 /**
  * Requests in flight when the connection was lost are sent again after this time. It does not limit
  * how long the server may take.
@@ -81,7 +83,9 @@ export function disconnectKernelDevice(index: number): void {
 
 /**
  * Connects an export as the device `name`, or takes over the device that has this name, and calls
- * `connected`. Returns when the device was disconnected; it does that itself once `mustEnd`. Throws NBD_CLIENT_FAILED, IO_UNAVAILABLE.
+ * `connected`. Returns when the device was disconnected; it does that itself once `mustEnd`.
+ * The device grows with the export; the server is asked while `wantedBytes` is larger than the device.
+ * Throws NBD_CLIENT_FAILED, IO_UNAVAILABLE.
  */
 export async function keepKernelDevice(
   name: string,
@@ -89,6 +93,7 @@ export async function keepKernelDevice(
   exportName: string,
   connected: (index: number) => void,
   mustEnd: () => boolean,
+  wantedBytes: () => number | null,
 ): Promise<void> {
   const driver = new Driver();
   const existing = findKernelDevice(name);
@@ -98,10 +103,43 @@ export async function keepKernelDevice(
   let isLost = existing !== null;
   while (nameOf(`nbd${index}`) === name) {
     if (mustEnd()) return await end(name, index);
+    if (isLost) {
+      isLost = !(await reconnect(driver, name, index, address, exportName));
+      continue;
+    }
     // Blocks this process, which has nothing else to do.
-    if (!isLost) isLost = driver.waitForLoss(index);
-    else isLost = !(await reconnect(driver, name, index, address, exportName));
+    isLost = driver.waitForLoss(index);
+    const isSmaller = !isLost && kernelDeviceBytes(index) < (wantedBytes() ?? 0);
+    if (isSmaller) await grow(driver, name, index, address, exportName);
   }
+}
+
+/**
+ * To set the size, the driver waits for the requests in flight, and accepts no new connection
+ * meanwhile. So it is set only just after the server has answered. After a failure the caller tries
+ * again.
+ */
+async function grow(
+  driver: Driver,
+  name: string,
+  index: number,
+  address: NbdAddress,
+  exportName: string,
+): Promise<void> {
+  const limit = AbortSignal.timeout(ASK_MS_MAX);
+  try {
+    const { socket, sizeBytes } = await openExport({ address, tls: null }, exportName, limit);
+    socket.destroy();
+    if (sizeBytes <= kernelDeviceBytes(index)) return;
+    driver.request({ command: 'reconfigure', index, backend: name, sizeBytes });
+  } catch (error) {
+    if (!(error instanceof MirrorError) && !limit.aborted) throw error;
+  }
+}
+
+/** Of /dev/nbdN; 0 if there is no such device. */
+export function kernelDeviceBytes(index: number): number {
+  return Number(readSysfs(`/sys/block/nbd${index}/size`) ?? 0) * SECTOR_BYTES;
 }
 
 /** The device keeps its name until the last program has closed it. */

@@ -24,14 +24,14 @@ const noFullRun = noMachine ?? (IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : null);
 /** What the attacher runs, with an engine at another address: the machine's name of this computer. */
 const keepDevice = (port: number) => `
 import { keepKernelDevice } from '/mirrorctl/src/attach/kernel-device.ts';
-await keepKernelDevice('mirrorctl/m', { host: '10.0.2.2', port: ${port} }, 'm', () => {}, () => false);
+await keepKernelDevice('mirrorctl/m', { host: '10.0.2.2', port: ${port} }, 'm', () => {}, () => false, () => null);
 `;
 
 /** Disks: a the root file system, b and c the legs. */
 const COMMANDS = `${ENTER_ROOT}
 modprobe nbd
 run() { chroot /r /bin/node /mirrorctl/dist/cli/start.js "$@" --state-dir /tmp/state; }
-run create m /dev/vdb /dev/vdc --nosync --yes
+run create m /dev/vdb /dev/vdc --nosync --yes --size 32M
 run attach m
 mkdir /r/tmp/other
 cp /r/tmp/state/m.json /r/tmp/other
@@ -56,15 +56,27 @@ wait
 run detach m
 run attach m --mount /mnt
 ls /r/mnt
+echo GROWING
+until [ -e /tmp/stop ]; do
+  dd if=/dev/urandom of=/r/mnt/busy bs=64k count=2 conv=fsync status=none || echo FAILED
+  usleep 300000
+done &
+dmesg -c >/dev/null
+run resize m 48M
+chroot /r /bin/resize2fs /dev/nbd0
+df -m /r/mnt
+touch /tmp/stop
+wait
+dmesg | grep -E 'I/O error, dev nbd|EXT4-fs error' && echo FAILED
 echo ENDED
 `;
 
 testUnless(noMachine)(
-  'attach mounts a mirror that outlives its engine but not --source, and detach undoes it',
+  'attach mounts a mirror that outlives its engine but not --source, and grows while it is written',
   async () => {
     const directory = scratchDirectory();
     const legs = ['b', 'c'].map((leg) => makeFile(path.join(directory, leg), 64 * MIB, 'zero'));
-    const root = makeRoot(directory, {}, ['mount', 'umount']);
+    const root = makeRoot(directory, {}, ['mount', 'umount', 'resize2fs']);
     const flags = ['--full', '--timeout', '3000'];
     const said = await runInMachine(directory, COMMANDS, [`${root},ro`, ...legs], ...flags);
     expect(said).toContain('m is attached as /dev/mirrorctl/m, mounted on /mnt\n');
@@ -76,7 +88,11 @@ testUnless(noMachine)(
     const afterSource = said.slice(said.indexOf('DETACHED'));
     expect(afterSource).toContain('REFUSED\n');
     expect(afterSource).toContain('/dev/mirrorctl/m ends, because others have written');
-    expect(afterSource).toMatch(/mounted on \/mnt\nfile\s+lost\+found\nENDED$/);
+    expect(afterSource).toMatch(/mounted on \/mnt\nfile\s+lost\+found\nGROWING\n/);
+    const growing = said.slice(said.indexOf('GROWING'));
+    expect(growing).toContain('/dev/mirrorctl/m has grown; next: resize2fs /dev/nbd0\n');
+    expect(growing).toMatch(/on-line resizing.* is now 49152 \(1k\) blocks long.*ENDED$/s);
+    expect(growing).not.toContain('FAILED');
   },
 );
 

@@ -38,7 +38,18 @@ export async function changeMirror(
       environment.printError(`${planned.definition.name}: ${printable(line)}\n`);
     }
     const outcome = { ...planned, plan: dryRun ? planned.plan : await planned.apply(), dryRun };
-    printAnswer(environment, flags, documentOf(outcome), formatChange(outcome));
+    const [document, lines] = [documentOf(outcome), formatChange(outcome)];
+    if (dryRun || outcome.plan.sizeBytes <= planned.definition.sizeBytes) {
+      printAnswer(environment, flags, document, lines);
+      return EXIT.ok;
+    }
+    const { followGrowth } = await import('../../mirror/follow-growth.ts');
+    const attached = await followGrowth(mirror, outcome.plan.sizeBytes);
+    const next = attached?.text ?? 'reconnect its clients, then grow the file system';
+    printAnswer(environment, flags, { ...document, attached }, [
+      ...lines,
+      `${mirror.name}: ${printable(next)}`,
+    ]);
     return EXIT.ok;
   } finally {
     planned.close();

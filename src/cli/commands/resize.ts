@@ -43,7 +43,7 @@ export const command: Command = {
     { words: 'mirrorctl resize m0 2G --yes', does: 'shrink m0 to 2 GiB' },
   ],
   notes: [
-    'After growing, recovery copies the new regions. Grow the file system afterwards, for example with resize2fs. NBD cannot announce a resize, so reconnect clients.',
+    'After growing, recovery copies the new regions. The block device of `attach` grows while it is in use, and the command names the next step, such as resize2fs. Other clients must reconnect, because NBD cannot announce a resize.',
     'Before shrinking, shrink the file system and disconnect all clients. The data beyond the new size is lost. Image files keep their size.',
     'The region size does not change. A log in a file grows if necessary; a log on a device must be large enough.',
   ],

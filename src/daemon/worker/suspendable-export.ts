@@ -7,8 +7,8 @@
  *
  * The queue is bounded by the number of requests that each session may have in flight.
  *
- * A session keeps the export size that it was given when it connected. If the mirror is smaller
- * now, requests beyond its end fail here.
+ * A session accepts requests up to the largest size that it has seen. If the mirror is smaller now,
+ * requests beyond its end fail here.
  */
 import type { BlockRequest, Extent, ExtentsDone, NbdExport } from '../../nbd/server/nbd-export.ts';
 

@@ -339,6 +339,11 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
     return true;
   }
 
+  #followGrowth(): void {
+    // NBD cannot announce a resize, but the attacher tells the kernel, which keeps its connection.
+    this.#context.sizeBytes = Math.max(this.#context.sizeBytes, this.#export?.sizeBytes ?? 0);
+  }
+
   #takeRequest(): NbdRequest | null {
     if (this.input.length < REQUEST_BYTES) return null;
     const wire = this.input.peekRequest();
@@ -347,6 +352,7 @@ export class ClientConnection implements MemoryUser, ReplyHandler, ExportClient 
       this.#stage = 'draining';
       return null;
     }
+    if (wire.offset + wire.length > this.#context.sizeBytes) this.#followGrowth();
     const request = new NbdRequest(this, wire, checkRequest(wire, this.#context));
     if (request.payloadLeft > SKIPPED_PAYLOAD_BYTES_MAX) {
       this.#stage = 'draining';

@@ -72,7 +72,9 @@ function watch(served: NbdExport, wrote: () => void): NbdExport {
 function withSubmit(served: NbdExport, submit: NbdExport['submit']): NbdExport {
   return {
     exportName: served.exportName,
-    sizeBytes: served.sizeBytes,
+    get sizeBytes() {
+      return served.sizeBytes;
+    },
     readOnly: served.readOnly,
     submit,
     batch: (submitAll) => (served.batch ? served.batch(submitAll) : submitAll()),
