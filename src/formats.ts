@@ -39,6 +39,7 @@ export const FORMATS = {
   historyRecord: { schema: 'mirrorctl.history/1', mayLackSchema: true },
   attachment: { schema: 'mirrorctl.attachment/1', mayLackSchema: true },
   clients: { schema: 'mirrorctl.clients/1' },
+  absences: { schema: 'mirrorctl.absences/1' },
   label: { schema: 'mirrorctl-leg/1' },
   servedLeg: { schema: 1 },
   legReport: { schema: 'mirrorctl.leg-report/1', mayLackSchema: true },

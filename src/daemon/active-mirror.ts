@@ -40,6 +40,7 @@ import {
 import { followThrottle } from './follow-settings.ts';
 import { LegWatch } from './leg-watch.ts';
 import { Reload } from './reload.ts';
+import { ActiveSpares } from './spares/active-spares.ts';
 import { HistoryWriter } from './status/history-writer.ts';
 import { NOTHING_TO_ADD } from './status/store-status.ts';
 import type { Tenure, TenureHost } from './tenure.ts';
@@ -77,6 +78,7 @@ class ActiveMirror {
   exports: readonly string[] = [];
   readonly legWatch: LegWatch;
   readonly upkeep: Upkeep;
+  readonly spares: ActiveSpares;
   readonly #tenure: Tenure;
   readonly #onEvent: (notice: Notice) => void;
   readonly #events: EventLog;
@@ -133,6 +135,10 @@ class ActiveMirror {
       command: (command) => this.#failOn(worker.run(command).catch(expected)),
       report,
     });
+    this.spares = new ActiveSpares(tenure, {
+      status: (asksStore) => this.#requests.status(asksStore ? undefined : NOTHING_TO_ADD),
+      report,
+    });
     this.#requests = new RequestHandler(this, tenure, worker, this.#events, this.#reload);
   }
 
@@ -154,6 +160,7 @@ class ActiveMirror {
 
   /** Deactivates the mirror. Further calls wait for the same deactivation. */
   stop(): Promise<DeactivationReport> {
+    this.spares.close();
     this.#failOn(this.#tenure.stopWaiting());
     this.#badLegs ??= this.#findBadLegs().finally(() => this.#worker.post({ kind: 'stop' }));
     return this.stopped;
@@ -270,6 +277,7 @@ class ActiveMirror {
     this.#serving.resolve();
     this.#failOn(this.legWatch.run());
     this.#failOn(this.upkeep.run());
+    this.#failOn(this.spares.run());
     await this.#reload.resumeCheck();
   }
 
@@ -295,6 +303,7 @@ class ActiveMirror {
   async #handleExit(): Promise<void> {
     const badLegs = (await this.#badLegs) ?? [];
     this.legWatch.close();
+    this.spares.close();
     const report = this.#stopReport === null ? null : { ...this.#stopReport, badLegs };
     try {
       if (report?.logClean) await this.#tenure.recordEnd(report.online);

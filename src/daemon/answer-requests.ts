@@ -18,6 +18,7 @@ import type { EventLog } from './events/event-log.ts';
 import { RECOVERY_NOTICES } from './events/event-text.ts';
 import type { LegWatch } from './leg-watch.ts';
 import type { Reload } from './reload.ts';
+import type { ActiveSpares } from './spares/active-spares.ts';
 import { refuseAcceptance } from './status/bytes-problem.ts';
 import { reportRegion } from './status/region-report.ts';
 import { reportStatus } from './status/status-report.ts';
@@ -36,6 +37,7 @@ interface ServedMirror {
   readonly isStopping: boolean;
   readonly legWatch: LegWatch;
   readonly upkeep: Upkeep;
+  readonly spares: ActiveSpares;
   stop(): Promise<DeactivationReport>;
 }
 
@@ -71,7 +73,7 @@ export class RequestHandler {
     // A deactivation also pauses recovery, but then no command should resume it.
     const paused = snapshot.recovery.paused && !this.#mirror.isStopping;
     const report = check.reportAt(snapshot);
-    return reportStatus(
+    const status = reportStatus(
       {
         ...table,
         regionCount: regionCount(table.view.states.length),
@@ -87,6 +89,7 @@ export class RequestHandler {
       },
       { ...snapshot, recovery: { ...snapshot.recovery, paused } },
     );
+    return await this.#mirror.spares.describe(status);
   }
 
   /**

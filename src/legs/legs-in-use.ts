@@ -9,12 +9,14 @@ import { findValidDefinition, listMirrors } from '../state/definition-file.ts';
 import type { StatePaths } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import { findOverlap } from '../storage/open/device-identity.ts';
+import { byteCount } from '../units.ts';
 import { openLeg } from './choose-leg.ts';
+import { formatLeg } from './leg-address.ts';
 import { isOneLeg, locateLeg } from './remote/same-leg.ts';
 
-/** A range of a file or device: a leg or the log. */
-interface UsedRange {
-  readonly role: 'leg' | 'log';
+/** A range of a file or device: a leg, a spare or the log. */
+export interface UsedRange {
+  readonly role: 'leg' | 'spare' | 'log';
   readonly path: string;
   readonly offsetBytes: number;
   readonly lengthBytes: number;
@@ -43,7 +45,11 @@ export async function refuseLegsInUse(paths: StatePaths, definition: Devices): P
     if (shared === undefined) continue;
     const mirror = shared.mirror.name;
     const message = `${role} ${path} is in use: it is ${shared.role} ${shared.path} of mirror ${mirror}`;
-    const hint = `choose another ${role}; to free it: mirrorctl remove ${mirror}`;
+    const place = { path: shared.path, offsetBytes: byteCount(shared.offsetBytes) };
+    const hint =
+      shared.role === 'spare'
+        ? `choose another ${role}; to free it: mirrorctl leg remove ${mirror} ${formatLeg(place)}`
+        : `choose another ${role}; to free it: mirrorctl remove ${mirror}`;
     throw new MirrorError('LEG_GIVEN_TWICE', message, { path, mirror }, hint);
   }
 }
@@ -66,15 +72,20 @@ async function findOtherAddress(
   return inUse[others.findIndex((other) => isOneLeg(leg, other))];
 }
 
-/** The legs and logs of all mirrors. */
+/** The legs, spares and logs of all mirrors. */
 export function rangesInUse(paths: StatePaths): RangeInUse[] {
   return listMirrors(paths).flatMap((name) => {
     const mirror = findValidDefinition(paths, name);
-    return mirror === null ? [] : usedRanges(mirror).map((range) => ({ mirror, ...range }));
+    if (mirror === null) return [];
+    const spares = (mirror.spares ?? []).map(({ path, offsetBytes }): UsedRange => {
+      return { role: 'spare', path, offsetBytes, lengthBytes: mirror.sizeBytes };
+    });
+    return [...usedRanges(mirror), ...spares].map((range) => ({ mirror, ...range }));
   });
 }
 
-function usedRanges({ legs, log, sizeBytes }: Devices): UsedRange[] {
+/** Without spares: one whose path leads elsewhere must not keep its mirror from changing. */
+export function usedRanges({ legs, log, sizeBytes }: Devices): UsedRange[] {
   return [
     ...legs.map(
       ({ path, offsetBytes }) =>

@@ -119,6 +119,7 @@ const legChange = object(
 
 export const namedChange: Reader<NamedChange> = tagged('change', {
   addLeg: object({ change: oneOf('addLeg'), leg: word, plain: isSet }, 'refuse'),
+  addSpare: object({ change: oneOf('addSpare'), leg: word, plain: isSet }, 'refuse'),
   replaceLeg: object(
     { change: oneOf('replaceLeg'), leg: legName, by: word, plain: isSet },
     'refuse',

@@ -8,6 +8,7 @@ import {
   findLosses,
   findOnlineLegs,
   formatLosses,
+  joinLosses,
 } from '../legs/examine-legs.ts';
 import { commandToRead } from '../legs/leg-address.ts';
 import {
@@ -26,6 +27,7 @@ import type { MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
 import type { ResolvedChange } from './resolve-change.ts';
 import { resolveChange } from './resolve-change.ts';
+import { findOutgrownSpares } from './resolve-spares.ts';
 
 /** An inactive mirror stays locked until `close`. */
 export interface PlannedMirrorChange {
@@ -86,14 +88,17 @@ export async function prepareChange(
 }
 
 async function findUnprotected(
-  { legs, sizeBytes }: MirrorDefinition,
+  definition: MirrorDefinition,
   change: MirrorChange,
 ): Promise<readonly string[]> {
+  const { legs, sizeBytes } = definition;
   if (change.change === 'addLeg') return await findMissingProtection([change.leg], sizeBytes);
   if (change.change === 'replaceLeg') return await findMissingProtection([change.by], sizeBytes);
+  if (change.change === 'addSpare') return await findMissingProtection([change.spare], sizeBytes);
   if (change.change === 'moveLeg') return findWeakName(change.to);
   if (change.change !== 'resize') return [];
-  return await findLostProtection(legs, sizeBytes, change.sizeBytes);
+  const outgrown = await findOutgrownSpares(definition, change.sizeBytes);
+  return [...(await findLostProtection(legs, sizeBytes, change.sizeBytes)), ...outgrown];
 }
 
 /** Regions in which the legs differ count as in sync, but another primary has other data there. */
@@ -110,7 +115,9 @@ function withVerdict({ change, incoming }: ResolvedChange, { reason }: ChangePla
   return cause && reason.endsWith(' is new') ? `it ${cause}` : reason;
 }
 
-/** The content of the leg that the change adds. */
+const AS_SPARE = 'as a spare, it is overwritten without another question when it replaces a leg';
+
+/** The content of the leg or spare that the change adds. */
 async function findLossesOf(
   { change, incoming }: ResolvedChange,
   plan: ChangePlan,
@@ -122,11 +129,13 @@ async function findLossesOf(
     return stage === 'joining' && path === place.path && offsetBytes === place.offsetBytes;
   });
   // As at an activation, a copy in the place of its leg is repaired without a question.
-  if (!isAdded || (change.change === 'moveLeg' && verdict?.kind === 'unproved')) return [];
+  if (change.change === 'moveLeg' && verdict?.kind === 'unproved') return [];
+  if (!isAdded && change.change !== 'addSpare') return [];
   const next = { legs: [place], sizeBytes: byteCount(plan.sizeBytes) };
   const look = `${admitsReaders ? '' : 'serve it without --log, then '}${commandToRead(place)}`;
   const why = verdict?.kind === 'diverged' ? explainDivergence(verdict, look) : null;
-  return await findLosses(next, [legIndex(0)], await findOnlineLegs(next), [why]);
+  const when = change.change === 'addSpare' ? AS_SPARE : null;
+  return await findLosses(next, [legIndex(0)], await findOnlineLegs(next), [joinLosses(when, why)]);
 }
 
 function longer(one: number | null, other: number | null): number | null {

@@ -59,6 +59,8 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
     legs: definition.legs.map((leg, index) =>
       legStatus(leg, index, index === primary, faults[index] ?? blankCause(leg, index, blank)),
     ),
+    spares: [],
+    takeover: null,
     log: logStatus(definition, plan.ok),
     recovery: { ...NO_RECOVERY, doneRegions: inSync, totalRegions: regionCount },
     check: checkStatusOf(check.report, null),

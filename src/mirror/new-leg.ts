@@ -1,5 +1,5 @@
 /**
- * Prepares a change that may take in a new leg: creates its image file if that is missing, and warns
+ * Prepares a change that may take in a new leg or spare: creates its image file if that is missing, and warns
  * if it shares a disk with another leg.
  *
  * A plan that can be applied has its legs open. So the first plan only assumes the file, and
@@ -29,10 +29,10 @@ export async function prepareLegChange(
   mirror: MirrorAccess,
   named: NamedChange,
 ): Promise<PlannedLegChange> {
-  if (named.change !== 'addLeg' && named.change !== 'replaceLeg') {
+  if (named.change !== 'addLeg' && named.change !== 'addSpare' && named.change !== 'replaceLeg') {
     return { ...(await prepareChange(mirror, named)), makes: [] };
   }
-  const word = named.change === 'addLeg' ? String(named.leg) : named.by;
+  const word = named.change === 'replaceLeg' ? named.by : named.leg;
   const place = parseLeg(word, mirror.surroundings.cwd);
   const file = await findNewFile(mirror, place);
   const prepare = async (newFile?: string): Promise<PlannedMirrorChange> => {

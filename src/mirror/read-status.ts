@@ -3,6 +3,7 @@
  * the same form.
  */
 import type { MirrorStatus, ObservedStatus } from '../control/protocol/mirror-status.ts';
+import { withSpares } from '../daemon/spares/spare-problem.ts';
 import { MirrorError } from '../errors.ts';
 import { readAttachment } from '../state/attachment-file.ts';
 import { readDefinition } from '../state/definition-file.ts';
@@ -49,7 +50,9 @@ async function readFromStore(
   const isOfStore = !facts.plan.ok && facts.plan.error.code === error.code;
   const isElsewhere = isActiveElsewhere(facts);
   if (!isEngineMissing(error) && !isOfStore && !isElsewhere) throw error;
-  const inactive = inactiveStatus(mirror.paths, facts);
+  const { examineSpares } = await import('../legs/examine-spares.ts');
+  const spares = await examineSpares(facts.definition);
+  const inactive = withSpares(inactiveStatus(mirror.paths, facts), spares);
   if (daemon !== null) return unresponsiveStatus(inactive, daemon.pid);
   if (!isElsewhere) return inactive;
   const attention = { status: error.message, action: error.hint };

@@ -30,6 +30,7 @@ import type { LegName, NamedChange } from '../state/schema/named-change.ts';
 import type { RecognizedLeg } from '../store/mirror-store.ts';
 import { byteCount } from '../units.ts';
 import type { MirrorAccess } from './mirror-access.ts';
+import { findSpare, prepareSpare, refuseSpareAsLeg } from './resolve-spares.ts';
 
 export interface ResolvedChange {
   readonly change: MirrorChange;
@@ -60,7 +61,13 @@ export async function resolveChange(
         at: now().toISOString(),
         uuid: null,
       });
-    case 'removeLeg':
+    case 'addSpare':
+      return await resolveSpare(mirror, definition, named);
+    case 'removeLeg': {
+      const spare = findSpare(definition, String(named.leg), cwd);
+      if (spare !== null) return only({ change: 'removeSpare', spare });
+      return only({ change: 'removeLeg', leg: known(named.leg) });
+    }
     case 'setPrimary':
       return only({ change: named.change, leg: known(named.leg) });
     case 'setReads':
@@ -71,6 +78,20 @@ export async function resolveChange(
     case 'reattachLog':
       return only(named);
   }
+}
+
+async function resolveSpare(
+  mirror: MirrorAccess,
+  definition: MirrorDefinition,
+  { leg, plain }: Extract<NamedChange, { change: 'addSpare' }>,
+): Promise<ResolvedChange> {
+  const place = parseLeg(leg, mirror.surroundings.cwd);
+  refusePlainLegs([place], plain === true);
+  const found = await (await mirror.store()).recognizeLeg(place);
+  refuseMovedLeg(definition, place, found);
+  const spare = await prepareSpare(mirror.paths, definition, place);
+  const incoming = { place, verdict: found?.verdict ?? null };
+  return { change: { change: 'addSpare', spare }, incoming };
 }
 
 async function resolveIncoming(
@@ -128,7 +149,9 @@ function chooseChange(
     return { change: 'moveLeg', leg, to: place, isBlank: false };
   }
   refuseMovedLeg(definition, place, found);
-  return leg === null ? { change: 'addLeg', leg: place } : { change: 'replaceLeg', leg, by: place };
+  refuseSpareAsLeg(definition, place);
+  if (leg === null) return { change: 'addLeg', leg: place };
+  return { change: 'replaceLeg', leg, by: place, isSpare: false };
 }
 
 /** Only a proved leg takes over from one that is still in its place. */

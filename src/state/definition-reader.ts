@@ -31,6 +31,7 @@ import {
   readPolicy,
 } from './schema/definition.ts';
 import { isEtcdUri } from './schema/etcd-uri.ts';
+import { spareMark } from './schema/spares/spare-mark.ts';
 
 export const UUID_PATTERN = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
@@ -95,6 +96,7 @@ export function definitionReader(name: string): Reader<MirrorDefinition> {
     regionSizeBytes: bytes,
     sectorBytes: optional(oneOf(...SECTOR_SIZES)),
     legs: listOf(legDefinition, { min: LEG_COUNT_MIN, max: LEG_COUNT_MAX }),
+    spares: optional(listOf(object({ ...legPlace, consent: spareMark }, 'refuse'))),
     log: logDefinition,
     source: leg,
     syncIntent: nullable(oneOf('sync', 'nosync')),

@@ -14,6 +14,7 @@
  *   STATE_DIR/NAME.events       event log
  *   STATE_DIR/NAME.check        report of the last check
  *   STATE_DIR/NAME.health       the last alert, and whether the mirror should be active
+ *   STATE_DIR/NAME.absent       for how long legs have been out
  *   STATE_DIR/NAME.history      earlier states of the dirty log
  *   STATE_DIR/NAME.messages     output of processes in the background
  *
@@ -115,6 +116,8 @@ export const checkPath = ({ stateDir }: StatePaths, name: string) =>
   path.join(stateDir, `${name}.check`);
 export const healthPath = ({ stateDir }: StatePaths, name: string): string =>
   path.join(stateDir, `${name}.health`);
+export const absencePath = ({ stateDir }: StatePaths, name: string): string =>
+  path.join(stateDir, `${name}.absent`);
 export const controlSocketPath = ({ runtimeDir }: StatePaths, name: string) =>
   path.join(runtimeDir, `${name}.control`);
 export const waitingSocketPath = ({ runtimeDir }: StatePaths, name: string) =>
@@ -132,6 +135,7 @@ export function recordPaths(paths: StatePaths, name: string): string[] {
     eventsPath,
     checkPath,
     healthPath,
+    absencePath,
     stateFilePath,
     settingsPath,
   ].map((pathOf) => pathOf(paths, name));

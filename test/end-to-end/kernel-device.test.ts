@@ -27,7 +27,7 @@ import { keepKernelDevice } from '/mirrorctl/src/attach/kernel-device.ts';
 await keepKernelDevice('mirrorctl/m', { host: '10.0.2.2', port: ${port} }, 'm', () => {}, () => false, () => null);
 `;
 
-/** Disks: a the root file system, b and c the legs. */
+/** Disks: a the root file system, b and c the legs, d the spare. */
 const COMMANDS = `${ENTER_ROOT}
 modprobe nbd
 run() { chroot /r /bin/node /mirrorctl/dist/cli/start.js "$@" --state-dir /tmp/state; }
@@ -64,18 +64,29 @@ done &
 dmesg -c >/dev/null
 run resize m 48M
 chroot /r /bin/resize2fs /dev/nbd0
-df -m /r/mnt
+run leg add m /dev/vdd --spare
+run set m spare-after=1s
+# The disk disappears, as if it was pulled.
+disk=$(readlink -f /sys/block/vdc/device)
+echo \${disk##*/} >$disk/driver/unbind
+until grep -q spare-used /r/tmp/state/m.events; do usleep 200000; done
+run wait m --until in-sync
 touch /tmp/stop
 wait
+run status m
+run detach m
+cmp -n 50331648 /dev/vdb /dev/vdd && echo EQUAL
 dmesg | grep -E 'I/O error, dev nbd|EXT4-fs error' && echo FAILED
 echo ENDED
 `;
 
 testUnless(noMachine)(
-  'attach mounts a mirror that outlives its engine but not --source, and grows while it is written',
+  'attach mounts a mirror that outlives its engine but not --source, grows, and gets a spare for a pulled disk',
   async () => {
     const directory = scratchDirectory();
-    const legs = ['b', 'c'].map((leg) => makeFile(path.join(directory, leg), 64 * MIB, 'zero'));
+    const legs = ['b', 'c', 'd'].map((leg) =>
+      makeFile(path.join(directory, leg), 64 * MIB, 'zero'),
+    );
     const root = makeRoot(directory, {}, ['mount', 'umount', 'resize2fs']);
     const flags = ['--full', '--timeout', '3000'];
     const said = await runInMachine(directory, COMMANDS, [`${root},ro`, ...legs], ...flags);
@@ -92,6 +103,7 @@ testUnless(noMachine)(
     const growing = said.slice(said.indexOf('GROWING'));
     expect(growing).toContain('/dev/mirrorctl/m has grown; next: resize2fs /dev/nbd0\n');
     expect(growing).toMatch(/on-line resizing.* is now 49152 \(1k\) blocks long.*ENDED$/s);
+    expect(growing).toMatch(/state: OK.* 1 +\/dev\/vdd +alive .*\nEQUAL\n/s);
     expect(growing).not.toContain('FAILED');
   },
 );

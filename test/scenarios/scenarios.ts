@@ -158,6 +158,24 @@ const CHANGES = [
       await scene.verify();
     });
   }),
+  ...only('active', [
+    scenario('leg add --spare', async (scene) => {
+      const [added, lost] = [scene.spare, scene.legs[1 - (await scene.primary())]];
+      await scene.do(`leg add m ${added} --spare --yes`);
+      const spares = async () => (await scene.status()).spares;
+      await expect.poll(spares, WAIT_LIMIT).toMatchObject([{ path: added, state: 'ready' }]);
+      await scene.deactivate();
+      const bringBack = await scene.lose(lost);
+      await scene.mirror.do('set', 'm', 'spare-after=1s');
+      await scene.activate();
+      await scene.write();
+      await expect.poll(spares, WAIT_LIMIT).toEqual([]);
+      await scene.verify();
+      expect(scene.legs).toContain(added);
+      await bringBack();
+      await scene.mirror.do('set', 'm', 'spare-after=10m');
+    }),
+  ]),
   scenario('leg remove --yes', async (scene) => {
     const [removed, kept] = scene.legs;
     await scene.do(`leg remove m ${removed} --yes`);

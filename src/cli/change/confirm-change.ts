@@ -75,7 +75,7 @@ export function formatChange(outcome: Outcome): string[] {
 
 /** The legs stay the same, so one line says everything. */
 function isSwitch({ change }: MirrorChange): boolean {
-  return change === 'failLeg' || change === 'clearLeg' || change === 'moveLeg';
+  return ['failLeg', 'clearLeg', 'moveLeg', 'addSpare', 'removeSpare'].includes(change);
 }
 
 interface Outcome extends PlannedLegChange {
@@ -125,9 +125,12 @@ function formatCopy(plan: ChangePlan, seconds: number | null): string {
   return `${amount} will be copied from ${sourcePath}: ${reason}${duration}`;
 }
 
-function formatResult({ definition: { name }, change, plan, isActive, dryRun }: Outcome): string {
+function formatResult(outcome: Outcome): string {
+  const { definition, change, plan, isActive, dryRun } = outcome;
+  const { name } = definition;
   const { copyRegions, regionCount, copyBytes } = plan;
   const verb = dryRun ? 'would be' : 'is';
+  if ('spare' in change) return `spare ${change.spare.path} ${verb} ${formatSpareChange(outcome)}`;
   if (change.change === 'failLeg') {
     return `leg ${change.leg.path} ${verb} offline until leg clear; it is ${formatOfflineCopy(plan)}`;
   }
@@ -142,6 +145,12 @@ function formatResult({ definition: { name }, change, plan, isActive, dryRun }: 
   return isActive
     ? `changed; recovery is running: mirrorctl wait ${name} --until in-sync`
     : `changed; the next activation copies: mirrorctl activate ${name}`;
+}
+
+function formatSpareChange({ change, makes }: Outcome): string {
+  if (change.change === 'removeSpare') return 'removed';
+  const done = makes.length === 0 ? 'added' : 'created and added';
+  return `${done}; it replaces a leg that is out for the time of the setting spare-after`;
 }
 
 function formatMove(

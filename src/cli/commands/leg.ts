@@ -45,7 +45,7 @@ export const legFail: Command = {
   notes: [
     'Completes the writes in flight and flushes the leg, then closes it. So the leg is a copy of one moment; a file system on it is as after a power failure. If the leg is the primary, another leg becomes the primary.',
     'The leg stays offline until `leg clear`, also after a crash or the next activation. The mirror records what it misses, and `leg clear` copies only that, unless the leg was written meanwhile.',
-    'Fails if no other leg is in sync in every region.',
+    'No spare replaces it; for that, use `leg replace` with the spare. Fails if no other leg is in sync in every region.',
   ],
   run: changeLeg('failLeg'),
 };
@@ -73,27 +73,33 @@ export const legClear: Command = {
 
 export const legAdd: Command = {
   args: [MIRROR, NEW_LEG],
-  flags: { plain: PLAIN_FLAG },
+  flags: {
+    spare: { help: 'copy nothing now, but let it replace a leg that is out' },
+    plain: PLAIN_FLAG,
+  },
   changes: true,
   losesData: true,
   examples: [
     { words: 'mirrorctl leg add m0 c.img', does: 'add c.img as a leg' },
+    { words: 'mirrorctl leg add m0 /dev/sdd --spare', does: 'keep /dev/sdd as a spare' },
     { words: 'mirrorctl leg add m0 /dev/sdc -n', does: 'show how much would be copied' },
   ],
   notes: [
     'The data on the new leg is overwritten. An active mirror copies to it while it serves clients, an inactive one after its next activation.',
     'The new leg must be at least as large as the mirror and not in use. A missing image file is created. A mirror has at most nine legs.',
+    'A spare replaces a leg that has been out for ten minutes (the setting spare-after), but not one that `leg fail` took offline. It is overwritten only if it is still the same file or disk with the same content; to agree again after a change, add it again.',
   ],
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const leg = input.optional('NEW') ?? (await chooseLeg(environment, mirror));
     const plain = flags.has('plain');
-    return changeMirror(environment, flags, mirror, { change: 'addLeg', leg, plain });
+    const change = flags.has('spare') ? 'addSpare' : 'addLeg';
+    return changeMirror(environment, flags, mirror, { change, leg, plain });
   },
 };
 
 export const legRemove: Command = {
-  args: [MIRROR, LEG],
+  args: [MIRROR, { ...LEG, help: 'path, URI or index of the leg; path or URI of a spare' }],
   flags: {},
   changes: true,
   losesData: true,

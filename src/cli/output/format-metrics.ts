@@ -41,7 +41,12 @@ export function formatMetrics(listed: readonly Listed[]): string {
       'status' in one && one.status.health === 'ok',
     ]),
   };
-  const metrics = [healthy, ...mirrorMetrics(mirrors), ...legMetrics(mirrors)];
+  const metrics = [
+    healthy,
+    ...mirrorMetrics(mirrors),
+    ...legMetrics(mirrors),
+    spareMetric(mirrors),
+  ];
   return [...metrics.flatMap(metricLines), '# EOF', ''].join('\n');
 }
 
@@ -95,8 +100,7 @@ function legMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
     mirrors.flatMap(({ name, legs }) =>
       legs.flatMap((leg) =>
         ofLeg(leg).map(([labels, value]): Sample => {
-          const path = leg.offsetBytes === 0 ? leg.path : `${leg.path}@${leg.offsetBytes}`;
-          return [{ mirror: name, leg: path, ...labels }, value];
+          return [{ mirror: name, leg: placeOf(leg), ...labels }, value];
         }),
       ),
     );
@@ -127,6 +131,20 @@ function legMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
       ]),
     },
   ];
+}
+
+function spareMetric(mirrors: readonly MirrorStatus[]): Metric {
+  const samples = mirrors.flatMap(({ name, spares }) =>
+    spares.map((spare): Sample => {
+      const isReady = spare.state === 'unknown' ? null : spare.state === 'ready';
+      return [{ mirror: name, spare: placeOf(spare) }, isReady];
+    }),
+  );
+  return { name: 'spare_ready', help: '1 if the spare can replace a leg', samples };
+}
+
+function placeOf({ path, offsetBytes }: Pick<LegStatus, 'path' | 'offsetBytes'>): string {
+  return offsetBytes === 0 ? path : `${path}@${offsetBytes}`;
 }
 
 function metricLines({ name, help, samples }: Metric): string[] {

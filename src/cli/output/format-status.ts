@@ -23,6 +23,7 @@ import type {
   MirrorStatus,
   ObservedStatus,
 } from '../../control/protocol/mirror-status.ts';
+import { formatSpare, formatTakeover } from '../../control/protocol/spare-status.ts';
 import { EXIT } from '../../errors.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
@@ -68,6 +69,8 @@ export function formatStatus(status: ObservedStatus): string[] {
         ? []
         : [labelled('remote', `leg ${index} ${formatConnection(connection)}`)],
     ),
+    ...status.spares.map((spare) => labelled('spare', formatSpare(spare))),
+    ...(status.takeover === null ? [] : [labelled('spare', formatTakeover(status.takeover))]),
     labelled('log', formatLog(status)),
     ...(nodes === '' ? [] : [labelled('nodes', nodes)]),
     ...status.exports.map((uri) => labelled('export', uri)),
@@ -201,10 +204,11 @@ function mdstatLines(status: MirrorStatus): string[] {
   const members = legs.map(
     ({ path, index, letter }) => `${printable(path)}[${index}]${letter === 'A' ? '' : '(F)'}`,
   );
+  const spares = status.spares.map(({ path }, at) => `${printable(path)}[${legs.length + at}](S)`);
   const alive = legs.filter(({ letter }) => letter === 'A').length;
   const marks = legs.map(({ letter }) => (letter === 'A' ? 'U' : '_')).join('');
   return [
-    `${name} : ${active ? 'active' : 'inactive'} raid1 ${members.join(' ')}`,
+    `${name} : ${active ? 'active' : 'inactive'} raid1 ${[...members, ...spares].join(' ')}`,
     `      ${sizeBytes / 1024} blocks [${legs.length}/${alive}] [${marks}]`,
     ...mdstatRecovery(status),
     ...mdstatCheck(status),

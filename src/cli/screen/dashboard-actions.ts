@@ -173,7 +173,9 @@ async function set(mirror: Mirror, setting: string): Promise<PlannedAction> {
 
 /** No shell has seen the path of a new leg. */
 function withHome({ surroundings }: Mirror, named: NamedChange): NamedChange {
-  if (named.change === 'addLeg') return { ...named, leg: expandHome(named.leg, surroundings) };
+  if (named.change === 'addLeg' || named.change === 'addSpare') {
+    return { ...named, leg: expandHome(named.leg, surroundings) };
+  }
   if (named.change === 'replaceLeg') return { ...named, by: expandHome(named.by, surroundings) };
   return named;
 }

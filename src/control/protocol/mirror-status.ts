@@ -20,6 +20,7 @@ import {
 } from '../../json-reader.ts';
 import { checkStatus } from '../../state/schema/check-report.ts';
 import { throttle } from '../../state/schema/throttle.ts';
+import { spareStatus, takeoverStatus } from './spare-status.ts';
 import { checkSchedule, hookStatus } from './upkeep-status.ts';
 import type { WaitingActivation } from './waiting-activation.ts';
 
@@ -221,6 +222,9 @@ export const mirrorStatus = object({
   /** Out of sync, and not only on offline legs, so that recovery can copy them now. */
   recoverableRegions: newCount,
   legs: listOf(legStatus),
+  spares: withDefault(listOf(spareStatus), []),
+  /** Null unless a leg of an active mirror with spares is out. */
+  takeover: withDefault(nullable(takeoverStatus), null),
   log: logStatus,
   recovery: recoveryStatus,
   /** The current or last check of the legs; null if there was none. */

@@ -290,6 +290,10 @@ export function formatChange(change: DefinitionChange): string {
       return `leg ${change.leg.path}: removed`;
     case 'replaceLeg':
       return `leg ${change.leg.path}: being replaced by ${change.by.path}`;
+    case 'addSpare':
+      return `spare ${change.spare.path}: added`;
+    case 'removeSpare':
+      return `spare ${change.spare.path}: removed`;
     case 'failLeg':
       return `leg ${change.leg.path}: taken offline by the administrator`;
     case 'clearLeg':

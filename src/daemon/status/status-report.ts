@@ -80,6 +80,8 @@ export function reportStatus(input: StatusInput, ofEngine: EngineSnapshot): Mirr
     recoveringRegions: snapshot.recoveringRegions,
     recoverableRegions: snapshot.recovery.regionsLeft,
     legs: legsOf(input, snapshot, problems),
+    spares: [],
+    takeover: null,
     log: logOf(input, snapshot),
     recovery: recoveryOf(snapshot, regionCount),
     check: checkStatusOf(input.check, snapshot.check),

@@ -40,6 +40,9 @@ import type {
 } from './definition.ts';
 import { isSameLeg, LOG_FAILURE_POLICIES, readPolicy } from './definition.ts';
 
+import { changeSpares, refuseTakeover } from './spares/change-spares.ts';
+import { spareMark } from './spares/spare-mark.ts';
+
 const bytes = converted(count, byteCount);
 const leg = object({ path: text, offsetBytes: bytes });
 
@@ -54,7 +57,19 @@ const policies = object<Partial<Policies>>({
 export const mirrorChange = tagged('change', {
   addLeg: object({ change: oneOf('addLeg'), leg }),
   removeLeg: object({ change: oneOf('removeLeg'), leg }),
-  replaceLeg: object({ change: oneOf('replaceLeg'), leg, by: leg }),
+  /** `isSpare`: the daemon has decided it, not the administrator. */
+  replaceLeg: object({
+    change: oneOf('replaceLeg'),
+    leg,
+    by: leg,
+    isSpare: optional(flag),
+  }),
+  /** Also renews the consent for a spare that the mirror has. */
+  addSpare: object({
+    change: oneOf('addSpare'),
+    spare: object({ path: text, offsetBytes: bytes, consent: spareMark }),
+  }),
+  removeSpare: object({ change: oneOf('removeSpare'), spare: leg }),
   /** `at`: RFC 3339. `uuid`: see `OfflineLeg`; the mirror determines it, in a request it is null. */
   failLeg: object({ change: oneOf('failLeg'), leg, at: text, uuid: nullable(text) }),
   /**
@@ -94,6 +109,7 @@ export function changeDefinition(
     const clear = { change: 'clearLeg', leg: change.to, isBlank: change.isBlank } as const;
     return changeDefinition(withMovedLeg(definition, change), clear, syncState);
   }
+  if (change.change === 'replaceLeg' && change.isSpare) refuseTakeover(definition, change);
   const legs = changeLegs(definition, change, syncState.online);
   const source = choosePrimary(definition, change, legs, syncState);
   const sizeBytes = change.change === 'resize' ? change.sizeBytes : definition.sizeBytes;
@@ -105,7 +121,13 @@ export function changeDefinition(
   const reads =
     change.change === 'setReads' ? change.readPolicy : adjustReadPolicy(definition, legs);
   const changed = change.change === 'setPolicies' ? change.policies : {};
-  return { ...definition, legs, sizeBytes, readPolicy: reads, source, ...changed };
+  return {
+    ...changeSpares({ ...definition, legs }, change),
+    sizeBytes,
+    readPolicy: reads,
+    source,
+    ...changed,
+  };
 }
 
 /** The definition with the leg of `moveLeg` at its new place; for other changes, the same one. */
@@ -209,11 +231,15 @@ export function findLegIndex({ name, legs }: MirrorDefinition, leg: LegPlace): L
   throw new MirrorError('LEG_NOT_FOUND', `${name} has no leg ${path}`, { path }, hint);
 }
 
-/** Removing the replacement of a leaving leg cancels the replacement: the leaving leg stays. */
+/**
+ * Removing the replacement of a leaving leg cancels the replacement: the leaving leg stays. If the
+ * replacement is itself being replaced, the leg after it takes the place of both.
+ */
 function removeLeg({ legs }: MirrorDefinition, removed: LegDefinition): readonly LegDefinition[] {
   return legs.flatMap((leg, index) => {
     if (leg === removed) return [];
-    return leg.stage === 'leaving' && legs[index + 1] === removed ? [withoutStage(leg)] : [leg];
+    const isCancelled = legs[index + 1] === removed && removed.stage !== 'leaving';
+    return leg.stage === 'leaving' && isCancelled ? [withoutStage(leg)] : [leg];
   });
 }
 

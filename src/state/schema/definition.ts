@@ -8,6 +8,7 @@ import { FORMATS } from '../../formats.ts';
 import type { Reader } from '../../json-reader.ts';
 import { matching } from '../../json-reader.ts';
 import type { ByteCount, LegIndex } from '../../units.ts';
+import type { SpareMark } from './spares/spare-mark.ts';
 
 export const DEFINITION_SCHEMA = FORMATS.definition.schema;
 
@@ -48,6 +49,11 @@ export interface OfflineLeg {
 export type LegStage = 'joining' | 'leaving';
 
 export type LegPlace = Pick<LegDefinition, 'path' | 'offsetBytes'>;
+
+/** A file, disk or export that replaces a leg when one is out. The mirror does not open it before. */
+export interface SpareDefinition extends LegPlace {
+  readonly consent: SpareMark;
+}
 
 /**
  * Legs are identified by path and offset, because their indices change when legs are added or
@@ -123,6 +129,8 @@ export interface MirrorDefinition {
   readonly sectorBytes?: number;
   /** One to nine, in the order of the dm table. */
   readonly legs: readonly LegDefinition[];
+  /** In the order in which they are used. Absent if there are none: mirrorctl 0.1 refuses the key. */
+  readonly spares?: readonly SpareDefinition[];
   readonly log: LogDefinition;
   /**
    * The primary when the mirror was created or last changed; the state file has the current one.

@@ -61,6 +61,14 @@ export const EVENT_NAMES = [
   'bytes-unreadable',
   /** Unreadable bytes were given up, after `recovery skip`. */
   'bytes-lost',
+  /** A spare has begun to replace a leg. */
+  'spare-used',
+  /** A leg has been out for `spare-after`, but a spare could not replace it. */
+  'spare-failed',
+  /** A spare is missing or too small, or has changed since it was added. */
+  'spare-unusable',
+  /** What `spare-unusable` has reported is over. */
+  'spare-ready',
   'primary-moved',
   'log-failed',
   'log-reattached',

@@ -7,6 +7,8 @@ export type LegName = number | string;
 /** A new leg is PATH, PATH@OFFSET or an NBD URI. `plain` permits other hosts without TLS. */
 export type NamedChange =
   | { readonly change: 'addLeg'; readonly leg: string; readonly plain?: boolean | undefined }
+  /** `removeLeg` removes it. */
+  | { readonly change: 'addSpare'; readonly leg: string; readonly plain?: boolean | undefined }
   | {
       readonly change: 'replaceLeg';
       readonly leg: LegName;

@@ -67,6 +67,8 @@ export async function prepareTableChange(
     const message = `the log of ${definition.name} is in etcd, so ${effect}`;
     throw new MirrorError('USAGE', message, {}, `mirrorctl status ${definition.name}`);
   }
+  if (change.change === 'addSpare')
+    await stored.identifyLeg(change.spare.path, definition.sizeBytes);
   const legs = await examineSharedLegs(log, definition);
   return await prepareFrom(stored, { log, definition, legs }, change);
 }

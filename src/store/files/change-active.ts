@@ -25,6 +25,7 @@ import {
 } from '../../state/schema/change-rules.ts';
 import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
 import { isSameLeg } from '../../state/schema/definition.ts';
+import { changeSpares } from '../../state/schema/spares/change-spares.ts';
 import { identityAt } from '../../storage/open/device-identity.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices } from '../../storage/open/open-device.ts';
@@ -70,7 +71,7 @@ export class ActiveChanges {
   async change(request: ChangeRequest, dryRun: boolean): Promise<ChangePlan> {
     const { change } = request;
     if (this.#isRunning) await this.#automatic;
-    return await this.#alone(async () => {
+    const changed = this.#alone(async () => {
       const found = await this.#findReturning(change);
       const isNew = found !== null && found.leg.path === request.newFile;
       const returning = isNew ? { leg: found.leg, isBlank: true } : found;
@@ -79,6 +80,8 @@ export class ActiveChanges {
       if (!dryRun) this.#reportChange(change, table.definition, stateFile.primary);
       return plan;
     });
+    if (change.change === 'replaceLeg' && change.isSpare) this.#automatic = changed.catch(() => {});
+    return await changed;
   }
 
   /**
@@ -197,7 +200,7 @@ export class ActiveChanges {
     }
   }
 
-  /** A leg or log that keeps its device needs no other table. */
+  /** A spare, and a leg or log that keeps its device, need no other table. */
   async #apply(
     planned: PlannedChange,
     returning: ReturningLeg | null,
@@ -210,6 +213,8 @@ export class ActiveChanges {
     growFiles(planned.devices, planned.fileGrowth);
     if (change.change === 'clearLeg' && !hasOtherDevice) {
       await this.#host.acceptFailure(findLegIndex(definition, change.leg));
+    } else if ('spare' in change) {
+      this.#files.writeDefinition(changeSpares(definition, change));
     } else if (change.change === 'reattachLog' && !hasOtherDevice) {
       if (!(await this.#host.reattachLog())) throw await this.#committer.logNotWritten();
     } else {

@@ -7,6 +7,7 @@ import type { MirrorAction } from './mirror-actions.ts';
 import {
   activate,
   addLeg,
+  addSpare,
   checkLegs,
   clearLeg,
   createMirror,
@@ -14,6 +15,7 @@ import {
   failLeg,
   pauseOrResumeRecovery,
   removeLeg,
+  removeSpare,
   repairFrom,
   replaceLeg,
   throttleRecovery,
@@ -60,6 +62,15 @@ function mirrorItems(dashboard: Dashboard, status: MirrorStatus): readonly MenuI
       run: () =>
         openLegForm(dashboard, `Add a leg to ${name}`, status, (path) => addLeg(status, path)),
     },
+    {
+      label: 'Add a spare',
+      command: `leg add ${name} PATH --spare`,
+      run: () =>
+        openLegForm(dashboard, `Add a spare to ${name}`, status, (path) => addSpare(status, path)),
+    },
+    ...status.spares.map((spare) =>
+      actionItem(dashboard, `Remove spare ${baseName(spare.path)}`, removeSpare(status, spare)),
+    ),
     // Without a process, the daemon of another machine has answered.
     ...(status.pid === null
       ? []

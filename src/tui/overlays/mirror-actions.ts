@@ -4,6 +4,7 @@
  */
 
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { SpareStatus } from '../../control/protocol/spare-status.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import { baseName, formatRate } from '../format-values.ts';
 import { isOnline } from '../watch/mirror-watch.ts';
@@ -154,6 +155,30 @@ export function addLeg(status: MirrorStatus, path: string): MirrorAction {
     args: ['leg', 'add', status.name, path, '--yes'],
     consequences: overwrittenBy(status, path),
     confirmation: status.name,
+  };
+}
+
+export function addSpare({ name }: MirrorStatus, path: string): MirrorAction {
+  return {
+    title: `Add ${baseName(path)} to ${name} as a spare?`,
+    mirror: name,
+    request: { kind: 'change', change: { change: 'addSpare', leg: path } },
+    isConfirmed: true,
+    args: ['leg', 'add', name, path, '--spare', '--yes'],
+    consequences: ['Its present contents are lost when it replaces a leg.'],
+    confirmation: name,
+  };
+}
+
+export function removeSpare({ name }: MirrorStatus, spare: SpareStatus): MirrorAction {
+  const leg = spare.offsetBytes === 0 ? spare.path : `${spare.path}@${spare.offsetBytes}`;
+  return {
+    title: `Remove the spare ${baseName(spare.path)} from ${name}?`,
+    mirror: name,
+    request: { kind: 'change', change: { change: 'removeLeg', leg } },
+    args: ['leg', 'remove', name, leg],
+    consequences: ['Its contents are kept.'],
+    confirmation: null,
   };
 }
 

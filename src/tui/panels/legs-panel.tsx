@@ -1,8 +1,9 @@
-/** Panel with the legs: states and errors, as in `zpool status`, and their load. */
+/** Panel with the legs and spares: states and errors, as in `zpool status`, and their load. */
 
 import { Text } from 'ink';
 import type { LegLetter, LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
-import { formatCount } from '../../sizes.ts';
+import type { SpareStatus } from '../../control/protocol/spare-status.ts';
+import { formatCount, formatDuration } from '../../sizes.ts';
 import { padEnd, widthOf } from '../../text-width.ts';
 import {
   baseName,
@@ -109,29 +110,62 @@ export function LegsPanel(props: PanelProps) {
   const pathWidth = Math.max(PATH_WIDTH_MIN, width - columnsWidth);
   const titles = columns.map((column, index) => align(column.title, column.width, index)).join('');
   const first = firstLeg(props);
+  const rows = [
+    ...status.legs.map((leg) => (
+      <LegRow key={leg.index} {...{ panel: props, leg, pathWidth, columns }} />
+    )),
+    ...status.spares.map((spare) => (
+      <SpareRow
+        key={`${spare.path}@${spare.offsetBytes}`}
+        {...{ panel: props, spare, pathWidth }}
+      />
+    )),
+  ];
   return (
     <>
       <Text wrap="truncate" {...textColour(dashboard, 'faint')}>
         {`${' '.repeat(BRANCH_WIDTH)}${'LEG'.padEnd(pathWidth + 1)}${titles}`}
       </Text>
-      {status.legs.slice(first, first + height - 1).map((leg) => (
-        <LegRow key={leg.index} {...{ panel: props, leg, pathWidth, columns }} />
-      ))}
+      {rows.slice(first, first + height - 1)}
     </>
   );
 }
 
+const countRows = ({ legs, spares }: MirrorStatus): number => legs.length + spares.length;
+
 function firstLeg({ dashboard, status, height }: PanelProps): number {
-  return Math.min(dashboard.scrolls.legs, Math.max(0, status.legs.length - height + 1));
+  return Math.min(dashboard.scrolls.legs, Math.max(0, countRows(status) - height + 1));
 }
 
-/** Describes which legs the panel shows; empty if it shows all of several. */
+/** Describes which rows the panel shows; if it shows all, what is worth noting. */
 export function formatVisibleLegs(props: PanelProps): string {
   const first = firstLeg(props);
-  const { length } = props.status.legs;
+  const { legs, takeover } = props.status;
+  const length = countRows(props.status);
   const rows = props.height - 1;
-  if (length === 1) return 'no redundancy';
-  return rows >= length ? '' : `${first + 1} to ${first + rows} of ${length}`;
+  if (rows < length) return `${first + 1} to ${first + rows} of ${length}`;
+  if (takeover === null) return legs.length === 1 ? 'no redundancy' : '';
+  const { inSeconds } = takeover;
+  return inSeconds === null ? 'no takeover' : `spare in ${formatDuration(inSeconds)}`;
+}
+
+interface SpareRowProps {
+  readonly panel: PanelProps;
+  readonly spare: SpareStatus;
+  readonly pathWidth: number;
+}
+
+function SpareRow({ panel: { dashboard }, spare, pathWidth }: SpareRowProps) {
+  const path = pathWidth < widthOf(spare.path) ? baseName(spare.path) : spare.path;
+  const meaning = spare.state === 'ready' || spare.state === 'unknown' ? 'faint' : 'bad';
+  return (
+    <Text wrap="truncate">
+      {`${' '.repeat(BRANCH_WIDTH)}${padEnd(truncateStart(path, pathWidth), pathWidth)} `}
+      <Text bold={meaning === 'bad'} {...textColour(dashboard, meaning)}>
+        {`spare, ${spare.state}`}
+      </Text>
+    </Text>
+  );
 }
 
 interface LegRowProps {

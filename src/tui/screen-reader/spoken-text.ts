@@ -2,7 +2,9 @@
  * Describes a mirror and its changes in sentences, for screen readers. Numbers that change all the
  * time are not announced; recovery is announced at every 10 %.
  */
+
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import { formatSpare } from '../../control/protocol/spare-status.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 
 import type { Snapshot } from '../watch/mirror-watch.ts';
@@ -31,6 +33,7 @@ export function describeMirror(snapshot: Snapshot, name: string): string[] {
     ...describeAttention(status),
     ...describeRecovery(status),
     ...status.legs.map(describeLeg),
+    ...status.spares.map((spare) => toSentence(`spare ${formatSpare(spare)}`)),
     describeLog(status),
   ];
 }

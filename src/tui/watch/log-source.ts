@@ -98,6 +98,8 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     check: null,
     checkSchedule: null,
     hooks: null,
+    spares: [],
+    takeover: null,
     recordErrors: [],
     mismatchedRegions: null,
     unreadableRanges: null,

@@ -90,6 +90,11 @@ test('each action has the plan of the command that it shows, and its effect', as
   expect(await screen.runOnLeg(actions.failLeg, 1)).toContain('/b is offline');
   expect(await screen.runOnLeg(actions.failLeg, 0)).toContain('[LEG_NEEDED]');
   expect(await screen.runOnLeg(actions.clearLeg, 1)).toContain('/b is online');
+  await screen.run(actions.addSpare(await shell.status(), screen.file('s')));
+  const withSpare = await shell.status();
+  expect(await screen.run(actions.removeSpare(withSpare, withSpare.spares[0]))).toContain(
+    'removed',
+  );
   await screen.run(actions.addLeg(await shell.status(), screen.file('c')));
   await shell.inSync();
   await screen.runOnLeg(actions.removeLeg, 1);

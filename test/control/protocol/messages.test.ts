@@ -199,7 +199,9 @@ test('a status without one of its keys is refused, except those that older daemo
     'nodes',
     'recordErrors',
     'recoverableRegions',
+    'spares',
     'standbys',
+    'takeover',
     'unreadableRanges',
   ];
   const required = Object.keys(RUNNING).filter((key) => !added.includes(key));

@@ -44,6 +44,8 @@ export const RUNNING: MirrorStatus = {
   check: null,
   checkSchedule: null,
   hooks: null,
+  spares: [],
+  takeover: null,
   recordErrors: [],
   mismatchedRegions: 0,
   unreadableRanges: [],

@@ -21,6 +21,21 @@ test('a row shows state, errors and out-of-sync regions of a leg; a star marks t
   expect(second).toMatch(/^ ` {3}\/data\/b\.img +write-failed +3 +20 /);
 });
 
+test('spares follow the legs, also in the narrow panel of a screen of 80 columns', () => {
+  const spares = [
+    { path: '/data/s.img', offsetBytes: 0, state: 'ready', cause: null },
+    { path: '/data/t.img', offsetBytes: 0, state: 'too-small', cause: 'is too small' },
+  ] as const;
+  const takeover = { leg: 1, inSeconds: 425, obstacle: null };
+  const dashboard = dashboardIn({ status: { ...withFailedLeg(), spares, takeover } });
+  expect(linesOf(dashboard, 38, 5).slice(3)).toEqual([
+    expect.stringMatching(/s\.img +spare, ready$/),
+    expect.stringMatching(/t\.img +spare, too-small$/),
+  ]);
+  const status = { ...RUNNING, spares, takeover };
+  expect(formatVisibleLegs({ dashboard, status, width: 38, height: 5 })).toBe('spare in 0:07:05');
+});
+
 test('a wide panel shows paths and each kind of error', () => {
   const [heading, , second] = linesOf(dashboardIn({ status: withFailedLeg() }), 120);
   expect(heading).toMatch(/STATE +READ +WRITE +SYNC +FLUSH +NOSYNC +READ\/S +WRITE\/S +P50 +P99/);

@@ -1,0 +1,34 @@
+/** The spares in the status of a mirror, and their description for people. */
+import type { ValueOf } from '../../json-reader.ts';
+import { amount, count, nullable, object, oneOf, text } from '../../json-reader.ts';
+import { formatDuration } from '../../sizes.ts';
+
+export const spareStatus = object({
+  path: text,
+  offsetBytes: count,
+  /** `changed`: the consent to overwrite it has ended. `failed`: it could not take over. */
+  state: oneOf('ready', 'missing', 'too-small', 'changed', 'failed', 'unknown'),
+  /** Continues `spare PATH …`; null: it is ready. */
+  cause: nullable(text),
+});
+export type SpareStatus = ValueOf<typeof spareStatus>;
+
+export const takeoverStatus = object({
+  /** The index of the leg that is out. */
+  leg: count,
+  /** Until a spare replaces it; null: none will. */
+  inSeconds: nullable(amount),
+  /** Why none will. */
+  obstacle: nullable(text),
+});
+export type TakeoverStatus = ValueOf<typeof takeoverStatus>;
+
+export function formatSpare({ path, offsetBytes, cause }: SpareStatus): string {
+  return `${path}${offsetBytes === 0 ? '' : `@${offsetBytes}`} ${cause ?? 'is ready'}`;
+}
+
+export function formatTakeover({ leg, inSeconds, obstacle }: TakeoverStatus): string {
+  return inSeconds === null
+    ? `does not replace leg ${leg}: ${obstacle}`
+    : `replaces leg ${leg} in ${formatDuration(inSeconds)}, unless it returns`;
+}

@@ -1,0 +1,82 @@
+/** Runs the `SpareWatch` of an active mirror, with the real clock, files and spares. */
+import { setTimeout } from 'node:timers/promises';
+import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import { attempt, expected } from '../../errors.ts';
+import { readAbsences, writeAbsences } from '../../state/absence-file.ts';
+import type { Absence } from '../../state/schema/spares/takeover-rules.ts';
+import { PAUSE_MS_MAX } from '../../state/schema/spares/takeover-rules.ts';
+import { notice } from '../events/event-text.ts';
+import type { Tenure } from '../tenure.ts';
+import { SpareFindings } from './spare-findings.ts';
+import type { SpareHost } from './spare-watch.ts';
+import { SpareWatch } from './spare-watch.ts';
+
+const STEP_EVERY_MS = 1_000;
+/** The time counts without a spare, too, so that one that is added later need not wait. */
+const IDLE_STEP_EVERY_MS = PAUSE_MS_MAX / 3;
+
+export class ActiveSpares {
+  readonly #tenure: Tenure;
+  readonly #watch: SpareWatch;
+  /** Why the recorded times are unknown; they begin anew. */
+  readonly #problem: string | null;
+  readonly #report: SpareHost['report'];
+  #isClosed = false;
+
+  constructor(tenure: Tenure, { status, report }: Pick<SpareHost, 'status' | 'report'>) {
+    const { paths, settings } = tenure.request;
+    const findings = new SpareFindings();
+    const saved = attempt(() => readAbsences(paths, tenure.table.definition));
+    const host: SpareHost = {
+      isReadOnly: tenure.isReadOnly,
+      definition: () => tenure.table.definition,
+      afterMs: () => (this.#isClosed ? null : settings.current['spare-after']),
+      status,
+      findSpares: (anew) => {
+        if (anew) findings.forget();
+        return findings.find(tenure.table.definition);
+      },
+      change: (change) => tenure.change({ change, growLegs: false }, false),
+      save: (absences) => this.#save(absences),
+      report: (what) => void (this.#isClosed || report(what)),
+    };
+    this.#tenure = tenure;
+    this.#report = report;
+    this.#problem = saved.ok ? null : saved.error.message;
+    this.#watch = new SpareWatch(host, saved.ok ? saved.value : []);
+  }
+
+  describe(status: MirrorStatus): Promise<MirrorStatus> {
+    return this.#watch.describe(status);
+  }
+
+  /** Resolves after `close`. */
+  async run(): Promise<void> {
+    if (this.#problem !== null) {
+      this.#report(notice('record-unreadable', 'warning', this.#problem));
+      this.#save([]);
+    }
+    for (let steppedAt: number | null = null; !this.#isClosed; ) {
+      const now = performance.now();
+      const hasSpares = this.#tenure.table.definition.spares !== undefined;
+      if (hasSpares || steppedAt === null || now - steppedAt >= IDLE_STEP_EVERY_MS) {
+        await this.#watch.step(now - (steppedAt ?? now)).catch(expected);
+        steppedAt = now;
+      }
+      await setTimeout(STEP_EVERY_MS, null, { ref: false });
+    }
+  }
+
+  /** No spare takes over afterwards. */
+  close(): void {
+    this.#watch.save();
+    this.#isClosed = true;
+  }
+
+  /** Without the file a spare only takes over later, and the state file reports a full disk. */
+  #save(absences: readonly Absence[]): void {
+    const { request, table, isReadOnly } = this.#tenure;
+    if (isReadOnly || this.#isClosed) return;
+    attempt(() => writeAbsences(request.paths, table.definition, absences));
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * Keeps the states of the spares of an active mirror. A local spare is read only when the system says
+ * that it has changed, so a disk that sleeps is not woken. Servers are asked now and then.
+ */
+import fs from 'node:fs';
+import type { SpareStatus } from '../../control/protocol/spare-status.ts';
+import { examineSpare } from '../../legs/examine-spares.ts';
+import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
+import type { MirrorDefinition, SpareDefinition } from '../../state/schema/definition.ts';
+import { deviceNumber, readSysfs } from '../../storage/open/device-identity.ts';
+import { legIdentity, legStamp } from '../../storage/open/leg-identity.ts';
+import { untilLimit } from '../time-limit.ts';
+
+const ASK_EVERY_MS = 30_000;
+/** A status waits this long for a look that it has started. */
+const WAIT_MS_MAX = 2_000;
+const SILENT_AFTER_MS = 15_000;
+
+interface Finding {
+  status: SpareStatus;
+  signature: string | null;
+  /** When the present look began; null: there is none. */
+  lookingSince: number | null;
+  /** Resolves when the latest look has ended. */
+  look: Promise<void>;
+}
+
+export class SpareFindings {
+  /** By spare, its consent, and the size of the mirror. */
+  #findings = new Map<string, Finding>();
+
+  async find({ spares = [], sizeBytes }: MirrorDefinition): Promise<SpareStatus[]> {
+    const before = this.#findings;
+    this.#findings = new Map();
+    const found = spares.map(async (spare) => {
+      const key = JSON.stringify([spare, sizeBytes]);
+      const finding = before.get(key) ?? newFinding(spare);
+      this.#findings.set(key, finding);
+      const since = finding.lookingSince;
+      if (since === null) finding.look = look(finding, spare, sizeBytes);
+      else if (performance.now() - since > SILENT_AFTER_MS) return silent(finding.status);
+      const mayWait =
+        finding.status.state === 'unknown' || (since === null && !isNbdUri(spare.path));
+      if (mayWait) await untilLimit(WAIT_MS_MAX, () => finding.look);
+      return finding.status;
+    });
+    return await Promise.all(found);
+  }
+
+  /** The next `find` reads all spares again. */
+  forget(): void {
+    this.#findings = new Map();
+  }
+}
+
+function newFinding({ path, offsetBytes }: SpareDefinition): Finding {
+  const status = { path, offsetBytes, state: 'unknown', cause: 'is being examined' } as const;
+  return { status, signature: null, lookingSince: null, look: Promise.resolve() };
+}
+
+function silent(status: SpareStatus): SpareStatus {
+  return { ...status, state: 'missing', cause: 'does not respond' };
+}
+
+async function look(finding: Finding, spare: SpareDefinition, sizeBytes: number): Promise<void> {
+  finding.lookingSince = performance.now();
+  const signature = await signatureOf(spare.path, finding.status.state === 'missing');
+  if (signature !== finding.signature) finding.status = await examineSpare(spare, sizeBytes);
+  finding.signature = signature;
+  finding.lookingSince = null;
+}
+
+/** Changes when the spare has to be read again. `isMissing`: it may respond again without a sign. */
+async function signatureOf(path: string, isMissing: boolean): Promise<string> {
+  const round = String(Math.floor(performance.now() / ASK_EVERY_MS));
+  if (isNbdUri(path)) return round;
+  const stat = await fs.promises.stat(path, { bigint: true }).catch(() => null);
+  if (stat === null) return round;
+  const sectors = readSysfs(`/sys/dev/block/${deviceNumber(stat.rdev)}/size`);
+  return [legIdentity(stat), legStamp(stat), stat.ctimeNs, sectors, isMissing && round].join(' ');
+}

@@ -1,0 +1,31 @@
+/** Words the problems of spares, for the status and for events. */
+import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { SpareStatus } from '../../control/protocol/spare-status.ts';
+import { formatSpare } from '../../control/protocol/spare-status.ts';
+import { formatLeg } from '../../legs/leg-address.ts';
+import { byteCount } from '../../units.ts';
+
+export function spareAttention(mirror: string, spare: SpareStatus): MirrorStatus['attention'] {
+  const place = { path: spare.path, offsetBytes: byteCount(spare.offsetBytes) };
+  const renew = `mirrorctl leg add ${mirror} ${formatLeg(place)} --spare`;
+  const next =
+    spare.state === 'changed'
+      ? `to agree that it is overwritten as it is now: ${renew}`
+      : spare.state === 'too-small'
+        ? 'enlarge it'
+        : 'check it';
+  return {
+    status: `spare ${formatSpare(spare)}`,
+    action: `${next}; to do without it: mirrorctl leg remove ${mirror} ${formatLeg(place)}`,
+  };
+}
+
+export const isUnusable = ({ state }: SpareStatus): boolean =>
+  state !== 'ready' && state !== 'unknown';
+
+/** A spare holds no data, so its problem comes last and leaves the health as it is. */
+export function withSpares(status: MirrorStatus, spares: readonly SpareStatus[]): MirrorStatus {
+  const unusable = spares.find(isUnusable);
+  if (unusable === undefined || status.attention.status !== '') return { ...status, spares };
+  return { ...status, spares, attention: spareAttention(status.name, unusable) };
+}

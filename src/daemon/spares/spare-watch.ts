@@ -1,0 +1,234 @@
+/**
+ * Lets spares take over, by state/schema/spares/takeover-rules.ts. It has no I/O and no clock of its
+ * own, so tests run it in virtual time.
+ *
+ *   status ─▶ count ─▶ due? ─▶ examine the spares again ─▶ still due? ─▶ `replaceLeg`
+ *
+ * That change takes the spare from the definition and makes it a leg in one write. So a crash cannot
+ * use a spare twice, and of several machines only one succeeds.
+ */
+import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { SpareStatus, TakeoverStatus } from '../../control/protocol/spare-status.ts';
+import { expected, MirrorError } from '../../errors.ts';
+import { formatLeg } from '../../legs/leg-address.ts';
+import type { MirrorChange } from '../../state/schema/change-rules.ts';
+import type { LegPlace, MirrorDefinition } from '../../state/schema/definition.ts';
+import { isSameLeg } from '../../state/schema/definition.ts';
+import type {
+  Absence,
+  LegCondition,
+  Obstacle,
+  Takeover,
+  WatchedLeg,
+} from '../../state/schema/spares/takeover-rules.ts';
+import {
+  countAbsences,
+  OBSTACLES,
+  planTakeover,
+} from '../../state/schema/spares/takeover-rules.ts';
+import { byteCount } from '../../units.ts';
+import type { Notice } from '../events/event-text.ts';
+import { notice } from '../events/event-text.ts';
+import { isUnusable, spareAttention, withSpares } from './spare-problem.ts';
+
+export interface SpareHost {
+  readonly isReadOnly: boolean;
+  definition(): MirrorDefinition;
+  /** The setting `spare-after`. */
+  afterMs(): number | null;
+  /** `asksStore`: false leaves out what only other machines know. Throws if the engine has ended. */
+  status(asksStore: boolean): Promise<MirrorStatus>;
+  /** `anew`: no earlier finding is used. */
+  findSpares(anew: boolean): Promise<readonly SpareStatus[]>;
+  change(change: MirrorChange): Promise<unknown>;
+  /** Durable when it returns. */
+  save(absences: readonly Absence[]): void;
+  report(notice: Notice): void;
+}
+
+/** A spare that could not take over leaves the next attempts to the others. */
+const RETRY_MS = 30_000;
+const BUSY_ATTEMPTS_MAX = 5;
+/** A crash loses at most this share of `spare-after`. */
+const SAVE_SHARE = 1 / 20;
+/** The administrator has chosen these. */
+const INTENDED: readonly Obstacle[] = ['offline', 'off', 'readOnly'];
+
+interface Failure {
+  readonly cause: string;
+  readonly retryAtMs: number;
+}
+
+const placeOf = ({ path, offsetBytes }: Pick<SpareStatus, 'path' | 'offsetBytes'>): LegPlace => ({
+  path,
+  offsetBytes: byteCount(offsetBytes),
+});
+
+export class SpareWatch {
+  readonly #host: SpareHost;
+  #absences: readonly Absence[];
+  #saved: readonly Absence[];
+  #nowMs = 0;
+  /** These and the next by `formatLeg`. */
+  readonly #failures = new Map<string, Failure>();
+  #reportedCauses = new Map<string, string | null>();
+  #reportedObstacle: string | null = null;
+  /** Since a takeover is due. */
+  #attempts = 0;
+
+  constructor(host: SpareHost, saved: readonly Absence[]) {
+    this.#host = host;
+    this.#absences = saved;
+    this.#saved = saved;
+  }
+
+  /** Adds the spares to the status of the engine. */
+  async describe(status: MirrorStatus): Promise<MirrorStatus> {
+    const spares = (await this.#host.findSpares(false)).map((spare): SpareStatus => {
+      const failure = this.#failures.get(formatLeg(placeOf(spare)));
+      const hasFailed = spare.state === 'ready' && (failure?.retryAtMs ?? 0) > this.#nowMs;
+      return hasFailed ? { ...spare, state: 'failed', cause: failure?.cause ?? null } : spare;
+    });
+    const described = withSpares(status, spares);
+    const takeover = this.#plan(described);
+    return { ...described, takeover: takeover && takeoverStatusOf(status, takeover) };
+  }
+
+  /** Looks at the mirror, `elapsedMs` after the previous step. Throws if the engine has ended. */
+  async step(elapsedMs: number): Promise<void> {
+    const host = this.#host;
+    this.#nowMs += Math.max(0, elapsedMs);
+    const status = await this.describe(await host.status(false));
+    this.#count(status, elapsedMs);
+    this.#reportSpares(status);
+    if (!this.#isDue(this.#plan(status))) return;
+    // That may take seconds, so the legs are looked at afterwards.
+    await host.findSpares(true);
+    const latest = await this.describe(await host.status(true));
+    this.#count(latest, 0);
+    const takeover = this.#plan(latest);
+    if (this.#isDue(takeover) && takeover?.spare) await this.#replace(takeover.leg, takeover.spare);
+  }
+
+  /** At a deactivation. */
+  save(): void {
+    const isNeeded = this.#absences.length > 0 && this.#host.definition().spares !== undefined;
+    if (isNeeded) this.#host.save(this.#absences);
+  }
+
+  #count(status: MirrorStatus, elapsedMs: number): void {
+    const absences = countAbsences(this.#absences, this.#legsOf(status), elapsedMs);
+    this.#absences = absences;
+    const afterMs = this.#host.afterMs() ?? Infinity;
+    const outMs = (list: readonly Absence[], leg: LegPlace): number =>
+      Math.min(afterMs, list.find((one) => isSameLeg(one, leg))?.outMs ?? 0);
+    const isOutdated = (leg: LegPlace): boolean => {
+      const unsavedMs = outMs(absences, leg) - outMs(this.#saved, leg);
+      return unsavedMs < 0 || unsavedMs > afterMs * SAVE_SHARE;
+    };
+    if (![...absences, ...this.#saved].some(isOutdated)) return;
+    this.#saved = absences;
+    this.#host.save(absences);
+  }
+
+  /** A change may have made the status older than the definition. */
+  #legsOf({ legs, recovery }: MirrorStatus): WatchedLeg[] {
+    const defined = this.#host.definition().legs;
+    return legs.flatMap((leg) => {
+      const place = placeOf(leg);
+      const known = defined.find((one) => isSameLeg(one, place));
+      if (known === undefined) return [];
+      const condition = known.offline ? 'offline' : conditionOf(leg, recovery.paused);
+      const [outOfSyncRegions, isLeaving] = [leg.outOfSyncRegions ?? 0, known.stage === 'leaving'];
+      return [{ ...place, condition, outOfSyncRegions, isLeaving }];
+    });
+  }
+
+  #plan(status: MirrorStatus): Takeover | null {
+    if (status.spares.length === 0) return null;
+    const ready = status.spares.filter(({ state }) => state === 'ready').map(placeOf);
+    // Otherwise spares that keep failing could take all turns.
+    const failedAt = (spare: LegPlace): number =>
+      this.#failures.get(formatLeg(spare))?.retryAtMs ?? 0;
+    return planTakeover({
+      legs: this.#legsOf(status),
+      absences: this.#absences,
+      afterMs: this.#host.afterMs(),
+      readySpares: ready.sort((one, other) => failedAt(one) - failedAt(other)),
+      isReadOnly: this.#host.isReadOnly,
+      isStopped: status.health === 'failed' || status.inSyncRegions === null,
+      hasUnreadableBytes: (status.unreadableRanges?.length ?? 0) > 0,
+      hasMismatches: (status.mismatchedRegions ?? 0) > 0,
+    });
+  }
+
+  /** Reports an obstacle once, when the time is over. */
+  #isDue(takeover: Takeover | null): boolean {
+    if (takeover === null || takeover.waitMs > 0) {
+      this.#reportedObstacle = null;
+      this.#attempts = 0;
+      return false;
+    }
+    const { leg, obstacle } = takeover;
+    if (obstacle === null || INTENDED.includes(obstacle)) return obstacle === null;
+    const text = `no spare replaces leg ${leg.path}: ${OBSTACLES[obstacle]}`;
+    if (text !== this.#reportedObstacle) {
+      this.#host.report(notice('spare-failed', 'bad', text, { path: leg.path }));
+    }
+    this.#reportedObstacle = text;
+    return false;
+  }
+
+  async #replace(leg: LegPlace, by: LegPlace): Promise<void> {
+    const host = this.#host;
+    const [fields, key] = [{ path: leg.path, spare: by.path }, formatLeg(by)];
+    const change = { change: 'replaceLeg', leg, by, isSpare: true } as const;
+    this.#attempts += 1;
+    const error = await host.change(change).catch(expected);
+    if (!(error instanceof MirrorError)) {
+      this.#failures.delete(key);
+      const text = `spare ${by.path} replaces leg ${leg.path}`;
+      return host.report(notice('spare-used', 'warning', text, fields));
+    }
+    // The administrator or another machine was faster; the next step sees what has changed.
+    if (error.code === 'MIRROR_BUSY' && this.#attempts < BUSY_ATTEMPTS_MAX) return;
+    const cause = `could not replace leg ${leg.path}: ${error.message}`;
+    if (cause !== this.#failures.get(key)?.cause) {
+      host.report(notice('spare-failed', 'bad', `spare ${by.path} ${cause}`, fields));
+    }
+    this.#failures.set(key, { cause, retryAtMs: this.#nowMs + RETRY_MS });
+  }
+
+  #reportSpares({ name, spares }: MirrorStatus): void {
+    const before = this.#reportedCauses;
+    this.#reportedCauses = new Map();
+    for (const spare of spares) {
+      const key = formatLeg(placeOf(spare));
+      const previous = before.get(key) ?? null;
+      const isSettled = spare.state !== 'unknown' && spare.state !== 'failed';
+      const cause = isSettled ? spare.cause : previous;
+      this.#reportedCauses.set(key, cause);
+      if (cause === previous) continue;
+      const { status, action } = spareAttention(name, spare);
+      this.#host.report(
+        isUnusable(spare)
+          ? notice('spare-unusable', 'warning', status, { spare: spare.path, action })
+          : notice('spare-ready', 'good', status, { spare: spare.path }),
+      );
+    }
+  }
+}
+
+/** A leg keeps the state of its worst failure until all legs are in sync. */
+function conditionOf({ state, outOfSyncRegions }: LegStatus, isPaused: boolean): LegCondition {
+  if (state === 'missing' || state === 'out') return 'out';
+  if (outOfSyncRegions === 0) return 'good';
+  return state === 'alive' || state === 'read-failed' || isPaused ? 'behind' : 'failing';
+}
+
+function takeoverStatusOf({ legs }: MirrorStatus, takeover: Takeover): TakeoverStatus {
+  const leg = legs.findIndex((one) => isSameLeg(placeOf(one), takeover.leg));
+  return takeover.obstacle === null
+    ? { leg, inSeconds: Math.ceil(takeover.waitMs / 1000), obstacle: null }
+    : { leg, inSeconds: null, obstacle: OBSTACLES[takeover.obstacle] };
+}
