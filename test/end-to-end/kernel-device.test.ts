@@ -64,20 +64,33 @@ done &
 dmesg -c >/dev/null
 run resize m 48M
 chroot /r /bin/resize2fs /dev/nbd0
-run leg add m /dev/vdd --spare
-run set m spare-after=1s
 # The disk disappears, as if it was pulled.
 disk=$(readlink -f /sys/block/vdc/device)
 echo \${disk##*/} >$disk/driver/unbind
-until grep -q spare-used /r/tmp/state/m.events; do usleep 200000; done
-run wait m --until in-sync
+chroot /r /bin/node /spare.mjs
 touch /tmp/stop
 wait
-run status m
-run detach m
+umount /r/mnt
 cmp -n 50331648 /dev/vdb /dev/vdd && echo EQUAL
 dmesg | grep -E 'I/O error, dev nbd|EXT4-fs error' && echo FAILED
 echo ENDED
+`;
+
+/** One process, because each takes seconds to start. */
+const SPARE = `
+import { openMirror } from '/mirrorctl/dist/index.js';
+const mirror = await openMirror('m', { stateDir: '/tmp/state' });
+await mirror.change({ change: 'addSpare', leg: '/dev/vdd' }, { confirmed: true });
+await mirror.set({ 'spare-after': '1s' });
+for await (const { event, text } of mirror.events({ follow: true })) {
+  if (!event.startsWith('spare-')) continue;
+  console.log(text);
+  if (event !== 'spare-used') process.exit(1);
+  break;
+}
+await mirror.wait('in-sync');
+await mirror.wait('healthy');
+console.log('legs: ' + (await mirror.status()).legs.map(({ path }) => path).join(' '));
 `;
 
 testUnless(noMachine)(
@@ -87,7 +100,7 @@ testUnless(noMachine)(
     const legs = ['b', 'c', 'd'].map((leg) =>
       makeFile(path.join(directory, leg), 64 * MIB, 'zero'),
     );
-    const root = makeRoot(directory, {}, ['mount', 'umount', 'resize2fs']);
+    const root = makeRoot(directory, { 'spare.mjs': SPARE }, ['mount', 'umount', 'resize2fs']);
     const flags = ['--full', '--timeout', '3000'];
     const said = await runInMachine(directory, COMMANDS, [`${root},ro`, ...legs], ...flags);
     expect(said).toContain('m is attached as /dev/mirrorctl/m, mounted on /mnt\n');
@@ -103,7 +116,7 @@ testUnless(noMachine)(
     const growing = said.slice(said.indexOf('GROWING'));
     expect(growing).toContain('/dev/mirrorctl/m has grown; next: resize2fs /dev/nbd0\n');
     expect(growing).toMatch(/on-line resizing.* is now 49152 \(1k\) blocks long.*ENDED$/s);
-    expect(growing).toMatch(/state: OK.* 1 +\/dev\/vdd +alive .*\nEQUAL\n/s);
+    expect(growing).toContain('spare /dev/vdd replaces leg /dev/vdc\nlegs: /dev/vdb /dev/vdd\nEQUAL\n');
     expect(growing).not.toContain('FAILED');
   },
 );
