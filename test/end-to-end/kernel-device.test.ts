@@ -116,7 +116,9 @@ testUnless(noMachine)(
     const growing = said.slice(said.indexOf('GROWING'));
     expect(growing).toContain('/dev/mirrorctl/m has grown; next: resize2fs /dev/nbd0\n');
     expect(growing).toMatch(/on-line resizing.* is now 49152 \(1k\) blocks long.*ENDED$/s);
-    expect(growing).toContain('spare /dev/vdd replaces leg /dev/vdc\nlegs: /dev/vdb /dev/vdd\nEQUAL\n');
+    expect(growing).toContain(
+      'spare /dev/vdd replaces leg /dev/vdc\nlegs: /dev/vdb /dev/vdd\nEQUAL\n',
+    );
     expect(growing).not.toContain('FAILED');
   },
 );

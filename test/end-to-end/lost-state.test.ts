@@ -57,7 +57,7 @@ test('import refuses legs that do not belong together', async () => {
   const other = makeFile(path.join(mirror.directory, 'other'), MIB, 'zero');
   const refusal = async (...legs: string[]) => (await mirror.run('import', 'n', ...legs)).stderr;
   expect(await refusal(a, other)).toContain('other has no label of a mirror [USAGE]');
-  expect(await refusal(a)).toContain('1 of 2 legs are given');
+  expect(await refusal(a)).toContain('1 of 3 legs are given');
   expect(await refusal(a, a)).toContain('is a copy of another leg [LEG_GIVEN_TWICE]');
   expect((await mirror.run('create', 'n', other, a)).stderr).toContain(
     `leg ${a} holds data of unknown kind (a leg of mirror m), which will be overwritten`,
