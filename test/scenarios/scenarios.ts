@@ -9,8 +9,6 @@ import { open } from 'node:fs/promises';
 import path from 'node:path';
 import { expect } from 'vitest';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
-import { readDefinition } from '../../src/state/definition-file.ts';
-import { writeSettings } from '../../src/state/settings-file.ts';
 import { noFuse } from '../end-to-end/no-fuse.ts';
 import { MIB } from '../end-to-end/scratch-mirror.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -325,14 +323,10 @@ const OBSERVING = [
     expect((await scene.do('events m')).stdout).toContain('activated');
   }),
   scenario('events --test', async (scene) => {
-    const { stateDir } = scene.mirror;
-    const paths = { stateDir, runtimeDir: path.join(stateDir, 'run') };
-    const hook = ['on.health-changed', 'echo "$MIRRORCTL_REASON"'] as const;
-    await scene.deactivate();
-    writeSettings(paths, readDefinition(paths, 'm'), [hook]);
-    if (scene.is('active')) await scene.activate();
+    await scene.do(['set', 'm', 'on.health-changed=echo "$MIRRORCTL_REASON"']);
     const { hooks } = await scene.json('events m --test');
     expect(hooks).toMatchObject([{ failure: null, output: 'test\n' }]);
+    await scene.do('set m on.health-changed=');
   }),
   scenario('status --alert', async (scene) => {
     expect((await scene.json('status --alert --expect m')).alerts).toEqual([]);
