@@ -138,7 +138,8 @@ class SimulationProgress {
 
 function describeModel({ geometry, overrides, regions }: SimulatedModel): string {
   const { regionCount, regionBytes, sizeBytes } = geometry;
-  const size = `${overrides.legCount} legs of ${formatBytes(sizeBytes)}, ${overrides.log} log`;
+  const legs = overrides.legCount === 1 ? '1 leg' : `${overrides.legCount} legs`;
+  const size = `${legs} of ${formatBytes(sizeBytes)}, ${overrides.log} log`;
   const count = formatRegions(regions, regions === regionCount ? null : regionCount);
   return `${size}: ${count} of ${formatBytes(regionBytes)}`;
 }

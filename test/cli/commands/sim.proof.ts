@@ -103,7 +103,7 @@ describe('invalid arguments', () => {
     [['--seed', '-1'], 'USAGE'],
     [['--seed', '4294967296'], 'USAGE'],
     [['--minutes', 'long'], 'USAGE'],
-    [['--legs', '1'], 'USAGE'],
+    [['--legs', '0'], 'USAGE'],
     [['--legs', '10'], 'USAGE'],
     [['--like', 'nobody'], 'MIRROR_UNKNOWN'],
     [['--like', 'home', '--legs', '3'], 'USAGE'],
