@@ -60,6 +60,16 @@ const USING = [
     await scene.do('set m --reset hold-on-failure=');
     expect(await policy()).toBe(false);
   }),
+  ...['read-policy=round-robin', 'join=shared'].map((setting) => {
+    const [key] = setting.split('=');
+    return scenario(`set ${key}`, async (scene) => {
+      await scene.do(`set m ${setting}`).finally(() => scene.mirror.do('set', 'm', `${key}=`));
+    });
+  }),
+  scenario('set name', async (scene) => {
+    await scene.do('set m name=other');
+    await scene.mirror.do('set', 'other', 'name=m');
+  }),
   scenario('wait', async (scene) => {
     await scene.do('wait m --until in-sync --timeout 60');
   }),
