@@ -1,6 +1,6 @@
 /**
  * Bundles the program with the packages that it uses, for checkouts and packages alike: a few files
- * start faster than hundreds, and users install only koffi and resvg, which contain machine code.
+ * start faster than hundreds, and users install only koffi, resvg and crc32, which contain machine code.
  *
  *   dist/index.js              the library
  *   dist/types/                its declarations

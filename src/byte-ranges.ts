@@ -76,6 +76,12 @@ export function* unitsOf(range: ByteRange, unitBytes: number): Generator<ByteRan
   }
 }
 
+/** The units that lie completely within `range`; there may be none. The last one ends at `limit`. */
+export function wholeUnits(range: ByteRange, unitBytes: number, limit: number): ByteRange {
+  const [start, end] = [Math.ceil(range.offset / unitBytes) * unitBytes, endOf(range)];
+  return between(start, Math.max(start, end === limit ? end : end - (end % unitBytes)));
+}
+
 export const isInOneUnit = ({ offset, length }: ByteRange, unitBytes: number): boolean =>
   (offset % unitBytes) + length <= unitBytes;
 

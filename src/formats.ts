@@ -34,6 +34,8 @@ export const FORMATS = {
   },
   settings: { schema: 'mirrorctl.settings/1' },
   checkReport: { schema: 'mirrorctl.check/1' },
+  /** In the header of the file. */
+  checksums: { schema: 'mirrorctl.sums/1' },
   event: { schema: 'mirrorctl.event/1', mayLackSchema: true },
   health: { schema: 'mirrorctl.health/1' },
   historyRecord: { schema: 'mirrorctl.history/1', mayLackSchema: true },

@@ -26,6 +26,7 @@ import type { ActivationRequest } from './activation-request.ts';
 import { workerPartOf } from './active-table.ts';
 import { RequestHandler } from './answer-requests.ts';
 import { Alerts } from './events/alerts.ts';
+import { DamageEvents } from './events/damage-events.ts';
 import { EventHooks } from './events/event-hooks.ts';
 import { EventLog } from './events/event-log.ts';
 import type { Notice } from './events/event-text.ts';
@@ -89,6 +90,7 @@ class ActiveMirror {
   readonly #requests: RequestHandler;
   /** Those who wait for the event that tells whether the log could be reattached. */
   readonly #logResults = new Set<(isReattached: boolean) => void>();
+  readonly #damageEvents = new DamageEvents();
   #stopReport: StopReport | null = null;
   /** What `stop` found out before it stopped the worker; null: not called yet. */
   #badLegs: Promise<readonly string[]> | null = null;
@@ -217,7 +219,7 @@ class ActiveMirror {
       case 'resumed':
         await this.#tenure.begin(message.state);
         this.#history?.begin();
-        return this.#worker.post({ kind: 'serve' });
+        return this.#reload.serve();
       case 'sessionEnded':
         return await this.#rejoin(message.reason);
       case 'legReplaced':
@@ -263,6 +265,10 @@ class ActiveMirror {
         ? writtenNotice(event.leg, writtenBy, this.definition)
         : this.#reload.check.handleEvent(event, failure);
     if (what !== null) this.#report(withConnectionProblem(what, problem, this.definition.name));
+    if (event.event === 'damage') {
+      const notices = this.#damageEvents.noticesOf(event, this.definition, performance.now());
+      for (const one of notices) this.#report(one);
+    }
     this.#history?.handleEvent(event);
   }
 
@@ -330,7 +336,16 @@ function engineStart(tenure: Tenure, ports: Pick<EngineStart, 'shared' | 'gate'>
   const devices = workerPartOf({ ...table, missing });
   const planned = { primary, area, syncIntent, blank, reserves, lost };
   const { throttle } = request.settings.current;
-  return { ...devices, ...planned, ...ports, listen, readOnly, io, throttle };
+  return {
+    ...devices,
+    ...planned,
+    ...ports,
+    sums: tenure.takeSums(),
+    listen,
+    readOnly,
+    io,
+    throttle,
+  };
 }
 
 /** `attach` connects to the default socket, so it exists besides the addresses that are announced. */

@@ -43,7 +43,7 @@ export function createNextTable(
 }
 
 /** What the engine worker needs of a table. */
-export function workerPartOf(table: ActiveTable): Omit<TableLoad, 'known' | 'session'> {
+export function workerPartOf(table: ActiveTable): Omit<TableLoad, 'known' | 'session' | 'sums'> {
   const { definition, devices, missing, view } = table;
   return {
     definition,

@@ -60,9 +60,15 @@ export class Reload {
     const { view, definition } = tenure.table;
     this.map = this.map.continueWith(view, definition.legs.length);
     history?.continueWith(view.states);
-    worker.post({ kind: 'serve' });
+    this.serve();
     await this.resumeCheck();
     return resumed;
+  }
+
+  /** The state of the engine is durable. No read may use a leg that an earlier check has outvoted. */
+  serve(): void {
+    this.#parts.worker.post({ kind: 'rememberDamage', damage: this.check.unrepaired });
+    this.#parts.worker.post({ kind: 'serve' });
   }
 
   /** Continues a check that the last deactivation or reload has interrupted. */

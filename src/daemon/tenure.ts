@@ -43,6 +43,8 @@ export interface Tenure {
   /** The regions that other machines had marked at the last `readStatus`; null: there are none. */
   readonly markedByOthers: readonly number[] | null;
 
+  /** Called once. Null: the mirror has no checksums. */
+  takeSums(): EngineStart['sums'];
   /** Called once. Returns what the engine worker needs for a log that is not on this machine. */
   start(host: TenureHost): EngineStart['shared'];
   /** The log agrees with the engine. Clients are served when this has resolved. */

@@ -13,6 +13,9 @@
  * state does not change, and a mismatch is only recorded: the data does not show which leg is
  * right.
  *
+ * With checksums the region is verified first (verify-path.ts), and compared only if something is
+ * left to report. Without them it is verified after a mismatch, if enough legs can vote.
+ *
  * For a repair the administrator names the leg that is right. It becomes the primary, durably,
  * before anything else. A mismatch is then marked in the log and goes out of sync on the other
  * legs, so that recovery copies it, also after a crash.
@@ -26,6 +29,9 @@ import type { CheckTally } from '../state/schema/check-report.ts';
 import { EMPTY_TALLY } from '../state/schema/check-report.ts';
 import type { Throttle } from '../state/schema/throttle.ts';
 import type { LegIndex, RegionIndex } from '../units.ts';
+import { VOTERS_MIN } from './checksums/judge-blocks.ts';
+import type { Verification, VerifyPath } from './checksums/verify-path.ts';
+import type { VerifyQueue } from './checksums/verify-queue.ts';
 import type { CheckEvent } from './effect.ts';
 import type { CheckRequest, RegionDifference } from './input.ts';
 import type { LegMask } from './leg-mask.ts';
@@ -54,6 +60,14 @@ import type { StateWriter } from './state-writer.ts';
  */
 export type CheckPhase = 'none' | 'preparing' | 'running' | 'stopping';
 
+/** The parts of the engine that lock regions, or work on locked ones. */
+interface CheckParts {
+  readonly recovery: RecoveryPath;
+  readonly repair: ReadRepair;
+  readonly verify: VerifyPath;
+  readonly verifyQueue: VerifyQueue;
+}
+
 export class CheckPath {
   readonly progress = new RecoveryProgress();
   readonly #state: MirrorState;
@@ -62,7 +76,11 @@ export class CheckPath {
   readonly #stateWriter: StateWriter;
   readonly #pace: RecoveryPace;
   readonly #readRepair: ReadRepair;
+  readonly #verify: VerifyPath;
+  readonly #verifyQueue: VerifyQueue;
   readonly #locks: RegionLocks;
+  /** Locked regions that were verified. */
+  readonly #verified = new Map<RegionIndex, Verification>();
   /** Locked regions, with the legs whose unreadable sectors are being rewritten, or have been. */
   readonly #rewritten = new Map<RegionIndex, LegMask>();
   /** Locked regions that are being compared, with the legs compared. */
@@ -79,10 +97,9 @@ export class CheckPath {
 
   constructor(
     state: MirrorState,
-    recovery: RecoveryPath,
     log: LogPath,
     stateWriter: StateWriter,
-    readRepair: ReadRepair,
+    { recovery, repair, verify, verifyQueue }: CheckParts,
     regionsMax: number,
   ) {
     this.#state = state;
@@ -90,9 +107,11 @@ export class CheckPath {
     this.#log = log;
     this.#stateWriter = stateWriter;
     this.#pace = new RecoveryPace('check', state.clientLoad, regionsMax);
-    this.#readRepair = readRepair;
+    this.#readRepair = repair;
+    this.#verify = verify;
+    this.#verifyQueue = verifyQueue;
     this.#locks = new RegionLocks(state, log, {
-      granted: (region) => this.#compare(region),
+      granted: (region) => this.#examine(region),
       refused: (region) => this.#skip(region),
     });
   }
@@ -191,22 +210,34 @@ export class CheckPath {
     invariant(compared !== undefined, `region ${region} is not being compared`);
     this.#comparing.delete(region);
     this.#isLockingDue = true;
-    const { now, geometry } = this.#state;
     for (const leg of legsOf(unreadable)) this.#state.recordLegError(leg, 'read');
     // A comparison ends when one leg is left, so the next one may find bad sectors on that leg.
     const rewritten = this.#rewritten.get(region) ?? NO_LEGS;
     const untried = without(unreadable, rewritten);
     if (untried !== NO_LEGS && !this.#recovery.isPaused) {
       this.#rewritten.set(region, union(rewritten, untried));
-      this.#readRepair.repairLocked(region, untried, () => this.#compare(region));
+      this.#readRepair.repairLocked(region, untried, () => this.#examine(region));
       return;
     }
-    if (this.lockedCount === 1) this.#pace.recordIdle(now);
-    this.progress.addBytes(geometry.lengthOf(region));
-    if (unreadable === NO_LEGS) this.#state.badBytes.forgetUnreadable(this.#state.rangeOf(region));
+    const usable = this.#state.syncMap.usableLegs(region);
+    const canVote =
+      (difference?.hashes ?? []).filter(({ leg }) => has(usable, leg)).length >= VOTERS_MIN;
+    if (canVote && this.#request?.repairFrom === null && !this.#verified.has(region)) {
+      this.#startVerifying(region);
+      return;
+    }
+    this.#recordProgress(region);
+    if (unreadable === NO_LEGS && this.#state.sums === null) {
+      this.#state.badBytes.forgetUnreadable(this.#state.rangeOf(region));
+    }
     const isRepaired = this.#evaluate(region, compared, unreadable, difference);
     if (isRepaired) this.#repairing.add(region);
     else this.#unlock(region);
+  }
+
+  #recordProgress(region: RegionIndex): void {
+    if (this.lockedCount === 1) this.#pace.recordIdle(this.#state.now);
+    this.progress.addBytes(this.#state.geometry.lengthOf(region));
   }
 
   get #end(): number {
@@ -221,6 +252,7 @@ export class CheckPath {
 
   #finish(event: 'checkFinished' | 'checkStopped'): void {
     this.#phase = 'none';
+    if (event === 'checkFinished') this.#state.damage.restartCounts();
     this.#emit(event);
   }
 
@@ -239,6 +271,7 @@ export class CheckPath {
     while (
       this.lockedCount < this.#pace.parallelMax &&
       this.#recovery.claimedCount + this.#readRepair.lockedCount === 0 &&
+      this.#verifyQueue.lockedCount === 0 &&
       this.#pace.allows(now, this.lockedCount)
     ) {
       const region = this.#nextRegion();
@@ -260,12 +293,17 @@ export class CheckPath {
     return true;
   }
 
-  /** The next region with several legs to compare, or null. */
+  /** Checksums need one leg, a comparison several. */
+  #canExamine(legs: LegMask): boolean {
+    return this.#state.sums === null ? hasSeveral(legs) : legs !== NO_LEGS;
+  }
+
+  /** The next region that can be examined, or null. */
   #nextRegion(): RegionIndex | null {
     const { syncMap } = this.#state;
     for (; this.#cursor < this.#end; this.#cursor += 1) {
       const region = this.#cursor as RegionIndex;
-      if (hasSeveral(syncMap.usableLegs(region))) {
+      if (this.#canExamine(syncMap.usableLegs(region))) {
         this.#cursor += 1;
         return region;
       }
@@ -278,6 +316,54 @@ export class CheckPath {
     this.#count('skipped');
     this.#isLockingDue = true;
     this.#unlock(region);
+  }
+
+  #examine(region: RegionIndex): void {
+    if (this.#state.sums === null) this.#compare(region);
+    else this.#startVerifying(region);
+  }
+
+  #startVerifying(region: RegionIndex): void {
+    const { repairFrom: trusted = null, repairs = false } = this.#request ?? {};
+    this.#verify.start({
+      region,
+      ranges: [this.#state.rangeOf(region)],
+      purpose: 'check',
+      repairs: repairs || trusted !== null,
+      trusted,
+      done: (result) => this.#verifyEnded(region, result),
+    });
+  }
+
+  #verifyEnded(region: RegionIndex, result: Verification): void {
+    const { syncMap, differing } = this.#state;
+    const { right, hasDamage } = result;
+    const hasHealed = result.hasHealed || this.#verified.get(region)?.hasHealed === true;
+    const usable = syncMap.usableLegs(region);
+    this.#verified.set(region, { ...result, hasHealed });
+    const isGood = right === usable && usable !== NO_LEGS && !hasDamage;
+    if (!isGood && hasSeveral(usable)) {
+      this.#compare(region);
+      return;
+    }
+    this.#isLockingDue = true;
+    this.#recordProgress(region);
+    if (!isGood) this.#countOnlyLeg(region, result);
+    else this.#count('compared');
+    if (isGood && usable === syncMap.inSyncLegs(region)) differing.remove(region);
+    if (isGood && hasHealed) {
+      this.#count('different');
+      this.#count('repaired');
+    }
+    this.#unlock(region);
+  }
+
+  /** The region cannot be compared, and its only usable leg is not right. */
+  #countOnlyLeg(region: RegionIndex, { unreadable, hasDamage }: Verification): void {
+    for (const leg of legsOf(unreadable)) this.#state.recordLegError(leg, 'read');
+    this.#readRepair.request(region, unreadable);
+    if (hasDamage || unreadable !== NO_LEGS) this.#count('unreadable');
+    this.#count(hasDamage ? 'compared' : 'skipped');
   }
 
   #compare(region: RegionIndex): void {
@@ -330,6 +416,7 @@ export class CheckPath {
     const mismatch = difference === null ? null : differenceAmong(difference, comparable);
     if (mismatch === null) {
       if (readable === inSync) differing.remove(region);
+      if (readable === inSync && this.#state.sums === null) this.#forgetDamage(region);
       return false;
     }
     this.#count('different');
@@ -339,6 +426,10 @@ export class CheckPath {
     this.#state.emit({ kind: 'event', event });
     if (repairs) this.#state.log.mark(region);
     return repairs;
+  }
+
+  #forgetDamage(region: RegionIndex): void {
+    this.#state.damage.remove(this.#state.rangeOf(region), this.#state.syncMap.allLegs);
   }
 
   #canRepair(readable: LegMask): boolean {
@@ -361,6 +452,7 @@ export class CheckPath {
         // Other nodes would write the region without ending that.
         if (log.type !== 'shared') this.#state.reserves.set(region, others);
         this.#state.desync(region, others);
+        this.#forgetDamage(region);
       } else if (regionHash.stateOf(region) === 'clean') {
         // Otherwise the next activation would copy the region from any primary.
         log.clear(region, syncMap.outOfSyncLegs(region));
@@ -371,6 +463,7 @@ export class CheckPath {
 
   #unlock(region: RegionIndex): void {
     this.#rewritten.delete(region);
+    this.#verified.delete(region);
     this.#locks.unlock(region);
   }
 }

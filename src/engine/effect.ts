@@ -10,7 +10,8 @@
 
 import type { ByteRanges } from '../byte-ranges.ts';
 import type { LogWrite } from '../dirty-log/dirty-log.ts';
-import type { CheckTally } from '../state/schema/check-report.ts';
+import type { CheckTally, Damage } from '../state/schema/check-report.ts';
+import type { Sums } from '../sums.ts';
 import type { ByteCount, ByteOffset, LegIndex, RegionIndex } from '../units.ts';
 import type { OperationId, RegionDifference, RequestId, WriteVerb } from './input.ts';
 import type { LegMask } from './leg-mask.ts';
@@ -58,6 +59,18 @@ export type MirrorEvent =
       readonly region: RegionIndex;
       readonly ranges: ByteRanges;
     }
+  /** See verify-path.ts. */
+  | {
+      readonly event: 'damage';
+      readonly region: RegionIndex;
+      readonly damage: readonly Damage[];
+      readonly isOfCheck: boolean;
+    }
+  /** See `HEALED_BLOCKS_MAX`. */
+  | { readonly event: 'healingStopped' }
+  /** The first of several failures to store the checksums, and the first success after them. */
+  | { readonly event: 'sumsFailed' }
+  | { readonly event: 'sumsStored' }
   | { readonly event: 'recoveryStarted'; readonly regions: number }
   | { readonly event: 'recoveryStalled'; readonly regions: number }
   /** All regions of the check before `next` are done. */
@@ -123,7 +136,30 @@ export type Effect =
       readonly offset: ByteOffset;
       readonly length: ByteCount;
       readonly fua: boolean;
+      /** Unless the data matches them, it is `damaged`, and not written. Null: any data. */
+      readonly sums: Sums | null;
     }
+  /**
+   * Reads whole blocks from one or more legs. At most one in flight for each region, to which the
+   * engine starts no write until `surveyEnded`.
+   */
+  | {
+      readonly kind: 'surveyLegs';
+      readonly region: RegionIndex;
+      readonly legs: readonly LegIndex[];
+      readonly offset: ByteOffset;
+      readonly length: ByteCount;
+      readonly uncached: boolean;
+    }
+  /** Reads from the file of the checksums. Ends as `sumsRead`. */
+  | {
+      readonly kind: 'readSums';
+      readonly page: number;
+      readonly offset: number;
+      readonly length: number;
+    }
+  /** At most one in flight. `durable`: so are all earlier ones. Ends as `sumsWritten`. */
+  | ({ readonly kind: 'writeSums' } & Pick<LogWrite, 'parts' | 'durable'>)
   /** The engine starts no write to the region until `compareEnded`. */
   | {
       readonly kind: 'compareRegion';

@@ -7,6 +7,7 @@
  *   LogPath, StateWriter             durable records: the dirty log and the state file
  *   RecoveryPath, CheckPath          copy and compare regions
  *   ReadRepair, SalvagePath          unreadable sectors
+ *   VerifyPath, VerifyQueue          blocks that fail their checksums, or are outvoted
  *   SweepPath                        clears regions in the log
  *
  * These parts share `MirrorState` and queue work for each other there. `step` processes the queues
@@ -16,11 +17,15 @@
 import type { RegionNews } from '../dirty-log/dirty-log.ts';
 import { invariant } from '../invariant.ts';
 import { SlotTable } from '../slot-table.ts';
+import type { LegIndex } from '../units.ts';
 import { CheckPath } from './check-path.ts';
+import { VerifyPath } from './checksums/verify-path.ts';
+import { VerifyQueue } from './checksums/verify-queue.ts';
+import { WriteSums } from './checksums/write-sums.ts';
 import type { Effect, PersistentState } from './effect.ts';
 import { FlushPath } from './flush-path.ts';
 import type { AdminRequest, Input, LegChange, RequestId } from './input.ts';
-import { NO_LEGS, without } from './leg-mask.ts';
+import { maskOfLegs, NO_LEGS, without } from './leg-mask.ts';
 import { LogPath } from './log-path.ts';
 import { LostDataPath } from './lost-data-path.ts';
 import type { EngineOptions } from './mirror-state.ts';
@@ -38,7 +43,11 @@ import { SweepPath } from './sweep-path.ts';
 import { WritePath } from './write/write-path.ts';
 import type { LegWrite } from './write/write-request.ts';
 
-type LogInput = Extract<Input, { kind: `log${string}` | 'gatherMarks' | 'endGathering' }>;
+type RecordInput = Extract<
+  Input,
+  { kind: `log${string}` | 'gatherMarks' | 'endGathering' | 'stateWritten' }
+>;
+type VerificationInput = Extract<Input, { kind: 'compareEnded' | 'surveyEnded' | `sums${string}` }>;
 
 export class Engine {
   readonly state: MirrorState;
@@ -50,6 +59,8 @@ export class Engine {
   readonly #stateWriter: StateWriter;
   readonly #writes: WritePath;
   readonly #salvage: SalvagePath;
+  readonly #verify: VerifyPath;
+  readonly #verifyQueue: VerifyQueue;
   readonly #reads: ReadPath;
   readonly #lostData: LostDataPath;
   readonly #flushes: FlushPath;
@@ -58,50 +69,40 @@ export class Engine {
   #stopPhase: 'none' | 'draining' | 'sweeping' | 'swept' | 'flushingLog' | 'stopped' = 'none';
 
   constructor(options: EngineOptions) {
-    this.state = new MirrorState(options);
-    this.#flushes = new FlushPath(this.state);
-    this.#stateWriter = new StateWriter(this.state);
-    this.#log = new LogPath(
-      this.state,
-      this.#stateWriter,
-      options.onLogFailure,
-      (pieces, isMarked) => this.#writes.logWriteEnded(pieces, isMarked),
+    const { recoveriesMax, readPolicy, remoteLegs } = options;
+    const state = new MirrorState(options);
+    const flushes = new FlushPath(state);
+    const writer = new StateWriter(state);
+    const log = new LogPath(state, writer, options.onLogFailure, (pieces, isMarked) =>
+      this.#writes.logWriteEnded(pieces, isMarked),
     );
-    this.#sweep = new SweepPath(this.state, this.#flushes, this.#stateWriter, this.#log);
-    this.#salvage = new SalvagePath(this.state, this.#flushes, this.#stateWriter);
-    this.repair = new ReadRepair(this.state, this.#log, this.#salvage);
+    const salvage = new SalvagePath(state, flushes, writer);
+    const verify = new VerifyPath(state, salvage);
+    const verifyQueue = new VerifyQueue(state, log, verify);
+    const repair = new ReadRepair(state, log, salvage);
     const scheduler = new RecoveryScheduler();
-    const claims = new LogClaims(this.state, this.#flushes);
-    this.recovery = new RecoveryPath(
-      this.state,
-      scheduler,
-      claims,
-      this.#salvage,
-      options.recoveriesMax,
-    );
-    this.#recoveryMonitor = new RecoveryMonitor(this.state, this.recovery);
-    this.check = new CheckPath(
-      this.state,
-      this.recovery,
-      this.#log,
-      this.#stateWriter,
-      this.repair,
-      options.recoveriesMax,
-    );
+    const claims = new LogClaims(state, flushes);
+    const recovery = new RecoveryPath(state, scheduler, claims, salvage, verify, recoveriesMax);
+    const parts = { recovery, repair, verify, verifyQueue };
     const add = (operation: LegRead | LegWrite) => this.#operations.put(operation);
-    this.#writes = new WritePath(
-      this.state,
-      this.#log,
-      this.#stateWriter,
-      this.#flushes,
-      scheduler,
-      add,
-    );
-    const { readPolicy, remoteLegs } = options;
-    const { legCount, speeds } = this.state.legs;
+    const sums = state.sums && new WriteSums(state, state.sums, verifyQueue);
+    const { legCount, speeds } = state.legs;
     const balancer = new ReadBalancer(readPolicy, legCount, remoteLegs, speeds);
-    this.#lostData = new LostDataPath(this.state, this.#stateWriter, this.#salvage);
-    this.#reads = new ReadPath(this.state, balancer, this.repair, this.#stateWriter, add);
+    this.state = state;
+    this.recovery = recovery;
+    this.repair = repair;
+    this.check = new CheckPath(state, log, writer, parts, recoveriesMax);
+    this.#flushes = flushes;
+    this.#stateWriter = writer;
+    this.#log = log;
+    this.#salvage = salvage;
+    this.#verify = verify;
+    this.#verifyQueue = verifyQueue;
+    this.#sweep = new SweepPath(state, flushes, writer, log, verifyQueue);
+    this.#recoveryMonitor = new RecoveryMonitor(state, recovery);
+    this.#writes = new WritePath(state, log, writer, flushes, scheduler, add, sums);
+    this.#lostData = new LostDataPath(state, writer, salvage);
+    this.#reads = new ReadPath(state, balancer, repair, verifyQueue, writer, add);
   }
 
   /** Must be durable before the first request. Later changes are effects (`writeState`). */
@@ -123,6 +124,11 @@ export class Engine {
 
   get logHasFailed(): boolean {
     return this.#log.hasFailed;
+  }
+
+  /** The last attempt to store the checksums has failed, so no region is cleared. */
+  get hasUnstoredSums(): boolean {
+    return this.#sweep.hasUnstoredSums;
   }
 
   /** The caller may modify the returned array. */
@@ -167,10 +173,8 @@ export class Engine {
       case 'gatherMarks':
       case 'endGathering':
       case 'logNews':
-        this.#applyToLog(input);
-        break;
       case 'stateWritten':
-        this.#stateWriter.writeEnded(input.outcome === 'ok');
+        this.#applyToRecords(input);
         break;
       case 'copyEnded':
       case 'transferEnded':
@@ -183,7 +187,10 @@ export class Engine {
         this.#legChanged(input);
         break;
       case 'compareEnded':
-        this.check.compareEnded(input.region, input.unreadable, input.difference);
+      case 'surveyEnded':
+      case 'sumsRead':
+      case 'sumsWritten':
+        this.#applyToVerification(input);
         break;
       case 'tick':
         this.#tick(input.now, input.busyMs);
@@ -203,8 +210,18 @@ export class Engine {
     this.#writes.answerUnblocked();
   }
 
-  #applyToLog(input: LogInput): void {
-    if (input.kind === 'logWriteEnded') this.#log.writeEnded(input.outcome);
+  #applyToVerification(input: VerificationInput): void {
+    const cache = this.state.sums?.cache;
+    if (input.kind === 'compareEnded')
+      this.check.compareEnded(input.region, input.unreadable, input.difference);
+    else if (input.kind === 'surveyEnded') this.#verify.surveyEnded(input.region, input.survey);
+    else if (input.kind === 'sumsRead') cache?.readEnded(input.page, input.bytes);
+    else cache?.writeEnded(input.outcome === 'ok');
+  }
+
+  #applyToRecords(input: RecordInput): void {
+    if (input.kind === 'stateWritten') this.#stateWriter.writeEnded(input.outcome === 'ok');
+    else if (input.kind === 'logWriteEnded') this.#log.writeEnded(input.outcome);
     else if (input.kind === 'logNews') this.#learn(input.news);
     else if (input.kind === 'gatherMarks') this.#log.gatherMarks();
     else this.#log.endGathering();
@@ -246,6 +263,7 @@ export class Engine {
     this.state.clientLoad.tick(this.state.now, busyMs);
     this.recovery.tick();
     this.check.tick();
+    this.#verifyQueue.tick();
     if (this.#stopPhase === 'none') this.#sweep.tick();
   }
 
@@ -282,6 +300,11 @@ export class Engine {
       case 'stopCheck':
         this.check.stop();
         break;
+      case 'rememberDamage':
+        for (const { legs, ...range } of request.damage) {
+          this.state.damage.add(range, maskOfLegs(legs as readonly LegIndex[]));
+        }
+        break;
       case 'acceptLoss':
         this.repair.replaceUnreadable(this.state.badBytes.accept(request.ranges));
         this.recovery.retryFailed();
@@ -289,6 +312,7 @@ export class Engine {
       case 'stop':
         this.check.stop();
         this.recovery.pause();
+        this.#verifyQueue.stop();
         this.#lostData.stop();
         this.#failBlockedWrites();
         if (this.#stopPhase === 'none') this.#stopPhase = 'draining';
@@ -313,7 +337,7 @@ export class Engine {
       this.#reads.recordTime(operation, tookMs);
     }
     if (operation.type === 'write') this.#writes.legWriteEnded(operation, outcome);
-    else this.#reads.legReadEnded(operation, outcome);
+    else this.#reads.legReadEnded(operation, outcome, input.sums);
   }
 
   #flush(request: RequestId): void {
@@ -355,16 +379,18 @@ export class Engine {
   }
 
   #advanceLocks(): void {
+    this.#verifyQueue.advance();
     this.repair.advance();
     this.check.advance();
   }
 
   /** Each phase begins when the operations of the previous one have ended. */
   #advanceStop(): void {
-    const regionsInUse =
-      this.recovery.claimedCount + this.check.lockedCount + this.repair.lockedCount;
-    const isDrained = this.state.requestsInFlight === 0 && regionsInUse === 0;
-    if (this.#stopPhase === 'draining' && isDrained && this.#flushes.isIdle) {
+    const locked = this.check.lockedCount + this.repair.lockedCount + this.#verifyQueue.lockedCount;
+    const isDrained = this.state.requestsInFlight + this.recovery.claimedCount + locked === 0;
+    const isIdle =
+      this.#flushes.isIdle && !this.#sweep.isSweeping && this.state.sums?.cache.isIdle !== false;
+    if (this.#stopPhase === 'draining' && isDrained && isIdle) {
       this.#stopPhase = 'sweeping';
       this.#sweep.sweepAll(() => {
         this.#stopPhase = 'swept';
@@ -385,7 +411,8 @@ export class Engine {
     const { syncMap, log, regionHash } = this.state;
     const outOfSync = syncMap.regionCount - syncMap.inSyncCount;
     const isSwept = regionHash.trackedCount === 0 && log.cleanCount() === syncMap.inSyncCount;
-    const logClean = isSwept && !this.#log.hasFailed && this.#stateWriter.isUpToDate;
+    const hasFailed = this.#log.hasFailed || this.hasUnstoredSums;
+    const logClean = isSwept && !hasFailed && this.#stateWriter.isUpToDate;
     this.state.emit({ kind: 'stopped', logClean, outOfSync });
   }
 }

@@ -79,6 +79,7 @@ export class FlushPath {
     this.#state.emit({ kind: 'event', event: { event: 'legLostCache', leg, isCertain } });
     if (!isCertain && leg === legs.primary && !this.#state.movePrimary(maskOf(leg))) {
       this.#state.desyncUnflushed(without(syncMap.allLegs, maskOf(leg)));
+      this.#state.forgetUnflushedSums();
     } else if (!this.#survivesLoss(leg)) {
       this.#state.hasUnreportedLoss = true;
     }
@@ -124,6 +125,7 @@ export class FlushPath {
     legs.recordCacheLoss(leg);
     const survives = leg !== legs.primary || this.#state.movePrimary(maskOf(leg));
     this.#state.desyncUnflushed(survives ? maskOf(leg) : without(syncMap.allLegs, maskOf(leg)));
+    if (!survives) this.#state.forgetUnflushedSums();
     return survives;
   }
 }

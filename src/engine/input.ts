@@ -5,8 +5,9 @@
 
 import type { ByteRanges } from '../byte-ranges.ts';
 import type { RegionNews } from '../dirty-log/dirty-log.ts';
-import type { CheckTally } from '../state/schema/check-report.ts';
+import type { CheckTally, Damage } from '../state/schema/check-report.ts';
 import type { Throttle } from '../state/schema/throttle.ts';
+import type { Sum, Sums } from '../sums.ts';
 import type { ByteCount, ByteOffset, LegIndex, RegionIndex } from '../units.ts';
 import type { LegMask } from './leg-mask.ts';
 
@@ -23,8 +24,11 @@ export type OperationId = number;
 /** The result of an operation. After a failure the leg may contain any part of the data written. */
 export type IoOutcome = 'ok' | 'failed' | 'noSpace';
 
-/** `unreadable`: the leg answers that it cannot read some sector. `failed`: any other error. */
-export type SectorRead = 'ok' | 'unreadable' | 'failed';
+/**
+ * `unreadable`: the leg answers that it cannot read some sector. `damaged`: a block fails its
+ * checksum. `failed`: any other error.
+ */
+export type SectorRead = 'ok' | 'unreadable' | 'damaged' | 'failed';
 
 /** The three requests that change data. All are marked in the log, ordered and mirrored alike. */
 export type WriteVerb = 'write' | 'zero' | 'discard';
@@ -37,10 +41,15 @@ export interface WriteInput {
   readonly fua: boolean;
   /** For `zero`: the range may become a hole. */
   readonly mayPunch: boolean;
+  /** For `write` with checksums: those of the whole blocks of the payload. */
+  readonly sums?: Sums | undefined;
 }
 
 export type Input =
-  /** Ranges are not empty and lie within the mirror; others break an invariant. */
+  /**
+   * Ranges are not empty and lie within the mirror; others break an invariant. With checksums, reads
+   * are whole blocks.
+   */
   | {
       readonly kind: 'read';
       readonly request: RequestId;
@@ -55,6 +64,8 @@ export type Input =
       readonly outcome: IoOutcome;
       /** How long a read took, if that was measured. */
       readonly tookMs?: number | undefined;
+      /** With checksums: those of the data that was read. */
+      readonly sums?: Sums | undefined;
     }
   | { readonly kind: 'legFlushEnded'; readonly leg: LegIndex; readonly outcome: IoOutcome }
   | { readonly kind: 'logWriteEnded'; readonly outcome: IoOutcome }
@@ -78,6 +89,10 @@ export type Input =
       readonly read: SectorRead;
       readonly failedTargets: LegMask;
     }
+  | { readonly kind: 'surveyEnded'; readonly region: RegionIndex; readonly survey: LegSurvey }
+  /** `bytes` null: the read has failed. */
+  | { readonly kind: 'sumsRead'; readonly page: number; readonly bytes: Uint8Array | null }
+  | { readonly kind: 'sumsWritten'; readonly outcome: IoOutcome }
   | LegChange
   | {
       readonly kind: 'compareEnded';
@@ -121,6 +136,8 @@ export type AdminRequest =
   | { readonly kind: 'startCheck'; readonly check: CheckRequest }
   | { readonly kind: 'throttleCheck'; readonly throttle: Throttle }
   | { readonly kind: 'stopCheck' }
+  /** What the report of an earlier check lists as not repaired. */
+  | { readonly kind: 'rememberDamage'; readonly damage: readonly Damage[] }
   /** The administrator gives up these bytes, as far as no leg can read them. */
   | { readonly kind: 'acceptLoss'; readonly ranges: ByteRanges }
   /** The administrator knows that the leg failed: writes are no longer blocked because of it. */
@@ -146,6 +163,8 @@ export interface CheckRequest {
   readonly end: number;
   /** Mismatches are repaired from this leg, which becomes the primary; null: report them only. */
   readonly repairFrom: LegIndex | null;
+  /** Without `repairFrom`: blocks are repaired where checksums or most legs say which is right. */
+  readonly repairs?: boolean | undefined;
   readonly throttle: Throttle;
   /** Results from before the check was interrupted. */
   readonly before: CheckTally;
@@ -157,4 +176,23 @@ export interface RegionDifference {
   readonly length: number;
   /** Hashes of that range, one for each leg. */
   readonly hashes: readonly { readonly leg: LegIndex; readonly sha256: string }[];
+}
+
+/** What legs contain in a range of whole blocks. */
+export interface LegSurvey {
+  /** They are left out below. */
+  readonly unreadable: readonly LegIndex[];
+  /** For each block in which the legs are equal; null: the range is a hole on all of them. */
+  readonly sums: Sums | null;
+  /** The other blocks, counted from the start of the range. */
+  readonly differences: readonly {
+    readonly block: number;
+    readonly versions: readonly BlockVersion[];
+  }[];
+}
+
+/** These legs have the same bytes in a block. */
+export interface BlockVersion {
+  readonly legs: readonly LegIndex[];
+  readonly sum: Sum;
 }

@@ -14,6 +14,7 @@
  * The parts do not call each other in cycles. Work that one causes for another is queued here
  * (`releasedWrites`, `drainedRegions`); the engine processes it before the step ends.
  */
+
 import type { ByteRange, ByteRanges } from '../byte-ranges.ts';
 import { NO_BYTES, unitsOf } from '../byte-ranges.ts';
 import type { DirtyLog, LogEpoch, RegionNews } from '../dirty-log/dirty-log.ts';
@@ -21,6 +22,8 @@ import type { RegionGeometry } from '../region-geometry.ts';
 import type { LogFailurePolicy, ReadPolicy } from '../state/schema/definition.ts';
 import type { LegIndex, RegionIndex } from '../units.ts';
 import { BLOCK_BYTES_MAX, byteOffset } from '../units.ts';
+import { KnownDamage } from './checksums/known-damage.ts';
+import type { SumTable } from './checksums/sum-table.ts';
 import type { Effect } from './effect.ts';
 import type { LegMask } from './leg-mask.ts';
 import {
@@ -62,7 +65,9 @@ export interface EngineOptions {
   readonly reserves?: ReserveLegs;
   /** See bad-bytes.ts. */
   readonly lost?: ByteRanges;
-  /** The unit in which legs fail to be read. */
+  /** Absent or null: the mirror has no checksums. */
+  readonly sums?: SumTable | null | undefined;
+  /** The unit in which legs fail to be read, and that has a checksum. */
   readonly sectorBytes?: number;
   /** False: the primary never moves, and errors cause no event. */
   readonly handleErrors: boolean;
@@ -95,6 +100,8 @@ export class MirrorState {
   readonly badBytes: BadBytes;
   readonly reserves: ReserveLegs;
   readonly sectorBytes: number;
+  readonly sums: SumTable | null;
+  readonly damage: KnownDamage;
   readonly #leavingLegs: LegMask;
   readonly handleErrors: boolean;
   /** Legs on which a write or copy of the region failed since it was last cleared. */
@@ -130,6 +137,9 @@ export class MirrorState {
     this.reserves = options.reserves ?? new ReserveLegs(geometry.regionCount);
     this.sectorBytes = options.sectorBytes ?? Math.min(BLOCK_BYTES_MAX, geometry.regionBytes);
     this.legs = new LegSet(legsOf(syncMap.allLegs).length, primary);
+    this.sums = options.sums ?? null;
+    if (this.sums !== null) this.sums.cache.emit = (effect) => this.emit(effect);
+    this.damage = new KnownDamage(this.legs.legCount, this.sectorBytes);
     this.differing = new DifferingRegions(differing);
     for (
       let region = 0 as RegionIndex;
@@ -156,6 +166,7 @@ export class MirrorState {
     this.legs.continueFrom(before.legs, known);
     this.hasUnreportedLoss = before.hasUnreportedLoss;
     this.badBytes.continueFrom(before.badBytes, this.geometry.sizeBytes);
+    this.damage.continueFrom(before.damage, known, this.geometry.sizeBytes);
     for (const [leg, old] of known.entries()) {
       if (old === null) continue;
       if (has(before.undecidedLegs, old)) this.#awaitDecision(leg as LegIndex);
@@ -194,13 +205,16 @@ export class MirrorState {
   }
 
   /**
-   * The legs from which `region` can be copied, the best first. One that is being replaced comes
-   * last. Where the legs differ, the primary comes first, because clients read it.
+   * The legs from which `region` can be copied, the best first. Those with known damage come last,
+   * after one that is being replaced. Where the legs differ, the primary comes first, because clients
+   * read it.
    */
   sourcesOf(region: RegionIndex): LegIndex[] {
     const usable = this.syncMap.usableLegs(region);
     const trusted = this.differing.has(region) ? usable : this.legs.withoutErrors(usable);
+    const damaged = this.damage.legsIn(this.rangeOf(region));
     const rank = (leg: LegIndex): number =>
+      8 * Number(has(damaged, leg)) +
       4 * Number(has(this.#leavingLegs, leg)) +
       2 * Number(!has(trusted, leg)) +
       Number(leg !== this.legs.primary);
@@ -219,11 +233,25 @@ export class MirrorState {
     return without(intersection(reserves, syncMap.onlineLegs), legs.legsWithCacheLossSince(0));
   }
 
+  /** The checksums of whole blocks, which are loaded; null without any. Lost bytes have none. */
+  expectedSums(range: ByteRange): Int32Array | null {
+    return this.sums?.get(range, this.badBytes.lost) ?? null;
+  }
+
+  /** The primary may have lost the writes since the last flush, so their checksums may be wrong. */
+  forgetUnflushedSums(): void {
+    if (this.sums === null) return;
+    for (const region of this.regionHash.trackedRegions()) {
+      if (this.hasSafeMark(region)) this.sums.forget(this.rangeOf(region));
+    }
+  }
+
   /** `region` goes out of sync on `legs`; at least one other leg must be in sync there. */
   desync(region: RegionIndex, legs: LegMask): void {
     const added = without(legs, this.syncMap.outOfSyncLegs(region));
     if (added !== NO_LEGS) this.desyncHistory.record(region, added, this.now);
     this.syncMap.setOutOfSync(region, legs);
+    if (!this.damage.isEmpty) this.damage.remove(this.rangeOf(region), legs);
     this.differing.setInSyncLegs(region, this.syncMap.inSyncLegs(region));
     if (this.syncMap.isInSync(region)) return;
     const { mark, released } = this.regionHash.desync(region);

@@ -1,7 +1,7 @@
 /**
  * The sweep: flushes the legs and clears regions in the log that were not written for some seconds.
  *
- *   no writes for IDLE ─▶ flush the legs ─▶ still no writes? ─▶ clear, with one log write
+ *   no writes for IDLE ─▶ flush the legs ─▶ store checksums ─▶ still no writes? ─▶ clear, with one log write
  *
  * A region that is written again within IDLE keeps its mark and causes no log write. In return, a
  * crash leaves the regions of the last seconds to be copied.
@@ -13,9 +13,12 @@
  * A leg that recovery has completed can replace the primary only after a flush, and after the state
  * says so. That sweep waits neither for idle regions nor for the pause.
  *
- * While the log rejects marks, nothing is cleared, because marks may be missing on disk.
+ * While the log rejects marks, nothing is cleared, because marks may be missing on disk. Nor is
+ * anything while the checksums cannot be stored: those of a clean region are believed after a crash.
  */
+
 import type { RegionIndex } from '../units.ts';
+import type { VerifyQueue } from './checksums/verify-queue.ts';
 import type { FlushPath } from './flush-path.ts';
 import { NO_LEGS, union, without } from './leg-mask.ts';
 import type { LogPath } from './log-path.ts';
@@ -34,15 +37,33 @@ export class SweepPath {
   readonly #flushes: FlushPath;
   readonly #stateWriter: StateWriter;
   readonly #log: LogPath;
+  readonly #verifyQueue: VerifyQueue;
   #isSweeping = false;
+  /** The last attempt to store the checksums has failed. */
+  #hasUnstoredSums = false;
   #nextAt = 0;
   #pauseEndsAt = 0;
 
-  constructor(state: MirrorState, flushes: FlushPath, stateWriter: StateWriter, log: LogPath) {
+  constructor(
+    state: MirrorState,
+    flushes: FlushPath,
+    stateWriter: StateWriter,
+    log: LogPath,
+    verifyQueue: VerifyQueue,
+  ) {
     this.#state = state;
     this.#flushes = flushes;
     this.#stateWriter = stateWriter;
     this.#log = log;
+    this.#verifyQueue = verifyQueue;
+  }
+
+  get isSweeping(): boolean {
+    return this.#isSweeping;
+  }
+
+  get hasUnstoredSums(): boolean {
+    return this.#hasUnstoredSums;
   }
 
   tick(): void {
@@ -52,7 +73,8 @@ export class SweepPath {
     if (now < this.#pauseEndsAt && !isDue) return;
     this.#nextAt = now + INTERVAL;
     const regions = regionHash.beginSweep(regionHash.trackedCount > TRACKED_MAX ? now : now - IDLE);
-    if (regions.length > 0 || isDue) this.#sweep(regions, () => {});
+    const hasNewSums = this.#state.sums?.cache.hasDue === true;
+    if (regions.length > 0 || isDue || hasNewSums) this.#sweep(regions, () => {});
   }
 
   get #hasCompletedLeg(): boolean {
@@ -63,26 +85,48 @@ export class SweepPath {
 
   /** Sweeps all regions without writes in flight. Flushes the legs even if there are none. */
   sweepAll(ended: () => void): void {
+    this.#state.sums?.cache.makeAllDue();
     this.#sweep(this.#state.regionHash.beginSweep(this.#state.now), ended);
   }
 
   #sweep(regions: readonly RegionIndex[], ended: () => void): void {
     this.#isSweeping = true;
     const began = this.#state.now;
-    this.#flushes.flush((outcome) => {
+    const end = (isDurable: boolean): void => {
       const { now } = this.#state;
       this.#isSweeping = false;
       this.#nextAt = now + INTERVAL;
       this.#pauseEndsAt = now + Math.min((now - began) * PAUSE_PER_FLUSH, PAUSE_MAX);
-      if (outcome !== 'failed' && !this.#state.hasLostPrimary) this.#clear(regions);
+      if (isDurable && !this.#state.hasLostPrimary) this.#clear(regions);
       ended();
+    };
+    this.#flushes.flush((outcome) =>
+      this.#storeSums(regions, (isStored) => end(isStored && outcome !== 'failed')),
+    );
+  }
+
+  /** After the flush, whose failure makes sums unknown. */
+  #storeSums(regions: readonly RegionIndex[], ended: (isStored: boolean) => void): void {
+    const { sums } = this.#state;
+    if (sums === null) {
+      ended(true);
+      return;
+    }
+    for (const region of regions) sums.makeDue(this.#state.rangeOf(region));
+    sums.cache.store((isStored) => {
+      const event = isStored ? 'sumsStored' : 'sumsFailed';
+      if (isStored === this.#hasUnstoredSums) this.#state.emit({ kind: 'event', event: { event } });
+      this.#hasUnstoredSums = !isStored;
+      ended(isStored);
     });
   }
 
   #clear(regions: readonly RegionIndex[]): void {
     const { regionHash } = this.#state;
     for (const region of this.#log.rejectsMarks ? [] : regions) {
-      if (regionHash.endSweep(region)) this.#state.clearInLog(region);
+      if (!regionHash.endSweep(region)) continue;
+      this.#state.clearInLog(region);
+      this.#verifyQueue.regionSwept(region);
     }
     this.#stateWriter.writeSoon();
   }

@@ -6,9 +6,9 @@
 import type { LegPlace } from '../state/schema/definition.ts';
 import { BackendCopier } from '../storage/copy/backend-copier.ts';
 import type { CopyAccess } from '../storage/copy/copy-access.ts';
-import type { CompareJob, CopyLeg } from '../storage/copy/copy-messages.ts';
+import type { CopyLeg } from '../storage/copy/copy-messages.ts';
 import { DEFAULT_COPY_OPTIONS } from '../storage/copy/copy-messages.ts';
-import type { CompareDone, Copier } from '../storage/copy/copy-pool.ts';
+import type { Copier } from '../storage/copy/copy-pool.ts';
 import { CopyPool } from '../storage/copy/copy-pool.ts';
 import { holeLength } from '../storage/files/allocation.ts';
 import type { OpenDevice } from '../storage/open/open-device.ts';
@@ -42,8 +42,7 @@ export async function lockForReading(
   return { devices, places };
 }
 
-export interface Comparer {
-  compare(job: CompareJob, done: CompareDone): void;
+export interface Comparer extends Omit<Copier, 'copy'> {
   close(): unknown;
 }
 
@@ -78,6 +77,7 @@ export function openInactiveLegs(
     access: { ...copier.access, holeAt },
     copy: (job, done) => copier.copy(job, done),
     compare: (job, done) => copier.compare(job, done),
+    survey: (job, done) => copier.survey(job, done),
     close: () => {
       clearInterval(timer);
       void remoteLegs.closeAll();
@@ -93,6 +93,7 @@ export function openComparer(legs: readonly CopyLeg[]): Comparer {
   const pool = new CopyPool(legs, 1, DEFAULT_COPY_OPTIONS, null, backend);
   return {
     compare: (job, done) => pool.compare(job, done),
+    survey: (job, done) => pool.survey(job, done),
     close: () => pool.close().finally(() => backend.close()),
   };
 }

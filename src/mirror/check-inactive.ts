@@ -4,11 +4,12 @@
  *
  *   lock mirror ─▶ open legs ─▶ compare … ─▶ write report ─▶ close
  *
- * Mismatches are only reported: repairing needs an active mirror.
+ * Mismatches and damaged blocks are only reported: repairing needs an active mirror.
  */
 
 import type { CheckOptions } from '../daemon/check/check-recorder.ts';
 import { CheckRecorder, REPORT_EVERY_MS } from '../daemon/check/check-recorder.ts';
+import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import { RecoveryThrottle } from '../engine/recovery/recovery-throttle.ts';
 import type { Comparer } from '../legs/inactive-legs.ts';
 import { lockForReading, openComparer } from '../legs/inactive-legs.ts';
@@ -18,10 +19,12 @@ import { lockMirror } from '../state/mirror-lock.ts';
 import type { StatePaths } from '../state/paths.ts';
 import type { CheckReport, CheckTally } from '../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
-import type { CompareOutcome } from '../storage/copy/copy-messages.ts';
+import type { CompareJob, CompareOutcome } from '../storage/copy/copy-messages.ts';
 import { closeDevices } from '../storage/open/open-device.ts';
 import type { LegIndex, RegionIndex } from '../units.ts';
 import { legIndex } from '../units.ts';
+import type { InactiveEvidence, InactiveVerdict } from './verify-inactive.ts';
+import { verifyInactive } from './verify-inactive.ts';
 
 /** One region is compared while the next one is queued. */
 const IN_FLIGHT_MAX = 2;
@@ -33,6 +36,10 @@ export interface OfflineCheckOptions {
   readonly options: CheckOptions;
   /** The legs to compare. The comparer numbers them by their place in this list. */
   readonly legs: readonly LegIndex[];
+  /** `complete`: the legs that have missed no write. */
+  readonly evidence: Pick<InactiveEvidence, 'sums' | 'lost'> & {
+    readonly complete: readonly LegIndex[];
+  };
   /** True for regions that are out of sync: the next activation copies them anyway. */
   isSkipped(region: number): boolean;
   now(): Date;
@@ -95,13 +102,16 @@ class OfflineRun {
     while (this.#next < options.end && !interruption.aborted) {
       const region = this.#next as RegionIndex;
       this.#next += 1;
-      if (this.#check.legs.length < 2 || this.#check.isSkipped(region)) {
+      if (
+        this.#check.legs.length < (this.#check.evidence.sums === null ? 2 : 1) ||
+        this.#check.isSkipped(region)
+      ) {
         this.#count('skipped');
         continue;
       }
       await this.#waitForThrottle();
       this.#throttle.recordStart(this.#geometry.lengthOf(region), this.#nowMs);
-      this.#inFlight.set(region, this.#compare(region));
+      this.#inFlight.set(region, this.#examine(region));
       if (this.#inFlight.size >= IN_FLIGHT_MAX) await [...this.#inFlight.values()][0];
       this.#progress('running');
     }
@@ -117,25 +127,64 @@ class OfflineRun {
     }
   }
 
-  async #compare(region: RegionIndex): Promise<void> {
-    const job = {
-      legs: this.#check.legs.map((_, place) => legIndex(place)),
-      offset: this.#geometry.startOf(region),
-      length: this.#geometry.lengthOf(region),
-    };
-    const outcome = await new Promise<CompareOutcome>((resolve) =>
-      this.#comparer.compare(job, resolve),
-    );
+  async #examine(region: RegionIndex): Promise<void> {
+    const { legs, evidence } = this.#check;
+    const verdict = evidence.sums === null ? null : await this.#verify(region);
+    const isSettled = verdict?.isGood === true && evidence.complete.length === legs.length;
+    if (isSettled) {
+      this.#record(region, { unreadable: [], difference: null });
+    } else if (legs.length === 1) {
+      this.#count('unreadable');
+      this.#count(verdict?.isUnreadable === false ? 'compared' : 'skipped');
+    } else {
+      const outcome = await this.#compare(region);
+      const canVote = (outcome.difference?.hashes.length ?? 0) >= VOTERS_MIN;
+      if (verdict === null && canVote) await this.#verify(region);
+      this.#record(region, outcome);
+    }
     this.#inFlight.delete(region);
     if (this.#inFlight.size === 0) this.#throttle.recordIdle(this.#nowMs);
-    this.#record(region, outcome);
+  }
+
+  #compare(region: RegionIndex): Promise<CompareOutcome> {
+    const legs = this.#check.legs.map((_, place) => legIndex(place));
+    return new Promise((resolve) =>
+      this.#comparer.compare({ legs, ...this.#rangeOf(region) }, resolve),
+    );
+  }
+
+  /** Null if no leg can be asked. */
+  async #verify(region: RegionIndex): Promise<InactiveVerdict | null> {
+    const { legs: all, evidence } = this.#check;
+    const legs = all.flatMap((leg, place) =>
+      evidence.complete.includes(leg) ? [legIndex(place)] : [],
+    );
+    if (legs.length === 0) return null;
+    const verdict = await verifyInactive(
+      { ...evidence, comparer: this.#comparer, legs },
+      this.#rangeOf(region),
+    );
+    const numbered = (places: readonly number[]): number[] =>
+      places.map((place) => all[place] as LegIndex);
+    this.#recorder.addDamage(
+      verdict.damage.map((one) => ({
+        ...one,
+        legs: numbered(one.legs),
+        rightLegs: numbered(one.rightLegs),
+      })),
+    );
+    return verdict;
+  }
+
+  #rangeOf(region: RegionIndex): Omit<CompareJob, 'legs'> {
+    return { offset: this.#geometry.startOf(region), length: this.#geometry.lengthOf(region) };
   }
 
   #record(region: RegionIndex, { unreadable, difference }: CompareOutcome): void {
     const { legs } = this.#check;
     const readable = legs.length - unreadable.length;
     if (unreadable.length > 0) this.#count('unreadable');
-    this.#count(readable < 2 ? 'skipped' : 'compared');
+    this.#count(readable < Math.min(2, legs.length) ? 'skipped' : 'compared');
     if (difference !== null) {
       this.#count('different');
       this.#differing[region] = 1;

@@ -6,15 +6,20 @@
  *
  * An interruption pauses the check in both cases.
  */
+
+import { NO_BYTES } from '../byte-ranges.ts';
 import type { CheckRequest } from '../control/protocol/messages.ts';
 import type { LegStatus } from '../control/protocol/mirror-status.ts';
-import { isUnfinished } from '../daemon/check/check-recorder.ts';
+import { isRepair, isSameCheck, isUnfinished } from '../daemon/check/check-recorder.ts';
+import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import { MirrorError } from '../errors.ts';
 import { openLeg } from '../legs/choose-leg.ts';
 import { readCheckFile } from '../state/check-file.ts';
 import type { CheckReport, CheckStatus } from '../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
+import type { MirrorFacts } from '../store/mirror-store.ts';
 import { legIndex } from '../units.ts';
+import { openInactiveSums, wantsChecksums } from './inactive-sums.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
 const POLL_EVERY_MS = 200;
@@ -61,6 +66,16 @@ export class MirrorCheck {
     throw new MirrorError('ENGINE_UNREACHABLE', `${subject} is not active`, { mirror }, hint);
   }
 
+  /** False also if the settings cannot be read: a check needs none. */
+  get hasChecksums(): boolean {
+    return wantsChecksums(this.#mirror.paths, this.definition);
+  }
+
+  /** True if checksums or a vote can say which leg is right. */
+  get canJudge(): boolean {
+    return this.definition.legs.length >= VOTERS_MIN || this.hasChecksums;
+  }
+
   /** As the daemon has it. */
   async currentReport(): Promise<CheckReport | null> {
     return (await this.#mirror.ask({ ask: 'check' }, 'check')).check;
@@ -91,16 +106,15 @@ export class MirrorCheck {
 
   /** Joins a running check with the same regions and repair; the daemon refuses a different one. */
   async start(request: StartCheck): Promise<void> {
-    const { first, end, repairFrom, throttle, anew } = request;
-    if (repairFrom !== null) this.requireActive(`cannot repair ${this.definition.name}: it`);
+    const { throttle, anew } = request;
+    if (isRepair(request)) this.requireActive(`cannot repair ${this.definition.name}: it`);
     if (!this.isActive) {
       this.#request = request;
       return;
     }
     const running = await this.currentReport();
-    const isSame =
-      running?.first === first && running.end === end && running.repairFrom === repairFrom;
-    if (running?.state !== 'running' || !isSame || anew) await this.control(request);
+    if (running?.state !== 'running' || !isSameCheck(running, request) || anew)
+      await this.control(request);
     else if (throttle !== null) await this.control({ ask: 'throttleCheck', throttle });
   }
 
@@ -131,12 +145,21 @@ export class MirrorCheck {
       (leg) =>
         readOnly && leg.stage === 'joining' && openLeg({ ...leg, lengthBytes: 0 }).isToBeCreated(),
     );
+    const compared = legs.flatMap((leg, index) => (lost.includes(leg) ? [] : [legIndex(index)]));
+    const facts = await (await this.#mirror.store()).read();
+    const records = facts.stateFile.ok ? facts.stateFile.value : null;
+    const evidence = {
+      sums: openInactiveSums(paths, facts),
+      lost: records?.lost ?? NO_BYTES,
+      complete: compared.filter((leg) => (records?.legs[leg]?.missesSince ?? null) === null),
+    };
     const report = await checkOffline({
       paths,
       definition: this.definition,
       options,
-      legs: legs.flatMap((leg, index) => (lost.includes(leg) ? [] : [legIndex(index)])),
-      isSkipped: await this.#findSkipped(),
+      legs: compared,
+      evidence,
+      isSkipped: this.#findSkipped(facts),
       now: surroundings.now,
       sleep: surroundings.sleep,
       interruption,
@@ -153,12 +176,11 @@ export class MirrorCheck {
    * Skips regions that the next activation copies. None is skipped with a core log, because that is
    * every region, and none if it is unknown which leg is right, because the check helps to find out.
    */
-  async #findSkipped(): Promise<(region: number) => boolean> {
+  #findSkipped({ plan, readCleanRegions }: MirrorFacts): (region: number) => boolean {
     const { log, readOnly, legs } = this.definition;
     if (log.type === 'core') return () => false;
     // An import keeps a leg that LVM recorded as failed, and nothing is copied to it yet.
     if (readOnly && legs.some(({ stage }) => stage === 'joining')) return () => false;
-    const { plan, readCleanRegions } = await (await this.#mirror.store()).read();
     if (!plan.ok && plan.error.code === 'LEG_CHANGED') return () => false;
     const isClean = readCleanRegions();
     return (region) => !isClean(region);

@@ -9,6 +9,7 @@ import {
   formatUnreadable,
   lostAttention,
 } from '../daemon/status/bytes-problem.ts';
+import { formatDamage, groupDamage } from '../daemon/status/damage-problem.ts';
 import type { RegionState } from '../engine/region/region-transitions.ts';
 import { formatDuration, formatRegions } from '../sizes.ts';
 import type { CheckReport } from '../state/schema/check-report.ts';
@@ -230,6 +231,14 @@ export function formatRegionCheck(report: CheckReport | null, region: number): s
   if (report === null) return 'never checked';
   const finding = report.findings.find((one) => one.region === region);
   const when = report.updatedAt.replace(/\.\d+Z$/, 'Z');
+  const damage = (report.damage ?? []).filter(
+    ({ offset }) => Math.floor(offset / report.regionSizeBytes) === region,
+  );
+  if (damage.length > 0) {
+    return `${when}: ${groupDamage(damage)
+      .map((group) => formatDamage(group, report.legs))
+      .join('; ')}`;
+  }
   if (finding !== undefined) {
     const { offset, length, repaired } = finding;
     const where = `${length} bytes differed at byte ${offset}`;

@@ -26,6 +26,7 @@ import { checkStatusOf, countMismatches } from '../state/schema/check-report.ts'
 import type { LegDefinition, MirrorDefinition } from '../state/schema/definition.ts';
 import { logPlaceOf } from '../state/schema/definition.ts';
 import type { MirrorFacts } from '../store/mirror-store.ts';
+import { inactiveChecksums } from './inactive-sums.ts';
 
 export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorStatus {
   const { definition, faults, plan, primary } = facts;
@@ -70,6 +71,8 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
     mismatchedRegions: mismatched,
     unreadableRanges: null,
     lostRanges: lostIn(facts),
+    checksums: inactiveChecksums(paths, facts),
+    healedRanges: [],
     exports: [],
     clients: [],
     nodes: facts.nodes,
@@ -121,6 +124,8 @@ function legStatus(
     state: isOffline ? 'out' : LEG_STATE_OF_LETTER[letter],
     letter,
     ...errors,
+    checksumErrors: null,
+    damagedRanges: [],
     outOfSyncRegions: null,
     slow: null,
     slowReadMs: null,

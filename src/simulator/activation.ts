@@ -2,26 +2,33 @@
  * Activates a simulated mirror with the rules that the daemon uses, and answers a refusal as an
  * administrator would: with a leg whose data is right, or with the leg that the error proposes.
  */
+
 import type { ActivationPlan, PlanInput } from '../engine/activation/activation-plan.ts';
 import { planActivation } from '../engine/activation/activation-plan.ts';
 import { optionsOfActivation } from '../engine/activation/engine-options.ts';
 import type { FoundLeg } from '../engine/activation/judge-leg.ts';
 import { isMissing, recordLostData } from '../engine/activation/recognize-legs.ts';
 import { createStateFile } from '../engine/activation/record-order.ts';
+import { resumeSums } from '../engine/checksums/resume-sums.ts';
+import { directoryRange, SumDirectory } from '../engine/checksums/sum-directory.ts';
+import { SumTable } from '../engine/checksums/sum-table.ts';
 import type { LegMask } from '../engine/leg-mask.ts';
 import { has, maskOfLegs, NO_LEGS } from '../engine/leg-mask.ts';
 import type { EngineOptions } from '../engine/mirror-state.ts';
 import { MirrorError } from '../errors.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { StateFile } from '../state/schema/recorded-state.ts';
+import { SUMS_SCHEMA } from '../state/schema/sums-header.ts';
 import type { LegIndex } from '../units.ts';
 import { legIndex } from '../units.ts';
+import { unguardAfterCrash } from './checksum-checker.ts';
 import type { Oracle } from './oracle.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
+import { SIMULATED_HASH } from './simulated-sums.ts';
 import { violate } from './violation.ts';
 
 /** The rules of the daemon. Planted bugs replace them. */
-export const ACTIVATION_RULES = { planActivation, recordLostData };
+export const ACTIVATION_RULES = { planActivation, recordLostData, resumeSums };
 
 export interface Activation {
   readonly options: EngineOptions;
@@ -122,7 +129,7 @@ export function isCurrent(storage: SimulatedStorage, oracle: Oracle, leg: LegInd
 function start(storage: SimulatedStorage, input: PlanInput, plan: ActivationPlan): Activation {
   const { definition, found } = input;
   const { regionCount } = plan.geometry;
-  const { recoveriesMax, sectorBytes } = storage.scenario;
+  const { recoveriesMax } = storage.scenario;
   const missing = found.flatMap((leg, index) => (isMissing(leg) ? [legIndex(index)] : []));
   storage.absentLegs = maskOfLegs(missing);
   const options = optionsOfActivation(
@@ -133,9 +140,44 @@ function start(storage: SimulatedStorage, input: PlanInput, plan: ActivationPlan
       differing: new Uint8Array(regionCount),
     },
   );
+  const stateFile = createStateFile(definition, plan, found, storage.newName);
+  const sums = openSums(storage, input, plan, stateFile.activation);
   return {
-    ...{ definition, plan },
-    options: { ...options, recoveriesMax, sectorBytes },
-    stateFile: createStateFile(definition, plan, found, storage.newName),
+    ...{ definition, plan, stateFile },
+    options: { ...options, recoveriesMax, sectorBytes: storage.blockBytes, sums },
   };
+}
+
+/** As the daemon does, before it writes the state file. */
+function openSums(
+  storage: SimulatedStorage,
+  input: PlanInput,
+  plan: ActivationPlan,
+  activation: string,
+): SumTable | null {
+  const { sums, scenario } = storage;
+  if (sums === null) return null;
+  unguardAfterCrash(storage, sums);
+  const { layout, header } = sums;
+  const readDirectory = (): SumDirectory =>
+    SumDirectory.decode(layout, SIMULATED_HASH, sums.read(directoryRange(layout)));
+  const resumed = header && ACTIVATION_RULES.resumeSums({ header, readDirectory }, input, plan);
+  const isKept = resumed instanceof SumDirectory;
+  const directory = isKept ? resumed : new SumDirectory(layout, SIMULATED_HASH);
+  if (!isKept) sums.erase();
+  sums.write(directory.takeChanges().parts, 0, () => true);
+  sums.device.flush(sums.device.flushPoint);
+  const { sizeBytes, pageBytes } = layout;
+  const previous = isKept ? (input.stateFile?.activation ?? null) : null;
+  const { uuid } = input.definition;
+  sums.header = {
+    schema: SUMS_SCHEMA,
+    uuid,
+    activation,
+    previous,
+    isOpen: true,
+    sizeBytes,
+    pageBytes,
+  };
+  return new SumTable(directory, true, scenario.checksums?.cachedPages);
 }

@@ -1,4 +1,5 @@
 /** Turns an effect of the engine into the operation of a simulated device. */
+
 import { applyState, saveStateFile } from '../engine/activation/record-order.ts';
 import type { Effect } from '../engine/effect.ts';
 import type { LegMask } from '../engine/leg-mask.ts';
@@ -16,6 +17,7 @@ import {
 import type { Session } from './simulated-records.ts';
 import { SessionOperation } from './simulated-records.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
+import { SumsReadOperation, SumsWriteOperation, SurveyOperation } from './sums-operations.ts';
 import { TransferOperation } from './transfer-operation.ts';
 
 interface OperationContext {
@@ -49,6 +51,12 @@ export function createOperation(effect: Effect, context: OperationContext): Oper
       return new TransferOperation(effect, storage, fencedLegs, nextWriteId());
     case 'compareRegion':
       return new CompareOperation(effect, storage, fencedLegs);
+    case 'surveyLegs':
+      return new SurveyOperation(effect, storage, fencedLegs);
+    case 'readSums':
+      return storage.sums && new SumsReadOperation(effect, storage.sums);
+    case 'writeSums':
+      return storage.sums && new SumsWriteOperation(effect, storage.sums, nextWriteId());
     case 'restoreLeg':
       return new RestoreOperation(effect.leg, storage);
     default:

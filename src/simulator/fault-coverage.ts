@@ -45,6 +45,16 @@ export const FAULTS = [
   ...OFFLINE_FAULTS,
 ] as const;
 
+/** They occur only with `checksumScenario`. */
+export const CHECKSUM_FAULTS = [
+  'a block is flipped',
+  'a leg loses a write silently',
+  'a leg misdirects a write',
+  'the checksums are damaged',
+  'the file of the checksums fails',
+  'a crash tears the checksums',
+] as const;
+
 /** Conditions without a fault. */
 export const SITUATIONS = [
   'something ends out of order',
@@ -61,7 +71,7 @@ export const SITUATIONS = [
   'the mirror is stopped',
 ] as const;
 
-export type Fault = (typeof FAULTS)[number];
+export type Fault = (typeof FAULTS)[number] | (typeof CHECKSUM_FAULTS)[number];
 export type Condition = Fault | (typeof SITUATIONS)[number];
 export type ConditionCounts = ReadonlyMap<Condition, number>;
 
@@ -89,6 +99,12 @@ export function conditionsOf(mirror: SimulatedMirror, event: SimulationEvent): C
       return ['a leg loses data'];
     case 'spoil':
       return ['a sector cannot be read'];
+    case 'rot':
+      return ['a block is flipped'];
+    case 'misdirect':
+      return [event.to === null ? 'a leg loses a write silently' : 'a leg misdirects a write'];
+    case 'tearSums':
+      return ['the checksums are damaged'];
     case 'acceptLoss':
       return ['a loss is accepted'];
     case 'return':
@@ -119,7 +135,7 @@ export function countConditions(
 }
 
 export function isFaulty(counts: ConditionCounts): boolean {
-  return FAULTS.some((fault) => counts.has(fault));
+  return [...FAULTS, ...CHECKSUM_FAULTS].some((fault) => counts.has(fault));
 }
 
 function conditionsOfRequest(event: SimulationEvent): Condition[] {
@@ -177,7 +193,10 @@ function faultsOf(
       return [luck % 2 === 0 ? 'a copy cannot be written' : 'a copy cannot be read'];
     case 'transfer':
       return ['a transfer of sectors fails'];
+    case 'sums':
+      return ['the file of the checksums fails'];
     case 'compare':
+    case 'survey':
       return ['a check cannot read'];
     case 'log':
       return isPartial ? ['the log fails', 'the log does a part of a write'] : ['the log fails'];
@@ -198,5 +217,6 @@ function conditionsOfCrash(mirror: SimulatedMirror, luck: CrashLuck): Condition[
   const isCached = storage.legs.some((leg) => leg.cachedWrites().size > 0);
   if (luck.power && luck.cached !== 'kept' && isCached) died.push('the power takes a cache');
   if (operations.has('log') && luck.inFlight === 'some') died.push('a crash tears a log write');
+  if (operations.has('sums') && luck.inFlight === 'some') died.push('a crash tears the checksums');
   return [...died, ...faults];
 }

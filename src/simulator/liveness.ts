@@ -75,7 +75,9 @@ function readAll(mirror: SimulatedMirror): void {
   const request = mirror.nextRequest;
   const isServed = mirror.apply({ kind: 'read', request, sector: 0, count: sectorCount });
   if (!isServed) violate(`the mirror cannot be read: ${describe(mirror)}`);
-  end(mirror, (name) => name.startsWith(`read ${request}`));
+  const isVerifying = (name: string): boolean =>
+    mirror.storage.sums !== null && !name.startsWith('copy');
+  end(mirror, (name) => name.startsWith(`read ${request}`) || isVerifying(name));
 }
 
 /** Stops the mirror, unless its activation failed. */
@@ -116,6 +118,9 @@ function runUntil(mirror: SimulatedMirror, isEnough: (mirror: SimulatedMirror) =
     end(mirror, () => true);
     mirror.apply({ kind: 'acceptLoss' });
     if (isEnough(mirror) && mirror.isIdle) return;
+    // Recovery waits for the administrator where legs dispute a checksum.
+    const isDisputed = round === ROUNDS_MAX / 2 && !mirror.engine.state.damage.isEmpty;
+    if (isDisputed) mirror.apply({ kind: 'startCheck', repairFrom: null, repairs: true });
     mirror.apply({ kind: 'tick', by: TICK });
   }
 }

@@ -17,6 +17,7 @@ import { has, legsOf } from '../engine/leg-mask.ts';
 import type { StateFile } from '../state/schema/recorded-state.ts';
 import type { LegIndex, RegionIndex } from '../units.ts';
 import { legIndex } from '../units.ts';
+import { ChecksumChecker } from './checksum-checker.ts';
 import type { Clients } from './clients.ts';
 import { checkEngineState } from './engine-invariants.ts';
 import type { Operation } from './operations.ts';
@@ -42,6 +43,8 @@ interface SectorRange {
 export class MirrorChecker {
   readonly mismatches: MismatchChecker;
   readonly sectors: SectorChecker;
+  /** Null: the mirror has no checksums. */
+  readonly checksums: ChecksumChecker | null;
   readonly #storage: SimulatedStorage;
   readonly #engine: Engine;
   readonly #oracle: Oracle;
@@ -70,6 +73,7 @@ export class MirrorChecker {
     this.#storage = storage;
     this.mismatches = new MismatchChecker(storage, engine);
     this.sectors = new SectorChecker(storage, engine, oracle);
+    this.checksums = storage.sums && new ChecksumChecker(storage, storage.sums, engine, oracle);
     this.#engine = engine;
     this.#oracle = oracle;
     this.#operations = operations;
@@ -100,6 +104,7 @@ export class MirrorChecker {
       violate(`${effect.kind} uses leg ${leg}, which is offline`);
     }
     this.sectors.beforeEffect(effect);
+    this.checksums?.beforeEffect(effect);
     switch (effect.kind) {
       case 'readLeg':
         this.#beforeRead(effect);
@@ -116,6 +121,9 @@ export class MirrorChecker {
         break;
       case 'compareRegion':
         this.#beforeCompare(effect);
+        break;
+      case 'surveyLegs':
+        this.#checkNotWritten(effect.region, 'compared');
         break;
       case 'writeLog':
         this.#beforeLogWrite(new LogOperation(effect.write, this.#storage, () => 0));
@@ -268,7 +276,7 @@ export class MirrorChecker {
     const last = this.#storage.regionOf(end - 1);
     for (let region = this.#storage.regionOf(first); region <= last; region += 1) {
       this.#dirtyRegions.add(region as RegionIndex);
-      for (const work of ['copy', 'compare', 'transfer']) {
+      for (const work of ['copy', 'compare', 'transfer', 'survey']) {
         if (!this.#operations.has(`${work} ${region}`)) continue;
         violate(`region ${region} is written during its ${work}`);
       }
@@ -289,29 +297,29 @@ export class MirrorChecker {
     if (targets.length === 0) violate(`the copy of region ${region} has no target`);
     if (targets.includes(source))
       violate(`region ${region} is copied from leg ${source} to itself`);
-    if (this.#regionsWrittenBy(this.#operations).has(region)) {
-      violate(`region ${region} is copied while it is written`);
-    }
+    this.#checkNotWritten(region, 'copied');
     this.#checkMarked(region);
     const first = this.#storage.firstSectorOf(region);
     this.#checkContents(source, first, this.#storage.sectorCountOf(region), 'source of a copy');
   }
 
+  #checkNotWritten(region: RegionIndex, work: 'copied' | 'compared'): void {
+    if (!this.#regionsWrittenBy(this.#operations).has(region)) return;
+    violate(`region ${region} is ${work} while it is written`);
+  }
+
   #beforeTransfer(effect: Extract<Effect, { kind: 'transferSectors' }>): void {
     const { region, source } = effect;
-    if (this.#regionsWrittenBy(this.#operations).has(region)) {
-      violate(`region ${region} is copied while it is written`);
-    }
+    this.#checkNotWritten(region, 'copied');
     const sectors = this.#storage.sectorsIn(effect);
-    if (source === null) return;
+    // With checksums any leg is asked; what is written is checked afterwards.
+    if (source === null || effect.sums !== null) return;
     this.#checkContents(source, sectors[0] as number, sectors.length, 'source of a copy');
   }
 
   #beforeCompare({ region, legs }: Extract<Effect, { kind: 'compareRegion' }>): void {
     if (legs.length < 2) violate(`region ${region} is compared on fewer than two legs`);
-    if (this.#regionsWrittenBy(this.#operations).has(region)) {
-      violate(`region ${region} is compared while it is written`);
-    }
+    this.#checkNotWritten(region, 'compared');
     if (this.#operations.has(`copy ${region}`)) {
       violate(`region ${region} is compared while it is copied`);
     }
@@ -513,6 +521,7 @@ function legsUsedBy(effect: Effect): readonly LegIndex[] {
     case 'transferSectors':
       return effect.source === null ? effect.targets : [effect.source, ...effect.targets];
     case 'compareRegion':
+    case 'surveyLegs':
       return effect.legs;
     default:
       return [];

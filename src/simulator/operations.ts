@@ -20,6 +20,7 @@ import { SeededRandom } from './seeded-random.ts';
 import type { CachedSector } from './simulated-device.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
 import { formatNonZeroBytes } from './simulated-storage.ts';
+import { sumsOf } from './simulated-sums.ts';
 
 /** Selects sectors, by their position in the operation. */
 export type SectorFilter = (index: number) => boolean;
@@ -127,7 +128,13 @@ export class ReadOperation implements RemoteOperation {
   }
 
   inputOf(outcome: IoOutcome): Input {
-    return { kind: 'legOperationEnded', operation: this.effect.operation, outcome };
+    const { operation, bufferOffset, length } = this.effect;
+    const { scenario, sums } = this.#storage;
+    const input = { kind: 'legOperationEnded', operation, outcome } as const;
+    if (sums === null || outcome !== 'ok') return input;
+    const first = bufferOffset / scenario.sectorBytes;
+    const contents = this.#into.slice(first, first + length / scenario.sectorBytes);
+    return { ...input, sums: sumsOf(scenario, contents) };
   }
 
   endLate(outcome: IoOutcome): Input {

@@ -6,7 +6,7 @@
 import type { IoOutcome } from '../engine/input.ts';
 import { legsOf } from '../engine/leg-mask.ts';
 import type { LegIndex } from '../units.ts';
-import type { Scenario } from './scenario.ts';
+import type { Scenario, SimulatedChecksums } from './scenario.ts';
 import { SeededRandom } from './seeded-random.ts';
 import type { SimulatedMirror } from './simulated-mirror.ts';
 import type { CrashLuck, OfflineFault, SimulationEvent } from './simulation-event.ts';
@@ -50,6 +50,22 @@ export class RandomEvents {
     return { kind, leg, sector: this.#random.below(sectorCount) };
   }
 
+  #silentError({ silentErrors, sumsErrors }: SimulatedChecksums): SimulationEvent {
+    const random = this.#random;
+    const { legCount, sectorCount } = this.#scenario;
+    const isOfLeg = random.chance(silentErrors / (silentErrors + sumsErrors / 4));
+    if (!isOfLeg) return { kind: 'tearSums', luck: random.below(LUCK_MAX) };
+    if (random.chance(0.4)) return this.#damage('rot');
+    if (random.chance(0.1)) return { kind: 'acceptLoss' };
+    const [leg, sector] = [random.below(legCount) as LegIndex, random.below(sectorCount)];
+    return {
+      kind: 'misdirect',
+      leg,
+      sector,
+      to: random.chance(0.5) ? random.below(sectorCount) : null,
+    };
+  }
+
   #sectorEvent({ engine }: SimulatedMirror): SimulationEvent {
     const canAccept = engine.state.badBytes.unreadable.length > 0;
     return canAccept && this.#random.chance(0.5) ? { kind: 'acceptLoss' } : this.#damage('spoil');
@@ -60,9 +76,13 @@ export class RandomEvents {
     const random = this.#random;
     const { crashes, departures, clockJumps, losses, interruptions, rots, badSectors } =
       this.#scenario;
+    const { checksums } = this.#scenario;
     const occurs = (rate: number): boolean => rate > 0 && random.chance(rate);
     if (occurs(losses)) return this.#damage('cut');
     if (occurs(rots)) return this.#damage('rot');
+    if (checksums !== null && occurs(checksums.silentErrors + checksums.sumsErrors / 4)) {
+      return this.#silentError(checksums);
+    }
     if (occurs(badSectors)) return this.#sectorEvent(mirror);
     if (occurs(interruptions)) return this.#interruption(mirror);
     if (random.chance(crashes)) return { kind: 'crash', luck: this.#crashLuck() };
@@ -114,6 +134,7 @@ export class RandomEvents {
   #errorRateOf(operation: string): number {
     const { logErrors, memoryErrors, flushErrors, legErrors } = this.#scenario;
     if (operation === 'log') return logErrors;
+    if (operation.startsWith('sums')) return this.#scenario.checksums?.sumsErrors ?? 0;
     if (operation === 'memory' || operation === 'session') return memoryErrors;
     return operation.startsWith('flush') ? flushErrors : legErrors;
   }
@@ -126,9 +147,16 @@ export class RandomEvents {
     const sector = random.below(sectorCount);
     const longest = random.chance(0.2) ? sectorCount : sectorsPerRegion;
     const count = 1 + random.below(Math.min(longest, sectorCount - sector));
-    if (random.chance(0.35)) return { kind: 'read', request, sector, count };
+    if (random.chance(0.35)) return { kind: 'read', request, ...this.#widen(sector, count) };
     const kind = random.pick(['write', 'write', 'write', 'zero', 'discard'] as const);
     return { kind, request, sector, count, fua: random.chance(0.15) };
+  }
+
+  /** With checksums the daemon reads whole blocks. */
+  #widen(sector: number, count: number): { sector: number; count: number } {
+    const unit = this.#scenario.checksums === null ? 1 : this.#scenario.blockSectors;
+    const first = sector - (sector % unit);
+    return { sector: first, count: Math.ceil((sector + count - first) / unit) * unit };
   }
 
   #adminRequest(): SimulationEvent {
@@ -136,6 +164,10 @@ export class RandomEvents {
     const percent = random.pick([null, 5, 50]);
     const leg = random.below(this.#scenario.legCount) as LegIndex;
     const repairFrom = random.chance(0.3) ? leg : null;
+    const { rots, checksums } = this.#scenario;
+    const hasDamage = rots > 0 || checksums !== null;
+    if (hasDamage && random.chance(0.1))
+      return { kind: 'startCheck', repairFrom: null, repairs: true };
     return random.pick<SimulationEvent>([
       { kind: 'pauseRecovery' },
       { kind: 'resumeRecovery' },

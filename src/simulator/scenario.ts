@@ -72,9 +72,20 @@ export interface Scenario {
   readonly rots: number;
   /** Sectors that cannot be read until they are written. */
   readonly badSectors: number;
+  /** Null: the mirror has none. No seed chooses them; see `checksumScenario`. */
+  readonly checksums: SimulatedChecksums | null;
   readonly crashes: number;
   /** The maximum number of client requests in flight. */
   readonly requestsMax: number;
+}
+
+export interface SimulatedChecksums {
+  readonly pageBlocks: number;
+  readonly cachedPages: number;
+  /** Flipped blocks, and writes that a leg loses or puts in another place. */
+  readonly silentErrors: number;
+  /** Operations on the file of the sums that fail, and sectors of it that are damaged. */
+  readonly sumsErrors: number;
 }
 
 type Geometry = Pick<Scenario, 'sectorCount' | 'sectorBytes' | 'sectorsPerRegion'>;
@@ -106,6 +117,7 @@ export const NO_FAULTS: Scenario = {
   remoteTraits: { hasFua: true, isTrusted: true },
   rots: 0,
   badSectors: 0,
+  checksums: null,
   flushErrors: 0,
   logErrors: 0,
   memoryErrors: 0,
@@ -173,6 +185,7 @@ export function scenarioOf(seed: number): Scenario {
     offlineFault: null,
     clockJumps: rate([0, 0, 0.01]),
     rots: 0,
+    checksums: null,
     flushErrors: rate([0, 0, 0.02, 0.2]),
     logErrors: rate([0, 0, 0, 0.1]),
     memoryErrors: rate([0, 0.1, 0.5]),
@@ -189,6 +202,21 @@ export function scenarioOf(seed: number): Scenario {
     ...{ ...scenario, holdOnFailure, blockSectors, losses },
     ...{ interruptions, remoteLegs, remoteTraits, badSectors: rate([0, 0, 0, 0.02, 0.1]) },
   };
+}
+
+/** The overrides that give the scenario of `seed` checksums, and the faults that concern them. */
+export function checksumScenario(seed: number): Partial<Scenario> {
+  const random = new SeededRandom(seed ^ 0xc5);
+  const { blockSectors, badSectors, legCount } = scenarioOf(seed);
+  const checksums = {
+    pageBlocks: random.pick([1, 2, 4, 16]),
+    cachedPages: random.pick([1, 3, 100]),
+    silentErrors: random.pick([0, 0.03, 0.1]),
+    sumsErrors: random.pick([0, 0, 0, 0.05]),
+  };
+  // Real blocks of checksums are the sectors that fail, too.
+  const sectors = { blockSectors: badSectors > 0 ? 1 : blockSectors };
+  return { checksums, ...sectors, legCount: random.chance(0.1) ? 1 : legCount };
 }
 
 /** Or fewer, if the regions have fewer. */

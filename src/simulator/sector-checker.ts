@@ -72,8 +72,10 @@ export class SectorChecker {
   }
 
   transferEnded({ effect: { source }, sectors }: TransferOperation, read: SectorRead): void {
-    if (source === null || read !== 'unreadable' || sectors.length > 1) return;
-    add(this.#failuresOfTransfers, sectors[0] as number, source);
+    const { blockBytes, scenario } = this.#storage;
+    const isOneBlock = sectors.length * scenario.sectorBytes <= blockBytes;
+    if (source === null || read === 'ok' || read === 'failed' || !isOneBlock) return;
+    for (const sector of sectors) add(this.#failuresOfTransfers, sector, source);
   }
 
   /** True if bad sectors explain a failure of this read of `range`. */

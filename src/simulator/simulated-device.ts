@@ -24,6 +24,8 @@ export class SimulatedDevice<Content> {
   #cache: CachedSector<Content>[] = [];
   /** Sectors that cannot be read until they are written. */
   readonly #bad = new Set<number>();
+  /** What sectors contained before their last write. */
+  readonly #previous = new Map<number, Content>();
   #order = 0;
   /** The number of sector writes, like the time of a file's last modification. */
   #changes = 0;
@@ -51,6 +53,11 @@ export class SimulatedDevice<Content> {
     return this.#visible[sector] as Content;
   }
 
+  /** Undefined if this process has not written the sector. */
+  previous(sector: number): Content | undefined {
+    return this.#previous.get(sector);
+  }
+
   isBad(sector: number): boolean {
     return this.#bad.has(sector);
   }
@@ -76,7 +83,7 @@ export class SimulatedDevice<Content> {
   }
 
   write(sector: number, content: Content, write: number): void {
-    this.#visible[sector] = content;
+    this.#replace(sector, content);
     this.#bad.delete(sector);
     this.#changes += 1;
     this.#order += 1;
@@ -85,6 +92,7 @@ export class SimulatedDevice<Content> {
 
   /** Bypasses the cache, as with FUA: older versions of the sector cannot reappear. */
   writeDurably(sector: number, content: Content): void {
+    this.#replace(sector, content);
     this.corrupt(sector, content);
     this.#bad.delete(sector);
     this.#changes += 1;
@@ -167,6 +175,11 @@ export class SimulatedDevice<Content> {
   key(nameOf: (content: Content) => string): string {
     const cache = this.#cache.map(({ sector, content }) => `${sector}=${nameOf(content)}`);
     return [this.#durable.map(nameOf), this.#visible.map(nameOf), cache, [...this.#bad]].join(';');
+  }
+
+  #replace(sector: number, content: Content): void {
+    if (this.read(sector) !== content) this.#previous.set(sector, this.read(sector));
+    this.#visible[sector] = content;
   }
 
   #latest(sector: number): Content {

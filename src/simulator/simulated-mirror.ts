@@ -38,12 +38,15 @@ import {
   WriteOperation,
 } from './operations.ts';
 import type { Oracle } from './oracle.ts';
+import { applyDamage } from './silent-damage.ts';
 import type { CachedSector } from './simulated-device.ts';
 import { SimulatedLink } from './simulated-link.ts';
 import { Session, SessionOperation } from './simulated-records.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
+import { withSums } from './simulated-sums.ts';
 import type { CrashLuck, SimulationEvent } from './simulation-event.ts';
 import { NOTHING_LOST } from './simulation-event.ts';
+import { SumsReadOperation, SumsWriteOperation, SurveyOperation } from './sums-operations.ts';
 import { TransferOperation } from './transfer-operation.ts';
 import { violate } from './violation.ts';
 
@@ -64,7 +67,10 @@ type Phase =
 
 type EndEvent = Extract<SimulationEvent, { readonly kind: 'end' }>;
 type ConnectEvent = Extract<SimulationEvent, { readonly kind: 'connect' }>;
-type DamageEvent = Extract<SimulationEvent, { readonly kind: 'cut' | 'rot' | 'spoil' }>;
+type DamageEvent = Extract<
+  SimulationEvent,
+  { readonly kind: 'cut' | 'rot' | 'spoil' | 'misdirect' | 'tearSums' }
+>;
 type LateEvent = Extract<SimulationEvent, { readonly kind: 'late' }>;
 type AdminEvent = Extract<
   SimulationEvent,
@@ -72,7 +78,10 @@ type AdminEvent = Extract<
 >;
 
 /** Their failures fail no request. */
-const BACKGROUND_OPERATIONS = [CopyOperation, CompareOperation, TransferOperation];
+const BACKGROUND_OPERATIONS = [
+  ...[CopyOperation, CompareOperation, TransferOperation],
+  ...[SurveyOperation, SumsReadOperation, SumsWriteOperation],
+];
 
 export class SimulatedMirror {
   readonly storage: SimulatedStorage;
@@ -147,6 +156,8 @@ export class SimulatedMirror {
       case 'cut':
       case 'rot':
       case 'spoil':
+      case 'misdirect':
+      case 'tearSums':
         return this.#damage(event);
       case 'disconnect':
         return this.links.get(event.leg)?.disconnect() ?? false;
@@ -174,11 +185,16 @@ export class SimulatedMirror {
       case 'crash':
         return false;
       default:
-        if (this.phase !== 'serving') return false;
-        this.#lastRequest = Math.max(this.#lastRequest, event.request);
-        this.#step(this.clients.begin(event));
-        return true;
+        return this.#request(event);
     }
+  }
+
+  #request(event: Extract<SimulationEvent, { readonly request: number }>): boolean {
+    if (this.phase !== 'serving') return false;
+    this.#lastRequest = Math.max(this.#lastRequest, event.request);
+    if (event.kind !== 'flush') this.#checker.checksums?.begin(event);
+    this.#step(withSums(this.clients.begin(event), this.storage));
+    return true;
   }
 
   /** Operations that a device may still execute: in flight or hung. */
@@ -203,8 +219,12 @@ export class SimulatedMirror {
 
   /** IDs of the writes that are cached by a device or unfinished. */
   volatileWrites(): Set<number> {
-    const { legs, log } = this.storage;
-    const devices = log === null ? legs : [...legs, log];
+    const { legs, log, sums } = this.storage;
+    const devices = [
+      ...legs,
+      ...(log === null ? [] : [log]),
+      ...(sums === null ? [] : [sums.device]),
+    ];
     const unfinished = this.unfinishedOperations.flatMap(({ write }) => write ?? []);
     return new Set([...devices.flatMap((device) => [...device.cachedWrites()]), ...unfinished]);
   }
@@ -267,6 +287,7 @@ export class SimulatedMirror {
     if (event.kind === 'startCheck') {
       if (this.engine.check.phase !== 'none') return false;
       this.#checker.mismatches.startCheck(event.repairFrom);
+      this.#checker.checksums?.startCheck(event.repairFrom);
     }
     this.#step(inputForAdmin(event, this.storage.geometry.regionCount));
     return true;
@@ -279,11 +300,10 @@ export class SimulatedMirror {
     return true;
   }
 
-  #damage({ kind, leg, sector }: DamageEvent): boolean {
-    if (kind === 'cut') return this.#cut(leg, sector);
-    if (kind === 'rot') this.storage.corrupt(leg, sector, this.clients.oracle);
-    else this.storage.legs[leg]?.spoil(sector);
-    return true;
+  #damage(event: DamageEvent): boolean {
+    if (event.kind === 'cut') return this.#cut(event.leg, event.sector);
+    const { storage, engine, clients } = this;
+    return applyDamage(event, { storage, engine, oracle: clients.oracle }, this.#checker.checksums);
   }
 
   #acceptLoss(): boolean {
@@ -309,9 +329,29 @@ export class SimulatedMirror {
       ? (operation as RemoteOperation).inputOf('ok')
       : operation.end(outcome, luck);
     if (outcome !== 'ok') this.#recordError(operation);
+    this.#checkSums(operation, input);
     this.#continueAfter(operation, outcome, input);
     if (outcome !== 'ok') this.#checker.afterFailure(dirtyRegions);
     return true;
+  }
+
+  #checkSums(operation: Operation, input: Input): void {
+    const { checksums } = this.#checker;
+    if (checksums === null) return;
+    if (operation instanceof ReadOperation && checksums.isHopeless(operation.effect)) {
+      this.clients.allowFailure(operation.effect.request);
+    } else if (
+      operation instanceof CopyOperation &&
+      input.kind === 'copyEnded' &&
+      !input.readFailed
+    ) {
+      checksums.afterCopy(operation.effect, operation.effect.source, operation.effect.targets);
+    } else if (operation instanceof TransferOperation && input.kind === 'transferEnded') {
+      const { effect, sectors, contents } = operation;
+      if (input.read === 'ok' && effect.source !== null && effect.targets.length > 0) {
+        checksums.afterTransfer(sectors, contents);
+      }
+    }
   }
 
   #continueAfter(operation: Operation, outcome: IoOutcome, input: Input): void {
@@ -474,6 +514,8 @@ export class SimulatedMirror {
   #recordFailure(operation: Operation): void {
     const isWrite = operation instanceof WriteOperation || operation instanceof FlushOperation;
     if (isWrite) this.#checker.legFailed(operation.target);
+    if (operation instanceof WriteOperation) this.#checker.checksums?.writeFailed(operation.effect);
+    if (operation.name.startsWith('sums')) this.#checker.checksums?.unguardAll();
     if (operation instanceof ReadOperation || operation instanceof WriteOperation) {
       this.clients.allowFailure(operation.effect.request);
     } else if (!BACKGROUND_OPERATIONS.some((kind) => operation instanceof kind)) {
@@ -485,6 +527,7 @@ export class SimulatedMirror {
   #loseCache(leg: LegIndex, lost: readonly CachedSector<number>[], input: Input): void {
     const { legs, syncMap } = this.engine.state;
     for (const { sector } of lost) this.#lostInFlush.add(sector);
+    this.#checker.checksums?.unguardAll();
     const wasPrimary = legs.primary === leg;
     const unfit = union(legs.unflushedLegs, union(syncMap.incompleteLegs, maskOf(leg)));
     const failoverTargets = without(syncMap.onlineLegs, unfit);
@@ -584,6 +627,7 @@ export class SimulatedMirror {
       device.flush(device.flushPoint);
       return storage.stampOf(leg);
     });
+    if (storage.sums?.header) storage.sums.header = { ...storage.sums.header, isOpen: false };
     const logHash = storage.logImage()?.hash ?? null;
     this.#begin(
       new SessionOperation('close', this.#session, ({ stateFile }) =>
@@ -609,6 +653,9 @@ export class SimulatedMirror {
     if (outcome === 'ok')
       this.#checker.sectors.checkAnswer(request, this.clients.bufferOf(request));
     else this.#excuseRead(request);
+    if (event.kind !== 'flush') {
+      this.#checker.checksums?.reply(event, outcome === 'ok', this.clients.bufferOf(request));
+    }
     this.clients.reply(effect, this.#canAnyRequestFail);
     if (effect.outcome === 'ok') this.#checker.afterSuccess(event);
     if (event.kind === 'flush' && effect.outcome === 'ok') this.#lostInFlush.clear();
@@ -627,9 +674,9 @@ function inputForAdmin(event: AdminEvent, regionCount: RegionCount): Input {
       return { kind, throttle: percent === null ? null : { percent } };
     }
     case 'startCheck': {
-      const { kind, repairFrom } = event;
+      const { kind, ...source } = event;
       const range = { next: regionIndex(0), end: regionCount };
-      return { kind, check: { ...range, repairFrom, throttle: null, before: EMPTY_TALLY } };
+      return { kind, check: { ...range, ...source, throttle: null, before: EMPTY_TALLY } };
     }
     default:
       return event;

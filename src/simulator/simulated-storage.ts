@@ -2,6 +2,7 @@
  * Simulates everything that survives the process: the legs, the log, and the records of the session
  * (simulated-records.ts).
  */
+
 import type { ByteRange } from '../byte-ranges.ts';
 import {
   CLEAN_BITS_OFFSET,
@@ -26,12 +27,15 @@ import type { Oracle } from './oracle.ts';
 import type { Scenario } from './scenario.ts';
 import { geometryOf, IMPOSSIBLE_REGION_COUNT } from './scenario.ts';
 import { SimulatedDevice } from './simulated-device.ts';
+import { layoutOf, SimulatedSums } from './simulated-sums.ts';
 
 const BLOCK = byteCount(SECTOR_BYTES);
 /** Fills the unused area between header and bits. */
 const UNUSED_BYTE = 0xa5;
 /** Contents of corrupted sectors; different from all others. */
 const CORRUPT_CONTENT = -1_000_000;
+export const isCorruptContent = (content: number): boolean =>
+  content <= CORRUPT_CONTENT && content > 2 * CORRUPT_CONTENT;
 /** The content of a new file, and of the sectors that a leg has lost. */
 export const HOLE = 0;
 
@@ -78,6 +82,8 @@ export class SimulatedStorage {
   past: readonly PastSession[] = [];
   /** Null for a core log. */
   log: SimulatedDevice<Uint8Array> | null;
+  /** Null: the mirror has no checksums. */
+  sums: SimulatedSums | null = null;
   /** What the next process may find; one of these, after a crash. */
   records: readonly Records[];
   /** The number of uuids and identities that were given out. */
@@ -121,6 +127,8 @@ export class SimulatedStorage {
     const records = [{ definition, stateFile, labels: legs.map(() => null) }];
     const identities = legs.map((_, leg) => identityAt(leg));
     const storage = new SimulatedStorage(scenario, { legs, identities, log, records });
+    const { checksums } = scenario;
+    storage.sums = checksums && new SimulatedSums(layoutOf(scenario, checksums.pageBlocks));
     storage.past = [storage.copyAll()];
     return storage;
   }
@@ -131,6 +139,7 @@ export class SimulatedStorage {
       ...{ legs, log: this.log?.clone() ?? null },
       ...{ identities: this.identities, records: this.records },
     });
+    copy.sums = this.sums?.clone() ?? null;
     copy.#names = this.#names;
     copy.past = this.past;
     copy.isChanged = this.isChanged;
@@ -248,6 +257,17 @@ export class SimulatedStorage {
     return contents.some((bytes) => ((bytes[byte] ?? 0) & bit) !== 0);
   }
 
+  /** As a read of the log shows it. */
+  isCleanOnDisk(region: number): boolean {
+    const { sector, byte, bit } = cleanBitOf(region);
+    return ((this.log?.read(sector)[byte] ?? 0) & bit) !== 0;
+  }
+
+  /** The unit that has a checksum, and that the engine takes for a sector then. */
+  get blockBytes(): number {
+    return this.sums?.layout.blockBytes ?? this.scenario.sectorBytes;
+  }
+
   firstSectorOf(region: number): number {
     return region * this.scenario.sectorsPerRegion;
   }
@@ -298,8 +318,12 @@ export class SimulatedStorage {
   }
 
   /** Corrupts a sector of one leg silently. */
-  corrupt(leg: LegIndex, sector: number, oracle: Oracle): void {
-    const content = CORRUPT_CONTENT - sector * this.legs.length - leg;
+  corrupt(
+    leg: LegIndex,
+    sector: number,
+    oracle: Oracle,
+    content: number = CORRUPT_CONTENT - sector * this.legs.length - leg,
+  ): void {
     this.legs[leg]?.corrupt(sector, content);
     this.allowDifference(sector);
     oracle.corrupt(sector, content);
@@ -313,6 +337,10 @@ export class SimulatedStorage {
   /** True if a sector of `region` was ever corrupted, on any leg. */
   hasCorruptSector(region: number): boolean {
     return this.#sectorsOf(region).some((sector) => this.#corruptSectors.has(sector));
+  }
+
+  wasCorrupted(sector: number): boolean {
+    return this.#corruptSectors.has(sector);
   }
 
   get hasCorruption(): boolean {
@@ -344,7 +372,7 @@ export class SimulatedStorage {
       this.isChanged,
       [...this.#shortLegs.keys()],
     ]);
-    return `${legs} ${this.log?.key(formatNonZeroBytes)} ${records}`;
+    return `${legs} ${this.log?.key(formatNonZeroBytes)} ${records}${this.sums?.key ?? ''}`;
   }
 
   /** The area between header and bits has not been changed. */

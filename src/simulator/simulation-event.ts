@@ -104,12 +104,21 @@ export type SimulationEvent =
   | { readonly kind: 'throttleRecovery'; readonly percent: number | null }
   /** A sector of a leg changes without an error (silent corruption). */
   | { readonly kind: 'rot'; readonly leg: LegIndex; readonly sector: number }
+  /** The leg has lost the last write of a sector without an error; it has written it to `to` instead. */
+  | {
+      readonly kind: 'misdirect';
+      readonly leg: LegIndex;
+      readonly sector: number;
+      readonly to: number | null;
+    }
+  /** A sector of the file of the checksums is damaged. */
+  | { readonly kind: 'tearSums'; readonly luck: number }
   /** A sector of a leg cannot be read until it is written. */
   | { readonly kind: 'spoil'; readonly leg: LegIndex; readonly sector: number }
   /** The administrator gives up the bytes that are named as unreadable. */
   | { readonly kind: 'acceptLoss' }
-  /** Checks all regions; those that differ are copied from `repairFrom`. */
-  | { readonly kind: 'startCheck'; readonly repairFrom: LegIndex | null }
+  /** Checks all regions; those that differ are copied from `repairFrom`. `repairs`: see `CheckRequest`. */
+  | { readonly kind: 'startCheck'; readonly repairFrom: LegIndex | null; readonly repairs?: true }
   | { readonly kind: 'stopCheck' }
   | { readonly kind: 'stop' }
   | { readonly kind: 'crash'; readonly luck: CrashLuck };

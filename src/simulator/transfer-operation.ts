@@ -1,11 +1,14 @@
 /** Simulates one transfer of a salvage: a read from one leg, then writes to others. */
+
 import type { Effect } from '../engine/effect.ts';
 import type { Input, IoOutcome, SectorRead } from '../engine/input.ts';
 import type { LegMask } from '../engine/leg-mask.ts';
 import { has, maskOfLegs, NO_LEGS } from '../engine/leg-mask.ts';
+import { matchSums } from '../sums.ts';
 import type { LegIndex } from '../units.ts';
 import type { Operation, SectorFilter } from './operations.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
+import { sumsOf } from './simulated-sums.ts';
 
 /** The content of the zeroes that replace a lost sector. No client may read it. */
 export const LOST_CONTENT = -2_000_000;
@@ -30,6 +33,11 @@ export class TransferOperation implements Operation {
     this.sectors = storage.sectorsIn(effect);
     this.#storage = storage;
     this.#refused = fenced;
+  }
+
+  /** What was read; nothing if that has failed. */
+  get contents(): readonly number[] {
+    return this.#contents;
   }
 
   get key(): string {
@@ -66,13 +74,15 @@ export class TransferOperation implements Operation {
   }
 
   #readSource(): SectorRead {
-    const { source } = this.effect;
+    const { source, sums } = this.effect;
     const storage = this.#storage;
     if (source !== null && (has(this.#refused, source) || storage.isShort(source))) return 'failed';
     if (source !== null && storage.hasBadSector(source, this.effect)) return 'unreadable';
-    this.#contents = this.sectors.map((sector) =>
+    const contents = this.sectors.map((sector) =>
       source === null ? LOST_CONTENT : (storage.legs[source]?.read(sector) ?? 0),
     );
+    if (sums !== null && !matchSums(sums, sumsOf(storage.scenario, contents))) return 'damaged';
+    this.#contents = contents;
     return 'ok';
   }
 

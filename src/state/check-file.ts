@@ -7,13 +7,14 @@
  * later version.
  */
 
+import { endOf } from '../byte-ranges.ts';
 import { MirrorError } from '../errors.ts';
 import { FORMATS, versioned } from '../formats.ts';
 import { RegionGeometry } from '../region-geometry.ts';
 import { isOfLaterVersion, readJsonFile } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 import { checkPath } from './paths.ts';
-import type { CheckFinding, CheckReport } from './schema/check-report.ts';
+import type { CheckFinding, CheckReport, Damage } from './schema/check-report.ts';
 import { checkReport } from './schema/check-report.ts';
 import type { MirrorDefinition } from './schema/definition.ts';
 import { replaceFile } from './write-file.ts';
@@ -68,6 +69,7 @@ function adaptReport(report: CheckReport, definition: MirrorDefinition): CheckRe
     state: stateAfterChange(report, legs),
     repairFrom: source < 0 ? null : source,
     findings: report.findings.flatMap((finding) => adaptFinding(finding, indexOf, regionCount)),
+    damage: report.damage?.flatMap((damage) => adaptDamage(damage, indexOf, sizeBytes)),
     differing: cutRuns(report.differing, regionCount),
   };
 }
@@ -90,6 +92,18 @@ function adaptFinding(
     .map(({ leg, sha256 }) => ({ leg: indexOf(leg), sha256 }))
     .filter(({ leg }) => leg >= 0);
   return finding.region < regionCount && hashes.length > 1 ? [{ ...finding, hashes }] : [];
+}
+
+/** Empty if it is beyond the end, or its legs are gone. */
+function adaptDamage(
+  damage: Damage,
+  indexOf: (leg: number) => number,
+  sizeBytes: number,
+): Damage[] {
+  const [legs = [], rightLegs = []] = [damage.legs, damage.rightLegs].map((some) =>
+    some.map(indexOf).filter((leg) => leg >= 0),
+  );
+  return legs.length > 0 && endOf(damage) <= sizeBytes ? [{ ...damage, legs, rightLegs }] : [];
 }
 
 function cutRuns(runs: readonly number[], regionCount: number): number[] {

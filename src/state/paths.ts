@@ -15,6 +15,7 @@
  *   STATE_DIR/NAME.check        report of the last check
  *   STATE_DIR/NAME.health       the last alert, and whether the mirror should be active
  *   STATE_DIR/NAME.absent       for how long legs have been out
+ *   STATE_DIR/NAME.sums         checksums
  *   STATE_DIR/NAME.history      earlier states of the dirty log
  *   STATE_DIR/NAME.messages     output of processes in the background
  *
@@ -118,6 +119,8 @@ export const healthPath = ({ stateDir }: StatePaths, name: string): string =>
   path.join(stateDir, `${name}.health`);
 export const absencePath = ({ stateDir }: StatePaths, name: string): string =>
   path.join(stateDir, `${name}.absent`);
+export const sumsPath = ({ stateDir }: StatePaths, name: string): string =>
+  path.join(stateDir, `${name}.sums`);
 export const controlSocketPath = ({ runtimeDir }: StatePaths, name: string) =>
   path.join(runtimeDir, `${name}.control`);
 export const waitingSocketPath = ({ runtimeDir }: StatePaths, name: string) =>
@@ -134,6 +137,7 @@ export function recordPaths(paths: StatePaths, name: string): string[] {
     historyPath,
     eventsPath,
     checkPath,
+    sumsPath,
     healthPath,
     absencePath,
     stateFilePath,

@@ -4,6 +4,7 @@
  *
  * Each `prepare…` plans and changes nothing, so a dry run is the same call without its last step.
  */
+
 import type { ChangePlan, ChangeRequest } from '../control/protocol/change-plan.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
 import type { NodeStatus, Standby } from '../control/protocol/mirror-status.ts';
@@ -12,6 +13,7 @@ import type { ActivationWait } from '../daemon/activation-wait.ts';
 import type { Tenure } from '../daemon/tenure.ts';
 import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
 import type { Verdict } from '../engine/activation/judge-leg.ts';
+import type { SumDirectory } from '../engine/checksums/sum-directory.ts';
 import type { MirrorError, Result } from '../errors.ts';
 import type { ContentLoss } from '../legs/examine-legs.ts';
 import type { EventFile } from '../state/event-file.ts';
@@ -67,6 +69,8 @@ export interface MirrorFacts {
   readonly primary: number | null;
   readonly nodes: readonly NodeStatus[];
   readonly standbys?: readonly Standby[];
+  /** The checksums that the activation will keep; null: none. Absent if there can be none. */
+  readSums?(): SumDirectory | null;
   /** Tells the regions that the activation will not copy. Throws the error of `plan`. */
   readCleanRegions(): (region: number) => boolean;
 }

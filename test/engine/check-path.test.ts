@@ -233,7 +233,8 @@ describe('a mismatch', () => {
   });
 
   test('stays recorded while the region is in sync on several legs', () => {
-    const mirror = checked({ end: 1 }, { legs: 3 }).endCompare(0, 'abb').write(1, 0, 512);
+    const mirror = checked({ end: 1 }, { legs: 3 }).endCompare(0, 'abc');
+    mirror.endSurvey(0, 'abc').endCompare(0, 'abc').write(1, 0, 512);
     mirror.end('write 1 leg 2', 'failed').end('write 1');
     expect(mirror.engine.state.differing.count).toBe(1);
   });

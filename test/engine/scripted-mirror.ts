@@ -164,6 +164,15 @@ export class ScriptedMirror {
     });
   }
 
+  /** Completes a survey in which the legs differ in the first block, as for `endCompare`. */
+  endSurvey(region: number, contents: string): this {
+    assert(this.#inFlight.delete(`survey ${region}`));
+    const equal = Map.groupBy([...contents].keys(), (leg) => contents.charCodeAt(leg));
+    const versions = [...equal].map(([sum, legs]) => ({ sum, legs: legs.map(legIndex) }));
+    const survey = { unreadable: [], sums: [0], differences: [{ block: 0, versions }] };
+    return this.feed({ kind: 'surveyEnded', region: regionIndex(region), survey });
+  }
+
   /** Completes a copy that failed to read or write. */
   endCopy(region: number, ending: { readFailed?: boolean; failedTargets?: number[] }): this {
     assert(this.#inFlight.delete(`copy ${region}`));
@@ -245,6 +254,8 @@ function formatEffect(effect: Effect): string {
       return formatTransfer(effect);
     case 'compareRegion':
       return `compare ${effect.region}: ${effect.legs.join()}`;
+    case 'surveyLegs':
+      return `survey ${effect.region}: ${effect.legs.join()}`;
     case 'restoreLeg':
       return `restore leg ${effect.leg}`;
     case 'reply':
@@ -280,7 +291,7 @@ function formatEvent(event: MirrorEvent): string {
 /** The name of the operation that an effect starts, or null. */
 function nameOf(line: string): string | null {
   if (/^(reply|event|stopped)/.test(line)) return null;
-  return /^(log|state|(copy|compare|transfer) \d+)/.exec(line)?.[0] ?? line;
+  return /^(log|state|(copy|compare|transfer|survey) \d+)/.exec(line)?.[0] ?? line;
 }
 
 function endOf(effect: Effect, outcome: IoOutcome, tookMs?: number): Input {

@@ -1,10 +1,12 @@
 /** Chooses the bytes whose owners `check`, `why` and `recovery skip` name. */
+
 import type { ByteRange, ByteRanges } from '../../byte-ranges.ts';
-import { commonBytes } from '../../byte-ranges.ts';
+import { commonBytes, joinRanges, overlaps } from '../../byte-ranges.ts';
 import { MirrorError } from '../../errors.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import type { OwnerOptions } from '../../owners/find-owners.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
+import { describeDamage } from '../output/format-check.ts';
 import type { ByteGroup } from '../output/print-owners.ts';
 
 export function unreadableBytes(ranges: ByteRanges): ByteGroup {
@@ -17,9 +19,14 @@ export async function checkedBytes(
   report: CheckReport | null,
 ): Promise<ByteGroup[]> {
   const status = await mirror.status().catch(asUnknown);
+  const damage = report === null ? [] : describeDamage(mirror.name, report);
+  const damaged = joinRanges(report?.damage ?? []);
   const mismatches = (isRepaired: boolean): ByteRanges =>
-    (report?.findings ?? []).filter(({ repaired }) => repaired === isRepaired);
+    (report?.findings ?? []).filter(
+      (one) => one.repaired === isRepaired && !overlaps(damaged, one),
+    );
   return [
+    ...damage.map(({ title, ranges }) => ({ title, ranges, isAnswer: true })),
     unreadableBytes(status?.unreadableRanges ?? []),
     { title: 'the lost bytes belong to:', ranges: status?.lostRanges ?? [] },
     { title: 'the bytes that differ belong to:', ranges: mismatches(false) },

@@ -1,5 +1,6 @@
 /** `mirrorctl check NAME`: compares the legs region by region, and shows progress and result. */
 
+import { isRepair } from '../../daemon/check/check-recorder.ts';
 import { parseRanges } from '../../dirty-log/inspect/region-ranges.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
@@ -34,7 +35,9 @@ import { ByteRate, PROGRESS_FLAG, Progress } from '../output/progress.ts';
 export const command: Command = {
   args: [MIRROR],
   flags: {
-    repair: { help: 'copy regions that differ from the leg given with --from' },
+    repair: {
+      help: 'repair what differs, from the leg given with --from, or else as checksums or most legs say',
+    },
     from: {
       metavar: 'LEG',
       help: 'with --repair: the correct leg, path or index; it becomes the primary',
@@ -71,13 +74,15 @@ export const command: Command = {
   ],
   notes: [
     'Clients can use the mirror during a check; only writes to the region that is being compared wait. Recovery and clients have priority. Regions that are out of sync are skipped.',
-    'A check cannot know which leg is correct, so it changes nothing unless you name that leg with --repair --from. The leg becomes the primary, and recovery copies the regions that differ. Until then they are read only from the primary.',
+    'With checksums, a check of an active mirror heals damaged blocks, and computes the checksums that are missing. Without them three or more legs vote: reads avoid the outvoted leg, and --repair overwrites its blocks.',
+    'Otherwise a check cannot know which leg is correct, so it changes nothing unless you name that leg with --repair --from. That overrules checksums and votes. The leg becomes the primary, and recovery copies the regions that differ. Until then they are read only from the primary.',
     'The result names the partitions that hold mismatches, unreadable and lost bytes; for ext2, ext3 and ext4 also the files, if debugfs is installed.',
     'Ctrl-C pauses a check, and --resume continues it. After a crash or a deactivation it continues at the next activation. A repair requires an active mirror.',
   ],
   exitCodes: {
     [EXIT.ok]: 'no differences',
-    [EXIT.findings]: 'the legs differ, or a leg is missing, offline or could not be read',
+    [EXIT.findings]:
+      'the legs differ or have differed, a block is damaged, or a leg is missing, offline or could not be read',
   },
 
   async run(environment, input, flags): Promise<ExitCode> {
@@ -86,31 +91,39 @@ export const command: Command = {
     const { definition, isActive } = check;
     const action = actionFrom(flags);
     if (action !== null) return control(environment, mirror, check, flags, action);
-    if (flags.has('list')) {
-      // A script would take the list for the result of a repair.
-      const repair = ['repair', 'from'].find((flag) => flags.has(flag));
-      if (repair !== undefined) throw conflict('--list', `--${repair}`);
-      warnWithoutEffect(environment, 'check --list', flags, definition);
-      const report = await check.lastReport();
-      await print(environment, mirror, report, flags);
-      return report.differing.length > 0 ? EXIT.findings : EXIT.ok;
-    }
-    const request = requestFrom(environment, definition, flags);
-    if (request.repairFrom !== null) check.requireActive(`cannot repair ${definition.name}: it`);
+    if (flags.has('list')) return list(environment, mirror, check, flags);
+    const request = requestFrom(environment, check, flags);
+    if (isRepair(request)) check.requireActive(`cannot repair ${definition.name}: it`);
     if (flags.has('no-wait')) check.requireActive(`--no-wait: ${definition.name}`);
     if (flags.has('dry-run')) {
       // Throws if the legs need a daemon, and no machine has one.
       if (isActive) await check.currentReport();
-      environment.print(`${formatCheckPlan(definition, request, isActive)}\n`);
+      environment.print(`${formatCheckPlan(check, request)}\n`);
       return EXIT.ok;
     }
-    if (request.repairFrom !== null) {
+    if (isRepair(request)) {
       await confirmLoss(environment, flags, formatRepairLoss(definition, request));
     }
     await check.start(request);
     return follow(environment, mirror, check, flags);
   },
 };
+
+async function list(
+  environment: Environment,
+  mirror: Mirror,
+  check: MirrorCheck,
+  flags: Flags,
+): Promise<ExitCode> {
+  // A script would take the list for the result of a repair.
+  const repair = ['repair', 'from'].find((flag) => flags.has(flag));
+  if (repair !== undefined) throw conflict('--list', `--${repair}`);
+  warnWithoutEffect(environment, 'check --list', flags, check.definition);
+  const report = await check.lastReport();
+  await print(environment, mirror, report, flags);
+  const isDamaged = report.damage?.some(({ legs, repaired }) => legs.length > 0 && !repaired);
+  return report.differing.length > 0 || isDamaged ? EXIT.findings : EXIT.ok;
+}
 
 const ACTIONS = { pause: 'pauseCheck', resume: 'resumeCheck', stop: 'stopCheck' } as const;
 const RESULTS = { pauseCheck: 'paused', resumeCheck: 'resumed', stopCheck: 'canceled' } as const;
@@ -154,11 +167,8 @@ export function formatCheckControl(
   return `check of ${name} ${dryRun ? 'would be' : 'is'} ${RESULTS[ask]}${where}`;
 }
 
-function requestFrom(
-  environment: Environment,
-  definition: MirrorDefinition,
-  flags: Flags,
-): StartCheck {
+function requestFrom(environment: Environment, check: MirrorCheck, flags: Flags): StartCheck {
+  const { definition } = check;
   const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
   const range = flags.value('regions');
   const [span, ...others] = parseRanges(range ?? `0-${regionCount - 1}`, regionCount);
@@ -166,7 +176,8 @@ function requestFrom(
     throw invalidFlag('regions', range ?? '', 'use a single range');
   }
   const from = flags.value('from');
-  if (flags.has('repair') !== (from !== null)) {
+  const repairs = (flags.has('repair') && from === null && check.canJudge) || undefined;
+  if (flags.has('repair') !== (from !== null) && !repairs) {
     const missing = from === null ? '--from' : '--repair';
     throw usageError(`missing ${missing}`, 'use --repair --from LEG, where LEG is the correct leg');
   }
@@ -176,23 +187,23 @@ function requestFrom(
     first: span.first,
     end: span.first + span.count,
     repairFrom: from === null ? null : findLeg(definition, from, environment.cwd),
+    repairs,
     throttle: limit === null ? null : parseThrottle(limit),
     anew: flags.has('restart'),
   };
 }
 
 export function formatCheckPlan(
-  definition: MirrorDefinition,
+  { definition, isActive, hasChecksums: heals }: MirrorCheck,
   request: StartCheck,
-  isActive: boolean,
 ): string {
   const { first, end, repairFrom } = request;
   const amount = `${formatRegions(end - first)} (${formatBytes((end - first) * definition.regionSizeBytes)})`;
   const how = isActive ? '' : ', while the mirror is inactive';
-  const then =
-    repairFrom === null
-      ? 'nothing would be changed'
-      : `differences would be repaired from ${definition.legs[repairFrom]?.path}`;
+  const source =
+    repairFrom === null ? 'the legs that are right' : definition.legs[repairFrom]?.path;
+  const unasked = heals && isActive ? 'damaged blocks would be healed' : 'nothing would be changed';
+  const then = isRepair(request) ? `differences would be repaired from ${source}` : unasked;
   return `${definition.name}: ${amount} of ${definition.legs.length} legs would be compared${how}; ${then}`;
 }
 
@@ -200,7 +211,10 @@ export function formatRepairLoss(
   definition: MirrorDefinition,
   { repairFrom, first, end }: StartCheck,
 ): string {
-  const source = definition.legs[repairFrom ?? 0]?.path;
+  if (repairFrom === null) {
+    return `in regions ${first} to ${end - 1}, blocks that fail their checksums or are outvoted are overwritten`;
+  }
+  const source = definition.legs[repairFrom]?.path;
   const others = definition.legs.filter((_, leg) => leg !== repairFrom).map(({ path }) => path);
   return `where the legs differ in regions ${first} to ${end - 1}, the data of ${others.join(', ')} is overwritten with that of ${source}`;
 }
@@ -277,5 +291,6 @@ async function print(
   const answer = { document: { name, ...report }, lines: formatCheck(name, report) };
   const groups = await checkedBytes(mirror, report);
   const interruption = environment.interruption();
-  await printWithOwners(environment, flags, mirror, answer, groups, { interruption });
+  const avoid = (report.damage ?? []).flatMap(({ legs, repaired }) => (repaired ? [] : legs));
+  await printWithOwners(environment, flags, mirror, answer, groups, { interruption, avoid });
 }

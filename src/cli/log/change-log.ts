@@ -12,11 +12,14 @@ import path from 'node:path';
 import { scanLog } from '../../dirty-log/inspect/log-dump.ts';
 import type { LogExcerpt } from '../../dirty-log/inspect/log-excerpt.ts';
 import { NO_FACTS } from '../../dirty-log/inspect/log-excerpt.ts';
-import { MirrorError } from '../../errors.ts';
+import { attempt, MirrorError } from '../../errors.ts';
+import type { SumsOfLog } from '../../mirror/inactive-sums.ts';
+import { findSumsOfLog } from '../../mirror/inactive-sums.ts';
 import { quoted } from '../../printable.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
 import { byteCount } from '../../units.ts';
+import { ownPathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Environment } from '../environment.ts';
@@ -59,10 +62,11 @@ export async function changeLog(
   const stretches = changedStretches(change);
   const changedBytes = stretches.reduce((sum, { length }) => sum + length, 0);
   const nothing = { backup: null, undo: null, dryRun: flags.has('dry-run') };
+  const sums = stretches.length === 0 ? null : findSums(environment, flags, change.place);
   const plan = {
     schema: LOG_CHANGE_SCHEMA,
     path: change.place.shown,
-    steps: change.steps,
+    steps: [...change.steps, ...(sums ? [`discard the checksums of ${sums.name}`] : [])],
   } as const;
   if (stretches.length === 0 || flags.has('dry-run')) {
     // Throws LOG_LOCKED, as the change would.
@@ -77,9 +81,15 @@ export async function changeLog(
   if (!flags.has('json'))
     for (const line of planLines(plan.steps)) environment.printError(`${line}\n`);
   await confirmLoss(environment, flags, change.loss);
-  const backup = apply(environment, change, stretches);
+  const backup = apply(environment, change, stretches, sums);
   const undo = `mirrorctl log restore ${quoted(backup)} ${quoted(placeWord(change.place))} --yes`;
   print(environment, flags, { ...plan, changedBytes, backup, undo, dryRun: false });
+}
+
+/** Null also without a state directory, which the command does not need otherwise. */
+function findSums(environment: Environment, flags: Flags, place: LogPlace): SumsOfLog | null {
+  const found = attempt(() => findSumsOfLog(ownPathsFor(environment, flags), place.path));
+  return found.ok ? found.value : null;
 }
 
 const BLOCK_BYTES = 512;
@@ -110,6 +120,7 @@ function apply(
   environment: Environment,
   change: LogChange,
   stretches: readonly ChangedStretch[],
+  sums: SumsOfLog | null,
 ): string {
   const { place, excerpt, bytes } = change;
   const devices = openLog(change, 'write');
@@ -117,6 +128,7 @@ function apply(
     for (const { fd } of devices) {
       refuseIfChanged(fd, place, excerpt.bytes);
       const backup = writeBackup(environment, change);
+      sums?.discard();
       writeStretches(fd, place, bytes, stretches);
       return backup;
     }

@@ -8,6 +8,8 @@
  * The columns of the legs show the first digits of the SHA-256 of these bytes.
  */
 
+import type { DamageGroup } from '../../daemon/status/damage-problem.ts';
+import { actionForDamage, formatDamage, groupDamage } from '../../daemon/status/damage-problem.ts';
 import { shortName } from '../../legs/leg-address.ts';
 import { printable } from '../../printable.ts';
 import { formatBytes, formatDuration, formatRate, formatRegions } from '../../sizes.ts';
@@ -21,6 +23,17 @@ const HASH_DIGITS = 12;
 
 export function formatCheck(name: string, report: CheckReport): string[] {
   return [`${name}: ${summaryOf(report)}`, ...findingLines(report), ...remarkLines(name, report)];
+}
+
+/** A line for each kind of damage, with its bytes. */
+export function describeDamage(
+  name: string,
+  report: CheckReport,
+): (DamageGroup & { readonly title: string })[] {
+  const names = report.legs.map(shortName);
+  return groupDamage(report.damage ?? []).map((group) => {
+    return { ...group, title: printable(`${name}: ${formatDamage(group, names)}`) };
+  });
 }
 
 /**
@@ -53,7 +66,13 @@ function summaryOf(report: CheckReport): string {
   const seconds = (Date.parse(updatedAt) - Date.parse(startedAt)) / 1000;
   const took = `compared in ${formatDuration(Math.max(0, seconds))}`;
   const reached = state === 'finished' ? '' : `, ${state} at region ${next}`;
-  return `${amount} ${took}${reached}: ${formatResult(tally.compared, tally.different, tally.unreadable)}`;
+  const isHealed =
+    report.damage !== undefined && tally.different > 0 && countMismatches(report) === 0;
+  const result =
+    isHealed && tally.unreadable === 0
+      ? `the legs differed in ${formatRegions(tally.different)}`
+      : formatResult(tally.compared, tally.different, tally.unreadable);
+  return `${amount} ${took}${reached}: ${result}`;
 }
 
 function formatResult(compared: number, different: number, unreadable: number): string {
@@ -84,7 +103,11 @@ function findingRow(finding: CheckFinding, legCount: number, source: string): st
 
 function remarkLines(name: string, report: CheckReport): string[] {
   const { tally, findings, legs } = report;
-  if (legs.length === 1) return [`${name} has ${formatOneLeg(name)}`];
+  const left = (report.damage ?? []).filter((one) => !one.repaired && one.legs.length > 0);
+  const hasRightLeg = left.some(({ rightLegs }) => rightLegs.length > 0);
+  const ofDamage = left.length === 0 ? [] : [actionForDamage(name, hasRightLeg)];
+  if (legs.length === 1)
+    return tally.compared === 0 ? [`${name} has ${formatOneLeg(name)}`] : ofDamage;
   const mismatches = countMismatches(report);
   const unlisted = mismatches - findings.filter(({ repaired }) => !repaired).length;
   return [
@@ -101,7 +124,8 @@ function remarkLines(name: string, report: CheckReport): string[] {
     ...(unlisted > 0
       ? [`mismatches of earlier checks, not listed: ${formatRegions(unlisted)}`]
       : []),
-    ...(mismatches > 0
+    ...ofDamage,
+    ...(mismatches > 0 && left.length === 0
       ? [`nothing was changed; to repair: mirrorctl check ${name} --repair --from LEG`]
       : []),
   ];

@@ -72,6 +72,16 @@ function mirrorMetrics(mirrors: readonly ObservedStatus[]): Metric[] {
       return unreadableRanges && bytesIn(unreadableRanges);
     }),
     metric('lost_bytes', 'Bytes that were given up', ({ lostRanges }) => bytesIn(lostRanges)),
+    metric(
+      'checksummed_bytes',
+      'Bytes that have a checksum',
+      ({ checksums }) => checksums?.coveredBytes ?? null,
+    ),
+    metric(
+      'healed_blocks_total',
+      'Damaged blocks that were rewritten',
+      ({ checksums }) => checksums?.healedBlocks ?? null,
+    ),
     metric('log_alive', '1 if the dirty log works', ({ log }) => log.letter === 'A'),
     metric(
       'last_check_age_seconds',
@@ -119,6 +129,11 @@ function legMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
       name: 'leg_out_of_sync_regions',
       help: 'Regions in which the leg is out of sync',
       samples: samples(({ outOfSyncRegions }) => [[{}, outOfSyncRegions]]),
+    },
+    {
+      name: 'leg_checksum_errors_total',
+      help: 'Blocks of the leg that have failed their checksums',
+      samples: samples(({ checksumErrors }) => [[{}, checksumErrors]]),
     },
     {
       name: 'leg_errors_total',

@@ -42,6 +42,20 @@ import { tableLines } from './text-layout.ts';
 
 const LABEL_WIDTH = 'recovery'.length;
 
+function progressLines(status: ObservedStatus): string[] {
+  return [
+    ...(status.recovery.active || status.recovery.paused
+      ? [labelled('recovery', formatRecovery(status))]
+      : []),
+    ...(status.check === null
+      ? []
+      : [labelled('check', formatCheckStatus(status.check, status.mismatchedRegions))]),
+    ...(status.checkSchedule === null
+      ? []
+      : [labelled('checked', formatSchedule(status.checkSchedule))]),
+  ];
+}
+
 export function formatStatus(status: ObservedStatus): string[] {
   const { attention } = status;
   const nodes = formatNodes(status);
@@ -52,17 +66,12 @@ export function formatStatus(status: ObservedStatus): string[] {
     ...(attention.action === '' ? [] : [labelled('action', attention.action)]),
     ...waitingLines(status),
     ...absenceLines(status),
-    ...(status.recovery.active || status.recovery.paused
-      ? [labelled('recovery', formatRecovery(status))]
-      : []),
-    ...(status.check === null
-      ? []
-      : [labelled('check', formatCheckStatus(status.check, status.mismatchedRegions))]),
-    ...(status.checkSchedule === null
-      ? []
-      : [labelled('checked', formatSchedule(status.checkSchedule))]),
+    ...progressLines(status),
     labelled('size', formatBytes(status.sizeBytes)),
-    ...legLines(status.legs),
+    ...(status.checksums === null
+      ? []
+      : [labelled('sums', formatChecksums(status.checksums, status.sizeBytes))]),
+    ...legLines(status.legs, status.checksums !== null),
     ...(status.legs.length === 1 ? [labelled('note', formatOneLeg(status.name))] : []),
     ...status.legs.flatMap(({ index, connection }) =>
       connection === null
@@ -146,17 +155,32 @@ export function formatThrottle(
     : formatRate(throttle.bytesPerSecond);
 }
 
-function legLines(legs: readonly LegStatus[]): string[] {
+function formatChecksums(
+  checksums: NonNullable<MirrorStatus['checksums']>,
+  sizeBytes: number,
+): string {
+  const { coveredBytes, healedBlocks, outdatedBlocks, healingStopped } = checksums;
+  return [
+    `checksums cover ${formatShare(coveredBytes, sizeBytes)}`,
+    ...(healedBlocks ? [`healed blocks: ${formatCount(healedBlocks)}`] : []),
+    ...(outdatedBlocks ? [`outdated sums: ${formatCount(outdatedBlocks)}`] : []),
+    ...(healingStopped ? ['healing has stopped'] : []),
+  ].join(', ');
+}
+
+function legLines(legs: readonly LegStatus[], hasChecksums: boolean): string[] {
   const count = (errors: number | null) => (errors === null ? '-' : String(errors));
   const rows = legs.map((leg) => [
     String(leg.index),
     printable(leg.offsetBytes === 0 ? leg.path : `${leg.path}@${leg.offsetBytes}`),
     leg.state,
     ...[leg.readErrors, leg.writeErrors, leg.syncErrors, leg.flushErrors].map(count),
+    ...(hasChecksums ? [count(leg.checksumErrors)] : []),
     [...(leg.primary ? ['primary'] : []), ...(leg.slow ? ['slow'] : [])].join(', '),
   ]);
-  const head = ['INDEX', 'LEG', 'STATE', 'READ', 'WRITE', 'SYNC', 'FLUSH', ''];
-  const numbers = ['right', 'right', 'right', 'right'] as const;
+  const errors = ['READ', 'WRITE', 'SYNC', 'FLUSH', ...(hasChecksums ? ['CKSUM'] : [])];
+  const head = ['INDEX', 'LEG', 'STATE', ...errors, ''];
+  const numbers = errors.map(() => 'right' as const);
   const lines = tableLines([head, ...rows], ['left', 'left', 'left', ...numbers, 'left']);
   return lines.map((line, index) =>
     index === 0

@@ -11,6 +11,8 @@ export interface ByteGroup {
   /** Printed above the owners, if any are known. */
   readonly title: string;
   readonly ranges: readonly ByteRange[];
+  /** The title is a part of the answer, so it is always printed. */
+  readonly isAnswer?: boolean;
 }
 
 /** The lines of the answer are printed before the search, which may take seconds. */
@@ -43,10 +45,10 @@ export async function describeOwners(
   const wanted = groups.flatMap(({ ranges }) => ranges);
   const { ranges: owners, notes } = await findOwners(mirror, wanted, options);
   let end = 0;
-  const lines = groups.flatMap(({ title, ranges }) => {
+  const lines = groups.flatMap(({ title, ranges, isAnswer }) => {
     end += ranges.length;
     const named = formatOwners({ ranges: owners.slice(end - ranges.length, end), notes: [] });
-    return named.length === 0 ? [] : [title, ...named.map((line) => `    ${line}`)];
+    return named.length === 0 && !isAnswer ? [] : [title, ...named.map((line) => `    ${line}`)];
   });
   return {
     keys: { owners, ownerNotes: notes },

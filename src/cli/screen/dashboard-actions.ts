@@ -213,11 +213,12 @@ async function startCheck(mirror: Mirror, repairFrom: number | null): Promise<Pl
     first: 0,
     end,
     repairFrom,
+    repairs: undefined,
     throttle: null,
     anew: false,
   };
   return {
-    lines: [formatCheckPlan(definition, request, true)],
+    lines: [formatCheckPlan(check, request)],
     apply: async (confirm) => {
       if (repairFrom !== null) await confirm(formatRepairLoss(definition, request));
       await check.start(request);

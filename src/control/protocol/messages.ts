@@ -89,6 +89,8 @@ const controlRequest = tagged('ask', {
     end: count,
     /** Index of the leg from which mismatches are repaired; null: report only. */
     repairFrom: nullable(count),
+    /** See `CheckReport`. */
+    repairs: optional(flag),
     throttle,
     /** Do not continue an unfinished check of the same kind. */
     anew: flag,

@@ -95,6 +95,10 @@ const legStatus = converted(
     writeErrors: maybeCount,
     syncErrors: maybeCount,
     flushErrors: maybeCount,
+    /** Blocks that have failed their checksums; also null without checksums. */
+    checksumErrors: newCount,
+    /** Bytes that fail their checksums or were outvoted, and are not repaired. */
+    damagedRanges: withDefault(byteRanges, []),
     /** Regions in which the leg is out of sync. */
     outOfSyncRegions: newCount,
     /** It answers reads much later than another leg. Null: inactive, or an older daemon. */
@@ -142,6 +146,18 @@ const recoveryStatus = object({
   bytesPerSecond: maybeAmount,
   etaSeconds: maybeAmount,
   throttle,
+});
+
+/** The counts are those of this session. */
+const checksumStatus = object({
+  /** The bytes of the mirror that have a checksum. */
+  coveredBytes: count,
+  healedBlocks: maybeCount,
+  /** Blocks whose checksum was given up, because legs agreed against it. */
+  outdatedBlocks: maybeCount,
+  healingStopped: flag,
+  /** Why the checksums cannot be used or stored; null: they can. */
+  problem: nullable(text),
 });
 
 const ioName = oneOf('fs', 'uring');
@@ -241,6 +257,10 @@ export const mirrorStatus = object({
   unreadableRanges: withDefault(nullable(byteRanges), null),
   /** Bytes that were given up. Reads fail until they are written. */
   lostRanges: withDefault(byteRanges, []),
+  /** Null: they are off, or the daemon is older than this key. */
+  checksums: withDefault(nullable(checksumStatus), null),
+  /** The latest regions in which blocks were healed or repaired by vote, in this session. */
+  healedRanges: withDefault(byteRanges, []),
   /** NBD URIs. */
   exports: listOf(text),
   /** The NBD clients that use the mirror, one for each connection; null: unknown. */

@@ -19,7 +19,7 @@ import { expected, MirrorError } from '../../errors.ts';
 import type { CheckFile } from '../../state/check-file.ts';
 import { readCheckFile, refuseLaterReport, writeCheckReport } from '../../state/check-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
-import type { CheckReport } from '../../state/schema/check-report.ts';
+import type { CheckReport, Damage } from '../../state/schema/check-report.ts';
 import { isComplete } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
@@ -27,7 +27,7 @@ import type { Notice } from '../events/event-text.ts';
 import { formatEvent, notice } from '../events/event-text.ts';
 import type { EngineCommand, EngineSnapshot } from '../worker/worker-messages.ts';
 import type { CheckOptions } from './check-recorder.ts';
-import { CheckRecorder, isUnfinished, REPORT_EVERY_MS } from './check-recorder.ts';
+import { CheckRecorder, isRepair, isUnfinished, REPORT_EVERY_MS } from './check-recorder.ts';
 
 /** Events of each kind per check. All mismatches are in the report. */
 const EVENTS_MAX = 16;
@@ -80,6 +80,11 @@ export class ActiveCheck {
     return this.report === null ? this.#file.error : null;
   }
 
+  /** What reads must avoid. */
+  get unrepaired(): readonly Damage[] {
+    return (this.report?.damage ?? []).filter((one) => !one.repaired && one.rightLegs.length > 0);
+  }
+
   /** The report with the position of the engine. */
   reportAt({ check }: EngineSnapshot): CheckReport | null {
     if (this.#isRunning && check.phase === 'running') {
@@ -92,8 +97,8 @@ export class ActiveCheck {
   /** False for a repair, and with a log in etcd, in which a check claims regions. */
   onlyReads(request: CheckRequest): boolean {
     if (this.#host.definition.log.type === 'etcd') return false;
-    if (request.ask === 'startCheck') return request.repairFrom === null;
-    return request.ask !== 'resumeCheck' || (this.report?.repairFrom ?? null) === null;
+    if (request.ask === 'startCheck') return !isRepair(request);
+    return request.ask !== 'resumeCheck' || this.report === null || !isRepair(this.report);
   }
 
   /** Continues a check that was running when the last session ended. */
@@ -150,6 +155,10 @@ export class ActiveCheck {
 
   /** Updates the report. Returns null if the event is one of too many. */
   handleEvent(event: MirrorEvent, failure: string | null): Notice | null {
+    if (event.event === 'damage') {
+      if (event.isOfCheck) this.#recorder.addDamage(event.damage);
+      return null;
+    }
     if (event.event === 'mismatch') {
       const { region, repairs: repaired, difference } = event;
       this.#recorder.add({ region, repaired, ...difference });
@@ -208,7 +217,7 @@ export class ActiveCheck {
 
   async #start(options: CheckOptions): Promise<void> {
     this.#refuseSource(options.repairFrom);
-    const { next, end, repairFrom, throttle, tally } = this.#recorder.begin(options);
+    const { next, end, repairFrom, repairs, throttle, tally } = this.#recorder.begin(options);
     this.#stateAfterStop = 'running';
     this.#isRunning = true;
     this.#wasRefused = false;
@@ -217,6 +226,7 @@ export class ActiveCheck {
       next: next as RegionIndex,
       end,
       repairFrom: repairFrom as LegIndex | null,
+      repairs,
       throttle,
       before: tally,
     };

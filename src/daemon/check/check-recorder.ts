@@ -5,8 +5,9 @@
  * `differing` has one byte per region, 1 if it is mismatched. It is written where the legs are
  * compared; the constructor adds the mismatches of the previous report.
  */
+import { joinRanges, overlaps } from '../../byte-ranges.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
-import type { CheckFinding, CheckReport } from '../../state/schema/check-report.ts';
+import type { CheckFinding, CheckReport, Damage } from '../../state/schema/check-report.ts';
 import {
   CHECK_SCHEMA,
   EMPTY_TALLY,
@@ -24,6 +25,8 @@ export interface CheckOptions {
   readonly first: number;
   readonly end: number;
   readonly repairFrom: number | null;
+  /** See `CheckReport`. */
+  readonly repairs?: boolean | undefined;
   readonly throttle: Throttle;
   /** Do not continue an unfinished check. */
   readonly anew: boolean;
@@ -36,6 +39,8 @@ export class CheckRecorder {
   readonly #differing: Uint8Array;
   readonly #now: () => Date;
   readonly #findings = new Map<number, CheckFinding>();
+  /** By offset. `isEarlier`: an earlier check has found it, so it counts only while the legs differ. */
+  readonly #damage = new Map<number, Damage & { readonly isEarlier?: true }>();
   #report: CheckReport | null;
 
   constructor(
@@ -49,6 +54,7 @@ export class CheckRecorder {
     this.#now = now;
     this.#report = previous;
     for (const finding of previous?.findings ?? []) this.#findings.set(finding.region, finding);
+    this.addDamage(previous?.damage ?? []);
     const runs = previous?.differing ?? [];
     for (let place = 0; place < runs.length; place += 2) {
       const first = runs[place] ?? 0;
@@ -62,20 +68,54 @@ export class CheckRecorder {
     const findings = [...this.#findings.values()]
       .filter(({ region, repaired }) => repaired || this.#differing[region] === 1)
       .sort((one, other) => one.region - other.region);
-    return { ...this.#report, findings, differing: runsOf(this.#differing) };
+    const listed = [...this.#damage.values()]
+      .filter((one) => this.#isListed(one))
+      .map(({ isEarlier: _, ...damage }) => damage)
+      .sort((one, other) => one.offset - other.offset);
+    const damage = listed.length === 0 ? undefined : listed;
+    return { ...this.#report, findings, damage, differing: runsOf(this.#differing) };
+  }
+
+  /** Damage that another leg could repair is gone when the legs are equal. */
+  #isListed({
+    offset,
+    repaired,
+    rightLegs,
+    isEarlier,
+  }: Damage & { readonly isEarlier?: true }): boolean {
+    if (repaired || (rightLegs.length === 0 && isEarlier !== true)) return true;
+    return this.#differing[Math.floor(offset / this.#definition.regionSizeBytes)] === 1;
+  }
+
+  /** Replaces what was known of these blocks. */
+  addDamage(damage: readonly Damage[]): void {
+    const ranges = joinRanges(damage);
+    for (const [offset, known] of this.#damage) {
+      if (known.isEarlier && overlaps(ranges, known)) this.#damage.delete(offset);
+    }
+    for (const one of damage) {
+      if (this.#damage.size < FINDINGS_MAX) this.#damage.set(one.offset, one);
+    }
   }
 
   /** Continues an unfinished check with the same regions and source, or starts a new one. */
   begin(options: CheckOptions): CheckReport {
     const { first, end, repairFrom, throttle } = options;
     const previous = this.#report;
-    const isSame =
-      previous?.first === first && previous.end === end && previous.repairFrom === repairFrom;
-    if (previous !== null && isSame && isUnfinished(previous) && !options.anew) {
+    if (
+      previous !== null &&
+      isSameCheck(previous, options) &&
+      isUnfinished(previous) &&
+      !options.anew
+    ) {
       return this.#set({ ...previous, state: 'running', throttle: throttle ?? previous.throttle });
     }
     for (const [region, { repaired }] of this.#findings) {
       if (repaired) this.#findings.delete(region);
+    }
+    for (const [offset, damage] of this.#damage) {
+      if (damage.repaired || !this.#isListed(damage)) this.#damage.delete(offset);
+      else this.#damage.set(offset, { ...damage, isEarlier: true });
     }
     const { uuid, legs, sizeBytes, regionSizeBytes } = this.#definition;
     const startedAt = this.#now().toISOString();
@@ -89,7 +129,8 @@ export class CheckRecorder {
       startedAt,
       updatedAt: startedAt,
       ...{ first, next: first, end, repairFrom, throttle, tally: EMPTY_TALLY },
-      ...{ findings: [], differing: [] },
+      ...{ findings: [], damage: undefined, differing: [] },
+      repairs: options.repairs || undefined,
     });
   }
 
@@ -112,6 +153,19 @@ export class CheckRecorder {
     this.#report = { ...report, updatedAt, ...(completedAt !== null && { completedAt }) };
     return this.#report;
   }
+}
+
+export const isRepair = ({
+  repairFrom,
+  repairs,
+}: Pick<CheckOptions, 'repairFrom' | 'repairs'>): boolean =>
+  repairFrom !== null || repairs === true;
+
+/** True if they have the same regions, and repair in the same way. */
+export function isSameCheck(report: CheckReport, options: CheckOptions): boolean {
+  const { first, end, repairFrom, repairs = false } = options;
+  const isSameRepair = report.repairFrom === repairFrom && (report.repairs ?? false) === repairs;
+  return report.first === first && report.end === end && isSameRepair;
 }
 
 /** True for a check that was paused, or interrupted by a deactivation or crash. */

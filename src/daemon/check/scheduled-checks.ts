@@ -18,13 +18,13 @@ export interface ScheduleFacts {
   readonly elsewhereMs: readonly number[];
 }
 
-/** Null if the mirror is not checked by itself: one leg has nothing to be compared with. */
+/** Null if the mirror is not checked by itself: one leg can be compared only with checksums. */
 export function checkEveryMs(
   settings: Settings,
   { legs }: MirrorDefinition,
   isReadOnly: boolean,
 ): number | null {
-  return isReadOnly || legs.length < 2 ? null : settings['check-every'];
+  return isReadOnly || (legs.length < 2 && !settings.checksums) ? null : settings['check-every'];
 }
 
 export function describeSchedule(facts: ScheduleFacts, nowMs: number): CheckSchedule {
@@ -70,7 +70,15 @@ export function findDueCheck(status: MirrorStatus, nowMs: number): CheckRequest 
   const isOurTurn =
     status.log.type !== 'etcd' ||
     (users[0]?.local === true && users.every(({ claimedRegions }) => claimedRegions === 0));
-  if (!isDue || !isIdle || !isOurTurn || good.length < 2) return null;
+  if (!isDue || !isIdle || !isOurTurn || good.length < (status.checksums === null ? 2 : 1))
+    return null;
   const whole = { first: 0, end: regionCount };
-  return { ask: 'startCheck', ...whole, repairFrom: null, throttle: null, anew: false };
+  return {
+    ask: 'startCheck',
+    ...whole,
+    repairFrom: null,
+    throttle: null,
+    repairs: undefined,
+    anew: false,
+  };
 }

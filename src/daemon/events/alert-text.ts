@@ -29,7 +29,7 @@ export function isLossOfLeg({ event }: EngineEvent): boolean {
 
 /** What is wrong besides the legs: by the name of the problem, its description. */
 function otherProblems(status: MirrorStatus): (readonly [string, string])[] {
-  const { log, mismatchedRegions, unreadableRanges, lostRanges, recordErrors } = status;
+  const { log, mismatchedRegions, unreadableRanges, lostRanges, recordErrors, checksums } = status;
   const found = [
     ['log', log.letter === 'A' && log.cause === null ? null : 'the dirty log cannot be written'],
     ['mismatch', (mismatchedRegions ?? 0) > 0 ? 'the legs differ' : null],
@@ -37,6 +37,8 @@ function otherProblems(status: MirrorStatus): (readonly [string, string])[] {
       'bytes',
       (unreadableRanges ?? []).length + lostRanges.length > 0 ? 'some bytes cannot be read' : null,
     ],
+    ['healing', checksums?.healingStopped ? 'healing has stopped' : null],
+    ['checksums', checksums?.problem ?? null],
     ['records', recordErrors[0] ?? null],
   ] as const;
   return found.flatMap(([name, text]) => (text === null ? [] : [[name, text] as const]));

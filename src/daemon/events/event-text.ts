@@ -18,6 +18,7 @@ import type { EngineEvent, EventFields, EventName } from '../../state/schema/eve
 import { pairsOfPolicies } from '../../state/schema/settings/setting-rules.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import { actionForUnreadable, formatUnreadable, lostAttention } from '../status/bytes-problem.ts';
+import { healingStoppedAttention, sumsFailedAttention } from '../status/damage-problem.ts';
 import { actionAfterDisconnect, actionAfterFailure } from '../status/leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from '../status/log-problem.ts';
 import type { DeactivationReport, FromWorker } from '../worker/worker-messages.ts';
@@ -34,6 +35,9 @@ export function notice(
   return { event, kind, text, fields };
 }
 
+/** For the others see damage-events.ts. */
+type WordedEvent = Exclude<MirrorEvent, { event: 'damage' }>;
+
 const FAULT_TEXT = {
   read: 'read error',
   write: 'write error',
@@ -46,10 +50,14 @@ const FAULT_TEXT = {
  * event gets it as the field `error`, and what to do about it as `action`.
  */
 export function formatEvent(
-  event: MirrorEvent,
+  event: WordedEvent,
   definition: MirrorDefinition,
   failure: string | null = null,
 ): Notice {
+  if (event.event === 'sumsFailed') {
+    const { status, action } = sumsFailedAttention(definition.name, failure);
+    return notice('checksums-failed', 'bad', status, { error: failure ?? 'EIO', action });
+  }
   if (failure === null) return describeEvent(event, definition, '');
   const what = describeEvent(event, definition, `: ${formatErrno(failure)}`);
   const action = actionFor(event, definition, failure);
@@ -76,7 +84,11 @@ function actionFor(event: MirrorEvent, { name, legs }: MirrorDefinition, failure
 }
 
 /** `cause` is appended to the text of a failure. */
-function describeEvent(event: MirrorEvent, definition: MirrorDefinition, cause: string): Notice {
+function describeEvent(
+  event: Exclude<WordedEvent, { event: 'sumsFailed' }>,
+  definition: MirrorDefinition,
+  cause: string,
+): Notice {
   const { legs, onLogFailure } = definition;
   if ('ranges' in event) return formatBytesEvent(event, definition);
   if ('tally' in event) return formatCheckEvent(event);
@@ -90,6 +102,12 @@ function describeEvent(event: MirrorEvent, definition: MirrorDefinition, cause: 
       const text = `dirty log: write error${cause}; ${LOG_FAILURE_TEXT[onLogFailure]}`;
       return notice('log-failed', 'bad', text);
     }
+    case 'healingStopped': {
+      const { status, action } = healingStoppedAttention(definition.name);
+      return notice('healing-stopped', 'bad', status, { action });
+    }
+    case 'sumsStored':
+      return notice('checksums-written', 'good', 'checksums: writable again');
     case 'recoveryStarted': {
       const { regions } = event;
       const text = `recovery started: ${formatRegions(regions)} to copy`;

@@ -1,13 +1,14 @@
 /** Words the bytes that no leg can read (engine/sectors/bad-bytes.ts), and what to do about them. */
 
 import type { ByteRanges } from '../../byte-ranges.ts';
-import { bytesIn, endOf } from '../../byte-ranges.ts';
+import { bytesIn, commonBytes, endOf } from '../../byte-ranges.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { LOST_RANGES_MAX } from '../../engine/sectors/bad-bytes.ts';
 import { MirrorError } from '../../errors.ts';
 import { formatBytes, formatCount } from '../../sizes.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { EngineSnapshot } from '../worker/worker-messages.ts';
+import { actionForDamage } from './damage-problem.ts';
 
 type Attention = MirrorStatus['attention'];
 
@@ -36,14 +37,27 @@ export function unreadableAttention(
   definition: MirrorDefinition,
   { unreadable, legs }: EngineSnapshot,
 ): Attention {
+  const isDamaged = legs.some(
+    ({ damagedRanges }) => commonBytes(damagedRanges, unreadable).length > 0,
+  );
+  const [cause, accept] = isDamaged
+    ? [': the data fails its checksums', `; ${actionForDamage(definition.name, false)}`]
+    : ['', ''];
   const offline = definition.legs.flatMap(({ path }, leg) => (legs[leg]?.isOffline ? [path] : []));
-  return { status: formatUnreadable(unreadable, offline), action: actionForUnreadable(definition) };
+  return {
+    status: formatUnreadable(unreadable, offline, cause),
+    action: actionForUnreadable(definition) + accept,
+  };
 }
 
 /** `offline`: the paths of the legs that could not be asked. */
-export function formatUnreadable(ranges: ByteRanges, offline: readonly string[]): string {
+export function formatUnreadable(
+  ranges: ByteRanges,
+  offline: readonly string[],
+  cause = '',
+): string {
   const others = offline.length === 0 ? '' : `; ${offline.join(', ')} is offline and may have them`;
-  return `no leg can read ${formatByteRanges(ranges)}${others}`;
+  return `no leg can read ${formatByteRanges(ranges)}${cause}${others}`;
 }
 
 export function lostAttention(ranges: ByteRanges): Attention {

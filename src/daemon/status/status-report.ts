@@ -22,6 +22,7 @@ import { formatErrno } from '../../storage/syscalls/io-error.ts';
 import type { Findings } from '../leg-watch.ts';
 import type { EngineSnapshot } from '../worker/worker-messages.ts';
 import { lostAttention, unreadableAttention } from './bytes-problem.ts';
+import { checksumsOf, damageAttention, healedAttention } from './checksum-status.ts';
 import type { LegProblem } from './leg-problem.ts';
 import { findLegProblem } from './leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
@@ -61,6 +62,7 @@ export function reportStatus(input: StatusInput, ofEngine: EngineSnapshot): Mirr
         snapshot.logFailed ||
         isLogLost(input) ||
         snapshot.blockedWrites > 0 ||
+        damageAttention(definition, snapshot, store) !== null ||
         snapshot.unreadable.length + snapshot.lost.length > 0 ||
         problems.some((one) => one !== null)),
     hasRecordError: input.recordErrors.length > 0,
@@ -91,6 +93,8 @@ export function reportStatus(input: StatusInput, ofEngine: EngineSnapshot): Mirr
     mismatchedRegions: snapshot.differingRegions,
     unreadableRanges: snapshot.unreadable,
     lostRanges: snapshot.lost,
+    checksums: checksumsOf(definition, snapshot, store),
+    healedRanges: snapshot.damage.healedRanges,
     exports: input.exports,
     clients: snapshot.clients,
     nodes: store.nodes,
@@ -192,11 +196,16 @@ function findProblems(
 
 function legsOf(
   { definition, store }: StatusInput,
-  { legs, primary }: EngineSnapshot,
+  { legs, primary, sums }: EngineSnapshot,
   problems: readonly (LegProblem | null)[],
 ): LegStatus[] {
   return definition.legs.map(({ path, offsetBytes }, index) => {
-    const { errors = null, slowReadMs = null } = legs[index] ?? {};
+    const {
+      errors = null,
+      slowReadMs = null,
+      checksumErrors = null,
+      damagedRanges = [],
+    } = legs[index] ?? {};
     const { state, letter, cause } =
       path === store.obstacle?.leg ? AWAITED : (problems[index] ?? GOOD);
     return {
@@ -210,6 +219,8 @@ function legsOf(
       writeErrors: errors?.write ?? null,
       syncErrors: errors?.sync ?? null,
       flushErrors: errors?.flush ?? null,
+      checksumErrors: sums && checksumErrors,
+      damagedRanges,
       outOfSyncRegions: legs[index]?.missedRegions ?? null,
       slow: slowReadMs !== null,
       slowReadMs,
@@ -273,11 +284,8 @@ function findAttention(
   const { definition, regionCount } = input;
   const outOfSync = regionCount - snapshot.inSyncRegions;
   const amount = formatAmount(outOfSync, definition.regionSizeBytes);
-  const ofStore = storeAttention(input.store);
-  if (ofStore !== null) return ofStore;
-  if (snapshot.logFailed) return logAttention(definition, snapshot);
-  if (snapshot.blockedWrites > 0) return blockedWritesAttention(definition, snapshot, amount);
-  if (snapshot.unreadable.length > 0) return unreadableAttention(definition, snapshot);
+  const urgent = storeAttention(input.store) ?? requestAttention(definition, snapshot, amount);
+  if (urgent !== null) return urgent;
   // A leg that works until its replacement is in sync needs no action.
   const solvable = problems.map((problem, leg) => {
     const isReplaced = definition.legs[leg]?.stage === 'leaving' && !snapshot.legs[leg]?.isOffline;
@@ -292,14 +300,26 @@ function findAttention(
     const status = `leg ${path} ${worst.cause}${use}; ${amount} out of sync`;
     return { status, action: actionFor(input, worst) };
   }
-  const ofConnection = connectionAttention(definition, snapshot);
-  if (ofConnection !== null) return ofConnection;
+  const other =
+    connectionAttention(definition, snapshot) ?? damageAttention(definition, snapshot, input.store);
+  if (other !== null) return other;
   if (snapshot.differingRegions > 0) {
     const primary = definition.legs[snapshot.primary]?.path ?? '';
     return mismatchAttention(definition, snapshot.differingRegions, primary);
   }
   if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
   return recordAttention(input, snapshot);
+}
+
+/** What makes requests fail or wait. */
+function requestAttention(
+  definition: MirrorDefinition,
+  snapshot: EngineSnapshot,
+  amount: string,
+): Attention | null {
+  if (snapshot.logFailed) return logAttention(definition, snapshot);
+  if (snapshot.blockedWrites > 0) return blockedWritesAttention(definition, snapshot, amount);
+  return snapshot.unreadable.length > 0 ? unreadableAttention(definition, snapshot) : null;
 }
 
 /** Bad sectors of a read-only mirror are not rewritten. */
@@ -366,7 +386,8 @@ function recordAttention(input: StatusInput, snapshot: EngineSnapshot): Attentio
   const { regions, hosts } = store.unconfirmed;
   if (regions === 0) {
     const [error = checkError] = recordErrors;
-    return error === null ? slowLegAttention(definition, snapshot) : attentionTo(error);
+    if (error !== null) return attentionTo(error);
+    return healedAttention(definition, snapshot) ?? slowLegAttention(definition, snapshot);
   }
   const status = `not all legs have confirmed the latest writes of ${hosts.join(', ')}`;
   return { status, action: '' };

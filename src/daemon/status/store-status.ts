@@ -5,6 +5,8 @@ import type { MirrorError } from '../../errors.ts';
 export interface StoreStatus {
   /** Why the state file cannot be written; null: it can. */
   readonly stateError: MirrorError | null;
+  /** Why a mirror that should have checksums has none. */
+  readonly sumsError?: MirrorError | null;
   /** What all requests wait for; null: nothing. */
   readonly obstacle: Obstacle | null;
   /** The engine's table is being replaced, so what it knows is out of date. */

@@ -24,6 +24,7 @@ import {
   beginLegIo,
   endLegIo,
 } from '../../control/protocol/engine-counters.ts';
+import { touchedBlocks } from '../../engine/checksums/sum-layout.ts';
 import type { Effect, MirrorEvent, ReplyOutcome } from '../../engine/effect.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { Input, IoOutcome } from '../../engine/input.ts';
@@ -37,6 +38,7 @@ import { allocationExtents } from '../../nbd/server/nbd-export.ts';
 import { SlotTable } from '../../slot-table.ts';
 import type { AllocationRun, Backend, IoError } from '../../storage/backend.ts';
 import { END_OF_DEVICE } from '../../storage/backend.ts';
+import { sumsOf } from '../../storage/block-sums.ts';
 import type { CopyAccess } from '../../storage/copy/copy-access.ts';
 import { carryOut } from '../../storage/copy/copy-access.ts';
 import type { Copier } from '../../storage/copy/copy-pool.ts';
@@ -51,6 +53,9 @@ import { GatheringTimer } from './gathering-timer.ts';
 import { HeldReads } from './held-reads.ts';
 import type { LogKeeper } from './log-keeper.ts';
 import { sectorReadOf, transferSectors } from './sector-transfer.ts';
+import type { SumsIo } from './sums-io.ts';
+import { withoutLostHoles } from './verified-holes.ts';
+import { widenRead } from './widened-reads.ts';
 
 export interface EffectRunnerOptions {
   readonly engine: Engine;
@@ -59,6 +64,8 @@ export interface EffectRunnerOptions {
   readonly keeper: LogKeeper;
   readonly failures: FailureCauses;
   readonly copier: Copier;
+  /** Null: the mirror has no checksums. */
+  readonly sums: SumsIo | null;
   /** Memory that `legs` accepts. */
   readonly buffers: Pick<CopyAccess, 'take'>;
   readonly view: EngineView;
@@ -140,7 +147,12 @@ export class EffectRunner implements NbdExport {
       return;
     }
     this.#countRequest(request);
-    this.feed(this.#inputFor(request, verb));
+    const { sums, buffers } = this.#options;
+    const blocks = verb === 'read' && sums !== null && touchedBlocks(sums.table.layout, request);
+    if (blocks === false || blocks.length === request.length)
+      this.feed(this.#inputFor(request, verb));
+    else
+      for (const read of widenRead(request, blocks, buffers)) this.feed(this.#inputFor(read, verb));
   }
 
   batch(submitAll: () => void): void {
@@ -157,10 +169,12 @@ export class EffectRunner implements NbdExport {
     const range = { leg, offset: byteOffset(offset), length: byteCount(length) };
     // A client would take a hole for zeroes, without reading it.
     const isLost = overlaps(engine.state.badBytes.lost, { offset, length });
-    if (isLost || !showsHoles(leg)) done(allocationExtents([], length));
-    else {
+    const { sums, damage } = engine.state;
+    if (isLost || !showsHoles(leg) || damage.legsIn({ offset, length }) !== NO_LEGS) {
+      done(allocationExtents([], length));
+    } else {
       legs.submit({ kind: 'allocation', ...range, runsMax, into }, (error) =>
-        done(allocationExtents(error === null ? into : [], length)),
+        done(allocationExtents(error === null ? withoutLostHoles(sums, offset, into) : [], length)),
       );
     }
   }
@@ -250,7 +264,8 @@ export class EffectRunner implements NbdExport {
     const length = byteCount(request.length);
     if (verb === 'read') return { kind: 'read', request: slot, offset, length };
     const { fua, mayPunch } = request;
-    return { kind: verb, request: slot, offset, length, fua, mayPunch };
+    const sums = verb === 'write' ? this.#options.sums?.sumsOfPayload(request) : undefined;
+    return { kind: verb, request: slot, offset, length, fua, mayPunch, sums };
   }
 
   #carryOut(effect: Effect): void {
@@ -282,6 +297,13 @@ export class EffectRunner implements NbdExport {
         break;
       case 'compareRegion':
         this.#compareRegion(effect, copier);
+        break;
+      case 'surveyLegs':
+        this.#surveyLegs(effect, copier);
+        break;
+      case 'readSums':
+      case 'writeSums':
+        this.#options.sums?.carryOut(effect, (input) => this.feed(input));
         break;
       case 'restoreLeg':
         this.#host.restoreLeg(effect.leg);
@@ -325,7 +347,8 @@ export class EffectRunner implements NbdExport {
       const failure = error ?? (mayContainHole(part) ? this.#findLoss(leg) : null);
       if (!this.#mustHold(leg, failure)) {
         if (failure !== null) this.#handleError(leg, 'read', failure, [reader]);
-        this.#endLegOperation(operation, leg, startedAt, failure, performance.now() - sentAt);
+        const tookMs = performance.now() - sentAt;
+        this.#endLegOperation(operation, leg, startedAt, failure, tookMs, part);
         return;
       }
       endLegIo(this.#options.view, leg, null);
@@ -399,10 +422,12 @@ export class EffectRunner implements NbdExport {
     startedAt: number | null,
     error: IoError | null,
     tookMs?: number,
+    read?: Uint8Array,
   ): void {
     endLegIo(this.#options.view, leg, startedAt === null ? null : microsSince(startedAt));
     const outcome = this.#outcomeOf(leg, error);
-    this.feed({ kind: 'legOperationEnded', operation, outcome, tookMs });
+    const sums = read && error === null && this.#options.sums !== null ? sumsOf(read) : undefined;
+    this.feed({ kind: 'legOperationEnded', operation, outcome, tookMs, sums });
   }
 
   /** Counts and reports the errors that end the engine, or come after that: it does not see them. */
@@ -453,12 +478,13 @@ export class EffectRunner implements NbdExport {
   #transferSectors(effect: Extract<Effect, { kind: 'transferSectors' }>): void {
     const { region, source, targets } = effect;
     const steps = transferSectors(effect, this.#options.buffers, (leg) => this.#findLoss(leg));
-    carryOut(this.#options.legs, steps, ({ readError, writeErrors }) => {
+    carryOut(this.#options.legs, steps, ({ readError, isDamaged, writeErrors }) => {
       if (source !== null && isUnavailable(readError)) this.handleLegFailure(source);
       if (source !== null) this.#outcomeOf(source, readError);
       const failedTargets = this.#failedLegs(targets, writeErrors);
       for (const leg of legsOf(failedTargets)) this.handleLegFailure(leg);
-      this.feed({ kind: 'transferEnded', region, read: sectorReadOf(readError), failedTargets });
+      const read = isDamaged ? 'damaged' : sectorReadOf(readError);
+      this.feed({ kind: 'transferEnded', region, read, failedTargets });
     });
   }
 
@@ -472,6 +498,15 @@ export class EffectRunner implements NbdExport {
       const mask = unreadable.reduce<LegMask>((all, { leg }) => union(all, maskOf(leg)), NO_LEGS);
       for (const { leg, error } of unreadable) this.#outcomeOf(leg, error);
       this.feed({ kind: 'compareEnded', region, unreadable: mask, difference });
+    });
+  }
+
+  #surveyLegs(effect: Extract<Effect, { kind: 'surveyLegs' }>, copier: Copier): void {
+    const { region, legs, offset, length, uncached } = effect;
+    copier.survey({ legs, offset, length, uncached }, (outcome) => {
+      for (const { leg, error } of outcome.unreadable) this.#outcomeOf(leg, error);
+      const unreadable = outcome.unreadable.map(({ leg }) => leg);
+      this.feed({ kind: 'surveyEnded', region, survey: { ...outcome, unreadable } });
     });
   }
 

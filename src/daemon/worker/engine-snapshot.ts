@@ -1,4 +1,5 @@
 /** Describes the state of the engine for the main thread. */
+import { joinRanges } from '../../byte-ranges.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
 import { has, legsOf, NO_LEGS, union, without } from '../../engine/leg-mask.ts';
@@ -11,9 +12,10 @@ import type { EngineSnapshot, RegionReading } from './worker-messages.ts';
 export function describeEngine(
   engine: Engine,
   { failures, remoteLegs, writers }: LegAvailability,
+  sumsFailure: string | null = null,
 ): Omit<EngineSnapshot, 'clients' | 'backend' | 'backendReason'> {
   const { state, recovery, check, logHasFailed } = engine;
-  const { syncMap, regionHash, legs, geometry } = state;
+  const { syncMap, regionHash, legs, geometry, damage, sums } = state;
   const bytesToCopy = syncMap.recoverableCount * geometry.regionBytes;
   const bytesToCheck = check.regionsLeft * geometry.regionBytes;
   return {
@@ -24,6 +26,8 @@ export function describeEngine(
     legs: legsOf(syncMap.allLegs).map((leg) => ({
       letter: legs.letter(leg),
       errors: legs.errorCounts(leg),
+      checksumErrors: damage.errorsOf(leg),
+      damagedRanges: damage.rangesOf(leg),
       isOffline: !has(syncMap.onlineLegs, leg),
       failure: failures.last(leg),
       missedRegions: syncMap.outOfSyncCount(leg),
@@ -51,9 +55,26 @@ export function describeEngine(
       etaSeconds: check.progress.etaSeconds(state.now, bytesToCheck),
     },
     differingRegions: state.differing.count,
+    sums: sums && {
+      coveredBytes: sums.cache.directory.coveredBytes,
+      failure: engine.hasUnstoredSums ? (sumsFailure ?? 'EIO') : null,
+    },
+    damage: describeDamage(state),
     unreadable: state.badBytes.unreadable,
     lost: state.badBytes.lost,
   };
+}
+
+function describeDamage(state: Engine['state']): EngineSnapshot['damage'] {
+  const {
+    healedBlocks,
+    outdatedBlocks,
+    isHealingStopped: healingStopped,
+    healedRegions,
+  } = state.damage;
+  const regions = [...healedRegions].filter((region) => state.geometry.contains(region));
+  const healedRanges = joinRanges(regions.map((region) => state.rangeOf(region)));
+  return { healedBlocks, outdatedBlocks, healingStopped, healedRanges };
 }
 
 export function readRegion(engine: Engine, region: number): RegionReading {

@@ -28,6 +28,7 @@ import { LegAvailability } from './leg-availability.ts';
 import type { TableContext } from './live-table.ts';
 import { LiveTable } from './live-table.ts';
 import { openKeeper } from './log-keeper.ts';
+import { SumsIo } from './sums-io.ts';
 import { SuspendableExport } from './suspendable-export.ts';
 import { TickClock } from './tick-clock.ts';
 import type {
@@ -35,6 +36,7 @@ import type {
   EngineStart,
   FromWorker,
   StopReport,
+  SumsStart,
   TableLoad,
   ToWorker,
 } from './worker-messages.ts';
@@ -89,7 +91,9 @@ class EngineWorker {
       handleEvent: (event) => {
         const problem = ('leg' in event && remoteLegs.statusOf(event.leg)?.problem) || null;
         const writtenBy = ('leg' in event && this.#legs.writers[event.leg]) || null;
-        this.#post({ kind: 'event', event, failure: failures.causeOf(event), problem, writtenBy });
+        const isOfSums = event.event === 'sumsFailed';
+        const failure = isOfSums ? (this.#table.sums?.failure ?? null) : failures.causeOf(event);
+        this.#post({ kind: 'event', event, failure, problem, writtenBy });
       },
       handleStopped: (logClean, outOfSync) => {
         const { online } = findSyncState(this.#table.engine);
@@ -99,14 +103,19 @@ class EngineWorker {
       handleLostData: (leg) => this.#legs.handleShortLeg(leg),
       restoreLeg: (leg) => this.#legs.restore(leg),
     };
-    const keeper = openKeeper(start, {
-      ...{ backend: timed, failures, retry },
-      writeState: (state) => this.#post({ kind: 'writeState', state }),
-    });
+    const sums = this.#openSums(start.sums);
+    const keeper = openKeeper(
+      start,
+      {
+        ...{ backend: timed, failures, retry },
+        writeState: (state) => this.#post({ kind: 'writeState', state }),
+      },
+      sums?.table ?? null,
+    );
     const log = readOnly ? null : start.log;
     const known = legs.map(() => null);
     this.#table = new LiveTable(
-      { definition, legs, log, known, isOtherLog: false, keeper },
+      { definition, legs, log, known, isOtherLog: false, keeper, sums },
       this.#context,
     );
     this.#legs.setMissing(start.missing);
@@ -121,6 +130,10 @@ class EngineWorker {
       (delayMs) => path.wakeWithin(delayMs),
     );
     port.on('message', (message: ToWorker) => this.#handleMessage(message));
+  }
+
+  #openSums(sums: SumsStart | null = null): SumsIo | null {
+    return sums && new SumsIo(sums, this.#start.io.timeoutMs);
   }
 
   /** The first tick makes the engine write the resumed log. */
@@ -173,6 +186,9 @@ class EngineWorker {
           reading: readRegion(engine, message.region),
         });
         break;
+      case 'rememberDamage':
+        runner.feed(message);
+        break;
       case 'stateWritten':
         runner.feed({ kind: 'stateWritten', outcome: message.ok ? 'ok' : 'failed' });
         break;
@@ -201,7 +217,7 @@ class EngineWorker {
   async #answer(id: number, command: EngineCommand): Promise<void> {
     if (command.command !== 'snapshot') await this.#run(command);
     const { name: backend, reason: backendReason } = this.#context.path;
-    const state = describeEngine(this.#table.engine, this.#legs);
+    const state = describeEngine(this.#table.engine, this.#legs, this.#table.sums?.failure ?? null);
     const snapshot = { ...state, clients: this.#listener.clients, backend, backendReason };
     this.#post({ kind: 'commandDone', id, snapshot });
   }
@@ -311,13 +327,14 @@ class EngineWorker {
       return old ?? this.#legs.findLeg(legs[leg]?.fd, definition.legs[leg]?.offsetBytes) ?? null;
     });
     if (!abandonsEngines) this.#legs.reportUnused([...legs, log]);
-    const keeper = before.keeper.next(load, this.#unanswered.splice(0));
+    const sums = load.sums === 'same' ? before.sums : this.#openSums(load.sums);
+    const keeper = before.keeper.next(load, this.#unanswered.splice(0), sums?.table ?? null);
     carryOver(before.keeper.view, keeper.view, known);
     this.#context.faults.rearrange(known);
     this.#legs.rearrange(known);
     const isOtherLog = log?.fd !== before.log?.fd;
     this.#table = new LiveTable(
-      { definition, legs, log, known: continued, isOtherLog, keeper },
+      { definition, legs, log, known: continued, isOtherLog, keeper, sums },
       load.comparesCopies ? { ...this.#context, copyOptions: { compares: true } } : this.#context,
     );
     const { runner } = this.#table;

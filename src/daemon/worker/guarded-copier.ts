@@ -9,8 +9,15 @@
  */
 
 import type { IoError } from '../../storage/backend.ts';
-import type { CompareJob, CopyJob, CopyOutcome } from '../../storage/copy/copy-messages.ts';
-import type { CompareDone, Copier, CopyDone } from '../../storage/copy/copy-pool.ts';
+import type {
+  CompareJob,
+  CopyJob,
+  CopyOutcome,
+  LegFailure,
+  SurveyJob,
+} from '../../storage/copy/copy-messages.ts';
+import { EMPTY_SURVEY } from '../../storage/copy/copy-messages.ts';
+import type { CompareDone, Copier, CopyDone, SurveyDone } from '../../storage/copy/copy-pool.ts';
 import type { FaultPlan } from '../../storage/faults/faulty-backend.ts';
 import type { LegIndex } from '../../units.ts';
 
@@ -46,11 +53,7 @@ export class GuardedCopier implements Copier {
   }
 
   compare(job: CompareJob, done: CompareDone): void {
-    const refused = job.legs.flatMap((leg) => {
-      const error = this.#refusal('read', leg, job);
-      return error === null ? [] : [{ leg, error }];
-    });
-    const legs = job.legs.filter((leg) => !refused.some((one) => one.leg === leg));
+    const { legs, refused } = this.#sortLegs(job);
     if (legs.length < 2) {
       setImmediate(done, { unreadable: refused, difference: null });
       return;
@@ -58,6 +61,22 @@ export class GuardedCopier implements Copier {
     this.#copier.compare({ ...job, legs }, ({ unreadable, difference }) =>
       done({ unreadable: [...refused, ...unreadable], difference }),
     );
+  }
+
+  survey(job: SurveyJob, done: SurveyDone): void {
+    const { legs, refused } = this.#sortLegs(job);
+    const ended: SurveyDone = (outcome) =>
+      done({ ...outcome, unreadable: [...refused, ...outcome.unreadable] });
+    if (legs.length === 0) setImmediate(ended, EMPTY_SURVEY);
+    else this.#copier.survey({ ...job, legs }, ended);
+  }
+
+  #sortLegs(job: CompareJob): { readonly legs: LegIndex[]; readonly refused: LegFailure[] } {
+    const refused = job.legs.flatMap((leg) => {
+      const error = this.#refusal('read', leg, job);
+      return error === null ? [] : [{ leg, error }];
+    });
+    return { legs: job.legs.filter((leg) => !refused.some((one) => one.leg === leg)), refused };
   }
 
   #refusal(verb: 'read' | 'write', leg: LegIndex, { offset, length }: JobRange): IoError | null {

@@ -19,7 +19,7 @@ import { BLOCK_BYTES_MIN } from '../../nbd/protocol/constants.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { Backend } from '../../storage/backend.ts';
 import { BackendCopier } from '../../storage/copy/backend-copier.ts';
-import type { CopyOptions } from '../../storage/copy/copy-messages.ts';
+import type { CopyLeg, CopyOptions } from '../../storage/copy/copy-messages.ts';
 import type { Copier } from '../../storage/copy/copy-pool.ts';
 import { CopyPool } from '../../storage/copy/copy-pool.ts';
 import type { FaultPlan } from '../../storage/faults/faulty-backend.ts';
@@ -36,6 +36,7 @@ import { EffectRunner } from './effect-runner.ts';
 import type { FailureCauses } from './failure-causes.ts';
 import { GuardedCopier } from './guarded-copier.ts';
 import type { LogKeeper } from './log-keeper.ts';
+import type { SumsIo } from './sums-io.ts';
 
 /**
  * One copier reads the next range while the other writes; more would wait for each other's locks.
@@ -52,6 +53,8 @@ export interface TableOptions {
   /** The log is on another device than in the previous table. */
   readonly isOtherLog: boolean;
   readonly keeper: LogKeeper;
+  /** Null: the mirror has no checksums. */
+  readonly sums: SumsIo | null;
 }
 
 /** What all tables of the worker share. */
@@ -76,20 +79,18 @@ export class LiveTable {
   readonly runner: EffectRunner;
   readonly ends: LegEnds;
   readonly keeper: LogKeeper;
+  readonly sums: SumsIo | null;
   readonly #copyPool: CopyPool;
 
   constructor(options: TableOptions, context: TableContext) {
-    const { definition, legs, log, known, isOtherLog, keeper } = options;
+    const { definition, legs, log, known, isOtherLog, keeper, sums } = options;
+    this.sums = sums;
     this.definition = definition;
     this.legs = legs;
     this.log = log;
     this.engine = keeper.engine;
     this.keeper = keeper;
-    const ranges = definition.legs.map(({ offsetBytes }, index) => {
-      const device = legs[index];
-      invariant(device !== undefined, `leg ${index} is open`);
-      return { device, offsetBytes };
-    });
+    const ranges = rangesOf(options);
     const { path, faults, timed } = context;
     const cuts = [definition.sizeBytes, definition.regionSizeBytes];
     const accesses = context.direct ? enableDirectIo(ranges, cuts, log) : [];
@@ -114,6 +115,7 @@ export class LiveTable {
       {
         engine: keeper.engine,
         keeper,
+        sums,
         legs: timed,
         ends: this.ends,
         failures: context.failures,
@@ -144,6 +146,7 @@ export class LiveTable {
     return {
       copy: (job, done) => copierFor([job.source, ...job.targets]).copy(job, done),
       compare: (job, done) => copierFor(job.legs).compare(job, done),
+      survey: (job, done) => copierFor(job.legs).survey(job, done),
     };
   }
 
@@ -151,6 +154,7 @@ export class LiveTable {
   tick(elapsed: number): void {
     this.#copyPool.tick(elapsed);
     this.ends.tick(elapsed);
+    this.sums?.tick(elapsed);
   }
 
   /** Called after the engine has stopped. */
@@ -158,6 +162,14 @@ export class LiveTable {
     await this.#copyPool.close();
     this.ends.close();
   }
+}
+
+function rangesOf({ definition, legs }: TableOptions): Pick<CopyLeg, 'device' | 'offsetBytes'>[] {
+  return definition.legs.map(({ offsetBytes }, index) => {
+    const device = legs[index];
+    invariant(device !== undefined, `leg ${index} is open`);
+    return { device, offsetBytes };
+  });
 }
 
 /** Of the servers only `leg serve`, which knows its owner, reports progress. */

@@ -2,6 +2,7 @@
  * Keeps the log and the state of one engine durable: on this machine, or in etcd. The worker chooses
  * once, in `openKeeper`; each keeper creates the next engine and its keeper.
  */
+
 import { performance } from 'node:perf_hooks';
 import type { MessagePort } from 'node:worker_threads';
 import { SessionPort } from '../../cluster/lease-client.ts';
@@ -13,6 +14,7 @@ import type { EngineView } from '../../control/protocol/engine-counters.ts';
 import { addTo, viewOf } from '../../control/protocol/engine-counters.ts';
 import type { LogWrite } from '../../dirty-log/dirty-log.ts';
 import { optionsOfActivation } from '../../engine/activation/engine-options.ts';
+import type { SumTable } from '../../engine/checksums/sum-table.ts';
 import type { Effect, PersistentState } from '../../engine/effect.ts';
 import { Engine } from '../../engine/engine.ts';
 import type { Input } from '../../engine/input.ts';
@@ -48,7 +50,11 @@ export interface LogKeeper {
   endsWithPrimary(): boolean;
   endsWithLostCache(leg: LegIndex): boolean;
   /** `unanswered`: the requests of an abandoned engine. */
-  next(load: TableLoad, unanswered: readonly Unanswered<BlockRequest>[]): LogKeeper;
+  next(
+    load: TableLoad,
+    unanswered: readonly Unanswered<BlockRequest>[],
+    sums: SumTable | null,
+  ): LogKeeper;
   /** The last engine has stopped. */
   close(): Promise<void>;
 }
@@ -61,14 +67,14 @@ interface KeeperHost {
   retry(request: BlockRequest): void;
 }
 
-export function openKeeper(start: EngineStart, host: KeeperHost): LogKeeper {
+export function openKeeper(start: EngineStart, host: KeeperHost, sums: SumTable | null): LogKeeper {
   if (start.shared !== null) {
     const { port, session } = start.shared;
     const link: EtcdLink = { port, session: new SessionPort(port), handover: new Handover(), host };
     return new EtcdKeeper({ ...start, session }, link);
   }
   const view = viewFor(start);
-  const engine = new Engine(optionsOfActivation(start, view));
+  const engine = new Engine(optionsOfActivation(start, view, sums));
   return new LocalKeeper(engine, view, start.log !== null && !start.readOnly, host);
 }
 
@@ -119,9 +125,9 @@ class LocalKeeper implements LogKeeper {
     return false;
   }
 
-  next(load: TableLoad): LogKeeper {
+  next(load: TableLoad, _: unknown, sums: SumTable | null): LogKeeper {
     const view = viewFor(load);
-    const engine = createNextEngine(this.engine, load, view);
+    const engine = createNextEngine(this.engine, load, view, sums);
     return new LocalKeeper(engine, view, load.log !== null, this.#host);
   }
 
@@ -145,7 +151,7 @@ class EtcdKeeper implements LogKeeper, SharedEngine {
   readonly #node: SharedNode;
   readonly #link: EtcdLink;
 
-  constructor(load: Omit<TableLoad, 'known'>, link: EtcdLink) {
+  constructor(load: Omit<TableLoad, 'known' | 'sums'>, link: EtcdLink) {
     invariant(load.session !== undefined, 'a table of a shared log has a session');
     this.#node = new SharedNode(link.session, load.session.options, load.session.snapshot);
     this.#link = link;
@@ -153,6 +159,7 @@ class EtcdKeeper implements LogKeeper, SharedEngine {
     this.contents = this.#node.client.contents;
     this.view = viewFor(load);
     this.engine = createSharedEngine(this.contents, load, this.view);
+    this.engine.state.damage.isAvoided = !this.isUsedByOthers;
   }
 
   get endReason(): EndReason | null {

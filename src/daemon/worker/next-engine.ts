@@ -7,6 +7,7 @@ import type { DirtyLog } from '../../dirty-log/dirty-log.ts';
 import { logImageBytes } from '../../dirty-log/disk-format.ts';
 import { DiskLog } from '../../dirty-log/disk-log.ts';
 import { engineOptions } from '../../engine/activation/engine-options.ts';
+import type { SumTable } from '../../engine/checksums/sum-table.ts';
 import { Engine } from '../../engine/engine.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
 import { legsOf, maskOf, maskOfLegs, NO_LEGS, union, without } from '../../engine/leg-mask.ts';
@@ -23,7 +24,12 @@ import type { TableLoad } from './worker-messages.ts';
  * the whole log from that, so the previous content of the log does not matter. An added leg is out
  * of sync everywhere; in added and extended regions only the primary is in sync.
  */
-export function createNextEngine(before: Engine, load: TableLoad, view: EngineView): Engine {
+export function createNextEngine(
+  before: Engine,
+  load: TableLoad,
+  view: EngineView,
+  sums: SumTable | null = null,
+): Engine {
   const { definition, known, missing } = load;
   const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
   const { syncMap: previous, geometry: previousGeometry } = before.state;
@@ -53,7 +59,7 @@ export function createNextEngine(before: Engine, load: TableLoad, view: EngineVi
   const offline = union(wasOffline, maskOfLegs(missing));
   syncMap.setOnline(without(syncMap.allLegs, offline));
   const lost = commonBytes(before.state.badBytes.lost, [{ offset: 0, length: geometry.sizeBytes }]);
-  const state = { geometry, log, syncMap, primary, reserves, lost };
+  const state = { geometry, log, syncMap, primary, reserves, lost, sums };
   const engine = new Engine(engineOptions(definition, state, view));
   engine.state.continueFrom(before.state, known);
   engine.repair.continueFrom(before.repair, known);

@@ -3,21 +3,25 @@
 import type { Effect } from '../../engine/effect.ts';
 import type { SectorRead } from '../../engine/input.ts';
 import type { IoError } from '../../storage/backend.ts';
+import { sumsOf } from '../../storage/block-sums.ts';
 import type { CopyAccess, Steps } from '../../storage/copy/copy-access.ts';
 import { release } from '../../storage/copy/copy-access.ts';
 import { mayContainHole } from '../../storage/leg-ends.ts';
 import { isMediumError } from '../../storage/syscalls/io-error.ts';
+import { matchSums } from '../../sums.ts';
 import type { LegIndex } from '../../units.ts';
 
 export interface TransferOutcome {
   readonly readError: IoError | null;
-  /** One for each target; none after a read error. */
+  /** The data has failed its checksums. */
+  readonly isDamaged?: true;
+  /** One for each target; none unless the data was right. */
   readonly writeErrors: readonly (IoError | null)[];
 }
 
 /** `findLoss`: an error if the leg is too short, so that zeroes may be a hole instead of its data. */
 export function* transferSectors(
-  { source, targets, offset, length, fua }: Extract<Effect, { kind: 'transferSectors' }>,
+  { source, targets, offset, length, fua, sums }: Extract<Effect, { kind: 'transferSectors' }>,
   buffers: Pick<CopyAccess, 'take'>,
   findLoss: (leg: LegIndex) => IoError | null,
 ): Steps<TransferOutcome> {
@@ -29,6 +33,10 @@ export function* transferSectors(
     if (readError !== null) {
       release(buffer, [readError]);
       return { readError, writeErrors: [] };
+    }
+    if (sums !== null && !matchSums(sums, sumsOf(data))) {
+      buffer.release();
+      return { readError, isDamaged: true, writeErrors: [] };
     }
   }
   const writeErrors = yield targets.map((leg) => ({ kind: 'write', leg, offset, from: data, fua }));

@@ -34,6 +34,7 @@ import type {
 } from '../../control/protocol/mirror-status.ts';
 import type { ActivationStart } from '../../engine/activation/engine-options.ts';
 import type { CheckPhase } from '../../engine/check-path.ts';
+import type { SumLayout } from '../../engine/checksums/sum-layout.ts';
 import type { MirrorEvent, PersistentState } from '../../engine/effect.ts';
 import type { CheckRequest } from '../../engine/input.ts';
 import type { FaultLetter, LegFault } from '../../engine/leg-set.ts';
@@ -42,13 +43,22 @@ import type { MirrorErrorCode } from '../../errors.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import type { LegSyncState } from '../../state/schema/change-rules.ts';
-import type { CheckTally } from '../../state/schema/check-report.ts';
+import type { CheckTally, Damage } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { Throttle } from '../../state/schema/throttle.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import type { LegIndex } from '../../units.ts';
 
+/** The file of the checksums, and its directory (engine/checksums/sum-directory.ts). */
+export interface SumsStart {
+  readonly device: OpenDevice;
+  readonly layout: SumLayout;
+  readonly words: Int32Array;
+}
+
 export interface EngineStart extends ActivationStart {
+  /** Null: the mirror has no checksums. */
+  readonly sums: SumsStart | null;
   /** Those of missing legs are stand-ins. */
   readonly legs: readonly OpenDevice[];
   /** Null for a core log. */
@@ -78,6 +88,8 @@ export interface TableLoad {
   readonly missing: readonly LegIndex[];
   /** A leg is a copy of the right one, so recovery writes only blocks that differ. */
   readonly comparesCopies?: boolean;
+  /** `same`: those of the previous table. Absent or null: none. */
+  readonly sums?: SumsStart | 'same' | null;
   /** After `sessionEnded`: the next session. */
   readonly session?: LoadedSession;
   readonly view: SharedArrayBuffer;
@@ -91,6 +103,9 @@ export interface EngineSnapshot extends LegSyncState {
   readonly legs: readonly {
     readonly letter: FaultLetter;
     readonly errors: Readonly<Record<LegFault, number>>;
+    readonly checksumErrors: number;
+    /** See known-damage.ts. */
+    readonly damagedRanges: ByteRanges;
     readonly isOffline: boolean;
     /** Symbolic errno of the last error of this session. */
     readonly failure: string | null;
@@ -130,6 +145,16 @@ export interface EngineSnapshot extends LegSyncState {
   };
   /** Mismatched regions. */
   readonly differingRegions: number;
+  /** Null: the engine has no checksums. `failure`: why they cannot be stored, a symbolic errno. */
+  readonly sums: { readonly coveredBytes: number; readonly failure: string | null } | null;
+  /** See known-damage.ts. */
+  readonly damage: {
+    readonly healedBlocks: number;
+    readonly outdatedBlocks: number;
+    readonly healingStopped: boolean;
+    /** Whole regions. */
+    readonly healedRanges: ByteRanges;
+  };
   /** See bad-bytes.ts. */
   readonly unreadable: ByteRanges;
   readonly lost: ByteRanges;
@@ -175,6 +200,8 @@ export type ToWorker =
   | { readonly kind: 'copyLog'; readonly id: number }
   | { readonly kind: 'readRegion'; readonly id: number; readonly region: number }
   | { readonly kind: 'stateWritten'; readonly ok: boolean }
+  /** Before `serve`. */
+  | { readonly kind: 'rememberDamage'; readonly damage: readonly Damage[] }
   /** Queue new requests and finish those in flight. */
   | { readonly kind: 'suspend'; readonly id: number }
   | { readonly kind: 'load'; readonly table: TableLoad }

@@ -155,7 +155,7 @@ function findLost(
 }
 
 /** The log was changed or replaced after the deactivation. */
-function isOtherLog({ log }: PlanInput, stateFile: StateFile | null): boolean {
+export function isOtherLog({ log }: Pick<PlanInput, 'log'>, stateFile: StateFile | null): boolean {
   return log !== null && stateFile?.logHash != null && log.hash !== stateFile.logHash;
 }
 

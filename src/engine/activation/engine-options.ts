@@ -40,7 +40,11 @@ export interface ActivationStart
 }
 
 /** Regions that are not clean in the log are in sync only on the primary. */
-export function optionsOfActivation(start: ActivationStart, view: RegionView): EngineOptions {
+export function optionsOfActivation(
+  start: ActivationStart,
+  view: RegionView,
+  sums: EngineOptions['sums'] = null,
+): EngineOptions {
   const { definition, primary, blank, missing, lost } = start;
   const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
   const log = openLog(start, geometry);
@@ -56,12 +60,15 @@ export function optionsOfActivation(start: ActivationStart, view: RegionView): E
   const copied = without(maskOfLegs(blank), maskOf(primary));
   if (copied !== NO_LEGS) setBlank(copied, syncMap, log);
   syncMap.setOnline(without(syncMap.allLegs, maskOfLegs(missing)));
-  return engineOptions(definition, { geometry, log, syncMap, primary, reserves, lost }, view);
+  return engineOptions(definition, { geometry, log, syncMap, primary, reserves, lost, sums }, view);
 }
 
 export function engineOptions(
   { legs, readPolicy, handleErrors, holdOnFailure, onLogFailure }: Policies,
-  state: Pick<EngineOptions, 'geometry' | 'log' | 'syncMap' | 'primary' | 'reserves' | 'lost'>,
+  state: Pick<
+    EngineOptions,
+    'geometry' | 'log' | 'syncMap' | 'primary' | 'reserves' | 'lost' | 'sums'
+  >,
   { states, differing }: RegionView,
 ): EngineOptions {
   const fitting = Math.floor(RECOVERY_BYTES / state.geometry.regionBytes);

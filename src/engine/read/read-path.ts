@@ -15,10 +15,17 @@
  * If no leg can read a range as a whole, it is read sector by sector, each from any leg. The client
  * receives an error only for a sector that no leg can read, and for lost bytes (bad-bytes.ts). Legs
  * that have failed are repaired (read-repair.ts).
+ *
+ * Data that fails its checksum is read again in the same way, but does not count against the leg
+ * before it is verified (verify-queue.ts). A block that matches on no leg is read once more after
+ * that, while its region is locked.
  */
+
 import { isInOneUnit, overlaps } from '../../byte-ranges.ts';
+import type { Sums } from '../../sums.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
+import type { VerifyQueue } from '../checksums/verify-queue.ts';
 import type { IoOutcome, OperationId, RequestId } from '../input.ts';
 import type { LegMask } from '../leg-mask.ts';
 import { has, intersection, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
@@ -47,8 +54,16 @@ interface ReadRange {
   readonly bufferOffset: number;
   /** Legs that could not read it. */
   readonly failedLegs: LegMask;
+  /** Null until the data of a leg has failed its checksums. */
+  readonly mismatch: Mismatch | null;
   /** The bytes that are read sector by sector after this one; null: it is an ordinary range. */
   readonly restBytes: number | null;
+}
+
+interface Mismatch {
+  readonly legs: LegMask;
+  /** Null unless this is the last attempt, for which the region is locked. */
+  readonly unlock: (() => void) | null;
 }
 
 /** The operation on one leg that reads a range. */
@@ -63,6 +78,7 @@ export class ReadPath {
   readonly #state: MirrorState;
   readonly #balancer: ReadBalancer;
   readonly #repair: ReadRepair;
+  readonly #verifyQueue: VerifyQueue;
   readonly #stateWriter: StateWriter;
   readonly #addOperation: (operation: LegRead) => OperationId;
 
@@ -70,12 +86,14 @@ export class ReadPath {
     state: MirrorState,
     balancer: ReadBalancer,
     repair: ReadRepair,
+    verifyQueue: VerifyQueue,
     stateWriter: StateWriter,
     addOperation: (operation: LegRead) => OperationId,
   ) {
     this.#state = state;
     this.#balancer = balancer;
     this.#repair = repair;
+    this.#verifyQueue = verifyQueue;
     this.#stateWriter = stateWriter;
     this.#addOperation = addOperation;
   }
@@ -84,16 +102,21 @@ export class ReadPath {
     const { lossCount, lost } = this.#state.badBytes;
     this.#state.requestsInFlight += 1;
     const request: ReadRequest = { id, offset, length, lossCount, rangesLeft: 1, hasFailed: false };
-    if (overlaps(lost, request)) this.#fail(request);
-    else
-      this.#read({
-        request,
-        offset,
-        length,
-        bufferOffset: 0,
-        failedLegs: NO_LEGS,
-        restBytes: null,
-      });
+    if (overlaps(lost, request)) {
+      this.#fail(request);
+      return;
+    }
+    this.#read({
+      request,
+      offset,
+      length,
+      bufferOffset: 0,
+      failedLegs: NO_LEGS,
+      mismatch: null,
+      restBytes: null,
+    });
+    // While the leg is read.
+    this.#state.sums?.load(request, ignore);
   }
 
   /** Called before `legReadEnded` for a read that succeeded. */
@@ -104,21 +127,44 @@ export class ReadPath {
     if (event !== null) this.#state.emit({ kind: 'event', event });
   }
 
-  legReadEnded(operation: LegRead, outcome: IoOutcome): void {
-    const { leg, failedLegs, cacheLossesAtStart, offset, length, restBytes } = operation;
-    const { legs } = this.#state;
+  /** `sums`: those of the data, if the mirror has checksums. */
+  legReadEnded(operation: LegRead, outcome: IoOutcome, sums: Sums = []): void {
+    const { leg, failedLegs } = operation;
+    const table = this.#state.sums;
     this.#balancer.endRead(leg);
     if (outcome !== 'ok') {
       this.#state.recordLegError(leg, 'read');
       this.#readAgain({ ...operation, failedLegs: union(failedLegs, maskOf(leg)) });
-    } else if (has(legs.legsWithCacheLossSince(cacheLossesAtStart), leg)) {
-      this.#readAgain(operation);
+    } else if (table === null || table.isLoaded(operation)) {
+      this.#judgeData(operation, sums);
     } else {
-      if (failedLegs !== NO_LEGS) this.#replaceFailedLegs(operation);
-      const bufferOffset = operation.bufferOffset + length;
-      if (restBytes === null || restBytes === 0) this.#endRange(operation.request);
-      else this.#readSectors(operation.request, offset + length, restBytes, bufferOffset);
+      table.load(operation, () => this.#judgeData(operation, sums));
     }
+  }
+
+  #judgeData(operation: LegRead, sums: Sums): void {
+    const { leg, mismatch, cacheLossesAtStart, offset } = operation;
+    const { legs, sums: table } = this.#state;
+    if (has(legs.legsWithCacheLossSince(cacheLossesAtStart), leg)) {
+      this.#readAgain(operation);
+    } else if (table?.matches(offset, sums) === false) {
+      const mismatched = union(mismatch?.legs ?? NO_LEGS, maskOf(leg));
+      this.#readAgain({
+        ...operation,
+        mismatch: { legs: mismatched, unlock: mismatch?.unlock ?? null },
+      });
+    } else {
+      this.#accept(operation);
+    }
+  }
+
+  #accept(range: ReadRange): void {
+    const { request, failedLegs, mismatch, offset, length, restBytes } = range;
+    if (failedLegs !== NO_LEGS) this.#replaceFailedLegs(range);
+    if (mismatch?.unlock === null) this.#verifyQueue.request(range);
+    mismatch?.unlock?.();
+    if (restBytes === null || restBytes === 0) this.#endRange(request);
+    else this.#readSectors(request, offset + length, restBytes, range.bufferOffset + length);
   }
 
   /** Another leg has read what `failedLegs` could not. */
@@ -131,9 +177,9 @@ export class ReadPath {
   }
 
   #readAgain(range: ReadRange): void {
-    const { request, offset, length, bufferOffset, failedLegs } = range;
+    const { request, offset, length, bufferOffset } = range;
     const isExhausted = (region: RegionIndex): boolean =>
-      without(this.#state.syncMap.usableLegs(region), failedLegs) === NO_LEGS;
+      without(this.#state.syncMap.usableLegs(region), triedLegs(range)) === NO_LEGS;
     if (
       !isInOneUnit(range, this.#state.sectorBytes) &&
       this.#state.regionsOf(range).some(isExhausted)
@@ -149,20 +195,30 @@ export class ReadPath {
     const { sectorBytes } = this.#state;
     const length = Math.min(bytes, sectorBytes - (offset % sectorBytes));
     const restBytes = bytes - length;
-    this.#read({ request, offset, length, bufferOffset, failedLegs: NO_LEGS, restBytes });
+    this.#read({
+      request,
+      offset,
+      length,
+      bufferOffset,
+      failedLegs: NO_LEGS,
+      mismatch: null,
+      restBytes,
+    });
   }
 
   /** Splits a range into the fewest parts that one leg each can answer, and reads them. */
-  #read({ request, offset, length, bufferOffset, failedLegs, restBytes }: ReadRange): void {
+  #read(whole: ReadRange): void {
+    const { request, offset, length, bufferOffset, failedLegs, mismatch, restBytes } = whole;
+    const tried = triedLegs(whole);
     const { geometry } = this.#state;
     const end = offset + length;
     const lastRegion = geometry.lastRegionOf(byteOffset(offset), byteCount(length));
     for (let from = offset; from < end; ) {
       const first = geometry.regionOf(byteOffset(from));
-      let legs = this.#readableLegs(first, failedLegs);
+      let legs = this.#readableLegs(first, tried);
       let last = first;
       for (; last < lastRegion; last = (last + 1) as RegionIndex) {
-        const both = intersection(legs, this.#readableLegs((last + 1) as RegionIndex, failedLegs));
+        const both = intersection(legs, this.#readableLegs((last + 1) as RegionIndex, tried));
         if (both === NO_LEGS) break;
         legs = both;
       }
@@ -170,7 +226,7 @@ export class ReadPath {
       if (to < end) request.rangesLeft += 1;
       if (legs === NO_LEGS) {
         this.#repair.request(first, failedLegs);
-        this.#fail(request);
+        this.#giveUp(whole);
       } else {
         const range = {
           request,
@@ -178,6 +234,7 @@ export class ReadPath {
           length: to - from,
           bufferOffset: bufferOffset + from - offset,
           failedLegs,
+          mismatch,
           restBytes,
         };
         this.#readLeg(range, legs, this.#isAtRest(first, last));
@@ -186,13 +243,33 @@ export class ReadPath {
     }
   }
 
+  /** No leg is left for the range. After a mismatch it is one block. */
+  #giveUp(range: ReadRange): void {
+    const { request, offset, length, mismatch, restBytes } = range;
+    if (mismatch === null || mismatch.unlock !== null) {
+      mismatch?.unlock?.();
+      this.#fail(request);
+      return;
+    }
+    this.#verifyQueue.request({ offset, length: length + (restBytes ?? 0) }, (unlock) => {
+      const last = { legs: NO_LEGS, unlock };
+      this.#read({ ...range, failedLegs: NO_LEGS, mismatch: last });
+    });
+  }
+
   #readLeg(range: ReadRange, readableLegs: LegMask, isAtRest: boolean): void {
-    const { legs } = this.#state;
-    const alive = legs.withoutErrors(readableLegs);
-    const candidates = alive === NO_LEGS ? readableLegs : alive;
+    const { legs, damage, sectorBytes } = this.#state;
+    const sound = damage.isAvoided ? without(readableLegs, damage.legsIn(range)) : readableLegs;
+    if (sound === NO_LEGS && !isInOneUnit(range, sectorBytes)) {
+      this.#readSectors(range.request, range.offset, range.length, range.bufferOffset);
+      return;
+    }
+    const wanted = sound === NO_LEGS ? readableLegs : sound;
+    const alive = legs.withoutErrors(wanted);
+    const candidates = alive === NO_LEGS ? wanted : alive;
     const leg = this.#balancer.choose(candidates, legs.primary, isAtRest, this.#state.now);
     this.#balancer.beginRead(leg);
-    const { request, offset, length, bufferOffset, failedLegs, restBytes } = range;
+    const { request, offset, length, bufferOffset, failedLegs, mismatch, restBytes } = range;
     this.#state.emit({
       kind: 'readLeg',
       operation: this.#addOperation({
@@ -202,6 +279,7 @@ export class ReadPath {
         length,
         bufferOffset,
         failedLegs,
+        mismatch,
         restBytes,
         leg,
         cacheLossesAtStart: legs.cacheLosses,
@@ -251,3 +329,9 @@ export class ReadPath {
     this.#state.emit({ kind: 'reply', request: request.id, outcome });
   }
 }
+
+function triedLegs({ failedLegs, mismatch }: ReadRange): LegMask {
+  return mismatch === null ? failedLegs : union(failedLegs, mismatch.legs);
+}
+
+function ignore(): void {}

@@ -5,7 +5,8 @@
  *                       │ a write fails on a leg   │ copy fails
  *                       └──────────────────────────┴───▶ nosync, tried again later
  *
- * If the source cannot be read, the region is salvaged sector by sector (salvage-path.ts).
+ * If the source cannot be read, the region is salvaged sector by sector (salvage-path.ts). With
+ * checksums it is verified first, because a target may have the only right copy of a block.
  *
  * If several nodes share the log, it must grant a region before it is copied (log-claims.ts).
  *
@@ -15,6 +16,7 @@
 import { invariant } from '../../invariant.ts';
 import type { Throttle } from '../../state/schema/throttle.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
+import type { Verification, VerifyPath } from '../checksums/verify-path.ts';
 import type { LegMask } from '../leg-mask.ts';
 import { has, intersection, legsOf, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
@@ -39,6 +41,7 @@ export class RecoveryPath {
   readonly #claims: LogClaims;
   readonly #pace: RecoveryPace;
   readonly #salvage: SalvagePath;
+  readonly #verify: VerifyPath;
   readonly #copies = new Map<RegionIndex, RegionCopy>();
   /** Regions without writes in flight that the log has not granted yet. */
   readonly #ungranted = new Set<RegionIndex>();
@@ -51,6 +54,7 @@ export class RecoveryPath {
     scheduler: RecoveryScheduler,
     claims: LogClaims,
     salvage: SalvagePath,
+    verify: VerifyPath,
     recoveriesMax: number,
   ) {
     this.#state = state;
@@ -58,6 +62,7 @@ export class RecoveryPath {
     this.#claims = claims;
     this.#pace = new RecoveryPace('recovery', state.clientLoad, recoveriesMax);
     this.#salvage = salvage;
+    this.#verify = verify;
   }
 
   get isPaused(): boolean {
@@ -184,11 +189,21 @@ export class RecoveryPath {
       this.#endCopy(region, copy, { isComplete: isRead, suppliers, failedTargets });
       return;
     }
+    this.#salvageCopy(region, copy, copy.source, failedTargets);
+  }
+
+  #salvageCopy(
+    region: RegionIndex,
+    copy: RegionCopy,
+    suspect: LegIndex | null,
+    failedTargets: LegMask,
+  ): void {
+    const targets = without(copy.targets, failedTargets);
     const done = (outcome: SalvageOutcome): void => {
       const failed = union(failedTargets, intersection(outcome.failedTargets, targets));
       this.#endCopy(region, copy, { ...outcome, failedTargets: failed });
     };
-    this.#salvage.start({ region, suspect: copy.source, targets, done });
+    this.#salvage.start({ region, suspect, targets, done });
   }
 
   #forgetUnreadable(region: RegionIndex): void {
@@ -217,11 +232,15 @@ export class RecoveryPath {
 
   /** Ends the recovery of a region; of `targets`, the legs `recovered` are in sync now. */
   #complete(region: RegionIndex, targets: LegMask, recovered: LegMask): void {
-    const { syncMap, regionHash, now, geometry, legs } = this.#state;
+    const { syncMap, regionHash, now, geometry, legs, damage, differing } = this.#state;
     syncMap.setInSync(region, recovered);
     this.#state.log.complete(region, syncMap.outOfSyncLegs(region));
     legs.copied(recovered);
     const isInSync = syncMap.isInSync(region);
+    // A leg that was outvoted is the source only if no other one is left.
+    if (recovered !== NO_LEGS && this.#state.sums === null && !differing.has(region)) {
+      damage.remove(this.#state.rangeOf(region), syncMap.allLegs);
+    }
     if (recovered !== targets) {
       this.#scheduler.recordFailure(region, now);
     } else if (recovered !== NO_LEGS) {
@@ -242,17 +261,45 @@ export class RecoveryPath {
       this.#complete(region, NO_LEGS, NO_LEGS);
       return;
     }
-    const length = geometry.lengthOf(region);
-    this.#pace.recordStart(length, now);
-    const cacheLossesAtStart = legs.cacheLosses;
-    this.#copies.set(region, { source, targets, cacheLossesAtStart });
+    this.#pace.recordStart(geometry.lengthOf(region), now);
+    const copy = { source, targets, cacheLossesAtStart: legs.cacheLosses };
+    if (this.#state.sums === null) {
+      this.#emitCopy(region, copy);
+      return;
+    }
+    this.#copies.set(region, copy);
+    const ranges = [this.#state.rangeOf(region)];
+    const done = (result: Verification): void => this.#copyVerified(region, copy, result);
+    this.#verify.start({ region, ranges, purpose: 'copy', repairs: false, trusted: null, done });
+  }
+
+  #copyVerified(region: RegionIndex, copy: RegionCopy, { right, isWithheld }: Verification): void {
+    const sources = this.#state.sourcesOf(region);
+    const source = sources.find((leg) => has(right, leg));
+    const isOnline = without(copy.targets, this.#state.syncMap.onlineLegs) === NO_LEGS;
+    if (isOnline && source !== undefined) {
+      this.#emitCopy(region, { ...copy, source });
+    } else if (isOnline && !isWithheld) {
+      this.#salvageCopy(region, copy, null, NO_LEGS);
+    } else {
+      this.#endCopy(region, copy, {
+        isComplete: false,
+        suppliers: NO_LEGS,
+        failedTargets: NO_LEGS,
+      });
+    }
+  }
+
+  #emitCopy(region: RegionIndex, copy: RegionCopy): void {
+    const { geometry } = this.#state;
+    this.#copies.set(region, copy);
     this.#state.emit({
       kind: 'copyRegion',
       region,
-      source,
-      targets: legsOf(targets),
+      source: copy.source,
+      targets: legsOf(copy.targets),
       offset: geometry.startOf(region),
-      length,
+      length: geometry.lengthOf(region),
     });
   }
 

@@ -7,12 +7,18 @@
  * The caller keeps writes away from the region. Unlike a copy, a salvage writes to legs that are in
  * sync, so its data must be right before it is written. Therefore the flush: afterwards no source
  * can lose a write to the region. No mark is needed, because the legs get what they should have had.
+ *
+ * With checksums each transfer is verified, and a block that matches is also taken from a leg that is
+ * out of sync.
  */
-import type { ByteRanges } from '../../byte-ranges.ts';
+
+import type { ByteRange, ByteRanges } from '../../byte-ranges.ts';
 import { bytesIn, commonBytes, unitsOf, withoutBytes } from '../../byte-ranges.ts';
 import { invariant } from '../../invariant.ts';
+import { IMPOSSIBLE_SUM, UNKNOWN_SUM } from '../../sums.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import { byteCount, byteOffset } from '../../units.ts';
+import type { Finding } from '../checksums/judge-blocks.ts';
 import type { FlushPath } from '../flush-path.ts';
 import type { SectorRead } from '../input.ts';
 import type { LegMask } from '../leg-mask.ts';
@@ -46,13 +52,15 @@ export interface SalvageOutcome {
 interface SalvageRequest {
   readonly region: RegionIndex;
   /** The leg that has failed. It is read first, so all its bad sectors are rewritten. */
-  readonly suspect: LegIndex;
+  readonly suspect: LegIndex | null;
   /** Legs that are out of sync, and get the whole region. */
   readonly targets: LegMask;
   readonly done: (outcome: SalvageOutcome) => void;
 }
 
 interface Job extends SalvageRequest {
+  /** A read may wait for it, so it continues while recovery is paused. */
+  readonly isUrgent: boolean;
   suppliers: LegMask;
   failedTargets: LegMask;
   /** Legs whose read error was counted. */
@@ -85,19 +93,60 @@ export class SalvagePath {
 
   start(request: SalvageRequest): void {
     const { region, suspect, targets } = request;
-    invariant(!this.#jobs.has(region), `region ${region} is already being salvaged`);
-    const legs = { suppliers: NO_LEGS, failedTargets: NO_LEGS, failedSources: maskOf(suspect) };
-    const job: Job = { ...request, ...legs, announced: NO_LEGS, resume: null };
-    this.#jobs.set(region, job);
+    const job = this.#add(request, false);
     this.#flushes.flush((outcome) => {
       if (outcome === 'failed') return this.#end(job, false);
       const best = this.#sourcesOf(region);
       const sources = best.toSorted((one, other) => +(other === suspect) - +(one === suspect));
-      if (sources.length > 1 && sources[0] === suspect) this.#announce(job, maskOf(suspect));
-      const { sectorBytes } = this.#state;
-      const transfers = salvage(this.#state.rangeOf(region), sources, targets, sectorBytes);
-      this.#run(job, transfers, (remainder) => this.#settle(job, sources, remainder));
+      const isHealable = sources.length > 1 && suspect !== null && sources[0] === suspect;
+      if (isHealable) this.#announce(job, maskOf(suspect));
+      const range = this.#state.rangeOf(region);
+      this.#run(job, salvage(range, sources, targets, this.#state.sectorBytes), (remainder) =>
+        this.#settle(job, range, sources, remainder, (isComplete) => this.#end(job, isComplete)),
+      );
     });
+  }
+
+  /** Rewrites only the blocks of `findings`. `done` gets for each the legs that are right now. */
+  mend(
+    region: RegionIndex,
+    findings: readonly Finding[],
+    done: (healed: readonly LegMask[]) => void,
+  ): void {
+    const healed: LegMask[] = [];
+    const job = this.#add(
+      { region, suspect: null, targets: NO_LEGS, done: () => done(healed) },
+      true,
+    );
+    // The caller reports it.
+    job.announced = this.#state.syncMap.allLegs;
+    const next = (): void => {
+      const finding = findings[healed.length];
+      const all = this.#sourcesOf(region);
+      if (finding === undefined || all.length === 0) {
+        this.#end(job, true);
+        return;
+      }
+      const { right, wrong } = finding;
+      const sources = right === NO_LEGS ? all : legsOf(right);
+      const targets = right === NO_LEGS ? NO_LEGS : wrong;
+      this.#run(job, salvage(finding, sources, targets, this.#state.sectorBytes), (remainder) => {
+        healed.push(remainder.missing.length === 0 ? without(wrong, job.failedTargets) : NO_LEGS);
+        if (right === NO_LEGS) this.#settle(job, finding, sources, remainder, next);
+        else next();
+      });
+    };
+    this.#flushes.flush((outcome) => (outcome === 'failed' ? this.#end(job, false) : next()));
+  }
+
+  #add(request: SalvageRequest, isUrgent: boolean): Job {
+    const { region, suspect } = request;
+    invariant(!this.#jobs.has(region), `region ${region} is already being salvaged`);
+    const failedSources = suspect === null ? NO_LEGS : maskOf(suspect);
+    const legs = { suppliers: NO_LEGS, failedTargets: NO_LEGS, failedSources, announced: NO_LEGS };
+    const job: Job = { ...request, ...legs, isUrgent, resume: null };
+    this.#jobs.set(region, job);
+    return job;
   }
 
   transferEnded(region: RegionIndex, read: SectorRead, failedTargets: LegMask): void {
@@ -111,7 +160,23 @@ export class SalvagePath {
   }
 
   #sourcesOf(region: RegionIndex): LegIndex[] {
-    return [...this.#state.sourcesOf(region), ...legsOf(this.#state.reserveLegs(region))];
+    const reserves = legsOf(this.#state.reserveLegs(region));
+    return [...this.#state.sourcesOf(region), ...reserves, ...legsOf(this.#staleSources(region))];
+  }
+
+  /** The legs of which only blocks with a known checksum can be used. */
+  #staleSources(region: RegionIndex): LegMask {
+    const { sums, syncMap } = this.#state;
+    if (sums === null || syncMap.usableLegs(region) === NO_LEGS) return NO_LEGS;
+    const stale = intersection(syncMap.outOfSyncLegs(region), syncMap.onlineLegs);
+    return without(stale, this.#state.reserveLegs(region));
+  }
+
+  #sumsFor(region: RegionIndex, { source, ...range }: Transfer): Int32Array | null {
+    if (source === null) return null;
+    const sums = this.#state.expectedSums(range);
+    if (sums === null || !has(this.#staleSources(region), source)) return sums;
+    return sums.map((sum) => (sum === UNKNOWN_SUM ? IMPOSSIBLE_SUM : sum));
   }
 
   /** `read`: the result of the previous transfer. */
@@ -121,25 +186,35 @@ export class SalvagePath {
     done: (result: Result) => void,
     read: SectorRead = 'ok',
   ): void {
-    let next = transfers.next(read);
-    while (next.done !== true && !this.#canStart(job, next.value)) next = transfers.next('failed');
+    const next = transfers.next(read);
     if (next.done === true) {
       done(next.value);
       return;
     }
     const { source } = next.value;
-    job.resume = (result) => {
-      if (source !== null) this.#recordRead(job, source, result);
-      this.#run(job, transfers, done, result);
+    const start = (): void => {
+      if (!this.#canStart(job, next.value)) {
+        this.#run(job, transfers, done, 'failed');
+        return;
+      }
+      job.resume = (result) => {
+        if (source !== null) this.#recordRead(job, source, result);
+        this.#run(job, transfers, done, result);
+      };
+      this.#emit(job, next.value);
     };
-    this.#emit(job, next.value);
+    const { sums } = this.#state;
+    if (sums === null) start();
+    else sums.load(next.value, start);
   }
 
-  #canStart({ region }: Job, { source }: Transfer): boolean {
-    return source === null || (!this.isPaused && this.#sourcesOf(region).includes(source));
+  #canStart({ region, isUrgent }: Job, { source }: Transfer): boolean {
+    const mayRun = isUrgent || !this.isPaused;
+    return source === null || (mayRun && this.#sourcesOf(region).includes(source));
   }
 
-  #emit(job: Job, { source, targets: wanted, offset, length }: Transfer): void {
+  #emit(job: Job, transfer: Transfer): void {
+    const { source, targets: wanted, offset, length } = transfer;
     const { region } = job;
     const { syncMap } = this.#state;
     job.failedTargets = union(job.failedTargets, without(wanted, syncMap.onlineLegs));
@@ -154,6 +229,7 @@ export class SalvagePath {
       offset: byteOffset(offset),
       length: byteCount(length),
       fua: rewritten !== NO_LEGS,
+      sums: this.#sumsFor(region, transfer),
     });
   }
 
@@ -167,20 +243,27 @@ export class SalvagePath {
   #recordRead(job: Job, source: LegIndex, read: SectorRead): void {
     if (read === 'ok') {
       job.suppliers = union(job.suppliers, maskOf(source));
-    } else if (!has(job.failedSources, source)) {
+    } else if (read !== 'damaged' && !has(job.failedSources, source)) {
       job.failedSources = union(job.failedSources, maskOf(source));
       this.#state.recordLegError(source, 'read');
     }
   }
 
-  #settle(job: Job, sources: readonly LegIndex[], { missing, isCertain }: Remainder): void {
-    const { badBytes } = this.#state;
+  /** Records what is missing of `range`. `done` gets true if that is nothing, or only lost bytes. */
+  #settle(
+    job: Job,
+    range: ByteRange,
+    sources: readonly LegIndex[],
+    { missing, isCertain }: Remainder,
+    done: (isComplete: boolean) => void,
+  ): void {
+    const { badBytes, damage, syncMap } = this.#state;
     if (missing.length > 0 && !isCertain) {
-      this.#end(job, false);
+      done(false);
       return;
     }
     if (badBytes.unreadable.length === 0) this.#unreadableEvents = 0;
-    const found = badBytes.record(this.#state.rangeOf(job.region), missing);
+    const found = badBytes.record(range, missing);
     if (found.unreadable.length > 0 && this.#unreadableEvents < UNREADABLE_EVENTS_MAX) {
       this.#unreadableEvents += 1;
       this.#report('bytesUnreadable', job.region, found.unreadable);
@@ -188,15 +271,16 @@ export class SalvagePath {
     this.#report('bytesLost', job.region, found.lost);
     const lost = commonBytes(badBytes.lost, missing);
     const isComplete = withoutBytes(missing, lost).length === 0;
+    for (const part of lost) damage.remove(part, syncMap.allLegs);
     if (lost.length === 0) {
-      this.#end(job, isComplete);
+      done(isComplete);
       return;
     }
     this.#stateWriter.whenWritten((isDurable) => {
-      if (!isDurable) return this.#end(job, false);
+      if (!isDurable) return done(false);
       const legs = union(job.targets, maskOfLegs(sources));
       const transfers = zeroes(lost, legs, PIECE_SECTORS * this.#state.sectorBytes);
-      this.#run(job, transfers, () => this.#end(job, isComplete));
+      this.#run(job, transfers, () => done(isComplete));
     });
   }
 

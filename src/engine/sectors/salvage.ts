@@ -8,6 +8,8 @@
  * A piece that fails is read sector by sector, not halved: a disk needs seconds for each read that
  * fails. Neighbouring sectors are rewritten together, because writing a part of a bad block of the
  * disk would have to read it.
+ *
+ * A sector that fails its checksum counts as unreadable.
  */
 import type { ByteRange, ByteRanges } from '../../byte-ranges.ts';
 import { isInOneUnit, joinRanges, unitsOf } from '../../byte-ranges.ts';
@@ -64,7 +66,7 @@ function* takeFrom(
   function* take(part: ByteRange): Transfers<void> {
     const result: SectorRead = isCertain ? yield { ...legs, ...part } : 'failed';
     if (result === 'failed') isCertain = false;
-    if (result === 'unreadable' && !isInOneUnit(part, sectorBytes)) {
+    if (result !== 'ok' && isCertain && !isInOneUnit(part, sectorBytes)) {
       for (const sector of unitsOf(part, sectorBytes)) yield* take(sector);
     } else if (result !== 'ok') {
       missing.push(part);

@@ -17,9 +17,11 @@
  * The legs to write are determined at `issue`, because they may change while the write waits. After
  * that they change only by a failure, because no region with a write in flight is copied.
  */
-import { overlaps } from '../../byte-ranges.ts';
+
+import { overlaps, wholeUnits } from '../../byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import { BLOCK_BYTES_MAX, byteCount, byteOffset } from '../../units.ts';
+import type { WriteSums } from '../checksums/write-sums.ts';
 import type { FlushPath } from '../flush-path.ts';
 import type { IoOutcome, OperationId, WriteInput } from '../input.ts';
 import type { LegMask } from '../leg-mask.ts';
@@ -40,6 +42,8 @@ export class WritePath {
   readonly #flushes: FlushPath;
   readonly #scheduler: RecoveryScheduler;
   readonly #addOperation: (operation: LegWrite) => OperationId;
+  /** Null: the mirror has no checksums. */
+  readonly #sums: WriteSums | null;
   readonly #blocked: BlockedWrites;
   readonly #order: WriteOrder<WritePiece>;
   readonly #streams = new WriteStreams();
@@ -53,8 +57,10 @@ export class WritePath {
     flushes: FlushPath,
     scheduler: RecoveryScheduler,
     addOperation: (operation: LegWrite) => OperationId,
+    sums: WriteSums | null,
   ) {
     this.#state = state;
+    this.#sums = sums;
     // No device has blocks larger than its regions.
     this.#order = new WriteOrder(Math.min(BLOCK_BYTES_MAX, state.geometry.regionBytes));
     this.#log = log;
@@ -126,8 +132,15 @@ export class WritePath {
     piece.operationsLeft -= 1;
     if (piece.operationsLeft > 0) return;
     const result = piece.failedOperations === null ? 'ok' : this.#resolveFailures(piece);
-    const { badBytes } = this.#state;
+    const { badBytes, damage, sectorBytes, syncMap } = this.#state;
     if (result === 'ok') badBytes.forgetUnreadable(piece);
+    else this.#sums?.recordFailure(piece);
+    if (result === 'ok' && !damage.isEmpty) {
+      damage.remove(
+        wholeUnits(piece, sectorBytes, this.#state.geometry.sizeBytes),
+        syncMap.allLegs,
+      );
+    }
     piece.request.isDegraded ||= overlaps(this.#stateWriter.recordedLost, piece);
     if (result === 'ok' && overlaps(badBytes.lost, piece)) this.#replaceLost(piece);
     else this.#end(piece, result);
@@ -203,11 +216,17 @@ export class WritePath {
   }
 
   #issue(piece: WritePiece): void {
-    if (this.#desyncOfflineLegs(piece)) this.#writeLegs(piece);
-    else this.#end(piece, 'failed');
+    if (this.#sums === null) this.#issuePrepared(piece);
+    else this.#sums.prepare(piece, this.#issuePrepared);
   }
 
+  readonly #issuePrepared = (piece: WritePiece): void => {
+    if (this.#desyncOfflineLegs(piece)) this.#writeLegs(piece);
+    else this.#end(piece, 'failed');
+  };
+
   #writeLegs(piece: WritePiece): void {
+    this.#sums?.record(piece);
     const { syncMap, legs } = this.#state;
     const { request } = piece;
     if (request.cacheLossesAtStart < 0) request.cacheLossesAtStart = legs.cacheLosses;

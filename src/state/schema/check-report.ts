@@ -60,6 +60,23 @@ const finding = object({
 });
 export type CheckFinding = ValueOf<typeof finding>;
 
+/** Neighbouring blocks in which it is known which legs are wrong (engine/checksums/judge-blocks.ts). */
+const damage = object({
+  offset: count,
+  length: count,
+  /**
+   * `checksum`: the legs fail it. `disputed`: they fail it, but are equal. `vote`: most legs have other
+   * data. `outdated`: legs that are equal fail it and none matches, so the checksum was given up.
+   */
+  basis: oneOf('checksum', 'disputed', 'vote', 'outdated'),
+  legs: listOf(count),
+  /** There may be none. */
+  rightLegs: listOf(count),
+  repaired: flag,
+});
+export type Damage = ValueOf<typeof damage>;
+export type DamageBasis = Damage['basis'];
+
 const CHECK_STATES = [
   'running',
   'paused',
@@ -91,10 +108,14 @@ const report = object({
   end: count,
   /** The leg that mismatches are repaired from; null if they are only reported. */
   repairFrom: nullable(count),
+  /** True for a repair without `repairFrom`: checksums or the majority say which leg is right. */
+  repairs: optional(flag),
   throttle,
   tally: checkTally,
   /** At most `FINDINGS_MAX`, sorted by region. */
   findings: listOf(finding, { max: FINDINGS_MAX }),
+  /** At most `FINDINGS_MAX`, sorted by offset. Absent if there is none. */
+  damage: optional(listOf(damage, { max: FINDINGS_MAX })),
   /**
    * All mismatched regions, including those of earlier checks: `[first, count, first, count, …]`.
    */
@@ -111,6 +132,10 @@ export const checkReport: Reader<CheckReport> = converted(report, (value, at) =>
   }
   if (repairFrom !== null && repairFrom >= legs.length) {
     throw new JsonFault(`${at}.repairFrom`, `is ${repairFrom}, but there are ${legs.length} legs`);
+  }
+  const named = (value.damage ?? []).flatMap((one) => [...one.legs, ...one.rightLegs]);
+  if (named.some((leg) => leg >= legs.length)) {
+    throw new JsonFault(`${at}.damage`, `names a leg that is not among the ${legs.length} legs`);
   }
   let reached = 0;
   for (let place = 0; place < differing.length; place += 2) {

@@ -93,6 +93,17 @@ export const EVENT_NAMES = [
   'mismatch',
   /** A check could not read a region from a leg. */
   'unreadable',
+  /** Blocks of a leg have failed their checksums. */
+  'checksum-error',
+  /** Legs agree against a checksum, so it was given up. */
+  'checksum-outdated',
+  /** Very many blocks have failed their checksums; further ones are healed only on request. */
+  'healing-stopped',
+  /** The checksums could not be written. Until they can be, no region is cleared in the log. */
+  'checksums-failed',
+  'checksums-written',
+  /** Blocks that the other legs have outvoted were repaired. */
+  'outvoted-repaired',
   /** The mirror's definition was changed while it is active. */
   'changed',
   /** What the next activation will copy, according to the log on disk. */

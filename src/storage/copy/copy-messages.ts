@@ -10,6 +10,7 @@
  * Workers use the descriptors of the process, which stay open until the pool is closed.
  */
 
+import type { Sum } from '../../sums.ts';
 import type { ByteCount, ByteOffset, LegIndex } from '../../units.ts';
 import type { IoError } from '../backend.ts';
 import type { LegEnd } from '../leg-ends.ts';
@@ -89,11 +90,30 @@ export interface CompareOutcome {
   } | null;
 }
 
+/** Surveys whole blocks on at least one leg. */
+export interface SurveyJob extends CompareJob {
+  readonly uncached: boolean;
+}
+
+/** As the engine's `LegSurvey`. */
+export interface SurveyOutcome extends Pick<CompareOutcome, 'unreadable'> {
+  readonly sums: Int32Array | null;
+  readonly differences: readonly {
+    readonly block: number;
+    readonly versions: readonly { readonly legs: readonly LegIndex[]; readonly sum: Sum }[];
+  }[];
+}
+
+/** Of no legs. */
+export const EMPTY_SURVEY: SurveyOutcome = { unreadable: [], sums: null, differences: [] };
+
 export type WorkItem =
+  | { readonly id: number; readonly kind: 'survey'; readonly job: SurveyJob }
   | { readonly id: number; readonly kind: 'copy'; readonly job: CopyJob }
   | { readonly id: number; readonly kind: 'compare'; readonly job: CompareJob };
 
 export type WorkResult =
+  | { readonly id: number; readonly kind: 'survey'; readonly outcome: SurveyOutcome }
   | { readonly id: number; readonly kind: 'copy'; readonly outcome: CopyOutcome }
   | { readonly id: number; readonly kind: 'compare'; readonly outcome: CompareOutcome };
 

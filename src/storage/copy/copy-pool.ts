@@ -30,17 +30,21 @@ import type {
   CopyOutcome,
   CopyWorkerStart,
   FromCopyWorker,
+  SurveyJob,
+  SurveyOutcome,
   ToCopyWorker,
   WorkItem,
   WorkResult,
 } from './copy-messages.ts';
-import { DEFAULT_COPY_OPTIONS } from './copy-messages.ts';
+import { DEFAULT_COPY_OPTIONS, EMPTY_SURVEY } from './copy-messages.ts';
 import { CopyWatchdog } from './copy-watchdog.ts';
 
 export type CopyDone = (outcome: CopyOutcome) => void;
 export type CompareDone = (outcome: CompareOutcome) => void;
+export type SurveyDone = (outcome: SurveyOutcome) => void;
 
 type Task =
+  | { readonly kind: 'survey'; readonly job: SurveyJob; readonly done: SurveyDone }
   | { readonly kind: 'copy'; readonly job: CopyJob; readonly done: CopyDone }
   | { readonly kind: 'compare'; readonly job: CompareJob; readonly done: CompareDone };
 
@@ -64,6 +68,7 @@ export interface Copier {
   /** `done` is never called before `copy` returns. */
   copy(job: CopyJob, done: CopyDone): void;
   compare(job: CompareJob, done: CompareDone): void;
+  survey(job: SurveyJob, done: SurveyDone): void;
 }
 
 interface CopyWorker {
@@ -139,6 +144,11 @@ export class CopyPool {
     this.#assign({ kind: 'compare', job, done });
   }
 
+  /** `done` is never called before `survey` returns. */
+  survey(job: SurveyJob, done: SurveyDone): void {
+    this.#assign({ kind: 'survey', job, done });
+  }
+
   #assign(task: Task): void {
     invariant(this.#closed === null, 'the copy pool is closed');
     this.#place(task);
@@ -154,6 +164,7 @@ export class CopyPool {
     if (worker !== null) this.#enqueue(worker, task);
     else if (this.#substitute === null) throw this.#failure;
     else if (task.kind === 'copy') this.#substitute.copy(task.job, task.done);
+    else if (task.kind === 'survey') this.#substitute.survey(task.job, task.done);
     else this.#substitute.compare(task.job, task.done);
   }
 
@@ -256,6 +267,7 @@ function send(worker: CopyWorker): void {
 function end(task: Task, result: WorkResult): void {
   if (task.kind === 'copy' && result.kind === 'copy') task.done(result.outcome);
   else if (task.kind === 'compare' && result.kind === 'compare') task.done(result.outcome);
+  else if (task.kind === 'survey' && result.kind === 'survey') task.done(result.outcome);
   else failInvariant(`a ${task.kind} ended with the result of a ${result.kind}`);
 }
 
@@ -275,6 +287,13 @@ function withoutLeg(task: Task, leg: LegIndex): Task | null {
     return null;
   }
   const legs = task.job.legs.filter((other) => other !== leg);
+  if (task.kind === 'survey') {
+    const done: SurveyDone = (outcome) =>
+      task.done({ ...outcome, unreadable: [...outcome.unreadable, { leg, error }] });
+    if (legs.length > 0) return { kind: 'survey', job: { ...task.job, legs }, done };
+    done(EMPTY_SURVEY);
+    return null;
+  }
   const done: CompareDone = ({ unreadable, difference }) =>
     task.done({ unreadable: [...unreadable, { leg, error }], difference });
   if (legs.length > 1) return { kind: 'compare', job: { ...task.job, legs }, done };

@@ -22,6 +22,7 @@ import { CopyWatchdog, WorkerAbandoned } from './copy-watchdog.ts';
 import { DescriptorAccess } from './descriptor-access.ts';
 import { compareLegs } from './leg-comparer.ts';
 import { LegCopier } from './leg-copier.ts';
+import { surveyLegs } from './leg-survey.ts';
 
 /** Client writes may wait for a copied region, so its result is delayed by at most this time. */
 const BATCH_MS = 0.5;
@@ -64,6 +65,8 @@ function* waitingMessages(first: ToCopyWorker): Generator<ToCopyWorker> {
 /** The access blocks, so the item has ended when this returns. */
 function work({ id, kind, job }: WorkItem): void {
   if (kind === 'copy') copier.copy(job, (outcome) => results.push({ id, kind, outcome }));
+  else if (kind === 'survey')
+    carryOut(access, surveyLegs(access, job), (outcome) => results.push({ id, kind, outcome }));
   else carryOut(access, compareLegs(access, job), (outcome) => results.push({ id, kind, outcome }));
   if (performance.now() - sentAt >= BATCH_MS) sendResults();
 }

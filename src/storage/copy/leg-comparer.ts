@@ -23,7 +23,7 @@ import { isMediumError } from '../syscalls/io-error.ts';
 import { BlockSet } from './block-set.ts';
 import type { CopyAccess, CopyBuffer, Steps } from './copy-access.ts';
 import { firstError, PIECE_BYTES, readOperations, release, together } from './copy-access.ts';
-import type { CompareJob, CompareOutcome } from './copy-messages.ts';
+import type { CompareJob, CompareOutcome, LegFailure } from './copy-messages.ts';
 import { digestOperation, haveEqualDigest, partsOf } from './leg-digests.ts';
 
 export interface ComparedLeg {
@@ -31,6 +31,8 @@ export interface ComparedLeg {
   readonly buffer: CopyBuffer;
   /** A leg with an error is not read again. */
   error: IoError | null;
+  /** It is read through the page cache. */
+  readonly isCached?: boolean;
 }
 
 export interface Stretch extends Range {
@@ -74,7 +76,7 @@ function* compareRange(access: CopyAccess, job: CompareJob): Steps<CompareOutcom
   }
   const hashes = found === null ? [] : yield* hashLegs(access, legs, job, found);
   for (const { buffer, error } of legs) release(buffer, [error]);
-  const unreadable = legs.flatMap(({ leg, error }) => (error === null ? [] : [{ leg, error }]));
+  const unreadable = failuresOf(legs);
   const isEqual = new Set(hashes.map(({ sha256 }) => sha256)).size < 2;
   if (found === null || isEqual) return { unreadable, difference: null };
   return {
@@ -109,11 +111,15 @@ function joined(earlier: Range | null, start: number, end: number): Range {
   return { start: earlier?.start ?? start, end };
 }
 
-function stretchEnd({ stretchBytes }: CopyAccess, start: number, end: number): number {
+export function stretchEnd({ stretchBytes }: CopyAccess, start: number, end: number): number {
   return Math.min(start - (start % stretchBytes) + stretchBytes, end);
 }
 
-function readable(legs: readonly ComparedLeg[]): ComparedLeg[] {
+export function failuresOf(legs: readonly ComparedLeg[]): LegFailure[] {
+  return legs.flatMap(({ leg, error }) => (error === null ? [] : [{ leg, error }]));
+}
+
+export function readable(legs: readonly ComparedLeg[]): ComparedLeg[] {
   return legs.filter(({ error }) => error === null);
 }
 
@@ -137,7 +143,7 @@ function* haveEqualDigests(
 
 function* readBlocks(one: ComparedLeg, blocks: BlockSet): Steps<void> {
   const data = one.buffer.data(blocks.piece.end - blocks.piece.start);
-  const flags = { uncached: true, sparse: true } as const;
+  const flags = { uncached: one.isCached !== true, sparse: true } as const;
   one.error = firstError(yield readOperations(one.leg, blocks, data, flags));
 }
 
@@ -158,7 +164,12 @@ function* readDiffering(one: ComparedLeg, range: Range, model: Uint8Array): Step
   yield* readBlocks(one, blocks);
 }
 
-function* readLegs(access: CopyAccess, all: readonly ComparedLeg[], range: Range): Steps<Buffer[]> {
+/** Returns the data of the legs that are readable afterwards. */
+export function* readLegs(
+  access: CopyAccess,
+  all: readonly ComparedLeg[],
+  range: Range,
+): Steps<Buffer[]> {
   const { start, end } = range;
   const legs = readable(all);
   const served = legs.filter((one) => sendsDigests(access, one));

@@ -86,6 +86,10 @@ export class EtcdTenure implements Tenure {
     return this.#session.others.marked;
   }
 
+  takeSums(): null {
+    return null;
+  }
+
   start(host: TenureHost): EngineStart['shared'] {
     const { client, others, openedAt, table } = this.#session;
     this.#host = host;

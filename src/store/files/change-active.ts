@@ -98,6 +98,25 @@ export class ActiveChanges {
     host.recordHistory('primaryMoved');
   }
 
+  /** Makes the engine use checksums, or do without, as the settings say now. */
+  async switchChecksums(): Promise<void> {
+    const { isReadOnly, sums, table } = this.#files;
+    if (isReadOnly) {
+      const { name } = table.definition;
+      const message = `${name} is active read-only, so checksums change at its next activation`;
+      throw new MirrorError(
+        'NOT_PERMITTED',
+        message,
+        { mirror: name },
+        `mirrorctl deactivate ${name}`,
+      );
+    }
+    if (this.#isRunning) await this.#automatic;
+    if (!sums.followsSettings || sums.error !== null)
+      await this.#alone(() => this.#committer.reload());
+    if (sums.error !== null) throw sums.error;
+  }
+
   finishReplacement(): Promise<void> {
     return this.#attempt(async () => {
       const { inSync } = await this.#host.snapshot();

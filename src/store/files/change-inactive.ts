@@ -53,6 +53,7 @@ import type { ChangeableMirror, CopyEstimate, NextMirror, PlannedChange } from '
 import { planChange } from '../plan-change.ts';
 import { fitLabels } from './fit-labels.ts';
 import { readLogArea } from './read-log-device.ts';
+import { shrinkSums } from './sums-file.ts';
 
 /** Locks the mirror and its devices until `close`. */
 export async function prepareInactiveChange(
@@ -148,6 +149,7 @@ async function commit(
   losses: readonly ContentLoss[],
 ): Promise<ChangePlan> {
   const { before, definition, devices, fileGrowth, logGrowth } = planned;
+  if (definition.sizeBytes < before.sizeBytes) shrinkSums(paths, before.name, definition.sizeBytes);
   growFiles(devices, fileGrowth, copies);
   const log = devices[definition.legs.length];
   if (log !== undefined && logGrowth !== null) growLog(log, logGrowth);

@@ -69,15 +69,9 @@ export class ChangeCommitter {
     const { change } = planned;
     const host = this.#host;
     const before = this.#files.table;
-    const { name } = before.definition;
     const moved = { ...before, definition: withMovedLeg(before.definition, change) };
     if (change.change === 'resize') await refuseHangingDevices(before);
-    const suspended = await host.drain();
-    if (suspended === null) {
-      const message = `${name} cannot be changed now: requests in flight take too long`;
-      const hint = 'try again when the legs respond; a leg that does not goes offline by itself';
-      throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
-    }
+    const suspended = await this.#drain();
     let next: ActiveTable;
     try {
       // The primary may have changed since the plan.
@@ -86,8 +80,7 @@ export class ChangeCommitter {
       await this.#stampOfflineLegs(moved, next, suspended);
       this.#commit(moved, next, planned);
     } catch (error) {
-      const definition = { ...before.definition, source: suspended.primary };
-      await this.#resume(before, createNextTable(before, definition, before.devices));
+      await this.#resumeUnchanged(before, suspended);
       throw error;
     }
     const isLogWritten = await this.#resume(moved, next, comparesCopies);
@@ -97,6 +90,25 @@ export class ChangeCommitter {
       host.report(notice('log-reattached', 'good', text));
     }
     return suspended;
+  }
+
+  /** Loads the same table again. */
+  async reload(): Promise<void> {
+    await this.#resumeUnchanged(this.#files.table, await this.#drain());
+  }
+
+  async #drain(): Promise<LegSyncState> {
+    const suspended = await this.#host.drain();
+    if (suspended !== null) return suspended;
+    const { name } = this.#files.table.definition;
+    const message = `${name} cannot be changed now: requests in flight take too long`;
+    const hint = 'try again when the legs respond; a leg that does not goes offline by itself';
+    throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
+  }
+
+  async #resumeUnchanged(before: ActiveTable, { primary }: LegSyncState): Promise<void> {
+    const definition = { ...before.definition, source: primary };
+    await this.#resume(before, createNextTable(before, definition, before.devices));
   }
 
   /** So that a later change of a leg that goes offline is noticed when it returns. */
@@ -138,10 +150,16 @@ export class ChangeCommitter {
   /** False if the log could not be written; the state file then says so. */
   async #resume(before: ActiveTable, next: ActiveTable, comparesCopies = false): Promise<boolean> {
     const host = this.#host;
+    const areStored = (await host.snapshot()).sums?.failure === null;
     this.#retireDevices(before, next);
     this.#files.table = next;
     this.#files.stateFile = matchLegs(next.definition, this.#files.stateFile);
-    const load = { ...loadOf(before, next), comparesCopies };
+    const sums = this.#files.sums.next(
+      next.definition,
+      this.#files.stateFile.activation,
+      areStored,
+    );
+    const load = { ...loadOf(before, next), comparesCopies, sums };
     const { logWritten } = await host.reload(load, async (resumed) => {
       try {
         await this.#recordResumed(next, resumed);

@@ -10,6 +10,7 @@ import type { KnownClients } from '../../daemon/known-clients.ts';
 import type { StoreStatus } from '../../daemon/status/store-status.ts';
 import { NOTHING_TO_ADD } from '../../daemon/status/store-status.ts';
 import type { Tenure, TenureHost } from '../../daemon/tenure.ts';
+import type { SumsStart } from '../../daemon/worker/worker-messages.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import type { RecordWrites } from '../../engine/activation/record-order.ts';
 import type { PersistentState } from '../../engine/effect.ts';
@@ -67,9 +68,16 @@ export class FileTenure implements Tenure {
     return this.#files.table;
   }
 
+  takeSums(): SumsStart | null {
+    return this.#files.sums.takeStart();
+  }
+
   start(host: TenureHost): null {
     this.#host = host;
     this.#changes = new ActiveChanges(this.#files, host);
+    this.request.settings.onChange(async (current, before) => {
+      if (current.checksums !== before.checksums) await this.#changes.switchChecksums();
+    });
     host.serving.then(() => this.#returnLegs()).catch(host.fail);
     return null;
   }
@@ -118,7 +126,11 @@ export class FileTenure implements Tenure {
   async readStatus(): Promise<StoreStatus> {
     this.#files.retryWrite();
     this.#reportWriteError();
-    return { ...NOTHING_TO_ADD, stateError: this.#files.writeError };
+    return {
+      ...NOTHING_TO_ADD,
+      stateError: this.#files.writeError,
+      sumsError: this.#files.sums.error,
+    };
   }
 
   /** Reports the first of several failures, and the first success after them. */
@@ -177,6 +189,7 @@ export class FileTenure implements Tenure {
   async release(): Promise<void> {
     this.#isStopping = true;
     closeDevices(this.table.devices);
+    this.#files.sums.release();
     this.#lock.release();
   }
 }

@@ -38,6 +38,7 @@ import { closeDevices } from '../../storage/open/open-device.ts';
 import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { FileTenure } from './file-tenure.ts';
+import { KeptSums } from './kept-sums.ts';
 import { followDisks } from './moved-legs.ts';
 import { readLogArea } from './read-log-device.ts';
 import { StateAndLabels } from './state-and-labels.ts';
@@ -66,10 +67,14 @@ export async function prepareActivation(
     const isWritten = plan.isNamed || definition.logIntent === 'accept';
     const gap = isWritten ? 'written' : 'unwritten';
     const clients = new KnownClients(request.paths, definition, isReadOnly, gap);
+    const isWanted = (): boolean => request.settings.current.checksums;
+    const sums = new KeptSums(request.paths, request.name, isReadOnly, isWanted);
+    sums.plan(input, plan);
     return {
       notes: [
         ...notes,
         ...describeActivation(definition, plan, isReadOnly, missing),
+        ...sums.notes,
         ...clients.notes,
       ],
       loss: joinLosses(formatLosses(losses), clients.question),
@@ -78,12 +83,14 @@ export async function prepareActivation(
         const table = createTable({ definition, devices, missing });
         const activation = nameActivation(new Date().toISOString(), randomUUID());
         const stateFile = createStateFile(definition, plan, input.found, randomUUID, activation);
-        const files = new StateAndLabels(request.paths, isReadOnly, table, stateFile);
+        const files = new StateAndLabels(request.paths, isReadOnly, table, stateFile, sums);
+        sums.open(input, activation);
         await files.open(plan);
         return new FileTenure(withComparison(request, plan, input), plan, files, clients, lock);
       },
       close: () => {
         closeDevices(devices);
+        sums.release();
         lock.release();
       },
     };

@@ -2,9 +2,11 @@
  * Reads what the next activation will find in the state file, the log and the legs, without locks
  * and without writing.
  */
+
 import { DiskLog } from '../../dirty-log/disk-log.ts';
 import type { PlanInput } from '../../engine/activation/activation-plan.ts';
 import { planNextActivation } from '../../engine/activation/activation-plan.ts';
+import { resumeSums } from '../../engine/checksums/resume-sums.ts';
 import { accept, attempt, MirrorError, reject } from '../../errors.ts';
 import { examineLegs, faultsIn, locateOfflineLegs, onlineLegsIn } from '../../legs/examine-legs.ts';
 import { noAnswerError } from '../../legs/local-leg.ts';
@@ -17,6 +19,7 @@ import { byteCount, regionIndex } from '../../units.ts';
 import type { MirrorFacts } from '../mirror-store.ts';
 import { followDisks } from './moved-legs.ts';
 import { readLogArea } from './read-log-device.ts';
+import { readSums } from './sums-file.ts';
 
 export async function readFacts(
   paths: StatePaths,
@@ -47,6 +50,13 @@ export async function readFacts(
     plan,
     primary: findPrimary({ definition, stateFile, plan }),
     nodes: [],
+    readSums: () => {
+      const sums = readSums(paths, definition.name);
+      if (typeof sums === 'string' || !read.ok) return null;
+      const facts = { definition, stateFile: read.value, log: readLog(definition), source: null };
+      const resumed = resumeSums(sums, facts, plan.ok ? plan.value : null);
+      return typeof resumed === 'string' ? null : resumed;
+    },
     readCleanRegions: () => cleanRegionsOf(plan),
   };
 }

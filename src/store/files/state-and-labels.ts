@@ -29,12 +29,14 @@ import { writeStateFile } from '../../state/state-file.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import type { LegIndex } from '../../units.ts';
 import { legIndex } from '../../units.ts';
+import type { KeptSums } from './kept-sums.ts';
 import { readLogArea } from './read-log-device.ts';
 
 export class StateAndLabels {
   readonly paths: StatePaths;
   /** A read-only mirror acknowledges no writes, so nothing needs to be recorded. */
   readonly isReadOnly: boolean;
+  readonly sums: KeptSums;
   table: ActiveTable;
   stateFile: StateFile;
   /** False after the log was replaced by another file, until it is completely written. */
@@ -43,7 +45,14 @@ export class StateAndLabels {
   writeError: MirrorError | null = null;
   #lastWrites: Promise<void> = Promise.resolve();
 
-  constructor(paths: StatePaths, isReadOnly: boolean, table: ActiveTable, stateFile: StateFile) {
+  constructor(
+    paths: StatePaths,
+    isReadOnly: boolean,
+    table: ActiveTable,
+    stateFile: StateFile,
+    sums: KeptSums,
+  ) {
+    this.sums = sums;
     this.paths = paths;
     this.isReadOnly = isReadOnly;
     this.table = table;
@@ -86,6 +95,7 @@ export class StateAndLabels {
     const log = devices[definition.legs.length];
     const logHash = log === undefined ? null : readLogArea(definition, log).hash;
     const stamps = await Promise.all(definition.legs.map((_, leg) => this.findStamp(leg, online)));
+    this.sums.close();
     await this.carryOut(() => endSession(this.stateFile, stamps, logHash));
   }
 

@@ -104,6 +104,8 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     mismatchedRegions: null,
     unreadableRanges: null,
     lostRanges: [],
+    checksums: null,
+    healedRanges: [],
     exports: [],
     clients: [],
     nodes: [],

@@ -64,6 +64,15 @@ export const SETTINGS = {
     default: 10 * MINUTE_MS,
     help: 'replace a leg by a spare when it has been out for this time',
   }),
+  checksums: row(onOrOff, {
+    default: false,
+    flagOf: 'create',
+    help: 'keep a checksum of each 4 KiB, verify every read, and heal damaged blocks from another leg',
+    refuse: (isOn, { log }) =>
+      isOn && log.type === 'etcd'
+        ? 'machines that share a log in etcd cannot share checksums'
+        : null,
+  }),
   throttle: row(speedLimit, {
     default: null,
     flagOf: 'activate',

@@ -1,0 +1,63 @@
+/**
+ * The checksums in the engine worker: their table, which outlives an engine, and the reads and writes
+ * of their file. These have the time limit of the legs.
+ */
+import { SumDirectory } from '../../engine/checksums/sum-directory.ts';
+import { wholeBlocks } from '../../engine/checksums/sum-layout.ts';
+import { SumTable } from '../../engine/checksums/sum-table.ts';
+import type { Effect } from '../../engine/effect.ts';
+import type { Input } from '../../engine/input.ts';
+import type { BlockRequest } from '../../nbd/server/nbd-export.ts';
+import { crc32, sumsOf } from '../../storage/block-sums.ts';
+import { FsBackend } from '../../storage/files/fs-backend.ts';
+import { TimedBackend } from '../../storage/timed-backend.ts';
+import type { Sums } from '../../sums.ts';
+import { byteCount, byteOffset, legIndex } from '../../units.ts';
+import type { SumsStart } from './worker-messages.ts';
+
+const FILE = legIndex(0);
+
+export class SumsIo {
+  readonly table: SumTable;
+  /** Symbolic errno of the last write that has failed. */
+  failure: string | null = null;
+  readonly #backend: TimedBackend;
+
+  constructor({ device, layout, words }: SumsStart, limitMs: number) {
+    this.table = new SumTable(new SumDirectory(layout, crc32, words), device.isWritable);
+    this.#backend = new TimedBackend(limitMs, () => {});
+    // Written like a log: in parts, and with one flush.
+    const file = new FsBackend([{ device, offsetBytes: byteCount(0) }], device);
+    this.#backend.replaceBackend(file, [null]);
+  }
+
+  tick(now: number): void {
+    this.#backend.tick(now);
+  }
+
+  /** Those of the whole blocks of a write. */
+  sumsOfPayload(request: BlockRequest): Sums {
+    const { payload } = request;
+    const { offset, length } = wholeBlocks(this.table.layout, request);
+    const start = offset - request.offset;
+    return sumsOf(length === payload.length ? payload : payload.subarray(start, start + length));
+  }
+
+  carryOut(effect: Extract<Effect, { kind: `${string}Sums` }>, feed: (input: Input) => void): void {
+    if (effect.kind === 'readSums') {
+      const into = new Uint8Array(effect.length);
+      this.#backend.submit(
+        { kind: 'read', leg: FILE, offset: byteOffset(effect.offset), into },
+        (error) =>
+          feed({ kind: 'sumsRead', page: effect.page, bytes: error === null ? into : null }),
+      );
+    } else if (!this.table.isWritable) {
+      feed({ kind: 'sumsWritten', outcome: 'ok' });
+    } else {
+      this.#backend.submit({ ...effect, kind: 'writeLog' }, (error) => {
+        this.failure = error?.code ?? this.failure;
+        feed({ kind: 'sumsWritten', outcome: error === null ? 'ok' : 'failed' });
+      });
+    }
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Decides at an activation which stored checksums still describe the data. Healing with outdated
+ * ones would undo a change, so all are discarded unless the mirror continues exactly where the
+ * activation that wrote them has ended.
+ *
+ *   they are of another activation, or a copy of them          all are discarded
+ *   a source was named; the log was changed, or accepted       all are discarded
+ *   the mirror was not deactivated                             those of marked regions are discarded
+ */
+
+import { DiskLog } from '../../dirty-log/disk-log.ts';
+import type { SumsHeader } from '../../state/schema/sums-header.ts';
+import type { RegionIndex } from '../../units.ts';
+import type { ActivationPlan, PlanInput } from '../activation/activation-plan.ts';
+import { isOtherLog } from '../activation/activation-plan.ts';
+import type { SumDirectory } from './sum-directory.ts';
+import { hasTooManyPages } from './sum-layout.ts';
+
+export type SumsFacts = Pick<PlanInput, 'definition' | 'stateFile' | 'log' | 'source'>;
+
+export interface StoredSums {
+  readonly header: SumsHeader;
+  /** Called only if they are kept. */
+  readDirectory(): SumDirectory;
+}
+
+/**
+ * Returns the directory for the present size, with the changes that must be durable before the log
+ * is written; or the reason why all sums are discarded, which continues "because …".
+ */
+export function resumeSums(
+  { header, readDirectory }: StoredSums,
+  facts: SumsFacts,
+  plan: Pick<ActivationPlan, 'geometry' | 'area' | 'stateFile'> | null,
+): SumDirectory | string {
+  const reason = whyOutdated(header, facts);
+  if (reason !== null) return reason;
+  if (header.isOpen && plan === null) return 'the log cannot be read after a crash';
+  const directory = resizeSums(readDirectory(), facts.definition.sizeBytes);
+  if (header.isOpen && plan !== null && typeof directory !== 'string')
+    discardMarked(directory, plan);
+  return directory;
+}
+
+/** Returns the reason if the sums cannot be kept. */
+export function resizeSums(directory: SumDirectory, sizeBytes: number): SumDirectory | string {
+  if (sizeBytes === directory.layout.sizeBytes) return directory;
+  if (hasTooManyPages({ ...directory.layout, sizeBytes })) return 'the mirror has grown too much';
+  return directory.resized(sizeBytes);
+}
+
+function whyOutdated(header: SumsHeader, facts: SumsFacts): string | null {
+  const { definition, stateFile, source } = facts;
+  if (header.uuid !== definition.uuid) return 'they belong to another mirror';
+  if (source !== null) return 'the source was named';
+  if (definition.logIntent !== null) return 'the log was accepted or replaced';
+  if (stateFile === null) return 'there is no state file';
+  if (isOtherLog(facts, stateFile)) return 'the log was changed while the mirror was inactive';
+  // The header is written first, so an activation that was interrupted has two names.
+  if (header.isOpen && header.previous === stateFile.activation) return null;
+  if (header.activation !== stateFile.activation) return 'the mirror was used without them';
+  const wasDeactivated = !stateFile.open && stateFile.logHash !== null;
+  return header.isOpen && wasDeactivated ? 'they are an older copy' : null;
+}
+
+/** For sums that were in use when a process ended. */
+function discardMarked(
+  directory: SumDirectory,
+  { geometry, area, stateFile }: Pick<ActivationPlan, 'geometry' | 'area' | 'stateFile'>,
+): void {
+  // As it is on disk: the activation may declare all regions clean.
+  const intents = { syncIntent: null, logIntent: null };
+  const resumed = area === null ? null : DiskLog.resume({ ...area, geometry, ...intents });
+  if (resumed?.ok !== true || stateFile?.logTrusted !== true) {
+    directory.discard({ offset: 0, length: geometry.sizeBytes });
+    return;
+  }
+  for (let index = 0; index < geometry.regionCount; index += 1) {
+    const region = index as RegionIndex;
+    if (resumed.value.log.isClean(region)) continue;
+    directory.discard({ offset: geometry.startOf(region), length: geometry.lengthOf(region) });
+  }
+}

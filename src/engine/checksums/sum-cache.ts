@@ -1,0 +1,250 @@
+/**
+ * Keeps pages of sums in memory, reads them from their file, and stores them.
+ *
+ *   load ─▶ in memory ─ changed ─▶ dirty ─ due, or in the way ─▶ written ─▶ may be evicted
+ *                                                                  └─ `store`: the directory too, durably
+ *
+ * A page that cannot be read, or does not have the hash that the directory has, becomes unknown. A
+ * page that cannot be written stays dirty, and becomes unknown if its memory is needed. One write
+ * is in flight at a time, and requests that need more memory wait for it.
+ */
+import { invariant } from '../../invariant.ts';
+import { UNKNOWN_SUM, ZERO_SUM } from '../../sums.ts';
+import type { Effect } from '../effect.ts';
+import type { FileParts, SumDirectory } from './sum-directory.ts';
+import { bytesOf } from './sum-directory.ts';
+import { blocksIn, placeOfPage, rangeOfPage, SUM_BYTES } from './sum-layout.ts';
+
+/** The share of the pages that is evicted together. */
+const EVICTED_SHARE = 1 / 16;
+
+export class SumPage {
+  readonly sums: Int32Array;
+  /** The number of sums that are known. */
+  known = 0;
+  /** False until it has been read, or was replaced as a whole. */
+  hasContent = false;
+  isDirty = false;
+  /** Since the last eviction that has looked at it. */
+  isUsed = true;
+  /** Requests that wait for other pages, and a write in flight. */
+  pins = 0;
+  /** Null: it is not being read. */
+  readers: (() => void)[] | null = null;
+
+  constructor(blocks: number) {
+    this.sums = new Int32Array(blocks);
+  }
+
+  fill(sum: typeof ZERO_SUM | typeof UNKNOWN_SUM): void {
+    this.sums.fill(sum);
+    this.known = sum === ZERO_SUM ? this.sums.length : 0;
+    this.hasContent = true;
+  }
+}
+
+export class SumCache {
+  readonly directory: SumDirectory;
+  /** Set by the engine that uses the cache. */
+  emit: (effect: Effect) => void = () => {};
+  /** The last write has failed. */
+  hasFailed = false;
+  readonly #pagesMax: number;
+  readonly #pages = new Map<number, SumPage>();
+  /** Dirty pages that the next write includes. */
+  #due = new Set<number>();
+  #readCount = 0;
+  #endWrite: ((isOk: boolean) => void) | null = null;
+  /** They wait for the next durable write. */
+  #storers: ((isDurable: boolean) => void)[] = [];
+  /** They wait for memory. */
+  #stalled: (() => void)[] = [];
+
+  constructor(directory: SumDirectory, pagesMax: number) {
+    this.directory = directory;
+    this.#pagesMax = pagesMax;
+  }
+
+  get isIdle(): boolean {
+    return this.#readCount === 0 && this.#endWrite === null;
+  }
+
+  /** True if `store` has something to do, besides the pages that are not due. */
+  get hasDue(): boolean {
+    return this.#due.size > 0 || this.directory.hasChanges;
+  }
+
+  /** Null if its sums are not in memory. */
+  find(index: number): SumPage | null {
+    const page = this.#pages.get(index);
+    if (page === undefined || !page.hasContent) return null;
+    page.isUsed = true;
+    return page;
+  }
+
+  /** Calls `ready` while all of the pages are in memory; immediately if none has to be read. */
+  load(indices: readonly number[], ready: () => void): void {
+    if (this.#pages.size >= this.#pagesMax) this.#evict();
+    if (this.#pages.size >= this.#pagesMax && this.#endWrite !== null) {
+      this.#stalled.push(() => this.load(indices, ready));
+      return;
+    }
+    const pages = indices.map((index) => this.#pages.get(index) ?? this.#add(index));
+    let left = pages.length + 1;
+    const arrived = (): void => {
+      left -= 1;
+      if (left > 0) return;
+      ready();
+      for (const page of pages) page.pins -= 1;
+    };
+    for (const page of pages) {
+      page.pins += 1;
+      if (page.hasContent) arrived();
+      else page.readers?.push(arrived);
+    }
+    arrived();
+  }
+
+  /** `bytes` null: the read has failed. */
+  readEnded(index: number, bytes: Uint8Array | null): void {
+    const page = this.#pages.get(index);
+    invariant(page?.readers != null, `page ${index} of the sums is not being read`);
+    const { readers } = page;
+    page.readers = null;
+    this.#readCount -= 1;
+    if (!page.hasContent) this.#takeContent(index, page, bytes);
+    for (const arrived of readers) arrived();
+  }
+
+  /** Replaces all sums of a page, without reading it. */
+  replace(index: number, sum: typeof ZERO_SUM | typeof UNKNOWN_SUM): void {
+    const page = this.#pages.get(index);
+    page?.fill(sum);
+    if (page !== undefined) page.isDirty = false;
+    // The entry of a dirty page may be right in memory only.
+    this.directory.setUnknown(index);
+    if (sum === ZERO_SUM) this.directory.setBlank(index);
+  }
+
+  makeDue(index: number): void {
+    if (this.#pages.get(index)?.isDirty) this.#due.add(index);
+  }
+
+  makeAllDue(): void {
+    for (const index of this.#pages.keys()) this.makeDue(index);
+  }
+
+  /** Makes the pages that are due, and all that were written before, durable. */
+  store(ended: (isDurable: boolean) => void): void {
+    this.#storers.push(ended);
+    this.#startWrite();
+  }
+
+  writeEnded(isOk: boolean): void {
+    const end = this.#endWrite;
+    invariant(end !== null, 'no sums are being written');
+    this.#endWrite = null;
+    this.hasFailed = !isOk;
+    end(isOk);
+    for (const retry of this.#stalled.splice(0)) retry();
+    if (this.#storers.length > 0) this.#startWrite();
+  }
+
+  #add(index: number): SumPage {
+    const { directory } = this;
+    const { layout } = directory;
+    const page = new SumPage(blocksIn(layout, rangeOfPage(layout, index)));
+    this.#pages.set(index, page);
+    if (!directory.isStored(index)) {
+      page.fill(directory.isBlank(index) ? ZERO_SUM : UNKNOWN_SUM);
+      return page;
+    }
+    page.readers = [];
+    this.#readCount += 1;
+    const [offset, length] = [placeOfPage(layout, index), page.sums.length * SUM_BYTES];
+    this.emit({ kind: 'readSums', page: index, offset, length });
+    return page;
+  }
+
+  #takeContent(index: number, page: SumPage, bytes: Uint8Array | null): void {
+    const { directory } = this;
+    if (bytes === null || directory.hash(bytes) !== directory.hashOf(index)) {
+      this.replace(index, UNKNOWN_SUM);
+      return;
+    }
+    bytesOf(page.sums).set(bytes);
+    for (const sum of page.sums) page.known += Number(sum !== UNKNOWN_SUM);
+    page.hasContent = true;
+    directory.count(index, page.known);
+  }
+
+  /** A page that was used since the last time gets another round. */
+  #evict(): void {
+    let wanted = Math.ceil(this.#pages.size - this.#pagesMax * (1 - EVICTED_SHARE));
+    let visits = 2 * this.#pages.size;
+    for (const [index, page] of this.#pages) {
+      visits -= 1;
+      if (wanted <= 0 || visits < 0) break;
+      if (page.pins > 0 || page.readers !== null) continue;
+      if (page.isUsed) {
+        page.isUsed = false;
+        this.#pages.delete(index);
+        this.#pages.set(index, page);
+      } else {
+        wanted -= 1;
+        this.#drop(index, page);
+      }
+    }
+    if (this.#due.size > 0 && !this.hasFailed) this.#startWrite();
+  }
+
+  /** A dirty page is written first, if that is possible. */
+  #drop(index: number, page: SumPage): void {
+    if (page.isDirty && !this.hasFailed) {
+      this.#due.add(index);
+      return;
+    }
+    if (page.isDirty) this.replace(index, UNKNOWN_SUM);
+    this.#pages.delete(index);
+  }
+
+  #startWrite(): void {
+    if (this.#endWrite !== null) return;
+    const storers = this.#storers.splice(0);
+    const written = [...this.#due].sort((one, other) => one - other);
+    this.#due = new Set();
+    const pages = written.flatMap((index) => this.#takePage(index));
+    const changes = storers.length > 0 ? this.directory.takeChanges() : null;
+    const parts = [...pages.map(({ part }) => part), ...(changes?.parts ?? [])];
+    if (parts.length === 0) {
+      for (const ended of storers) ended(true);
+      return;
+    }
+    this.#endWrite = (isOk) => {
+      for (const { index, page } of pages) {
+        page.pins -= 1;
+        page.isDirty ||= !isOk;
+        if (!isOk) this.#due.add(index);
+      }
+      if (!isOk) changes?.undo();
+      for (const ended of storers) ended(isOk);
+    };
+    this.emit({ kind: 'writeSums', parts, durable: changes !== null });
+  }
+
+  /** Empty if the directory alone describes the page. */
+  #takePage(index: number): { index: number; page: SumPage; part: FileParts[number] }[] {
+    const { directory } = this;
+    const page = this.#pages.get(index);
+    if (page?.isDirty !== true) return [];
+    if (page.known === 0 || page.sums.every((sum) => sum === ZERO_SUM)) {
+      this.replace(index, page.known === 0 ? UNKNOWN_SUM : ZERO_SUM);
+      return [];
+    }
+    const bytes = bytesOf(page.sums.slice());
+    directory.setStored(index, page.known, directory.hash(bytes));
+    page.isDirty = false;
+    page.pins += 1;
+    return [{ index, page, part: { offset: placeOfPage(directory.layout, index), bytes } }];
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * The directory of the checksums: for each page its hash, and how many of its sums are known. It is
+ * kept in memory, and stored in sectors that each have a hash of their own:
+ *
+ *   sector   │ known, hash │ … 63 entries … │ number of the sector, hash │      32 bits each
+ *
+ * A sector that is damaged or a hole makes its pages unknown. So zeroes in the file never claim that
+ * the mirror has zeroes: a page of zeroes is recorded as `BLANK`.
+ */
+import type { ByteRange } from '../../byte-ranges.ts';
+import { endOf } from '../../byte-ranges.ts';
+import type { LogWrite } from '../../dirty-log/dirty-log.ts';
+import { SECTOR_BYTES } from '../../units.ts';
+import type { Hash, SumLayout } from './sum-layout.ts';
+import { blocksIn, pageCountOf, placeOfPage, rangeOfPage } from './sum-layout.ts';
+
+const ENTRIES = 63;
+const WORDS = SECTOR_BYTES / Int32Array.BYTES_PER_ELEMENT;
+/** In place of the number of known sums. */
+const BLANK = -1;
+
+export type FileParts = LogWrite['parts'];
+
+/** Where the directory is in the file, which ends with it. */
+export function directoryRange(layout: SumLayout): ByteRange {
+  const pages = pageCountOf(layout);
+  return { offset: placeOfPage(layout, pages), length: Math.ceil(pages / ENTRIES) * SECTOR_BYTES };
+}
+
+export class SumDirectory {
+  readonly layout: SumLayout;
+  readonly hash: Hash;
+  /** As in the file, but the last word of each sector is valid only when it is stored. */
+  readonly words: Int32Array;
+  #changedSectors = new Set<number>();
+  #knownBlocks = 0;
+
+  /** `words`: those of another directory with this layout. Without them all pages are unknown. */
+  constructor(layout: SumLayout, hash: Hash, words?: Int32Array) {
+    this.layout = layout;
+    this.hash = hash;
+    this.words = words ?? new Int32Array((directoryRange(layout).length / SECTOR_BYTES) * WORDS);
+    const pages = words === undefined ? 0 : pageCountOf(layout);
+    for (let page = 0; page < pages; page += 1) this.#knownBlocks += this.knownIn(page);
+  }
+
+  /** Takes over `bytes`, which were read from `directoryRange`. */
+  static decode(layout: SumLayout, hash: Hash, bytes: Uint8Array): SumDirectory {
+    const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length / 4);
+    for (let sector = 0; sector * WORDS < words.length; sector += 1) {
+      const own = words.subarray(sector * WORDS, (sector + 1) * WORDS);
+      if (own[WORDS - 2] !== sector + 1 || own[WORDS - 1] !== hashOfSector(own, hash)) own.fill(0);
+    }
+    return new SumDirectory(layout, hash, words);
+  }
+
+  /** The bytes of the mirror that have a sum. */
+  get coveredBytes(): number {
+    return Math.min(this.#knownBlocks * this.layout.blockBytes, this.layout.sizeBytes);
+  }
+
+  get hasChanges(): boolean {
+    return this.#changedSectors.size > 0;
+  }
+
+  isBlank(page: number): boolean {
+    return this.words[wordOf(page)] === BLANK;
+  }
+
+  /** True if the sums of the page must be read from the file. */
+  isStored(page: number): boolean {
+    return (this.words[wordOf(page)] as number) > 0;
+  }
+
+  knownIn(page: number): number {
+    const known = this.words[wordOf(page)] as number;
+    return known === BLANK ? blocksIn(this.layout, rangeOfPage(this.layout, page)) : known;
+  }
+
+  hashOf(page: number): number {
+    return this.words[wordOf(page) + 1] as number;
+  }
+
+  /** For `coveredBytes`, until the page is stored. */
+  count(page: number, known: number): void {
+    this.#knownBlocks += known - this.knownIn(page);
+    this.words[wordOf(page)] = known;
+  }
+
+  setStored(page: number, known: number, hash: number): void {
+    this.count(page, known);
+    this.words[wordOf(page) + 1] = hash;
+    this.#changedSectors.add(Math.floor(page / ENTRIES));
+  }
+
+  setBlank(page: number): void {
+    if (this.isBlank(page)) return;
+    this.setStored(page, blocksIn(this.layout, rangeOfPage(this.layout, page)), 0);
+    this.words[wordOf(page)] = BLANK;
+  }
+
+  setUnknown(page: number): void {
+    this.setStored(page, 0, 0);
+  }
+
+  /** Makes all pages unknown that have a byte of `range`. */
+  discard(range: ByteRange): void {
+    const { pageBytes } = this.layout;
+    for (let page = Math.floor(range.offset / pageBytes); page * pageBytes < endOf(range); page++) {
+      if (this.words[wordOf(page)] !== 0) this.setUnknown(page);
+    }
+  }
+
+  /** For the mirror with another size. It keeps the pages that are complete with both sizes. */
+  resized(sizeBytes: number): SumDirectory {
+    const next = new SumDirectory({ ...this.layout, sizeBytes }, this.hash);
+    const common = Math.floor(Math.min(sizeBytes, this.layout.sizeBytes) / this.layout.pageBytes);
+    for (let page = 0; page < pageCountOf(next.layout); page += 1) {
+      if (page >= common) next.setUnknown(page);
+      else if (this.isBlank(page)) next.setBlank(page);
+      else next.setStored(page, this.knownIn(page), this.hashOf(page));
+    }
+    return next;
+  }
+
+  /** The sectors that have changed. `undo`: they could not be stored. */
+  takeChanges(): { readonly parts: FileParts; undo(): void } {
+    const sectors = [...this.#changedSectors].sort((one, other) => one - other);
+    this.#changedSectors = new Set();
+    const parts: FileParts[number][] = [];
+    for (let first = 0, last = 0; last < sectors.length; last += 1) {
+      const sector = sectors[last] as number;
+      const own = this.words.subarray(sector * WORDS, (sector + 1) * WORDS);
+      own[WORDS - 2] = sector + 1;
+      own[WORDS - 1] = hashOfSector(own, this.hash);
+      if (sectors[last + 1] === sector + 1) continue;
+      parts.push(this.#copySectors(sectors[first] as number, sector + 1));
+      first = last + 1;
+    }
+    const undo = (): void => {
+      for (const sector of sectors) this.#changedSectors.add(sector);
+    };
+    return { parts, undo };
+  }
+
+  #copySectors(first: number, end: number): FileParts[number] {
+    const offset = directoryRange(this.layout).offset + first * SECTOR_BYTES;
+    return { offset, bytes: bytesOf(this.words.slice(first * WORDS, end * WORDS)) };
+  }
+}
+
+/** Shares the memory. All supported machines are little-endian. */
+export const bytesOf = (words: Int32Array): Uint8Array =>
+  new Uint8Array(words.buffer, words.byteOffset, words.byteLength);
+
+const wordOf = (page: number): number => Math.floor(page / ENTRIES) * WORDS + 2 * (page % ENTRIES);
+
+const hashOfSector = (sector: Int32Array, hash: Hash): number =>
+  hash(bytesOf(sector.subarray(0, WORDS - 1)));

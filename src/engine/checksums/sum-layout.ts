@@ -1,0 +1,68 @@
+/**
+ * The layout of the file with the checksums of a mirror: one sum of 4 bytes for each block.
+ *
+ *   │ header │ page 0 │ page 1 │ … │ directory │
+ *
+ * A page has the sums of neighbouring blocks. It counts only if the directory has its hash
+ * (sum-directory.ts), so a page that is damaged, torn or old makes its sums unknown, never wrong.
+ * Pages of zeroes and of unknown sums are not stored, and stay holes.
+ */
+import type { ByteRange } from '../../byte-ranges.ts';
+import { endOf, wholeUnits } from '../../byte-ranges.ts';
+import { SECTOR_BYTES } from '../../units.ts';
+
+export const SUM_BYTES = 4;
+export const SUMS_HEADER_BYTES = 4096;
+
+/** The same function in each process that uses the file. */
+export type Hash = (bytes: Uint8Array) => number;
+
+export interface SumLayout {
+  /** Of the mirror. */
+  readonly sizeBytes: number;
+  /** The last block of the mirror may be shorter. */
+  readonly blockBytes: number;
+  /** The bytes of the mirror whose sums are one page; a multiple of `blockBytes`. */
+  readonly pageBytes: number;
+}
+
+/** Their sums fill a sector, and a page of memory. */
+const PAGE_BYTES = { min: 512 * 1024, usualMax: 4 * 1024 * 1024 };
+/** Limits the memory of the directory. A mirror may grow to twice as many pages. */
+const NEW_PAGES_MAX = 2 ** 21;
+
+/** A page is a region if possible, because a crash costs the pages of the marked regions. */
+export function choosePageBytes(sizeBytes: number, regionBytes: number): number {
+  const usual = Math.min(Math.max(regionBytes, PAGE_BYTES.min), PAGE_BYTES.usualMax);
+  return Math.max(usual, 2 ** Math.ceil(Math.log2(sizeBytes / NEW_PAGES_MAX)));
+}
+
+export const hasTooManyPages = (layout: SumLayout): boolean =>
+  pageCountOf(layout) > 2 * NEW_PAGES_MAX;
+
+export const pageCountOf = ({ sizeBytes, pageBytes }: SumLayout): number =>
+  Math.ceil(sizeBytes / pageBytes);
+
+export function rangeOfPage({ sizeBytes, pageBytes }: SumLayout, page: number): ByteRange {
+  const offset = page * pageBytes;
+  return { offset, length: Math.min(pageBytes, sizeBytes - offset) };
+}
+
+export const blocksIn = ({ blockBytes }: SumLayout, { length }: ByteRange): number =>
+  Math.ceil(length / blockBytes);
+
+/** The position in the file. That of the page after the last one is the start of the directory. */
+export function placeOfPage({ pageBytes, blockBytes }: SumLayout, page: number): number {
+  return SUMS_HEADER_BYTES + page * Math.max(SECTOR_BYTES, (pageBytes / blockBytes) * SUM_BYTES);
+}
+
+/** The blocks that lie completely within `range`; there may be none. */
+export const wholeBlocks = ({ sizeBytes, blockBytes }: SumLayout, range: ByteRange): ByteRange =>
+  wholeUnits(range, blockBytes, sizeBytes);
+
+/** The blocks that have a byte of `range`. */
+export function touchedBlocks({ sizeBytes, blockBytes }: SumLayout, range: ByteRange): ByteRange {
+  const offset = range.offset - (range.offset % blockBytes);
+  const end = Math.min(Math.ceil(endOf(range) / blockBytes) * blockBytes, sizeBytes);
+  return { offset, length: end - offset };
+}

@@ -1,0 +1,188 @@
+/**
+ * The checksums of a mirror, by its bytes. There is one set for all legs, computed from what clients
+ * write.
+ *
+ * The stored sums of a region that is clean in the log are right or unknown. For a marked region
+ * only those in memory count: the sweep stores them before it clears the region, and after a crash
+ * they are discarded (resume-sums.ts).
+ *
+ * Ranges are whole blocks, unless a method says otherwise.
+ */
+import type { ByteRange, ByteRanges } from '../../byte-ranges.ts';
+import { commonBytes, endOf, NO_BYTES, unitsOf } from '../../byte-ranges.ts';
+import { failInvariant } from '../../invariant.ts';
+import type { Sum, Sums } from '../../sums.ts';
+import { UNKNOWN_SUM, ZERO_SUM } from '../../sums.ts';
+import type { SumPage } from './sum-cache.ts';
+import { SumCache } from './sum-cache.ts';
+import type { SumDirectory } from './sum-directory.ts';
+import type { SumLayout } from './sum-layout.ts';
+import { blocksIn, rangeOfPage, SUM_BYTES, touchedBlocks } from './sum-layout.ts';
+
+const CACHE_BYTES = 32 * 1024 * 1024;
+/** What a page needs besides its sums. */
+const PAGE_OVERHEAD_BYTES = 400;
+
+export class SumTable {
+  readonly layout: SumLayout;
+  readonly cache: SumCache;
+  /** False: neither legs nor sums are written. */
+  readonly isWritable: boolean;
+
+  constructor(directory: SumDirectory, isWritable: boolean, pagesMax?: number) {
+    const { pageBytes, blockBytes } = directory.layout;
+    const bytes = (pageBytes / blockBytes) * SUM_BYTES + PAGE_OVERHEAD_BYTES;
+    this.layout = directory.layout;
+    this.cache = new SumCache(directory, pagesMax ?? Math.floor(CACHE_BYTES / bytes));
+    this.isWritable = isWritable;
+  }
+
+  /** `range`: any bytes. */
+  isLoaded(range: ByteRange): boolean {
+    const last = this.#pageOf(endOf(range) - 1);
+    for (let page = this.#pageOf(range.offset); page <= last; page += 1) {
+      if (this.cache.find(page) === null) return false;
+    }
+    return true;
+  }
+
+  /** Calls `ready` while the sums of `range`, any bytes, are in memory; possibly immediately. */
+  load(range: ByteRange, ready: () => void): void {
+    if (this.isLoaded(range)) ready();
+    else this.cache.load(this.#pagesOf(range), ready);
+  }
+
+  /** As `load`, for `put` without sums: that needs only the first and the last page. */
+  loadEnds(range: ByteRange, ready: () => void): void {
+    this.cache.load([this.#pageOf(range.offset), this.#pageOf(endOf(range) - 1)], ready);
+  }
+
+  /** True if the file has sums for the page that contains this byte, or will have. */
+  isStored(offset: number): boolean {
+    const page = this.#pageOf(offset);
+    return this.cache.directory.isStored(page) || this.cache.find(page)?.isDirty === true;
+  }
+
+  /** For a page that is not stored. */
+  isBlank(offset: number): boolean {
+    return this.cache.directory.isBlank(this.#pageOf(offset));
+  }
+
+  /**
+   * The first part of `range`, any bytes, that a sum in memory or in the file may not call zeroes;
+   * null if there is none. Reads nothing.
+   */
+  findPossibleData(range: ByteRange): ByteRange | null {
+    for (const part of unitsOf(range, this.layout.pageBytes)) {
+      if (!this.isStored(part.offset)) continue;
+      if (!this.isLoaded(part)) return part;
+      const sums = this.get(touchedBlocks(this.layout, part));
+      if (sums.some((sum) => sum !== ZERO_SUM && sum !== UNKNOWN_SUM)) return part;
+    }
+    return null;
+  }
+
+  /** The range is loaded. Blocks with `lost` bytes have no sum. */
+  get(range: ByteRange, lost: ByteRanges = NO_BYTES): Int32Array {
+    const sums = new Int32Array(blocksIn(this.layout, range));
+    for (const part of unitsOf(range, this.layout.pageBytes)) {
+      const first = this.#blockOf(part.offset);
+      const own = this.#loaded(part.offset).sums.subarray(
+        first,
+        first + blocksIn(this.layout, part),
+      );
+      sums.set(own, (part.offset - range.offset) / this.layout.blockBytes);
+    }
+    for (const part of commonBytes(lost, [range])) {
+      const blocks = touchedBlocks(this.layout, part);
+      const first = (blocks.offset - range.offset) / this.layout.blockBytes;
+      sums.fill(UNKNOWN_SUM, first, first + blocksIn(this.layout, blocks));
+    }
+    return sums;
+  }
+
+  /** True unless a block from `offset` on has another known sum. The blocks are loaded. */
+  matches(offset: number, found: Sums): boolean {
+    for (let done = 0; done < found.length; ) {
+      const at = offset + done * this.layout.blockBytes;
+      const { sums } = this.#loaded(at);
+      for (let block = this.#blockOf(at); block < sums.length && done < found.length; block++) {
+        if (sums[block] !== found[done] && sums[block] !== UNKNOWN_SUM) return false;
+        done += 1;
+      }
+    }
+    return true;
+  }
+
+  /** The range is loaded. `sums`: its own from the index `first` on; null: it has zeroes. */
+  put(range: ByteRange, sums: Sums | null, first = 0): void {
+    const { pageBytes, blockBytes } = this.layout;
+    const end = endOf(range);
+    for (let at = range.offset; at < end; ) {
+      const index = this.#pageOf(at);
+      const to = Math.min(end, (index + 1) * pageBytes);
+      const part = { offset: at, length: to - at };
+      if (sums === null && this.#isWholePage(part)) this.cache.replace(index, ZERO_SUM);
+      else this.#change(part, sums ?? ZERO_SUM, first + (at - range.offset) / blockBytes);
+      at = to;
+    }
+  }
+
+  /** Makes the blocks unknown that have a byte of `range`; their whole page if that is not loaded. */
+  forget(range: ByteRange): void {
+    for (const part of unitsOf(touchedBlocks(this.layout, range), this.layout.pageBytes)) {
+      const index = this.#pageOf(part.offset);
+      if (this.cache.find(index) === null) this.cache.replace(index, UNKNOWN_SUM);
+      else this.#change(part, UNKNOWN_SUM, 0);
+    }
+  }
+
+  /** The next `cache.store` includes the sums of `range`, any bytes. */
+  makeDue(range: ByteRange): void {
+    for (const page of this.#pagesOf(range)) this.cache.makeDue(page);
+  }
+
+  /** `part` lies in one page. */
+  #change(part: ByteRange, sums: Sums | Sum, first: number): void {
+    const page = this.#loaded(part.offset);
+    const [start, count, known] = [
+      this.#blockOf(part.offset),
+      blocksIn(this.layout, part),
+      page.known,
+    ];
+    for (let block = 0; block < count; block += 1) {
+      const sum = typeof sums === 'number' ? sums : (sums[first + block] as Sum);
+      const before = page.sums[start + block];
+      if (sum === before) continue;
+      page.known += Number(before === UNKNOWN_SUM) - Number(sum === UNKNOWN_SUM);
+      page.sums[start + block] = sum;
+      page.isDirty = true;
+    }
+    if (page.known !== known) this.cache.directory.count(this.#pageOf(part.offset), page.known);
+  }
+
+  #isWholePage(part: ByteRange): boolean {
+    return part.length === rangeOfPage(this.layout, this.#pageOf(part.offset)).length;
+  }
+
+  #loaded(offset: number): SumPage {
+    return this.cache.find(this.#pageOf(offset)) ?? failInvariant(`no sums for byte ${offset}`);
+  }
+
+  #pageOf(offset: number): number {
+    return Math.floor(offset / this.layout.pageBytes);
+  }
+
+  /** Within its page. */
+  #blockOf(offset: number): number {
+    return (offset % this.layout.pageBytes) / this.layout.blockBytes;
+  }
+
+  #pagesOf(range: ByteRange): number[] {
+    const first = this.#pageOf(range.offset);
+    return Array.from(
+      { length: this.#pageOf(endOf(range) - 1) + 1 - first },
+      (_, at) => first + at,
+    );
+  }
+}

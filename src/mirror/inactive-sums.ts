@@ -1,0 +1,66 @@
+/** The checksums of an inactive mirror, as its next activation will find them. */
+
+import { existsSync } from 'node:fs';
+import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import type { SumDirectory } from '../engine/checksums/sum-directory.ts';
+import { SumTable } from '../engine/checksums/sum-table.ts';
+import { attempt } from '../errors.ts';
+import { findValidDefinition, listMirrors } from '../state/definition-file.ts';
+import type { StatePaths } from '../state/paths.ts';
+import { sumsPath } from '../state/paths.ts';
+import type { MirrorDefinition } from '../state/schema/definition.ts';
+import { readSettings } from '../state/settings-file.ts';
+import { identityAt } from '../storage/open/device-identity.ts';
+import { readBytes, removeSums } from '../store/files/sums-file.ts';
+import type { MirrorFacts } from '../store/mirror-store.ts';
+
+/** False if the settings cannot be read. */
+export function wantsChecksums(paths: StatePaths, definition: MirrorDefinition): boolean {
+  const settings = attempt(() => readSettings(paths, definition));
+  return settings.ok && settings.value.checksums;
+}
+
+export function inactiveChecksums(
+  paths: StatePaths,
+  facts: MirrorFacts,
+): MirrorStatus['checksums'] {
+  if (!wantsChecksums(paths, facts.definition)) return null;
+  const read = attempt(() => facts.readSums?.() ?? null);
+  return {
+    coveredBytes: (read.ok ? read.value?.coveredBytes : null) ?? 0,
+    healedBlocks: null,
+    outdatedBlocks: null,
+    healingStopped: false,
+    problem: read.ok ? null : read.error.message,
+  };
+}
+
+/** Null if there are none that can be used. `load` returns when its sums are in memory. */
+export function openInactiveSums(paths: StatePaths, facts: MirrorFacts): SumTable | null {
+  const read = attempt((): SumDirectory | null => facts.readSums?.() ?? null);
+  if (!read.ok || read.value === null || !wantsChecksums(paths, facts.definition)) return null;
+  const table = new SumTable(read.value, false);
+  const file = sumsPath(paths, facts.definition.name);
+  table.cache.emit = (effect) => {
+    if (effect.kind !== 'readSums') return;
+    const bytes = attempt(() => readBytes(file, effect.offset, effect.length));
+    table.cache.readEnded(effect.page, bytes.ok ? bytes.value : null);
+  };
+  return table;
+}
+
+export interface SumsOfLog {
+  /** Of the mirror. */
+  readonly name: string;
+  /** The caller has locked the log. */
+  discard(): void;
+}
+
+/** The checksums of the mirror that has this log: after a crash the log says which of them count. */
+export function findSumsOfLog(paths: StatePaths, file: string): SumsOfLog | null {
+  const name = listMirrors(paths).find((one) => {
+    const log = existsSync(sumsPath(paths, one)) ? findValidDefinition(paths, one)?.log : null;
+    return log?.type === 'disk' && identityAt(log.path)?.id === identityAt(file)?.id;
+  });
+  return name === undefined ? null : { name, discard: () => removeSums(paths, name) };
+}

@@ -1,0 +1,197 @@
+/**
+ * Opens and closes the checksums of an active mirror, for each table that its engine worker loads.
+ *
+ *   plan ─▶ open, before the state file names the activation ─▶ next table … ─▶ close
+ *
+ * If their file cannot be used, the mirror runs without them. Its header then does not name this
+ * activation, so the next one discards them.
+ */
+import { ftruncateSync } from 'node:fs';
+import type { SumsStart } from '../../daemon/worker/worker-messages.ts';
+import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
+import { resizeSums, resumeSums } from '../../engine/checksums/resume-sums.ts';
+import { SumDirectory } from '../../engine/checksums/sum-directory.ts';
+import { choosePageBytes, pageCountOf } from '../../engine/checksums/sum-layout.ts';
+import type { MirrorError } from '../../errors.ts';
+import { attempt } from '../../errors.ts';
+import type { StatePaths } from '../../state/paths.ts';
+import { sumsPath } from '../../state/paths.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { SumsHeader } from '../../state/schema/sums-header.ts';
+import { SUMS_SCHEMA } from '../../state/schema/sums-header.ts';
+import { crc32 } from '../../storage/block-sums.ts';
+import type { OpenDevice } from '../../storage/open/open-device.ts';
+import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
+import { byteCount } from '../../units.ts';
+import { layoutOf, readSums, removeSums, writeSums } from './sums-file.ts';
+
+export class KeptSums {
+  /** Why a mirror that should have checksums has none. */
+  error: MirrorError | null = null;
+  /** For the administrator, about the activation. */
+  readonly notes: string[] = [];
+  readonly #paths: StatePaths;
+  readonly #name: string;
+  readonly #isReadOnly: boolean;
+  readonly #isWanted: () => boolean;
+  /** The sums that the activation keeps, until `open`. */
+  #resumed: SumDirectory | null = null;
+  #start: SumsStart | null = null;
+  #inUse: { readonly header: SumsHeader; readonly device: OpenDevice } | null = null;
+  /** An operation that was given up may still use the descriptor of an earlier table. */
+  readonly #devices: OpenDevice[] = [];
+
+  constructor(paths: StatePaths, name: string, isReadOnly: boolean, isWanted: () => boolean) {
+    this.#paths = paths;
+    this.#name = name;
+    this.#isReadOnly = isReadOnly;
+    this.#isWanted = isWanted;
+  }
+
+  /** True if the engine has checksums exactly if the settings ask for them. */
+  get followsSettings(): boolean {
+    return this.#isWanted() === (this.#inUse !== null);
+  }
+
+  /** Changes no file. */
+  plan(input: PlanInput, plan: ActivationPlan): void {
+    if (!this.#isWanted()) return;
+    this.#try(() => {
+      const stored = readSums(this.#paths, this.#name);
+      const resumed = typeof stored === 'string' ? stored : resumeSums(stored, input, plan);
+      if (typeof resumed !== 'string') this.#resumed = resumed;
+      else if (!isEmpty(input) && input.stateFile !== null) {
+        const fill = this.#isReadOnly ? '' : '; recovery and the next check compute them';
+        this.notes.push(
+          `${this.#name}: starting without stored checksums, because ${resumed}${fill}`,
+        );
+      }
+    });
+    if (this.error !== null) this.notes.push(`${this.#name}: no checksums: ${this.error.message}`);
+  }
+
+  open(input: PlanInput, activation: string): void {
+    const resumed = this.#resumed;
+    this.#resumed = null;
+    if (this.error !== null || (this.#isReadOnly && resumed === null)) return;
+    if (!this.#isWanted()) {
+      attempt(() => this.#remove());
+      return;
+    }
+    const { definition, stateFile } = input;
+    const directory = resumed ?? newDirectory(definition, isEmpty(input));
+    const previous = resumed && (stateFile?.activation ?? null);
+    const header = headerOf(definition, directory, { activation, previous });
+    this.#start = this.#try(() => this.#use(header, directory, resumed === null));
+  }
+
+  /** For the first table. Called once, so that this thread does not keep the directory. */
+  takeStart(): SumsStart | null {
+    const start = this.#start;
+    this.#start = null;
+    return start;
+  }
+
+  /** For the next table, while no engine runs. `areStored`: the previous engine has stored all sums. */
+  next(
+    definition: MirrorDefinition,
+    activation: string,
+    areStored: boolean,
+  ): SumsStart | 'same' | null {
+    const before = this.#inUse;
+    if (this.#isWanted() && before?.header.sizeBytes === definition.sizeBytes) return 'same';
+    this.#inUse = null;
+    this.error = null;
+    const start = this.#try(() => {
+      const stored = this.#isWanted() && before && areStored && readSums(this.#paths, this.#name);
+      const resized =
+        stored &&
+        typeof stored !== 'string' &&
+        resizeSums(stored.readDirectory(), definition.sizeBytes);
+      if (before !== null && resized instanceof SumDirectory) {
+        return this.#use(
+          headerOf(definition, resized, before.header),
+          resized,
+          false,
+          before.device,
+        );
+      }
+      this.#remove(before?.device);
+      if (!this.#isWanted()) return null;
+      const directory = newDirectory(definition, false);
+      return this.#use(
+        headerOf(definition, directory, { activation, previous: null }),
+        directory,
+        true,
+      );
+    });
+    // Writes from now on would not reach sums whose header names this activation.
+    if (start === null && before !== null) attempt(() => this.#remove(before.device));
+    return start;
+  }
+
+  /** The engine has stopped, and has stored all sums. A failure costs them at the next activation. */
+  close(): void {
+    const header = this.#inUse?.header;
+    if (header === undefined || this.#isReadOnly) return;
+    attempt(() => writeSums(this.#paths, this.#name, { ...header, isOpen: false }));
+  }
+
+  release(): void {
+    closeDevices(this.#devices.splice(0));
+  }
+
+  #use(header: SumsHeader, directory: SumDirectory, isNew: boolean, open?: OpenDevice): SumsStart {
+    if (!this.#isReadOnly) writeSums(this.#paths, this.#name, header, { directory, isNew });
+    const device = open ?? this.#openDevice();
+    this.#inUse = { header, device };
+    return { device, layout: directory.layout, words: directory.words };
+  }
+
+  #openDevice(): OpenDevice {
+    const path = sumsPath(this.#paths, this.#name);
+    const access = this.#isReadOnly ? 'read' : 'write';
+    const whole = { offsetBytes: byteCount(0), lengthBytes: null };
+    const [device] = openDevices([{ role: 'log', path, access, ...whole }]) as [OpenDevice];
+    this.#devices.push(device);
+    return device;
+  }
+
+  /** Throws for a file of a later version. `device`: it stays open, so its space is freed here. */
+  #remove(device?: OpenDevice): void {
+    try {
+      if (device !== undefined) ftruncateSync(device.fd);
+    } catch {
+      // Removing the file has the same effect on the next activation.
+    }
+    readSums(this.#paths, this.#name);
+    removeSums(this.#paths, this.#name);
+  }
+
+  #try<Result>(step: () => Result): Result | null {
+    const result = attempt(step);
+    if (!result.ok) this.error = result.error;
+    return result.ok ? result.value : null;
+  }
+}
+
+const isEmpty = ({ found }: PlanInput): boolean => found.every((leg) => leg?.isEmpty);
+
+/** `isBlank`: all legs read as zeroes. */
+function newDirectory(
+  { sizeBytes, regionSizeBytes }: MirrorDefinition,
+  isBlank: boolean,
+): SumDirectory {
+  const layout = layoutOf({ sizeBytes, pageBytes: choosePageBytes(sizeBytes, regionSizeBytes) });
+  const directory = new SumDirectory(layout, crc32);
+  for (let page = 0; isBlank && page < pageCountOf(layout); page += 1) directory.setBlank(page);
+  return directory;
+}
+
+function headerOf(
+  { uuid }: MirrorDefinition,
+  { layout: { sizeBytes, pageBytes } }: SumDirectory,
+  { activation, previous }: Pick<SumsHeader, 'activation' | 'previous'>,
+): SumsHeader {
+  return { schema: SUMS_SCHEMA, uuid, activation, previous, isOpen: true, sizeBytes, pageBytes };
+}
