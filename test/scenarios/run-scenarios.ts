@@ -10,7 +10,6 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { IS_SAMPLE } from '../sample.ts';
 import { LIMITS, LimitMet } from './limits.ts';
 import type { Scenario } from './scenarios.ts';
-import type { Etcd } from './scene.ts';
 import { Scene } from './scene.ts';
 import type { Setting } from './setting.ts';
 import { holds } from './setting.ts';
@@ -26,6 +25,7 @@ const NOT_IN_SAMPLE = [
 export async function runScenarios(
   scenarios: readonly Scenario[],
   settings: readonly Setting[],
+  hasChecksums = false,
 ): Promise<void> {
   const needsEtcd = settings.some((setting) => holds('etcd', setting));
   const cluster = needsEtcd && noEtcd === null ? await EtcdCluster.start(1) : null;
@@ -34,11 +34,17 @@ export async function runScenarios(
     if (IS_SAMPLE && NOT_IN_SAMPLE.some((one) => holds(one, setting))) continue;
     const applying = scenarios.filter((one) => appliesTo(one, setting));
     const own = holds('etcd', setting) ? etcd : null;
-    describe(setting.join(', '), () => declareTests(applying, setting, own));
+    describe(setting.join(', '), () =>
+      declareTests(applying, setting, () => new Scene(setting, own, hasChecksums)),
+    );
   }
 }
 
-function declareTests(scenarios: readonly Scenario[], setting: Setting, etcd: Etcd | null): void {
+function declareTests(
+  scenarios: readonly Scenario[],
+  setting: Setting,
+  createScene: () => Scene,
+): void {
   let scene: Scene | null = null;
   const close = async () => {
     await scene?.close();
@@ -50,7 +56,7 @@ function declareTests(scenarios: readonly Scenario[], setting: Setting, etcd: Et
     test(scenario.name, async ({ skip, onTestFailed }) => {
       if (reason !== null) skip(reason);
       onTestFailed(close);
-      scene ??= new Scene(setting, etcd);
+      scene ??= createScene();
       await play(scenario, scene, setting);
     });
   }

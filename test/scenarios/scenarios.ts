@@ -287,10 +287,26 @@ const CHECKS = [
     if (scene.is('active')) {
       scene.overwrite(scene.legs[damaged], 9 * REGION, randomBytes(512));
       expect((await scene.do('check m')).exitCode).toBe(1);
-      expect((await scene.status()).mismatchedRegions).toBe(1);
+      expect((await scene.status()).mismatchedRegions).toBe(scene.hasChecksums ? 0 : 1);
     }
     await scene.do(`check m --repair --from ${1 - damaged} --yes`);
     expect((await scene.status()).mismatchedRegions).toBe(0);
+  }),
+  scenario('create --checksums', async (scene) => {
+    await scene.create('--nosync --checksums');
+    await scene.whileActive(async () => {
+      await scene.do('check m');
+      scene.overwrite(scene.legs[await scene.primary()], 9 * REGION, randomBytes(512));
+      expect((await scene.do('check m')).stdout).toContain('and is repaired from');
+    });
+    if (scene.is('inactive')) expect((await scene.do('check m')).exitCode).toBe(0);
+    await scene.whileActive(() => scene.verify());
+  }),
+  scenario('set checksums', async (scene) => {
+    await scene.do('set m checksums=on');
+    await scene.write();
+    expect((await scene.status()).checksums?.coveredBytes).toBeGreaterThan(0);
+    if (!scene.hasChecksums) await scene.do('set m checksums=');
   }),
   scenario('check --no-wait', async (scene) => {
     const state = async () => (await scene.status()).check?.state;

@@ -59,6 +59,8 @@ export class Scene {
   data: Buffer = Buffer.alloc(0);
   /** The legs, as the last verification found them. */
   legs: readonly string[] = [];
+  /** Each mirror is created with `--checksums`. */
+  readonly hasChecksums: boolean;
   readonly #setting: Setting;
   readonly #etcd: Etcd | null;
   /** By path or URI. */
@@ -66,11 +68,14 @@ export class Scene {
   readonly #servers = new Map<string, ServedLeg>();
   readonly #kills: (() => Promise<void>)[] = [];
   #isVerified = false;
+  /** Since the mirror was last activated. */
+  #wasOverwritten = false;
   /** Created and activated without special options, so the next scenario can use it. */
   #isDefault = { create: false, activate: true };
   #writes = 0;
 
-  constructor(setting: Setting, etcd: Etcd | null) {
+  constructor(setting: Setting, etcd: Etcd | null, hasChecksums = false) {
+    this.hasChecksums = hasChecksums;
     this.#setting = setting;
     this.#etcd = etcd;
   }
@@ -123,7 +128,7 @@ export class Scene {
       etcd: `--log ${this.etcdUri}`,
     };
     const geometry = `--size ${this.data.length} --region-size ${REGION}`;
-    const legs = this.legs.join(' ');
+    const legs = [...this.legs, ...(this.hasChecksums ? ['--checksums'] : [])].join(' ');
     return await this.do(`create m ${legs} ${log[this.#setting[0]]} ${geometry} --yes ${flags}`);
   }
 
@@ -139,6 +144,7 @@ export class Scene {
     if (this.#isActive()) return;
     await this.mirror.do('activate', 'm', '--detach');
     this.#isDefault.activate = true;
+    this.#wasOverwritten = false;
     await this.waitUntil('idle');
   }
 
@@ -264,6 +270,7 @@ export class Scene {
   /** Writes to the file of a leg, without the mirror. */
   overwrite(leg: string, offset: number, bytes: Uint8Array): void {
     this.#isVerified = false;
+    this.#wasOverwritten = true;
     const fd = openSync(this.fileOf(leg), 'r+');
     writeSync(fd, bytes, 0, bytes.length, offset);
     closeSync(fd);
@@ -324,7 +331,10 @@ export class Scene {
         return Buffer.from(await client.read(0, this.data.length));
       });
       expect(differingRegions(read, this.data), 'regions of the export').toEqual([]);
-      this.legs = (await this.status()).legs.map((leg) => leg.path);
+      const { legs } = await this.status();
+      this.legs = legs.map((leg) => leg.path);
+      const alarms = legs.reduce((sum, leg) => sum + (leg.checksumErrors ?? 0), 0);
+      if (!this.#wasOverwritten) expect(alarms, 'checksum errors').toBe(0);
     }
     expect(
       this.legs.map((leg) => this.staleRegions(leg)),

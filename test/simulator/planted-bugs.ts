@@ -36,6 +36,7 @@ import { NOTHING_LOST } from '../../src/simulator/simulation-event.ts';
 import type { RegionIndex } from '../../src/units.ts';
 import { legIndex } from '../../src/units.ts';
 import { ACTIVATION_BUGS } from './activation-bugs.ts';
+import { CHECKSUM_BUGS } from './checksum-bugs.ts';
 import { SECTOR_BUGS } from './sector-bugs.ts';
 import type { ExpectsViolation } from './violations.ts';
 
@@ -884,5 +885,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...RECOVERY_BUGS,
   ...LEG_BUGS,
   ...SECTOR_BUGS,
+  ...CHECKSUM_BUGS,
   ...ACTIVATION_BUGS,
 ];

@@ -2,12 +2,14 @@
  * Runs random simulations on all CPUs:
  *
  *   npm run soak -- [--minutes M] [--seed N] [--states N] [--schedules N]
- *                   [--clusters N] [--kills N --tools DIR] [--inputs N]
+ *                   [--checksums] [--clusters N] [--kills N --tools DIR] [--inputs N]
  *
  * Runs for ten minutes and starts with a seed from the current time, unless specified otherwise.
  * Every 20th run is crashed after each event. With `--states` or `--schedules`, all runs are
  * crashed until so many crash images were checked, and the test ends after so many schedules with
  * faults, if each fault has occurred.
+ *
+ * With `--checksums` all mirrors have checksums, and their legs are damaged silently.
  *
  * `--clusters` then runs so many seeds with several nodes on one log.
  *
@@ -18,14 +20,16 @@
  * A violation is printed as a short run that reproduces it. Exits with 1 after a violation; with
  * `--states` or `--schedules`, also if a number was not reached or a fault never occurred.
  */
+
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { FAULTS, SITUATIONS } from '../../src/simulator/fault-coverage.ts';
+import { CHECKSUM_FAULTS, FAULTS, SITUATIONS } from '../../src/simulator/fault-coverage.ts';
 import type { SeedRequest, SeedResult } from '../../src/simulator/run-seed.ts';
 import { formatSeedResult, SimulationTotals } from '../../src/simulator/run-seed.ts';
+import { checksumScenario } from '../../src/simulator/scenario.ts';
 
 const LENGTHS = [100, 300, 300, 300, 2_000];
 const CRASHED_EVERY = 20;
@@ -41,6 +45,7 @@ const { values } = parseArgs({
     seed: { type: 'string', default: String(Date.now() % 1_000_000_000) },
     states: { type: 'string', default: '0' },
     schedules: { type: 'string', default: '0' },
+    checksums: { type: 'boolean', default: false },
     clusters: { type: 'string', default: '0' },
     kills: { type: 'string', default: '0' },
     tools: { type: 'string', default: '' },
@@ -53,6 +58,7 @@ const [minutes, firstSeed, statesMin, schedulesMin] = [
   Number(values.states),
   Number(values.schedules),
 ];
+const conditions = [...FAULTS, ...(values.checksums ? CHECKSUM_FAULTS : []), ...SITUATIONS];
 const hasGoal = statesMin > 0 || schedulesMin > 0;
 const startedAt = Date.now();
 const endAt = startedAt + minutes * 60_000;
@@ -69,7 +75,7 @@ function fail(message: string): void {
 function requestFor(seed: number): SeedRequest {
   const crashes = hasGoal ? totals.crashStates < statesMin : seed % CRASHED_EVERY === 0;
   const length = crashes ? CRASHED_LENGTH : (LENGTHS[seed % LENGTHS.length] ?? CRASHED_LENGTH);
-  return { seed, length, crashes };
+  return { seed, length, crashes, overrides: values.checksums ? checksumScenario(seed) : {} };
 }
 
 function isGoalReached(): boolean {
@@ -78,7 +84,7 @@ function isGoalReached(): boolean {
 
 /** A rare fault may need more schedules than were asked for. */
 function isDone(): boolean {
-  const isCovered = totals.missing([...FAULTS, ...SITUATIONS]).length === 0;
+  const isCovered = totals.missing(conditions).length === 0;
   return isGoalReached() && (isCovered || totals.schedules >= COVERING_SCHEDULES_MAX);
 }
 
@@ -112,13 +118,13 @@ function printProgress(): void {
 
 await Promise.all(Array.from({ length: availableParallelism() }, runSeeds));
 
-for (const condition of [...FAULTS, ...SITUATIONS]) {
+for (const condition of conditions) {
   console.log(`${String(totals.conditions.get(condition) ?? 0).padStart(10)} × ${condition}`);
 }
 if (hasGoal) {
   if (!isGoalReached())
     fail(`fewer crashes or runs with faults than requested after ${minutes} minutes`);
-  for (const condition of totals.missing([...FAULTS, ...SITUATIONS])) {
+  for (const condition of totals.missing(conditions)) {
     fail(`never occurred: ${condition}`);
   }
 }

@@ -1,0 +1,61 @@
+import { expect, test } from 'vitest';
+import { describeFinding, judgeBlocks } from '../../../src/engine/checksums/judge-blocks.ts';
+import { allLegs } from '../../../src/engine/leg-mask.ts';
+import { UNKNOWN_SUM } from '../../../src/sums.ts';
+
+/** `contents`: a character for each leg; letters that differ only in case have one sum. */
+function judge(expected: string | null, contents: string, others = {}) {
+  const sumOf = (content: string) => content.toLowerCase().charCodeAt(0);
+  const groups = Map.groupBy([...contents].keys(), (leg) => contents[leg]);
+  const versions = [...groups].map(([content, legs]) => ({ legs, sum: sumOf(content) }));
+  const differences = versions.length > 1 ? [{ block: 0, versions }] : [];
+  const before = expected === null ? UNKNOWN_SUM : sumOf(expected);
+  const { findings, sums, isUndecided } = judgeBlocks({
+    range: { offset: 0, length: 4096 },
+    blockBytes: 4096,
+    expected: [before],
+    survey: { unreadable: [], sums: [sumOf(contents)], differences },
+    legs: allLegs(contents.length),
+    inSync: allLegs(contents.length),
+    trusted: null,
+    ...others,
+  });
+  const sum = sums?.[0] ?? before;
+  const verdicts = findings.map((finding) => describeFinding(finding, false));
+  return [
+    ...verdicts.map(
+      ({ basis, legs, rightLegs }) => `${basis} ${legs.join('')}<${rightLegs.join('')}`,
+    ),
+    ...(isUndecided ? ['undecided'] : []),
+    sum === UNKNOWN_SUM ? 'no sum' : `sum ${String.fromCharCode(sum)}`,
+  ].join(', ');
+}
+
+test.each([
+  ['a', 'aa', 'sum a'],
+  ['a', 'ba', 'checksum 0<1, sum a'],
+  ['a', 'b', 'checksum 0<, sum a'],
+  ['a', 'bc', 'checksum 01<, sum a'],
+  ['a', 'bb', 'outdated <, sum b'],
+  ['a', 'bba', 'disputed 01<2, sum a'],
+  ['a', 'bbc', 'outdated <, vote 2<01, no sum'],
+  ['a', 'aA', 'undecided, no sum'],
+  [null, 'aa', 'sum a'],
+  [null, 'ab', 'undecided, no sum'],
+  [null, 'baa', 'vote 0<12, no sum'],
+  [null, 'aabb', 'undecided, no sum'],
+  [null, 'aAb', 'undecided, no sum'],
+])('the sum of %s with legs %s gives: %s', (expected, contents, verdict) => {
+  expect(judge(expected, contents)).toBe(verdict);
+});
+
+test('a block gets no sum and no vote while a leg in sync that might differ cannot be read', () => {
+  expect(judge(null, 'a', { inSync: allLegs(2) })).toBe('no sum');
+  expect(judge(null, 'aab', { inSync: allLegs(4) })).toBe('undecided, no sum');
+});
+
+test('the leg that the administrator names overrules the sum and the majority', () => {
+  expect(judge('a', 'baa', { trusted: 0 })).toBe('undecided, no sum');
+  expect(judge('a', 'b', { trusted: 0 })).toBe('sum b');
+  expect(judge('a', 'ab', { trusted: 0 })).toBe('checksum 1<0, sum a');
+});

@@ -1,0 +1,96 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { directoryRange, SumDirectory } from '../../../src/engine/checksums/sum-directory.ts';
+import { choosePageBytes, pageCountOf } from '../../../src/engine/checksums/sum-layout.ts';
+import { SumTable } from '../../../src/engine/checksums/sum-table.ts';
+import { crc32 } from '../../../src/storage/block-sums.ts';
+import { UNKNOWN_SUM } from '../../../src/sums.ts';
+
+const [BLOCK, BLOCKS] = [4096, 70];
+/** The last block and the last page are short. */
+const LAYOUT = { sizeBytes: BLOCKS * BLOCK - 512, blockBytes: BLOCK, pageBytes: 8 * BLOCK };
+
+const bytesOf = (first: number, count: number) => ({
+  offset: first * BLOCK,
+  length: Math.min(count * BLOCK, LAYOUT.sizeBytes - first * BLOCK),
+});
+
+/** A table with two pages of memory, whose operations on `file` end when `settle` is called. */
+function open(file: Uint8Array) {
+  const { offset, length } = directoryRange(LAYOUT);
+  const table = new SumTable(
+    SumDirectory.decode(LAYOUT, crc32, file.slice(offset, offset + length)),
+    true,
+    2,
+  );
+  const effects = [];
+  table.cache.emit = (effect) => effects.push(effect);
+  const settle = () => {
+    for (let effect = effects.shift(); effect !== undefined; effect = effects.shift()) {
+      for (const part of effect.parts ?? []) file.set(part.bytes, part.offset);
+      if (effect.kind === 'writeSums') table.cache.writeEnded(true);
+      else
+        table.cache.readEnded(
+          effect.page,
+          file.slice(effect.offset, effect.offset + effect.length),
+        );
+    }
+  };
+  return { table, settle };
+}
+
+test('sums of data, of zeroes and unknown ones survive eviction and storing', () => {
+  const change = fc.record({
+    first: fc.nat(BLOCKS - 1),
+    count: fc.integer({ min: 1, max: 30 }),
+    kind: fc.constantFrom('data', 'zero', 'forget'),
+  });
+  const check = (changes) => {
+    const file = new Uint8Array(directoryRange(LAYOUT).offset + 512);
+    const model = Array.from({ length: BLOCKS }, () => UNKNOWN_SUM);
+    const { table, settle } = open(file);
+    for (const [index, { first, count, kind }] of changes.entries()) {
+      const range = bytesOf(first, count);
+      model.fill({ data: index + 1, zero: 0, forget: UNKNOWN_SUM }[kind], first, first + count);
+      if (kind === 'zero') table.loadEnds(range, () => table.put(range, null));
+      else
+        table.load(range, () =>
+          kind === 'data' ? table.put(range, model, first) : table.forget(range),
+        );
+      settle();
+    }
+    table.cache.makeAllDue();
+    table.cache.store(() => {});
+    settle();
+    const next = open(file);
+    const known = model.filter((sum) => sum !== UNKNOWN_SUM).length;
+    expect(next.table.cache.directory.coveredBytes).toBe(Math.min(known * BLOCK, LAYOUT.sizeBytes));
+    next.table.load(bytesOf(0, BLOCKS), () => {});
+    next.settle();
+    expect([...next.table.get(bytesOf(0, BLOCKS))]).toEqual(model);
+  };
+  fc.assert(fc.property(fc.array(change, { maxLength: 20 }), check));
+});
+
+test('the file has at most 0.1 % of the size, and the directory 17 MiB, for any mirror', () => {
+  for (let shift = 28; shift <= 53; shift += 1) {
+    for (const regionBytes of [4096, 2 ** 19, 2 ** 30]) {
+      const sizeBytes = 2 ** shift;
+      const layout = {
+        sizeBytes,
+        blockBytes: BLOCK,
+        pageBytes: choosePageBytes(sizeBytes, regionBytes),
+      };
+      const { offset, length } = directoryRange(layout);
+      expect(offset + length - 4096).toBeLessThan(sizeBytes / 1000);
+      expect(length).toBeLessThan(17 * 2 ** 20);
+    }
+  }
+});
+
+test('after a resize, the sums of the page at the old end are unknown', () => {
+  const directory = new SumDirectory(LAYOUT, crc32);
+  for (let page = 0; page < pageCountOf(LAYOUT); page += 1) directory.setBlank(page);
+  expect(directory.resized(2 * BLOCKS * BLOCK).coveredBytes).toBe(64 * BLOCK);
+  expect(directory.resized(20 * BLOCK).coveredBytes).toBe(16 * BLOCK);
+});

@@ -1,0 +1,27 @@
+import { expect, test } from 'vitest';
+import { CHECKSUM_FAULTS } from '../../src/simulator/fault-coverage.ts';
+import { formatSeedResult, runSeed, SimulationTotals } from '../../src/simulator/run-seed.ts';
+import { checksumScenario } from '../../src/simulator/scenario.ts';
+
+test('mirrors with checksums keep all promises, and meet each of their faults', () => {
+  const totals = new SimulationTotals();
+  for (let seed = 1; seed <= 60; seed += 1) {
+    const result = runSeed({
+      seed,
+      length: 200,
+      crashes: false,
+      overrides: checksumScenario(seed),
+    });
+    expect(formatSeedResult(result)).toBe(`seed ${seed}: no violation`);
+    totals.add(result);
+  }
+  expect(totals.missing(CHECKSUM_FAULTS)).toEqual([]);
+});
+
+test('three legs that vote keep all promises', () => {
+  for (let seed = 1; seed <= 30; seed += 1) {
+    const overrides = { legCount: 3, rots: 0.05, badSectors: 0 };
+    const result = runSeed({ seed, length: 200, crashes: false, overrides });
+    expect(formatSeedResult(result)).toBe(`seed ${seed}: no violation`);
+  }
+});
