@@ -67,7 +67,7 @@ chroot /r /bin/resize2fs /dev/nbd0
 # The disk disappears, as if it was pulled.
 disk=$(readlink -f /sys/block/vdc/device)
 echo \${disk##*/} >$disk/driver/unbind
-chroot /r /bin/node /spare.mjs
+timeout 600 chroot /r /bin/node /spare.mjs || { run status m; tail -20 /r/tmp/state/m.events; }
 touch /tmp/stop
 wait
 umount /r/mnt

@@ -45,6 +45,7 @@ test('the first spare that is unchanged replaces a deleted leg, but none an offl
   rmSync(mirror.legs[1]);
   const legs = async () => (await mirror.status()).legs.map((leg) => leg.path);
   await expect.poll(legs, WAIT_LIMIT).toEqual([mirror.legs[0], at('t.img')]);
+  await mirror.inSync();
   expect(readFileSync(at('t.img')).equals(readFileSync(mirror.legs[0]))).toBe(true);
   expect([await states(), readFileSync(at('s.img'), 'latin1').slice(0, 9)]).toEqual([
     ['changed'],

@@ -188,7 +188,9 @@ function changeLegs(
       return removeLeg(definition, findLeg(definition, change.leg));
     case 'replaceLeg': {
       const leg = findLeg(definition, change.leg);
-      return replaceLeg(definition, leg, joiningLeg(definition, change.by), online);
+      // Copies to a dead leg would keep failing, and hold up those to the spare.
+      const serving = change.isSpare ? [] : online;
+      return replaceLeg(definition, leg, joiningLeg(definition, change.by), serving);
     }
     case 'failLeg': {
       const leg = findLeg(definition, change.leg);

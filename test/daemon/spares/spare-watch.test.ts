@@ -59,7 +59,7 @@ test('a spare that fails while it is filled is followed by the next, and one leg
   world.medium('/1').fault = 'failing';
   world.medium('/2').fault = 'failing';
   await world.pass(11 * MINUTE);
-  expect(legsOf(world)).toBe('/0 /1 /2');
+  expect(legsOf(world)).toBe('/0 /2');
   await world.pass(30 * MINUTE);
   expect([legsOf(world), world.events]).toEqual(['/0 /3', ['spare-used', 'spare-used']]);
 });
