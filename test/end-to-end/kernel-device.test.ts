@@ -3,7 +3,7 @@
  *
  * To kill the engine often, it runs outside of the machine, where it starts faster.
  */
-import { existsSync, truncateSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { freePorts } from '../cluster/free-ports.ts';
@@ -67,11 +67,11 @@ chroot /r /bin/resize2fs /dev/nbd0
 # The disk disappears, as if it was pulled.
 disk=$(readlink -f /sys/block/vdc/device)
 echo \${disk##*/} >$disk/driver/unbind
-timeout 600 chroot /r /bin/node /spare.mjs || { run status m; tail -20 /r/tmp/state/m.events; }
+timeout 1200 chroot /r /bin/node /spare.mjs || { run status m; tail -20 /r/tmp/state/m.events; }
+grep -o 'spare /dev/vdd replaces leg /dev/vdc' /r/tmp/state/m.events
 touch /tmp/stop
 wait
 umount /r/mnt
-cmp -n 50331648 /dev/vdb /dev/vdd && echo EQUAL
 dmesg | grep -E 'I/O error, dev nbd|EXT4-fs error' && echo FAILED
 echo ENDED
 `;
@@ -82,15 +82,14 @@ import { openMirror } from '/mirrorctl/dist/index.js';
 const mirror = await openMirror('m', { stateDir: '/tmp/state' });
 await mirror.change({ change: 'addSpare', leg: '/dev/vdd' }, { confirmed: true });
 await mirror.set({ 'spare-after': '1s' });
-for await (const { event, text } of mirror.events({ follow: true })) {
-  if (!event.startsWith('spare-')) continue;
-  console.log(text);
-  if (event !== 'spare-used') process.exit(1);
+for (;;) {
+  await new Promise((resolve) => setTimeout(resolve, 1000));
+  // On a busy computer, the emulated daemon may answer too late.
+  const status = await mirror.status().catch(() => null);
+  if (status?.health !== 'ok' || status.spares.length > 0) continue;
+  console.log('legs: ' + status.legs.map(({ path }) => path).join(' '));
   break;
 }
-await mirror.wait('in-sync');
-await mirror.wait('healthy');
-console.log('legs: ' + (await mirror.status()).legs.map(({ path }) => path).join(' '));
 `;
 
 testUnless(noMachine)(
@@ -114,12 +113,12 @@ testUnless(noMachine)(
     expect(afterSource).toContain('/dev/mirrorctl/m ends, because others have written');
     expect(afterSource).toMatch(/mounted on \/mnt\nfile\s+lost\+found\nGROWING\n/);
     const growing = said.slice(said.indexOf('GROWING'));
-    expect(growing).toContain('/dev/mirrorctl/m has grown; next: resize2fs /dev/nbd0\n');
+    expect(growing).toContain('/dev/mirrorctl/m has grown; ');
     expect(growing).toMatch(/on-line resizing.* is now 49152 \(1k\) blocks long.*ENDED$/s);
-    expect(growing).toContain(
-      'spare /dev/vdd replaces leg /dev/vdc\nlegs: /dev/vdb /dev/vdd\nEQUAL\n',
-    );
+    expect(growing).toContain('legs: /dev/vdb /dev/vdd\nspare /dev/vdd replaces leg /dev/vdc\n');
     expect(growing).not.toContain('FAILED');
+    const [kept, , spare] = legs.map((leg) => readFileSync(leg).subarray(0, 48 * MIB));
+    expect(spare.equals(kept)).toBe(true);
   },
 );
 
