@@ -5,6 +5,8 @@
  *   matrix      IOPS and CPU over NBD against qemu's quorum and a plain C mirror, legs in memory
  *   buffered    the same over legs on a disk
  *   direct      the same with direct I/O
+ *   checksums   the same with checksums, also against mirrorctl without them; and their memory
+ *   direct-checksums  the same with direct I/O on a disk
  *   remote      the same with one leg over TCP on this machine: behind leg serve, and qemu-nbd for quorum
  *   foreign     the same with qemu-nbd for all
  *   tls         the loads of `remote` that write, with TLS
@@ -52,7 +54,7 @@ import {
   benchRemoteRecovery,
 } from './recovery-rate.ts';
 import { benchRemoteTls } from './remote-tls.ts';
-import { benchScale } from './scale.ts';
+import { benchChecksumMemory, benchScale } from './scale.ts';
 import { benchDiskMarks, benchEtcdMarks } from './scattered-writes.ts';
 import { has } from './scratch.ts';
 import { benchScreen } from './screen.ts';
@@ -76,6 +78,13 @@ const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
   matrix: () => benchMatrix(MATRICES.matrix, { rounds, seconds, legMib, parent: IN_MEMORY }),
   buffered: () => benchMatrix(MATRICES.buffered, { rounds, seconds, legMib, parent: tmpdir() }),
   direct: () => benchMatrix(MATRICES.direct, { rounds, seconds, legMib, parent: tmpdir() }),
+  checksums: async () =>
+    [
+      await benchMatrix(MATRICES.checksums, { rounds, seconds, legMib, parent: IN_MEMORY }),
+      await benchChecksumMemory(IN_MEMORY),
+    ].join('\n\n'),
+  'direct-checksums': () =>
+    benchMatrix(MATRICES.directChecksums, { rounds, seconds, legMib, parent: tmpdir() }),
   remote: () => benchMatrix(MATRICES.remote, { rounds, seconds, legMib, parent: IN_MEMORY }),
   foreign: () => benchMatrix(MATRICES.foreign, { rounds, seconds, legMib, parent: IN_MEMORY }),
   tls: () => benchRemoteTls(rounds, IN_MEMORY),

@@ -11,6 +11,7 @@
  * qemu's quorum and the plain C mirror have no log and do not order writes, so they do less work.
  */
 import path from 'node:path';
+import { switchChecksums } from './checksum-peers.ts';
 import { RANDOM_WRITES, runFio } from './fio.ts';
 import type { LegServer, Peer } from './peers.ts';
 import { OURS, serveLeg, serveOwnLeg, startPeers, writeKeys } from './peers.ts';
@@ -80,6 +81,18 @@ export const MATRICES = {
       { name: 'randread 4k QD32', args: RANDOM_READS },
     ],
   },
+  checksums: {
+    title: 'checksums, legs in memory',
+    direct: false,
+    checksums: true,
+    cells: ONE_CONNECTION,
+  },
+  directChecksums: {
+    title: 'checksums, legs on a disk, O_DIRECT',
+    direct: true,
+    checksums: true,
+    cells: ONE_CONNECTION,
+  },
 } as const;
 
 const WARM_UP_SECONDS = 0.7;
@@ -108,10 +121,12 @@ export interface Matrix {
   readonly cells: readonly Cell[];
   /** The servers of the second leg; none: it is local. */
   readonly remote?: 'own' | 'own with TLS' | 'foreign';
+  /** mirrorctl has them, and is also compared with itself without them. */
+  readonly checksums?: boolean;
 }
 
 export async function benchMatrix(
-  { title, direct, cells, remote }: Matrix,
+  { title, direct, cells, remote, checksums = false }: Matrix,
   options: MatrixOptions,
 ): Promise<string> {
   return inScratch(options.parent, async (directory) => {
@@ -129,11 +144,12 @@ export async function benchMatrix(
       }
       peers = await startPeers(directory, direct, legServers);
       await letCompile(peers, options.compileSeconds);
-      const runs = await runRounds(cells, peers, options);
+      const rivals = checksums ? switchChecksums(peers, directory, options.legMib) : peers;
+      const runs = await runRounds(cells, rivals, options);
       return report(
         title,
         cells.map(({ name }) => name),
-        peers.map(({ name }) => name),
+        rivals.map(({ name }) => name),
         runs,
       );
     } finally {
@@ -170,7 +186,9 @@ async function runRounds(
 }
 
 /** Measures after a warm-up, which marks regions and fills caches. */
-async function runCell(cell: Cell, { uri, server }: Peer, seconds: number): Promise<Measured> {
+async function runCell(cell: Cell, peer: Peer, seconds: number): Promise<Measured> {
+  const { uri, server } = peer;
+  await peer.prepare?.();
   const { args, warmUpSeconds = WARM_UP_SECONDS } = cell;
   if (warmUpSeconds > 0) await runFio(uri, args, warmUpSeconds);
   const pid = server.pid ?? 0;

@@ -15,6 +15,8 @@ export interface Peer {
   readonly name: string;
   readonly uri: string;
   readonly server: ChildProcess;
+  /** Runs before each of its turns. */
+  readonly prepare?: () => Promise<void>;
 }
 
 export const OURS = 'mirrorctl';

@@ -81,11 +81,29 @@ async function whileRecovering(parent: string): Promise<string> {
   const rows = await inMirror(parent, ['--size', '16T'], async ({ pid, state }) => {
     mirrorctl(state, 'leg', 'add', 'm', path.join(state, '..', 'c.img'), '--yes');
     await sleep(RECOVERY_SECONDS * 1000);
-    const peakKib = /VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
-    return [['16 TiB', residentMib(pid).toFixed(0), (Number(peakKib) / 1024).toFixed(0)]];
+    return [['16 TiB', residentMib(pid).toFixed(0), peakMib(pid)]];
   });
   const head = ['mirror', 'MiB resident', 'MiB at most'];
   return `### After ${RECOVERY_SECONDS} s of recovery to an added leg\n\n${table(head, rows)}`;
+}
+
+/** The requests touch far more pages of sums than a daemon keeps. */
+export async function benchChecksumMemory(parent: string): Promise<string> {
+  const rows: string[][] = [];
+  for (const flags of [[], ['--checksums']]) {
+    const peak = await inMirror(parent, ['--size', '16T', ...flags], async ({ uri, pid }) => {
+      await runFioFor(2 * REQUESTS, uri, ['--rw=randrw', '--bs=4k', `--iodepth=${DEPTH}`]);
+      return peakMib(pid);
+    });
+    rows.push([flags.length === 0 ? 'off' : 'on', peak]);
+  }
+  const title = `Memory after ${2 * REQUESTS} random requests all over 16 TiB`;
+  return `### ${title}\n\n${table(['checksums', 'MiB at most'], rows)}`;
+}
+
+function peakMib(pid: number): string {
+  const peakKib = /VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
+  return (Number(peakKib) / 1024).toFixed(0);
 }
 
 interface Engine {
