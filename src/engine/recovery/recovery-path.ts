@@ -170,7 +170,9 @@ export class RecoveryPath {
       this.#copy(region);
     } else {
       const { syncMap, now } = this.#state;
-      if (syncMap.isRecoverable(region)) this.#scheduler.recordFailure(region, now);
+      if (syncMap.isRecoverable(region)) {
+        this.#scheduler.recordFailure(region, now, syncMap.outOfSyncLegs(region));
+      }
       this.#isSearchDue = true;
       this.#complete(region, NO_LEGS, NO_LEGS);
     }
@@ -242,7 +244,7 @@ export class RecoveryPath {
       damage.remove(this.#state.rangeOf(region), syncMap.allLegs);
     }
     if (recovered !== targets) {
-      this.#scheduler.recordFailure(region, now);
+      this.#scheduler.recordFailure(region, now, without(targets, recovered));
     } else if (recovered !== NO_LEGS) {
       this.#scheduler.recordSuccess(region);
       this.progress.addBytes(geometry.lengthOf(region));
@@ -316,9 +318,10 @@ export class RecoveryPath {
     const { syncMap, log, now } = this.#state;
     const isFree = (region: RegionIndex) => this.#isFree(region) && log.admits(region);
     const canClaim = (region: RegionIndex) => syncMap.isRecoverable(region) && isFree(region);
+    const legs = without(syncMap.onlineLegs, this.#scheduler.waitingLegs(now));
     return this.#scheduler.next(now, canClaim, (from) => {
-      let region = syncMap.nextRecoverable(from);
-      while (region !== null && !isFree(region)) region = syncMap.nextRecoverable(region + 1);
+      let region = syncMap.nextRecoverable(from, legs);
+      while (region !== null && !isFree(region)) region = syncMap.nextRecoverable(region + 1, legs);
       return region;
     });
   }

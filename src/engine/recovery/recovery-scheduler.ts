@@ -8,11 +8,13 @@
  * cursor does not wrap, so a region that fails or goes out of sync behind it waits for the next
  * activation.
  *
- * At most `PRIORITY_MAX` written regions are remembered; the cursor finds the others. With
- * `FAILED_MAX` failed regions, only those are tried until some succeed, so that a dead leg does not
- * fill the memory.
+ * At most `PRIORITY_MAX` written regions are remembered; the cursor finds the others. At most
+ * `FAILED_MAX` failed regions are remembered, so that a dead leg does not fill the memory. Beyond
+ * that, a failure makes the legs that missed the copy wait, and the cursor goes on for the others.
  */
-import type { RegionIndex } from '../../units.ts';
+import type { LegIndex, RegionIndex } from '../../units.ts';
+import type { LegMask } from '../leg-mask.ts';
+import { legsOf, maskOfLegs, NO_LEGS } from '../leg-mask.ts';
 
 const PRIORITY_MAX = 256;
 const FAILED_MAX = 1024;
@@ -27,6 +29,7 @@ interface Failure {
 export class RecoveryScheduler {
   readonly #prioritized = new Set<RegionIndex>();
   readonly #failed = new Map<RegionIndex, Failure>();
+  readonly #legsRetryAt = new Map<LegIndex, number>();
   #cursor = 0;
 
   /** A client wrote `region`, which is out of sync. */
@@ -34,11 +37,26 @@ export class RecoveryScheduler {
     if (this.#prioritized.size < PRIORITY_MAX) this.#prioritized.add(region);
   }
 
-  recordFailure(region: RegionIndex, now: number): void {
+  /** `legs` have not got the copy. */
+  recordFailure(region: RegionIndex, now: number, legs: LegMask): void {
     const before = this.#failed.get(region);
     const wait =
       before === undefined ? FIRST_RETRY_AFTER : Math.min(before.wait * 2, RETRY_AFTER_MAX);
-    this.#failed.set(region, { retryAt: now + wait, wait });
+    const isRetry = before !== undefined;
+    if (isRetry || !this.#isFull) this.#failed.set(region, { retryAt: now + wait, wait });
+    if (!isRetry && this.#isFull) {
+      for (const leg of legsOf(legs)) this.#legsRetryAt.set(leg, now + wait);
+    }
+  }
+
+  get #isFull(): boolean {
+    return this.#failed.size >= FAILED_MAX;
+  }
+
+  /** No further region is selected for their sake. */
+  waitingLegs(now: number): LegMask {
+    if (!this.#isFull) return NO_LEGS;
+    return maskOfLegs([...this.#legsRetryAt].flatMap(([leg, at]) => (now < at ? [leg] : [])));
   }
 
   /** True for half of the shortest time between two attempts. */
@@ -86,22 +104,27 @@ export class RecoveryScheduler {
 
   /**
    * Selects a region, or null. `canClaim`: the region is recoverable and not claimed yet.
-   * `findFrom`: returns the first such region from an index on, or null.
+   * `findFrom`: returns the first such region from an index on that a leg needs which is not among
+   * `waitingLegs`, or null.
    */
   next(
     now: number,
     canClaim: (region: RegionIndex) => boolean,
     findFrom: (from: number) => RegionIndex | null,
   ): RegionIndex | null {
-    if (this.#failed.size >= FAILED_MAX) return this.#nextRetry(now, canClaim);
+    return (
+      (this.#isFull ? this.#nextRetry(now, canClaim) : this.#nextWritten(now, canClaim)) ??
+      this.#search(this.#cursor, Number.POSITIVE_INFINITY, now, findFrom) ??
+      this.#search(0, this.#cursor, now, findFrom)
+    );
+  }
+
+  #nextWritten(now: number, canClaim: (region: RegionIndex) => boolean): RegionIndex | null {
     for (const region of this.#prioritized) {
       this.#prioritized.delete(region);
       if (canClaim(region) && this.#mayTry(region, now)) return region;
     }
-    return (
-      this.#search(this.#cursor, Number.POSITIVE_INFINITY, now, findFrom) ??
-      this.#search(0, this.#cursor, now, findFrom)
-    );
+    return null;
   }
 
   #nextRetry(now: number, canClaim: (region: RegionIndex) => boolean): RegionIndex | null {

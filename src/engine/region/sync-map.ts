@@ -120,12 +120,15 @@ export class SyncMap {
     return this.#canRecover(this.outOfSyncLegs(region));
   }
 
-  /** The first recoverable region from `from` to the last region, or null. */
-  nextRecoverable(from: number): RegionIndex | null {
+  /** The first recoverable region from `from` to the last region that one of `legs` needs, or null. */
+  nextRecoverable(from: number, legs: LegMask = this.#onlineLegs): RegionIndex | null {
     if (this.#recoverableCount === 0) return null;
+    if (legsOf(legs).every((leg) => this.outOfSyncCount(leg) === 0)) return null;
     const masks = this.#outOfSync;
     for (let region = from; region < masks.length; region += 1) {
-      if (this.#canRecover(masks[region] as LegMask)) return region as RegionIndex;
+      const mask = masks[region] as LegMask;
+      if (intersection(mask, legs) !== NO_LEGS && this.#canRecover(mask))
+        return region as RegionIndex;
     }
     return null;
   }

@@ -169,6 +169,19 @@ describe('a copy that fails', () => {
     expect(mirror.inSyncLegs(0)).toEqual([0, 2]);
   });
 
+  test('in more regions than are remembered does not stop the recovery of another leg', () => {
+    const regions = 1_100;
+    const outOfSync = [1, 2].flatMap((leg) =>
+      Array.from({ length: regions }, (_, region) => [region, leg] as const),
+    );
+    const mirror = new ScriptedMirror({ legs: 3, regions, outOfSync, recovers: true });
+    const copy = () => mirror.inFlight.find((name) => name.startsWith('copy'));
+    for (let name = copy(); name !== undefined; name = copy()) {
+      mirror.endCopy(Number(name.slice('copy'.length)), { failedTargets: [1] });
+    }
+    expect(mirror.inSyncLegs(regions - 1)).toEqual([0, 2]);
+  });
+
   test('releases the delayed writes', () => {
     const mirror = new ScriptedMirror({ outOfSync: [[0, 1]], recovers: true });
     mirror.write(1, 0, 512).effects();

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { maskOf, NO_LEGS } from '../../../src/engine/leg-mask.ts';
 import { RecoveryScheduler } from '../../../src/engine/recovery/recovery-scheduler.ts';
 import type { RegionIndex } from '../../../src/units.ts';
-import { regionIndex } from '../../../src/units.ts';
+import { legIndex, regionIndex } from '../../../src/units.ts';
 
 /** A scheduler and the regions that it can select. */
 class Recovery {
@@ -21,6 +22,7 @@ class Recovery {
 
   next(now = 0): RegionIndex | null {
     const nextOpen = (from: number) => {
+      if (this.scheduler.waitingLegs(now) !== NO_LEGS) return null;
       for (let region = from; region < this.#count; region += 1) {
         if (this.open.has(region)) return regionIndex(region);
       }
@@ -37,7 +39,7 @@ class Recovery {
   }
 
   fail(region: RegionIndex, now: number): void {
-    this.scheduler.recordFailure(region, now);
+    this.scheduler.recordFailure(region, now, maskOf(legIndex(1)));
     this.open.add(region);
   }
 }
@@ -116,19 +118,22 @@ describe('a failed region', () => {
     expect(recovery.next(30_000)).toBe(0);
   });
 
-  test('is one of at most 1024: then only these are tried until one succeeds', () => {
+  test('is one of at most 1024: then its leg tries one more region every 5 s', () => {
     const recovery = new Recovery(5_000);
-    const failed = new Set<number>();
-    for (let now = 0; now < 3_600_000; now += 1_000) {
+    const failed = new Set<RegionIndex>();
+    for (let now = 0; now <= 600_000; now += 1_000) {
       for (let region = recovery.claim(now); region !== null; region = recovery.claim(now)) {
         failed.add(region);
         recovery.fail(region, now);
       }
     }
-    expect(failed.size).toBe(1_024);
+    expect(failed.size).toBe(1_024 + 120);
+    expect([...failed].filter((one) => recovery.scheduler.retryAt(one) !== null)).toHaveLength(
+      1_024,
+    );
     recovery.scheduler.recordSuccess(regionIndex(7));
     recovery.open.delete(7);
-    expect(recovery.claim(3_600_000)).toBe(1_024);
+    expect(recovery.claim(600_000)).toBe(1_144);
   });
 });
 
