@@ -1,6 +1,6 @@
 /**
- * Decides whether the consent to overwrite a spare still holds. The stamp decides where it can be
- * compared. That of a disk cannot after a restart of its system; then its content must look the same.
+ * Decides whether the consent to overwrite a spare still holds. Its content must look the same, and
+ * its stamp must be the same where it can be compared; that of a disk cannot after a restart.
  */
 import type { SpareMark } from '../../state/schema/spares/spare-mark.ts';
 import { compareMedia, compareStamps } from './judge-leg.ts';
@@ -18,12 +18,20 @@ export function judgeSpare(consent: SpareMark, found: SpareMark, isEmpty: boolea
     return 'is another file or device than the one that was added';
   }
   if (found.label !== null && found.label !== consent.label) return 'has become a leg of a mirror';
+  if (isEmpty || isUntouched(consent, found)) return null;
   const stamp = compareStamps(consent.stamp, found.stamp);
-  if (isEmpty || stamp === 'same') return null;
   const isWritten = stamp === 'other' || (found.stamp !== null && !IS_UNWRITTEN.test(found.stamp));
   if (isWritten || found.content !== consent.content || found.digest !== consent.digest) {
     return 'was written after it was added';
   }
   const isKnown = found.digest !== null || found.content === 'empty';
   return isKnown ? null : 'holds data, and its server cannot tell whether that has changed';
+}
+
+/** The counters of a disk miss the writes of other hosts; those of a partition also writes to its disk. */
+function isUntouched(consent: SpareMark, found: SpareMark): boolean {
+  if (compareStamps(consent.stamp, found.stamp) !== 'same') return false;
+  const isDetermined = ![consent.content, found.content].includes('undetermined');
+  const isOther = isDetermined && found.content !== 'empty' && found.content !== consent.content;
+  return !isOther && found.digest === consent.digest;
 }

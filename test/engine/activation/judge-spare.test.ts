@@ -20,6 +20,9 @@ test.each<[string, Partial<SpareMark>, RegExp | null]>([
   ['a write after a restart', { stamp: 'boot2:4 8:0' }, /was written/],
   ['a mount between two restarts', { ...REBOOTED, digest: 'bb' }, /was written/],
   ['a new file system between two restarts', { ...REBOOTED, content: 'ext4 2' }, /was written/],
+  ['a write of another host, which is not counted', { digest: 'bb' }, /was written/],
+  ['a new file system from another host', { content: 'btrfs 2' }, /was written/],
+  ['a failure of blkid', { content: 'undetermined' }, null],
   ['a label', { label: 'mirror leg' }, /become a leg/],
 ])('the consent to overwrite a disk after %s', (_, difference, cause) => {
   const verdict = judgeSpare(DISK, { ...DISK, ...difference }, false);
