@@ -18,7 +18,7 @@ import { readAttachment, removeAttachment, writeAttachment } from '../state/atta
 import { readDefinition } from '../state/definition-file.ts';
 import { locateSockets } from '../state/locate-daemon.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
-import { fuseDiskPath } from '../state/paths.ts';
+import { fuseDiskPath, refuseForeignState } from '../state/paths.ts';
 import { findMountPoint } from '../storage/open/device-holders.ts';
 import type { PlannedActivation } from './activate-mirror.ts';
 import { planActivation, startCommand } from './activate-mirror.ts';
@@ -40,6 +40,7 @@ export async function prepareAttachment(
 ): Promise<PlannedAttachment> {
   const { paths, name, surroundings } = mirror;
   readDefinition(paths, name);
+  refuseForeignState(paths);
   const obstacle = findObstacle();
   const wanted: AttachedDevice = {
     device: obstacle === null ? devicePath(name) : fuseDiskPath(locateSockets(paths, name), name),

@@ -16,6 +16,7 @@ import { MirrorError } from '../errors.ts';
 import type { Attachment } from '../state/attachment-file.ts';
 import { readAttachment, removeAttachment } from '../state/attachment-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
+import { refuseForeignState } from '../state/paths.ts';
 import { describeHolder, findMountPoint, loopDevicesOver } from '../storage/open/device-holders.ts';
 import type { DeviceIdentity } from '../storage/open/device-identity.ts';
 import { deviceNumber, identityOf, readSysfs, statOf } from '../storage/open/device-identity.ts';
@@ -40,9 +41,10 @@ export interface PlannedDetachment {
   apply(): Promise<readonly ConnectedClient[] | null>;
 }
 
-/** Throws NOT_ATTACHED. */
+/** Throws NOT_ATTACHED or NOT_PERMITTED. */
 export function prepareDetachment(mirror: MirrorAccess): PlannedDetachment {
   const { paths, name } = mirror;
+  refuseForeignState(paths);
   const stored = readAttachment(paths, name);
   if (stored === null) {
     throw new MirrorError('NOT_ATTACHED', `${name} is not attached`, { mirror: name });

@@ -10,6 +10,7 @@ import { MirrorError } from '../errors.ts';
 import { openLeg } from '../legs/choose-leg.ts';
 import { parseLeg } from '../legs/leg-address.ts';
 import { findSharedDisks } from '../legs/shared-disks.ts';
+import { refuseForeignState } from '../state/paths.ts';
 import type { LegPlace } from '../state/schema/definition.ts';
 import { isSameLeg } from '../state/schema/definition.ts';
 import type { NamedChange } from '../state/schema/named-change.ts';
@@ -90,6 +91,8 @@ async function findNewFile(mirror: MirrorAccess, place: LegPlace): Promise<NewFi
   if (!openLeg({ ...place, lengthBytes: 0 }).isToBeCreated()) return null;
   const { sizeBytes, log } = await (await mirror.store()).readDefinition();
   if (log.type === 'etcd') return null;
+  // Its daemon could not open the file.
+  refuseForeignState(mirror.paths);
   const file = { path: place.path, sizeBytes: byteCount(place.offsetBytes + sizeBytes) };
   checkNewFiles([file], mirror.paths.stateDir);
   return file;

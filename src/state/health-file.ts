@@ -8,7 +8,7 @@ import { attempt } from '../errors.ts';
 import { FORMATS, versioned } from '../formats.ts';
 import { bootId } from './attachment-file.ts';
 import { findValidDefinition } from './definition-file.ts';
-import { isOfLaterVersion, readJsonFile } from './json-file.ts';
+import { isOfLaterVersion, readJsonFile, refuseStrangersFile } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 import { definitionPath, healthPath } from './paths.ts';
 import type { HealthRecord } from './schema/health-record.ts';
@@ -35,7 +35,7 @@ export class HealthFile {
   /** Anew each time, because `status --alert` writes the file while a daemon does not answer. */
   read(): HealthRecord {
     if (this.#isUnwritten) return this.#known;
-    const found = attempt(() => readJsonFile(this.#file, stored));
+    const found = attempt(() => readJsonFile(this.#file, stored, refuseStrangersFile));
     if (!found.ok && isOfLaterVersion(found.error)) this.#mayWrite = false;
     const record = found.ok ? found.value : null;
     const isOfOther = this.#uuid !== null && (record?.uuid ?? this.#uuid) !== this.#uuid;

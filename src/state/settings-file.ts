@@ -15,7 +15,7 @@ import { FORMATS, versioned } from '../formats.ts';
 import type { Reader } from '../json-reader.ts';
 import { converted, JsonFault, object, optional, recordOf, text } from '../json-reader.ts';
 import { quoted } from '../printable.ts';
-import { isOfLaterVersion, readJsonFile } from './json-file.ts';
+import { isOfLaterVersion, readJsonFile, refuseStrangersFile } from './json-file.ts';
 import { lockMirror } from './mirror-lock.ts';
 import type { StatePaths } from './paths.ts';
 import { makeDirectory, settingsPath } from './paths.ts';
@@ -89,7 +89,7 @@ export async function settleSettings(
 function readSettingsFile(paths: StatePaths, name: string): ReturnType<typeof settingsFile> | null {
   const file = settingsPath(paths, name);
   try {
-    return readJsonFile(file, settingsFile);
+    return readJsonFile(file, settingsFile, refuseStrangersFile);
   } catch (error) {
     const isInvalid = error instanceof MirrorError && error.code === 'REGISTRY_INVALID';
     if (!isInvalid || isOfLaterVersion(error)) throw error;

@@ -8,10 +8,14 @@ import {
   readdirSync,
   rmSync,
   statSync,
+  writeFileSync,
 } from 'node:fs';
 import path from 'node:path';
 import { execa, execaSync } from 'execa';
 import { expect, onTestFinished } from 'vitest';
+import { writeAttachment } from '../../src/state/attachment-file.ts';
+import { withOwnSockets } from '../../src/state/paths.ts';
+import { NO_HEALTH_RECORD } from '../../src/state/schema/health-record.ts';
 import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { MIRRORCTL, ScratchMirror } from './scratch-mirror.ts';
 
@@ -73,14 +77,17 @@ testUnless(reasonAgainst('test', '-x', MIRRORCTL) ?? reasonAgainst(process.execP
       run([...asUser(GID), MIRRORCTL, ...line.split(' ')], variables);
     onTestFinished(async () => void (await user(login, 'deactivate m --yes')));
     await user(login, 'create m a b --size 1M');
+    await user(login, 'set m checksums=on');
 
     await user(login, 'activate m --detach');
+    await user(login, 'wait m --until in-sync');
     expect(await user({}, 'show m')).toContain(`${login.XDG_RUNTIME_DIR}/mirrorctl/m.control`);
     const sudo = { HOME: '/', SUDO_UID: `${UID}`, SUDO_HOME: HOME };
     expect(await run([MIRRORCTL, 'status', 'm'], sudo)).toMatch(/state: OK.*nbd\+unix/s);
     // As the end of the last login does.
     rmSync(`${login.XDG_RUNTIME_DIR}/mirrorctl`, { recursive: true });
     expect(await user({}, 'deactivate m')).toContain('m is deactivated');
+    expect(await user({}, 'log edit m --set-dirty 0 --dry-run')).toContain('discard the checksums');
 
     expect(await user({}, 'activate m --detach')).toContain(`${HOME}/state/mirrorctl/run/m.nbd`);
     expect(await user(login, 'status m')).toMatch(/state: OK.*nbd\+unix/s);
@@ -106,5 +113,46 @@ testUnless(reasonAgainst('true'))(
     }
     await mirror.run('deactivate', 'm');
     expect([existsSync(mark), readdirSync(mirror.stateDir)]).toEqual([false, files]);
+  },
+);
+
+testUnless(reasonAgainst('true'))(
+  'root touches no file that the mirror of another user names',
+  async () => {
+    const mirror = await ScratchMirror.create(openDirectory(), 2, 'zero');
+    await mirror.activate();
+    await mirror.inSync();
+    const [device, record] = [`${mirror.directory}/empty`, `${mirror.stateDir}/m.attached`];
+    writeFileSync(device, '');
+    writeAttachment(withOwnSockets(mirror), 'm', { device, mountPoint: null, activated: false });
+    for (const one of [mirror.stateDir, record]) chownSync(one, UID, GID);
+    const files = readdirSync(mirror.directory);
+    const refuse = async (line: string): Promise<void> => {
+      const { stderr } = await mirror.run(...line.split(' '));
+      expect.soft(stderr, line).toContain(`belongs to user ${UID}`);
+    };
+    await refuse('attach m');
+    expect.soft(statSync(record).uid).toBe(UID);
+    await refuse('detach m --yes');
+    await refuse('leg add m new.img --spare');
+    await mirror.do('deactivate', 'm');
+    await refuse('log edit m --set-dirty 0 --yes');
+    expect(readdirSync(mirror.directory)).toEqual(files);
+  },
+);
+
+testUnless(reasonAgainst('true'))(
+  'root runs no hook that another user has put into a shared state directory',
+  async () => {
+    const mirror = await ScratchMirror.create(openDirectory(), 2, 'zero');
+    const mark = path.join(mirror.directory, 'mark');
+    await mirror.do('set', 'm', `on.health-changed=touch ${mark}`);
+    const health = { ...NO_HEALTH_RECORD, alertCommands: [`touch ${mark}`] };
+    const fileOf = (suffix: string): string => path.join(mirror.stateDir, `m.${suffix}`);
+    writeFileSync(fileOf('health'), JSON.stringify({ schema: 'mirrorctl.health/1', ...health }));
+    for (const suffix of ['settings', 'health']) chownSync(fileOf(suffix), UID, GID);
+    const { stderr } = await mirror.run('events', 'm', '--test');
+    await mirror.run('status', '--alert', '--expect', 'm');
+    expect([existsSync(mark), stderr]).toEqual([false, expect.stringContaining(`user ${UID}`)]);
   },
 );

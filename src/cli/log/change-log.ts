@@ -16,10 +16,11 @@ import { attempt, MirrorError } from '../../errors.ts';
 import type { SumsOfLog } from '../../mirror/inactive-sums.ts';
 import { findSumsOfLog } from '../../mirror/inactive-sums.ts';
 import { quoted } from '../../printable.ts';
+import { refuseForeignState } from '../../state/paths.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
 import { byteCount } from '../../units.ts';
-import { ownPathsFor } from '../args/find-mirror.ts';
+import { statePathsFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { usageError } from '../args/usage-errors.ts';
 import type { Environment } from '../environment.ts';
@@ -78,6 +79,8 @@ export async function changeLog(
     const message = `${change.place.shown} cannot be changed`;
     throw usageError(message, 'give the log’s path');
   }
+  const { definition } = change.place;
+  if (definition !== null) refuseForeignState(statePathsFor(environment, flags, definition.name));
   if (!flags.has('json'))
     for (const line of planLines(plan.steps)) environment.printError(`${line}\n`);
   await confirmLoss(environment, flags, change.loss);
@@ -88,7 +91,9 @@ export async function changeLog(
 
 /** Null also without a state directory, which the command does not need otherwise. */
 function findSums(environment: Environment, flags: Flags, place: LogPlace): SumsOfLog | null {
-  const found = attempt(() => findSumsOfLog(ownPathsFor(environment, flags), place.path));
+  const found = attempt(() =>
+    findSumsOfLog(statePathsFor(environment, flags, place.definition?.name), place.path),
+  );
   return found.ok ? found.value : null;
 }
 

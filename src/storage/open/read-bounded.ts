@@ -41,7 +41,7 @@ export function readTextFile(
 ): string {
   const fd = openSync(file, flags);
   try {
-    return decode(readBounded(fd, bytesMax, isEnough));
+    return decodeText(readBounded(fd, bytesMax, isEnough));
   } finally {
     closeSync(fd);
   }
@@ -49,7 +49,7 @@ export function readTextFile(
 
 /** JSON that a user names. Of binary data only the start is returned, which no parser accepts. */
 export function readDocument(file: string): string {
-  const isBinary = (start: Buffer) => decode(start).includes('\0');
+  const isBinary = (start: Buffer) => decodeText(start).includes('\0');
   return readTextFile(file, DOCUMENT_BYTES_MAX, constants.O_RDONLY, isBinary);
 }
 
@@ -58,7 +58,7 @@ export function readPemFile(file: string): string {
   return readTextFile(file, PEM_BYTES_MAX, constants.O_RDONLY);
 }
 
-function decode(bytes: Buffer): string {
+export function decodeText(bytes: Buffer): string {
   const mark = bytes.toString('hex', 0, 3);
   if (mark.startsWith('fffe')) return bytes.toString('utf16le', 2);
   if (mark.startsWith('feff')) {
