@@ -5,11 +5,13 @@
  */
 
 import type { DeactivationReport } from '../daemon/worker/worker-messages.ts';
-import { MirrorError } from '../errors.ts';
+import { attempt, MirrorError } from '../errors.ts';
+import { readDefinition } from '../state/definition-file.ts';
 import { HealthFile } from '../state/health-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
 import type { StatePaths } from '../state/paths.ts';
 import { refuseForeignState } from '../state/paths.ts';
+import { readSettings } from '../state/settings-file.ts';
 import { askWaiting } from './ask-waiting.ts';
 import { isEngineMissing } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
@@ -36,15 +38,25 @@ export async function deactivate(
       throw error;
     });
   await waitForRelease(mirror);
+  // A daemon that is read-only, or of mirrorctl 0.1, has not done it.
+  attempt(() => endAlerts(mirror.paths, mirror.name));
   return { outOfSync: outOfSyncRegions, logClean, badLegs };
 }
 
 /** `status --alert` reports a mirror whose daemon has died, until the administrator accepts that. */
 function endAlerts(paths: StatePaths, name: string): void {
   const file = new HealthFile(paths, name);
-  if (!file.read().shouldBeActive) return;
-  refuseForeignState(paths);
-  file.recordDeactivation();
+  if (file.read().shouldBeActive) {
+    refuseForeignState(paths);
+    file.recordDeactivation();
+    return;
+  }
+  // `--expect` would report it.
+  attempt(() => {
+    refuseForeignState(paths);
+    if (readSettings(paths, readDefinition(paths, name)).hooks.length > 0)
+      file.recordDeactivation();
+  });
 }
 
 /** Throws MIRROR_BUSY if there is a daemon, which has no control socket at its start and end. */

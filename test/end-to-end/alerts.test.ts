@@ -57,6 +57,23 @@ test('a dead daemon is reported once and then daily, and the next one reports th
   expect((await mirror.do('events', 'm', '--json')).match(/"event":"crashed"/g)).toHaveLength(1);
 });
 
+test('the deactivation of a daemon that records nothing is no alert', async () => {
+  const { mirror, inbox } = await createMirror();
+  await mirror.activate();
+  await mirror.kill();
+  await mirror.activate('--read-only');
+  await mirror.do('deactivate', 'm');
+  await mirror.do('status', '--alert', '--expect', 'm');
+  expect(inbox.healths).not.toContain('failed');
+});
+
+test('a mirror that is deactivated before the first look of the timer is no alert', async () => {
+  const { mirror, inbox } = await createMirror();
+  await mirror.run('deactivate', 'm');
+  await mirror.do('status', '--alert', '--expect', 'm');
+  expect(inbox.lines).toEqual([]);
+});
+
 test('a failed activation is one alert, also if it cannot read the hook', async () => {
   const { mirror, inbox, fileOf, age } = await createMirror();
   await mirror.activate();
