@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chownSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
@@ -8,12 +8,13 @@ import { MIRRORCTL, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { missing, testUnless } from '../storage/scratch-devices.ts';
 
+const INSTALL = path.resolve(import.meta.dirname, '../../packaging/install-units');
 const UNITS = ['mirrorctl@.service', 'mirrorctl-disks@.service', 'mirrorctl-alert.service'];
 
 function install(): string {
   const root = scratchDirectory();
   const env = { ...process.env, DESTDIR: root, MIRRORCTL_NODE: process.execPath };
-  execFileSync(path.resolve(import.meta.dirname, '../../packaging/install-units'), { env });
+  execFileSync(INSTALL, { env, stdio: 'pipe' });
   return root;
 }
 
@@ -33,6 +34,16 @@ testUnless(missing('systemd-analyze'))('systemd accepts the installed units', ()
   const env = { ...process.env, SYSTEMD_UNIT_PATH: `${units}:` };
   const { status, stderr } = spawnSync('systemd-analyze', words, { env, encoding: 'utf8' });
   expect([status, stderr.match(/.*mirrorctl.*/g)]).toEqual([0, null]);
+});
+
+test('the installation warns of a Node.js that another user can replace', async () => {
+  const root = scratchDirectory();
+  writeFileSync(`${root}/node`, '', { mode: 0o755 });
+  if (process.geteuid?.() === 0) chownSync(root, 54_321, 54_321);
+  const { stderr } = await execa(INSTALL, {
+    env: { DESTDIR: root, MIRRORCTL_NODE: `${root}/node` },
+  });
+  expect(stderr).toMatch(new RegExp(`${path.basename(root)}(/node)? does not belong to root`));
 });
 
 test('the timer reports a mirror whose service is enabled, but has not started', async () => {
