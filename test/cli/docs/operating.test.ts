@@ -107,6 +107,9 @@ test('the lines for cron and Prometheus work', async () => {
     ...recipe('With Prometheus').slice(1),
   ]);
   expect(stdout).toBe('');
+  writeFileSync(at('mirrorctl'), '#!/bin/sh\nexit 127\n', { mode: 0o755 });
+  await run(['set +e', ...recipe('With Prometheus').slice(1), 'true']);
+  rmSync(at('mirrorctl'));
   expect(readFileSync(at('mirrorctl.prom'), 'utf8')).toContain('should_be_active{mirror="m0"} 1');
 });
 
