@@ -14,8 +14,8 @@
  *
  * Legs count as equal only if their bytes are: a CRC detects accidents, and proves nothing.
  */
-import type { ByteRange } from '../../byte-ranges.ts';
-import { endOf } from '../../byte-ranges.ts';
+import type { ByteRange, ByteRanges } from '../../byte-ranges.ts';
+import { endOf, joinRanges } from '../../byte-ranges.ts';
 import type { Damage, DamageBasis } from '../../state/schema/check-report.ts';
 import type { Sum, Sums } from '../../sums.ts';
 import { UNKNOWN_SUM, ZERO_SUM } from '../../sums.ts';
@@ -60,8 +60,8 @@ export interface Judgement {
   readonly findings: readonly Finding[];
   /** What the sums should be; null: as expected. */
   readonly sums: Int32Array | null;
-  /** The legs differ in a block, and nothing says which is right. */
-  readonly isUndecided: boolean;
+  /** The blocks in which the legs differ, and nothing says which is right. */
+  readonly undecided: ByteRanges;
 }
 
 interface Version {
@@ -73,19 +73,21 @@ export function judgeBlocks(evidence: Evidence): Judgement {
   const { range, blockBytes, expected } = evidence;
   const findings: Finding[] = [];
   let sums: Int32Array | null = null;
-  let isUndecided = false;
+  const undecided: ByteRange[] = [];
   for (const { block, versions } of doubtfulBlocks(evidence)) {
     const before = expected?.[block] ?? UNKNOWN_SUM;
     const { sum, verdicts } = judgeBlock(before, versions, evidence);
     const offset = range.offset + block * blockBytes;
     const place = { offset, length: Math.min(blockBytes, endOf(range) - offset) };
     for (const verdict of verdicts) append(findings, { ...place, ...verdict });
-    isUndecided ||= versions.length > 1 && verdicts.every(({ basis }) => basis === 'outdated');
+    if (versions.length > 1 && verdicts.every(({ basis }) => basis === 'outdated')) {
+      undecided.push(place);
+    }
     if (sum === before || expected === null) continue;
     sums ??= Int32Array.from(expected);
     sums[block] = sum;
   }
-  return { findings, sums, isUndecided };
+  return { findings, sums, undecided: joinRanges(undecided) };
 }
 
 /** Those in which the legs differ, or do not have the expected sum. */

@@ -143,18 +143,19 @@ export class VerifyPath {
       sums?.put(range, judgement.sums);
       sums?.makeDue(range);
     }
-    const { findings, isUndecided } = judgement;
-    job.result = { ...job.result, hasDamage: job.result.hasDamage || isUndecided };
+    const { findings, undecided } = judgement;
+    job.result = { ...job.result, hasDamage: job.result.hasDamage || undecided.length > 0 };
     const wasStopped = damage.isHealingStopped;
     const isNew = findings.map((finding) => this.#count(finding));
     if (damage.isHealingStopped && !wasStopped && !job.repairs) {
       this.#state.emit({ kind: 'event', event: { event: 'healingStopped' } });
     }
     const wrong = findings.filter((finding) => finding.wrong !== NO_LEGS);
-    for (const sound of withoutBytes([range], wrong)) {
-      damage.remove(sound, legs);
-      badBytes.forgetUnreadable(sound);
-    }
+    const readable = withoutBytes([range], wrong);
+    for (const part of readable) badBytes.forgetUnreadable(part);
+    // A small write makes a sum unknown, but leaves the damage in the rest of its block.
+    const sound = trusted === null ? withoutBytes(readable, undecided) : readable;
+    for (const part of sound) damage.remove(part, legs);
     this.#heal(job, findings, isNew);
   }
 

@@ -4,8 +4,9 @@
  * a leg contains would certify a write that the leg has lost.
  */
 import type { ByteRange } from '../../byte-ranges.ts';
-import { endOf } from '../../byte-ranges.ts';
+import { commonBytes, endOf, withoutBytes } from '../../byte-ranges.ts';
 import { byteOffset } from '../../units.ts';
+import { NO_LEGS } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
 import type { WritePiece } from '../write/write-request.ts';
 import { touchedBlocks, wholeBlocks } from './sum-layout.ts';
@@ -38,8 +39,9 @@ export class WriteSums {
     const first = (whole.offset - wholeBlocks(layout, input).offset) / layout.blockBytes;
     this.#table.put(whole, input.sums ?? null, first);
     if (whole.length === piece.length) return;
-    if (whole.length === 0 || whole.offset > piece.offset) this.#recordPart(piece.offset);
-    if (whole.length === 0 || endOf(whole) < endOf(piece)) this.#recordPart(endOf(piece) - 1);
+    if (whole.length === 0 || whole.offset > piece.offset) this.#recordPart(piece, piece.offset);
+    if (whole.length === 0 || endOf(whole) < endOf(piece))
+      this.#recordPart(piece, endOf(piece) - 1);
   }
 
   /** The legs may have any part of the data. */
@@ -47,8 +49,12 @@ export class WriteSums {
     this.#table.forget(piece);
   }
 
-  #recordPart(offset: number): void {
+  #recordPart(piece: ByteRange, offset: number): void {
     const block = touchedBlocks(this.#table.layout, { offset, length: 1 });
+    const { badBytes, damage } = this.#state;
+    const rest = withoutBytes(commonBytes(badBytes.unreadable, [block]), [piece]);
+    // Only its sum makes reads of a damaged block fail, so it stays until all of it is written.
+    if (rest.length > 0 && damage.legsIn(block) !== NO_LEGS) return;
     this.#table.forget(block);
     this.#queue.recordPartialWrite(this.#state.geometry.regionOf(byteOffset(offset)), block.offset);
   }

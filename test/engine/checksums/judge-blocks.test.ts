@@ -10,7 +10,7 @@ function judge(expected: string | null, contents: string, others = {}) {
   const versions = [...groups].map(([content, legs]) => ({ legs, sum: sumOf(content) }));
   const differences = versions.length > 1 ? [{ block: 0, versions }] : [];
   const before = expected === null ? UNKNOWN_SUM : sumOf(expected);
-  const { findings, sums, isUndecided } = judgeBlocks({
+  const { findings, sums, undecided } = judgeBlocks({
     range: { offset: 0, length: 4096 },
     blockBytes: 4096,
     expected: [before],
@@ -26,7 +26,7 @@ function judge(expected: string | null, contents: string, others = {}) {
     ...verdicts.map(
       ({ basis, legs, rightLegs }) => `${basis} ${legs.join('')}<${rightLegs.join('')}`,
     ),
-    ...(isUndecided ? ['undecided'] : []),
+    ...(undecided.length > 0 ? ['undecided'] : []),
     sum === UNKNOWN_SUM ? 'no sum' : `sum ${String.fromCharCode(sum)}`,
   ].join(', ');
 }
