@@ -252,7 +252,9 @@ export class CheckPath {
 
   #finish(event: 'checkFinished' | 'checkStopped'): void {
     this.#phase = 'none';
-    if (event === 'checkFinished') this.#state.damage.restartCounts();
+    const { compared, skipped } = this.#tally;
+    const isComplete = compared + skipped >= this.#state.geometry.regionCount;
+    if (event === 'checkFinished' && isComplete) this.#state.damage.restartCounts();
     this.#emit(event);
   }
 

@@ -17,7 +17,6 @@
 import type { RegionNews } from '../dirty-log/dirty-log.ts';
 import { invariant } from '../invariant.ts';
 import { SlotTable } from '../slot-table.ts';
-import type { LegIndex } from '../units.ts';
 import { CheckPath } from './check-path.ts';
 import { VerifyPath } from './checksums/verify-path.ts';
 import { VerifyQueue } from './checksums/verify-queue.ts';
@@ -25,7 +24,7 @@ import { WriteSums } from './checksums/write-sums.ts';
 import type { Effect, PersistentState } from './effect.ts';
 import { FlushPath } from './flush-path.ts';
 import type { AdminRequest, Input, LegChange, RequestId } from './input.ts';
-import { maskOfLegs, NO_LEGS, without } from './leg-mask.ts';
+import { NO_LEGS, without } from './leg-mask.ts';
 import { LogPath } from './log-path.ts';
 import { LostDataPath } from './lost-data-path.ts';
 import type { EngineOptions } from './mirror-state.ts';
@@ -301,9 +300,7 @@ export class Engine {
         this.check.stop();
         break;
       case 'rememberDamage':
-        for (const { legs, ...range } of request.damage) {
-          this.state.damage.add(range, maskOfLegs(legs as readonly LegIndex[]));
-        }
+        this.state.damage.remember(request.damage);
         break;
       case 'acceptLoss':
         this.repair.replaceUnreadable(this.state.badBytes.accept(request.ranges));

@@ -11,9 +11,10 @@ import {
   overlaps,
   withoutBytes,
 } from '../../byte-ranges.ts';
+import type { Damage } from '../../state/schema/check-report.ts';
 import type { LegIndex, RegionIndex } from '../../units.ts';
 import type { LegMask } from '../leg-mask.ts';
-import { legsOf, maskOf, NO_LEGS, union } from '../leg-mask.ts';
+import { legsOf, maskOf, maskOfLegs, NO_LEGS, union } from '../leg-mask.ts';
 
 /** For each leg. Further damage is found again when it is read. */
 const RANGES_MAX = 4096;
@@ -28,7 +29,7 @@ interface LegDamage {
   ranges: ByteRanges;
   /** Blocks that have failed their checksum since the activation. */
   errors: number;
-  /** Those of them since a check has left no damage. */
+  /** Those of them since a complete check has left no damage. */
   recent: number;
 }
 
@@ -116,6 +117,17 @@ export class KnownDamage {
     this.#update();
   }
 
+  /** What an earlier check has left. It counts towards the limit, because it is not counted again. */
+  remember(found: readonly Damage[]): void {
+    for (const { offset, length, legs } of found) {
+      this.add({ offset, length }, maskOfLegs(legs as readonly LegIndex[]));
+    }
+    for (const [leg, damage] of this.#legs.entries()) {
+      const failed = found.filter(({ basis, legs }) => basis !== 'vote' && legs.includes(leg));
+      damage.recent = Math.max(damage.recent, Math.ceil(bytesIn(failed) / this.#blockBytes));
+    }
+  }
+
   /** `range` is right on these legs. */
   remove(range: ByteRange, legs: LegMask): void {
     if (this.#isEmpty || range.length === 0) return;
@@ -133,7 +145,7 @@ export class KnownDamage {
     if (this.#healedRegions.size > HEALED_REGIONS_MAX) this.#healedRegions.delete(oldest);
   }
 
-  /** A check has finished. Legs without damage may be healed again. */
+  /** A check of all regions has finished. Legs without damage may be healed again. */
   restartCounts(): void {
     for (const damage of this.#legs) if (damage.ranges.length === 0) damage.recent = 0;
   }
