@@ -13,6 +13,7 @@ import {
   NO_IO,
 } from '../control/protocol/mirror-status.ts';
 import { lostAttention } from '../daemon/status/bytes-problem.ts';
+import { actionForDamage, formatDamage, groupDamage } from '../daemon/status/damage-problem.ts';
 import { findInactiveErrors } from '../daemon/status/record-errors.ts';
 import { attentionTo, mismatchAttention } from '../daemon/status/status-report.ts';
 import type { MirrorError } from '../errors.ts';
@@ -22,7 +23,8 @@ import { formatBytes, formatRegions } from '../sizes.ts';
 import type { CheckFile } from '../state/check-file.ts';
 import { readCheckFile } from '../state/check-file.ts';
 import type { StatePaths } from '../state/paths.ts';
-import { checkStatusOf, countMismatches } from '../state/schema/check-report.ts';
+import type { Damage } from '../state/schema/check-report.ts';
+import { checkStatusOf, countMismatches, unrepairedIn } from '../state/schema/check-report.ts';
 import type { LegDefinition, MirrorDefinition } from '../state/schema/definition.ts';
 import { logPlaceOf } from '../state/schema/definition.ts';
 import type { MirrorFacts } from '../store/mirror-store.ts';
@@ -160,6 +162,19 @@ function actionForLeg(
   return `restore ${quoted(path)}; to replace it: mirrorctl leg replace ${name} ${leg} NEW; if it has another name or address: mirrorctl leg clear ${name} PLACE`;
 }
 
+function damageAttention(
+  { name, legs }: MirrorDefinition,
+  damage: readonly Damage[],
+): MirrorStatus['attention'] {
+  const paths = legs.map(({ path }) => path);
+  const found = groupDamage(damage).map((group) => formatDamage(group, paths));
+  const hasRightLeg = damage.some(({ rightLegs }) => rightLegs.length > 0);
+  return {
+    status: `at the last check: ${found.join('; ')}`,
+    action: actionForDamage(name, hasRightLeg),
+  };
+}
+
 function attentionOf(
   facts: MirrorFacts,
   check: CheckFile,
@@ -176,6 +191,8 @@ function attentionOf(
   }
   if (!plan.ok) return attentionTo(plan.error);
   const differing = countMismatched(check) ?? 0;
+  const damage = unrepairedIn(check.report);
+  if (differing > 0 && damage.length > 0) return damageAttention(definition, damage);
   if (differing > 0) return mismatchAttention(definition, differing, plan.value.sourcePath);
   const [error = check.error] = unreadable;
   if (error !== null) return attentionTo(error);

@@ -16,7 +16,7 @@ import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
-import { hasPassed } from '../../state/schema/check-report.ts';
+import { hasPassed, unrepairedIn } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { parseThrottle } from '../../state/schema/throttle.ts';
 import { MIRROR } from '../args/common-arguments.ts';
@@ -121,7 +121,7 @@ async function list(
   warnWithoutEffect(environment, 'check --list', flags, check.definition);
   const report = await check.lastReport();
   await print(environment, mirror, report, flags);
-  const isDamaged = report.damage?.some(({ legs, repaired }) => legs.length > 0 && !repaired);
+  const isDamaged = unrepairedIn(report).length > 0;
   return report.differing.length > 0 || isDamaged ? EXIT.findings : EXIT.ok;
 }
 
@@ -216,6 +216,9 @@ export function formatRepairLoss(
   }
   const source = definition.legs[repairFrom]?.path;
   const others = definition.legs.filter((_, leg) => leg !== repairFrom).map(({ path }) => path);
+  if (others.length === 0) {
+    return `in regions ${first} to ${end - 1}, the data of ${source} is accepted, even if it fails its checksums`;
+  }
   return `where the legs differ in regions ${first} to ${end - 1}, the data of ${others.join(', ')} is overwritten with that of ${source}`;
 }
 
@@ -291,6 +294,6 @@ async function print(
   const answer = { document: { name, ...report }, lines: formatCheck(name, report) };
   const groups = await checkedBytes(mirror, report);
   const interruption = environment.interruption();
-  const avoid = (report.damage ?? []).flatMap(({ legs, repaired }) => (repaired ? [] : legs));
+  const avoid = unrepairedIn(report).flatMap(({ legs }) => legs);
   await printWithOwners(environment, flags, mirror, answer, groups, { interruption, avoid });
 }

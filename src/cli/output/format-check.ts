@@ -12,9 +12,15 @@ import type { DamageGroup } from '../../daemon/status/damage-problem.ts';
 import { actionForDamage, formatDamage, groupDamage } from '../../daemon/status/damage-problem.ts';
 import { shortName } from '../../legs/leg-address.ts';
 import { printable } from '../../printable.ts';
-import { formatBytes, formatDuration, formatRate, formatRegions } from '../../sizes.ts';
+import {
+  formatBytes,
+  formatCount,
+  formatDuration,
+  formatRate,
+  formatRegions,
+} from '../../sizes.ts';
 import type { CheckFinding, CheckReport, CheckStatus } from '../../state/schema/check-report.ts';
-import { countMismatches } from '../../state/schema/check-report.ts';
+import { countMismatches, unrepairedIn } from '../../state/schema/check-report.ts';
 import { formatOneLeg } from '../../state/schema/definition.ts';
 import { formatShare } from './progress.ts';
 import { tableLines } from './text-layout.ts';
@@ -66,13 +72,19 @@ function summaryOf(report: CheckReport): string {
   const seconds = (Date.parse(updatedAt) - Date.parse(startedAt)) / 1000;
   const took = `compared in ${formatDuration(Math.max(0, seconds))}`;
   const reached = state === 'finished' ? '' : `, ${state} at region ${next}`;
-  const isHealed =
-    report.damage !== undefined && tally.different > 0 && countMismatches(report) === 0;
-  const result =
-    isHealed && tally.unreadable === 0
-      ? `the legs differed in ${formatRegions(tally.different)}`
-      : formatResult(tally.compared, tally.different, tally.unreadable);
-  return `${amount} ${took}${reached}: ${result}`;
+  return `${amount} ${took}${reached}: ${resultOf(report)}`;
+}
+
+/** The tally counts regions as different that were healed. */
+function resultOf(report: CheckReport): string {
+  const { compared, different, unreadable } = report.tally;
+  const left = countMismatches(report);
+  if (report.damage === undefined || unreadable > 0 || left >= different) {
+    return formatResult(compared, different, unreadable);
+  }
+  return left === 0
+    ? `the legs differed in ${formatRegions(different)}`
+    : `the legs differ in ${formatRegions(left)}, and differed in ${formatCount(different - left)} more`;
 }
 
 function formatResult(compared: number, different: number, unreadable: number): string {
@@ -103,7 +115,7 @@ function findingRow(finding: CheckFinding, legCount: number, source: string): st
 
 function remarkLines(name: string, report: CheckReport): string[] {
   const { tally, findings, legs } = report;
-  const left = (report.damage ?? []).filter((one) => !one.repaired && one.legs.length > 0);
+  const left = unrepairedIn(report);
   const hasRightLeg = left.some(({ rightLegs }) => rightLegs.length > 0);
   const ofDamage = left.length === 0 ? [] : [actionForDamage(name, hasRightLeg)];
   if (legs.length === 1)

@@ -207,6 +207,11 @@ export function countMismatches({ differing }: CheckReport): number {
   return differing.reduce((sum, value, place) => (place % 2 === 0 ? sum : sum + value), 0);
 }
 
+/** The blocks that the check has left with wrong data. */
+export function unrepairedIn(found: CheckReport | null): Damage[] {
+  return (found?.damage ?? []).filter(({ legs, repaired }) => legs.length > 0 && !repaired);
+}
+
 /** False if the check found a mismatch or could not read a leg. */
 export function hasPassed({ different, unreadable }: CheckTally): boolean {
   return different + unreadable === 0;
