@@ -162,6 +162,7 @@ test('small reads are verified, and a block gets its sum again after a small wri
   damage(legs[0], BLOCK + 600);
   const across = data.subarray(BLOCK - 512, BLOCK + 1024);
   expect(across.equals(await client.read(BLOCK - 512, 1536))).toBe(true);
+  expect(data.subarray(512, MIB + 1).equals(await client.read(512, MIB - 511))).toBe(true);
   await client.write(MIB + 512, data.fill(5, MIB + 512, MIB + KIB).subarray(MIB + 512, MIB + KIB));
   expect(await covered(mirror)).toBe(SIZE - BLOCK);
   await expect.poll(() => covered(mirror), WAIT_LIMIT).toBe(SIZE);

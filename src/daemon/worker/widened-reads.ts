@@ -1,10 +1,13 @@
 /** Turns a read of parts of blocks into reads of whole blocks, because only these have a checksum. */
 import type { ByteRange } from '../../byte-ranges.ts';
-import { commonBytes, unitsOf } from '../../byte-ranges.ts';
+import { commonBytes, endOf, wholeUnits, withoutBytes } from '../../byte-ranges.ts';
 import type { BlockOutcome, BlockRequest } from '../../nbd/server/nbd-export.ts';
 import { REQUEST_DEFAULTS } from '../../nbd/server/nbd-export.ts';
+import { SUM_BLOCK_BYTES } from '../../storage/block-sums.ts';
 import type { CopyAccess } from '../../storage/copy/copy-access.ts';
-import { PIECE_BYTES } from '../../storage/copy/copy-access.ts';
+
+/** Of a longer read only the ends get buffers, because the memory of the server does not count them. */
+const COPIED_BYTES_MAX = 128 * 1024;
 
 type Buffers = Pick<CopyAccess, 'take'>;
 
@@ -14,18 +17,48 @@ export function widenRead(
   blocks: ByteRange,
   buffers: Buffers,
 ): BlockRequest[] {
-  const pieces = [...unitsOf(blocks, PIECE_BYTES)];
-  let [left, result] = [pieces.length, 'ok' as BlockOutcome];
-  return pieces.map((piece) =>
+  const isLong = blocks.length > COPIED_BYTES_MAX;
+  const inner = isLong ? [wholeUnits(request, SUM_BLOCK_BYTES, endOf(blocks))] : [];
+  const copied = withoutBytes([blocks], inner);
+  let [left, result] = [inner.length + copied.length, 'ok' as BlockOutcome];
+  const ended = (outcome: BlockOutcome): void => {
+    if (outcome !== 'ok') result = outcome;
+    left -= 1;
+    if (left === 0) request.done(result);
+  };
+  const reads = copied.map((piece) =>
     readOf(piece, buffers, (outcome, data) => {
       const [{ offset, length }] = commonBytes([piece], [request]) as [ByteRange];
       const start = offset - piece.offset;
-      if (outcome !== 'ok') result = outcome;
-      else request.into?.set(data.subarray(start, start + length), offset - request.offset);
-      left -= 1;
-      if (left === 0) request.done(result);
+      if (outcome === 'ok')
+        request.into?.set(data.subarray(start, start + length), offset - request.offset);
+      ended(outcome);
     }),
   );
+  return [...reads, ...inner.map((range) => readInPlace(request, range, ended))];
+}
+
+/** Reads into the buffer of `request`. */
+function readInPlace(
+  request: BlockRequest,
+  { offset, length }: ByteRange,
+  done: BlockRequest['done'],
+): BlockRequest {
+  const start = offset - request.offset;
+  const part = (): Uint8Array | null => request.into?.subarray(start, start + length) ?? null;
+  const read = {
+    ...REQUEST_DEFAULTS,
+    verb: 'read' as const,
+    offset,
+    length,
+    into: part(),
+    abandonBuffers: (): void => {
+      request.abandonBuffers();
+      read.into = part();
+    },
+    done,
+  };
+  return read;
 }
 
 function readOf(
