@@ -5,6 +5,7 @@
  *   SETTINGS, HOOK   belong to one machine, in NAME.settings; never in etcd or on a leg
  *   POLICIES         are keys of the definition, which all machines of a mirror share
  */
+import { BLOCK_BYTES_MAX } from '../../../units.ts';
 import type { MirrorDefinition, Policies } from '../definition.ts';
 import { LOG_FAILURE_POLICIES } from '../definition.ts';
 import type { EventName } from '../event.ts';
@@ -26,7 +27,7 @@ import {
 } from './setting-kinds.ts';
 
 /** What a row may look at before it refuses a value. */
-export type SettingContext = Pick<MirrorDefinition, 'legs' | 'log'>;
+export type SettingContext = Pick<MirrorDefinition, 'legs' | 'log' | 'regionSizeBytes'>;
 
 export interface Setting<Value = unknown> extends Kind<Value> {
   readonly default: Value;
@@ -68,10 +69,11 @@ export const SETTINGS = {
     default: false,
     flagOf: 'create',
     help: 'keep a checksum of each 4 KiB, verify every read, and heal damaged blocks from another leg',
-    refuse: (isOn, { log }) =>
-      isOn && log.type === 'etcd'
-        ? 'machines that share a log in etcd cannot share checksums'
-        : null,
+    refuse: (isOn, { log, regionSizeBytes }) => {
+      if (!isOn) return null;
+      if (log.type === 'etcd') return 'machines that share a log in etcd cannot share checksums';
+      return regionSizeBytes < BLOCK_BYTES_MAX ? 'it requires regions of at least 4 KiB' : null;
+    },
   }),
   throttle: row(speedLimit, {
     default: null,
