@@ -8,6 +8,9 @@
  * (state/definition-file.ts). Links instead of copies would let a later mirror of the other name write
  * to the files of this one. Legs are recognized by uuids; their labels get the name at the next
  * activation.
+ *
+ * The checksums are moved after the fourth step, because a copy would fill their holes. A crash
+ * before that costs only them.
  */
 import { existsSync, lstatSync } from 'node:fs';
 import { attempt, MirrorError } from '../errors.ts';
@@ -23,6 +26,7 @@ import {
   definitionPath,
   recordPaths,
   renamedPath,
+  sumsPath,
 } from '../state/paths.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import { copyFile, moveFile, removeFile, replaceFile } from '../state/write-file.ts';
@@ -91,6 +95,7 @@ function carryOut(paths: StatePaths, before: MirrorDefinition, after: MirrorDefi
     ...(after.log === before.log ? [] : [defaultLogPath(paths, name)]),
   ];
   const [sources, targets] = [filesOf(before.name), filesOf(after.name)];
+  const sums = sumsPath(paths, before.name);
   // Completes an earlier rename that was interrupted.
   if (existsSync(renamedPath(paths, before.name))) writeDefinition(paths, before);
   const copied = attempt(() => {
@@ -98,7 +103,7 @@ function carryOut(paths: StatePaths, before: MirrorDefinition, after: MirrorDefi
     for (const [index, target] of targets.entries()) {
       removeFile(target);
       const source = sources[index] ?? '';
-      if (existsSync(source)) copyFile(source, target);
+      if (source !== sums && existsSync(source)) copyFile(source, target);
     }
   });
   if (!copied.ok) {
@@ -108,5 +113,6 @@ function carryOut(paths: StatePaths, before: MirrorDefinition, after: MirrorDefi
   }
   moveFile(definitionPath(paths, before.name), definitionPath(paths, after.name));
   writeDefinition(paths, after);
+  if (existsSync(sums)) attempt(() => moveFile(sums, sumsPath(paths, after.name)));
   for (const file of sources) removeFile(file);
 }
