@@ -161,7 +161,8 @@ function openSums(
   const { layout, header } = sums;
   const readDirectory = (): SumDirectory =>
     SumDirectory.decode(layout, SIMULATED_HASH, sums.read(directoryRange(layout)));
-  const resumed = header && ACTIVATION_RULES.resumeSums({ header, readDirectory }, input, plan);
+  const resumed =
+    header && ACTIVATION_RULES.resumeSums({ header, isCopy: false, readDirectory }, input, plan);
   const isKept = resumed instanceof SumDirectory;
   const directory = isKept ? resumed : new SumDirectory(layout, SIMULATED_HASH);
   if (!isKept) sums.erase();

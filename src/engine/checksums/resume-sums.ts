@@ -16,10 +16,14 @@ import { isOtherLog } from '../activation/activation-plan.ts';
 import type { SumDirectory } from './sum-directory.ts';
 import { hasTooManyPages } from './sum-layout.ts';
 
+const OLDER_COPY = 'they are an older copy';
+
 export type SumsFacts = Pick<PlanInput, 'definition' | 'stateFile' | 'log' | 'source'>;
 
 export interface StoredSums {
   readonly header: SumsHeader;
+  /** They were copied while they were in use, so any later write may be missing. */
+  readonly isCopy: boolean;
   /** Called only if they are kept. */
   readDirectory(): SumDirectory;
 }
@@ -29,11 +33,11 @@ export interface StoredSums {
  * is written; or the reason why all sums are discarded, which continues "because …".
  */
 export function resumeSums(
-  { header, readDirectory }: StoredSums,
+  { header, isCopy, readDirectory }: StoredSums,
   facts: SumsFacts,
   plan: Pick<ActivationPlan, 'geometry' | 'area' | 'stateFile'> | null,
 ): SumDirectory | string {
-  const reason = whyOutdated(header, facts);
+  const reason = whyOutdated(header, facts) ?? (isCopy ? OLDER_COPY : null);
   if (reason !== null) return reason;
   if (header.isOpen && plan === null) return 'the log cannot be read after a crash';
   const directory = resizeSums(readDirectory(), facts.definition.sizeBytes);
@@ -60,7 +64,7 @@ function whyOutdated(header: SumsHeader, facts: SumsFacts): string | null {
   if (header.isOpen && header.previous === stateFile.activation) return null;
   if (header.activation !== stateFile.activation) return 'the mirror was used without them';
   const wasDeactivated = !stateFile.open && stateFile.logHash !== null;
-  return header.isOpen && wasDeactivated ? 'they are an older copy' : null;
+  return header.isOpen && wasDeactivated ? OLDER_COPY : null;
 }
 
 /** For sums that were in use when a process ended. */

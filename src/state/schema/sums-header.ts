@@ -20,5 +20,7 @@ export const sumsHeader = object({
   isOpen: flag,
   sizeBytes: count,
   pageBytes: count,
+  /** The identity of the file to which the header was written. */
+  file: text,
 });
-export type SumsHeader = ValueOf<typeof sumsHeader>;
+export type SumsHeader = Omit<ValueOf<typeof sumsHeader>, 'file'>;

@@ -3,8 +3,8 @@
  *
  *   plan ─▶ open, before the state file names the activation ─▶ next table … ─▶ close
  *
- * If their file cannot be used, the mirror runs without them. Its header then does not name this
- * activation, so the next one discards them.
+ * If their file cannot be used, the mirror runs without them. The file is then removed, or its header
+ * does not name this activation, so the next one discards them.
  */
 import { ftruncateSync } from 'node:fs';
 import type { SumsStart } from '../../daemon/worker/worker-messages.ts';
@@ -17,9 +17,11 @@ import { attempt } from '../../errors.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import { sumsPath } from '../../state/paths.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { refuseUnfit } from '../../state/schema/settings/setting-rules.ts';
 import type { SumsHeader } from '../../state/schema/sums-header.ts';
 import { SUMS_SCHEMA } from '../../state/schema/sums-header.ts';
 import { crc32 } from '../../storage/block-sums.ts';
+import { identityAt } from '../../storage/open/device-identity.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
 import { byteCount } from '../../units.ts';
@@ -79,10 +81,14 @@ export class KeptSums {
       return;
     }
     const { definition, stateFile } = input;
-    const directory = resumed ?? newDirectory(definition, isEmpty(input));
     const previous = resumed && (stateFile?.activation ?? null);
-    const header = headerOf(definition, directory, { activation, previous });
-    this.#start = this.#try(() => this.#use(header, directory, resumed === null));
+    this.#start = this.#try(() => {
+      const directory = resumed ?? newDirectory(definition, isEmpty(input));
+      const header = headerOf(definition, directory, { activation, previous });
+      return this.#use(header, directory, resumed === null);
+    });
+    // The header may already name this activation.
+    if (this.#start === null && !this.#isReadOnly) attempt(() => this.#remove());
   }
 
   /** For the first table. Called once, so that this thread does not keep the directory. */
@@ -103,7 +109,8 @@ export class KeptSums {
     this.#inUse = null;
     this.error = null;
     const start = this.#try(() => {
-      const stored = this.#isWanted() && before && areStored && readSums(this.#paths, this.#name);
+      const areKept = this.#isWanted() && areStored && isInPlace(before?.device);
+      const stored = areKept && readSums(this.#paths, this.#name);
       const resized =
         stored &&
         typeof stored !== 'string' &&
@@ -133,7 +140,7 @@ export class KeptSums {
   /** The engine has stopped, and has stored all sums. A failure costs them at the next activation. */
   close(): void {
     const header = this.#inUse?.header;
-    if (header === undefined || this.#isReadOnly) return;
+    if (header === undefined || this.#isReadOnly || !isInPlace(this.#inUse?.device)) return;
     attempt(() => writeSums(this.#paths, this.#name, { ...header, isOpen: false }));
   }
 
@@ -175,13 +182,17 @@ export class KeptSums {
   }
 }
 
+/** False if another file has taken its name: that one lacks what the engine has stored. */
+const isInPlace = (device?: OpenDevice): boolean =>
+  device !== undefined && identityAt(device.path)?.id === device.identity.id;
+
 const isEmpty = ({ found }: PlanInput): boolean => found.every((leg) => leg?.isEmpty);
 
 /** `isBlank`: all legs read as zeroes. */
-function newDirectory(
-  { sizeBytes, regionSizeBytes }: MirrorDefinition,
-  isBlank: boolean,
-): SumDirectory {
+function newDirectory(definition: MirrorDefinition, isBlank: boolean): SumDirectory {
+  // The file of the settings may have been edited.
+  refuseUnfit([['checksums', 'on']], definition);
+  const { sizeBytes, regionSizeBytes } = definition;
   const layout = layoutOf({ sizeBytes, pageBytes: choosePageBytes(sizeBytes, regionSizeBytes) });
   const directory = new SumDirectory(layout, crc32);
   for (let page = 0; isBlank && page < pageCountOf(layout); page += 1) directory.setBlank(page);

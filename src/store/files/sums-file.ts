@@ -12,6 +12,7 @@ import { directoryRange, SumDirectory } from '../../engine/checksums/sum-directo
 import type { SumLayout } from '../../engine/checksums/sum-layout.ts';
 import { hasTooManyPages, SUMS_HEADER_BYTES } from '../../engine/checksums/sum-layout.ts';
 import { FORMATS, LaterVersion, versioned } from '../../formats.ts';
+import type { ValueOf } from '../../json-reader.ts';
 import { JsonFault, readJson } from '../../json-reader.ts';
 import { cannotRead, cannotWrite } from '../../state/file-errors.ts';
 import { invalidFile } from '../../state/json-file.ts';
@@ -21,6 +22,8 @@ import type { SumsHeader } from '../../state/schema/sums-header.ts';
 import { sumsHeader } from '../../state/schema/sums-header.ts';
 import { removeFile, replaceFile } from '../../state/write-file.ts';
 import { crc32, SUM_BLOCK_BYTES } from '../../storage/block-sums.ts';
+import { statOf } from '../../storage/open/device-identity.ts';
+import { fileIdentity } from '../../storage/open/leg-identity.ts';
 import { SECTOR_BYTES } from '../../units.ts';
 
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
@@ -53,10 +56,12 @@ export function readSums(paths: StatePaths, name: string): StoredSums | string {
       readBytes(file, offset, length) ?? new Uint8Array(length),
     );
   };
-  return { header, readDirectory };
+  const stat = statOf(file);
+  const isCopy = header.isOpen && (stat === null || fileIdentity(stat) !== header.file);
+  return { header, isCopy, readDirectory };
 }
 
-function parseHeader(file: string, sector: Uint8Array): SumsHeader | null {
+function parseHeader(file: string, sector: Uint8Array): ValueOf<typeof sumsHeader> | null {
   const [line = ''] = Buffer.from(sector).toString().split('\n');
   try {
     const header = readJson(line, versioned(FORMATS.checksums, sumsHeader));
@@ -95,8 +100,7 @@ export function writeSums(
   }: { readonly directory?: SumDirectory; readonly isNew?: boolean } = {},
 ): void {
   const file = sumsPath(paths, name);
-  const line = `${JSON.stringify(header)}\n`;
-  if (isNew) replaceFile(file, line);
+  if (isNew) replaceFile(file, '');
   try {
     withFile(file, O_RDWR, (fd) => {
       for (const { offset, bytes } of directory?.takeChanges().parts ?? [])
@@ -106,7 +110,8 @@ export function writeSums(
         fs.ftruncateSync(fd, offset + length);
         fs.fsyncSync(fd);
       }
-      if (isNew) return;
+      const identity = fileIdentity(fs.fstatSync(fd, { bigint: true }));
+      const line = `${JSON.stringify({ ...header, file: identity })}\n`;
       writeAt(fd, Buffer.concat([Buffer.from(line)], SUMS_HEADER_BYTES), 0);
       fs.fsyncSync(fd);
     });
@@ -120,7 +125,7 @@ export function shrinkSums(paths: StatePaths, name: string, sizeBytes: number): 
   const stored = readSums(paths, name);
   if (typeof stored === 'string' || stored.header.sizeBytes <= sizeBytes) return;
   const directory = resizeSums(stored.readDirectory(), sizeBytes);
-  if (typeof directory === 'string') removeSums(paths, name);
+  if (typeof directory === 'string' || stored.isCopy) removeSums(paths, name);
   else writeSums(paths, name, { ...stored.header, sizeBytes }, { directory });
 }
 
