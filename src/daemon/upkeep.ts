@@ -103,11 +103,11 @@ export class Upkeep {
     };
   }
 
-  /** The deactivation begins. `status` lacks what the store knows. */
-  stop(status: MirrorStatus): void {
+  /** The deactivation begins. `status` lacks what the store knows; null: the activation has failed. */
+  stop(status: MirrorStatus | null): void {
     if (this.#phase !== 'serving') return;
     this.#phase = 'stopping';
-    if (!this.#hadStoreProblem) this.#judge(status, true);
+    if (status !== null && !this.#hadStoreProblem) this.#judge(status, true);
   }
 
   /** The mirror is deactivated, and still locked. */

@@ -1,10 +1,11 @@
 /** Alerts, hooks and scheduled checks of real daemons. alert-losses.proof.ts loses legs. */
 import { mkdirSync, readFileSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
-import { memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
+import { MIRRORCTL, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
 
 async function createMirror(legCount = 2) {
   const mirror = await ScratchMirror.create(memoryDirectory(), legCount, 'zero', '--nosync');
@@ -85,6 +86,14 @@ test('a failed activation is one alert, also if it cannot read the hook', async 
   await mirror.run('deactivate', 'm');
   age(24);
   expect(await mirror.do('status', '--alert')).toBe('');
+});
+
+test('an activation without a control socket is one alert, also if it is repeated', async () => {
+  const { mirror, inbox } = await createMirror();
+  mkdirSync(path.join(mirror.stateDir, 'run/m.control'), { recursive: true });
+  const activate = ['activate', 'm', '--state-dir', mirror.stateDir];
+  for (const _ of [1, 2]) await expect(execa(MIRRORCTL, activate)).rejects.toThrow('m.control');
+  expect(inbox.lines).toEqual([expect.stringMatching(/cannot be activated: .*m\.control/)]);
 });
 
 test('the timer repeats an alert whose hook has failed in the daemon', async () => {

@@ -323,7 +323,6 @@ async function serve(
   const mirror = await activateMirror(tenure, ({ text }) =>
     foreground.say(`${name}: ${printable(text)}\n`),
   );
-  onServing();
   const stop = () => void mirror.stop();
   interruption.addEventListener('abort', stop, { once: true });
   let control: ControlServer | null = null;
@@ -331,6 +330,7 @@ async function serve(
     const warnings = followSocketAccess(tenure.request).map((one) => printable(`${name}: ${one}`));
     printNotes(environment, warnings);
     control = await serveControlSockets(paths, name, (request) => mirror.answer(request));
+    onServing();
     // Until now, `set` could not announce a change.
     await tenure.request.settings.reload().catch(expected);
     if (interruption.aborted) {
@@ -347,6 +347,7 @@ async function serve(
     foreground.begin(mirror, withDashboard);
     await mirror.stopped;
   } finally {
+    if (control === null) mirror.upkeep.stop(null);
     const stopped = mirror.stop().catch(() => {});
     await foreground.end();
     await stopped;
