@@ -1,7 +1,7 @@
 /** Explains in sentences why a region is in its state, and what happens to it next. Pure. */
 
 import type { ByteRange, ByteRanges } from '../byte-ranges.ts';
-import { commonBytes } from '../byte-ranges.ts';
+import { commonBytes, overlaps } from '../byte-ranges.ts';
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
 import type { RegionFacts } from '../control/protocol/region-facts.ts';
 import {
@@ -9,10 +9,16 @@ import {
   formatUnreadable,
   lostAttention,
 } from '../daemon/status/bytes-problem.ts';
-import { formatDamage, groupDamage } from '../daemon/status/damage-problem.ts';
+import {
+  actionForDamage,
+  formatBlocks,
+  formatDamage,
+  groupDamage,
+  isRepairable,
+} from '../daemon/status/damage-problem.ts';
 import type { RegionState } from '../engine/region/region-transitions.ts';
 import { formatDuration, formatRegions } from '../sizes.ts';
-import type { CheckReport } from '../state/schema/check-report.ts';
+import type { CheckReport, Damage } from '../state/schema/check-report.ts';
 
 export interface Explanation {
   readonly state: RegionState;
@@ -49,19 +55,35 @@ const pathOf = (status: MirrorStatus, leg: number) => status.legs[leg]?.path ?? 
 const pathsOf = (status: MirrorStatus, legs: readonly number[]) =>
   legs.map((leg) => pathOf(status, leg)).join(', ');
 
-export function explainActive(local: RegionFacts, status: MirrorStatus): Explanation {
+const rangeOf = ({ regionSizeBytes }: MirrorStatus, region: number): ByteRange => ({
+  offset: region * regionSizeBytes,
+  length: regionSizeBytes,
+});
+
+export function explainActive(
+  local: RegionFacts,
+  status: MirrorStatus,
+  region: number,
+): Explanation {
   const { markedBy, claimedBy } = local;
   const facts = { ...local, state: stateOnAllMachines(local) };
   const { state, holders, missing, writesInFlight, delayedWrites } = facts;
   const primary = status.legs.find((leg) => leg.primary)?.path ?? '';
+  const range = rangeOf(status, region);
+  const damage = damageIn(status, range);
+  const isSettled = missing.length === 0 && !facts.beingCompared;
   return {
     state,
     because: [
-      ...meaningsOf(facts),
+      ...(damage === null ? [] : [damage.status]),
+      ...(overlaps(status.healedRanges, range)
+        ? ['blocks of it had wrong data, and were healed']
+        : []),
+      ...meaningsOf(state, facts.differs || damage !== null),
       ...(missing.length > 0
         ? [`in sync: ${pathsOf(status, holders)}; out of sync: ${pathsOf(status, missing)}`]
         : []),
-      ...(facts.differs
+      ...(facts.differs && damage === null
         ? [`a check found a mismatch, so the region is read only from ${primary}`]
         : []),
       ...(facts.markDurable ? [] : ['writes wait until the log on disk records it as dirty']),
@@ -72,12 +94,25 @@ export function explainActive(local: RegionFacts, status: MirrorStatus): Explana
     holders,
     missing,
     writes: { inFlight: writesInFlight, delayed: delayedWrites },
-    next: nextActive(facts, status),
+    next: damage !== null && isSettled ? damage.action : nextActive(facts, status),
+  };
+}
+
+/** Null: no leg is known to have wrong data in `range`. */
+function damageIn(status: MirrorStatus, range: ByteRange): MirrorStatus['attention'] | null {
+  const byLeg = status.legs.map(({ damagedRanges }) => commonBytes(damagedRanges, [range]));
+  const places = byLeg.flatMap((ranges, leg) =>
+    ranges.length === 0 ? [] : [`${formatBlocks(ranges)} on ${pathOf(status, leg)}`],
+  );
+  if (places.length === 0) return null;
+  return {
+    status: `wrong data that is not repaired: ${places.join(', ')}`,
+    action: actionForDamage(status.name, isRepairable(byLeg)),
   };
 }
 
 /** The first meaning of a state in sync says that the legs are equal, which a check may disprove. */
-function meaningsOf({ state, differs }: RegionFacts): readonly string[] {
+function meaningsOf(state: RegionState, differs: boolean): readonly string[] {
   const isDisproved = differs && (state === 'clean' || state === 'dirty');
   return isDisproved ? MEANINGS[state].slice(1) : MEANINGS[state];
 }
@@ -155,6 +190,8 @@ export interface FileFacts {
   /** Why the next activation copies regions. */
   readonly reason: string;
   readonly differs: boolean;
+  /** Checksums or a vote have named a leg that is right where the legs differ. */
+  readonly isJudged: boolean;
   /** The last event of the mirror. */
   readonly lastEvent: { readonly at: string; readonly text: string } | null;
 }
@@ -172,7 +209,7 @@ export function explainInactive(facts: FileFacts, status: MirrorStatus): Explana
       ...{ state, since, holders: null, missing: null, writes: null },
       because: differs ? [differ] : ['the log records it as clean, so it is not copied'],
       next: differs
-        ? `after the next activation, ${nextAfterMismatch(status)}`
+        ? `after the next activation, ${facts.isJudged ? actionForDamage(status.name, true) : nextAfterMismatch(status)}`
         : 'nothing at the next activation',
     };
   }
@@ -207,8 +244,8 @@ export function withBadBytes(
   status: MirrorStatus,
   region: number,
 ): Explanation {
-  const { regionSizeBytes, unreadableRanges, lostRanges } = status;
-  const range: ByteRange = { offset: region * regionSizeBytes, length: regionSizeBytes };
+  const { unreadableRanges, lostRanges } = status;
+  const range = rangeOf(status, region);
   const unreadable: ByteRanges = commonBytes(unreadableRanges ?? [], [range]);
   const lost: ByteRanges = commonBytes(lostRanges, [range]);
   const problems: MirrorStatus['attention'][] = [
@@ -231,9 +268,7 @@ export function formatRegionCheck(report: CheckReport | null, region: number): s
   if (report === null) return 'never checked';
   const finding = report.findings.find((one) => one.region === region);
   const when = report.updatedAt.replace(/\.\d+Z$/, 'Z');
-  const damage = (report.damage ?? []).filter(
-    ({ offset }) => Math.floor(offset / report.regionSizeBytes) === region,
-  );
+  const damage = checkedDamage(report, region);
   if (damage.length > 0) {
     return `${when}: ${groupDamage(damage)
       .map((group) => formatDamage(group, report.legs))
@@ -253,6 +288,14 @@ export function formatRegionCheck(report: CheckReport | null, region: number): s
   const skipped = Math.max(report.tally.skipped, report.tally.unreadable);
   if (skipped === 0) return `${when}: no differences`;
   return `${when}: no differences, unless it is among ${formatRegions(skipped)} that could not be compared`;
+}
+
+/** The damage that the last check found in `region`. */
+export function checkedDamage(report: CheckReport | null, region: number): Damage[] {
+  if (report?.damage === undefined) return [];
+  return report.damage.filter(
+    ({ offset }) => Math.floor(offset / report.regionSizeBytes) === region,
+  );
 }
 
 export function isDiffering(check: CheckReport | null, region: number): boolean {

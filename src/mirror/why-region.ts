@@ -7,6 +7,7 @@ import { readEvents } from '../state/event-file.ts';
 import { isEngineMissing } from './daemon-connection.ts';
 import type { Explanation } from './explain-region.ts';
 import {
+  checkedDamage,
   explainActive,
   explainInactive,
   formatRegionCheck,
@@ -51,7 +52,7 @@ async function askDaemon(
   const status = await mirror.activeStatus();
   const { check } = await mirror.ask({ ask: 'check' }, 'check');
   return {
-    ...withBadBytes(explainActive(why, status), status, region),
+    ...withBadBytes(explainActive(why, status, region), status, region),
     from: 'engine',
     clean: why.logClean,
     connections: status.legs.flatMap(({ index, connection }) =>
@@ -76,6 +77,7 @@ async function askStore(mirror: MirrorAccess, region: number): Promise<Omit<Regi
       primary: primary ?? -1,
       reason: plan.ok ? plan.value.reason : plan.error.message,
       differs: isDiffering(check, region),
+      isJudged: checkedDamage(check, region).some(({ rightLegs }) => rightLegs.length > 0),
       lastEvent: readEvents(paths, name).events.at(-1) ?? null,
     },
     status,

@@ -9,6 +9,7 @@ import {
   actionForDamage,
   formatBlocks,
   healingStoppedAttention,
+  isRepairable,
   sumsFailedAttention,
 } from './damage-problem.ts';
 import type { StoreStatus } from './store-status.ts';
@@ -48,7 +49,10 @@ export function damageAttention(
   );
   if (damaged.length > 0) {
     const status = `wrong data that is not repaired: ${damaged.join(', ')}`;
-    return { status, action: actionForDamage(name, damaged.length < legs.length) };
+    return {
+      status,
+      action: actionForDamage(name, isRepairable(legs.map(({ damagedRanges }) => damagedRanges))),
+    };
   }
   if (sums?.failure != null) return sumsFailedAttention(name, sums.failure);
   return error && { status: withoutSums(error), action: error.hint };
