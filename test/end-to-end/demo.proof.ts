@@ -16,10 +16,13 @@ test('demo prints every command, ends with equal legs, and removes its files', a
   const { exitCode, stdout, stderr } = await execa(MIRRORCTL, ['demo'], { reject: false });
   expect([exitCode, stdout.match(/^\$ mirrorctl \S+/gm)]).toEqual([
     0,
-    ['create', 'activate', 'recovery', 'recovery', 'wait', 'deactivate', 'log'].map(
+    ['create', 'activate', 'recovery', 'recovery', 'wait', 'check', 'deactivate', 'log'].map(
       (verb) => `$ mirrorctl ${verb}`,
     ),
   ]);
+  expect(stdout).toContain('and gets the right data');
+  expect(stdout).toContain('3 blocks (12 KiB) were damaged on b.img and are repaired from a.img');
+  expect(stdout).toContain('# 5 blocks were healed');
   expect(stdout).toMatch(EQUAL);
   expect(`${stdout}${stderr}`).not.toContain('\u001b');
   expect(existsSync(directoryIn(stdout))).toBe(false);
@@ -45,8 +48,9 @@ async function openDemo(): Promise<{ screen: PtyScreen; scratch: string }> {
   return { screen, scratch: directoryIn(screen.output) };
 }
 
-test('demo --tui takes a leg offline after recovery, and recovers it when the dashboard is closed', async () => {
+test('demo --tui heals a leg, takes one offline, and recovers it when the dashboard is closed', async () => {
   const { screen, scratch } = await openDemo();
+  await screen.until(/H healed \d/, /checksums cover 100 %/);
   await screen.until(/leg \S*b\.img was taken offline/);
   screen.send('q');
   expect(await screen.exited).toMatchObject({ exitCode: 0 });

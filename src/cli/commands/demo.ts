@@ -3,10 +3,12 @@
  * would type.
  *
  *   two legs that differ ─▶ create ─▶ activate --detach ─▶ writes over NBD during recovery
- *     ─▶ wait ─▶ read back ─▶ deactivate ─▶ compare the legs ─▶ log dump ─▶ clean up
+ *     ─▶ wait ─▶ damage both legs ─▶ a read and a check heal them ─▶ read back ─▶ deactivate
+ *     ─▶ compare the legs ─▶ log dump ─▶ clean up
  *
- *   --tui   writes continuously and opens the dashboard: recovery ─▶ a leg fails ─▶ the user brings it back
- *           online, or closes the dashboard and the demo does; from `wait` on as above
+ *   --tui   writes continuously and opens the dashboard: recovery ─▶ damage is healed ─▶ a leg
+ *           fails ─▶ the user brings it back online, or closes the dashboard and the demo does;
+ *           from `wait` on as above
  *
  *   --cluster   see demo/cluster-demo.ts
  *
@@ -21,6 +23,7 @@ import { askDaemon } from '../../control/client.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { ExitCode } from '../../errors.ts';
 import { EXIT, MirrorError } from '../../errors.ts';
+import type { StartCheck } from '../../mirror/check-legs.ts';
 import { isEngineMissing } from '../../mirror/daemon-connection.ts';
 import { Mirror } from '../../mirror/mirror.ts';
 import type { NbdAddress } from '../../nbd/protocol/nbd-uri.ts';
@@ -33,6 +36,7 @@ import type { Flags } from '../args/parse-arguments.ts';
 import { conflict } from '../args/usage-errors.ts';
 import type { Command, CommandEntry } from '../command.ts';
 import { ClusterDemo } from '../demo/cluster-demo.ts';
+import { flipBits } from '../demo/damage-leg.ts';
 import { BLOCK_BYTES, firstDifference, isDisconnected, Workload } from '../demo/workload.ts';
 import type { Environment } from '../environment.ts';
 import { requireTerminal } from '../environment.ts';
@@ -46,18 +50,24 @@ const LEG_BYTES = 256 * MIB;
 /** Limits recovery, so that it can be watched. */
 const RECOVERY_RATE = '48M';
 const DASHBOARD_RECOVERY_RATE = '20M';
+const DASHBOARD_CHECK_RATE = { bytesPerSecond: 64 * MIB };
 const POLL_EVERY_MS = 200;
 /** With the dashboard, the pause between two batches of writes. */
 const BATCH_PAUSE_MS = 20;
-/** How long the mirror is healthy before a leg fails. */
+/** How long the mirror is healthy before a leg is damaged, and before one fails. */
 const HEALTHY_MS = 4_000;
 const STOP_MS = 60_000;
 const FAILING_LEG = 1;
+/** Offsets of damaged blocks: those of the first leg are read by a client, the others by a check. */
+const READ_DAMAGE = [40, 41].map((at) => at * MIB);
+const CHECKED_DAMAGE = [100, 170, 230].map((at) => at * MIB);
+/** With the dashboard, on the first leg. */
+const WATCHED_DAMAGE = [75, 110, 111, 140, 190, 205, 245].map((at) => at * MIB);
 
 export const command: Command = {
   args: [],
   flags: {
-    tui: { help: 'open the dashboard, and let a leg fail' },
+    tui: { help: 'open the dashboard, damage a leg, and let one fail' },
     cluster: {
       help: 'let two machines share a mirror while processes die; requires etcd',
     },
@@ -65,7 +75,7 @@ export const command: Command = {
   },
   changes: false,
   examples: [
-    { words: 'mirrorctl demo', does: 'create, activate, write and recover a mirror' },
+    { words: 'mirrorctl demo', does: 'create, activate, write, recover and heal a mirror' },
     {
       words: 'mirrorctl demo --cluster',
       does: 'run three etcd members, two leg servers and two machines here, and kill some',
@@ -73,8 +83,8 @@ export const command: Command = {
     { words: 'mirrorctl demo --tui', does: 'do the same in the dashboard, with a leg that fails' },
   ],
   notes: [
-    'Creates two legs of 256 MiB that differ, mirrors them, writes to the mirror over NBD during recovery, compares the legs and deletes all files. This takes about ten seconds.',
-    'With --tui it runs until you close the dashboard. Some seconds after recovery a leg goes offline, and the dashboard shows how to bring it back online.',
+    'Creates two legs of 256 MiB that differ, mirrors them, writes to the mirror over NBD during recovery, flips bits in the legs, lets checksums heal them, compares the legs and deletes all files. This takes about ten seconds.',
+    'With --tui it runs until you close the dashboard. Some seconds after recovery a leg is damaged and healed. Then a leg goes offline, and the dashboard shows how to bring it back online.',
   ],
 
   async run(environment, _input, flags, table) {
@@ -125,7 +135,16 @@ class Demo {
     this.#say(`creating two legs of ${formatBytes(LEG_BYTES)} that differ in ${this.#directory}`);
     fillLeg(legA, LEG_BYTES, 1);
     fillLeg(legB, LEG_BYTES, 2);
-    await this.#command('create', NAME, legA, legB, '--yes');
+    await this.#command(
+      'create',
+      NAME,
+      legA,
+      legB,
+      '--checksums',
+      '--read-policy',
+      'primary',
+      '--yes',
+    );
     await this.#activate();
     const rate = withDashboard ? DASHBOARD_RECOVERY_RATE : RECOVERY_RATE;
     await this.#command('recovery', 'throttle', NAME, rate);
@@ -135,13 +154,15 @@ class Demo {
     interruption.throwIfAborted();
     await this.#command('recovery', 'throttle', NAME, '100');
     await this.#command('wait', NAME, '--until', 'in-sync');
+    const isReadRight = await this.#damageAndHeal(workload);
     const readBack = await workload.readBack();
     workload.close();
     await this.#command('deactivate', NAME);
     this.#mayBeActive = false;
     const difference = firstDifference(legA, legB, LEG_BYTES);
     await this.#command('log', 'dump', path.join(this.#paths.stateDir, `${NAME}.log`));
-    return this.#conclude(workload, readBack, difference);
+    const code = this.#conclude(workload, readBack, difference);
+    return isReadRight ? code : EXIT.findings;
   }
 
   /** Stops the daemon and deletes all files, also after a failure. */
@@ -181,7 +202,8 @@ class Demo {
       environment,
       this.#table,
     );
-    if (code !== EXIT.ok) {
+    // A check reports the damage that it has healed.
+    if (code !== EXIT.ok && !(words[0] === 'check' && code === EXIT.findings)) {
       throw new MirrorError('CANNOT_CREATE', `demo: ${words[0]} failed with exit code ${code}`);
     }
   }
@@ -202,13 +224,47 @@ class Demo {
     return workload;
   }
 
+  /** Returns false if the client has read wrong data. */
+  async #damageAndHeal(workload: Workload): Promise<boolean> {
+    const [legA, legB] = this.#legs;
+    const status = await this.#status();
+    // A check of the dashboard ends first: it may have passed the blocks that are damaged next.
+    if (status.check?.state === 'running' || status.check?.state === 'paused') {
+      await this.#command('check', NAME);
+    }
+    if (!this.#canHeal(status)) {
+      this.#say('no leg is damaged, because the legs or their checksums were changed');
+      return true;
+    }
+    const written = Buffer.concat(await workload.readBlocks(READ_DAMAGE));
+    this.#say(`flipping a bit in ${READ_DAMAGE.length} blocks of a.img, as a failing disk would`);
+    flipBits(legA, READ_DAMAGE);
+    const isRight = written.equals(Buffer.concat(await workload.readBlocks(READ_DAMAGE)));
+    this.#say(`a client reads them over NBD, and gets ${isRight ? 'the right' : 'WRONG'} data`);
+    this.#say(`flipping a bit in ${CHECKED_DAMAGE.length} blocks of b.img that no client reads`);
+    flipBits(legB, CHECKED_DAMAGE);
+    await this.#command('check', NAME);
+    const { checksums } = await this.#status();
+    this.#say(
+      `${checksums?.healedBlocks} blocks were healed, because their checksums told which leg is right`,
+    );
+    return isRight;
+  }
+
+  /** The user of the dashboard may have changed legs and settings. */
+  #canHeal({ legs, checksums, sizeBytes }: MirrorStatus): boolean {
+    const isAlive = (file: string): boolean =>
+      legs.some((leg) => path.basename(leg.path) === path.basename(file) && leg.state === 'alive');
+    return this.#legs.every(isAlive) && checksums?.coveredBytes === sizeBytes;
+  }
+
   /** Returns when the dashboard is closed and all legs are online again. */
   async #runDashboard(): Promise<Workload> {
     const closed = new AbortController();
     const workload = await Workload.connect(this.#nbd, NAME, 'moving');
     const background = Promise.all([
       this.#writeUntil(closed.signal, workload),
-      this.#failLegAfterRecovery(closed.signal),
+      this.#causeFaults(closed.signal),
     ]);
     const source = daemonSource(this.#mirror);
     const { stateDir } = this.#paths;
@@ -231,22 +287,44 @@ class Demo {
     }
   }
 
-  async #failLegAfterRecovery(closed: AbortSignal): Promise<void> {
-    let healthySince = Infinity;
+  async #causeFaults(closed: AbortSignal): Promise<void> {
     try {
-      for (;;) {
-        const now = this.#environment.now().getTime();
-        if (closed.aborted || this.#environment.interruption().aborted) return;
-        if (now - healthySince >= HEALTHY_MS) break;
-        const { recovery, inSyncRegions, regionCount } = await this.#status();
-        const isHealthy = !recovery.active && inSyncRegions === regionCount;
-        healthySince = isHealthy ? Math.min(healthySince, now) : Infinity;
-        await this.#environment.sleep(POLL_EVERY_MS);
-      }
-      await this.#failLeg();
+      if (await this.#staysHealthy(closed)) await this.#damageAndCheck();
+      if (await this.#staysHealthy(closed)) await this.#failLeg();
     } catch (error) {
       if (!isEngineMissing(error)) throw error;
     }
+  }
+
+  /** Waits until the mirror has been in sync and idle for a while; false: the demo ends before. */
+  async #staysHealthy(closed: AbortSignal): Promise<boolean> {
+    for (let healthySince = Infinity; ; ) {
+      const now = this.#environment.now().getTime();
+      if (closed.aborted || this.#environment.interruption().aborted) return false;
+      if (now - healthySince >= HEALTHY_MS) return true;
+      const { activity, check, inSyncRegions, regionCount } = await this.#status();
+      const isIdle = activity === 'idle' && check?.state !== 'paused';
+      healthySince =
+        isIdle && inSyncRegions === regionCount ? Math.min(healthySince, now) : Infinity;
+      await this.#environment.sleep(POLL_EVERY_MS);
+    }
+  }
+
+  /** Without output, because the dashboard is open. */
+  async #damageAndCheck(): Promise<void> {
+    const status = await this.#status();
+    if (!this.#canHeal(status)) return;
+    flipBits(this.#legs[0], WATCHED_DAMAGE);
+    const request: StartCheck = {
+      ask: 'startCheck',
+      first: 0,
+      end: status.regionCount,
+      repairFrom: null,
+      repairs: undefined,
+      throttle: DASHBOARD_CHECK_RATE,
+      anew: false,
+    };
+    await (await this.#mirror.check()).start(request);
   }
 
   /** Without the output of the command, because the dashboard is open. */

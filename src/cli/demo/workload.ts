@@ -114,6 +114,10 @@ export class Workload {
     await this.#client.flush();
   }
 
+  readBlocks(offsets: readonly number[]): Promise<Uint8Array[]> {
+    return Promise.all(offsets.map((offset) => this.#client.read(offset, BLOCK_BYTES)));
+  }
+
   /** Returns how many of the written blocks have the expected content. */
   async readBack(): Promise<number> {
     let correct = 0;
