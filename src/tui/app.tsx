@@ -8,7 +8,7 @@ import { OverlayBox } from './overlays/overlay-box.tsx';
 import { EventsPanel, formatFilter } from './panels/events-panel.tsx';
 import { Alert, Header } from './panels/header.tsx';
 import { KeyBar } from './panels/key-bar.tsx';
-import { formatVisibleLegs, LegsPanel } from './panels/legs-panel.tsx';
+import { formatLegsFooter, formatVisibleLegs, LegsPanel } from './panels/legs-panel.tsx';
 import { LogPanel } from './panels/log-panel.tsx';
 import type { PanelProps } from './panels/panel.tsx';
 import { formatChartTime, PanelFrame } from './panels/panel.tsx';
@@ -24,10 +24,12 @@ interface PanelType {
   readonly Content: (props: PanelProps) => React.ReactNode;
   /** Shown beside the title: what part of the data the panel shows. */
   readonly note?: (props: PanelProps) => string;
+  /** Shown in the lower edge. */
+  readonly footer?: (props: PanelProps) => string;
 }
 
 const PANEL_TYPES: Readonly<Record<PanelName, PanelType>> = {
-  legs: { title: 'Legs', Content: LegsPanel, note: formatVisibleLegs },
+  legs: { title: 'Legs', Content: LegsPanel, note: formatVisibleLegs, footer: formatLegsFooter },
   traffic: { title: 'Clients', Content: TrafficPanel, note: formatChartTime(2) },
   recovery: { title: 'Recovery', Content: RecoveryPanel, note: formatChartTime(1) },
   log: { title: 'Dirty log', Content: LogPanel, note: formatChartTime(2) },
@@ -81,13 +83,14 @@ interface PanelBoxProps {
 function PanelBox({ dashboard, panel: { name, rect, isFocused } }: PanelBoxProps) {
   const { width, height } = rect;
   const { status } = dashboard.watch.snapshot;
-  const { title, Content, note } = PANEL_TYPES[name];
+  const { title, Content, note, footer } = PANEL_TYPES[name];
   const props =
     status === null ? null : { dashboard, status, width: width - 2, height: height - 2 };
   return (
     <PanelFrame
       {...{ dashboard, title, isFocused, width, height }}
       note={props === null ? '' : (note?.(props) ?? '')}
+      footer={props === null ? '' : (footer?.(props) ?? '')}
     >
       {props === null ? null : <Content {...props} />}
     </PanelFrame>

@@ -1,5 +1,6 @@
 /** Formats numbers, durations and paths for the screen; unknown values are shown as a dash. */
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import type { CheckSchedule } from '../control/protocol/upkeep-status.ts';
 import * as sizes from '../sizes.ts';
 import { endOf, startOf, widthOf } from '../text-width.ts';
 
@@ -45,6 +46,11 @@ export function formatElapsed(seconds: number): string {
   if (seconds < 120) return `${Math.floor(seconds)} s`;
   if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
   return `${Math.floor(seconds / 3600)} h`;
+}
+
+export function formatLastCheck({ ageSeconds }: CheckSchedule): string {
+  if (ageSeconds === null) return 'no complete check yet';
+  return `last check ${sizes.formatPeriod(ageSeconds)} ago`;
 }
 
 /** Cuts a path at its start: the end distinguishes it. */

@@ -52,6 +52,8 @@ const DARK: Theme = {
     recovering: { rgb: [70, 176, 255], ansi: 36 },
     legOffline: { rgb: [190, 58, 58], mark: [255, 128, 112], ansi: 31 },
     mismatch: { rgb: [255, 76, 220], ansi: 95 },
+    healed: { rgb: [96, 236, 200], ansi: 94 },
+    damaged: { rgb: [255, 32, 32], ansi: 91 },
   },
   missing: {
     none: { rgb: [36, 66, 54], ansi: 32 },
@@ -91,6 +93,8 @@ const LIGHT: Theme = {
     recovering: { rgb: [24, 120, 224], ansi: 36 },
     legOffline: { rgb: [214, 72, 72], mark: [150, 16, 24], ansi: 31 },
     mismatch: { rgb: [200, 0, 170], ansi: 35 },
+    healed: { rgb: [0, 140, 120], ansi: 94 },
+    damaged: { rgb: [110, 0, 0], ansi: 91 },
   },
   missing: {
     none: { rgb: [206, 226, 212], ansi: 32 },
@@ -130,6 +134,8 @@ const SAFE: Theme = {
     recovering: { rgb: [240, 228, 66], ansi: 97 },
     legOffline: { rgb: [213, 94, 0], mark: [255, 150, 80], ansi: 31 },
     mismatch: { rgb: [255, 140, 210], ansi: 95 },
+    healed: { rgb: [0, 190, 140], ansi: 92 },
+    damaged: { rgb: [226, 226, 226], ansi: 91 },
   },
   missing: {
     ...DARK.missing,

@@ -1,5 +1,6 @@
 /** Plans and applies the actions of the dashboard with `Mirror`, in the words of the commands. */
 
+import { isRepair } from '../../daemon/check/check-recorder.ts';
 import { MirrorError } from '../../errors.ts';
 import { formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import { refusePlainLegs } from '../../legs/leg-address.ts';
@@ -106,7 +107,9 @@ function prepare(mirror: Mirror, request: MirrorRequest): Promise<PlannedAction>
       return controlRecovery(mirror, { ask: request.kind, throttle });
     }
     case 'startCheck':
-      return startCheck(mirror, request.repairFrom);
+      return startCheck(mirror, { repairFrom: request.repairFrom, repairs: undefined });
+    case 'repairDamage':
+      return startCheck(mirror, { repairFrom: null, repairs: true });
     case 'pauseCheck':
     case 'resumeCheck':
       return controlCheck(mirror, request.kind);
@@ -203,7 +206,10 @@ async function controlRecovery(mirror: Mirror, request: RecoveryRequest): Promis
   };
 }
 
-async function startCheck(mirror: Mirror, repairFrom: number | null): Promise<PlannedAction> {
+async function startCheck(
+  mirror: Mirror,
+  repair: Pick<StartCheck, 'repairFrom' | 'repairs'>,
+): Promise<PlannedAction> {
   const check = await mirror.check();
   const { definition } = check;
   check.requireActive(mirror.name);
@@ -212,15 +218,14 @@ async function startCheck(mirror: Mirror, repairFrom: number | null): Promise<Pl
     ask: 'startCheck',
     first: 0,
     end,
-    repairFrom,
-    repairs: undefined,
+    ...repair,
     throttle: null,
     anew: false,
   };
   return {
     lines: [formatCheckPlan(check, request)],
     apply: async (confirm) => {
-      if (repairFrom !== null) await confirm(formatRepairLoss(definition, request));
+      if (isRepair(request)) await confirm(formatRepairLoss(definition, request));
       await check.start(request);
       return [formatRunning(mirror.name)];
     },

@@ -3,6 +3,7 @@ import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { formatCount } from '../../sizes.ts';
 import { baseName, UNKNOWN } from '../format-values.ts';
 import { APPEARANCE_LABELS } from '../panels/region-detail.ts';
+import { countDamage } from '../watch/damaged-regions.ts';
 import { countRegions } from '../watch/region-counts.ts';
 import type { RegionAppearance } from '../watch/region-map-copy.ts';
 import { REGION_APPEARANCES } from '../watch/region-map-copy.ts';
@@ -43,6 +44,8 @@ export function fitItems(
 /** `hasHead`: the map shows the position of recovery. `isWide`: include common states without regions. */
 export function stateItems(status: MirrorStatus, hasHead: boolean, isWide: boolean): LegendItem[] {
   const counts = countRegions(status);
+  // These regions are also counted in their state.
+  const { healed, damaged } = countDamage(status);
   const item = (appearance: RegionAppearance) => ({
     colour: REGION_APPEARANCES.indexOf(appearance),
     label: APPEARANCE_LABELS[appearance],
@@ -53,11 +56,13 @@ export function stateItems(status: MirrorStatus, hasHead: boolean, isWide: boole
     { ...item('clean'), count: counts.clean },
     { ...item('dirty'), count: counts.dirty },
     ...(counts.dirty === 0 ? [] : [item('writing')]),
+    ...(healed === 0 ? [] : [{ ...item('healed'), count: healed }]),
     ...(isOnlyOffline ? [] : [{ ...item('nosync'), count: counts.nosync }]),
     ...(status.activity === 'recovering' ? [item('recovering')] : []),
     ...(hasHead ? [{ colour: HEAD_COLOUR, label: 'recovery position' }] : []),
     { ...item('legOffline'), count: counts.legOffline },
     { ...item('mismatch'), count: counts.mismatch },
+    { ...item('damaged'), count: damaged },
   ];
   return items.filter(({ count, colour }) => count !== 0 || (isWide && colour <= NOSYNC));
 }

@@ -44,7 +44,7 @@ export const MAP_CONTENTS: Readonly<
   states: {
     values: {
       count: REGION_APPEARANCES.length,
-      firstProblem: REGION_APPEARANCES.indexOf('nosync'),
+      firstProblem: REGION_APPEARANCES.indexOf('healed'),
       of: ({ appearances }: RegionMap, region) => appearances[region] ?? 0,
     },
     firstColour: 0,
@@ -84,8 +84,8 @@ export function glyphCode(colour: number, isFew: boolean, isInverse: boolean): n
 }
 
 /** By appearance, then by legs out of sync, then the markers. Lower case: a few regions. */
-const UNICODE_GLYPHS = '·DWXROM·ABCDEFGHIS   »';
-const ASCII_GLYPHS = '.DWXROM.ABCDEFGHIS   >';
+const UNICODE_GLYPHS = '·DWHXROM!·ABCDEFGHIS   »';
+const ASCII_GLYPHS = '.DWHXROM!.ABCDEFGHIS   >';
 
 export function glyphOf(colour: number, ascii: boolean): string {
   return (ascii ? ASCII_GLYPHS : UNICODE_GLYPHS)[colour] ?? '?';

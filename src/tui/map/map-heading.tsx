@@ -1,9 +1,10 @@
-/** The two rows above the map: its legend, and a title with the visible regions and the cursor. */
+/** The two rows above the map: its legend, and a title with regions, checksums and cursor. */
 
 import { Text } from 'ink';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { formatCount, formatRegions } from '../../sizes.ts';
 import type { Dashboard } from '../dashboard.ts';
+import { formatPercent } from '../format-values.ts';
 import { legendColour, textColour } from '../ink-colours.ts';
 import { APPEARANCE_LABELS, appearanceOf } from '../panels/region-detail.ts';
 import type { TerminalTraits } from '../terminal/terminal-traits.ts';
@@ -46,7 +47,9 @@ export function MapTitle({ dashboard }: { readonly dashboard: Dashboard }) {
   const dash = settings.traits.ascii ? '-' : '─';
   const left = ` ${formatWindow(dashboard)} `;
   const right = map.cursor === null ? '' : ` ${formatCursor(dashboard, map.cursor)} `;
-  const line = Math.max(1, layout.columns - left.length - right.length - 3);
+  const free = layout.columns - left.length - right.length - 3;
+  const coverage = formatCoverage(dashboard, right === '' ? '' : dash, free - 1);
+  const line = Math.max(1, free - coverage.length);
   return (
     <Text wrap="truncate">
       <Text {...textColour(dashboard, 'accent')}>{dash.repeat(2)}</Text>
@@ -54,10 +57,22 @@ export function MapTitle({ dashboard }: { readonly dashboard: Dashboard }) {
         {left}
       </Text>
       <Text {...textColour(dashboard, 'accent')}>{dash.repeat(line)}</Text>
+      <Text {...textColour(dashboard, 'accent')}>{coverage}</Text>
       <Text bold>{right}</Text>
       <Text {...textColour(dashboard, 'accent')}>{dash}</Text>
     </Text>
   );
+}
+
+/** Empty without checksums, or if it does not fit into `width`. */
+function formatCoverage({ watch }: Dashboard, end: string, width: number): string {
+  const { status } = watch.snapshot;
+  if (status?.checksums == null) return '';
+  const share = formatPercent(status.checksums.coveredBytes / status.sizeBytes);
+  const texts = ['checksums cover', 'checksums', 'sums'].map(
+    (label) => ` ${label} ${share} ${end}`,
+  );
+  return texts.find((text) => text.length <= width) ?? '';
 }
 
 function formatWindow({ map, settings, watch }: Dashboard): string {

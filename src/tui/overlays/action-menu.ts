@@ -1,5 +1,7 @@
 /** The menu of actions for the mirror and its legs, and the forms that ask for their arguments. */
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import { isRepairable } from '../../daemon/status/damage-problem.ts';
+import { VOTERS_MIN } from '../../engine/checksums/judge-blocks.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { baseName } from '../format-values.ts';
 import { isOnline } from '../watch/mirror-watch.ts';
@@ -16,6 +18,7 @@ import {
   pauseOrResumeRecovery,
   removeLeg,
   removeSpare,
+  repairDamage,
   repairFrom,
   replaceLeg,
   throttleRecovery,
@@ -44,6 +47,9 @@ function mirrorItems(dashboard: Dashboard, status: MirrorStatus): readonly MenuI
   }
   const canPause = recovery.active || recovery.paused;
   return [
+    ...(needsRepair(status) && canJudge(status)
+      ? [actionItem(dashboard, 'Repair damaged blocks', repairDamage(status))]
+      : []),
     ...legs.flatMap((leg) => repairItems(dashboard, status, leg)),
     ...(canPause
       ? [
@@ -78,6 +84,18 @@ function mirrorItems(dashboard: Dashboard, status: MirrorStatus): readonly MenuI
   ];
 }
 
+function needsRepair({ mismatchedRegions, legs, checksums }: MirrorStatus): boolean {
+  const isDamaged = legs.some(({ damagedRanges }) => damagedRanges.length > 0);
+  return (mismatchedRegions ?? 0) > 0 || isDamaged || checksums?.healingStopped === true;
+}
+
+/** True if checksums or a vote can name another leg that is right. */
+function canJudge({ legs, checksums }: MirrorStatus): boolean {
+  const byLeg = legs.map(({ damagedRanges }) => damagedRanges);
+  if (byLeg.some((ranges) => ranges.length > 0)) return isRepairable(byLeg);
+  return legs.length >= (checksums === null ? VOTERS_MIN : 2);
+}
+
 function checkLabel({ check }: MirrorStatus): string {
   if (check?.state === 'running') return 'Pause the check';
   return check?.state === 'paused' ? 'Resume the check' : 'Check the legs';
@@ -87,7 +105,7 @@ function checkLabel({ check }: MirrorStatus): string {
 function repairItems(dashboard: Dashboard, status: MirrorStatus, leg: LegStatus): MenuItem[] {
   const file = baseName(leg.path);
   const repair =
-    (status.mismatchedRegions ?? 0) > 0 && isOnline(leg)
+    needsRepair(status) && isOnline(leg)
       ? [actionItem(dashboard, `Repair from ${file}`, repairFrom(status, leg))]
       : [];
   if (isOnline(leg) && leg.letter === 'A') return repair;

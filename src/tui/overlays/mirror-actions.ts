@@ -7,6 +7,7 @@ import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-stat
 import type { SpareStatus } from '../../control/protocol/spare-status.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import { baseName, formatRate } from '../format-values.ts';
+import { countDamage } from '../watch/damaged-regions.ts';
 import { isOnline } from '../watch/mirror-watch.ts';
 import type { Operation } from './state-directory.ts';
 
@@ -199,7 +200,7 @@ export function createMirror(name: string, legs: readonly string[], size: string
 }
 
 /** Starts, pauses or resumes a check. */
-export function checkLegs({ name, check, sizeBytes, legs }: MirrorStatus): MirrorAction {
+export function checkLegs({ name, check, sizeBytes, legs, checksums }: MirrorStatus): MirrorAction {
   if (check?.state === 'running') {
     return {
       title: 'Pause the check?',
@@ -228,9 +229,24 @@ export function checkLegs({ name, check, sizeBytes, legs }: MirrorStatus): Mirro
     args: ['check', name, '--no-wait'],
     consequences: [
       `Reads and compares ${formatBytes(sizeBytes)} of ${legs.length} legs; clients have priority.`,
-      'No data is changed.',
+      checksums === null ? 'No data is changed.' : 'Blocks that fail their checksums are healed.',
     ],
     confirmation: null,
+  };
+}
+
+/** A repair that needs no source. */
+export function repairDamage({ name }: MirrorStatus): MirrorAction {
+  return {
+    title: 'Repair damaged blocks?',
+    mirror: name,
+    request: { kind: 'repairDamage' },
+    isConfirmed: true,
+    args: ['check', name, '--repair', '--no-wait', '--yes'],
+    consequences: [
+      'Blocks that fail their checksums or are outvoted are overwritten from a leg that is right.',
+    ],
+    confirmation: name,
   };
 }
 
@@ -238,14 +254,17 @@ export function checkLegs({ name, check, sizeBytes, legs }: MirrorStatus): Mirro
 export function repairFrom(status: MirrorStatus, leg: LegStatus): MirrorAction {
   const { name, mismatchedRegions, regionSizeBytes } = status;
   const file = baseName(leg.path);
+  const { damaged } = countDamage(status);
+  const regions = Math.max(mismatchedRegions ?? 0, damaged);
   return {
     title: `Repair from ${file}?`,
     mirror: name,
     request: { kind: 'startCheck', repairFrom: leg.index },
     args: ['check', name, '--repair', '--from', String(leg.index), '--no-wait'],
     consequences: [
-      `${formatAmount(mismatchedRegions ?? 0, regionSizeBytes)} will be copied from ${file},`,
+      `${formatAmount(regions, regionSizeBytes)} will be copied from ${file},`,
       'which becomes the primary. The data of the other legs there is lost.',
+      ...(damaged === 0 ? [] : ['This overrules checksums and votes, also where it is damaged.']),
     ],
     confirmation: name,
   };

@@ -20,7 +20,8 @@ export type MirrorRequest =
   | { readonly kind: 'set'; readonly setting: string }
   | { readonly kind: 'change'; readonly change: NamedChange }
   | { readonly kind: 'startCheck'; readonly repairFrom: number | null }
-  | { readonly kind: 'pauseCheck' | 'resumeCheck' };
+  /** `repairDamage`: a repair in which checksums or most legs say which leg is right. */
+  | { readonly kind: 'repairDamage' | 'pauseCheck' | 'resumeCheck' };
 
 export interface Operation {
   readonly mirror: string;

@@ -3,11 +3,11 @@
 import { Text } from 'ink';
 import { formatNodes } from '../../control/format-nodes.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
-import { formatPeriod } from '../../sizes.ts';
 import type { Dashboard } from '../dashboard.ts';
 import {
   formatElapsed,
   formatEta,
+  formatLastCheck,
   formatLatency,
   formatPercent,
   formatRate,
@@ -160,11 +160,7 @@ function alertOf(dashboard: Dashboard): AlertText {
 
 function describeUpkeep({ checkSchedule, hooks }: MirrorStatus): string {
   const failed = hooks?.some(({ failure }) => failure !== null) ? '; a hook has failed' : '';
-  if (checkSchedule === null) return failed;
-  const { ageSeconds } = checkSchedule;
-  const last =
-    ageSeconds === null ? 'no complete check yet' : `last check ${formatPeriod(ageSeconds)} ago`;
-  return `; ${last}${failed}`;
+  return checkSchedule === null ? failed : `; ${formatLastCheck(checkSchedule)}${failed}`;
 }
 
 function describeClients(status: MirrorStatus): string {

@@ -7,6 +7,7 @@ import { formatCount, formatDuration } from '../../sizes.ts';
 import { padEnd, widthOf } from '../../text-width.ts';
 import {
   baseName,
+  formatLastCheck,
   formatLatency,
   formatRate,
   formatShortCount,
@@ -54,6 +55,10 @@ const COLUMNS: readonly Column[] = [
     meaning: ({ leg }) => (countErrors(leg) > 0 ? 'bad' : 'faint'),
   },
   {
+    ...errorColumn('CKSUM', 'checksumErrors', (errors) => formatShortCount(errors, 10_000)),
+    width: 6,
+  },
+  {
     title: 'NOSYNC',
     width: 7,
     text: ({ leg }) =>
@@ -96,9 +101,9 @@ const CONNECTION_COLUMNS: readonly Column[] = [
   },
 ];
 
-/** Most important first. `ERR`, the sum of all errors, replaces the four error columns. */
+/** Most important first. `ERR`, the sum of the I/O errors, replaces their four columns. */
 const PRIORITIES = [
-  ...['STATE', 'ERR', 'NOSYNC', 'RTT', 'RECONN', 'P99', 'QD', 'WRITE/S', 'READ/S', 'P50'],
+  ...['STATE', 'ERR', 'CKSUM', 'NOSYNC', 'RTT', 'RECONN', 'P99', 'QD', 'WRITE/S', 'READ/S', 'P50'],
   ...['READ', 'WRITE', 'SYNC', 'FLUSH'],
 ];
 const ERROR_COLUMNS = ['READ', 'WRITE', 'SYNC', 'FLUSH'];
@@ -147,6 +152,11 @@ export function formatVisibleLegs(props: PanelProps): string {
   if (takeover === null) return legs.length === 1 ? 'no redundancy' : '';
   const { inSeconds } = takeover;
   return inSeconds === null ? 'no takeover' : `spare in ${formatDuration(inSeconds)}`;
+}
+
+/** The last check, while a problem has its place in the second row of the screen. */
+export function formatLegsFooter({ status: { attention, checkSchedule } }: PanelProps): string {
+  return attention.status === '' || checkSchedule === null ? '' : formatLastCheck(checkSchedule);
 }
 
 interface SpareRowProps {
@@ -206,12 +216,12 @@ function align(text: string, width: number, column: number): string {
   return column === 0 ? text.padEnd(width) : text.padStart(width);
 }
 
-function columnsFor(panelWidth: number, { legs }: MirrorStatus): readonly Column[] {
+function columnsFor(panelWidth: number, { legs, checksums }: MirrorStatus): readonly Column[] {
   const stateWidth = Math.max('STATE'.length, ...legs.map(({ state }) => state.length)) + 1;
   const hasRemoteLeg = legs.some(({ connection }) => connection !== null);
-  const columns = [...COLUMNS, ...(hasRemoteLeg ? CONNECTION_COLUMNS : [])].map((column) =>
-    column.title === 'STATE' ? { ...column, width: stateWidth } : column,
-  );
+  const columns = [...COLUMNS, ...(hasRemoteLeg ? CONNECTION_COLUMNS : [])]
+    .filter(({ title }) => title !== 'CKSUM' || checksums !== null)
+    .map((column) => (column.title === 'STATE' ? { ...column, width: stateWidth } : column));
   const fitting = new Set<string>();
   let width = panelWidth - BRANCH_WIDTH - 1 - PATH_WIDTH_MIN;
   for (const title of PRIORITIES) {
@@ -224,13 +234,17 @@ function columnsFor(panelWidth: number, { legs }: MirrorStatus): readonly Column
   return columns.filter(({ title }) => fitting.has(title));
 }
 
-type ErrorCount = 'readErrors' | 'writeErrors' | 'syncErrors' | 'flushErrors';
+type ErrorCount = 'readErrors' | 'writeErrors' | 'syncErrors' | 'flushErrors' | 'checksumErrors';
 
-function errorColumn(title: string, count: ErrorCount): Column {
+function errorColumn(
+  title: string,
+  count: ErrorCount,
+  format: (errors: number) => string = formatCount,
+): Column {
   return {
     title,
     width: 7,
-    text: ({ leg }) => (leg[count] === null ? UNKNOWN : formatCount(leg[count])),
+    text: ({ leg }) => (leg[count] === null ? UNKNOWN : format(leg[count])),
     meaning: ({ leg }) => ((leg[count] ?? 0) > 0 ? 'bad' : 'faint'),
   };
 }

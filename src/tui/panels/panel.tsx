@@ -24,6 +24,8 @@ interface FrameProps {
   readonly title: string;
   /** Shown at the end of the title's line. */
   readonly note: string;
+  /** Shown at the end of the last line. */
+  readonly footer?: string;
   readonly isFocused: boolean;
   readonly width: number;
   readonly height: number;
@@ -32,13 +34,15 @@ interface FrameProps {
 
 /** Without colours, a star marks the focused panel. */
 export function PanelFrame(props: FrameProps) {
-  const { dashboard, title, note, isFocused, width, height, children } = props;
+  const { dashboard, title, note, footer = '', isFocused, width, height, children } = props;
   const { ascii, depth } = dashboard.settings.traits;
   const [left, dash, right] = ascii ? ['+', '-', '+'] : ['╭', '─', '╮'];
   const edge = isFocused ? 'accent' : 'faint';
   const heading = isFocused && depth === 0 ? `* ${title}` : title;
   const end = note === '' ? '' : ` ${truncateEnd(note, width - heading.length - 9)} ${dash}`;
   const line = dash.repeat(Math.max(0, width - heading.length - end.length - 5));
+  const [lowerLeft, lowerRight] = ascii ? ['+', '+'] : ['╰', '╯'];
+  const foot = footer === '' ? '' : ` ${truncateEnd(footer, width - 6)} ${dash}`;
   return (
     <Box width={width} height={height} flexDirection="column" flexShrink={0}>
       <Text wrap="truncate">
@@ -50,15 +54,19 @@ export function PanelFrame(props: FrameProps) {
       </Text>
       <Box
         width={width}
-        height={height - 1}
+        height={height - 2}
         flexDirection="column"
         overflow="hidden"
         borderStyle={ascii ? 'classic' : 'round'}
         borderTop={false}
+        borderBottom={false}
         {...borderColour(dashboard, edge)}
       >
         {children}
       </Box>
+      <Text wrap="truncate" {...textColour(dashboard, edge)}>
+        {`${lowerLeft}${foot.padStart(width - 2, dash)}${lowerRight}`}
+      </Text>
     </Box>
   );
 }

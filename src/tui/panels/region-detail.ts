@@ -3,9 +3,10 @@
  * the region map.
  */
 
+import { bytesIn, commonBytes } from '../../byte-ranges.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { CLEAN_BITS_OFFSET } from '../../dirty-log/disk-format.ts';
-import { formatCount } from '../../sizes.ts';
+import { formatBytes, formatCount } from '../../sizes.ts';
 import { baseName, formatElapsed } from '../format-values.ts';
 import type { RegionAppearance, RegionMap } from '../watch/region-map-copy.ts';
 import { REGION_APPEARANCES } from '../watch/region-map-copy.ts';
@@ -18,6 +19,8 @@ export const APPEARANCE_LABELS: Readonly<Record<RegionAppearance, string>> = {
   recovering: 'recovering',
   legOffline: 'leg offline',
   mismatch: 'mismatch',
+  healed: 'healed',
+  damaged: 'damaged',
 };
 
 const NEXT_STEPS: Readonly<Record<RegionAppearance, string>> = {
@@ -28,6 +31,8 @@ const NEXT_STEPS: Readonly<Record<RegionAppearance, string>> = {
   recovering: 'delayed writes continue after the copy',
   legOffline: 'copied when the leg is online; a lists actions',
   mismatch: 'select the correct leg; a lists actions',
+  healed: 'nothing; its wrong blocks were rewritten',
+  damaged: 'repair it; a lists actions',
 };
 
 export function appearanceOf(regionMap: RegionMap, region: number): RegionAppearance {
@@ -45,11 +50,13 @@ export function describeRegion(
   const first = region * status.regionSizeBytes;
   const end = Math.min(status.sizeBytes, first + status.regionSizeBytes);
   const isPaused = appearance === 'nosync' && status.recovery.paused;
+  const isClean = regionMap.isClean(region);
   const missing = regionMap.missing[region] ?? 0;
   const legs = status.legs.filter(({ index }) => (missing >> index) & 1);
   const count = formatCount(regionMap.regionCount);
   return [
     ['region', `${formatCount(region)} of ${count}: ${APPEARANCE_LABELS[appearance]}`],
+    ...describeDamage(region, status),
     ['since', formatTime(regionMap.changedAt(region), now)],
     ...(legs.length === 0
       ? []
@@ -57,8 +64,20 @@ export function describeRegion(
     ['next', isPaused ? 'recovery is paused; p resumes' : NEXT_STEPS[appearance]],
     ['written', formatTime(regionMap.writtenAt(region), now)],
     ['bytes', `${formatCount(first)} to ${formatCount(end - 1)}`],
-    ['log bit', status.log.type === 'core' ? 'in memory only' : formatLogBit(region, appearance)],
+    ['log bit', status.log.type === 'core' ? 'in memory only' : formatLogBit(region, isClean)],
   ];
+}
+
+/** Returns a label and a value for each leg with wrong data in the region. */
+export function describeDamage(
+  region: number,
+  { legs, regionSizeBytes }: MirrorStatus,
+): readonly (readonly [label: string, value: string])[] {
+  const range = { offset: region * regionSizeBytes, length: regionSizeBytes };
+  return legs.flatMap(({ path, damagedRanges }) => {
+    const bytes = bytesIn(commonBytes(damagedRanges, [range]));
+    return bytes === 0 ? [] : [['damaged', `${formatBytes(bytes)} on ${baseName(path)}`] as const];
+  });
 }
 
 function formatTime(at: number | null, now: number): string {
@@ -67,10 +86,10 @@ function formatTime(at: number | null, now: number): string {
 }
 
 /** The log has a bit for each region; it is set if the region is clean. */
-function formatLogBit(region: number, appearance: RegionAppearance): string {
+function formatLogBit(region: number, isClean: boolean): string {
   const byte = CLEAN_BITS_OFFSET + Math.floor(region / 8);
   const mask = (1 << (region % 8)).toString(16).padStart(2, '0');
-  return `byte ${formatCount(byte)}, mask 0x${mask}: ${appearance === 'clean' ? 'set' : 'not set'}`;
+  return `byte ${formatCount(byte)}, mask 0x${mask}: ${isClean ? 'set' : 'not set'}`;
 }
 
 /** What `mirrorctl why` says about the region under the cursor; refreshed regularly. */

@@ -3,7 +3,7 @@ import { Text } from 'ink';
 import { shortenLegPaths, wrapText } from '../format-values.ts';
 import { textColour } from '../ink-colours.ts';
 import type { PanelProps } from './panel.tsx';
-import { describeRegion } from './region-detail.ts';
+import { describeDamage, describeRegion } from './region-detail.ts';
 
 const TEXT_WIDTH_MIN = 10;
 
@@ -41,7 +41,8 @@ function rowsFor({ dashboard, status, width }: PanelProps): readonly Row[] | nul
   if (map.cursor === null || watch.regionMap === null) return null;
   if (explanation.region === map.cursor && explanation.lines.length > 0) {
     const lines = explanation.lines.map((line) => shortenLegPaths(line, status));
-    return wrapExplanation(lines, width);
+    // `why` names the damage in a line that a small panel does not reach.
+    return wrapExplanation(lines, describeDamage(map.cursor, status), width);
   }
   const detail = describeRegion(map.cursor, watch.regionMap, status, watch.now);
   const labelWidth = Math.max(...detail.map(([label]) => label.length)) + 1;
@@ -49,10 +50,15 @@ function rowsFor({ dashboard, status, width }: PanelProps): readonly Row[] | nul
 }
 
 /** Lines have a label and a text in two columns; long texts continue in their column. */
-function wrapExplanation(lines: readonly string[], width: number): readonly Row[] {
+function wrapExplanation(
+  lines: readonly string[],
+  first: readonly (readonly [label: string, text: string])[],
+  width: number,
+): readonly Row[] {
   const labelWidth = /^\S+ +/.exec(lines[0] ?? '')?.[0].length ?? 0;
   const textWidth = Math.max(TEXT_WIDTH_MIN, width - labelWidth);
-  return lines.flatMap((line) =>
+  const added = first.map(([label, text]) => `${label}:`.padEnd(labelWidth) + text);
+  return [...added, ...lines].flatMap((line) =>
     wrapText(line.slice(labelWidth), textWidth).map((text, index) => ({
       label: index === 0 ? line.slice(0, labelWidth) : ' '.repeat(labelWidth),
       text,

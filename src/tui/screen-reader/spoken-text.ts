@@ -35,6 +35,7 @@ export function describeMirror(snapshot: Snapshot, name: string): string[] {
     ...status.legs.map(describeLeg),
     ...status.spares.map((spare) => toSentence(`spare ${formatSpare(spare)}`)),
     describeLog(status),
+    ...describeChecksums(status),
   ];
 }
 
@@ -99,8 +100,14 @@ function doneShare({ doneRegions, totalRegions }: MirrorStatus['recovery']): num
 }
 
 function describeLeg({ index, path, primary, state, connection, ...errors }: LegStatus): string {
-  const { readErrors, writeErrors, syncErrors, flushErrors } = errors;
-  const counts = { read: readErrors, write: writeErrors, sync: syncErrors, flush: flushErrors };
+  const { readErrors, writeErrors, syncErrors, flushErrors, checksumErrors } = errors;
+  const counts = {
+    read: readErrors,
+    write: writeErrors,
+    sync: syncErrors,
+    flush: flushErrors,
+    checksum: checksumErrors,
+  };
   const nonzero = Object.entries(counts)
     .filter(([, count]) => count !== null && count > 0)
     .map(([operation, count]) => `${count} ${operation} ${count === 1 ? 'error' : 'errors'}`);
@@ -114,6 +121,11 @@ function describeLog({ log, dirtyRegions }: MirrorStatus): string {
   const place = log.path === null ? 'in memory' : log.path;
   const dirty = dirtyRegions === null ? '' : `; dirty: ${formatRegions(dirtyRegions)}`;
   return `The log, ${place}, is ${log.state}${dirty}.`;
+}
+
+function describeChecksums({ checksums, sizeBytes }: MirrorStatus): string[] {
+  if (checksums === null) return [];
+  return [`Checksums cover ${Math.floor((100 * checksums.coveredBytes) / sizeBytes)} percent.`];
 }
 
 /** Returns the two largest units: `1 hour 3 minutes`, `1 minute 34 seconds`, `8 seconds`. */

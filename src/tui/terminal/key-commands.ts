@@ -27,7 +27,7 @@ export interface KeyCommand {
 
 const indexesOf = (...appearances: RegionAppearance[]) =>
   appearances.map((appearance) => REGION_APPEARANCES.indexOf(appearance));
-const NOT_IN_SYNC = indexesOf('nosync', 'recovering', 'legOffline', 'mismatch');
+const NOT_IN_SYNC = indexesOf('nosync', 'recovering', 'legOffline', 'mismatch', 'damaged');
 
 const KEY_COMMANDS: readonly KeyCommand[] = [
   on('help', ['?'], 'help', 'show the keys; type to search them', (dashboard) =>
@@ -46,7 +46,7 @@ const KEY_COMMANDS: readonly KeyCommand[] = [
   onPresent('mirrors', ['M'], 'mirrors', 'list the mirrors', (dashboard) =>
     dashboard.showOverlay({ kind: 'mirrors', selected: null, onlyProblems: false }),
   ),
-  onPresent('settings', ['S'], null, 'list the settings of the mirror', (dashboard) => {
+  onPresent('settings', ['S'], 'settings', 'list the settings of the mirror', (dashboard) => {
     void openSettingsMenu(dashboard);
   }),
   onMap('zoom in', ['+', '='], 'zoom', 'show fewer regions, around the cursor', ({ map }) =>
@@ -68,6 +68,9 @@ const KEY_COMMANDS: readonly KeyCommand[] = [
   ),
   onMap('next dirty', ['d'], null, 'go to the next dirty region', (dashboard) =>
     findRegion(dashboard, 1, indexesOf('dirty', 'writing'), 'no region is dirty'),
+  ),
+  onMap('next damage', ['D'], null, 'go to the next damaged or healed region', (dashboard) =>
+    findRegion(dashboard, 1, indexesOf('damaged', 'healed'), 'no region is damaged or healed'),
   ),
   onMap('head', ['H'], null, 'go to the position of recovery', ({ map }) =>
     map.setCursor(map.canvas.head),

@@ -118,9 +118,9 @@ export function legLines(
     .flatMap((leg, index) => {
       const colour = { A: 'green', U: 'white' }[leg.letter as string] ?? 'red';
       const path = escapeTags(truncateStart(leg.path, Math.max(6, width - 30)));
-      const { readErrors, writeErrors, syncErrors, flushErrors } = leg;
-      const errors =
-        (readErrors ?? 0) + (writeErrors ?? 0) + (syncErrors ?? 0) + (flushErrors ?? 0);
+      const { readErrors, writeErrors, syncErrors, flushErrors, checksumErrors } = leg;
+      const counts = [readErrors, writeErrors, syncErrors, flushErrors, checksumErrors];
+      const errors = counts.reduce<number>((sum, count) => sum + (count ?? 0), 0);
       const errorText = errors === 0 ? '' : `  ${formatCount(errors)} errors`;
       return [
         `${leg.primary ? '*' : ' '} ${path}  {${colour}-fg}${leg.state}{/}${errorText}`,

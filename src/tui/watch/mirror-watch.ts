@@ -20,6 +20,7 @@ import type { CounterReading } from '../../control/protocol/region-map.ts';
 import { MirrorError } from '../../errors.ts';
 import { printableValue } from '../../printable.ts';
 import type { EngineEvent } from '../../state/schema/event.ts';
+import { damagedRegions } from './damaged-regions.ts';
 import { countRegions } from './region-counts.ts';
 import type { RegionMapListener } from './region-map-copy.ts';
 import { RegionMap } from './region-map-copy.ts';
@@ -158,6 +159,7 @@ export class MirrorWatch {
     if (this.regionMap === null || !isContinued) {
       this.regionMap = new RegionMap(map.regionCount);
       this.onMap.replaced();
+      this.#markDamage();
     }
     this.#mapVersion = map.version;
     this.regionMap.setOnlineLegs(onlineLegs(this.#next.status), this.onMap);
@@ -213,11 +215,15 @@ export class MirrorWatch {
   #publish(): void {
     if (this.#isFrozen) return;
     this.snapshot = this.#next;
-    if (this.snapshot.connection === 'failed') {
-      this.regionMap?.stop(this.onMap);
-      this.onMap.updated();
-    }
+    this.#markDamage();
+    if (this.snapshot.connection === 'failed') this.regionMap?.stop(this.onMap);
+    this.onMap.updated();
     this.onChange();
+  }
+
+  #markDamage(): void {
+    const { status } = this.snapshot;
+    if (status !== null) this.regionMap?.setDamage(damagedRegions(status), this.onMap);
   }
 
   #reconnect(connection: EngineConnection, error: unknown): void {

@@ -8,13 +8,24 @@
  *   legOffline   out of sync, but recovery cannot copy it while a leg is offline
  *   recovering   includes quiescing
  *   mismatch     in sync, but a check found that its legs differ
+ *   healed       clean or dirty, and blocks with wrong data were rewritten
+ *   damaged      in any state: a leg has wrong data that is not repaired
  */
 import type { MapChanges, ValueRuns } from '../../control/protocol/region-map.ts';
 import { REGION_STATES } from '../../engine/region/region-transitions.ts';
+import type { DamageAppearance } from './damaged-regions.ts';
 
 /** From good to bad. */
 export const REGION_APPEARANCES = [
-  ...['clean', 'dirty', 'writing', 'nosync', 'recovering', 'legOffline', 'mismatch'],
+  'clean',
+  'dirty',
+  'writing',
+  'healed',
+  'nosync',
+  'recovering',
+  'legOffline',
+  'mismatch',
+  'damaged',
 ] as const;
 export type RegionAppearance = (typeof REGION_APPEARANCES)[number];
 
@@ -26,6 +37,8 @@ const OUT_OF_SYNC = indexOf('nosync');
 const RECOVERING = indexOf('recovering');
 const LEG_OFFLINE = indexOf('legOffline');
 const MISMATCH = indexOf('mismatch');
+const HEALED = indexOf('healed');
+const DAMAGED = indexOf('damaged');
 /** Higher states are not in sync either. */
 const NOSYNC_STATE = REGION_STATES.indexOf('nosync');
 const DIRTY_STATE = REGION_STATES.indexOf('dirty');
@@ -62,6 +75,7 @@ export class RegionMap {
   #writesEndedAt = 0;
   /** Bit i for leg i. */
   #onlineLegs = ~0;
+  #damage: ReadonlyMap<number, DamageAppearance> = new Map();
   /** The first map is the initial state, not a change. */
   #hasFirstMap = false;
 
@@ -116,6 +130,16 @@ export class RegionMap {
     listener.changed(0, this.regionCount);
   }
 
+  setDamage(damage: ReadonlyMap<number, DamageAppearance>, listener: RegionMapListener): void {
+    const before = this.#damage;
+    this.#damage = damage;
+    for (const region of [...before.keys(), ...damage.keys()]) {
+      if (before.get(region) === damage.get(region)) continue;
+      this.#updateAppearance(region);
+      listener.changed(region, 1);
+    }
+  }
+
   /** The engine has stopped: nothing is written or copied any more. */
   stop(listener: RegionMapListener): void {
     this.#endWrites(Infinity, listener);
@@ -125,6 +149,11 @@ export class RegionMap {
       this.#updateAppearance(region);
       listener.changed(region, 1);
     }
+  }
+
+  /** As the log records it, whatever the region's appearance is. */
+  isClean(region: number): boolean {
+    return REGION_STATES[this.#states[region] ?? 0] === 'clean';
   }
 
   /** In seconds; null: not since the first map. */
@@ -199,11 +228,15 @@ export class RegionMap {
 
   #appearanceOf(region: number): number {
     const state = this.#states[region] ?? 0;
+    const damage = this.#damage.get(region);
+    if (damage === 'damaged') return DAMAGED;
     if (state > NOSYNC_STATE) return RECOVERING;
     if (state === NOSYNC_STATE) return this.#waitsForLeg(region) ? LEG_OFFLINE : OUT_OF_SYNC;
     if (this.#differing[region] === 1) return MISMATCH;
-    if (state !== DIRTY_STATE) return CLEAN;
-    return (this.#writtenAt[region] ?? 0) > this.#writesEndedAt ? WRITING : DIRTY;
+    const isDirty = state === DIRTY_STATE;
+    if (isDirty && (this.#writtenAt[region] ?? 0) > this.#writesEndedAt) return WRITING;
+    if (damage === 'healed') return HEALED;
+    return isDirty ? DIRTY : CLEAN;
   }
 
   /** As `SyncMap.isRecoverable`: recovery copies from an online leg to an online leg. */

@@ -12,6 +12,7 @@ import type { LegStatus } from '../../../src/control/protocol/mirror-status.ts';
 import { Mirror } from '../../../src/mirror/mirror.ts';
 import * as actions from '../../../src/tui/overlays/mirror-actions.ts';
 import { KIB, makeFile, ScratchMirror } from '../../end-to-end/scratch-mirror.ts';
+import { damage } from '../../end-to-end/summed-mirror.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 
 const SIZE = 512 * KIB;
@@ -133,4 +134,27 @@ test('~/ in a typed path is the home directory', async () => {
   const atHome = new Mirror(mirror.paths, 'm', { ...mirror.surroundings, env });
   const { lines } = await planAction(atHome, actions.createMirror('m', ['~/a', '~/b'], '1M'));
   expect(lines.join('\n')).toContain(path.join(home, 'b'));
+});
+
+test('an outvoted leg is repaired without a source, and its region is explained before and after', async () => {
+  const screen = new Screen();
+  const { shell } = screen;
+  const explain = async () => (await explainRegion(screen.mirror, 1)).join('\n');
+  await shell.do('create', 'm', 'a', 'b', 'c', '--size', '512k', '--region-size', '64k');
+  await shell.activate();
+  damage(path.join(shell.directory, 'a'), 64 * KIB);
+  await shell.run('check', 'm');
+  const damaged = await explain();
+  expect(damaged).toMatch(/wrong data that is not repaired: 1 block \(4 KiB\) on \S+\/a$/m);
+  expect(damaged).toMatch(/^next: +to repair: mirrorctl check m --repair;/m);
+  expect(damaged).not.toContain('read only from');
+  await shell.do('deactivate', 'm');
+  expect(await explain()).toContain('activation, to repair: mirrorctl check m --repair;');
+  await shell.activate();
+
+  expect(await screen.run(actions.repairDamage(await shell.status()))).toContain('is running');
+  await shell.do('wait', 'm', '--until', 'idle');
+  expect(screen.asked).toEqual([]);
+  expect(await explain()).toContain('had wrong data, and were healed');
+  await shell.do('check', 'm');
 });

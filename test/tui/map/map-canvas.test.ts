@@ -60,7 +60,7 @@ const NAMES = new Map(
     return [toHex(rgb), toHex(mark)].map((colour) => [colour, appearance] as const);
   }),
 );
-const LETTERS = '·DWXROM';
+const LETTERS = '·DWHXROM!';
 
 /** Returns the share of the map that each appearance covers. */
 function coveredShares(
@@ -154,6 +154,6 @@ test.each([
 
 test('without colours every state has its own letter', () => {
   const all = REGION_APPEARANCES.map((_, index) => index);
-  const [line = ''] = draw(mapWith(all), { columns: 7, rows: 1, depth: 0 }).lines;
+  const [line = ''] = draw(mapWith(all), { columns: all.length, rows: 1, depth: 0 }).lines;
   expect(new Set(line).size).toBe(REGION_APPEARANCES.length);
 });

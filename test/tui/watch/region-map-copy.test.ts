@@ -107,5 +107,5 @@ test('find wraps around in both directions', () => {
   regionMap.apply(map, 1, { changed: () => {} });
   expect(regionMap.find(5, 1, [NOSYNC])).toBe(3);
   expect(regionMap.find(1, -1, [NOSYNC])).toBe(3);
-  expect(regionMap.find(0, 1, [4])).toBe(null);
+  expect(regionMap.find(0, 1, [REGION_APPEARANCES.indexOf('recovering')])).toBe(null);
 });

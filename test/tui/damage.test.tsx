@@ -1,0 +1,64 @@
+/** Damaged and healed regions, and checksums, on a screen of 80×24. */
+import { expect, test } from 'vitest';
+import type { MirrorStatus } from '../../src/control/protocol/mirror-status.ts';
+import { describeMirror } from '../../src/tui/screen-reader/spoken-text.ts';
+import { legLines } from '../../src/tui/wallboard/wallboard-content.ts';
+import { RUNNING } from '../control/protocol/mirror-status-example.ts';
+import { DashboardOnTerminal } from './dashboard-on-terminal.tsx';
+import { dashboardIn } from './render-dashboard.tsx';
+import { ScriptedDirectory } from './scripted-directory.ts';
+import { ScriptedEngine } from './scripted-engine.ts';
+
+const REGION = RUNNING.regionSizeBytes;
+const REGIONS = 800;
+
+/** Region 2 is healed; two blocks of region 5 are damaged on b.img. */
+const DAMAGED: Partial<MirrorStatus> = {
+  health: 'degraded',
+  sizeBytes: REGIONS * REGION,
+  checksums: {
+    ...{ coveredBytes: 600 * REGION, healedBlocks: 1, outdatedBlocks: 0 },
+    ...{ healingStopped: false, problem: null },
+  },
+  healedRanges: [{ offset: 2 * REGION, length: REGION }],
+  legs: RUNNING.legs.map((leg) => ({
+    ...leg,
+    checksumErrors: 3 * leg.index,
+    damagedRanges: [0, 8192]
+      .map((offset) => ({ offset: 5 * REGION + offset, length: 4096 }))
+      .filter(() => leg.index === 1),
+  })),
+  checkSchedule: { lastCompleteAt: '', ageSeconds: 3e5, everySeconds: null, dueAt: null },
+  attention: { status: 'wrong data that is not repaired', action: 'repair it' },
+};
+
+test('the screen shows damaged and healed regions, errors, coverage and the last check', async () => {
+  const engine = new ScriptedEngine(REGIONS, DAMAGED);
+  const directory = new ScriptedDirectory([engine]);
+  const terminal = new DashboardOnTerminal(engine, 80, 24, { directory });
+  await terminal.until(
+    /^\.\.H\.\.!\.{74}$/m,
+    /H healed 1 +! damaged 1/,
+    /checksums cover 75\.0 %/,
+    /STATE +ERR CKSUM NOSYNC[\s\S]*b\.img +alive +0 +3 +0/,
+    /last check 3 days ago/,
+    /S +settings/,
+  );
+  terminal.press('\t\t\t\tn');
+  await terminal.until(/ 5 damaged /, /damaged:? +8 KiB on b\.img/);
+  terminal.press('D');
+  await terminal.until(/ 2 healed /);
+  terminal.press('a');
+  await terminal.until(/Repair damaged blocks +mirrorctl check m0 --repair --/, /Repair from a/);
+
+  terminal.press('\x1b');
+  engine.status = { ...engine.status, legs: RUNNING.legs };
+  await terminal.until(/^\.\.H\.{77}$/m, /H healed 1 +$/m);
+});
+
+test('the wallboard and a screen reader have the checksum errors of a leg', () => {
+  expect(legLines({ ...RUNNING, ...DAMAGED }, [], 60)).toMatch(/b\.img .* 3 errors/);
+  const spoken = describeMirror(dashboardIn({ status: DAMAGED }).watch.snapshot, 'm0').join(' ');
+  expect(spoken).toContain('with 3 checksum errors');
+  expect(spoken).toContain('Checksums cover 75 percent.');
+});
