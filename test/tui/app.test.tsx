@@ -344,3 +344,16 @@ test('S lists all settings on 80x24, and changes one after a confirmation', asyn
   await app.until(/done: set m0/);
   expect(directory.ran).toEqual(['set m0 on.any=true']);
 });
+
+test('w shows a problem and its advice in full, if the screen cuts them off', async () => {
+  const action = `${'wait a while and '.repeat(6)}look; to give up: mirrorctl recovery skip m0`;
+  const attention = { status: '/data/b.img is slow', action };
+  const { app } = openApp(new ScriptedEngine(100, { attention }));
+  await app.until(/… \(w: more\)/);
+  app.press('w');
+  await app.until(
+    /What is wrong[\s\S]* b\.img is slow[\s\S]* to give up: mirrorctl recovery skip m0/,
+  );
+  app.press('x');
+  await app.until(without('What is wrong'));
+});

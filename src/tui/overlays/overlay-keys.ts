@@ -17,6 +17,9 @@ export function pressInOverlay(dashboard: Dashboard, overlay: Overlay, key: stri
       dashboard.showOverlay(null);
       overlay.choices.find(({ keys }) => keys.includes(key))?.run();
       break;
+    case 'text':
+      dashboard.showOverlay(null);
+      break;
     case 'menu':
       pressInMenu(dashboard, overlay, key);
       break;

@@ -82,6 +82,8 @@ function contentOf(dashboard: Dashboard, overlay: Overlay, size: Size): Content 
       return { title: 'Continue?', lines: questionLines(overlay, size.width) };
     case 'choice':
       return { title: overlay.title, lines: choiceLines(overlay) };
+    case 'text':
+      return { title: overlay.title, lines: textLines(overlay, size.width) };
     case 'menu':
       return { title: overlay.title, lines: menuLines(overlay, size) };
     case 'mirrors':
@@ -198,6 +200,13 @@ function questionLines({ text }: OverlayOf<'question'>, width: number): OverlayL
   return [
     ...wrapLine(text, width, 'plain'),
     { text: 'y: continue   any other key: cancel', style: 'faint' },
+  ];
+}
+
+function textLines({ paragraphs }: OverlayOf<'text'>, width: number): OverlayLine[] {
+  return [
+    ...paragraphs.flatMap((text) => wrapLine(text, width, 'plain')),
+    { text: 'any key: close', style: 'faint' },
   ];
 }
 

@@ -72,6 +72,7 @@ export type Overlay =
       readonly onSuccess: () => void;
     }
   | { readonly kind: 'choice'; readonly title: string; readonly choices: readonly Choice[] }
+  | { readonly kind: 'text'; readonly title: string; readonly paragraphs: readonly string[] }
   /** An action that is being applied asks for confirmation. */
   | { readonly kind: 'question'; readonly text: string; readonly answer: (yes: boolean) => void };
 

@@ -3,6 +3,7 @@
 import { Text } from 'ink';
 import { formatNodes } from '../../control/format-nodes.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import { widthOf } from '../../text-width.ts';
 import type { Dashboard } from '../dashboard.ts';
 import {
   formatElapsed,
@@ -12,6 +13,7 @@ import {
   formatPercent,
   formatRate,
   shortenLegPaths,
+  truncateEnd,
   truncateStart,
 } from '../format-values.ts';
 import type { Meaning } from '../ink-colours.ts';
@@ -108,7 +110,7 @@ function formatMode({ watch, map, settings, eventFilter }: Dashboard): string {
 
 /** Always has two rows, so that the map keeps its place. Without a problem it shows the clients. */
 export function Alert({ dashboard }: { readonly dashboard: Dashboard }) {
-  const { meaning, problem, advice } = alertOf(dashboard);
+  const { meaning, problem, advice } = fitAlert(alertOf(dashboard), dashboard);
   const arrow = dashboard.settings.traits.ascii ? '->' : '→';
   return (
     <>
@@ -133,6 +135,21 @@ interface AlertText {
   readonly meaning: Meaning;
   readonly problem: string;
   readonly advice: string;
+}
+
+const ARROW_WIDTH = 4;
+const KEY_FOR_MORE = ' (w: more)';
+
+/** Names the key that shows the whole text of a problem, if a row is too short for it. */
+function fitAlert(alert: AlertText, dashboard: Dashboard): AlertText {
+  const { meaning, problem, advice } = alert;
+  const { columns } = dashboard.layout;
+  const fits =
+    widthOf(formatAlarmTime(dashboard) + problem) <= columns &&
+    ARROW_WIDTH + widthOf(advice) <= columns;
+  if (fits || meaning === 'faint') return alert;
+  const width = columns - ARROW_WIDTH - KEY_FOR_MORE.length;
+  return { ...alert, advice: `${truncateEnd(advice, width)}${KEY_FOR_MORE}`.trimStart() };
 }
 
 function alertOf(dashboard: Dashboard): AlertText {

@@ -2,6 +2,7 @@
 
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { Dashboard } from '../dashboard.ts';
+import { shortenLegPaths } from '../format-values.ts';
 import { openActionMenu, openThrottleForm } from '../overlays/action-menu.ts';
 import type { MirrorAction } from '../overlays/mirror-actions.ts';
 import { deactivate, pauseOrResumeRecovery } from '../overlays/mirror-actions.ts';
@@ -49,6 +50,7 @@ const KEY_COMMANDS: readonly KeyCommand[] = [
   onPresent('settings', ['S'], 'settings', 'list the settings of the mirror', (dashboard) => {
     void openSettingsMenu(dashboard);
   }),
+  on('problem', ['w'], null, 'show what is wrong and what to do, in full', showProblem),
   onMap('zoom in', ['+', '='], 'zoom', 'show fewer regions, around the cursor', ({ map }) =>
     map.zoom(4),
   ),
@@ -194,6 +196,17 @@ function newFileName({ watch }: Dashboard): string {
 function confirm(dashboard: Dashboard, action: (status: MirrorStatus) => MirrorAction): void {
   const { status } = dashboard.watch.snapshot;
   if (status !== null) dashboard.confirm(action(status));
+}
+
+function showProblem(dashboard: Dashboard): void {
+  const { connectionError, status } = dashboard.watch.snapshot;
+  const problem = connectionError?.message ?? status?.attention.status ?? '';
+  const advice = connectionError?.hint ?? status?.attention.action ?? '';
+  const paragraphs = [problem, ...advice.split('; ')]
+    .filter((text) => text !== '')
+    .map((text) => shortenLegPaths(text, { legs: status?.legs ?? [] }));
+  if (problem === '') dashboard.showMessage('nothing is wrong');
+  else dashboard.showOverlay({ kind: 'text', title: 'What is wrong', paragraphs });
 }
 
 function moveSlider(dashboard: Dashboard, percent: number): void {
