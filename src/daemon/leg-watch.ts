@@ -139,12 +139,13 @@ export class LegWatch {
       const loop = isLocal
         ? this.#users.findUse(device, { offsetBytes, lengthBytes: definition.sizeBytes })
         : (this.#answers.get(device) as LegFinding).loop;
-      const finding = { leadsTo: (targets[index] as PathTarget).leadsTo, loop };
+      const target = targets[index] as PathTarget;
+      const finding = { leadsTo: target.leadsTo, loop };
       const known = this.#known.get(device) ?? new Map<number, LegFinding>();
       const previous = known.get(offsetBytes) ?? NOTHING_FOUND;
       this.#known.set(device, known.set(offsetBytes, finding));
       if (isLocal) this.#protect(device, leg, previous.loop, loop);
-      this.#report({ mirror: definition.name, index, path }, previous, finding);
+      this.#report({ mirror: definition.name, index, path }, previous, target, loop);
       return loop;
     });
     return { targets, loops, shortened: devices.map((device) => this.#shortened.has(device)) };
@@ -166,10 +167,11 @@ export class LegWatch {
   }
 
   /** The engine reports a written leg, when it has taken it offline. */
-  #report(place: LegPlace, previous: LegFinding, { leadsTo, loop }: LegFinding): void {
+  #report(place: LegPlace, previous: LegFinding, target: PathTarget, loop: LoopUse | null): void {
     const { index: leg, path } = place;
+    const { leadsTo } = target;
     if (leadsTo !== 'same' && leadsTo !== previous.leadsTo) {
-      const { cause, action } = targetProblem(place, leadsTo);
+      const { cause, action } = targetProblem(place, target);
       this.#host.report(notice('leg-gone', 'bad', `leg ${path}: ${cause}`, { leg, path, action }));
     }
     if (loop !== null && !loop.hasWritten && loop.path !== previous.loop?.path) {

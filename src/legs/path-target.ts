@@ -17,6 +17,8 @@ export interface PathTarget {
   readonly leadsTo: 'same' | 'other' | 'gone';
   /** The open file has no name any more, so its data is lost when it is closed. */
   readonly isDeleted: boolean;
+  /** The disk itself has disappeared, so the open device does not work either. */
+  readonly isRemoved?: boolean;
 }
 
 const UNCHANGED: PathTarget = { leadsTo: 'same', isDeleted: false };
@@ -77,7 +79,7 @@ function findDiskLoss({ id, storage }: DeviceIdentity): PathTarget | null {
   if (isDeleted) return { leadsTo: 'gone', isDeleted };
   const sectors = readSysfs(`/sys/dev/block/${number}/size`);
   const isRemoved = sectors === null ? existsSync('/sys/dev/block') : sectors === '0';
-  return isRemoved ? { leadsTo: 'gone', isDeleted: false } : null;
+  return isRemoved ? { leadsTo: 'gone', isDeleted: false, isRemoved } : null;
 }
 
 function isSameDevice(one: Stats, other: Stats): boolean {

@@ -1,7 +1,7 @@
 /** An active mirror notices by itself that a leg is gone, or that a loop device covers it. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync, readFileSync, renameSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, renameSync, rmSync, truncateSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
@@ -57,6 +57,42 @@ test('a leg that is renamed, and put back, causes an event each time', async () 
   renameSync(`${leg}.away`, leg);
   await untilEvent(mirror, 'leg-undisturbed');
   expect((await mirror.status()).health).toBe('ok');
+});
+
+test('when all legs are deleted, status warns of the loss and its advice saves the data', async () => {
+  const mirror = await ScratchMirror.create(scratchDirectory(), 1, 'random');
+  const [leg = ''] = mirror.legs;
+  const data = readFileSync(leg);
+  await mirror.activate();
+  rmSync(leg);
+  const { status, action } = (await mirror.status()).attention;
+  expect(status).toContain('the data is lost when the daemon ends');
+  const words = action.split('mirrorctl ')[1]?.replace('NEW', 'new.img').split(' ') ?? [];
+  await mirror.do(...words);
+  await expect.poll(async () => (await mirror.status()).health, WAIT_LIMIT).toBe('ok');
+  await mirror.do('deactivate', 'm');
+  expect(readFileSync(path.join(mirror.directory, 'new.img')).equals(data)).toBe(true);
+});
+
+withLoops('a disk that has disappeared is not called a deleted file that is in use', async () => {
+  const directory = scratchDirectory();
+  const [file = '', image = ''] = ['a', 'b'].map((name) =>
+    makeFile(path.join(directory, name), MIB, 'zero'),
+  );
+  const { device } = cover(image);
+  const mirror = new ScratchMirror(directory, [file, device]);
+  await mirror.do('create', 'm', file, device, '--nosync', '--yes');
+  await mirror.activate();
+  truncateSync(image, 0);
+  execFileSync('losetup', ['--set-capacity', device]);
+  const { status, action } = (await mirror.status()).attention;
+  expect(status).toMatch(new RegExp(`^leg ${device} is gone: its disk was removed; [^;]*$`));
+  expect(action).toContain('connect it again, then: mirrorctl leg clear m 1');
+  truncateSync(image, MIB);
+  execFileSync('losetup', ['--set-capacity', device]);
+  await mirror.do('leg', 'clear', 'm', '1', '--yes');
+  await mirror.inSync();
+  await mirror.do('deactivate', 'm');
 });
 
 testUnless(noLoopDevices ?? noMounts)(

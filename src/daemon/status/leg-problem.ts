@@ -38,20 +38,15 @@ export interface LegPlace {
 interface LegFacts {
   /** Why the leg could not be opened; null: it is open. */
   readonly missing: MirrorError | null;
-  readonly leadsTo: PathTarget['leadsTo'];
+  readonly target: PathTarget | undefined;
   readonly loop: LoopUse | null;
   readonly isShortened: boolean;
   readonly isPrimary: boolean;
   readonly leg: EngineSnapshot['legs'][number];
 }
 
-const TARGET_TEXT = {
-  other: 'has another file or device under its name now',
-  gone: 'was deleted or renamed',
-} as const;
-
 export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
-  const { missing, leadsTo, loop, leg } = facts;
+  const { missing, target, loop, leg } = facts;
   const { mirror, index, path } = place;
   const clear = `mirrorctl leg clear ${mirror} ${index}`;
   const replace = `mirrorctl leg replace ${mirror} ${index} NEW`;
@@ -62,7 +57,7 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
     return { state: 'missing', letter: 'D', cause, action };
   }
   if (leg.writtenBy !== null) return writtenProblem(place, leg.writtenBy, facts.isPrimary);
-  if (leadsTo !== 'same') return targetProblem(place, leadsTo);
+  if (target !== undefined && target.leadsTo !== 'same') return targetProblem(place, target);
   if (facts.isShortened) {
     const cause = 'was shortened on its server, and has lost data';
     return { state: 'missing', letter: 'D', cause, action: replace };
@@ -74,12 +69,26 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
 export const actionIfMoved = (mirror: string): string =>
   `if it has another name or address: mirrorctl leg clear ${mirror} PLACE`;
 
-export function targetProblem({ mirror, index }: LegPlace, leadsTo: 'other' | 'gone'): LegProblem {
-  const action =
-    leadsTo === 'other'
-      ? `to use the new one: mirrorctl leg clear ${mirror} ${index}`
-      : `put it back; to replace it: mirrorctl leg replace ${mirror} ${index} NEW; ${actionIfMoved(mirror)}`;
-  return { state: 'missing', letter: 'D', cause: TARGET_TEXT[leadsTo], usesOld: true, action };
+/** For a leg whose path does not lead to it. */
+export function targetProblem({ mirror, index }: LegPlace, target: PathTarget): LegProblem {
+  const clear = `mirrorctl leg clear ${mirror} ${index}`;
+  const otherwise = `to replace it: mirrorctl leg replace ${mirror} ${index} NEW; ${actionIfMoved(mirror)}`;
+  const lost = { state: 'missing', letter: 'D' } as const;
+  if (target.isRemoved) {
+    const action = `connect it again, then: ${clear}; ${otherwise}`;
+    return { ...lost, cause: 'is gone: its disk was removed', action };
+  }
+  if (target.leadsTo === 'other') {
+    const cause = 'has another file or device under its name now';
+    return { ...lost, cause, usesOld: true, action: `to use the new one: ${clear}` };
+  }
+  const action = `put it back; ${otherwise}`;
+  return { ...lost, cause: 'was deleted or renamed', usesOld: true, action };
+}
+
+/** The data exists only in files that are open, and have no name. */
+export function areAllDeleted(inSync: readonly number[], targets: readonly PathTarget[]): boolean {
+  return inSync.length > 0 && inSync.every((leg) => targets[leg]?.isDeleted === true);
 }
 
 export function loopProblem({ mirror, index }: LegPlace, { text, path }: LoopUse): LegProblem {

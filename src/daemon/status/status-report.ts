@@ -24,7 +24,7 @@ import type { EngineSnapshot } from '../worker/worker-messages.ts';
 import { lostAttention, unreadableAttention } from './bytes-problem.ts';
 import { checksumsOf, damageAttention, healedAttention } from './checksum-status.ts';
 import type { LegProblem } from './leg-problem.ts';
-import { findLegProblem } from './leg-problem.ts';
+import { areAllDeleted, findLegProblem } from './leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
 import type { StoreStatus } from './store-status.ts';
 
@@ -187,10 +187,10 @@ function findProblems(
     if (leg === undefined) return null;
     const place = { mirror: definition.name, index, path };
     const error = missing.get(index) ?? null;
-    const leadsTo = targets[index]?.leadsTo ?? 'same';
+    const target = targets[index];
     const [loop, isPrimary] = [loops[index] ?? null, index === snapshot.primary];
     const isShortened = shortened[index] === true;
-    return findLegProblem(place, { missing: error, leadsTo, loop, isShortened, isPrimary, leg });
+    return findLegProblem(place, { missing: error, target, loop, isShortened, isPrimary, leg });
   });
 }
 
@@ -286,6 +286,7 @@ function findAttention(
   const amount = formatAmount(outOfSync, definition.regionSizeBytes);
   const urgent = storeAttention(input.store) ?? requestAttention(definition, snapshot, amount);
   if (urgent !== null) return urgent;
+  if (areAllDeleted(snapshot.inSync, input.targets)) return deletedAttention(definition, snapshot);
   // A leg that works until its replacement is in sync needs no action.
   const solvable = problems.map((problem, leg) => {
     const isReplaced = definition.legs[leg]?.stage === 'leaving' && !snapshot.legs[leg]?.isOffline;
@@ -309,6 +310,16 @@ function findAttention(
   }
   if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
   return recordAttention(input, snapshot);
+}
+
+/** A deleted file cannot be put back, but it can be copied while it is open. */
+function deletedAttention({ name, legs }: MirrorDefinition, { inSync }: EngineSnapshot): Attention {
+  const status = 'all legs that are in sync were deleted; the data is lost when the daemon ends';
+  const isCopying = inSync.some((leg) => legs[leg]?.stage === 'leaving');
+  const next = isCopying
+    ? `until it is copied: mirrorctl wait ${name} --until in-sync`
+    : `and copy it: mirrorctl leg replace ${name} ${inSync[0]} NEW`;
+  return { status, action: `keep the mirror active ${next}` };
 }
 
 /** What makes requests fail or wait. */
