@@ -1,6 +1,7 @@
 /** What the event `health-changed` says: its text alone is a complete message. */
 import { hostname } from 'node:os';
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import { formatTakeover } from '../../control/protocol/spare-status.ts';
 import { printable } from '../../printable.ts';
 import type { AlertReason, Observation } from '../../state/schema/alert-rule.ts';
 import type { EngineEvent } from '../../state/schema/event.ts';
@@ -46,7 +47,7 @@ function otherProblems(status: MirrorStatus): (readonly [string, string])[] {
 
 /** `losses`: the texts of recent events for which `isLossOfLeg` holds, by the path of the leg. */
 export function conditionOf(status: MirrorStatus, losses: ReadonlyMap<string, string>): Condition {
-  const { health, legs, attention } = status;
+  const { health, legs, attention, takeover } = status;
   if (health === 'ok' && losses.size === 0) {
     return { health, problems: [], healing: [], cause: 'all legs are in sync', action: '' };
   }
@@ -60,6 +61,7 @@ export function conditionOf(status: MirrorStatus, losses: ReadonlyMap<string, st
   const further = [
     ...legs.map(({ path, cause }) => (cause === null ? losses.get(path) : `leg ${path} ${cause}`)),
     ...others.map(([, text]) => text),
+    takeover === null ? '' : `the spare ${formatTakeover(takeover)}`,
   ].filter((text = '') => !attention.status.includes(text));
   return {
     health: health === 'failed' || losses.size === 0 ? health : 'degraded',
