@@ -20,9 +20,11 @@ import type { LegWatch } from './leg-watch.ts';
 import type { Reload } from './reload.ts';
 import type { ActiveSpares } from './spares/active-spares.ts';
 import { refuseAcceptance } from './status/bytes-problem.ts';
+import { areAllDeleted } from './status/leg-problem.ts';
 import { reportRegion } from './status/region-report.ts';
 import { reportStatus } from './status/status-report.ts';
 import type { StoreStatus } from './status/store-status.ts';
+import { TableObserver } from './status/table-observer.ts';
 import type { Tenure } from './tenure.ts';
 import type { Upkeep } from './upkeep.ts';
 import type { WorkerClient } from './worker/worker-client.ts';
@@ -47,6 +49,7 @@ export class RequestHandler {
   readonly #worker: WorkerClient;
   readonly #events: EventLog;
   readonly #reload: Reload;
+  readonly #observer: TableObserver;
 
   constructor(
     mirror: ServedMirror,
@@ -60,15 +63,19 @@ export class RequestHandler {
     this.#worker = worker;
     this.#events = events;
     this.#reload = reload;
+    this.#observer = new TableObserver({
+      table: () => tenure.table,
+      loadedView: () => reload.loadedView,
+      look: () => mirror.legWatch.look(),
+      snapshot: () => worker.run({ command: 'snapshot' }),
+    });
   }
 
   /** `known`: replaces what the store would say. */
   async status(known?: StoreStatus): Promise<MirrorStatus> {
     const store = known ?? (await this.#tenure.readStatus());
-    // Before the snapshot, which then shows what the look has caused.
-    const findings = await this.#mirror.legWatch.look();
-    const snapshot = await this.#worker.run({ command: 'snapshot' });
-    const { table, request, isReadOnly } = this.#tenure;
+    const { table, findings, snapshot } = await this.#observer.observe();
+    const { request, isReadOnly } = this.#tenure;
     const { check } = this.#reload;
     // A deactivation also pauses recovery, but then no command should resume it.
     const paused = snapshot.recovery.paused && !this.#mirror.isStopping;
@@ -206,7 +213,7 @@ export class RequestHandler {
     }
     const { inSync } = await this.#worker.run({ command: 'snapshot' });
     const { targets } = await this.#mirror.legWatch.look();
-    if (inSync.length === 0 || inSync.some((leg) => targets[leg]?.isDeleted !== true)) return;
+    if (!areAllDeleted(inSync, targets)) return;
     const message = `the legs of ${name} that are in sync were deleted; their data would be lost`;
     const hint = `copy it first: nbdcopy ${quoted(this.#mirror.exports[0] ?? '')} FILE; to delete it, add --yes`;
     throw new MirrorError('CONFIRMATION_NEEDED', message, { mirror: name }, hint);

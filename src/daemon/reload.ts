@@ -30,6 +30,8 @@ export class Reload {
   /** Of the current table. */
   check: ActiveCheck;
   map: MapReader;
+  /** Of the table that the engine has loaded; the tenure gets the next one earlier. */
+  loadedView: Tenure['table']['view'];
   readonly #parts: ReloadParts;
   /** Devices of previous tables that operations still use, by their descriptors. */
   readonly #retired = new Map<number, { device: OpenDevice; unused: () => Promise<void> }>();
@@ -38,6 +40,7 @@ export class Reload {
   constructor(parts: ReloadParts) {
     this.#parts = parts;
     const { plan, table } = parts.tenure;
+    this.loadedView = table.view;
     this.check = this.#createCheck(plan.copyRegions === plan.geometry.regionCount);
     this.map = new MapReader(table.view, table.definition.legs.length);
   }
@@ -56,6 +59,7 @@ export class Reload {
     this.check.close();
     this.check = this.#createCheck(load.known.includes(null));
     const resumed = await worker.load(load);
+    this.loadedView = tenure.table.view;
     await loaded(resumed);
     const { view, definition } = tenure.table;
     this.map = this.map.continueWith(view, definition.legs.length);

@@ -11,6 +11,7 @@ import path from 'node:path';
 import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { Inbox } from './alerted-mirror.ts';
 import { MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 async function withSpare() {
@@ -67,6 +68,30 @@ test('the time for which a leg has been out is kept over a deactivation', async 
   await mirror.activate();
   await expect.poll(async () => (await mirror.status()).health, WAIT_LIMIT).toBe('ok');
   expect((await mirror.status()).legs[1].path).toBe(at('s.img'));
+});
+
+test('the alert announces the spare, which never shows the problem of the leg that it replaces', async () => {
+  const { mirror, at } = await withSpare();
+  await mirror.activate();
+  await mirror.inSync();
+  const inbox = new Inbox(mirror);
+  await mirror.do('set', 'm', `on.health-changed=${inbox.command}`);
+  await mirror.do('deactivate', 'm');
+  rmSync(mirror.legs[1]);
+  await mirror.activate();
+  const alerts = () => inbox.lines.join('\n');
+  await expect.poll(alerts, WAIT_LIMIT).toContain('does not exist');
+  expect(alerts()).toMatch(/; the spare replaces leg 1 in 0:\d\d:\d\d, unless it returns/);
+  await mirror.do('set', 'm', 'spare-after=0s');
+  const firstSight = async (): Promise<string | null> => {
+    for (;;) {
+      const spare = (await mirror.status()).legs.find((leg) => leg.path === at('s.img'));
+      if (spare !== undefined) return spare.cause;
+    }
+  };
+  expect(new Set(await Promise.all(Array.from({ length: 8 }, firstSight)))).toEqual(
+    new Set([null]),
+  );
 });
 
 test('a spare is neither given twice nor used by another mirror', async () => {
