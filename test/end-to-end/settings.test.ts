@@ -1,5 +1,5 @@
 /** Stored settings, as daemons use them. */
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import type { SettingState } from '../../src/state/schema/settings/setting-report.ts';
@@ -42,6 +42,26 @@ test('an activation uses the settings, flags override them once, and set changes
   expect(await mirror.do('set', 'm')).not.toContain('restart');
   expect((await mirror.status()).io.backendReason).not.toContain('bypassing');
   expect(statSync(path.join(mirror.stateDir, 'run/m.nbd')).mode & 0o777).toBe(0o666);
+});
+
+test('a setting or spare that cannot act says so', async () => {
+  const mirror = await ScratchMirror.create(scratchDirectory(), 1, 'zero');
+  const keys = path.join(mirror.directory, 'keys');
+  writeFileSync(keys, `user:${'ab'.repeat(32)}\n`, { mode: 0o600 });
+  const warning = async (...words: string[]) => (await mirror.run('set', 'm', ...words)).stderr;
+  expect(await warning('check-every=7d')).toBe(
+    'm: check-every=7d has no effect: a mirror with one leg is not checked',
+  );
+  await mirror.do('leg', 'add', 'm', 'two.img');
+  expect(await warning('check-every=7d')).toBe('');
+  expect(await warning('read-only=on', 'spare-after=1m', '-n')).toContain('1m has no effect');
+  expect(await warning(`tls-psk=${keys}`, '-n')).toContain('only TCP');
+  const tcp = 'listen=tcp:127.0.0.1:10809';
+  expect(await warning(tcp, 'socket-mode=666', '-n')).toContain('no unix socket');
+  const add = ['leg', 'add', 'm', 's.img', '--spare', '-n'];
+  expect(await mirror.do(...add)).toContain('a leg that has been out for 10m');
+  await mirror.do('set', 'm', 'spare-after=off');
+  expect(await mirror.do(...add)).toContain('replaces no leg while spare-after is off');
 });
 
 test('hold-on-failure is switched while a client is connected, and off releases its write', async () => {

@@ -5,6 +5,7 @@
 
 import { isNbdUri } from '../../nbd/protocol/nbd-uri.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import type { SettingState } from '../../state/schema/settings/setting-report.ts';
 import { textOf } from '../../state/schema/settings/setting-report.ts';
 import type { SettingPair } from '../../state/schema/settings/setting-rules.ts';
 import type { Environment } from '../environment.ts';
@@ -59,12 +60,31 @@ export function warnWithoutEffect(
   }
 }
 
-/** The same for the settings that have such flags, as sentences. */
+/** The rules for settings that other settings, or a single leg, leave without effect. */
+function rulesBeside(settings: readonly SettingState[], { legs }: MirrorDefinition): Rule[] {
+  const values = new Map(settings.map(({ key, value }) => [key, value]));
+  const listens = (values.get('listen') ?? '').split(',');
+  const tcp = listens.filter((address) => address.startsWith('tcp:'));
+  const isReadOnly = values.get('read-only') === 'on';
+  const isAlone = legs.length === 1 && values.get('checksums') !== 'on';
+  const rules: (readonly [boolean, readonly string[], string])[] = [
+    [isReadOnly, ['check-every'], 'a read-only mirror is not checked'],
+    [isReadOnly, ['spare-after'], 'no spare takes over in a read-only mirror'],
+    [isAlone, ['check-every'], 'a mirror with one leg is not checked'],
+    [tcp.length === 0, ['tls-psk', 'tls-certificates'], 'only TCP is encrypted; see listen'],
+    [tcp.length === listens.length, ['socket-group', 'socket-mode'], 'listen has no unix socket'],
+  ];
+  return rules.filter(([applies]) => applies).map(([, keys, why]) => [keys, 'any', why]);
+}
+
+/** The same for settings, as sentences. `settings`: all of them, after the change. */
 export function findSettingsWithoutEffect(
   pairs: readonly SettingPair[],
+  settings: readonly SettingState[],
   definition: MirrorDefinition,
 ): string[] {
-  const rules = applying([...RULES.create, ...RULES.activate], definition);
+  const all = [...RULES.create, ...RULES.activate, ...rulesBeside(settings, definition)];
+  const rules = applying(all, definition);
   const chosen = pairs.filter(([key, text]) => text !== '' && text !== textOf([], key));
   return chosen.flatMap(([key, text]) => {
     const found = rules.find(([flag]) => {

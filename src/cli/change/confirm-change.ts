@@ -7,7 +7,7 @@
 
 import type { ChangePlan, PlannedLeg } from '../../control/protocol/change-plan.ts';
 import type { ExitCode } from '../../errors.ts';
-import { EXIT, MirrorError } from '../../errors.ts';
+import { attempt, EXIT, MirrorError } from '../../errors.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import type { PlannedLegChange } from '../../mirror/new-leg.ts';
 import { printable } from '../../printable.ts';
@@ -15,6 +15,8 @@ import { formatBytes, formatDuration, formatRegions } from '../../sizes.ts';
 import type { MirrorChange } from '../../state/schema/change-rules.ts';
 import { findLegIndex } from '../../state/schema/change-rules.ts';
 import type { NamedChange } from '../../state/schema/named-change.ts';
+import { textOf } from '../../state/schema/settings/setting-report.ts';
+import { readStoredSettings } from '../../state/settings-file.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
 import { confirmLoss } from '../environment.ts';
@@ -37,7 +39,8 @@ export async function changeMirror(
     for (const line of planned.missingProtection) {
       environment.printError(`${planned.definition.name}: ${printable(line)}\n`);
     }
-    const outcome = { ...planned, plan: dryRun ? planned.plan : await planned.apply(), dryRun };
+    const plan = dryRun ? planned.plan : await planned.apply();
+    const outcome = { ...planned, plan, dryRun, spareAfter: readSpareAfter(mirror, planned) };
     const [document, lines] = [documentOf(outcome), formatChange(outcome)];
     if (dryRun || outcome.plan.sizeBytes <= planned.definition.sizeBytes) {
       printAnswer(environment, flags, document, lines);
@@ -80,6 +83,17 @@ function isSwitch({ change }: MirrorChange): boolean {
 
 interface Outcome extends PlannedLegChange {
   readonly dryRun: boolean;
+  /** The setting `spare-after`, if it is known. */
+  readonly spareAfter?: string | null;
+}
+
+function readSpareAfter(
+  { paths }: Mirror,
+  { definition, change }: PlannedLegChange,
+): string | null {
+  if (change.change !== 'addSpare') return null;
+  const stored = attempt(() => readStoredSettings(paths, definition));
+  return stored.ok ? textOf(stored.value, 'spare-after') : null;
 }
 
 function documentOf({ definition, change, plan, seconds, isActive, dryRun }: Outcome) {
@@ -147,10 +161,12 @@ function formatResult(outcome: Outcome): string {
     : `changed; the next activation copies: mirrorctl activate ${name}`;
 }
 
-function formatSpareChange({ change, makes }: Outcome): string {
+function formatSpareChange({ change, makes, spareAfter }: Outcome): string {
   if (change.change === 'removeSpare') return 'removed';
   const done = makes.length === 0 ? 'added' : 'created and added';
-  return `${done}; it replaces a leg that is out for the time of the setting spare-after`;
+  if (spareAfter === 'off') return `${done}, but replaces no leg while spare-after is off`;
+  const time = spareAfter ? `${spareAfter} (spare-after)` : 'the time of the setting spare-after';
+  return `${done}; it replaces a leg that has been out for ${time}`;
 }
 
 function formatMove(

@@ -74,7 +74,7 @@ export const command: Command = {
     }
     const shows = pairs.length === 0 && !resets;
     const report = await (shows ? mirror.settings() : mirror.set({ pairs, resets, dryRun }));
-    const unused = findSettingsWithoutEffect(pairs, readDefinition(paths, name));
+    const unused = findSettingsWithoutEffect(pairs, report.settings, readDefinition(paths, name));
     const warnings = [...unused, ...report.warnings];
     for (const warning of warnings) environment.printError(`${name}: ${printable(warning)}\n`);
     const lines = shows ? formatSettings(report) : formatSettingChanges(name, report, dryRun);
