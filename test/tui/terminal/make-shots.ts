@@ -11,6 +11,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { Resvg } from '@resvg/resvg-js';
 import { execa } from 'execa';
+import { flipBits } from '../../../src/cli/demo/damage-leg.ts';
 import { DARK_FRAME, screenSvg } from '../../../src/tui/export/screen-svg.ts';
 import { terminalGrid } from './memory-terminal.ts';
 import type { PtyOptions } from './pty-screen.ts';
@@ -107,6 +108,22 @@ const WITHOUT_CLIENTS: Session = {
   shots: [{ name: 'confirm', keys: 'a\r', wanted: /leg clear db 1[\s\S]*would be/ }],
 };
 
+const AFTER_DAMAGE: Session = {
+  args: ['tui', 'photos'],
+  columns: 130,
+  rows: 40,
+  shots: [{ name: 'damaged', keys: 'n', wanted: /healed \d[\s\S]*damaged: / }],
+};
+
+/** Damages one leg in some blocks and both in another, and lets a check find them. */
+async function damageAndCheck(name: string): Promise<void> {
+  const legOf = (leg: string): string => path.join(LEG_DIRECTORY, `${name}-${leg}.img`);
+  const offsets = [20, 21, 22, 97, 180, 181, 230, 150].map((mebibytes) => mebibytes * 2 ** 20);
+  flipBits(legOf('a'), offsets);
+  flipBits(legOf('b'), [150 * 2 ** 20 + 1]);
+  await execa(MIRRORCTL, ['check', name], { reject: false });
+}
+
 async function takePictures(target: string): Promise<void> {
   const mirrorctl = (...args: string[]) => execa(MIRRORCTL, args);
   const create = (name: string, size: string, ...more: string[]) => {
@@ -131,6 +148,11 @@ async function takePictures(target: string): Promise<void> {
     load.isStopped = true;
     await Promise.all(busy);
     await runSession(WITHOUT_CLIENTS, target);
+    await create('photos', '256M', '--region-size', '128k', '--checksums');
+    await mirrorctl('activate', 'photos', '--detach');
+    active.push('photos');
+    await damageAndCheck('photos');
+    await runSession(AFTER_DAMAGE, target);
   } finally {
     load.isStopped = true;
     for (const name of active) await mirrorctl('deactivate', name);
