@@ -14,8 +14,8 @@ import {
   formatBlocks,
   formatDamage,
   groupDamage,
-  isRepairable,
 } from '../daemon/status/damage-problem.ts';
+import { isRepairable } from '../engine/checksums/judge-blocks.ts';
 import type { RegionState } from '../engine/region/region-transitions.ts';
 import { formatDuration, formatRegions } from '../sizes.ts';
 import type { CheckReport, Damage } from '../state/schema/check-report.ts';

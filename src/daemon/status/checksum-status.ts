@@ -1,6 +1,7 @@
 /** What the status of an active mirror says about its checksums and damaged blocks. */
 
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import { isRepairable } from '../../engine/checksums/judge-blocks.ts';
 import type { MirrorError } from '../../errors.ts';
 import { formatCount } from '../../sizes.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -9,7 +10,6 @@ import {
   actionForDamage,
   formatBlocks,
   healingStoppedAttention,
-  isRepairable,
   sumsFailedAttention,
 } from './damage-problem.ts';
 import type { StoreStatus } from './store-status.ts';

@@ -1,6 +1,6 @@
 /** Words damaged blocks (engine/checksums/judge-blocks.ts), and what to do about them. */
 import type { ByteRanges } from '../../byte-ranges.ts';
-import { bytesIn, commonBytes, joinRanges } from '../../byte-ranges.ts';
+import { bytesIn, joinRanges } from '../../byte-ranges.ts';
 import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { HEALED_BLOCKS_MAX } from '../../engine/checksums/known-damage.ts';
 import { formatBytes, formatCount } from '../../sizes.ts';
@@ -48,14 +48,6 @@ export function formatDamage(group: DamageGroup, names: readonly string[]): stri
     return `${blocks} ${was} ${state} and ${is} repaired from ${right?.[0] ?? 'another leg'}`;
   if (others === '') return `${blocks} ${is} ${state}, and no leg has the right data`;
   return `${blocks} ${is} ${state}, and read from ${others}`;
-}
-
-/** True if some damaged bytes are not damaged on every leg. `byLeg`: the damage of each leg. */
-export function isRepairable(byLeg: readonly ByteRanges[]): boolean {
-  const damaged = joinRanges(byLeg.flat());
-  return (
-    bytesIn(byLeg.reduce((common, one) => commonBytes(common, one), damaged)) < bytesIn(damaged)
-  );
 }
 
 export function actionForDamage(name: string, hasRightLeg: boolean): string {

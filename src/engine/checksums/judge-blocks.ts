@@ -15,7 +15,7 @@
  * Legs count as equal only if their bytes are: a CRC detects accidents, and proves nothing.
  */
 import type { ByteRange, ByteRanges } from '../../byte-ranges.ts';
-import { endOf, joinRanges } from '../../byte-ranges.ts';
+import { bytesIn, commonBytes, endOf, joinRanges } from '../../byte-ranges.ts';
 import type { Damage, DamageBasis } from '../../state/schema/check-report.ts';
 import type { Sum, Sums } from '../../sums.ts';
 import { UNKNOWN_SUM, ZERO_SUM } from '../../sums.ts';
@@ -102,6 +102,14 @@ function* doubtfulBlocks({ range, blockBytes, expected, survey, legs }: Evidence
     else if (expected !== null && expected[block] !== sum)
       yield { block, versions: [{ legs, sum }] };
   }
+}
+
+/** True if some damaged bytes are not damaged on every leg. `byLeg`: the damage of each leg. */
+export function isRepairable(byLeg: readonly ByteRanges[]): boolean {
+  const damaged = joinRanges(byLeg.flat());
+  return (
+    bytesIn(byLeg.reduce((common, one) => commonBytes(common, one), damaged)) < bytesIn(damaged)
+  );
 }
 
 export function describeFinding(finding: Finding, repaired: boolean): Damage {
