@@ -37,6 +37,7 @@ function newCheck(
     definition,
     options: { first: 0, end: REGIONS, repairFrom: null, throttle: null, anew: false },
     legs: [legIndex(0), legIndex(1)],
+    evidence: { sums: null, lost: [], complete: [legIndex(0), legIndex(1)] },
     isSkipped: () => false,
     now: () => {
       ms += 1;
