@@ -148,10 +148,15 @@ export class MirrorCheck {
     const compared = legs.flatMap((leg, index) => (lost.includes(leg) ? [] : [legIndex(index)]));
     const facts = await (await this.#mirror.store()).read();
     const records = facts.stateFile.ok ? facts.stateFile.value : null;
+    const foreign = facts.plan.ok
+      ? [...facts.plan.value.blank, ...facts.plan.value.overwritten]
+      : [];
     const evidence = {
       sums: openInactiveSums(paths, facts),
       lost: records?.lost ?? NO_BYTES,
-      complete: compared.filter((leg) => (records?.legs[leg]?.missesSince ?? null) === null),
+      complete: compared.filter(
+        (leg) => !foreign.includes(leg) && (records?.legs[leg]?.missesSince ?? null) === null,
+      ),
     };
     const report = await checkOffline({
       paths,

@@ -12,9 +12,9 @@ import {
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
+import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import type { ScratchMirror } from './scratch-mirror.ts';
-import { KIB, MIB } from './scratch-mirror.ts';
+import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 import { BLOCK, damage, IO_ERROR, SIZE, summedMirror } from './summed-mirror.ts';
 
 const covered = async (mirror: ScratchMirror) => (await mirror.status()).checksums?.coveredBytes;
@@ -224,4 +224,14 @@ test('a file of checksums that is damaged, lost or unusable costs only the prote
   mkdirSync(sumsFile);
   expect(data.equals(await (await mirror.serve()).read(0, SIZE))).toBe(true);
   expect((await mirror.status()).health).toBe('degraded');
+});
+
+test('legs that never had the data do not outvote the source', async () => {
+  const directory = scratchDirectory();
+  const source = makeFile(path.join(directory, '0.img'), MIB, 'random');
+  const mirror = new ScratchMirror(directory, [source]);
+  await mirror.do('create', 'm', source, '1.img', '2.img', '--log', 'core', '--yes');
+  const { stdout, stderr } = await mirror.run('check', 'm');
+  expect(stdout + stderr).toContain('the legs differ');
+  expect(stdout + stderr).not.toContain('outvoted');
 });
