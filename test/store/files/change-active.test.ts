@@ -13,6 +13,7 @@ import type { StateFile } from '../../../src/state/schema/recorded-state.ts';
 import { readStateFile } from '../../../src/state/state-file.ts';
 import { openDevices } from '../../../src/storage/open/open-device.ts';
 import { ActiveChanges } from '../../../src/store/files/change-active.ts';
+import { KeptSums } from '../../../src/store/files/kept-sums.ts';
 import { StateAndLabels } from '../../../src/store/files/state-and-labels.ts';
 import { byteCount, legIndex, regionCount } from '../../../src/units.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
@@ -80,7 +81,8 @@ test.each([
   const primary = legIndex(0);
   const stateFile = stateFileOf(definition, { open: true });
   const table = { definition, devices, missing: new Map(), view };
-  const files = new StateAndLabels(paths, false, table, stateFile);
+  const sums = new KeptSums(paths, definition.name, false, () => false);
+  const files = new StateAndLabels(paths, false, table, stateFile, sums);
   const isTrusted = () => {
     const found = readStateFile(paths, definition);
     return found.ok && found.value?.logTrusted;
