@@ -315,10 +315,11 @@ function findAttention(
 /** A deleted file cannot be put back, but it can be copied while it is open. */
 function deletedAttention({ name, legs }: MirrorDefinition, { inSync }: EngineSnapshot): Attention {
   const status = 'all legs that are in sync were deleted; the data is lost when the daemon ends';
+  const [index] = inSync;
   const isCopying = inSync.some((leg) => legs[leg]?.stage === 'leaving');
   const next = isCopying
     ? `until it is copied: mirrorctl wait ${name} --until in-sync`
-    : `and copy it: mirrorctl leg replace ${name} ${inSync[0]} NEW`;
+    : `and copy it: mirrorctl leg replace ${name} ${index} NEW`;
   return { status, action: `keep the mirror active ${next}` };
 }
 
