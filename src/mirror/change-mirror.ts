@@ -1,7 +1,9 @@
 /** Prepares a change of a mirror's legs or size, and adds what it would overwrite and take. */
 
 import fs from 'node:fs';
+import { joinRanges } from '../byte-ranges.ts';
 import type { ChangePlan } from '../control/protocol/change-plan.ts';
+import { formatBlocks } from '../daemon/status/damage-problem.ts';
 import type { ContentLoss } from '../legs/examine-legs.ts';
 import {
   explainDivergence,
@@ -18,7 +20,10 @@ import {
 } from '../legs/missing-protection.ts';
 import { refuseUnfitServers } from '../legs/remote/unfit-servers.ts';
 import { formatRegions } from '../sizes.ts';
+import { readCheckFile } from '../state/check-file.ts';
 import type { MirrorChange } from '../state/schema/change-rules.ts';
+import { findLegIndex } from '../state/schema/change-rules.ts';
+import { unrepairedIn } from '../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { NamedChange } from '../state/schema/named-change.ts';
 import { settleSettings } from '../state/settings-file.ts';
@@ -67,10 +72,11 @@ export async function prepareChange(
       change.change === 'setPrimary'
         ? await withMismatches(mirror, plan)
         : withVerdict(resolved, plan);
+    const loss = joinLosses(findOnlyRightCopy(mirror, definition, change), plan.loss ?? formatLosses(losses));
     return {
       definition,
       change,
-      plan: { ...plan, reason, loss: plan.loss ?? formatLosses(losses) },
+      plan: { ...plan, reason, loss },
       missingProtection: await findUnprotected(definition, change),
       isActive,
       seconds: longer(estimateSeconds(plan.sourcePath, plan.copyBytes), throttledSeconds),
@@ -99,6 +105,22 @@ async function findUnprotected(
   if (change.change !== 'resize') return [];
   const outgrown = await findOutgrownSpares(definition, change.sizeBytes);
   return [...(await findLostProtection(legs, sizeBytes, change.sizeBytes)), ...outgrown];
+}
+
+/** The other legs count as in sync, also where they are damaged or outvoted. */
+function findOnlyRightCopy(
+  { paths }: MirrorAccess,
+  definition: MirrorDefinition,
+  change: MirrorChange,
+): string | null {
+  if (change.change !== 'removeLeg') return null;
+  const leg = findLegIndex(definition, change.leg);
+  const only = unrepairedIn(readCheckFile(paths, definition).report).filter(
+    ({ rightLegs }) => rightLegs.length === 1 && rightLegs[0] === leg,
+  );
+  if (only.length === 0) return null;
+  const found = `at the last check, only ${change.leg.path} had the right data of ${formatBlocks(joinRanges(only))}`;
+  return `${found}; to keep it, run first: mirrorctl check ${definition.name} --repair`;
 }
 
 /** Regions in which the legs differ count as in sync, but another primary has other data there. */
