@@ -189,7 +189,11 @@ class ActiveMirror {
       refuseExposed: (leg) => this.legWatch.refuseExposed(leg),
       reattachLog: () => this.#reattachLog(),
       drain: () => this.#reload.drain(),
-      reload: (load, loaded) => this.#reload.load(load, loaded),
+      reload: async (load, loaded) => {
+        const resumed = await this.#reload.load(load, loaded);
+        await this.#recordHealing();
+        return resumed;
+      },
       closeWhenUnused: (device, unused) => this.#reload.closeWhenUnused(device, unused),
       answer: (request) => this.serving.then(() => this.answer(request)),
       recordEvents: (events) => {
@@ -269,7 +273,15 @@ class ActiveMirror {
       const notices = this.#damageEvents.noticesOf(event, this.definition, performance.now());
       for (const one of notices) this.#report(one);
     }
+    if (event.event === 'healingStopped') this.#tenure.recordHealing(true);
+    if (event.event === 'checkFinished') this.#failOn(this.#recordHealing());
     this.#history?.handleEvent(event);
+  }
+
+  /** A check, or the removal of a leg, may have let healing continue. */
+  async #recordHealing(): Promise<void> {
+    const snapshot = await this.#worker.run({ command: 'snapshot' }).catch(expected);
+    if (!(snapshot instanceof MirrorError)) this.#tenure.recordHealing(snapshot.damage.healingStopped);
   }
 
   async #handleServing(uris: readonly string[]): Promise<void> {

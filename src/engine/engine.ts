@@ -302,6 +302,9 @@ export class Engine {
       case 'rememberDamage':
         this.state.damage.remember(request.damage);
         break;
+      case 'stopHealing':
+        this.state.damage.stopHealing();
+        break;
       case 'acceptLoss':
         this.repair.replaceUnreadable(this.state.badBytes.accept(request.ranges));
         this.recovery.retryFailed();

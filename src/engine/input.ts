@@ -138,6 +138,8 @@ export type AdminRequest =
   | { readonly kind: 'stopCheck' }
   /** What the report of an earlier check lists as not repaired. */
   | { readonly kind: 'rememberDamage'; readonly damage: readonly Damage[] }
+  /** Healing had stopped when the previous activation ended. */
+  | { readonly kind: 'stopHealing' }
   /** The administrator gives up these bytes, as far as no leg can read them. */
   | { readonly kind: 'acceptLoss'; readonly ranges: ByteRanges }
   /** The administrator knows that the leg failed: writes are no longer blocked because of it. */

@@ -16,7 +16,7 @@
  */
 
 import type { ByteRange, ByteRanges } from '../byte-ranges.ts';
-import { NO_BYTES, unitsOf } from '../byte-ranges.ts';
+import { commonBytes, joinRanges, NO_BYTES, unitsOf } from '../byte-ranges.ts';
 import type { DirtyLog, LogEpoch, RegionNews } from '../dirty-log/dirty-log.ts';
 import type { RegionGeometry } from '../region-geometry.ts';
 import type { LogFailurePolicy, ReadPolicy } from '../state/schema/definition.ts';
@@ -167,6 +167,7 @@ export class MirrorState {
     this.hasUnreportedLoss = before.hasUnreportedLoss;
     this.badBytes.continueFrom(before.badBytes, this.geometry.sizeBytes);
     this.damage.continueFrom(before.damage, known, this.geometry.sizeBytes);
+    if (before.sums !== null && this.sums === null) this.#forgetFailedSums();
     for (const [leg, old] of known.entries()) {
       if (old === null) continue;
       if (has(before.undecidedLegs, old)) this.#awaitDecision(leg as LegIndex);
@@ -231,6 +232,17 @@ export class MirrorState {
     const isNeeded = !hasSeveral(syncMap.inSyncLegs(region)) && syncMap.usableLegs(region) !== 0;
     if (reserves === NO_LEGS || !isNeeded) return NO_LEGS;
     return without(intersection(reserves, syncMap.onlineLegs), legs.legsWithCacheLossSince(0));
+  }
+
+  /** Without checksums all blocks can be read. Reads still avoid damage where another leg is right. */
+  #forgetFailedSums(): void {
+    const { damage, badBytes, syncMap } = this;
+    const damaged = joinRanges(legsOf(syncMap.allLegs).flatMap((leg) => damage.rangesOf(leg)));
+    for (const range of commonBytes(badBytes.unreadable, damaged)) {
+      badBytes.forgetUnreadable(range);
+      damage.remove(range, syncMap.allLegs);
+    }
+    damage.resumeHealing();
   }
 
   /** The checksums of whole blocks, which are loaded; null without any. Lost bytes have none. */

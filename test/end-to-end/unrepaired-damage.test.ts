@@ -59,3 +59,42 @@ slowTest('status advises a repair by the vote while the mirror is inactive', asy
   expect(action).toContain('to repair: mirrorctl check m --repair;');
   expect(status).toContain(`1 block (4 KiB) is outvoted on ${legs[0]}`);
 });
+
+slowTest('removing the only leg that has a block right asks first', async () => {
+  const { mirror, legs } = await summedMirror(3);
+  for (const leg of legs.slice(0, 2)) damage(leg, 0, new Uint8Array(16));
+  await mirror.run('check', 'm');
+  const { stderr } = await mirror.run('leg', 'remove', 'm', '2');
+  expect(stderr).toContain(`only ${legs[2]} had the right data of 1 block (4 KiB)`);
+  expect(stderr).toContain('to confirm, add --yes');
+  await mirror.do('leg', 'remove', 'm', '1');
+});
+
+slowTest('a block that has failed its checksum is no problem after checksums=off', async () => {
+  const { mirror, client, legs } = await summedMirror(1);
+  damage(legs[0], 0);
+  await expect(client.read(0, BLOCK)).rejects.toThrow(IO_ERROR);
+  await mirror.do('set', 'm', 'checksums=off');
+  expect(await mirror.status()).toMatchObject({ health: 'ok', unreadableRanges: [] });
+});
+
+slowTest('healing stays stopped after a restart, and after a check of other regions', async () => {
+  const { mirror, client, legs } = await summedMirror(2, ['--checksums', '--size', '12M']);
+  const change = randomBytes(10 * MIB);
+  damage(legs[0], 0, change);
+  const isStopped = async () => (await mirror.status()).checksums?.healingStopped;
+  await client.read(0, 9 * MIB);
+  await expect.poll(isStopped, WAIT_LIMIT).toBe(true);
+  await mirror.do('deactivate', 'm', '--yes');
+  await mirror.serve();
+  await mirror.do('check', 'm', '--regions', '23');
+  await mirror.run('check', 'm');
+  const end = [9 * MIB, 10 * MIB];
+  expect(change.subarray(...end).equals(readFileSync(legs[0]).subarray(...end))).toBe(true);
+
+  await mirror.run('check', 'm', '--repair', '--from', '0', '--yes');
+  await mirror.inSync();
+  await mirror.do('deactivate', 'm', '--yes');
+  await mirror.serve();
+  expect([await isStopped(), (await mirror.status()).health]).toEqual([false, 'ok']);
+});

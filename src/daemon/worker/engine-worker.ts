@@ -121,6 +121,7 @@ class EngineWorker {
     this.#legs.setMissing(start.missing);
     const { throttle } = start;
     if (throttle !== null) this.#table.runner.feed({ kind: 'throttleRecovery', throttle });
+    if (start.sums?.isHealingStopped) this.#table.runner.feed({ kind: 'stopHealing' });
     this.#export = new SuspendableExport(this.#table.runner);
     const countConnections = (count: number) => setConnections(this.#table.keeper.view, count);
     const exports = gateClients(this.#export, start.gate);

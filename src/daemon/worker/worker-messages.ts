@@ -54,6 +54,7 @@ export interface SumsStart {
   readonly device: OpenDevice;
   readonly layout: SumLayout;
   readonly words: Int32Array;
+  readonly isHealingStopped: boolean;
 }
 
 export interface EngineStart extends ActivationStart {

@@ -128,6 +128,14 @@ export class KnownDamage {
     }
   }
 
+  resumeHealing(): void {
+    for (const damage of this.#legs) damage.recent = 0;
+  }
+
+  stopHealing(): void {
+    for (const damage of this.#legs) damage.recent = HEALED_BLOCKS_MAX + 1;
+  }
+
   /** `range` is right on these legs. */
   remove(range: ByteRange, legs: LegMask): void {
     if (this.#isEmpty || range.length === 0) return;

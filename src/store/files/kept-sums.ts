@@ -39,6 +39,7 @@ export class KeptSums {
   /** The sums that the activation keeps, until `open`. */
   #resumed: SumDirectory | null = null;
   #start: SumsStart | null = null;
+  #isHealingStopped = false;
   #inUse: { readonly header: SumsHeader; readonly device: OpenDevice } | null = null;
   /** An operation that was given up may still use the descriptor of an earlier table. */
   readonly #devices: OpenDevice[] = [];
@@ -61,6 +62,8 @@ export class KeptSums {
     this.#try(() => {
       const stored = readSums(this.#paths, this.#name);
       const resumed = typeof stored === 'string' ? stored : resumeSums(stored, input, plan);
+      const isKept = typeof stored !== 'string' && typeof resumed !== 'string';
+      this.#isHealingStopped = isKept && stored.header.isHealingStopped === true;
       if (typeof resumed !== 'string') this.#resumed = resumed;
       else if (!isEmpty(input) && input.stateFile !== null) {
         const fill = this.#isReadOnly ? '' : '; recovery and the next check compute them';
@@ -139,9 +142,21 @@ export class KeptSums {
 
   /** The engine has stopped, and has stored all sums. A failure costs them at the next activation. */
   close(): void {
+    this.#rewriteHeader(false);
+  }
+
+  /** After a failure, `close` tries again. */
+  recordHealing(isStopped: boolean): void {
+    if (isStopped === this.#isHealingStopped) return;
+    this.#isHealingStopped = isStopped;
+    this.#rewriteHeader(true);
+  }
+
+  #rewriteHeader(isOpen: boolean): void {
     const header = this.#inUse?.header;
     if (header === undefined || this.#isReadOnly || !isInPlace(this.#inUse?.device)) return;
-    attempt(() => writeSums(this.#paths, this.#name, { ...header, isOpen: false }));
+    const isHealingStopped = this.#isHealingStopped;
+    attempt(() => writeSums(this.#paths, this.#name, { ...header, isOpen, isHealingStopped }));
   }
 
   release(): void {
@@ -149,10 +164,11 @@ export class KeptSums {
   }
 
   #use(header: SumsHeader, directory: SumDirectory, isNew: boolean, open?: OpenDevice): SumsStart {
-    if (!this.#isReadOnly) writeSums(this.#paths, this.#name, header, { directory, isNew });
+    const isHealingStopped = this.#isHealingStopped;
+    if (!this.#isReadOnly) writeSums(this.#paths, this.#name, { ...header, isHealingStopped }, { directory, isNew });
     const device = open ?? this.#openDevice();
     this.#inUse = { header, device };
-    return { device, layout: directory.layout, words: directory.words };
+    return { device, layout: directory.layout, words: directory.words, isHealingStopped };
   }
 
   #openDevice(): OpenDevice {
