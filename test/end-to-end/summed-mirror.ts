@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';
 import path from 'node:path';
+import { onTestFinished } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { KIB, MIB, ScratchMirror } from './scratch-mirror.ts';
 
@@ -14,7 +15,8 @@ export function damage(file: string, at: number, bytes: number | Uint8Array = 16
   const data = typeof bytes === 'number' ? randomBytes(bytes) : bytes;
   const fd = openSync(file, 'r+');
   writeSync(fd, data, 0, data.length, at);
-  closeSync(fd);
+  // A mirror would blame a writer that closes its leg for the loop devices of other tests.
+  onTestFinished(() => closeSync(fd));
 }
 
 /** Reads use the primary, which is leg 0. `flags`: of `create`; a size there replaces `SIZE`. */
