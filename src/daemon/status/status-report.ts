@@ -15,7 +15,7 @@ import type {
 import type { MirrorError } from '../../errors.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
-import { checkStatusOf } from '../../state/schema/check-report.ts';
+import { checkStatusOf, unrepairedIn } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { logPlaceOf } from '../../state/schema/definition.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
@@ -306,6 +306,7 @@ function findAttention(
   if (other !== null) return other;
   if (snapshot.differingRegions > 0) {
     const primary = definition.legs[snapshot.primary]?.path ?? '';
+    if (unrepairedIn(input.check).length > 0) return rewrittenAttention(definition.name);
     return mismatchAttention(definition, snapshot.differingRegions, primary);
   }
   if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
@@ -455,6 +456,14 @@ function recoveryAttention(
       ? ''
       : `leg ${legs[leaving]?.path} is being replaced by ${legs[leaving + 1]?.path}; `;
   return { status: `${replacement}${amount} out of sync, recovery is running`, action: '' };
+}
+
+/** The last check has found damaged blocks, of which the engine knows none any more. */
+function rewrittenAttention(name: string): Attention {
+  return {
+    status: 'the legs differed at the last check; the damaged blocks were written since',
+    action: `to compare them again: mirrorctl check ${name}`,
+  };
 }
 
 /** Also used for mirrors that are not active. */
