@@ -281,7 +281,8 @@ class ActiveMirror {
   /** A check, or the removal of a leg, may have let healing continue. */
   async #recordHealing(): Promise<void> {
     const snapshot = await this.#worker.run({ command: 'snapshot' }).catch(expected);
-    if (!(snapshot instanceof MirrorError)) this.#tenure.recordHealing(snapshot.damage.healingStopped);
+    if (!(snapshot instanceof MirrorError))
+      this.#tenure.recordHealing(snapshot.damage.healingStopped);
   }
 
   async #handleServing(uris: readonly string[]): Promise<void> {

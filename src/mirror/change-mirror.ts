@@ -72,7 +72,10 @@ export async function prepareChange(
       change.change === 'setPrimary'
         ? await withMismatches(mirror, plan)
         : withVerdict(resolved, plan);
-    const loss = joinLosses(findOnlyRightCopy(mirror, definition, change), plan.loss ?? formatLosses(losses));
+    const loss = joinLosses(
+      findOnlyRightCopy(mirror, definition, change),
+      plan.loss ?? formatLosses(losses),
+    );
     return {
       definition,
       change,

@@ -99,14 +99,19 @@ slowTest('healing stays stopped after a restart, and after a check of other regi
   expect([await isStopped(), (await mirror.status()).health]).toEqual([false, 'ok']);
 });
 
-slowTest('status asks for a check, not for a leg, after the damaged bytes were written', async () => {
-  const { mirror, client, data, legs } = await summedMirror(2);
-  for (const leg of legs) damage(leg, 0);
-  damage(legs[1], MIB);
-  const { stdout } = await mirror.run('check', 'm');
-  expect(stdout).toContain('the legs differ in 1 region, and differed in 1 more');
-  await client.write(0, data.subarray(0, BLOCK));
-  expect((await mirror.status()).attention.action).toBe('to compare them again: mirrorctl check m');
-  await mirror.do('check', 'm');
-  expect((await mirror.status()).health).toBe('ok');
-});
+slowTest(
+  'status asks for a check, not for a leg, after the damaged bytes were written',
+  async () => {
+    const { mirror, client, data, legs } = await summedMirror(2);
+    for (const leg of legs) damage(leg, 0);
+    damage(legs[1], MIB);
+    const { stdout } = await mirror.run('check', 'm');
+    expect(stdout).toContain('the legs differ in 1 region, and differed in 1 more');
+    await client.write(0, data.subarray(0, BLOCK));
+    expect((await mirror.status()).attention.action).toBe(
+      'to compare them again: mirrorctl check m',
+    );
+    await mirror.do('check', 'm');
+    expect((await mirror.status()).health).toBe('ok');
+  },
+);

@@ -304,11 +304,7 @@ function findAttention(
   const other =
     connectionAttention(definition, snapshot) ?? damageAttention(definition, snapshot, input.store);
   if (other !== null) return other;
-  if (snapshot.differingRegions > 0) {
-    const primary = definition.legs[snapshot.primary]?.path ?? '';
-    if (unrepairedIn(input.check).length > 0) return rewrittenAttention(definition.name);
-    return mismatchAttention(definition, snapshot.differingRegions, primary);
-  }
+  if (snapshot.differingRegions > 0) return differenceAttention(input, snapshot);
   if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
   return recordAttention(input, snapshot);
 }
@@ -458,8 +454,15 @@ function recoveryAttention(
   return { status: `${replacement}${amount} out of sync, recovery is running`, action: '' };
 }
 
-/** The last check has found damaged blocks, of which the engine knows none any more. */
-function rewrittenAttention(name: string): Attention {
+/** The engine knows of no damage, so what the last check has found was written since. */
+function differenceAttention(
+  { definition, check }: StatusInput,
+  { differingRegions, primary }: EngineSnapshot,
+): Attention {
+  const { name, legs } = definition;
+  if (unrepairedIn(check).length === 0) {
+    return mismatchAttention(definition, differingRegions, legs[primary]?.path ?? '');
+  }
   return {
     status: 'the legs differed at the last check; the damaged blocks were written since',
     action: `to compare them again: mirrorctl check ${name}`,

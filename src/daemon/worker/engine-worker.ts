@@ -119,9 +119,7 @@ class EngineWorker {
       this.#context,
     );
     this.#legs.setMissing(start.missing);
-    const { throttle } = start;
-    if (throttle !== null) this.#table.runner.feed({ kind: 'throttleRecovery', throttle });
-    if (start.sums?.isHealingStopped) this.#table.runner.feed({ kind: 'stopHealing' });
+    this.#applyLimits(start);
     this.#export = new SuspendableExport(this.#table.runner);
     const countConnections = (count: number) => setConnections(this.#table.keeper.view, count);
     const exports = gateClients(this.#export, start.gate);
@@ -131,6 +129,11 @@ class EngineWorker {
       (delayMs) => path.wakeWithin(delayMs),
     );
     port.on('message', (message: ToWorker) => this.#handleMessage(message));
+  }
+
+  #applyLimits({ throttle, sums }: EngineStart): void {
+    if (throttle !== null) this.#table.runner.feed({ kind: 'throttleRecovery', throttle });
+    if (sums?.isHealingStopped) this.#table.runner.feed({ kind: 'stopHealing' });
   }
 
   #openSums(sums: SumsStart | null = null): SumsIo | null {

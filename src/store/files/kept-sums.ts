@@ -165,7 +165,8 @@ export class KeptSums {
 
   #use(header: SumsHeader, directory: SumDirectory, isNew: boolean, open?: OpenDevice): SumsStart {
     const isHealingStopped = this.#isHealingStopped;
-    if (!this.#isReadOnly) writeSums(this.#paths, this.#name, { ...header, isHealingStopped }, { directory, isNew });
+    if (!this.#isReadOnly)
+      writeSums(this.#paths, this.#name, { ...header, isHealingStopped }, { directory, isNew });
     const device = open ?? this.#openDevice();
     this.#inUse = { header, device };
     return { device, layout: directory.layout, words: directory.words, isHealingStopped };
