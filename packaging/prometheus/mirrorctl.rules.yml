@@ -20,6 +20,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The check of mirror {{ $labels.mirror }} is three days overdue'
+      - alert: MirrorSpareUnusable
+        expr: mirrorctl_spare_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The spare {{ $labels.spare }} of mirror {{ $labels.mirror }} cannot be used'
       - alert: MirrorHookFailed
         expr: mirrorctl_failed_hooks > 0
         labels: { severity: warning }

@@ -21,6 +21,8 @@ const MIRRORS = {
   stopped: { active: false, health: 'unknown', checkSchedule: dueOnDay(-9) },
   dead: { active: false, shouldBeActive: true },
   unchecked: { checkSchedule: dueOnDay(-4) },
+  spared: { spares: [{ path: '/a', offsetBytes: 0, state: 'ready' }] },
+  unspared: { spares: [{ path: '/b', offsetBytes: 0, state: 'missing' }] },
   mute: { hooks: [{ failure: { at: '', reason: 'exit code 1' } }] },
 };
 
@@ -42,6 +44,7 @@ testUnless(missing('promtool'))('each rule fires for its mirror, and for no othe
     'alertname="MirrorNotActive",mirror="dead"',
     'alertname="MirrorCheckOverdue",mirror="unchecked"',
     'alertname="MirrorHookFailed",mirror="mute"',
+    'alertname="MirrorSpareUnusable",mirror="unspared"',
     'alertname="MirrorMetricsStale"',
   ].map((labels) => ({ labels: `{${labels}}`, value: 1 }));
   const expr = 'sum by (alertname, mirror) (ALERTS{alertstate="firing"})';
