@@ -8,7 +8,8 @@
  */
 
 import { closeSync, constants, openSync, rmSync, statSync } from 'node:fs';
-import { devicePath, kernelName } from '../attach/attacher.ts';
+import path from 'node:path';
+import { kernelName } from '../attach/attacher.ts';
 import { disconnectKernelDevice, findKernelDevice } from '../attach/kernel-device.ts';
 import { runMount } from '../attach/run-mount.ts';
 import type { ConnectedClient } from '../control/protocol/mirror-status.ts';
@@ -16,7 +17,7 @@ import { MirrorError } from '../errors.ts';
 import type { Attachment } from '../state/attachment-file.ts';
 import { readAttachment, removeAttachment } from '../state/attachment-file.ts';
 import { findDaemon } from '../state/mirror-lock.ts';
-import { refuseForeignState } from '../state/paths.ts';
+import { fuseDiskPath, refuseForeignState } from '../state/paths.ts';
 import { describeHolder, findMountPoint, loopDevicesOver } from '../storage/open/device-holders.ts';
 import type { DeviceIdentity } from '../storage/open/device-identity.ts';
 import { deviceNumber, identityOf, readSysfs, statOf } from '../storage/open/device-identity.ts';
@@ -74,7 +75,9 @@ async function detach(
     if (mountPoint !== null) await runMount(UNMOUNT_HINT, 'umount', mountPoint);
   };
   if (isActive) await unmount();
-  if (device === devicePath(name)) disconnect(name, device, isActive);
+  // The file may be in the runtime directory of another environment.
+  const isFuseFile = path.basename(device) === path.basename(fuseDiskPath(paths, name));
+  if (!isFuseFile) disconnect(name, device, isActive);
   else if (isMountedFile(device)) await runMount(UNMOUNT_HINT, 'fusermount3', '-u', device);
   if (!isActive) await unmount();
   for (let waited = 0; waited < ATTACHER_MS_MAX; waited += CHECK_EVERY_MS) {
