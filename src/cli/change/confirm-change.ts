@@ -84,10 +84,10 @@ function isSwitch({ change }: MirrorChange): boolean {
 interface Outcome extends PlannedLegChange {
   readonly dryRun: boolean;
   /** The setting `spare-after`, if it is known. */
-  readonly spareAfter?: string | null;
+  readonly spareAfter: string | null;
 }
 
-function readSpareAfter(
+export function readSpareAfter(
   { paths }: Mirror,
   { definition, change }: PlannedLegChange,
 ): string | null {

@@ -17,7 +17,7 @@ import { parseThrottle } from '../../state/schema/throttle.ts';
 import type { MirrorRequest, Operation, Outcome } from '../../tui/overlays/state-directory.ts';
 import { expandHome } from '../args/expand-home.ts';
 import { parseSetting } from '../args/parse-values.ts';
-import { formatChange } from '../change/confirm-change.ts';
+import { formatChange, readSpareAfter } from '../change/confirm-change.ts';
 import {
   formatCheckControl,
   formatCheckPlan,
@@ -185,11 +185,12 @@ function withHome({ surroundings }: Mirror, named: NamedChange): NamedChange {
 
 async function change(mirror: Mirror, named: NamedChange): Promise<PlannedAction> {
   const planned = await mirror.prepareChange(named);
+  const known = { ...planned, spareAfter: readSpareAfter(mirror, planned) };
   return {
-    lines: formatChange({ ...planned, dryRun: true }),
+    lines: formatChange({ ...known, dryRun: true }),
     apply: async (confirm) => {
       await confirm(planned.plan.loss);
-      return formatChange({ ...planned, plan: await planned.apply(), dryRun: false });
+      return formatChange({ ...known, plan: await planned.apply(), dryRun: false });
     },
     close: planned.close,
   };

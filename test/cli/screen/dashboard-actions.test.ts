@@ -14,6 +14,7 @@ import * as actions from '../../../src/tui/overlays/mirror-actions.ts';
 import { KIB, makeFile, ScratchMirror } from '../../end-to-end/scratch-mirror.ts';
 import { damage } from '../../end-to-end/summed-mirror.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { WAIT_LIMIT } from '../../wait-limit.ts';
 
 const SIZE = 512 * KIB;
 
@@ -102,6 +103,8 @@ test('each action has the plan of the command that it shows, and its effect', as
   expect(screen.asked).toEqual([]);
 
   await shell.do('check', 'm', '--no-wait', '--throttle', '1KiB/s');
+  // The limit lets the first region pass.
+  await expect.poll(async () => (await shell.status()).check?.nextRegion, WAIT_LIMIT).toBe(1);
   expect(await screen.run(actions.checkLegs(await shell.status()))).toContain('is paused');
   expect(await screen.run(actions.checkLegs(await shell.status()))).toContain('is resumed');
   await shell.do('check', 'm', '--stop');
