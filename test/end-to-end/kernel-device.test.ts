@@ -107,7 +107,7 @@ testUnless(noMachine)(
     expect(said).toContain('/dev/mirrorctl/m belongs to a mirror in another state directory');
     expect(said).toContain('WRITTEN\n');
     expect(said).toContain('OK, not active\n');
-    expect(said).toMatch(/ clean\nDETACHED\n/);
+    expect(said).toMatch(/ 64 clean\n +hooks: none\nDETACHED\n/);
     const afterSource = said.slice(said.indexOf('DETACHED'));
     expect(afterSource).toContain('REFUSED\n');
     expect(afterSource).toContain('/dev/mirrorctl/m ends, because others have written');
