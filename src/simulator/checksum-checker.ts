@@ -10,7 +10,7 @@
  * manual calls its sum unknown. That is derived from requests and faults, not from the engine's sums.
  */
 import type { ByteRange } from '../byte-ranges.ts';
-import { endOf, unitsOf } from '../byte-ranges.ts';
+import { endOf, overlaps, unitsOf } from '../byte-ranges.ts';
 import {
   placeOfPage,
   rangeOfPage,
@@ -146,6 +146,8 @@ export class ChecksumChecker {
     for (const sector of this.#storage.sectorsIn(range)) {
       const content = legs[source]?.read(sector) ?? 0;
       if (!targets.some((leg) => legs[leg]?.read(sector) === content)) continue;
+      // What was given up is copied as it is; reads of it fail.
+      if (overlaps(this.#engine.state.badBytes.lost, this.#storage.bytesOf(sector, 1))) continue;
       const write = this.#sums.guarded.get(Math.floor(sector / scenario.blockSectors));
       if (write !== undefined && plainContent(content) !== write) {
         violate(`the damage in sector ${sector} was copied from leg ${source}`);
