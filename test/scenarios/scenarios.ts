@@ -286,8 +286,10 @@ const CHECKS = [
     const damaged = await scene.primary();
     if (scene.is('active')) {
       scene.overwrite(scene.legs[damaged], 9 * REGION, randomBytes(512));
-      expect((await scene.do('check m')).exitCode).toBe(1);
-      expect((await scene.status()).mismatchedRegions).toBe(scene.hasChecksums ? 0 : 1);
+      const { exitCode, stdout, stderr } = await scene.do('check m');
+      expect(exitCode).toBe(1);
+      const said = `${stdout}\n${stderr}\n${await scene.mirror.do('events', 'm')}`;
+      expect((await scene.status()).mismatchedRegions, said).toBe(scene.hasChecksums ? 0 : 1);
     }
     await scene.do(`check m --repair --from ${1 - damaged} --yes`);
     expect((await scene.status()).mismatchedRegions).toBe(0);
