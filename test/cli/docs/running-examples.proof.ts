@@ -85,13 +85,14 @@ test('the first mirror of the README is that of the help, and its commands succe
   for (const command of commands) await hosts.run('', command);
 });
 
-/** Replaces paths, process ids and blanks of real output by those in the document. */
+/** Replaces paths, process ids, times and blanks of real output by those in the document. */
 function asInDocument(text: string, folder: string): string[] {
   return text
     .replaceAll(`${folder}/state/run`, '/run/user/1000/mirrorctl')
     .replaceAll(`${folder}/state`, '/home/me/.local/state/mirrorctl')
     .replaceAll(folder, '/srv')
     .replaceAll(/process \d+/g, 'process 4711')
+    .replaceAll(/due \S+Z/g, 'due TIME')
     .replaceAll(/[\d,]+ clean$/gm, '8,192 clean')
     .split('\n')
     .map((line) => line.trim().replaceAll(/ +/g, ' '))
