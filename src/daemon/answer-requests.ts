@@ -4,6 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import type { ByteRanges } from '../byte-ranges.ts';
 import { formatClients } from '../control/format-clients.ts';
 import type { ChangeRequest } from '../control/protocol/change-plan.ts';
+import { FIRST_EVENT_NAMES } from '../control/protocol/first-events.ts';
 import type { ControlAnswer, ControlRequest } from '../control/protocol/messages.ts';
 import type { ConnectedClient, MirrorStatus } from '../control/protocol/mirror-status.ts';
 import type { RegionFacts } from '../control/protocol/region-facts.ts';
@@ -99,6 +100,11 @@ export class RequestHandler {
     return await this.#mirror.spares.describe(status);
   }
 
+  #listEvents(since: number, all: boolean): ControlAnswer {
+    const events = this.#events.since(since);
+    return { events: events.filter(({ event }) => all || FIRST_EVENT_NAMES.has(event)) };
+  }
+
   /**
    * Answers a request of the control socket. `deactivate` is answered when the mirror is inactive.
    */
@@ -113,7 +119,7 @@ export class RequestHandler {
       case 'counters':
         return this.#reload.map.counters();
       case 'events':
-        return { events: this.#events.since(request.since) };
+        return this.#listEvents(request.since, request.all === true);
       case 'testAlert':
         return { tested: await this.#mirror.upkeep.alerts.test() };
       case 'log':

@@ -48,7 +48,7 @@ async function* askDaemon(
   const connection = mirror.connect(ANSWER_MS_MAX, follow ? 'anywhere' : 'here', interruption);
   try {
     for (let since = 0; ; interruption.throwIfAborted()) {
-      const answer = await connection.ask({ ask: 'events', since });
+      const answer = await connection.ask({ ask: 'events', since, all: true });
       const events = 'events' in answer ? answer.events : [];
       const dropped = (events[0]?.number ?? 0) - since - 1;
       if (dropped > 0 && since > 0) onProblem(`${mirror.name}: ${dropped} events are missing`);

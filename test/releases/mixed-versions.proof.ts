@@ -6,6 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { FIRST_EVENT_NAMES } from '../../src/control/protocol/first-events.ts';
 import type { MirrorStatus } from '../../src/control/protocol/mirror-status.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { MIRRORCTL } from '../end-to-end/scratch-mirror.ts';
@@ -124,9 +125,11 @@ async function controlDaemon(daemon: string, commands: string): Promise<void> {
   await machine.do('resize', 'm', `${2 * SIZE_BYTES}`, '--grow-legs');
   await machine.inSync();
   await runLines(machine, 'check m', 'deactivate m');
-  expect(await eventsOf(machine)).toMatchObject(
-    (await eventsOf(before)).map(({ number, event, text }) => ({ number, event, text })),
-  );
+  const firstEventsOf = async (reader: Machine) =>
+    (await eventsOf(reader))
+      .filter(({ event }) => FIRST_EVENT_NAMES.has(event))
+      .map(({ number, event, text }) => ({ number, event, text }));
+  expect(await firstEventsOf(machine)).toEqual(await firstEventsOf(before));
   await expectCleanActivation(machine);
   expect([...'acd'].map((leg) => hasNewData(machine, leg))).toEqual([true, true, true]);
 }

@@ -56,8 +56,8 @@ const controlRequest = tagged('ask', {
   /** Changes of the region map after version `since`; 0: the complete map. */
   map: object({ ask: oneOf('map'), since: count }),
   counters: object({ ask: oneOf('counters') }),
-  /** Events after number `since`, as far as they are in memory. */
-  events: object({ ask: oneOf('events'), since: count }),
+  /** Events after number `since`, as far as they are in memory. Without `all`: see first-events.ts. */
+  events: object({ ask: oneOf('events'), since: count, all: optional(flag) }),
   /** Answered when the hooks for `health-changed` have ended. */
   testAlert: object({ ask: oneOf('testAlert') }),
   log: object({ ask: oneOf('log') }),

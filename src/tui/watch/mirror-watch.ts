@@ -174,7 +174,7 @@ export class MirrorWatch {
       const [status, counters, events] = await Promise.all([
         connection.ask({ ask: 'status' }),
         connection.ask({ ask: 'counters' }),
-        connection.ask({ ask: 'events', since }),
+        connection.ask({ ask: 'events', since, all: true }),
       ]);
       if (connection !== this.#connection || this.#isClosed) return;
       if ('status' in status && 'counters' in counters && 'events' in events) {

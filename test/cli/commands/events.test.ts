@@ -39,7 +39,7 @@ test('events prints stored events with control characters escaped', async () => 
       '2026-01-01T00:00:01.000Z  plain    thing 1\\u001b[2J\n' +
       '2026-01-01T00:00:02.000Z  bad      thing 2\\u001b[2J\n',
   });
-  expect(asked).toEqual([{ ask: 'events', since: 0 }]);
+  expect(asked).toEqual([{ ask: 'events', since: 0, all: true }]);
 });
 
 test('--follow prints each event once and ends at the deactivation', async () => {
