@@ -31,7 +31,8 @@ export async function readPartitionTables(
   read: ReadBytes,
   sizeBytes: number,
 ): Promise<PartitionTable[]> {
-  const entries = mbrEntries(await read(0, 512));
+  const first = await read(0, 512);
+  const entries = hasBootFlags(first) ? mbrEntries(first) : [];
   if (entries.length === 0 || entries.some(({ type }) => type === PROTECTIVE)) {
     const gpt = (await readGpt(read, sizeBytes, 512)) ?? (await readGpt(read, sizeBytes, 4096));
     return gpt === null ? [] : [gpt];
@@ -48,11 +49,17 @@ interface MbrEntry {
   readonly count: number;
 }
 
+const slotsOf = (sector: Buffer): Buffer[] =>
+  [0, 1, 2, 3].map((slot) => sector.subarray(446 + 16 * slot));
+
+/** Tells an MBR from the boot code of a file system. Linux asks this only of the first sector. */
+function hasBootFlags(sector: Buffer): boolean {
+  return slotsOf(sector).every(([flag]) => flag === 0 || flag === 0x80);
+}
+
 function mbrEntries(sector: Buffer): MbrEntry[] {
-  const slots = [0, 1, 2, 3].map((slot) => sector.subarray(446 + 16 * slot));
-  const hasBootFlags = slots.every((entry) => entry[0] === 0 || entry[0] === 0x80);
-  if (sector.readUInt16LE(510) !== 0xaa55 || !hasBootFlags) return [];
-  return slots
+  if (sector.readUInt16LE(510) !== 0xaa55) return [];
+  return slotsOf(sector)
     .map((entry, slot) => {
       const [start, count] = [entry.readUInt32LE(8), entry.readUInt32LE(12)];
       return { slot, type: entry.readUInt8(4), start, count };
@@ -73,14 +80,17 @@ async function readMbr(
   const partitions = primary
     .filter((entry) => !isExtended(entry))
     .map((entry) => partitionOf(entry.slot + 1, 0, entry));
-  const extended = primary.find(isExtended)?.start ?? 0;
+  const { start: extended = 0, count: extendedSectors = 0 } = primary.find(isExtended) ?? {};
   const tables = new Set([0]);
   let number = 5;
   // A logical partition counts from its own table, the next table from the extended partition.
   for (let at = extended; !tables.has(at) && tables.size <= LOGICAL_MAX; ) {
     tables.add(at);
     const entries = mbrEntries(await read(at * sector, 512));
-    for (const entry of entries.filter((one) => !isExtended(one))) {
+    // The last two slots are usually unused, and some programs leave other bytes there.
+    const isPlausible = ({ slot, start, count }: MbrEntry): boolean =>
+      slot < 2 || at + start + count <= extended + extendedSectors;
+    for (const entry of entries.filter((one) => !isExtended(one) && isPlausible(one))) {
       partitions.push(partitionOf(number++, at, entry));
     }
     at = extended + (entries.find(isExtended)?.start ?? 0);
@@ -120,12 +130,13 @@ async function readGptCopy(
     const [offset, end] = [bytesAt(entry, 32), bytesAt(entry, 40) + sector];
     return [{ number: index + 1, name: name || null, offset, length: end - offset }];
   }).flat();
-  // Each copy is a header and the entries; the first one follows the protective MBR.
-  const copyBytes = sector + entries.length;
-  const end = Math.max(bytesAt(header, 24), bytesAt(header, 32)) + sector;
+  // The header says where its own entries are. Those of the other copy are usually beside that.
+  const [here, other] = [at * sector, bytesAt(header, 32)];
+  const length = Math.ceil(entries.length / sector) * sector;
   const own = [
-    { offset: 0, length: sector + copyBytes },
-    { offset: end - copyBytes, length: copyBytes },
+    ...[0, here, other].map((offset) => ({ offset, length: sector })),
+    { offset: bytesAt(header, 72), length },
+    { offset: other > here ? other - length : other + sector, length },
   ];
   return { partitions, own: joinRanges(own) };
 }

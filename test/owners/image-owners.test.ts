@@ -90,6 +90,26 @@ describeUnless(noImageTools)('partitions', () => {
     ]);
   });
 
+  test('unused entries in the table of a logical partition may hold any bytes', async () => {
+    const image = blankImage(path.join(directory, 'mbr.img'), 8 * MIB);
+    run('sfdisk', ['-q', image], 'label: dos\n2048,,E\n4096,2048\n8192,2048\n');
+    overwrite(image, MIB + 446 + 32, Buffer.alloc(32, 'text'));
+    expect(await linesOf(image, sectorAt(2 * MIB), sectorAt(4 * MIB))).toEqual([
+      'partition 5',
+      'partition 6',
+    ]);
+  });
+
+  test('the entries of a GPT occupy whole sectors', async () => {
+    const image = blankImage(path.join(directory, 'gpt.img'), 4 * MIB);
+    run('sfdisk', ['-q', image], 'label: gpt\ntable-length: 5\nstart=2048,size=2048\n');
+    const ends = [
+      { offset: 0, length: 2048 },
+      { offset: 4 * MIB - 1536, length: 1536 },
+    ];
+    expect(await linesOf(image, ...ends)).toEqual(['partition table']);
+  });
+
   test('data of unknown kind has no lines', async () => {
     const image = blankImage(path.join(directory, 'blank.img'), MIB);
     expect(await linesOf(image, sectorAt(0))).toEqual([]);
