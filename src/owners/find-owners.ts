@@ -90,23 +90,28 @@ async function searchCopies(
     };
     const report = await open().then(search).catch(failed);
     reports.push(report);
-    if (gapsIn(report) === 0 || programs.limit.aborted) break;
+    if (gapsIn(report, withFiles) === 0 || programs.limit.aborted) break;
   }
-  return reports.reduce((best, report) => (gapsIn(report) < gapsIn(best) ? report : best));
+  return reports.reduce((best, report) =>
+    gapsIn(report, withFiles) < gapsIn(best, withFiles) ? report : best,
+  );
 }
 
 /** Measures what another leg might tell better; 0: nothing. */
-function gapsIn({ ranges, notes }: OwnerReport): number {
+function gapsIn({ ranges, notes }: OwnerReport, withFiles: boolean): number {
   if (ranges.length === 0) return Infinity;
   const damage = notes.filter((note) => note.startsWith(DAMAGE_NOTE)).length;
-  return ranges.reduce((sum, { owners }) => sum + Math.max(0, ...owners.map(gapOf)), damage);
+  const gaps = ranges.map(({ owners }) =>
+    Math.max(0, ...owners.map((one) => gapOf(one, withFiles))),
+  );
+  return gaps.reduce((sum, gap) => sum + gap, damage);
 }
 
-function gapOf({ kind, content, partition, paths }: Owner): number {
+function gapOf({ kind, content, partition, paths }: Owner, withFiles: boolean): number {
   if (kind === 'file' || kind === 'directory') return paths.length === 0 ? 1 : 0;
   if (kind === 'unclaimed') return 2;
   if (kind !== 'unknown') return 0;
-  if (content !== null) return isExt(content) ? 2 : 0;
+  if (content !== null) return withFiles && isExt(content) ? 2 : 0;
   return partition === null ? 4 : 3;
 }
 
