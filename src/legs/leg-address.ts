@@ -7,7 +7,7 @@ import { isNbdUri, parseNbdUri } from '../nbd/protocol/nbd-uri.ts';
 import { quoted } from '../printable.ts';
 import { parseOffset } from '../sizes.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../state/schema/definition.ts';
-import { isSameLeg } from '../state/schema/definition.ts';
+import { formatPlace, isSameLeg } from '../state/schema/definition.ts';
 import { byteCount, SECTOR_BYTES } from '../units.ts';
 import { legsCalled } from './leg-names.ts';
 
@@ -105,8 +105,8 @@ export function resolveLeg(definition: MirrorDefinition, word: string, cwd: stri
 }
 
 /** A leg as it is typed in a command. */
-export function formatLeg({ path: file, offsetBytes }: LegPlace): string {
-  return quoted(offsetBytes === 0 ? file : `${file}@${offsetBytes}`);
+export function formatLeg(place: LegPlace): string {
+  return quoted(formatPlace(place));
 }
 
 /** A command that makes the data of a leg readable without its mirror, and does not write to it. */

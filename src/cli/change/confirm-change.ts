@@ -14,6 +14,7 @@ import { printable } from '../../printable.ts';
 import { formatBytes, formatDuration, formatRegions } from '../../sizes.ts';
 import type { MirrorChange } from '../../state/schema/change-rules.ts';
 import { findLegIndex } from '../../state/schema/change-rules.ts';
+import { formatPlace } from '../../state/schema/definition.ts';
 import type { NamedChange } from '../../state/schema/named-change.ts';
 import { textOf } from '../../state/schema/settings/setting-report.ts';
 import { readStoredSettings } from '../../state/settings-file.ts';
@@ -144,7 +145,8 @@ function formatResult(outcome: Outcome): string {
   const { name } = definition;
   const { copyRegions, regionCount, copyBytes } = plan;
   const verb = dryRun ? 'would be' : 'is';
-  if ('spare' in change) return `spare ${change.spare.path} ${verb} ${formatSpareChange(outcome)}`;
+  if ('spare' in change)
+    return `spare ${formatPlace(change.spare)} ${verb} ${formatSpareChange(outcome)}`;
   if (change.change === 'failLeg') {
     return `leg ${change.leg.path} ${verb} offline until leg clear; it is ${formatOfflineCopy(plan)}`;
   }

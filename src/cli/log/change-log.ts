@@ -17,6 +17,7 @@ import type { SumsOfLog } from '../../mirror/inactive-sums.ts';
 import { findSumsOfLog } from '../../mirror/inactive-sums.ts';
 import { quoted } from '../../printable.ts';
 import { refuseForeignState } from '../../state/paths.ts';
+import { formatPlace } from '../../state/schema/definition.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
 import { byteCount } from '../../units.ts';
@@ -85,7 +86,7 @@ export async function changeLog(
     for (const line of planLines(plan.steps)) environment.printError(`${line}\n`);
   await confirmLoss(environment, flags, change.loss);
   const backup = apply(environment, change, stretches, sums);
-  const undo = `mirrorctl log restore ${quoted(backup)} ${quoted(placeWord(change.place))} --yes`;
+  const undo = `mirrorctl log restore ${quoted(backup)} ${quoted(formatPlace(change.place))} --yes`;
   print(environment, flags, { ...plan, changedBytes, backup, undo, dryRun: false });
 }
 
@@ -208,10 +209,6 @@ function writeStretches(
     const hint = 'the log may be partly written; restore it from the backup';
     throw new MirrorError('LOG_WRITE_FAILED', message, { path: shown }, hint, cause);
   }
-}
-
-function placeWord({ path: file, offsetBytes }: LogPlace): string {
-  return offsetBytes === 0 ? file : `${file}@${offsetBytes}`;
 }
 
 function print(environment: Environment, flags: Flags, report: Report): void {

@@ -19,6 +19,7 @@ import type {
 } from '../../control/protocol/mirror-status.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
+import { formatPlace } from '../../state/schema/definition.ts';
 
 type Labels = Readonly<Record<string, string>>;
 /** Null: unknown, and left out. */
@@ -110,7 +111,7 @@ function legMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
     mirrors.flatMap(({ name, legs }) =>
       legs.flatMap((leg) =>
         ofLeg(leg).map(([labels, value]): Sample => {
-          return [{ mirror: name, leg: placeOf(leg), ...labels }, value];
+          return [{ mirror: name, leg: formatPlace(leg), ...labels }, value];
         }),
       ),
     );
@@ -152,14 +153,10 @@ function spareMetric(mirrors: readonly MirrorStatus[]): Metric {
   const samples = mirrors.flatMap(({ name, spares }) =>
     spares.map((spare): Sample => {
       const isReady = spare.state === 'unknown' ? null : spare.state === 'ready';
-      return [{ mirror: name, spare: placeOf(spare) }, isReady];
+      return [{ mirror: name, spare: formatPlace(spare) }, isReady];
     }),
   );
   return { name: 'spare_ready', help: '1 if the spare can replace a leg', samples };
-}
-
-function placeOf({ path, offsetBytes }: Pick<LegStatus, 'path' | 'offsetBytes'>): string {
-  return offsetBytes === 0 ? path : `${path}@${offsetBytes}`;
 }
 
 function metricLines({ name, help, samples }: Metric): string[] {

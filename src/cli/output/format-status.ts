@@ -34,7 +34,7 @@ import {
   formatRate,
   formatRegions,
 } from '../../sizes.ts';
-import { formatOneLeg } from '../../state/schema/definition.ts';
+import { formatOneLeg, formatPlace } from '../../state/schema/definition.ts';
 import { formatCheckStatus } from './format-check.ts';
 import { formatHook, formatSchedule } from './format-upkeep.ts';
 import { formatShare } from './progress.ts';
@@ -172,7 +172,7 @@ function legLines(legs: readonly LegStatus[], hasChecksums: boolean): string[] {
   const count = (errors: number | null) => (errors === null ? '-' : String(errors));
   const rows = legs.map((leg) => [
     String(leg.index),
-    printable(leg.offsetBytes === 0 ? leg.path : `${leg.path}@${leg.offsetBytes}`),
+    printable(formatPlace(leg)),
     leg.state,
     ...[leg.readErrors, leg.writeErrors, leg.syncErrors, leg.flushErrors].map(count),
     ...(hasChecksums ? [count(leg.checksumErrors)] : []),

@@ -10,6 +10,7 @@ import type {
 import { isFree } from '../../legs/scan-storage.ts';
 import { printable, quoted } from '../../printable.ts';
 import { formatBytes } from '../../sizes.ts';
+import { formatPlace } from '../../state/schema/definition.ts';
 import { describeContent } from '../../storage/open/device-content.ts';
 import { byteCount } from '../../units.ts';
 import type { Alignment } from '../output/text-layout.ts';
@@ -49,9 +50,7 @@ export function formatMovedLeg({ mirror, path, offsetBytes }: MovedLeg): string 
 
 /** The command that defines the mirror again. */
 export function formatUnknownMirror({ name, legs, legCount }: UnknownMirror): string[] {
-  const words = legs.map(({ path, offsetBytes }) =>
-    quoted(offsetBytes === 0 ? path : `${path}@${offsetBytes}`),
-  );
+  const words = legs.map((leg) => quoted(formatPlace(leg)));
   const found = `mirror ${name} is not defined here; ${legs.length} of its ${legCount} legs were found`;
   return [found, `next: mirrorctl import ${name} ${words.join(' ')}`].map(printable);
 }

@@ -1,7 +1,9 @@
 /** The spares in the status of a mirror, and their description for people. */
+
 import type { ValueOf } from '../../json-reader.ts';
 import { amount, count, nullable, object, oneOf, text } from '../../json-reader.ts';
 import { formatDuration } from '../../sizes.ts';
+import { formatPlace } from '../../state/schema/definition.ts';
 
 export const spareStatus = object({
   path: text,
@@ -23,8 +25,8 @@ export const takeoverStatus = object({
 });
 export type TakeoverStatus = ValueOf<typeof takeoverStatus>;
 
-export function formatSpare({ path, offsetBytes, cause }: SpareStatus): string {
-  return `${path}${offsetBytes === 0 ? '' : `@${offsetBytes}`} ${cause ?? 'is ready'}`;
+export function formatSpare(spare: SpareStatus): string {
+  return `${formatPlace(spare)} ${spare.cause ?? 'is ready'}`;
 }
 
 export function formatTakeover({ leg, inSeconds, obstacle }: TakeoverStatus): string {

@@ -63,6 +63,14 @@ export function isSameLeg(one: LegPlace, other: LegPlace): boolean {
   return one.path === other.path && one.offsetBytes === other.offsetBytes;
 }
 
+/** `PATH`, or `PATH@OFFSET`, as commands take it; not quoted. */
+export function formatPlace(place: {
+  readonly path: string;
+  readonly offsetBytes: number;
+}): string {
+  return place.offsetBytes === 0 ? place.path : `${place.path}@${place.offsetBytes}`;
+}
+
 /** True if one leg is all that the mirror has, or keeps when a replacement has ended. */
 export function keepsOneLeg(legs: readonly { readonly stage?: LegStage | null }[]): boolean {
   return legs.filter(({ stage }) => stage !== 'leaving').length === 1;

@@ -6,6 +6,7 @@
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { SpareStatus } from '../../control/protocol/spare-status.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
+import { formatPlace } from '../../state/schema/definition.ts';
 import { baseName, formatRate } from '../format-values.ts';
 import { countDamage } from '../watch/damaged-regions.ts';
 import { isOnline } from '../watch/mirror-watch.ts';
@@ -172,7 +173,7 @@ export function addSpare({ name }: MirrorStatus, path: string): MirrorAction {
 }
 
 export function removeSpare({ name }: MirrorStatus, spare: SpareStatus): MirrorAction {
-  const leg = spare.offsetBytes === 0 ? spare.path : `${spare.path}@${spare.offsetBytes}`;
+  const leg = formatPlace(spare);
   return {
     title: `Remove the spare ${baseName(spare.path)} from ${name}?`,
     mirror: name,
