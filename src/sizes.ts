@@ -89,6 +89,11 @@ export function formatCount(count: number): string {
   return Math.round(count).toLocaleString('en-US');
 }
 
+/** `1 leg`, `2 legs` */
+export function formatLegCount(count: number): string {
+  return count === 1 ? '1 leg' : `${count} legs`;
+}
+
 /** `1 region`, `8,192 regions`; with a total `1,024 of 8,192 regions`. */
 export function formatRegions(count: number, total: number | null = null): string {
   const part = total === null ? '' : `${formatCount(count)} of `;

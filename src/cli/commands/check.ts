@@ -14,7 +14,7 @@ import type {
 import type { Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
-import { formatBytes, formatRegions } from '../../sizes.ts';
+import { formatBytes, formatLegCount, formatRegions } from '../../sizes.ts';
 import type { CheckReport } from '../../state/schema/check-report.ts';
 import { hasPassed, unrepairedIn } from '../../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -204,7 +204,7 @@ export function formatCheckPlan(
     repairFrom === null ? 'the legs that are right' : definition.legs[repairFrom]?.path;
   const unasked = heals && isActive ? 'damaged blocks would be healed' : 'nothing would be changed';
   const then = isRepair(request) ? `differences would be repaired from ${source}` : unasked;
-  return `${definition.name}: ${amount} of ${definition.legs.length} legs would be compared${how}; ${then}`;
+  return `${definition.name}: ${amount} of ${formatLegCount(definition.legs.length)} would be compared${how}; ${then}`;
 }
 
 export function formatRepairLoss(

@@ -6,7 +6,13 @@ import type { SeedResult } from '../../simulator/run-seed.ts';
 import { formatSeedResult, runSeed, SimulationTotals } from '../../simulator/run-seed.ts';
 import type { Scenario } from '../../simulator/scenario.ts';
 import { scaleScenario } from '../../simulator/scenario.ts';
-import { formatBytes, formatRegions, parseSeconds, parseSize } from '../../sizes.ts';
+import {
+  formatBytes,
+  formatLegCount,
+  formatRegions,
+  parseSeconds,
+  parseSize,
+} from '../../sizes.ts';
 import { readDefinition } from '../../state/definition-file.ts';
 import type { StatePaths } from '../../state/paths.ts';
 import type { ByteCount } from '../../units.ts';
@@ -138,8 +144,7 @@ class SimulationProgress {
 
 function describeModel({ geometry, overrides, regions }: SimulatedModel): string {
   const { regionCount, regionBytes, sizeBytes } = geometry;
-  const legs = overrides.legCount === 1 ? '1 leg' : `${overrides.legCount} legs`;
-  const size = `${legs} of ${formatBytes(sizeBytes)}, ${overrides.log} log`;
+  const size = `${formatLegCount(overrides.legCount)} of ${formatBytes(sizeBytes)}, ${overrides.log} log`;
   const count = formatRegions(regions, regions === regionCount ? null : regionCount);
   return `${size}: ${count} of ${formatBytes(regionBytes)}`;
 }

@@ -51,6 +51,10 @@ export function formatMovedLeg({ mirror, path, offsetBytes }: MovedLeg): string 
 /** The command that defines the mirror again. */
 export function formatUnknownMirror({ name, legs, legCount }: UnknownMirror): string[] {
   const words = legs.map((leg) => quoted(formatPlace(leg)));
-  const found = `mirror ${name} is not defined here; ${legs.length} of its ${legCount} legs were found`;
-  return [found, `next: mirrorctl import ${name} ${words.join(' ')}`].map(printable);
+  const found =
+    legCount === 1 ? 'its only leg was found' : `${legs.length} of its ${legCount} legs were found`;
+  return [
+    `mirror ${name} is not defined here; ${found}`,
+    `next: mirrorctl import ${name} ${words.join(' ')}`,
+  ].map(printable);
 }

@@ -5,7 +5,7 @@
 
 import type { LegStatus, MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { SpareStatus } from '../../control/protocol/spare-status.ts';
-import { formatBytes, formatRegions } from '../../sizes.ts';
+import { formatBytes, formatLegCount, formatRegions } from '../../sizes.ts';
 import { formatPlace } from '../../state/schema/definition.ts';
 import { baseName, formatRate } from '../format-values.ts';
 import { countDamage } from '../watch/damaged-regions.ts';
@@ -229,7 +229,7 @@ export function checkLegs({ name, check, sizeBytes, legs, checksums }: MirrorSta
     request: { kind: 'startCheck', repairFrom: null },
     args: ['check', name, '--no-wait'],
     consequences: [
-      `Reads and compares ${formatBytes(sizeBytes)} of ${legs.length} legs; clients have priority.`,
+      `Reads and compares ${formatBytes(sizeBytes)} of ${formatLegCount(legs.length)}; clients have priority.`,
       checksums === null ? 'No data is changed.' : 'Blocks that fail their checksums are healed.',
     ],
     confirmation: null,

@@ -1,6 +1,6 @@
 /** The list of mirrors in the state directory. */
 import { printable } from '../../printable.ts';
-import { formatBytes } from '../../sizes.ts';
+import { formatBytes, formatLegCount } from '../../sizes.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { formatEta, formatPercent, shortenLegPaths, UNKNOWN } from '../format-values.ts';
 import { onlyRecovers } from '../mirror-condition.ts';
@@ -93,7 +93,7 @@ function cellsOf(mirror: ListedMirror): readonly string[] {
   const doing = active ? activity : 'not active';
   const details = [
     ...(waiting ? [`waits for ${printable(waiting.name)}`] : []),
-    attention.status === '' ? `${legs.length} legs` : attention.status,
+    attention.status === '' ? formatLegCount(legs.length) : attention.status,
   ];
   return [
     name,
