@@ -200,6 +200,17 @@ export function createMirror(name: string, legs: readonly string[], size: string
   };
 }
 
+export function changeSetting(name: string, key: string, text: string): MirrorAction {
+  return {
+    title: `Set ${key}?`,
+    mirror: name,
+    request: { kind: 'set', setting: `${key}=${text}` },
+    args: ['set', name, `${key}=${text}`],
+    consequences: [],
+    confirmation: null,
+  };
+}
+
 /** Starts, pauses or resumes a check. */
 export function checkLegs({ name, check, sizeBytes, legs, checksums }: MirrorStatus): MirrorAction {
   if (check?.state === 'running') {

@@ -2,7 +2,7 @@
 import { findSetting } from '../../state/schema/settings/setting-rules.ts';
 import { HOOK } from '../../state/schema/settings/setting-table.ts';
 import type { Dashboard } from '../dashboard.ts';
-import type { MirrorAction } from './mirror-actions.ts';
+import { changeSetting } from './mirror-actions.ts';
 import type { FormField, MenuItem } from './overlay.ts';
 
 const NEW_HOOK = 'on.EVENT';
@@ -33,18 +33,11 @@ function openForm(dashboard: Dashboard, name: string, key: string): void {
     hint: `${(findSetting(key) ?? HOOK).values}; empty: the default`,
   };
   const submit = ([first = '', second = '']: readonly string[]): void =>
-    dashboard.confirm(key === NEW_HOOK ? set(name, `on.${first}`, second) : set(name, key, first));
+    dashboard.confirm(
+      key === NEW_HOOK
+        ? changeSetting(name, `on.${first}`, second)
+        : changeSetting(name, key, first),
+    );
   const form = { title: `Set ${key}`, fields: key === NEW_HOOK ? [event, value] : [value], submit };
   dashboard.showOverlay({ kind: 'form', form, values: [], text: '', devices: null });
-}
-
-function set(name: string, key: string, text: string): MirrorAction {
-  return {
-    title: `Set ${key}?`,
-    mirror: name,
-    request: { kind: 'set', setting: `${key}=${text}` },
-    args: ['set', name, `${key}=${text}`],
-    consequences: [],
-    confirmation: null,
-  };
 }

@@ -129,6 +129,13 @@ test('each action has the plan of the command that it shows, and its effect', as
   expect(names).toEqual(['a', 'd', 'c']);
 });
 
+test('a setting without effect gets the warning of the command', async () => {
+  const screen = new Screen();
+  await screen.shell.do('create', 'm', screen.file('a'));
+  const message = await screen.run(actions.changeSetting('m', 'lease', '5'));
+  expect(message).toBe('m: lease=5 has no effect: only a log in etcd has leases');
+});
+
 test('~/ in a typed path is the home directory', async () => {
   const { mirror, shell } = new Screen();
   const home = path.join(shell.directory, 'home');
