@@ -31,6 +31,7 @@ const FILES: readonly (readonly [string, string])[] = [
   ],
   ['STATE_DIR/NAME.state.json', 'state file: the primary, and which legs are out of sync'],
   ['STATE_DIR/NAME.settings', 'settings and hooks of this machine; see set'],
+  ['STATE_DIR/NAME.sums', 'checksums, if the setting checksums is on'],
   ['STATE_DIR/NAME.log', 'dirty log, unless create --log names another file'],
   [
     'RUNTIME_DIR/NAME.control, NAME.nbd',
@@ -83,7 +84,7 @@ export async function formatManual(
     '[OPTIONS]',
     '.SH DESCRIPTION',
     ...paragraph(
-      "mirrorctl keeps a block device on two or more legs (image files or block devices) with the semantics and the on-disk dirty log of Linux's dm-mirror, and serves it over NBD. It recovers legs that are out of sync, continues after failures of legs, log and power, and examines and repairs dirty logs, its own and those of a kernel. It needs neither root nor a kernel module.",
+      "mirrorctl keeps a block device on one to nine legs (image files or block devices) with the semantics and the on-disk dirty log of Linux's dm-mirror, and serves it over NBD. It recovers legs that are out of sync, continues after failures of legs, log and power, heals silent corruption with checksums, and examines and repairs dirty logs, its own and those of a kernel. It needs neither root nor a kernel module.",
     ),
     ...paragraph(
       'A mirror is divided into regions. A region is in sync if all legs are equal there. It is clean if, in addition, no write is in flight and the dirty log records it as clean. After a crash, only regions that are not clean are copied. The source of these copies is one of the legs, the primary.',
