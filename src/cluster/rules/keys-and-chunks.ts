@@ -24,6 +24,10 @@
  *
  * A region is torn if a node died while it had marked it: the legs may differ, but each one on which
  * the region is not missing has all acknowledged writes.
+ *
+ * A check claims regions that are in sync, and the chunk lists those as `claimedInSync`. They do not
+ * become torn: recovery would copy a mismatch from the primary, which may be the wrong leg. mirrorctl
+ * 0.1 drops that list, which only causes such a copy.
  */
 import type { RegionIndex } from '../../units.ts';
 
@@ -46,11 +50,19 @@ export class Chunk {
   readonly #flags: Uint16Array;
   /** The nodes that copy regions. */
   readonly claims: Map<RegionIndex, string>;
+  /** Regions that were neither missing nor torn at any time since they were claimed. */
+  readonly #claimedInSync: Set<RegionIndex>;
 
-  private constructor(first: number, flags: Uint16Array, claims: Map<RegionIndex, string>) {
+  private constructor(
+    first: number,
+    flags: Uint16Array,
+    claims: Map<RegionIndex, string>,
+    claimedInSync: Iterable<RegionIndex>,
+  ) {
     this.#first = first;
     this.#flags = flags;
     this.claims = claims;
+    this.#claimedInSync = new Set(claimedInSync);
   }
 
   /** `value` is null if the key does not exist: all regions are equal on all legs. */
@@ -66,7 +78,8 @@ export class Chunk {
     };
     for (const [leg, id] of legs.entries()) setFlag(stored.missing?.[id], 2 ** leg);
     setFlag(stored.torn, TORN);
-    return new Chunk(first, flags, new Map(claimsOf(stored)));
+    const claimedInSync = parseRegions(stored.claimedInSync ?? '');
+    return new Chunk(first, flags, new Map(claimsOf(stored)), claimedInSync);
   }
 
   /** The claims alone, which takes no time for each region. */
@@ -75,7 +88,7 @@ export class Chunk {
   }
 
   copy(): Chunk {
-    return new Chunk(this.#first, this.#flags.slice(), new Map(this.claims));
+    return new Chunk(this.#first, this.#flags.slice(), new Map(this.claims), this.#claimedInSync);
   }
 
   format(legs: readonly string[]): string {
@@ -86,6 +99,7 @@ export class Chunk {
       claims: textOf(
         [...claims].map(([owner, list]) => [owner, formatRegions(list.map(regionOf))]),
       ),
+      claimedInSync: formatRegions(this.#claimedInSync) || undefined,
       missing: textOf(legs.map((id, leg) => [id, select(2 ** leg)])),
       torn: select(TORN),
     };
@@ -113,25 +127,31 @@ export class Chunk {
 
   /** Claims the region for `owner`, unless another node copies it. */
   claim(region: RegionIndex, owner: string): void {
-    if (!this.claims.has(region)) this.claims.set(region, owner);
+    if (this.claims.has(region)) return;
+    this.claims.set(region, owner);
+    if (this.#flagsOf(region) === 0) this.#claimedInSync.add(region);
   }
 
   release(region: RegionIndex, owner: string): void {
-    if (this.claims.get(region) === owner) this.claims.delete(region);
+    if (this.claims.get(region) !== owner) return;
+    this.claims.delete(region);
+    this.#claimedInSync.delete(region);
   }
 
-  /** `owner` is dead. It may have written to the regions that it had claimed, except on `indebted`. */
+  /** `owner` is dead. It may have written to the regions that it has copied, except on `indebted`. */
   releaseAll(owner: string, indebted: number): void {
     for (const [region, claimer] of this.claims) {
       if (claimer !== owner) continue;
-      this.claims.delete(region);
+      const isUnchanged = this.#claimedInSync.has(region) && indebted === 0;
+      this.release(region, owner);
+      if (isUnchanged) continue;
       this.addTorn(region);
       this.addMissing(region, indebted);
     }
   }
 
   addMissing(region: RegionIndex, legs: number): void {
-    this.#flags[region - this.#first] = this.#flagsOf(region) | legs;
+    this.#setFlags(region, this.#flagsOf(region) | legs);
   }
 
   /** All regions of the chunk from `first` on are missing on `legs`. */
@@ -145,7 +165,7 @@ export class Chunk {
 
   /** The region was copied; it is still missing on `legs`. */
   recover(region: RegionIndex, legs: number): void {
-    this.#flags[region - this.#first] = legs;
+    this.#setFlags(region, legs);
   }
 
   /**
@@ -168,6 +188,11 @@ export class Chunk {
     return this.#flags[region - this.#first] ?? 0;
   }
 
+  #setFlags(region: RegionIndex, flags: number): void {
+    this.#flags[region - this.#first] = flags;
+    if (flags !== 0) this.#claimedInSync.delete(region);
+  }
+
   #regions(isSelected: (flags: number, region: RegionIndex) => boolean): RegionIndex[] {
     const regions: RegionIndex[] = [];
     for (let index = 0; index < this.#flags.length; index += 1) {
@@ -180,6 +205,7 @@ export class Chunk {
 
 interface StoredChunk {
   readonly claims?: Readonly<Record<string, string>> | undefined;
+  readonly claimedInSync?: string | undefined;
   readonly missing?: Readonly<Record<string, string>> | undefined;
   readonly torn?: string | undefined;
 }

@@ -71,8 +71,8 @@ function regionsOf(chunk: number): Reader<string> {
 
 function chunkOf(chunk: number): Reader<unknown> {
   const regions = regionsOf(chunk);
-  const lists = optional(recordOf(regions));
-  return object({ claims: lists, missing: lists, torn: optional(regions) }, 'refuse');
+  const [list, lists] = [optional(regions), optional(recordOf(regions))];
+  return object({ claims: lists, claimedInSync: list, missing: lists, torn: list }, 'refuse');
 }
 
 /** Of the other keys only the existence, the revision or an exact value matters. */

@@ -172,6 +172,17 @@ describe('the marks of a dead node', () => {
     expect(next.client.contents.primary).toBe(0);
   });
 
+  test.each([
+    ['in sync, as for a check, is not copied', true, '{}'],
+    ['out of sync is torn', false, '{"missing":{"b":"0-7"},"torn":"3"}'],
+  ])('end with its claims: a region that was %s', (_, isInSync, chunk) => {
+    const scene = new LogScene({ isInSync });
+    const before = scene.join('host1');
+    expect(before.claim(3)).toBe('yes');
+    scene.rejoin(before);
+    expect(scene.keys('chunk/')).toEqual([`chunk/0=${chunk}`]);
+  });
+
   test('do not keep another leg from becoming the primary', () => {
     const scene = new LogScene();
     scene.join('host1').mark(3).die();
