@@ -56,7 +56,7 @@ export class Reload {
   /** The tenure has the next table already. Clients are served again after `loaded`. */
   async load(load: TableLoad, loaded: (resumed: Resumed) => Promise<void>): Promise<Resumed> {
     const { tenure, worker, history } = this.#parts;
-    this.check.close();
+    this.#closeCheck();
     this.check = this.#createCheck(load.known.includes(null));
     const resumed = await worker.load(load);
     this.loadedView = tenure.table.view;
@@ -98,10 +98,15 @@ export class Reload {
 
   /** The worker has ended. */
   async close(): Promise<void> {
-    this.check.close();
-    if (!this.#parts.tenure.isReadOnly) this.check.writeReport();
+    this.#closeCheck();
     closeDevices([...this.#retired.values()].map(({ device }) => device));
     await this.#closing;
+  }
+
+  /** The next check starts from the report, and recovery may have ended mismatches since it was written. */
+  #closeCheck(): void {
+    this.check.close();
+    if (!this.#parts.tenure.isReadOnly) this.check.writeReport();
   }
 
   #createCheck(copiesEverything: boolean): ActiveCheck {

@@ -99,6 +99,19 @@ test('a new sparse mirror is covered completely, by a file that takes almost no 
   expect(Buffer.alloc(BLOCK).equals(await client.read(1024 * MIB, BLOCK))).toBe(true);
 });
 
+test('a mismatch that recovery has overwritten does not return with the next change', async () => {
+  const { mirror, client, data, legs } = await summedMirror(2, []);
+  damage(legs[1], BLOCK);
+  expect((await mirror.run('check', 'm')).exitCode).toBe(1);
+  await mirror.do('leg', 'fail', 'm', '1');
+  await client.write(0, data.subarray(0, BLOCK));
+  await mirror.do('leg', 'clear', 'm', '1');
+  await mirror.inSync();
+  await mirror.do('set', 'm', 'read-policy=queue');
+  expect(mirror.legsAreEqual()).toBe(true);
+  expect(await mirror.status()).toMatchObject({ health: 'ok', mismatchedRegions: 0 });
+});
+
 test('three legs without checksums outvote one; reads avoid it, and a repair needs no source', async () => {
   const { mirror, data, legs } = await summedMirror(3, []);
   damage(legs[0], BLOCK);
