@@ -58,8 +58,19 @@ export function setSocketAccess(socketPath: string, gid: number | null, mode: nu
   }
 }
 
-/** A sentence if the mode of a directory keeps the group, or else other users, from the socket. */
+/** A sentence if a directory keeps the group, or else other users, from the socket. */
 export function findClosedDirectory(socketPath: string, gid: number | null): string | null {
+  try {
+    return findClosedMode(socketPath, gid);
+  } catch (cause) {
+    // The end of the user's last session deletes XDG_RUNTIME_DIR, for example.
+    const { code } = cause as NodeJS.ErrnoException;
+    if (code === undefined) throw cause;
+    return `clients cannot reach ${socketPath}: ${code}; restore its directory, and activate the mirror again`;
+  }
+}
+
+function findClosedMode(socketPath: string, gid: number | null): string | null {
   let directory = realpathSync(path.dirname(socketPath));
   for (; directory !== '/'; directory = path.dirname(directory)) {
     const { mode, gid: own } = statSync(directory);

@@ -1,5 +1,5 @@
 /** Stored settings, as daemons use them. */
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import type { SettingState } from '../../src/state/schema/settings/setting-report.ts';
@@ -42,6 +42,15 @@ test('an activation uses the settings, flags override them once, and set changes
   expect(await mirror.do('set', 'm')).not.toContain('restart');
   expect((await mirror.status()).io.backendReason).not.toContain('bypassing');
   expect(statSync(path.join(mirror.stateDir, 'run/m.nbd')).mode & 0o777).toBe(0o666);
+});
+
+test('the daemon survives set when the directory of an open socket was deleted', async () => {
+  const mirror = await ScratchMirror.create(scratchDirectory(), 1, 'zero');
+  const directory = scratchDirectory();
+  await mirror.activate('--listen', `unix:${directory}/m.nbd`, '--socket-mode', '666');
+  rmSync(directory, { recursive: true });
+  expect((await mirror.run('set', 'm')).stderr).toContain(`cannot reach ${directory}/m.nbd`);
+  expect((await mirror.status()).active).toBe(true);
 });
 
 test('a setting or spare that cannot act says so', async () => {
