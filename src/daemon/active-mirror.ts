@@ -138,7 +138,8 @@ class ActiveMirror {
       report,
     });
     this.spares = new ActiveSpares(tenure, {
-      status: (asksStore) => this.#requests.status(asksStore ? undefined : NOTHING_TO_ADD),
+      status: (asksStore) =>
+        this.#requests.statusWithoutSpares(asksStore ? undefined : NOTHING_TO_ADD),
       report,
     });
     this.#requests = new RequestHandler(this, tenure, worker, this.#events, this.#reload);

@@ -74,6 +74,10 @@ export class RequestHandler {
 
   /** `known`: replaces what the store would say. */
   async status(known?: StoreStatus): Promise<MirrorStatus> {
+    return await this.#mirror.spares.describe(await this.statusWithoutSpares(known));
+  }
+
+  async statusWithoutSpares(known?: StoreStatus): Promise<MirrorStatus> {
     const store = known ?? (await this.#tenure.readStatus());
     const { table, findings, snapshot } = await this.#observer.observe();
     const { request, isReadOnly } = this.#tenure;
@@ -81,7 +85,7 @@ export class RequestHandler {
     // A deactivation also pauses recovery, but then no command should resume it.
     const paused = snapshot.recovery.paused && !this.#mirror.isStopping;
     const report = check.reportAt(snapshot);
-    const status = reportStatus(
+    return reportStatus(
       {
         ...table,
         regionCount: regionCount(table.view.states.length),
@@ -97,7 +101,6 @@ export class RequestHandler {
       },
       { ...snapshot, recovery: { ...snapshot.recovery, paused } },
     );
-    return await this.#mirror.spares.describe(status);
   }
 
   #listEvents(since: number, all: boolean): ControlAnswer {

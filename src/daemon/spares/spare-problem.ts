@@ -3,10 +3,18 @@ import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { SpareStatus } from '../../control/protocol/spare-status.ts';
 import { formatSpare } from '../../control/protocol/spare-status.ts';
 import { formatLeg } from '../../legs/leg-address.ts';
+import type { LegPlace } from '../../state/schema/definition.ts';
 import { byteCount } from '../../units.ts';
 
+export function placeOf({
+  path,
+  offsetBytes,
+}: Pick<SpareStatus, 'path' | 'offsetBytes'>): LegPlace {
+  return { path, offsetBytes: byteCount(offsetBytes) };
+}
+
 export function spareAttention(mirror: string, spare: SpareStatus): MirrorStatus['attention'] {
-  const place = { path: spare.path, offsetBytes: byteCount(spare.offsetBytes) };
+  const place = placeOf(spare);
   const renew = `mirrorctl leg add ${mirror} ${formatLeg(place)} --spare`;
   const next =
     spare.state === 'changed'

@@ -26,10 +26,9 @@ import {
   OBSTACLES,
   planTakeover,
 } from '../../state/schema/spares/takeover-rules.ts';
-import { byteCount } from '../../units.ts';
 import type { Notice } from '../events/event-text.ts';
 import { notice } from '../events/event-text.ts';
-import { isUnusable, spareAttention, withSpares } from './spare-problem.ts';
+import { isUnusable, placeOf, spareAttention, withSpares } from './spare-problem.ts';
 
 export interface SpareHost {
   readonly isReadOnly: boolean;
@@ -58,11 +57,6 @@ interface Failure {
   readonly cause: string;
   readonly retryAtMs: number;
 }
-
-const placeOf = ({ path, offsetBytes }: Pick<SpareStatus, 'path' | 'offsetBytes'>): LegPlace => ({
-  path,
-  offsetBytes: byteCount(offsetBytes),
-});
 
 export class SpareWatch {
   readonly #host: SpareHost;
