@@ -17,6 +17,7 @@ import { readDefinition } from '../state/definition-file.ts';
 import { isOfLaterVersion } from '../state/json-file.ts';
 import type { MirrorLock } from '../state/mirror-lock.ts';
 import { lockMirror } from '../state/mirror-lock.ts';
+import { sumsPath } from '../state/paths.ts';
 import type { MirrorDefinition, Policies } from '../state/schema/definition.ts';
 import type { SettingState, SettingsReport } from '../state/schema/settings/setting-report.ts';
 import { reportSettings, textOf } from '../state/schema/settings/setting-report.ts';
@@ -48,7 +49,7 @@ const APPLY_MS_MAX = 600_000;
 export interface SettingsChange {
   /** As they were typed. An empty text returns to the default. */
   readonly pairs: readonly SettingPair[];
-  /** Begin with the settings of a new mirror instead of those of this machine. */
+  /** Begin with the settings of a new mirror instead of those of this machine; checksums stay. */
   readonly resets?: boolean;
   readonly dryRun: boolean;
 }
@@ -171,11 +172,16 @@ async function planSettings(
   if (!read.ok && (!resets || isOfLaterVersion(read.error))) throw read.error;
   const local = read.ok ? read.value : [];
   const before = withPolicies(local, definition);
-  const base = resets ? withPolicies(initialSettings(), definition) : before;
+  const hasSums = read.ok
+    ? textOf(local, 'checksums') === 'on'
+    : existsSync(sumsPath(mirror.paths, mirror.name));
+  // Without the setting, the sums would be deleted.
+  const initial = overlay(initialSettings(), hasSums ? [['checksums', 'on']] : []);
+  const base = resets ? withPolicies(initial, definition) : before;
   const isKept = ([key, text]: SettingPair): boolean =>
     text !== '' && !(isPolicy(key) && text === textOf([], key));
   const after = overlay(base, given).filter(isKept);
-  const reset = resets ? [...local, ...initialSettings()].filter(([key]) => findSetting(key)) : [];
+  const reset = resets ? [...local, ...initial].filter(([key]) => findSetting(key)) : [];
   const keys = [...new Set([...reset, ...given].map(([key]) => key))];
   refuseUnfit(given.filter(isKept), definition);
   refuseCombination(mirror, after, keys);

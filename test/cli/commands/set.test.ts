@@ -116,6 +116,19 @@ test.each(['{', '{"schema":"mirrorctl.settings/1","uuid":"","values":{"io":"aio"
   },
 );
 
+test('--reset keeps the checksums, also if only their file is left to tell', async () => {
+  const bench = await benchWithMirror('--checksums');
+  const kept = { 'check-every': '30d', checksums: 'on' };
+  await bench.run('set', 'm0', '--reset');
+  expect(await stored(bench)).toEqual(kept);
+  writeFileSync(bench.at('state/m0.sums'), '');
+  writeFileSync(bench.at('state/m0.settings'), '{');
+  await bench.run('set', 'm0', '--reset');
+  expect(await stored(bench)).toEqual(kept);
+  await bench.run('set', 'm0', '--reset', 'checksums=');
+  expect(await stored(bench)).toEqual({ 'check-every': '30d' });
+});
+
 test('keys of a later version are kept, and a later format is not replaced', async () => {
   const bench = await benchWithMirror();
   const file = bench.at('state/m0.settings');
