@@ -609,6 +609,7 @@ const DEFINING = [
       await scene.deactivate();
       rmSync(scene.mirror.stateDir, { recursive: true });
       await scene.do(`import m ${scene.is('etcd') ? scene.etcdUri : scene.legs.join(' ')}`);
+      if (scene.hasChecksums) await scene.do('set m checksums=on');
     }),
   ]),
   ...only(
@@ -641,6 +642,7 @@ export const SCENARIOS: readonly Scenario[] = [
 /** Gives each leg other data behind the mirror's back, and looks whose data clients get. */
 async function legsThatAreRead(scene: Scene): Promise<number[]> {
   await scene.waitUntil('in-sync');
+  if (scene.hasChecksums) return await legsThatAreHealed(scene);
   for (const [index, leg] of scene.legs.entries()) scene.overwrite(leg, 0, Buffer.of(index));
   const read = new Set<number>();
   await scene.withClient(async (client) => {
@@ -648,4 +650,24 @@ async function legsThatAreRead(scene: Scene): Promise<number[]> {
   });
   await scene.write(0);
   return [...read].sort();
+}
+
+/** Damages another block on each leg, and looks on which legs the reads of a client find that. */
+async function legsThatAreHealed(scene: Scene): Promise<number[]> {
+  const errors = async () => (await scene.status()).legs.map((leg) => leg.checksumErrors);
+  const before = await errors();
+  for (const [region, leg] of scene.legs.entries()) {
+    await scene.write(region);
+    const offset = region * REGION;
+    scene.overwrite(leg, offset, randomBytes(512));
+    await scene.withClient(async (client) => {
+      for (let count = 0; count < 8; count += 1) {
+        const read = Buffer.from(await client.read(offset, 512));
+        expect(read).toEqual(scene.data.subarray(offset, offset + 512));
+      }
+    });
+    // It waits for the healing.
+    await scene.write(region);
+  }
+  return (await errors()).flatMap((count, leg) => (count === before[leg] ? [] : [leg]));
 }

@@ -59,7 +59,7 @@ export class Scene {
   data: Buffer = Buffer.alloc(0);
   /** The legs, as the last verification found them. */
   legs: readonly string[] = [];
-  /** Each mirror is created with `--checksums`. */
+  /** Each mirror is created with `--checksums`, and has all sums when a scenario begins. */
   readonly hasChecksums: boolean;
   readonly #setting: Setting;
   readonly #etcd: Etcd | null;
@@ -99,8 +99,17 @@ export class Scene {
     if (!this.#isDefault.create) await this.create('--nosync');
     this.#isDefault.create = true;
     if (isNew) await this.verify();
+    if (this.hasChecksums) await this.#fillSums();
     if (this.is('inactive') || !this.#isDefault.activate) await this.deactivate();
     if (this.is('active')) await this.activate();
+  }
+
+  /** A scenario proves nothing about blocks whose sum is unknown. */
+  async #fillSums(): Promise<void> {
+    const covered = async () => (await this.status()).checksums?.coveredBytes;
+    if ((await covered()) === this.data.length) return;
+    await this.whileActive(() => this.mirror.do('check', 'm'));
+    expect(await covered(), 'bytes with a checksum').toBe(this.data.length);
   }
 
   async #makeLegs(): Promise<void> {
@@ -128,8 +137,9 @@ export class Scene {
       etcd: `--log ${this.etcdUri}`,
     };
     const geometry = `--size ${this.data.length} --region-size ${REGION}`;
-    const legs = [...this.legs, ...(this.hasChecksums ? ['--checksums'] : [])].join(' ');
-    return await this.do(`create m ${legs} ${log[this.#setting[0]]} ${geometry} --yes ${flags}`);
+    const legs = this.legs.join(' ');
+    const all = this.hasChecksums ? `${flags.replace('--checksums', '')} --checksums` : flags;
+    return await this.do(`create m ${legs} ${log[this.#setting[0]]} ${geometry} --yes ${all}`);
   }
 
   async remove(): Promise<void> {
