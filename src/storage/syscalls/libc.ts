@@ -172,7 +172,7 @@ function load(): Libc {
 }
 
 /** Returns the reason if koffi cannot be used. */
-function loadKoffi(): typeof import('koffi') | string {
+export function loadKoffi(): typeof import('koffi') | string {
   if (process.platform !== 'linux' || !SUPPORTED_MACHINES.includes(process.arch)) {
     return `${process.platform} on ${process.arch} is not supported (Linux on ${SUPPORTED_MACHINES.join(', ')})`;
   }

@@ -20,7 +20,7 @@ import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import { refuseUnfit } from '../../state/schema/settings/setting-rules.ts';
 import type { SumsHeader } from '../../state/schema/sums-header.ts';
 import { SUMS_SCHEMA } from '../../state/schema/sums-header.ts';
-import { crc32 } from '../../storage/block-sums.ts';
+import { crc32 } from '../../storage/crc32.ts';
 import { identityAt } from '../../storage/open/device-identity.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';

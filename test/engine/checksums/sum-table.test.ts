@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { directoryRange, SumDirectory } from '../../../src/engine/checksums/sum-directory.ts';
 import { choosePageBytes, pageCountOf } from '../../../src/engine/checksums/sum-layout.ts';
 import { SumTable } from '../../../src/engine/checksums/sum-table.ts';
-import { crc32 } from '../../../src/storage/block-sums.ts';
+import { crc32 } from '../../../src/storage/crc32.ts';
 import { UNKNOWN_SUM } from '../../../src/sums.ts';
 
 const [BLOCK, BLOCKS] = [4096, 70];
