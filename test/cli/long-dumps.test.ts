@@ -4,14 +4,14 @@ import path from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { logBytes } from '../dirty-log/inspect/log-bytes.ts';
-import { IS_SAMPLE } from '../sample.ts';
+import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
 import { Bench } from './run-command.ts';
 
 const PROGRAM = path.join(import.meta.dirname, '../../dist/cli/start.js');
 const REGIONS = 800_000;
-const slowTest = testUnless(IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : null);
+const slowTest = testUnless(notInSample);
 const cwd = scratchDirectory();
 for (const [name, byte] of Object.entries({ half: 0x55, dirty: 0 })) {
   const header = logBytes(REGIONS, []).subarray(0, 1024);

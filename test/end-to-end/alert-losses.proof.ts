@@ -4,7 +4,7 @@ import { copyFileSync, renameSync, rmSync, truncateSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, onTestFinished } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
-import { IS_SAMPLE } from '../sample.ts';
+import { IS_SAMPLE, notInSample } from '../sample.ts';
 import { noLoopDevices, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
@@ -220,7 +220,7 @@ describe.each(['disk', 'core', 'etcd'])(
   },
 );
 
-testUnless(noEtcd ?? (IS_SAMPLE ? 'not in the sample' : null))(
+testUnless(noEtcd ?? notInSample)(
   'a machine that takes over knows the last check, and only the one that is cut off alerts',
   async () => {
     const { mirror: first } = await create('etcd', WAYS[0] as Way);

@@ -5,6 +5,7 @@ import { execa } from 'execa';
 import { expect, onTestFinished } from 'vitest';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -79,7 +80,7 @@ class AcknowledgedWrites {
 
 const contentOf = ({ file }: ServedLeg) => readFileSync(file);
 
-testUnless(noEtcd)('another machine continues after a deactivation', async () => {
+testUnless(noEtcd ?? notInSample)('another machine continues after a deactivation', async () => {
   const { first, second, legs } = await createMirror();
   await first.activate();
   const load = await WriteLoad.begin(await first.connect());

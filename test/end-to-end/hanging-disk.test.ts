@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
-import { IS_SAMPLE } from '../sample.ts';
+import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import {
   attachLoop,
@@ -23,7 +23,7 @@ const noDisk =
   (existsSync('/dev/fuse') ? null : 'needs /dev/fuse');
 
 /** These tests wait for the time limit of a probe. */
-const noTime = IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : noDisk;
+const noTime = notInSample ?? noDisk;
 
 /** The disk is leg 0 if `isPrimary`, else leg 1. */
 async function createMirror(isPrimary = false) {

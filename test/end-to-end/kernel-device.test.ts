@@ -7,7 +7,7 @@ import { existsSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { freePorts } from '../cluster/free-ports.ts';
-import { IS_SAMPLE } from '../sample.ts';
+import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
 import { ENTER_ROOT, makeRoot, noMachine, runInMachine } from './kernel-machine.ts';
@@ -19,7 +19,7 @@ const MACHINE_LIMIT = { timeout: 1_800_000 };
 
 const { MIRRORCTL_KILLS = '10' } = process.env;
 const KILLS = Number(MIRRORCTL_KILLS);
-const noFullRun = noMachine ?? (IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : null);
+const noFullRun = noMachine ?? notInSample;
 
 /** What the attacher runs, with an engine at another address: the machine's name of this computer. */
 const keepDevice = (port: number) => `

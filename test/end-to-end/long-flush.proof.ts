@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
-import { IS_SAMPLE } from '../sample.ts';
+import { notInSample } from '../sample.ts';
 import {
   atEnd,
   attachLoop,
@@ -16,7 +16,7 @@ import { MIB, MIRRORCTL, memoryDirectory, ScratchMirror } from './scratch-mirror
 import { ServedLeg } from './served-leg.ts';
 
 const noDisk =
-  (IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : null) ??
+  notInSample ??
   noLoopDevices ??
   missing('nbdkit') ??
   missing('nbdfuse') ??

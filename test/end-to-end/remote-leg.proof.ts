@@ -8,6 +8,7 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { askDaemon } from '../../src/control/client.ts';
 import { COUNTERS } from '../../src/control/protocol/engine-counters.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -19,6 +20,7 @@ import { WriteLoad } from './write-load.ts';
 const SIZE = 8 * MIB;
 const REGION = 64 * KIB;
 /** On a busy machine, a short interruption may last longer than a leg may be silent by default. */
+const RESTARTS = IS_SAMPLE ? 1 : 3;
 const PATIENT = ['--io-timeout', '30'];
 const VOLATILE_SERVER = path.join(import.meta.dirname, '../leg-server/serve-volatile-leg.ts');
 
@@ -65,7 +67,7 @@ test.each(['SIGKILL', 'SIGTERM'] as const)(
     await createMirror();
     await mirror.activate(...PATIENT);
     const load = await WriteLoad.begin(await mirror.connect());
-    for (let round = 0; round < 3; round += 1) {
+    for (let round = 0; round < RESTARTS; round += 1) {
       await remote.kill(signal);
       await remote.start();
       await load.round();
@@ -100,7 +102,7 @@ test('what the host of a leg loses in power failures is copied again', async () 
   ]);
   await mirror.activate(...PATIENT);
   const load = await WriteLoad.begin(await mirror.connect());
-  for (let round = 0; round < 3; round += 1) {
+  for (let round = 0; round < RESTARTS; round += 1) {
     await remote.kill();
     await remote.start();
     await load.round();
@@ -176,7 +178,7 @@ testUnless(noNamespaces)('no client notices short interruptions of the network',
   const host = await createMirrorWithHost();
   await mirror.activate(...PATIENT);
   const load = await WriteLoad.begin(await mirror.connect());
-  for (let round = 0; round < 3; round += 1) {
+  for (let round = 0; round < RESTARTS; round += 1) {
     host.disconnect();
     // All blocks are written in turn, so all requests wait for the leg.
     await expect.poll(unanswered, WAIT_LIMIT).toBeGreaterThanOrEqual(8);

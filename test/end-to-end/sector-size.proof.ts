@@ -7,7 +7,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { leaveExport, openExport } from '../../src/nbd/client/open-export.ts';
 import { INFO } from '../../src/nbd/protocol/constants.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
-import { IS_SAMPLE } from '../sample.ts';
+import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { attachLoop, noLoopDevices, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -19,7 +19,6 @@ import { ServedLeg } from './served-leg.ts';
 // One test runs in an emulated machine.
 vi.setConfig({ testTimeout: 600_000 });
 
-const notInSample = IS_SAMPLE ? 'runs with MIRRORCTL_SAMPLE=0' : null;
 const withDisks = testUnless(noLoopDevices);
 const inFullRun = testUnless(noLoopDevices ?? notInSample);
 

@@ -6,7 +6,7 @@ import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { freePorts } from '../cluster/free-ports.ts';
-import { IS_SAMPLE } from '../sample.ts';
+import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -19,7 +19,6 @@ const SIZE = 4 * MIB;
 const WAIT_MS_MAX = 20_000;
 /** Longer than a leg may be silent. */
 const PAUSE_MS = 8_000;
-const notInSample = IS_SAMPLE ? 'runs with MIRRORCTL_SAMPLE=0' : null;
 const etcd = (notInSample ?? noEtcd) === null ? await EtcdCluster.start(1) : null;
 
 const newLeg = () => makeFile(`${scratchDirectory()}/leg.img`, SIZE, 'zero');

@@ -2,14 +2,14 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { IS_SAMPLE } from '../sample.ts';
+import { notInSample } from '../sample.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { MIB } from './scratch-mirror.ts';
 import { BLOCK, damage, IO_ERROR, summedMirror } from './summed-mirror.ts';
 
 const SECTOR = 512;
-const slowTest = testUnless(IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : null);
+const slowTest = testUnless(notInSample);
 
 slowTest(
   'very many blocks that a read-only mirror has found damaged are not healed unasked',

@@ -7,8 +7,9 @@ import { recoverFully } from '../../src/simulator/liveness.ts';
 import { NO_FAULTS } from '../../src/simulator/scenario.ts';
 import { createMirror, REAL_ENGINE, replay, simulate } from '../../src/simulator/simulation.ts';
 import { NOTHING_LOST } from '../../src/simulator/simulation-event.ts';
+import { IS_SAMPLE } from '../sample.ts';
 
-const CRASHES_MIN = 20_000;
+const CRASHES_MIN = IS_SAMPLE ? 4_000 : 20_000;
 const LENGTH = 80;
 const BITS_PER_SECTOR = 512 * 8;
 

@@ -2,7 +2,8 @@
  * Measures how well the simulator detects planted bugs: `npm run planted -- [SEEDS]`. For each bug
  * it runs the first seeds (200 by default) and prints how many detect the bug, and the median
  * number of engine steps until then. Rare bugs are detected by a recorded run. For bugs of
- * nodes that share a log, it prints the first seed that detects them.
+ * nodes that share a log, it prints the first seed that detects them. In the sample of CI, the seeds
+ * of a bug end when enough have detected it.
  *
  * Exits with 1 if a bug is not detected by its expected violation, if fewer of the first 60 seeds
  * detect it than its entry requires, or if there is a violation without the bug.
@@ -10,6 +11,7 @@
 
 import { parseArgs } from 'node:util';
 import { simulate } from '../../src/simulator/simulation.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { CLUSTER_BUGS } from './cluster-bugs.ts';
 import type { Detection } from './detection.ts';
 import { detect, detectInCluster, isDetectedByRun, LENGTH } from './detection.ts';
@@ -48,7 +50,7 @@ printRow('bug', 'detected by', 'median steps');
 let undetected = 0;
 let tooRare = 0;
 for (const bug of PLANTED_BUGS) {
-  const detections = bug.seedsMin > 0 ? detect(bug, seeds) : [];
+  const detections = bug.seedsMin > 0 ? detect(bug, seeds, IS_SAMPLE ? bug.seedsMin : seeds) : [];
   const isDetected = isDetectedByRun(bug);
   const count = detections.length;
   const detectedBy = count > 0 ? `${count} of ${seeds}` : isDetected ? 'recorded run' : 'NONE';

@@ -5,6 +5,7 @@
 import { describe, test } from 'vitest';
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts';
 import { EtcdCluster, noEtcd } from '../../cluster/etcd-cluster.ts';
+import { IS_SAMPLE } from '../../sample.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { describeUnless, noLoopDevices } from '../../storage/scratch-devices.ts';
 import { EtcdStore } from './etcd-store.ts';
@@ -93,7 +94,7 @@ async function carryOut(setting: RealSetting, { steps, lost }: Sampled, isCheap:
 
 describe('the program does what the model does', { timeout: TIMEOUT_MS }, () => {
   describe('with files', () => {
-    test.concurrent.for(samples(FILES, 1000, 3))('$name', (sampled) =>
+    test.concurrent.for(samples(FILES, 1000, IS_SAMPLE ? 1 : 3))('$name', (sampled) =>
       carryOut({ ...FILES, access: AS_FILE, log: [] }, sampled, true),
     );
   });
