@@ -269,11 +269,11 @@ class ActiveMirror {
       event.event === 'legLostData' && writtenBy !== null
         ? writtenNotice(event.leg, writtenBy, this.definition)
         : this.#reload.check.handleEvent(event, failure);
-    if (what !== null) this.#report(withConnectionProblem(what, problem, this.definition.name));
-    if (event.event === 'damage') {
-      const notices = this.#damageEvents.noticesOf(event, this.definition, performance.now());
-      for (const one of notices) this.#report(one);
+    if (what !== null && this.#damageEvents.admits(event, performance.now())) {
+      this.#report(withConnectionProblem(what, problem, this.definition.name));
     }
+    const notices = this.#damageEvents.noticesOf(event, this.definition, performance.now());
+    for (const one of notices) this.#report(one);
     if (event.event === 'healingStopped') this.#tenure.recordHealing(true);
     if (event.event === 'checkFinished') this.#failOn(this.#recordHealing());
     this.#history?.handleEvent(event);

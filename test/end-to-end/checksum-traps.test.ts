@@ -108,6 +108,7 @@ test('recovery does not copy a damaged block to a new leg', async () => {
   expect(copied.equals(Buffer.alloc(BLOCK))).toBe(true);
   await mirror.do('recovery', 'skip', 'm', '--yes');
   await mirror.inSync();
+  expect(await mirror.do('events', 'm')).not.toContain('read error');
   await expect(client.read(BLOCK, BLOCK)).rejects.toThrow(IO_ERROR);
   await client.write(BLOCK, randomBytes(BLOCK));
   await mirror.do('check', 'm');

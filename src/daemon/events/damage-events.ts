@@ -1,4 +1,4 @@
-/** Turns the engine's events about damaged blocks into those of the mirror. */
+/** Turns the engine's events about damaged blocks into those of the mirror, and limits their number. */
 import { bytesIn } from '../../byte-ranges.ts';
 import type { MirrorEvent } from '../../engine/effect.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
@@ -15,21 +15,33 @@ import { notice } from './event-text.ts';
 const EVENTS_MAX = 32;
 const PERIOD_MS = 10 * 60_000;
 
-export class DamageEvents {
+class EventLimit {
   #periodStart = Number.NEGATIVE_INFINITY;
   #count = 0;
 
-  /** Empty after too many; the counts of the status include all. A vote is the event `mismatch`. */
-  noticesOf(
-    { region, damage }: Extract<MirrorEvent, { event: 'damage' }>,
-    definition: MirrorDefinition,
-    nowMs: number,
-  ): Notice[] {
+  admits(nowMs: number): boolean {
     if (nowMs - this.#periodStart >= PERIOD_MS) [this.#periodStart, this.#count] = [nowMs, 0];
+    this.#count += 1;
+    return this.#count <= EVENTS_MAX;
+  }
+}
+
+export class DamageEvents {
+  readonly #damage = new EventLimit();
+  readonly #repairs = new EventLimit();
+
+  /** False for one of too many events about rewritten sectors. */
+  admits({ event }: MirrorEvent, nowMs: number): boolean {
+    return event !== 'repair' || this.#repairs.admits(nowMs);
+  }
+
+  /** Empty after too many; the counts of the status include all. A vote is the event `mismatch`. */
+  noticesOf(found: MirrorEvent, definition: MirrorDefinition, nowMs: number): Notice[] {
+    if (found.event !== 'damage') return [];
+    const { region, damage } = found;
     const groups = groupDamage(damage)
       .filter(({ basis, repaired }) => basis !== 'vote' || repaired)
-      .slice(0, EVENTS_MAX - this.#count);
-    this.#count += groups.length;
+      .filter(() => this.#damage.admits(nowMs));
     const paths = definition.legs.map(({ path }) => path);
     return groups.map((group) => {
       const { basis, legs, rightLegs, repaired, ranges } = group;

@@ -220,7 +220,8 @@ export class SalvagePath {
     job.failedTargets = union(job.failedTargets, without(wanted, syncMap.onlineLegs));
     const targets = without(wanted, job.failedTargets);
     const rewritten = intersection(targets, syncMap.inSyncLegs(region));
-    if (source !== null) this.#announce(job, rewritten);
+    // A block that has failed its checksum is reported by its verification.
+    if (source !== null) this.#announce(job, intersection(rewritten, job.failedSources));
     this.#state.emit({
       kind: 'transferSectors',
       region,
