@@ -255,6 +255,8 @@ export class CheckPath {
     const { compared, skipped } = this.#tally;
     const isComplete = compared + skipped >= this.#state.geometry.regionCount;
     if (event === 'checkFinished' && isComplete) this.#state.damage.restartCounts();
+    const trusted = this.#request?.repairFrom ?? null;
+    if (event === 'checkFinished' && trusted !== null) this.#state.damage.acceptErrors(trusted);
     this.#emit(event);
   }
 

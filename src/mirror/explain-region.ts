@@ -248,10 +248,16 @@ export function withBadBytes(
   const range = rangeOf(status, region);
   const unreadable: ByteRanges = commonBytes(unreadableRanges ?? [], [range]);
   const lost: ByteRanges = commonBytes(lostRanges, [range]);
+  const offline = status.legs.findIndex(({ state }) => state === 'out');
   const problems: MirrorStatus['attention'][] = [
     ...(unreadable.length === 0
       ? []
-      : [{ status: formatUnreadable(unreadable, []), action: actionForUnreadable(status) }]),
+      : [
+          {
+            status: formatUnreadable(unreadable, []),
+            action: actionForUnreadable(status, offline),
+          },
+        ]),
     ...(lost.length === 0 ? [] : [lostAttention(lost)]),
   ];
   const [worst] = problems;

@@ -104,7 +104,7 @@ describe('a check of an active mirror', () => {
     await check('--repair', '--from', '0', '--yes');
     await mirror.inSync();
     expect(await mirror.do('status', 'm')).toMatch(
-      /check: finished .*, the legs differed in 1 region, copied since\n/,
+      /check: finished .*, the legs differed in 1 region, repaired since\n/,
     );
     await mirror.do('leg', 'add', 'm', makeFile(path.join(mirror.directory, 'c'), SIZE, 'zero'));
     expect((await mirror.status()).check).toBeNull();

@@ -19,7 +19,12 @@ import {
   formatRate,
   formatRegions,
 } from '../../sizes.ts';
-import type { CheckFinding, CheckReport, CheckStatus } from '../../state/schema/check-report.ts';
+import type {
+  CheckFinding,
+  CheckReport,
+  CheckStatus,
+  CheckTally,
+} from '../../state/schema/check-report.ts';
 import { countMismatches, unrepairedIn } from '../../state/schema/check-report.ts';
 import { formatOneLeg } from '../../state/schema/definition.ts';
 import { formatShare } from './progress.ts';
@@ -50,10 +55,13 @@ export function formatCheckStatus(check: CheckStatus, mismatched: number | null)
   const { state, updatedAt, firstRegion, nextRegion, endRegion, bytesPerSecond, etaSeconds } =
     check;
   const { comparedRegions, skippedRegions, differentRegions, unreadableRegions } = check;
-  const isCopied = state === 'finished' && differentRegions > 0 && mismatched === 0;
-  const result = isCopied
-    ? `the legs differed in ${formatRegions(differentRegions)}, copied since`
-    : formatResult(comparedRegions, differentRegions, unreadableRegions);
+  const tally = {
+    compared: comparedRegions,
+    different: differentRegions,
+    unreadable: unreadableRegions,
+  };
+  const left = state === 'finished' ? mismatched : null;
+  const result = formatResult(tally, left ?? differentRegions, ', repaired since');
   const skipped = skippedRegions === 0 ? '' : `, ${formatRegions(skippedRegions)} not compared`;
   const when = updatedAt.replace(/\.\d+Z$/, 'Z');
   if (state === 'finished') return `finished ${when}, ${result}${skipped}`;
@@ -77,21 +85,26 @@ function summaryOf(report: CheckReport): string {
 
 /** The tally counts regions as different that were healed. */
 function resultOf(report: CheckReport): string {
-  const { compared, different, unreadable } = report.tally;
-  const left = countMismatches(report);
-  if (report.damage === undefined || unreadable > 0 || left >= different) {
-    return formatResult(compared, different, unreadable);
-  }
-  return left === 0
-    ? `the legs differed in ${formatRegions(different)}`
-    : `the legs differ in ${formatRegions(left)}, and differed in ${formatCount(different - left)} more`;
+  const { tally, damage } = report;
+  return formatResult(tally, damage === undefined ? tally.different : countMismatches(report), '');
 }
 
-function formatResult(compared: number, different: number, unreadable: number): string {
+/** `left`: the regions in which the legs still differ. `since` is added if there is none. */
+function formatResult(
+  { compared, different, unreadable }: Pick<CheckTally, 'compared' | 'different' | 'unreadable'>,
+  left: number,
+  since: string,
+): string {
   if (compared + unreadable === 0) return 'no result';
-  const differ =
-    different === 0 ? 'no differences' : `the legs differ in ${formatRegions(different)}`;
+  const differ = formatDifferences(different, left, since);
   return unreadable === 0 ? differ : `${differ}, ${formatRegions(unreadable)} could not be read`;
+}
+
+function formatDifferences(found: number, left: number, since: string): string {
+  if (found === 0) return 'no differences';
+  if (left >= found) return `the legs differ in ${formatRegions(found)}`;
+  if (left === 0) return `the legs differed in ${formatRegions(found)}${since}`;
+  return `the legs differ in ${formatRegions(left)}, and differed in ${formatCount(found - left)} more`;
 }
 
 function findingLines({ findings, legs, repairFrom }: CheckReport): string[] {

@@ -8,7 +8,7 @@ import { MirrorError } from '../../errors.ts';
 import { formatBytes, formatCount } from '../../sizes.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { EngineSnapshot } from '../worker/worker-messages.ts';
-import { actionForDamage } from './damage-problem.ts';
+import { actionForDamage, healingStoppedAttention } from './damage-problem.ts';
 
 type Attention = MirrorStatus['attention'];
 
@@ -28,25 +28,33 @@ export function formatByteRanges(ranges: ByteRanges): string {
   return `${formatBytes(bytesIn(ranges))} at bytes ${named.join(', ')}${more}`;
 }
 
-export function actionForUnreadable({ name, log }: NamedMirror): string {
-  if (log.type === 'etcd') return OVERWRITE;
-  return `${OVERWRITE}; to go on without them: mirrorctl recovery skip ${name}`;
+/** `leg`: one that is offline and could not be asked; negative: none. */
+export function actionForUnreadable({ name, log }: NamedMirror, leg = -1): string {
+  const ask = `to bring back the offline leg: mirrorctl leg clear ${name} ${leg}; otherwise `;
+  const write = leg < 0 ? OVERWRITE : ask + OVERWRITE;
+  if (log.type === 'etcd') return write;
+  return `${write}; to go on without them: mirrorctl recovery skip ${name}`;
 }
 
 export function unreadableAttention(
   definition: MirrorDefinition,
-  { unreadable, legs }: EngineSnapshot,
+  { unreadable, legs, damage: { healingStopped } }: EngineSnapshot,
 ): Attention {
   const isDamaged = legs.some(
     ({ damagedRanges }) => commonBytes(damagedRanges, unreadable).length > 0,
   );
-  const [cause, accept] = isDamaged
-    ? [': the data fails its checksums', `; ${actionForDamage(definition.name, false)}`]
-    : ['', ''];
+  const cause = isDamaged ? ': the data fails its checksums' : '';
+  const stopped = healingStopped ? `; ${healingStoppedAttention(definition.name).status}` : '';
+  const repair =
+    isDamaged || healingStopped ? `; ${actionForDamage(definition.name, healingStopped)}` : '';
   const offline = definition.legs.flatMap(({ path }, leg) => (legs[leg]?.isOffline ? [path] : []));
   return {
-    status: formatUnreadable(unreadable, offline, cause),
-    action: actionForUnreadable(definition) + accept,
+    status: formatUnreadable(unreadable, offline, cause) + stopped,
+    action:
+      actionForUnreadable(
+        definition,
+        legs.findIndex(({ isOffline }) => isOffline),
+      ) + repair,
   };
 }
 

@@ -58,12 +58,12 @@ export function damageAttention(
   return error && { status: withoutSums(error), action: error.hint };
 }
 
-/** For a mirror that is healthy again; null: no block has failed its checksum. */
+/** For a mirror that is healthy again; null: no block has failed its checksum, or its leg was accepted. */
 export function healedAttention(
   { name, legs: places }: MirrorDefinition,
   { legs }: EngineSnapshot,
 ): Attention | null {
-  const counts = legs.map(({ checksumErrors }) => checksumErrors);
+  const counts = legs.map(({ unacceptedErrors }) => unacceptedErrors);
   const index = counts.indexOf(Math.max(...counts));
   const count = counts[index] ?? 0;
   if (count === 0) return null;

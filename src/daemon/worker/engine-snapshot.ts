@@ -27,6 +27,7 @@ export function describeEngine(
       letter: legs.letter(leg),
       errors: legs.errorCounts(leg),
       checksumErrors: damage.errorsOf(leg),
+      unacceptedErrors: damage.unacceptedErrorsOf(leg),
       damagedRanges: damage.rangesOf(leg),
       isOffline: !has(syncMap.onlineLegs, leg),
       failure: failures.last(leg),

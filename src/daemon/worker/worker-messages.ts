@@ -106,6 +106,7 @@ export interface EngineSnapshot extends LegSyncState {
     readonly errors: Readonly<Record<LegFault, number>>;
     readonly checksumErrors: number;
     /** See known-damage.ts. */
+    readonly unacceptedErrors: number;
     readonly damagedRanges: ByteRanges;
     readonly isOffline: boolean;
     /** Symbolic errno of the last error of this session. */

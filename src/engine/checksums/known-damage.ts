@@ -31,6 +31,8 @@ interface LegDamage {
   errors: number;
   /** Those of them since a complete check has left no damage. */
   recent: number;
+  /** Those of them before the administrator named the leg as the right one. */
+  accepted: number;
 }
 
 export class KnownDamage {
@@ -51,6 +53,7 @@ export class KnownDamage {
       ranges: NO_BYTES,
       errors: 0,
       recent: 0,
+      accepted: 0,
     }));
     this.#blockBytes = blockBytes;
   }
@@ -86,6 +89,15 @@ export class KnownDamage {
 
   errorsOf(leg: LegIndex): number {
     return this.#of(leg).errors;
+  }
+
+  /** The errors that speak against the leg. */
+  unacceptedErrorsOf(leg: LegIndex): number {
+    return this.#of(leg).errors - this.#of(leg).accepted;
+  }
+
+  acceptErrors(leg: LegIndex): void {
+    this.#of(leg).accepted = this.#of(leg).errors;
   }
 
   /** The legs that have damage in `range`. */
