@@ -2,9 +2,9 @@
  * Checks a mirror that is not active. The mirror and its legs are locked, and one region after the
  * other is compared.
  *
- *   lock mirror ─▶ open legs ─▶ compare … ─▶ write report ─▶ close
+ *   lock mirror ─▶ read its facts ─▶ open legs ─▶ compare … ─▶ write report ─▶ close
  *
- * Mismatches and damaged blocks are only reported: repairing needs an active mirror.
+ * Mismatches and damaged blocks are only reported: a daemon repairs them (repair-inactive.ts).
  */
 
 import type { CheckOptions } from '../daemon/check/check-recorder.ts';
@@ -30,18 +30,23 @@ import { verifyInactive } from './verify-inactive.ts';
 const IN_FLIGHT_MAX = 2;
 const THROTTLE_SLEEP_MS = 10;
 
-export interface OfflineCheckOptions {
-  readonly paths: StatePaths;
-  readonly definition: MirrorDefinition;
-  readonly options: CheckOptions;
-  /** The legs to compare. The comparer numbers them by their place in this list. */
-  readonly legs: readonly LegIndex[];
+export interface OfflineFacts {
   /** `complete`: the legs that have missed no write. */
   readonly evidence: Pick<InactiveEvidence, 'sums' | 'lost'> & {
     readonly complete: readonly LegIndex[];
   };
   /** True for regions that are out of sync: the next activation copies them anyway. */
   isSkipped(region: number): boolean;
+}
+
+export interface OfflineCheckOptions {
+  readonly paths: StatePaths;
+  readonly definition: MirrorDefinition;
+  readonly options: CheckOptions;
+  /** The legs to compare. The comparer numbers them by their place in this list. */
+  readonly legs: readonly LegIndex[];
+  /** Called when the mirror is locked, so that no activation outdates the facts. */
+  readFacts(): Promise<OfflineFacts>;
   now(): Date;
   sleep(milliseconds: number): Promise<void>;
   /** Pauses the check. */
@@ -55,11 +60,12 @@ export async function checkOffline(check: OfflineCheckOptions): Promise<CheckRep
   const { paths, definition } = check;
   const lock = lockMirror(paths, definition.name, 'change');
   try {
+    const facts = await check.readFacts();
     const legs = definition.legs.filter((_, leg) => check.legs.includes(legIndex(leg)));
     const { devices, places } = await lockForReading(legs, definition.sizeBytes);
     const comparer = openComparer(places);
     try {
-      return await new OfflineRun(check, comparer).run();
+      return await new OfflineRun({ ...check, ...facts }, comparer).run();
     } finally {
       await comparer.close();
       closeDevices(devices);
@@ -70,7 +76,7 @@ export async function checkOffline(check: OfflineCheckOptions): Promise<CheckRep
 }
 
 class OfflineRun {
-  readonly #check: OfflineCheckOptions;
+  readonly #check: OfflineCheckOptions & OfflineFacts;
   readonly #comparer: Comparer;
   readonly #geometry: RegionGeometry;
   readonly #differing: Uint8Array;
@@ -81,7 +87,7 @@ class OfflineRun {
   #next: number;
   #reportedAtMs = 0;
 
-  constructor(check: OfflineCheckOptions, comparer: Comparer) {
+  constructor(check: OfflineCheckOptions & OfflineFacts, comparer: Comparer) {
     const { paths, definition, options } = check;
     this.#check = check;
     this.#comparer = comparer;

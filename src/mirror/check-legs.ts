@@ -2,7 +2,8 @@
  * Compares the legs of a mirror region by region:
  *
  *   active mirror      the daemon compares; this process follows it
- *   inactive mirror    this process locks the mirror and compares (check-inactive.ts)
+ *   inactive mirror    this process locks the mirror and compares (check-inactive.ts);
+ *                      for a repair it is activated meanwhile (repair-inactive.ts)
  *
  * An interruption pauses the check in both cases.
  */
@@ -19,6 +20,7 @@ import type { CheckReport, CheckStatus } from '../state/schema/check-report.ts';
 import type { MirrorDefinition } from '../state/schema/definition.ts';
 import type { MirrorFacts } from '../store/mirror-store.ts';
 import { legIndex } from '../units.ts';
+import type { OfflineFacts } from './check-inactive.ts';
 import { openInactiveSums, wantsChecksums } from './inactive-sums.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -36,6 +38,8 @@ export interface FinishedCheck {
   readonly report: CheckReport;
   /** Those of an active mirror, of which some may be missing or offline; or those an import lacks. */
   readonly legs: readonly Pick<LegStatus, 'path' | 'letter' | 'cause'>[];
+  /** Why the checksums of an inactive mirror were not used; continues "because …". */
+  readonly withoutSums?: string | undefined;
 }
 
 export async function openCheck(mirror: MirrorAccess): Promise<MirrorCheck> {
@@ -146,25 +150,30 @@ export class MirrorCheck {
         readOnly && leg.stage === 'joining' && openLeg({ ...leg, lengthBytes: 0 }).isToBeCreated(),
     );
     const compared = legs.flatMap((leg, index) => (lost.includes(leg) ? [] : [legIndex(index)]));
-    const facts = await (await this.#mirror.store()).read();
-    const records = facts.stateFile.ok ? facts.stateFile.value : null;
-    const foreign = facts.plan.ok
-      ? [...facts.plan.value.blank, ...facts.plan.value.overwritten]
-      : [];
-    const evidence = {
-      sums: openInactiveSums(paths, facts),
-      lost: records?.lost ?? NO_BYTES,
-      complete: compared.filter(
-        (leg) => !foreign.includes(leg) && (records?.legs[leg]?.missesSince ?? null) === null,
-      ),
+    let withoutSums: string | undefined;
+    const readFacts = async (): Promise<OfflineFacts> => {
+      const facts = await (await this.#mirror.store()).read();
+      const records = facts.stateFile.ok ? facts.stateFile.value : null;
+      const foreign = facts.plan.ok
+        ? [...facts.plan.value.blank, ...facts.plan.value.overwritten]
+        : [];
+      const sums = openInactiveSums(paths, facts);
+      if (typeof sums === 'string') withoutSums = sums;
+      const evidence = {
+        sums: typeof sums === 'string' ? null : sums,
+        lost: records?.lost ?? NO_BYTES,
+        complete: compared.filter(
+          (leg) => !foreign.includes(leg) && (records?.legs[leg]?.missesSince ?? null) === null,
+        ),
+      };
+      return { evidence, isSkipped: this.#findSkipped(facts) };
     };
     const report = await checkOffline({
       paths,
       definition: this.definition,
       options,
       legs: compared,
-      evidence,
-      isSkipped: this.#findSkipped(facts),
+      readFacts,
       now: surroundings.now,
       sleep: surroundings.sleep,
       interruption,
@@ -174,6 +183,7 @@ export class MirrorCheck {
     return {
       report,
       legs: lost.map(({ path }) => ({ path, letter: 'D', cause: 'does not exist' })),
+      withoutSums,
     };
   }
 

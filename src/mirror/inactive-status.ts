@@ -13,7 +13,12 @@ import {
   NO_IO,
 } from '../control/protocol/mirror-status.ts';
 import { lostAttention } from '../daemon/status/bytes-problem.ts';
-import { actionForDamage, formatDamage, groupDamage } from '../daemon/status/damage-problem.ts';
+import {
+  actionForDamage,
+  formatDamage,
+  groupDamage,
+  healingStoppedAttention,
+} from '../daemon/status/damage-problem.ts';
 import { findInactiveErrors } from '../daemon/status/record-errors.ts';
 import { attentionTo, mismatchAttention } from '../daemon/status/status-report.ts';
 import type { MirrorError } from '../errors.ts';
@@ -37,16 +42,16 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
   const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
   const unreadable = findInactiveErrors(paths, definition);
   const errors = [facts.stateFile.ok ? null : facts.stateFile.error, check.error, ...unreadable];
-  const blank = plan.ok ? plan.value.blank : [];
   const inSync =
     definition.log.type === 'core' || !plan.ok ? null : regionCount - plan.value.copyRegions;
+  const checksums = inactiveChecksums(paths, facts);
   return {
     name: definition.name,
     active: false,
     pid: null,
     health: judgeHealth({
       isStopped: (primary === null ? faults : [faults[primary]]).every((fault) => fault !== null),
-      hasProblem: faults.some((fault) => fault !== null) || lostIn(facts).length > 0,
+      hasProblem: hasProblem(facts) || checksums?.healingStopped === true,
       hasRecordError: unreadable.length > 0,
       outOfSyncRegions: inSync === null ? null : regionCount - inSync,
       mismatchedRegions: mismatched,
@@ -60,7 +65,7 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
     recoveringRegions: 0,
     recoverableRegions: null,
     legs: definition.legs.map((leg, index) =>
-      legStatus(leg, index, index === primary, faults[index] ?? blankCause(leg, index, blank)),
+      legStatus(leg, index, index === primary, faults[index] ?? blankCause(leg, index, plan)),
     ),
     spares: [],
     takeover: null,
@@ -73,14 +78,14 @@ export function inactiveStatus(paths: StatePaths, facts: MirrorFacts): MirrorSta
     mismatchedRegions: mismatched,
     unreadableRanges: null,
     lostRanges: lostIn(facts),
-    checksums: inactiveChecksums(paths, facts),
+    checksums,
     healedRanges: [],
     exports: [],
     clients: [],
     nodes: facts.nodes,
     standbys: facts.standbys ?? [],
     io: NO_IO,
-    attention: attentionOf(facts, check, unreadable),
+    attention: attentionOf(facts, check, unreadable, checksums),
   };
 }
 
@@ -94,6 +99,9 @@ const NO_RECOVERY = {
 
 const lostIn = ({ plan }: MirrorFacts): ByteRanges => (plan.ok ? plan.value.lost : []);
 
+const hasProblem = (facts: MirrorFacts): boolean =>
+  facts.faults.some((fault) => fault !== null) || lostIn(facts).length > 0;
+
 function countMismatched({ report, error }: CheckFile): number | null {
   if (error !== null) return null;
   return report === null ? 0 : countMismatches(report);
@@ -103,8 +111,9 @@ function countMismatched({ report, error }: CheckFile): number | null {
 function blankCause(
   { stage }: LegDefinition,
   index: number,
-  blank: readonly number[],
+  plan: MirrorFacts['plan'],
 ): string | null {
+  const blank: readonly number[] = plan.ok ? plan.value.blank : [];
   if (stage === 'joining' || !blank.includes(index)) return null;
   return 'is another file or device than before, or was changed';
 }
@@ -179,6 +188,7 @@ function attentionOf(
   facts: MirrorFacts,
   check: CheckFile,
   unreadable: readonly MirrorError[],
+  checksums: MirrorStatus['checksums'],
 ): MirrorStatus['attention'] {
   const { definition, faults, stateFile, plan } = facts;
   // Nothing can be done about a leg without it.
@@ -190,6 +200,7 @@ function attentionOf(
     return { status: `leg ${leg.path} ${faults[missing]}`, action };
   }
   if (!plan.ok) return attentionTo(plan.error);
+  if (checksums?.healingStopped) return healingStoppedAttention(definition.name);
   const differing = countMismatched(check) ?? 0;
   const damage = unrepairedIn(check.report);
   if (differing > 0 && damage.length > 0) return damageAttention(definition, damage);

@@ -2,7 +2,6 @@
 
 import { existsSync } from 'node:fs';
 import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
-import type { SumDirectory } from '../engine/checksums/sum-directory.ts';
 import { SumTable } from '../engine/checksums/sum-table.ts';
 import { attempt } from '../errors.ts';
 import { findValidDefinition, listMirrors } from '../state/definition-file.ts';
@@ -25,21 +24,27 @@ export function inactiveChecksums(
   facts: MirrorFacts,
 ): MirrorStatus['checksums'] {
   if (!wantsChecksums(paths, facts.definition)) return null;
-  const read = attempt(() => facts.readSums?.() ?? null);
+  const read = attempt(() => facts.readSums?.());
+  const sums = read.ok && typeof read.value === 'object' ? read.value : null;
   return {
-    coveredBytes: (read.ok ? read.value?.coveredBytes : null) ?? 0,
+    coveredBytes: sums?.directory.coveredBytes ?? 0,
     healedBlocks: null,
     outdatedBlocks: null,
-    healingStopped: false,
+    healingStopped: sums?.isHealingStopped ?? false,
     problem: read.ok ? null : read.error.message,
   };
 }
 
-/** Null if there are none that can be used. `load` returns when its sums are in memory. */
-export function openInactiveSums(paths: StatePaths, facts: MirrorFacts): SumTable | null {
-  const read = attempt((): SumDirectory | null => facts.readSums?.() ?? null);
-  if (!read.ok || read.value === null || !wantsChecksums(paths, facts.definition)) return null;
-  const table = new SumTable(read.value, false);
+/**
+ * Null for a mirror without checksums; a string says why they cannot be used. `load` returns when its
+ * sums are in memory.
+ */
+export function openInactiveSums(paths: StatePaths, facts: MirrorFacts): SumTable | string | null {
+  if (!wantsChecksums(paths, facts.definition)) return null;
+  const read = attempt(() => facts.readSums?.() ?? null);
+  if (!read.ok) return read.error.message;
+  if (read.value === null || typeof read.value === 'string') return read.value;
+  const table = new SumTable(read.value.directory, false);
   const file = sumsPath(paths, facts.definition.name);
   table.cache.emit = (effect) => {
     if (effect.kind !== 'readSums') return;

@@ -30,7 +30,7 @@ import type { PlannedActivation } from './activate-mirror.ts';
 import { askWaiting, refuseWaiting } from './ask-waiting.ts';
 import type { PlannedAttachment } from './attach-mirror.ts';
 import type { SettingsChange } from './change-settings.ts';
-import type { MirrorCheck } from './check-legs.ts';
+import type { MirrorCheck, StartCheck } from './check-legs.ts';
 import { ANSWER_MS_MAX, DaemonConnection } from './daemon-connection.ts';
 import type { PlannedDetachment } from './detach-mirror.ts';
 import type { MirrorAccess } from './mirror-access.ts';
@@ -39,6 +39,7 @@ import type { EventOptions } from './read-events.ts';
 import { readStatus } from './read-status.ts';
 import type { RegionStates } from './region-states.ts';
 import type { PlannedRemoval } from './remove-mirror.ts';
+import type { RepairActivation } from './repair-inactive.ts';
 import type { Surroundings } from './surroundings.ts';
 import type { WaitState } from './wait-until.ts';
 import type { RegionAnswer } from './why-region.ts';
@@ -117,6 +118,11 @@ export class Mirror implements MirrorAccess {
 
   async check(): Promise<MirrorCheck> {
     return await (await import('./check-legs.ts')).openCheck(this);
+  }
+
+  /** For an inactive mirror. */
+  async prepareRepair(request: StartCheck): Promise<RepairActivation> {
+    return await (await import('./repair-inactive.ts')).prepareRepair(this, request);
   }
 
   /**

@@ -69,10 +69,16 @@ export interface MirrorFacts {
   readonly primary: number | null;
   readonly nodes: readonly NodeStatus[];
   readonly standbys?: readonly Standby[];
-  /** The checksums that the activation will keep; null: none. Absent if there can be none. */
-  readSums?(): SumDirectory | null;
+  /** Returns why there are none, which continues "because …". Absent if there can be none. */
+  readSums?(): StartingSums | string;
   /** Tells the regions that the activation will not copy. Throws the error of `plan`. */
   readCleanRegions(): (region: number) => boolean;
+}
+
+/** The checksums with which an activation starts. */
+export interface StartingSums {
+  readonly directory: SumDirectory;
+  readonly isHealingStopped: boolean;
 }
 
 /** The daemons of other machines that use the mirror. */

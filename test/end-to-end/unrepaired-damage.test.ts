@@ -86,6 +86,10 @@ slowTest('healing stays stopped after a restart, and after a check of other regi
   await client.read(0, 9 * MIB);
   await expect.poll(isStopped, WAIT_LIMIT).toBe(true);
   await mirror.do('deactivate', 'm', '--yes');
+  expect(await mirror.status()).toMatchObject({
+    health: 'degraded',
+    checksums: { healingStopped: true },
+  });
   await mirror.serve();
   await mirror.do('check', 'm', '--regions', '23');
   await mirror.run('check', 'm');
@@ -94,6 +98,7 @@ slowTest('healing stays stopped after a restart, and after a check of other regi
 
   await mirror.run('check', 'm', '--repair', '--from', '0', '--yes');
   await mirror.inSync();
+  expect((await mirror.status()).attention).toEqual({ status: '', action: '' });
   await mirror.do('deactivate', 'm', '--yes');
   await mirror.serve();
   expect([await isStopped(), (await mirror.status()).health]).toEqual([false, 'ok']);
@@ -107,6 +112,7 @@ slowTest(
     damage(legs[1], MIB);
     const { stdout } = await mirror.run('check', 'm');
     expect(stdout).toContain('the legs differ in 1 region, and differed in 1 more');
+    expect(await mirror.do('status', 'm')).toContain('in 1 region, and differed in 1 more');
     await client.write(0, data.subarray(0, BLOCK));
     expect((await mirror.status()).attention.action).toBe(
       'to compare them again: mirrorctl check m',
@@ -115,3 +121,25 @@ slowTest(
     expect((await mirror.status()).health).toBe('ok');
   },
 );
+
+slowTest('unreadable bytes hide neither an offline leg nor that healing has stopped', async () => {
+  const { mirror, client, legs } = await summedMirror(3, ['--checksums', '--size', '16M']);
+  await mirror.do('leg', 'fail', 'm', '2');
+  for (const leg of legs.slice(0, 2)) damage(leg, 0);
+  await expect(client.read(0, BLOCK)).rejects.toThrow(IO_ERROR);
+  damage(legs[1], 4 * MIB, 10 * MIB);
+  await mirror.run('check', 'm');
+  const { status, action } = (await mirror.status()).attention;
+  expect(status).toMatch(/^no leg can read .* healing has stopped/);
+  expect(action).toMatch(/mirrorctl leg clear m 2;.* mirrorctl check m --repair;/);
+  expect(await mirror.do('why', 'm', '0')).toContain('mirrorctl leg clear m 2;');
+});
+
+slowTest('leg-repair is reported for at most 32 regions in a row', async () => {
+  const { mirror } = await summedMirror(2, ['--region-size', '64k']);
+  await mirror.do('deactivate', 'm', '--yes');
+  await mirror.activate('--inject', '1:read:eio');
+  await mirror.run('check', 'm');
+  const events = await mirror.do('events', 'm');
+  expect(events.match(/rewriting it from another leg/g)).toHaveLength(32);
+});

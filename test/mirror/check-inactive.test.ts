@@ -15,6 +15,8 @@ const REGION = 4096;
 const REGIONS = 8;
 
 /** Two legs of eight regions, which differ in the second sector of those in `different`. */
+const EVIDENCE = { sums: null, lost: [], complete: [legIndex(0), legIndex(1)] };
+
 function newCheck(
   different: readonly number[],
   rest: Partial<OfflineCheckOptions> = {},
@@ -37,8 +39,7 @@ function newCheck(
     definition,
     options: { first: 0, end: REGIONS, repairFrom: null, throttle: null, anew: false },
     legs: [legIndex(0), legIndex(1)],
-    evidence: { sums: null, lost: [], complete: [legIndex(0), legIndex(1)] },
-    isSkipped: () => false,
+    readFacts: async () => ({ evidence: EVIDENCE, isSkipped: () => false }),
     now: () => {
       ms += 1;
       return new Date(ms);
@@ -53,7 +54,9 @@ function newCheck(
 }
 
 test('checkOffline finds the mismatches and writes the report', async () => {
-  const check = newCheck([2, 5], { isSkipped: (region) => region === 5 });
+  const check = newCheck([2, 5], {
+    readFacts: async () => ({ evidence: EVIDENCE, isSkipped: (region) => region === 5 }),
+  });
   const report = await checkOffline(check);
   expect(report).toMatchObject({ state: 'finished', next: REGIONS, differing: [2, 1] });
   expect(report.tally).toMatchObject({ compared: 7, skipped: 1, different: 1 });
@@ -109,7 +112,10 @@ test('a leg that becomes too short counts as unreadable, not as mismatched', asy
 test('an active mirror is refused', async () => {
   const check = newCheck([]);
   const lock = lockMirror(check.paths, check.definition.name, 'activate');
-  await expect(checkOffline(check)).rejects.toMatchObject({ code: 'MIRROR_ACTIVE' });
+  const readFacts = () => Promise.reject(new Error('the facts were read without the lock'));
+  await expect(checkOffline({ ...check, readFacts })).rejects.toMatchObject({
+    code: 'MIRROR_ACTIVE',
+  });
   lock.release();
   await expect(checkOffline(check)).resolves.toMatchObject({ state: 'finished' });
 });

@@ -77,7 +77,8 @@ export const command: Command = {
     'With checksums, a check of an active mirror heals damaged blocks, and computes the checksums that are missing. Without them three or more legs vote: reads avoid the outvoted leg, and --repair overwrites its blocks.',
     'Otherwise a check cannot know which leg is correct, so it changes nothing unless you name that leg with --repair --from. That overrules checksums and votes. The leg becomes the primary, and recovery copies the regions that differ. Until then they are read only from the primary.',
     'The result names the partitions that hold mismatches, unreadable and lost bytes; for ext2, ext3 and ext4 also the files, if debugfs is installed.',
-    'Ctrl-C pauses a check, and --resume continues it. After a crash or a deactivation it continues at the next activation. A repair requires an active mirror.',
+    'Ctrl-C pauses a check, and --resume continues it. After a crash or a deactivation it continues at the next activation.',
+    '--repair activates an inactive mirror, without serving its clients, and deactivates it afterwards. --repair --from requires an active mirror.',
   ],
   exitCodes: {
     [EXIT.ok]: 'no differences',
@@ -93,8 +94,9 @@ export const command: Command = {
     if (action !== null) return control(environment, mirror, check, flags, action);
     if (flags.has('list')) return list(environment, mirror, check, flags);
     const request = requestFrom(environment, check, flags);
-    if (isRepair(request)) check.requireActive(`cannot repair ${definition.name}: it`);
+    const activation = isRepair(request) && !isActive ? await mirror.prepareRepair(request) : null;
     if (flags.has('no-wait')) check.requireActive(`--no-wait: ${definition.name}`);
+    for (const note of activation?.notes ?? []) environment.printError(`${printable(note)}\n`);
     if (flags.has('dry-run')) {
       // Throws if the legs need a daemon, and no machine has one.
       if (isActive) await check.currentReport();
@@ -104,6 +106,8 @@ export const command: Command = {
     if (isRepair(request)) {
       await confirmLoss(environment, flags, formatRepairLoss(definition, request));
     }
+    if (activation !== null)
+      return activation.apply((active) => follow(environment, mirror, active, flags));
     await check.start(request);
     return follow(environment, mirror, check, flags);
   },
@@ -199,7 +203,8 @@ export function formatCheckPlan(
 ): string {
   const { first, end, repairFrom } = request;
   const amount = `${formatRegions(end - first)} (${formatBytes((end - first) * definition.regionSizeBytes)})`;
-  const how = isActive ? '' : ', while the mirror is inactive';
+  const inactive = isRepair(request) ? 'during a short activation' : 'while the mirror is inactive';
+  const how = isActive ? '' : `, ${inactive}`;
   const source =
     repairFrom === null ? 'the legs that are right' : definition.legs[repairFrom]?.path;
   const unasked = heals && isActive ? 'damaged blocks would be healed' : 'nothing would be changed';
@@ -248,7 +253,11 @@ async function follow(
     progress.show(rate.advance(Math.max(0, doneBytes - (shown || doneBytes)), now));
     shown = doneBytes;
   };
-  const { report, legs } = await check.finish(show).finally(() => progress.end());
+  const { report, legs, withoutSums } = await check.finish(show).finally(() => progress.end());
+  if (withoutSums !== undefined) {
+    const line = printable(`${name}: the checksums are not used, because ${withoutSums}`);
+    environment.printError(`${line}\n`);
+  }
   return printResult(environment, mirror, report, flags, legs);
 }
 

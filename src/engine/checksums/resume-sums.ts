@@ -35,14 +35,12 @@ export interface StoredSums {
 export function resumeSums(
   { header, isCopy, readDirectory }: StoredSums,
   facts: SumsFacts,
-  plan: Pick<ActivationPlan, 'geometry' | 'area' | 'stateFile'> | null,
+  plan: Pick<ActivationPlan, 'geometry' | 'area' | 'stateFile'>,
 ): SumDirectory | string {
   const reason = whyOutdated(header, facts) ?? (isCopy ? OLDER_COPY : null);
   if (reason !== null) return reason;
-  if (header.isOpen && plan === null) return 'the log cannot be read after a crash';
   const directory = resizeSums(readDirectory(), facts.definition.sizeBytes);
-  if (header.isOpen && plan !== null && typeof directory !== 'string')
-    discardMarked(directory, plan);
+  if (header.isOpen && typeof directory !== 'string') discardMarked(directory, plan);
   return directory;
 }
 

@@ -9,6 +9,7 @@
 import { ftruncateSync } from 'node:fs';
 import type { SumsStart } from '../../daemon/worker/worker-messages.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
+import type { SumsFacts } from '../../engine/checksums/resume-sums.ts';
 import { resizeSums, resumeSums } from '../../engine/checksums/resume-sums.ts';
 import { SumDirectory } from '../../engine/checksums/sum-directory.ts';
 import { choosePageBytes, pageCountOf } from '../../engine/checksums/sum-layout.ts';
@@ -25,6 +26,7 @@ import { identityAt } from '../../storage/open/device-identity.ts';
 import type { OpenDevice } from '../../storage/open/open-device.ts';
 import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
 import { byteCount } from '../../units.ts';
+import type { StartingSums } from '../mirror-store.ts';
 import { layoutOf, readSums, removeSums, writeSums } from './sums-file.ts';
 
 export class KeptSums {
@@ -60,12 +62,11 @@ export class KeptSums {
   plan(input: PlanInput, plan: ActivationPlan): void {
     if (!this.#isWanted()) return;
     this.#try(() => {
-      const stored = readSums(this.#paths, this.#name);
-      const resumed = typeof stored === 'string' ? stored : resumeSums(stored, input, plan);
-      const isKept = typeof stored !== 'string' && typeof resumed !== 'string';
-      this.#isHealingStopped = isKept && stored.header.isHealingStopped === true;
-      if (typeof resumed !== 'string') this.#resumed = resumed;
-      else if (!isEmpty(input) && input.stateFile !== null) {
+      const resumed = resumeStored(this.#paths, input, plan);
+      if (typeof resumed !== 'string') {
+        this.#resumed = resumed.directory;
+        this.#isHealingStopped = resumed.isHealingStopped;
+      } else if (!isEmpty(input) && input.stateFile !== null) {
         const fill = this.#isReadOnly ? '' : '; recovery and the next check compute them';
         this.notes.push(
           `${this.#name}: starting without stored checksums, because ${resumed}${fill}`,
@@ -199,11 +200,35 @@ export class KeptSums {
   }
 }
 
+function resumeStored(
+  paths: StatePaths,
+  facts: SumsFacts,
+  plan: ActivationPlan,
+): StartingSums | string {
+  const stored = readSums(paths, facts.definition.name);
+  if (typeof stored === 'string') return stored;
+  const directory = resumeSums(stored, facts, plan);
+  if (typeof directory === 'string') return directory;
+  return { directory, isHealingStopped: stored.header.isHealingStopped === true };
+}
+
+/** What `plan` and `open` will do, for commands on an inactive mirror. */
+export function predictSums(
+  paths: StatePaths,
+  input: SumsFacts & Pick<PlanInput, 'found'>,
+  plan: ActivationPlan,
+): StartingSums | string {
+  const resumed = resumeStored(paths, input, plan);
+  if (typeof resumed !== 'string' || !isEmpty(input) || input.definition.readOnly) return resumed;
+  return { directory: newDirectory(input.definition, true), isHealingStopped: false };
+}
+
 /** False if another file has taken its name: that one lacks what the engine has stored. */
 const isInPlace = (device?: OpenDevice): boolean =>
   device !== undefined && identityAt(device.path)?.id === device.identity.id;
 
-const isEmpty = ({ found }: PlanInput): boolean => found.every((leg) => leg?.isEmpty);
+const isEmpty = ({ found }: Pick<PlanInput, 'found'>): boolean =>
+  found.every((leg) => leg?.isEmpty);
 
 /** `isBlank`: all legs read as zeroes. */
 function newDirectory(definition: MirrorDefinition, isBlank: boolean): SumDirectory {

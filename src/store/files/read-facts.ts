@@ -6,7 +6,6 @@
 import { DiskLog } from '../../dirty-log/disk-log.ts';
 import type { PlanInput } from '../../engine/activation/activation-plan.ts';
 import { planNextActivation } from '../../engine/activation/activation-plan.ts';
-import { resumeSums } from '../../engine/checksums/resume-sums.ts';
 import { accept, attempt, MirrorError, reject } from '../../errors.ts';
 import { examineLegs, faultsIn, locateOfflineLegs, onlineLegsIn } from '../../legs/examine-legs.ts';
 import { noAnswerError } from '../../legs/local-leg.ts';
@@ -17,9 +16,9 @@ import { closeDevices, openDevices } from '../../storage/open/open-device.ts';
 import { PROBE_MS_MAX, pathAnswers } from '../../storage/open/probe-device.ts';
 import { byteCount, regionIndex } from '../../units.ts';
 import type { MirrorFacts } from '../mirror-store.ts';
+import { predictSums } from './kept-sums.ts';
 import { followDisks } from './moved-legs.ts';
 import { readLogArea } from './read-log-device.ts';
-import { readSums } from './sums-file.ts';
 
 export async function readFacts(
   paths: StatePaths,
@@ -51,11 +50,14 @@ export async function readFacts(
     primary: findPrimary({ definition, stateFile, plan }),
     nodes: [],
     readSums: () => {
-      const sums = readSums(paths, definition.name);
-      if (typeof sums === 'string' || !read.ok) return null;
-      const facts = { definition, stateFile: read.value, log: readLog(definition), source: null };
-      const resumed = resumeSums(sums, facts, plan.ok ? plan.value : null);
-      return typeof resumed === 'string' ? null : resumed;
+      if (!read.ok) return read.error.message;
+      // Each option that overrules a refusal discards them.
+      if (!plan.ok) {
+        const { message, hint } = plan.error;
+        return [message.replace(`${definition.name}: `, ''), hint].filter(Boolean).join('; ');
+      }
+      const input = { definition, stateFile: read.value, found, source: null };
+      return predictSums(paths, { ...input, log: readLog(definition) }, plan.value);
     },
     readCleanRegions: () => cleanRegionsOf(plan),
   };
