@@ -115,6 +115,7 @@ export class WorkerClient {
 
   /** Resolves when the log of the new table is written, or has failed. */
   async load(table: TableLoad): Promise<Resumed> {
+    if (this.#hasEnded) throw this.#endedError();
     this.#loading = Promise.withResolvers();
     this.post({ kind: 'load', table });
     return await this.#loading.promise;
