@@ -4,7 +4,6 @@
  */
 import { createRequire } from 'node:module';
 import zlib from 'node:zlib';
-import { libc } from './syscalls/libc.ts';
 import { loadLibdeflate } from './syscalls/libdeflate.ts';
 
 /** Results are signed numbers. */
@@ -19,11 +18,11 @@ export const CRC_LIBRARIES = {
   libdeflate(): Crc32 | null {
     const library = loadLibdeflate();
     if (library === null) return null;
-    const { crc32, crc32At } = library;
+    const { crc32, crc32At, addressOf } = library;
     return {
       of: (bytes) => crc32(0, bytes, bytes.length),
       ofParts(data) {
-        const address = Number(libc().address(data));
+        const address = addressOf(data);
         return (start, length) => crc32At(0, address + start, length);
       },
     };

@@ -7,6 +7,7 @@ import { loadKoffi } from './libc.ts';
 export interface Libdeflate {
   crc32(previous: number, bytes: Uint8Array, length: number): number;
   crc32At(previous: number, address: number, length: number): number;
+  addressOf(bytes: Uint8Array): number;
 }
 
 export function loadLibdeflate(): Libdeflate | null {
@@ -17,6 +18,7 @@ export function loadLibdeflate(): Libdeflate | null {
     return {
       crc32: library.func('int32_t libdeflate_crc32(uint32_t, const void *, size_t)'),
       crc32At: library.func('int32_t libdeflate_crc32(uint32_t, uintptr_t, size_t)'),
+      addressOf: (bytes) => Number(koffi.address(bytes)),
     };
   } catch {
     return null;
