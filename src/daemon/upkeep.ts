@@ -23,7 +23,7 @@ import type { Alerts } from './events/alerts.ts';
 import type { Notice } from './events/event-text.ts';
 import { notice } from './events/event-text.ts';
 import { RecordErrors } from './status/record-errors.ts';
-import type { UpkeepFacts } from './status/status-report.ts';
+import type { UpkeepFacts } from './status/status-input.ts';
 import type { Tenure } from './tenure.ts';
 
 const TICK_MS = 250;

@@ -12,6 +12,7 @@ import {
   LOG_STATE_OF_LETTER,
   NO_IO,
 } from '../control/protocol/mirror-status.ts';
+import { attentionTo, mismatchAttention } from '../daemon/status/attention.ts';
 import { lostAttention } from '../daemon/status/bytes-problem.ts';
 import {
   actionForDamage,
@@ -20,7 +21,6 @@ import {
   healingStoppedAttention,
 } from '../daemon/status/damage-problem.ts';
 import { findInactiveErrors } from '../daemon/status/record-errors.ts';
-import { attentionTo, mismatchAttention } from '../daemon/status/status-report.ts';
 import type { MirrorError } from '../errors.ts';
 import { quoted } from '../printable.ts';
 import { RegionGeometry } from '../region-geometry.ts';

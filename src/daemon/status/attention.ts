@@ -1,0 +1,242 @@
+/** Selects the most important problem of an active mirror, and says what to do about it. */
+
+import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { MirrorError } from '../../errors.ts';
+import { formatBytes, formatRegions } from '../../sizes.ts';
+import { unrepairedIn } from '../../state/schema/check-report.ts';
+import type { MirrorDefinition } from '../../state/schema/definition.ts';
+import { logPlaceOf } from '../../state/schema/definition.ts';
+import { formatErrno } from '../../storage/syscalls/io-error.ts';
+import type { EngineSnapshot } from '../worker/worker-messages.ts';
+import { lostAttention, unreadableAttention } from './bytes-problem.ts';
+import { damageAttention, healedAttention } from './checksum-status.ts';
+import type { LegProblem } from './leg-problem.ts';
+import { areAllDeleted } from './leg-problem.ts';
+import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
+import type { StatusInput } from './status-input.ts';
+import { isLogLost } from './status-input.ts';
+import type { StoreStatus } from './store-status.ts';
+
+type Attention = MirrorStatus['attention'];
+
+const NO_ATTENTION: Attention = { status: '', action: '' };
+
+export function attentionTo({ message, hint }: MirrorError): Attention {
+  return { status: message, action: hint };
+}
+
+/** Injected faults are always mentioned, because such a mirror must not be used for real data. */
+export function withFaults(faults: readonly string[], { status, action }: Attention): Attention {
+  if (faults.length === 0) return { status, action };
+  const injected = `injected faults: ${faults.join(' ')}`;
+  return {
+    status: status === '' ? injected : `${injected}; ${status}`,
+    action: action === '' ? 'activate without --inject before using the mirror for data' : action,
+  };
+}
+
+export function findAttention(
+  input: StatusInput,
+  snapshot: EngineSnapshot,
+  problems: readonly (LegProblem | null)[],
+): Attention {
+  const { definition, regionCount } = input;
+  const outOfSync = regionCount - snapshot.inSyncRegions;
+  const amount = formatAmount(outOfSync, definition.regionSizeBytes);
+  const urgent = storeAttention(input.store) ?? requestAttention(definition, snapshot, amount);
+  if (urgent !== null) return urgent;
+  if (areAllDeleted(snapshot.inSync, input.targets)) return deletedAttention(definition, snapshot);
+  // A leg that works until its replacement is in sync needs no action.
+  const solvable = problems.map((problem, leg) => {
+    const isReplaced = definition.legs[leg]?.stage === 'leaving' && !snapshot.legs[leg]?.isOffline;
+    return isReplaced ? null : problem;
+  });
+  const worst =
+    solvable.find((problem) => problem?.letter === 'D') ??
+    solvable.find((problem) => problem !== null);
+  if (worst != null) {
+    const path = definition.legs[problems.indexOf(worst)]?.path;
+    const use = worst.usesOld ? '; the mirror uses the old one until it is deactivated' : '';
+    const status = `leg ${path} ${worst.cause}${use}; ${amount} out of sync`;
+    return { status, action: actionFor(input, worst) };
+  }
+  const other =
+    connectionAttention(definition, snapshot) ?? damageAttention(definition, snapshot, input.store);
+  if (other !== null) return other;
+  if (snapshot.differingRegions > 0) return differenceAttention(input, snapshot);
+  if (outOfSync > 0) return recoveryAttention(input, snapshot, amount);
+  return recordAttention(input, snapshot);
+}
+
+/** A deleted file cannot be put back, but it can be copied while it is open. */
+function deletedAttention({ name, legs }: MirrorDefinition, { inSync }: EngineSnapshot): Attention {
+  const status = 'all legs that are in sync were deleted; the data is lost when the daemon ends';
+  const [index] = inSync;
+  const isCopying = inSync.some((leg) => legs[leg]?.stage === 'leaving');
+  const next = isCopying
+    ? `until it is copied: mirrorctl wait ${name} --until in-sync`
+    : `and copy it: mirrorctl leg replace ${name} ${index} NEW`;
+  return { status, action: `keep the mirror active ${next}` };
+}
+
+/** What makes requests fail or wait. */
+function requestAttention(
+  definition: MirrorDefinition,
+  snapshot: EngineSnapshot,
+  amount: string,
+): Attention | null {
+  if (snapshot.logFailed) return logAttention(definition, snapshot);
+  if (snapshot.blockedWrites > 0) return blockedWritesAttention(definition, snapshot, amount);
+  return snapshot.unreadable.length > 0 ? unreadableAttention(definition, snapshot) : null;
+}
+
+/** Bad sectors of a read-only mirror are not rewritten. */
+function actionFor({ definition, readOnly }: StatusInput, { letter, action }: LegProblem): string {
+  if (!readOnly || letter !== 'R') return action;
+  const { name } = definition;
+  return `to rewrite its bad sectors: mirrorctl deactivate ${name} && mirrorctl activate ${name} --read-write && mirrorctl check ${name}`;
+}
+
+function slowLegAttention(definition: MirrorDefinition, { legs }: EngineSnapshot): Attention {
+  const index = legs.findIndex(({ slowReadMs }) => slowReadMs !== null);
+  if (index < 0) return NO_ATTENTION;
+  const path = definition.legs[index]?.path;
+  return {
+    status: `leg ${path} is slow: a read takes ${legs[index]?.slowReadMs} ms`,
+    action: `check its disk or connection; to replace it: mirrorctl leg replace ${definition.name} ${index} NEW`,
+  };
+}
+
+function formatAmount(regions: number, regionBytes: number): string {
+  if (regions === 0) return 'no region';
+  return `${formatRegions(regions)} (${formatBytes(regions * regionBytes)})`;
+}
+
+/** Until `--io-timeout` has passed, a remote leg that is not connected still counts as good. */
+function connectionAttention(
+  definition: MirrorDefinition,
+  { legs }: EngineSnapshot,
+): Attention | null {
+  for (const [index, { connection }] of legs.entries()) {
+    if (connection?.connected !== false || connection.problem === null) continue;
+    const leg = `leg ${definition.legs[index]?.path}`;
+    const status = `${leg} is not connected: ${connection.problem}; requests wait for it`;
+    return { status, action: '' };
+  }
+  return null;
+}
+
+function storeAttention({ obstacle, isReloading, stateError }: StoreStatus): Attention | null {
+  const waiting = obstacle ?? (isReloading ? RELOADING : null);
+  if (waiting !== null) {
+    return { status: `${waiting.message}; requests wait meanwhile`, action: waiting.hint };
+  }
+  if (stateError === null) return null;
+  return {
+    status: `${stateError.message}; writes that a leg misses fail`,
+    action: stateError.hint,
+  };
+}
+
+const RELOADING = {
+  message: 'the definition or the primary has changed, and the log is loaded again',
+  hint: '',
+};
+
+/** All legs work and are in sync. */
+function recordAttention(input: StatusInput, snapshot: EngineSnapshot): Attention {
+  const { definition, store, checkError, recordErrors } = input;
+  if (isLogLost(input)) {
+    const status = `the dirty log cannot be written at ${logPlaceOf(definition.log)}: it was deleted, renamed or replaced`;
+    return { status, action: `mirrorctl log reattach ${definition.name}` };
+  }
+  if (snapshot.lost.length > 0) return lostAttention(snapshot.lost);
+  const { regions, hosts } = store.unconfirmed;
+  if (regions === 0) {
+    const [error = checkError] = recordErrors;
+    if (error !== null) return attentionTo(error);
+    return healedAttention(definition, snapshot) ?? slowLegAttention(definition, snapshot);
+  }
+  const status = `not all legs have confirmed the latest writes of ${hosts.join(', ')}`;
+  return { status, action: '' };
+}
+
+function logAttention(
+  { name, onLogFailure }: MirrorDefinition,
+  { blockedWrites, logFailure }: EngineSnapshot,
+): Attention {
+  const cause = formatErrno(logFailure ?? undefined);
+  const blocked = blockedWrites > 0 ? ` (${blockedWrites} now)` : '';
+  return {
+    status: `the dirty log cannot be written: ${cause}; ${LOG_FAILURE_TEXT[onLogFailure]}${blocked}`,
+    action: reattachAction(name),
+  };
+}
+
+/** `amount` describes the regions that are out of sync. */
+function blockedWritesAttention(
+  { name, legs }: MirrorDefinition,
+  { blockedWrites, legs: states }: EngineSnapshot,
+  amount: string,
+): Attention {
+  const failed = states.findIndex(({ isOffline, letter }) => isOffline || letter !== 'A');
+  const { failure = null } = states[failed] ?? {};
+  const cause = failure === null ? '' : ` (${formatErrno(failure)})`;
+  const writes = blockedWrites === 1 ? '1 write is' : `${blockedWrites} writes are`;
+  return {
+    status: `${writes} blocked by the failure of leg ${legs[failed]?.path}${cause}; ${amount} out of sync`,
+    action: `mirrorctl leg clear ${name} ${failed}; to replace it: mirrorctl leg replace ${name} ${failed} NEW`,
+  };
+}
+
+function recoveryAttention(
+  { definition, readOnly }: StatusInput,
+  { recovery }: EngineSnapshot,
+  amount: string,
+): Attention {
+  const { name, legs } = definition;
+  if (readOnly) {
+    return {
+      status: `${amount} out of sync; a read-only mirror is not recovered`,
+      action: `mirrorctl deactivate ${name} && mirrorctl activate ${name} --read-write`,
+    };
+  }
+  if (recovery.paused) {
+    const status = `${amount} out of sync; recovery is paused`;
+    return { status, action: `mirrorctl recovery resume ${name}` };
+  }
+  const leaving = legs.findIndex(({ stage }) => stage === 'leaving');
+  const replacement =
+    leaving < 0
+      ? ''
+      : `leg ${legs[leaving]?.path} is being replaced by ${legs[leaving + 1]?.path}; `;
+  return { status: `${replacement}${amount} out of sync, recovery is running`, action: '' };
+}
+
+/** The engine knows of no damage, so what the last check has found was written since. */
+function differenceAttention(
+  { definition, check }: StatusInput,
+  { differingRegions, primary }: EngineSnapshot,
+): Attention {
+  const { name, legs } = definition;
+  if (unrepairedIn(check).length === 0) {
+    return mismatchAttention(definition, differingRegions, legs[primary]?.path ?? '');
+  }
+  return {
+    status: 'the legs differed at the last check; the damaged blocks were written since',
+    action: `to compare them again: mirrorctl check ${name}`,
+  };
+}
+
+/** Also used for mirrors that are not active. */
+export function mismatchAttention(
+  { name, regionSizeBytes }: MirrorDefinition,
+  regions: number,
+  primary: string,
+): Attention {
+  const amount = formatAmount(regions, regionSizeBytes);
+  return {
+    status: `the legs differ in ${amount}, which are read from ${primary}`,
+    action: `to copy from the correct leg: mirrorctl check ${name} --repair --from LEG; to see where they differ: mirrorctl check ${name} --list`,
+  };
+}
