@@ -221,7 +221,7 @@ function formatTally({ compared, different, unreadable, skipped, repaired }: Che
     different === 0 ? 'no mismatch' : `${different} mismatched`,
     ...(unreadable > 0 ? [`${unreadable} unreadable`] : []),
     ...(skipped > 0 ? [`${skipped} skipped`] : []),
-    ...(repaired > 0 ? [`${repaired} to be repaired`] : []),
+    ...(repaired > 0 ? [`${repaired} repaired or queued for recovery`] : []),
   ].join(', ');
 }
 
