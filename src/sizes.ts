@@ -138,3 +138,8 @@ export function formatPeriod(seconds: number): string {
   const count = Math.floor(seconds / size);
   return `${count} ${unit}${count === 1 ? '' : 's'}`;
 }
+
+/** An ISO time without the fraction of its second. */
+export function toTheSecond(at: string): string {
+  return at.replace(/\.\d+Z$/, 'Z');
+}

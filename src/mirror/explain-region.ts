@@ -2,7 +2,7 @@
 
 import type { ByteRange, ByteRanges } from '../byte-ranges.ts';
 import { commonBytes, overlaps } from '../byte-ranges.ts';
-import type { MirrorStatus } from '../control/protocol/mirror-status.ts';
+import type { Attention, MirrorStatus } from '../control/protocol/mirror-status.ts';
 import type { RegionFacts } from '../control/protocol/region-facts.ts';
 import {
   actionForUnreadable,
@@ -17,7 +17,7 @@ import {
 } from '../daemon/status/damage-problem.ts';
 import { isRepairable } from '../engine/checksums/judge-blocks.ts';
 import type { RegionState } from '../engine/region/region-transitions.ts';
-import { formatDuration, formatRegions } from '../sizes.ts';
+import { formatDuration, formatRegions, toTheSecond } from '../sizes.ts';
 import type { CheckReport, Damage } from '../state/schema/check-report.ts';
 
 export interface Explanation {
@@ -99,7 +99,7 @@ export function explainActive(
 }
 
 /** Null: no leg is known to have wrong data in `range`. */
-function damageIn(status: MirrorStatus, range: ByteRange): MirrorStatus['attention'] | null {
+function damageIn(status: MirrorStatus, range: ByteRange): Attention | null {
   const byLeg = status.legs.map(({ damagedRanges }) => commonBytes(damagedRanges, [range]));
   const places = byLeg.flatMap((ranges, leg) =>
     ranges.length === 0 ? [] : [`${formatBlocks(ranges)} on ${pathOf(status, leg)}`],
@@ -249,7 +249,7 @@ export function withBadBytes(
   const unreadable: ByteRanges = commonBytes(unreadableRanges ?? [], [range]);
   const lost: ByteRanges = commonBytes(lostRanges, [range]);
   const offline = status.legs.findIndex(({ state }) => state === 'out');
-  const problems: MirrorStatus['attention'][] = [
+  const problems: Attention[] = [
     ...(unreadable.length === 0
       ? []
       : [
@@ -273,7 +273,7 @@ export function withBadBytes(
 export function formatRegionCheck(report: CheckReport | null, region: number): string {
   if (report === null) return 'never checked';
   const finding = report.findings.find((one) => one.region === region);
-  const when = report.updatedAt.replace(/\.\d+Z$/, 'Z');
+  const when = toTheSecond(report.updatedAt);
   const damage = checkedDamage(report, region);
   if (damage.length > 0) {
     return `${when}: ${groupDamage(damage)

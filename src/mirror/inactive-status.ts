@@ -6,7 +6,12 @@
 
 import type { ByteRanges } from '../byte-ranges.ts';
 import { judgeHealth } from '../control/protocol/health.ts';
-import type { LegStatus, LogStatus, MirrorStatus } from '../control/protocol/mirror-status.ts';
+import type {
+  Attention,
+  LegStatus,
+  LogStatus,
+  MirrorStatus,
+} from '../control/protocol/mirror-status.ts';
 import {
   LEG_STATE_OF_LETTER,
   LOG_STATE_OF_LETTER,
@@ -171,10 +176,7 @@ function actionForLeg(
   return `restore ${quoted(path)}; to replace it: mirrorctl leg replace ${name} ${leg} NEW; if it has another name or address: mirrorctl leg clear ${name} PLACE`;
 }
 
-function damageAttention(
-  { name, legs }: MirrorDefinition,
-  damage: readonly Damage[],
-): MirrorStatus['attention'] {
+function damageAttention({ name, legs }: MirrorDefinition, damage: readonly Damage[]): Attention {
   const paths = legs.map(({ path }) => path);
   const found = groupDamage(damage).map((group) => formatDamage(group, paths));
   const hasRightLeg = damage.some(({ rightLegs }) => rightLegs.length > 0);
@@ -189,7 +191,7 @@ function attentionOf(
   check: CheckFile,
   unreadable: readonly MirrorError[],
   checksums: MirrorStatus['checksums'],
-): MirrorStatus['attention'] {
+): Attention {
   const { definition, faults, stateFile, plan } = facts;
   // Nothing can be done about a leg without it.
   if (!stateFile.ok) return attentionTo(stateFile.error);

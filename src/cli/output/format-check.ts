@@ -18,6 +18,7 @@ import {
   formatDuration,
   formatRate,
   formatRegions,
+  toTheSecond,
 } from '../../sizes.ts';
 import type {
   CheckFinding,
@@ -63,7 +64,7 @@ export function formatCheckStatus(check: CheckStatus, mismatched: number | null)
   const left = state === 'finished' ? mismatched : null;
   const result = formatResult(tally, left ?? differentRegions, ', repaired since');
   const skipped = skippedRegions === 0 ? '' : `, ${formatRegions(skippedRegions)} not compared`;
-  const when = updatedAt.replace(/\.\d+Z$/, 'Z');
+  const when = toTheSecond(updatedAt);
   if (state === 'finished') return `finished ${when}, ${result}${skipped}`;
   const share = formatShare(nextRegion - firstRegion, endRegion - firstRegion);
   return [

@@ -1,11 +1,9 @@
 /** Formats the hooks and the schedule of checks for `status`. */
 import type { CheckSchedule, HookStatus } from '../../control/protocol/upkeep-status.ts';
-import { formatPeriod } from '../../sizes.ts';
+import { formatPeriod, toTheSecond } from '../../sizes.ts';
 
 /** A hook that runs longer is shown as running. */
 const HOOK_SECONDS_USUAL = 2;
-
-const toTheSecond = (at: string): string => at.replace(/\.\d+Z$/, 'Z');
 
 /** `3 days ago; every 30 days, next 2027-01-22T08:00:00Z` */
 export function formatSchedule({ ageSeconds, everySeconds, dueAt }: CheckSchedule): string {

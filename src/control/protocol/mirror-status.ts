@@ -273,6 +273,8 @@ export const mirrorStatus = object({
   attention: object({ status: text, action: text }),
 });
 export type MirrorStatus = ValueOf<typeof mirrorStatus>;
+/** The most important problem, and what to do about it. */
+export type Attention = MirrorStatus['attention'];
 export type Health = MirrorStatus['health'];
 export type Activity = MirrorStatus['activity'];
 

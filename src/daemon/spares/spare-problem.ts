@@ -1,5 +1,5 @@
 /** Words the problems of spares, for the status and for events. */
-import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { Attention, MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import type { SpareStatus } from '../../control/protocol/spare-status.ts';
 import { formatSpare } from '../../control/protocol/spare-status.ts';
 import { formatLeg } from '../../legs/leg-address.ts';
@@ -13,7 +13,7 @@ export function placeOf({
   return { path, offsetBytes: byteCount(offsetBytes) };
 }
 
-export function spareAttention(mirror: string, spare: SpareStatus): MirrorStatus['attention'] {
+export function spareAttention(mirror: string, spare: SpareStatus): Attention {
   const place = placeOf(spare);
   const renew = `mirrorctl leg add ${mirror} ${formatLeg(place)} --spare`;
   const next =

@@ -1,6 +1,6 @@
 /** Selects the most important problem of an active mirror, and says what to do about it. */
 
-import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { Attention } from '../../control/protocol/mirror-status.ts';
 import type { MirrorError } from '../../errors.ts';
 import { formatBytes, formatRegions } from '../../sizes.ts';
 import { unrepairedIn } from '../../state/schema/check-report.ts';
@@ -16,8 +16,6 @@ import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
 import type { StatusInput } from './status-input.ts';
 import { isLogLost } from './status-input.ts';
 import type { StoreStatus } from './store-status.ts';
-
-type Attention = MirrorStatus['attention'];
 
 const NO_ATTENTION: Attention = { status: '', action: '' };
 

@@ -2,15 +2,13 @@
 
 import type { ByteRanges } from '../../byte-ranges.ts';
 import { bytesIn, commonBytes, endOf } from '../../byte-ranges.ts';
-import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { Attention, MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { LOST_RANGES_MAX } from '../../engine/sectors/bad-bytes.ts';
 import { MirrorError } from '../../errors.ts';
 import { formatBytes, formatCount } from '../../sizes.ts';
 import type { MirrorDefinition } from '../../state/schema/definition.ts';
 import type { EngineSnapshot } from '../worker/worker-messages.ts';
 import { actionForDamage, healingStoppedAttention } from './damage-problem.ts';
-
-type Attention = MirrorStatus['attention'];
 
 interface NamedMirror {
   readonly name: string;

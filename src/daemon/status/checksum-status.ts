@@ -1,6 +1,6 @@
 /** What the status of an active mirror says about its checksums and damaged blocks. */
 
-import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { Attention, MirrorStatus } from '../../control/protocol/mirror-status.ts';
 import { isRepairable } from '../../engine/checksums/judge-blocks.ts';
 import type { MirrorError } from '../../errors.ts';
 import { formatCount } from '../../sizes.ts';
@@ -13,8 +13,6 @@ import {
   sumsFailedAttention,
 } from './damage-problem.ts';
 import type { StoreStatus } from './store-status.ts';
-
-type Attention = MirrorStatus['attention'];
 
 /** Null without checksums. */
 export function checksumsOf(

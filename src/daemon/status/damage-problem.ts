@@ -1,14 +1,12 @@
 /** Words damaged blocks (engine/checksums/judge-blocks.ts), and what to do about them. */
 import type { ByteRanges } from '../../byte-ranges.ts';
 import { bytesIn, joinRanges } from '../../byte-ranges.ts';
-import type { MirrorStatus } from '../../control/protocol/mirror-status.ts';
+import type { Attention } from '../../control/protocol/mirror-status.ts';
 import { HEALED_BLOCKS_MAX } from '../../engine/checksums/known-damage.ts';
 import { formatBytes, formatCount } from '../../sizes.ts';
 import type { Damage } from '../../state/schema/check-report.ts';
 import { SUM_BLOCK_BYTES } from '../../storage/block-sums.ts';
 import { formatErrno } from '../../storage/syscalls/io-error.ts';
-
-type Attention = MirrorStatus['attention'];
 
 /** Damage that differs only in its place. */
 export interface DamageGroup extends Omit<Damage, 'offset' | 'length'> {
