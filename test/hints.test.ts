@@ -22,7 +22,7 @@ const ANY_TEXT =
 /** Values that are harmless although their names do not say so. */
 const REVIEWED: readonly string[] = [
   // Numbers.
-  'daemon/status/status-report.ts: failed',
+  'daemon/status/attention.ts: failed',
   'engine/activation/activation-plan.ts: newest',
   'mirror/explain-region.ts: holders[0]',
   'mirror/explain-region.ts: outTargets[0]',
