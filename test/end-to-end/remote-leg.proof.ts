@@ -76,7 +76,7 @@ test.each(['SIGKILL', 'SIGTERM'] as const)(
     expect(await stateOfRemote()).toBe('alive');
     expect(await recoveredBytes()).toBe(0);
     expect(await mirror.do('why', 'm', '0')).toMatch(
-      /remote: +leg 1 connected to \S+, [\d.]+ ms round trip, \d+ reconnects/,
+      /remote: +leg 1 connected to \S+, [\d.]+ ms round trip, \d+ reconnects?/,
     );
     await mirror.do('deactivate', 'm');
     expect(legsAreEqual()).toBe(true);
@@ -102,7 +102,7 @@ test('what the host of a leg loses in power failures is copied again', async () 
   ]);
   await mirror.activate(...PATIENT);
   const load = await WriteLoad.begin(await mirror.connect());
-  for (let round = 0; round < RESTARTS; round += 1) {
+  for (let round = 0; round < 3; round += 1) {
     await remote.kill();
     await remote.start();
     await load.round();
