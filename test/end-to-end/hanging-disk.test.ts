@@ -67,7 +67,8 @@ for (const io of ['auto', 'fs']) {
     `with --io ${io}, a read of cached data does not wait for a discard that hangs`,
     async () => {
       const { mirror, hang } = await createMirror(true);
-      const client = await mirror.serve([], '--io-timeout', '1', '--io', io);
+      // On a busy machine a shorter limit may end the disk before it hangs.
+      const client = await mirror.serve([], '--io-timeout', '5', '--io', io);
       // Only then can the other leg replace the primary.
       await mirror.inSync();
       const data = Buffer.alloc(4 * KIB, 7);
