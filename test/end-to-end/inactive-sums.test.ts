@@ -2,13 +2,13 @@
 import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
-import { IS_SAMPLE } from '../sample.ts';
+import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
 import { MIB, ScratchMirror } from './scratch-mirror.ts';
 import { BLOCK, damage, SIZE, summedMirror } from './summed-mirror.ts';
 
-const slowTest = testUnless(IS_SAMPLE ? 'needs MIRRORCTL_SAMPLE=0' : null);
+const slowTest = testUnless(notInSample);
 
 test('check --repair heals an inactive mirror, but not a leg that was written meanwhile', async () => {
   const { mirror, data, legs } = await summedMirror(2);
