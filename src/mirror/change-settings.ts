@@ -36,6 +36,7 @@ import {
   settingsOf,
 } from '../state/schema/settings/setting-rules.ts';
 import { readStoredSettings, writeSettings } from '../state/settings-file.ts';
+import { findSettingsWithoutEffect } from '../state/without-effect.ts';
 import type { PreparedPolicies } from '../store/mirror-store.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
@@ -77,7 +78,12 @@ export async function changeSettings(
     const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
     if (policies.length > 0) prepared = await preparePolicies(mirror, changed);
     const daemon = await askDaemon(mirror, null);
-    if (change.dryRun) return report(mirror, after, predict(daemon, changes), changes);
+    const reportWith = (answer: DaemonAnswer): SettingsReport => {
+      const { settings, warnings } = report(mirror, after, answer, changes);
+      const unused = findSettingsWithoutEffect(change.pairs, settings, plan.definition);
+      return { settings, changes, warnings: [...unused, ...warnings] };
+    };
+    if (change.dryRun) return reportWith(predict(daemon, changes));
     const local = after.filter(([key]) => !isPolicy(key));
     if (prepared !== null) {
       writeSettings(mirror.paths, plan.definition, plan.local, {
@@ -89,7 +95,7 @@ export async function changeSettings(
     writeSettings(mirror.paths, plan.definition, local);
     const keys = changes.map(({ key }) => key);
     const limitMs = daemon === 'silent' ? ANSWER_MS_MAX : APPLY_MS_MAX;
-    return report(mirror, after, await askDaemon(mirror, keys, limitMs), changes);
+    return reportWith(await askDaemon(mirror, keys, limitMs));
   } finally {
     prepared?.close();
     lock?.release();

@@ -206,3 +206,10 @@ test('settings are stored, listed and renamed with their mirror', async () => {
     'io-timeout=1m30s',
   ]);
 });
+
+test('a setting without effect gets the warning of the command', async () => {
+  const { mirror } = await scratchMirror();
+  expect((await mirror.set({ lease: 5 })).warnings).toEqual([
+    'lease=5 has no effect: only a log in etcd has leases',
+  ]);
+});

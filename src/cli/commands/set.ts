@@ -4,11 +4,9 @@ import type { ExitCode } from '../../errors.ts';
 import { EXIT } from '../../errors.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
-import { readDefinition } from '../../state/definition-file.ts';
 import { HOOKED_EVENTS, ROWS } from '../../state/schema/settings/setting-rules.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
-import { findSettingsWithoutEffect } from '../args/flags-without-effect.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { parseSetting } from '../args/parse-values.ts';
 import { usageError } from '../args/usage-errors.ts';
@@ -64,7 +62,7 @@ export const command: Command = {
 
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
-    const { paths, name } = mirror;
+    const { name } = mirror;
     const pairs = input.all('SETTING').map((word) => parseSetting(word, environment));
     const [resets, dryRun] = [flags.has('reset'), flags.has('dry-run')];
     const newName = new Map(pairs).get('name');
@@ -74,11 +72,10 @@ export const command: Command = {
     }
     const shows = pairs.length === 0 && !resets;
     const report = await (shows ? mirror.settings() : mirror.set({ pairs, resets, dryRun }));
-    const unused = findSettingsWithoutEffect(pairs, report.settings, readDefinition(paths, name));
-    const warnings = [...unused, ...report.warnings];
-    for (const warning of warnings) environment.printError(`${name}: ${printable(warning)}\n`);
+    for (const warning of report.warnings)
+      environment.printError(`${name}: ${printable(warning)}\n`);
     const lines = shows ? formatSettings(report) : formatSettingChanges(name, report, dryRun);
-    const document = { schema: SCHEMA, mirror: name, dryRun, ...report, warnings };
+    const document = { schema: SCHEMA, mirror: name, dryRun, ...report };
     printAnswer(environment, flags, document, lines);
     return EXIT.ok;
   },

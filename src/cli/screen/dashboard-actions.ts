@@ -12,12 +12,10 @@ import type { Mirror } from '../../mirror/mirror.ts';
 import { printable } from '../../printable.ts';
 import { RegionGeometry } from '../../region-geometry.ts';
 import { parseSize } from '../../sizes.ts';
-import { readDefinition } from '../../state/definition-file.ts';
 import type { NamedChange } from '../../state/schema/named-change.ts';
 import { parseThrottle } from '../../state/schema/throttle.ts';
 import type { MirrorRequest, Operation, Outcome } from '../../tui/overlays/state-directory.ts';
 import { expandHome } from '../args/expand-home.ts';
-import { findSettingsWithoutEffect } from '../args/flags-without-effect.ts';
 import { parseSetting } from '../args/parse-values.ts';
 import { formatChange, readSpareAfter } from '../change/confirm-change.ts';
 import {
@@ -171,9 +169,8 @@ async function set(mirror: Mirror, setting: string): Promise<PlannedAction> {
   const pairs = [parseSetting(setting, mirror.surroundings)];
   const run = async (dryRun: boolean): Promise<string[]> => {
     const report = await mirror.set({ pairs, dryRun });
-    const { paths, name } = mirror;
-    const unused = findSettingsWithoutEffect(pairs, report.settings, readDefinition(paths, name));
-    const warnings = [...unused, ...report.warnings].map((warning) => `${name}: ${warning}`);
+    const { name } = mirror;
+    const warnings = report.warnings.map((warning) => `${name}: ${warning}`);
     return [...warnings, ...formatSettingChanges(name, report, dryRun)];
   };
   return { lines: await run(true), apply: () => run(false) };
