@@ -91,9 +91,11 @@ async function rename(
   const renamed = await mirror.rename(after, dryRun);
   const changes = [{ key: 'name', before, after }];
   const document = { schema: SCHEMA, mirror: renamed.name, dryRun, changes };
-  printAnswer(environment, flags, document, [
+  const lines = [
     `${before} ${dryRun ? 'would be' : 'is'} renamed to ${after}`,
     'its socket, export, block device and service follow the name; adjust what refers to them',
-  ]);
+  ];
+  const unchanged = [`${before} already has that name`];
+  printAnswer(environment, flags, document, before === after ? unchanged : lines);
   return EXIT.ok;
 }

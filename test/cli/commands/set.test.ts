@@ -86,6 +86,7 @@ test.each([
   ['listen=tcp:10.0.0.1:1', /there is no TLS .*plain=on/],
   ['tls-psk=none.psk', /none\.psk does not exist/],
   ['socket-group=no-such-group', /there is no group no-such-group/],
+  [`listen=unix:/${'ä'.repeat(54)}`, /at most 107 bytes/],
   ['name=other', /give it alone/],
 ])('set %s changes nothing, and says what is valid', async (words, message) => {
   const bench = await benchWithMirror();
@@ -169,6 +170,12 @@ test('a rename is refused for a name that is invalid, taken, or has a log', asyn
   }
   expect(filesOf(bench)).toEqual(before);
   expect(existsSync(bench.at('x.json'))).toBe(false);
+});
+
+test('the present name is not reported as a rename', async () => {
+  const bench = await benchWithMirror();
+  const ran = await bench.run('set', 'm0', 'name=m0');
+  expect(ran).toMatchObject({ code: 0, out: 'm0 already has that name\n' });
 });
 
 test('a log that is a link stays where it is when its mirror is renamed', async () => {

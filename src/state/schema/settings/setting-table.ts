@@ -50,6 +50,14 @@ function row<Value>(
   return { ...kind, ...rest };
 }
 
+/** The first code points of two, three and four bytes. */
+const UTF8_STEPS = [0x80, 0x800, 0x10000];
+
+function utf8Bytes(text: string): number {
+  const points = Array.from(text, (character) => character.codePointAt(0) ?? 0);
+  return points.length + points.flatMap((one) => UTF8_STEPS.filter((step) => one >= step)).length;
+}
+
 const AT_ACTIVATION = { flagOf: 'activate', needsRestart: true } as const;
 const SOCKET_PATH_MAX = 107;
 const MINUTE_MS = 60_000;
@@ -85,7 +93,7 @@ export const SETTINGS = {
     default: [],
     help: 'serve NBD at unix:PATH or tcp:HOST:PORT; default unix:RUNTIME_DIR/NAME.nbd',
     refuse: (list) =>
-      list.some((one) => 'unix' in one && one.unix.length > SOCKET_PATH_MAX)
+      list.some((one) => 'unix' in one && utf8Bytes(one.unix) > SOCKET_PATH_MAX)
         ? `the path of a socket has at most ${SOCKET_PATH_MAX} bytes`
         : null,
   }),
