@@ -11,7 +11,9 @@ export type WaitState = (typeof WAIT_STATES)[number];
 
 const CONDITIONS: Readonly<Record<WaitState, (status: MirrorStatus) => boolean>> = {
   'in-sync': ({ inSyncRegions, regionCount }) => inSyncRegions === regionCount,
-  idle: ({ activity }) => activity === 'idle',
+  // While the log is loaded again, the activity is that of the previous legs.
+  idle: ({ activity, health, inSyncRegions }) =>
+    activity === 'idle' && (inSyncRegions !== null || health === 'failed'),
   healthy: ({ health }) => health === 'ok',
 };
 

@@ -92,6 +92,7 @@ function findObstacle(
   if ((until !== 'idle' || isStalled) && attention.action !== '') {
     return { reason: `${attention.status}: ${attention.action}`, action: attention.action };
   }
+  if (status.inSyncRegions === null) return { reason: attention.status, action: '' };
   if (activity === 'paused') {
     const action = `mirrorctl recovery resume ${name}`;
     return { reason: `recovery is paused: ${action}`, action };

@@ -122,6 +122,17 @@ test('a mirror with an offline leg can be idle', async () => {
   expect(await bench.run('wait', 'home', '--until', 'idle')).toMatchObject({ code: 0, aside: '' });
 });
 
+test('a mirror that loads its log again is not idle, because it may have to recover', async () => {
+  const attention = { status: 'the log is loaded again', action: '' };
+  const loading: MirrorStatus = { ...RUNNING, health: 'unknown', inSyncRegions: null, attention };
+  const bench = await benchWith(loading, SICK, RUNNING);
+  expect(await bench.run('wait', 'home', '--until', 'idle')).toMatchObject({
+    code: 0,
+    aside: 'home: not idle yet; the log is loaded again\n',
+  });
+  expect(bench.slept).toHaveLength(2);
+});
+
 test('--progress none omits the explanation', async () => {
   const bench = await benchWith(DEGRADED, RUNNING);
   const words = ['--until', 'in-sync', '--progress', 'none'];
