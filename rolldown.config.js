@@ -150,7 +150,7 @@ const PROGRAM = {
 };
 
 /**
- * Each activation starts three of these threads, and udev a probe for most disks. Shared chunks would
+ * Each activation starts such threads, and udev a probe for most disks. Shared chunks would
  * make them load the commands.
  */
 const WORKERS = [

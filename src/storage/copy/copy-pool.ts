@@ -9,6 +9,9 @@
  * Each job runs on one worker. A worker that fails or cannot start says nothing about the legs, so
  * its jobs start again: on the other workers, and after the last one on the substitute.
  *
+ * A thread takes as long to start as hundreds of copies, and each change of a mirror makes a new
+ * pool. So workers start when they are needed, or when the pool has lasted for a while.
+ *
  * The pool measures how long each call of a worker on a leg takes (copy-watchdog.ts). When one
  * exceeds the time limit, the pool fences the leg, abandons the worker and starts another one for
  * its remaining jobs. Jobs that need the fenced leg fail, or continue without it. The leg stays
@@ -51,6 +54,12 @@ type Task =
 /** Up to this many jobs use one worker, which leaves the other processors to clients. */
 const SHORT_QUEUE = 2;
 
+/** One worker starts with the first job, and a further one after each so many. */
+const JOBS_PER_START = 64;
+
+/** Then all workers start: a later job need not wait for one, and an upgrade may replace its file. */
+const ALL_START_MS = 30_000;
+
 /** A job leaves little garbage, but V8 would let it fill tens of MiB in each worker. */
 const HEAP_LIMITS = { maxYoungGenerationSizeMb: 3 };
 
@@ -90,7 +99,9 @@ export class CopyPool {
   readonly #substitute: Copier | null;
   /** Why the last worker has ended, or could not start. */
   #failure: unknown = new InvariantBroken('a copy worker exits only when the pool is closed');
-  #workers: readonly CopyWorker[];
+  #workers: readonly CopyWorker[] = [];
+  #unstarted: number;
+  #firstTick: number | null = null;
   #nextId = 0;
   /** Work items are collected and sent together. */
   #isBatching = false;
@@ -116,13 +127,15 @@ export class CopyPool {
     };
     this.#limit = limit;
     this.#substitute = substitute;
-    this.#workers = Array.from({ length: workers }, () => this.#tryToStart()).flat();
+    this.#unstarted = workers;
   }
 
   /**
    * Checks whether a call exceeds the time limit. `elapsed`: milliseconds of any monotonic clock.
    */
   tick(elapsed: number): void {
+    this.#firstTick ??= elapsed;
+    if (elapsed - this.#firstTick >= ALL_START_MS) this.#startNext();
     const limitMs = this.#limit?.limitMs ?? Number.POSITIVE_INFINITY;
     for (const worker of this.#workers) {
       const current = worker.queue.size === 0 ? null : worker.watchdog.currentCall();
@@ -155,6 +168,7 @@ export class CopyPool {
   }
 
   #place(task: Task): void {
+    if (this.#nextId >= this.#workers.length * JOBS_PER_START) this.#startNext();
     const usable = this.#closed === null ? this.#workers : [];
     const worker = usable.reduce<CopyWorker | null>((chosen, other) => {
       if (chosen === null) return other;
@@ -216,6 +230,12 @@ export class CopyPool {
     const workers = this.#workers;
     for (const { thread } of workers) thread.postMessage('finish' satisfies ToCopyWorker);
     await Promise.all(workers.map(({ exited }) => exited));
+  }
+
+  #startNext(): void {
+    if (this.#unstarted === 0 || this.#closed !== null) return;
+    this.#unstarted -= 1;
+    this.#workers = [...this.#workers, ...this.#tryToStart()];
   }
 
   /** Empty if the process cannot have another thread. */

@@ -3,8 +3,9 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type {
   CompareOutcome,
   CopyJob,
@@ -192,6 +193,37 @@ testUnless(noFreezing)(
     expect(fenced).toEqual([2]);
   },
 );
+
+/** Returns a function that counts the threads that were started since this call. */
+function countThreads(): () => Promise<number> {
+  let count = 0;
+  const add = () => (count += 1);
+  process.on('worker', add);
+  onTestFinished(() => void process.off('worker', add));
+  return () => setImmediate().then(() => count);
+}
+
+test('one worker starts with the first job, and the next one after many jobs', async () => {
+  const started = countThreads();
+  const pool = new CopyPool(legs(2, 8 * MIB).legs, 2);
+  expect(await started()).toBe(0);
+  await Promise.all(regionsOf(MIB).map((at) => copy(pool, jobAt(at))));
+  expect(await started()).toBe(1);
+  await Promise.all(regionsOf(8 * MIB).map((at) => copy(pool, jobAt(at))));
+  expect(await started()).toBe(2);
+  await pool.close();
+});
+
+test('all workers start without jobs after half a minute, unless the pool is closed', async () => {
+  const started = countThreads();
+  const pools = [1, 2].map((workers) => new CopyPool(legs(2, MIB).legs, workers));
+  for (const elapsed of [90_000, 119_000]) for (const pool of pools) pool.tick(elapsed);
+  expect(await started()).toBe(0);
+  await pools[0].close();
+  for (const elapsed of [120_000, 121_000]) for (const pool of pools) pool.tick(elapsed);
+  expect(await started()).toBe(2);
+  await pools[1].close();
+});
 
 test('close leaves the devices open', async () => {
   const { legs: copyLegs } = legs(2, MIB);
