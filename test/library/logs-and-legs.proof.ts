@@ -39,6 +39,8 @@ for (const [log, place] of [
     await mirror.change({ change: 'addLeg', leg: added });
     await mirror.wait('healthy');
     await mirror.change({ change: 'removeLeg', leg: 1 });
+    // With etcd, a change copies the regions again that recovery had left marked.
+    await expect.poll(() => mirror.readLog(), WAIT_LIMIT).toMatchObject({ dirtyRuns: [] });
     await mirror.change({ change: 'failLeg', leg: added });
     const client = await NbdClient.connect({ path: at('nbd') }, 'm');
     await client.write(MIB / 2, new Uint8Array(512));
