@@ -5,6 +5,7 @@ import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
+import { overwrite } from './change-leg.ts';
 import { MIRRORCTL, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
 
 async function createMirror(legCount = 2) {
@@ -133,7 +134,7 @@ test('an active mirror is not healthy while one of its files cannot be read', as
 test('a scheduled check finds a mismatch, alerts, and repairs nothing', async () => {
   const { mirror, inbox } = await createMirror();
   await mirror.activate();
-  writeFileSync(mirror.legs[1] ?? '', 'x', { flag: 'r+' });
+  overwrite(mirror.legs[1] ?? '', 0, 'x');
   await mirror.do('set', 'm', 'check-every=1s');
   expect(await inbox.until(1)).toContain('the legs differ in 1 region');
   await mirror.do('deactivate', 'm');

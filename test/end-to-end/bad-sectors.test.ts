@@ -1,9 +1,10 @@
 /** Legs with sectors that cannot be read. An injected fault stays, also when its sector is written. */
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { overwrite } from './change-leg.ts';
 import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 const SECTOR = 4 * KIB;
@@ -79,7 +80,7 @@ test('a primary that is replaced while the mirror is inactive is not the source'
   const { mirror, data, file, contentOf } = await createMirror();
   await mirror.activate();
   const damaged = Buffer.from(data).fill(0, FIRST, FIRST + 512);
-  writeFileSync(file('a.img'), damaged, { flag: 'r+' });
+  overwrite(file('a.img'), 0, damaged);
   await mirror.do('deactivate', 'm');
   await mirror.do('leg', 'replace', 'm', 'a.img', 'c.img');
   await mirror.activate();

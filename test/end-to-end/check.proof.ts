@@ -1,18 +1,11 @@
 /** `check` and its reports, and commands run on events, with the built program. */
 
-import {
-  closeSync,
-  existsSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs';
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { overwrite } from './change-leg.ts';
 import { byteAt, KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
@@ -27,9 +20,7 @@ function rot(leg: string, at: number): void {
 }
 
 function writeByte(file: string, at: number, value: number): void {
-  const fd = openSync(file, 'r+');
-  writeSync(fd, Uint8Array.of(value), 0, 1, at);
-  closeSync(fd);
+  overwrite(file, at, Uint8Array.of(value));
 }
 
 async function check(...words: string[]) {

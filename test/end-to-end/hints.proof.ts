@@ -10,6 +10,7 @@ import path from 'node:path';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { overwrite, setSize } from './change-leg.ts';
 import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
@@ -84,8 +85,8 @@ test.each<[string, () => unknown]>([
   ['another file at the path of a leg', () => activateAndReplace(b)],
   ['another file at the path of the primary', () => activateAndReplace(a)],
   ['a leg that is too small', () => truncateSync(b, SIZE / 2)],
-  ['a leg that becomes too small', () => activate().then(() => truncateSync(b, SIZE / 2))],
-  ['a primary that becomes too small', () => activate().then(() => truncateSync(a, SIZE / 2))],
+  ['a leg that becomes too small', () => activate().then(() => setSize(b, SIZE / 2))],
+  ['a primary that becomes too small', () => activate().then(() => setSize(a, SIZE / 2))],
   ['an offline leg', () => mirror.do('leg', 'fail', 'm', '1')],
   ['an offline leg of an active mirror', () => activateAndFail('1')],
   ['a leg that failed a write', () => activate('--inject', '1:write:eiox1').then(write)],
@@ -105,7 +106,7 @@ test.each<[string, () => unknown]>([
     'a mismatch',
     async () => {
       await activate();
-      writeFileSync(b, Buffer.alloc(SIZE, 3), { flag: 'r+' });
+      overwrite(b, 0, Buffer.alloc(SIZE, 3));
       await mirror.run('check', 'm');
     },
   ],

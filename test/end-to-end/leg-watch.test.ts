@@ -1,13 +1,14 @@
 /** An active mirror notices by itself that a leg is gone, or that a loop device covers it. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync, readFileSync, renameSync, rmSync, truncateSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { attachLoop, noLoopDevices, noMounts, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { setSize } from './change-leg.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 
@@ -83,12 +84,12 @@ withLoops('a disk that has disappeared is not called a deleted file that is in u
   const mirror = new ScratchMirror(directory, [file, device]);
   await mirror.do('create', 'm', file, device, '--nosync', '--yes');
   await mirror.activate();
-  truncateSync(image, 0);
+  setSize(image, 0);
   execFileSync('losetup', ['--set-capacity', device]);
   const { status, action } = (await mirror.status()).attention;
   expect(status).toMatch(new RegExp(`^leg ${device} is gone: its disk was removed; [^;]*$`));
   expect(action).toContain('connect it again, then: mirrorctl leg clear m 1');
-  truncateSync(image, MIB);
+  setSize(image, MIB);
   execFileSync('losetup', ['--set-capacity', device]);
   await mirror.do('leg', 'clear', 'm', '1', '--yes');
   await mirror.inSync();

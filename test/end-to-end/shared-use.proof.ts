@@ -1,6 +1,6 @@
 /** A mirror that two machines use at the same time, while a third one observes and changes it. */
 
-import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, vi } from 'vitest';
 import { all, NOTHING } from '../../src/cluster/rules/transaction.ts';
@@ -12,6 +12,7 @@ import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { overwrite, setSize } from './change-leg.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 
@@ -104,7 +105,7 @@ test('a machine without a daemon observes and controls all others', async () => 
   const spoiled = Buffer.alloc(SIZE).fill(1, SIZE - BLOCK);
   await load.end();
   readFileSync(b.file).copy(spoiled, 0, 0, SIZE - BLOCK);
-  writeFileSync(b.file, spoiled, { flag: 'r+' });
+  overwrite(b.file, 0, spoiled);
   expect((await observer.run('check', 'm')).exitCode).toBe(1);
   await observer.run('check', 'm', '--repair', '--from', '0', '--yes');
   await observer.inSync();
@@ -148,7 +149,7 @@ test('the primary is replaced and the mirror grows while both machines write', a
   }
   expect((await observer.run('resize', 'm', '8M')).stderr).toContain('[LEG_TOO_SMALL]');
   for (const leg of [b, c]) {
-    truncateSync(leg.file, 2 * SIZE);
+    setSize(leg.file, 2 * SIZE);
     await leg.kill('SIGTERM');
     await leg.start();
     await load.round();

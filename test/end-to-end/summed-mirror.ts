@@ -1,36 +1,17 @@
 /** An active mirror with random data, whose legs the tests damage. */
 import { randomBytes } from 'node:crypto';
-import { closeSync, openSync, statSync, writeSync } from 'node:fs';
 import path from 'node:path';
-import { onTestFinished } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { overwrite } from './change-leg.ts';
 import { KIB, MIB, ScratchMirror } from './scratch-mirror.ts';
 
 export const BLOCK = 4 * KIB;
 export const SIZE = 4 * MIB;
 export const IO_ERROR = 'the server replied with error 5';
 
-/** Descriptors by inode. */
-const openFiles = new Map<number, number>();
-
-/** A mirror takes a leg for mounted if a writer closes it while another test uses a loop device. */
-function keepOpen(file: string): number {
-  const { ino } = statSync(file);
-  const known = openFiles.get(ino);
-  if (known !== undefined) return known;
-  const fd = openSync(file, 'r+');
-  openFiles.set(ino, fd);
-  onTestFinished(() => {
-    openFiles.delete(ino);
-    closeSync(fd);
-  });
-  return fd;
-}
-
 /** Writes random bytes, or `bytes`, into a file. */
 export function damage(file: string, at: number, bytes: number | Uint8Array = 16): void {
-  const data = typeof bytes === 'number' ? randomBytes(bytes) : bytes;
-  writeSync(keepOpen(file), data, 0, data.length, at);
+  overwrite(file, at, typeof bytes === 'number' ? randomBytes(bytes) : bytes);
 }
 
 /** Reads use the primary, which is leg 0. `flags`: of `create`; a size there replaces `SIZE`. */

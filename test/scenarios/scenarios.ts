@@ -284,15 +284,18 @@ const CHECKS = [
   }),
   scenario('check --repair', async (scene) => {
     const damaged = await scene.primary();
+    const expectAfter = async (line: string, mismatches: number) => {
+      const { exitCode, stdout, stderr } = await scene.do(line);
+      const { mismatchedRegions } = await scene.status();
+      const said = `${stdout}\n${stderr}\n${await scene.mirror.do('events', 'm')}`;
+      expect(mismatchedRegions, said).toBe(mismatches);
+      return exitCode;
+    };
     if (scene.is('active')) {
       scene.overwrite(scene.legs[damaged], 9 * REGION, randomBytes(512));
-      const { exitCode, stdout, stderr } = await scene.do('check m');
-      expect(exitCode).toBe(1);
-      const said = `${stdout}\n${stderr}\n${await scene.mirror.do('events', 'm')}`;
-      expect((await scene.status()).mismatchedRegions, said).toBe(scene.hasChecksums ? 0 : 1);
+      expect(await expectAfter('check m', scene.hasChecksums ? 0 : 1)).toBe(1);
     }
-    await scene.do(`check m --repair --from ${1 - damaged} --yes`);
-    expect((await scene.status()).mismatchedRegions).toBe(0);
+    await expectAfter(`check m --repair --from ${1 - damaged} --yes`, 0);
   }),
   scenario('create --checksums', async (scene) => {
     await scene.create('--nosync --checksums');

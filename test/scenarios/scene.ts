@@ -3,15 +3,7 @@
  * scenario, and must be able to get there afterwards. A third leg is spare.
  */
 import { randomFillSync } from 'node:crypto';
-import {
-  closeSync,
-  existsSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  symlinkSync,
-  writeSync,
-} from 'node:fs';
+import { existsSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { expect } from 'vitest';
 import { findCommand } from '../../src/cli/args/find-command.ts';
@@ -21,6 +13,7 @@ import type { MirrorStatus } from '../../src/control/protocol/mirror-status.ts';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { findDaemon } from '../../src/state/mirror-lock.ts';
 import type { EtcdCluster } from '../cluster/etcd-cluster.ts';
+import { overwrite } from '../end-to-end/change-leg.ts';
 import type { Ran } from '../end-to-end/scratch-mirror.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { ServedLeg } from '../end-to-end/served-leg.ts';
@@ -281,9 +274,7 @@ export class Scene {
   overwrite(leg: string, offset: number, bytes: Uint8Array): void {
     this.#isVerified = false;
     this.#wasOverwritten = true;
-    const fd = openSync(this.fileOf(leg), 'r+');
-    writeSync(fd, bytes, 0, bytes.length, offset);
-    closeSync(fd);
+    overwrite(this.fileOf(leg), offset, bytes);
   }
 
   fileOf(leg: string): string {
