@@ -298,13 +298,20 @@ const CHECKS = [
     await expectAfter(`check m --repair --from ${1 - damaged} --yes`, 0);
   }),
   scenario('create --checksums', async (scene) => {
+    const damagePrimary = async () =>
+      scene.overwrite(scene.legs[await scene.primary()], 9 * REGION, randomBytes(512));
     await scene.create('--nosync --checksums');
     await scene.whileActive(async () => {
       await scene.do('check m');
-      scene.overwrite(scene.legs[await scene.primary()], 9 * REGION, randomBytes(512));
+      await damagePrimary();
       expect((await scene.do('check m')).stdout).toContain('and is repaired from');
+      if (scene.is('inactive')) await damagePrimary();
     });
-    if (scene.is('inactive')) expect((await scene.do('check m')).exitCode).toBe(0);
+    if (scene.is('inactive')) {
+      await scene.do('check m --repair --yes');
+      expect(scene.legs.map((leg) => scene.staleRegions(leg))).toEqual([[], []]);
+      expect((await scene.do('check m')).exitCode).toBe(0);
+    }
     await scene.whileActive(() => scene.verify());
   }),
   scenario('set checksums', async (scene) => {
