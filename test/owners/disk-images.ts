@@ -46,12 +46,6 @@ export function placeOf(image: string, number: number): ByteRange {
   return { offset: fs.readFileSync(image).indexOf(`<<${number}>>`), length: 512 };
 }
 
-export function overwrite(image: string, offset: number, bytes: Uint8Array): void {
-  const fd = fs.openSync(image, 'r+');
-  fs.writeSync(fd, bytes, 0, bytes.length, offset);
-  fs.closeSync(fd);
-}
-
 /** 12 MiB with an MBR: /home/photos/0412.jpg is file 0, in partition 1. */
 export function photoDisk(directory: string, name: string): string {
   const image = blankImage(path.join(directory, name), 12 * MIB);

@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
+import { overwrite } from '../end-to-end/change-leg.ts';
 import { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { ServedLeg } from '../end-to-end/served-leg.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
@@ -13,7 +14,7 @@ import {
   testUnless,
 } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { MIB, noImageTools, overwrite, photoDisk, placeOf } from './disk-images.ts';
+import { MIB, noImageTools, photoDisk, placeOf } from './disk-images.ts';
 
 const PHOTO = '    partition 1, /home/photos/0412.jpg';
 const DIFFERS = `the bytes that differ belong to:\n${PHOTO}`;

@@ -6,6 +6,7 @@ import { gunzipSync } from 'node:zlib';
 import { execa } from 'execa';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { freePorts } from '../cluster/free-ports.ts';
+import { overwrite } from '../end-to-end/change-leg.ts';
 import type { Ran } from '../end-to-end/scratch-mirror.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import type { Facts } from './contract-facts.ts';
@@ -234,9 +235,7 @@ export class Session {
 
   /** Changes one byte of a leg, in region 2. */
   corrupt(name: string): void {
-    const fd = fs.openSync(this.at(name), 'r+');
-    fs.writeSync(fd, Buffer.of(0xee), 0, 1, MIB);
-    fs.closeSync(fd);
+    overwrite(this.at(name), MIB, Buffer.of(0xee));
   }
 
   /** Unpacks a file of fixtures/. */
