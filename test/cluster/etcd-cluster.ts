@@ -9,6 +9,7 @@ import { execa } from 'execa';
 import { afterAll } from 'vitest';
 import { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { stopProcess } from '../stop-process.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { freePorts } from './free-ports.ts';
 
@@ -97,7 +98,8 @@ export class EtcdCluster {
   }
 
   signal(member: number, signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#processes[member]?.kill(signal);
+    if (signal === 'SIGSTOP') stopProcess(this.#processes[member]?.pid);
+    else this.#processes[member]?.kill(signal);
   }
 
   async kill(member: number): Promise<void> {

@@ -7,6 +7,7 @@ import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { stopProcess } from '../stop-process.ts';
 import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { byteAt, KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
@@ -142,7 +143,7 @@ testUnless(noEtcd)('a machine that was stopped for long changes nothing afterwar
   const written = new AcknowledgedWrites(await first.connect());
   await written.reach(100);
   const { pid } = await first.status();
-  process.kill(pid as number, 'SIGSTOP');
+  stopProcess(pid);
   await second.activate('--standby');
   const client = await second.connect();
   await written.expectIn(client);

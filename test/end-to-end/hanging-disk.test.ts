@@ -5,6 +5,7 @@ import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { stopProcess } from '../stop-process.ts';
 import {
   attachLoop,
   missing,
@@ -49,7 +50,7 @@ async function createMirror(isPrimary = false) {
   );
   const hang = (): void => {
     onTestFinished(() => void server.kill('SIGCONT'));
-    server.kill('SIGSTOP');
+    stopProcess(server.pid);
   };
   return { mirror, disk, hang };
 }

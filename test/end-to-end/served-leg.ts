@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
 import { onTestFinished } from 'vitest';
+import { stopProcess } from '../stop-process.ts';
 import { MIRRORCTL } from './scratch-mirror.ts';
 
 export class ServedLeg {
@@ -43,7 +44,8 @@ export class ServedLeg {
   }
 
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#process?.kill(signal);
+    if (signal === 'SIGSTOP') stopProcess(this.#process?.pid);
+    else this.#process?.kill(signal);
   }
 
   async kill(signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {

@@ -8,6 +8,7 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { freePorts } from '../cluster/free-ports.ts';
 import { notInSample } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { stopProcess } from '../stop-process.ts';
 import { missing, testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { noNamespaces, OtherHost } from './other-host.ts';
@@ -156,7 +157,7 @@ testUnless(notInSample ?? noNamespaces)('a leg behind a slow link that is full s
 testUnless(notInSample)('a pause of the daemon expels no leg', async () => {
   const mirror = await activate([newLeg(), (await serve()).uri]);
   const pid = (await mirror.status()).pid ?? Number.NaN;
-  process.kill(pid, 'SIGSTOP');
+  stopProcess(pid);
   await setTimeout(PAUSE_MS);
   process.kill(pid, 'SIGCONT');
   await write(mirror);

@@ -10,6 +10,7 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { MIB, MIRRORCTL, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { ServedLeg } from '../end-to-end/served-leg.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { stopProcess } from '../stop-process.ts';
 import { testUnless } from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { LIBRARY, library, scratchMirror } from './built-library.ts';
@@ -85,7 +86,7 @@ testUnless(noEtcd)('a signal ends a standby, and a wait for a machine that hangs
   expect(findDaemon(pathsOf(other.stateDir), 'm')).toBeNull();
 
   const pid = (await mirror.status()).pid as number;
-  process.kill(pid, 'SIGSTOP');
+  stopProcess(pid);
   onTestFinished(() => void process.kill(pid, 'SIGCONT'));
   const began = performance.now();
   const waiting = second.wait('idle', { signal: AbortSignal.timeout(500) });

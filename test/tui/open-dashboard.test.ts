@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { stopProcess } from '../stop-process.ts';
 import { crash, environmentForCrash, PtyScreen } from './terminal/pty-screen.ts';
 
 const MIRRORCTL = path.resolve(import.meta.dirname, '../../bin/mirrorctl');
@@ -112,7 +113,7 @@ test('Ctrl-Z returns to the shell, and fg shows the dashboard again', async () =
 test('after SIGSTOP and SIGCONT the dashboard sets up the terminal again', async () => {
   const screen = open(80, 24, 'tui', 'm');
   await screen.until(...COMPLETE);
-  process.kill(screen.pid, 'SIGSTOP');
+  stopProcess(screen.pid);
   // Another program changes the terminal meanwhile.
   await new Promise<void>((resolve) => screen.terminal.write('\x1b[?1049l\x1b[2Jshell', resolve));
   process.kill(screen.pid, 'SIGCONT');
