@@ -205,31 +205,29 @@ testUnless(noEtcd ?? missing('qemu-io'))(
 
 const noFuse = existsSync('/dev/fuse') ? null : '/dev/fuse is missing';
 
-testUnless(
-  noEtcd,
-  noFuse,
-  missing('nbdfuse'),
-  missing('nbdkit'),
-)('an attached disk ends when another machine has written, and can be attached again', async () => {
-  const { first, second, legs } = await createMirror();
-  await first.activate();
-  const { device } = JSON.parse(await first.do('attach', 'm', '--json'));
-  onTestFinished(async () => void (await first.run('detach', 'm', '--yes')));
-  const write = (byte: number) =>
-    execa('dd', [`of=${device}`, 'conv=notrunc,fsync'], { input: Buffer.alloc(BLOCK, byte) });
-  await first.do('deactivate', 'm', '--yes');
-  const late = expect(write(2)).rejects.toThrow(/dd: /);
-  await writeThrough(second, 3);
-  await first.activate();
-  await late;
-  expect(legs.map(({ file }) => byteAt(file, 0))).toEqual([3, 3]);
-  expect(await first.do('status', 'm')).toContain('ended, because others have written');
-  expect((await first.run('attach', 'm')).stderr).toContain('mirrorctl detach m');
-  await first.do('detach', 'm');
-  await first.do('attach', 'm');
-  await write(4);
-  expect(byteAt(legs[0].file, 0)).toBe(4);
-});
+testUnless(noEtcd ?? noFuse ?? missing('nbdfuse') ?? missing('nbdkit'))(
+  'an attached disk ends when another machine has written, and can be attached again',
+  async () => {
+    const { first, second, legs } = await createMirror();
+    await first.activate();
+    const { device } = JSON.parse(await first.do('attach', 'm', '--json'));
+    onTestFinished(async () => void (await first.run('detach', 'm', '--yes')));
+    const write = (byte: number) =>
+      execa('dd', [`of=${device}`, 'conv=notrunc,fsync'], { input: Buffer.alloc(BLOCK, byte) });
+    await first.do('deactivate', 'm', '--yes');
+    const late = expect(write(2)).rejects.toThrow(/dd: /);
+    await writeThrough(second, 3);
+    await first.activate();
+    await late;
+    expect(legs.map(({ file }) => byteAt(file, 0))).toEqual([3, 3]);
+    expect(await first.do('status', 'm')).toContain('ended, because others have written');
+    expect((await first.run('attach', 'm')).stderr).toContain('mirrorctl detach m');
+    await first.do('detach', 'm');
+    await first.do('attach', 'm');
+    await write(4);
+    expect(byteAt(legs[0].file, 0)).toBe(4);
+  },
+);
 
 testUnless(noEtcd)(
   'a client continues after the end of the lease if nobody has written',
