@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { closeSync, openSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { libc } from '../../src/storage/syscalls/libc.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { attachLoop, noLoopDevices, noMounts, testUnless } from '../storage/scratch-devices.ts';
@@ -28,6 +29,18 @@ async function activeMirror(): Promise<ScratchMirror> {
 async function untilEvent({ stateDir }: ScratchMirror, name: string): Promise<void> {
   const events = (): string => readFileSync(path.join(stateDir, 'm.events'), 'utf8');
   await vi.waitFor(() => expect(events()).toContain(`"event":"${name}"`), WAIT_LIMIT);
+}
+
+const LOOP_CTL_ADD = 0x4c80;
+/** More than all tests use together. */
+const LOW_DEVICES = 48n;
+
+// `losetup --find` takes the lowest free device that exists, and adds one only if there is none.
+if (noLoopDevices === null) {
+  const control = openSync('/dev/loop-control', 'r+');
+  for (let number = 0n; number < LOW_DEVICES; number += 1n)
+    libc().ioctlAt(control, LOOP_CTL_ADD, number);
+  closeSync(control);
 }
 
 let loopNumber = 1_000 + 20 * (process.pid % 10);
@@ -166,6 +179,25 @@ withLoops('a leg that is only opened beside the write of another loop device sta
   closeSync(openSync(mirror.legs[1] ?? '', 'r+'));
   await mirror.status();
   expect((await mirror.status()).health).toBe('ok');
+});
+
+withLoops('a change does not count as another writer of a leg that is a loop device', async () => {
+  const directory = scratchDirectory();
+  const [a, b, other] = ['a', 'b', 'other'].map((name) =>
+    makeFile(path.join(directory, name), MIB, 'zero'),
+  );
+  const mirror = new ScratchMirror(directory, [a, cover(b).device]);
+  await mirror.do('create', 'm', ...mirror.legs, '--nosync', '--yes');
+  const client = await mirror.serve();
+  await mirror.status();
+  await client.write(0, Buffer.alloc(BLOCK, 1));
+  await client.flush();
+  const loop = cover(other);
+  scribble(loop.device);
+  loop.detach();
+  await mirror.do('leg', 'set', 'm', '1', '--prefer');
+  await mirror.status();
+  expect((await mirror.status()).legs.map(({ cause }) => cause)).toEqual([null, null]);
 });
 
 withLoops('loop devices that do not write are reported, and cost no copy', async () => {
