@@ -19,17 +19,23 @@ import type {
   WorkerAnswer,
 } from './worker-messages.ts';
 
-/**
- * Limits of V8 for all threads that start later. After an idle period V8 would shrink the young
- * generation to 1 MiB, and then collect it 150 times a second. A request passes through more small
- * functions than V8 inlines by default. The old generation would grow to four times its live size.
- */
-export const V8_FLAGS = [
-  '--min-semi-space-size=8',
-  '--heap-growing-percent=30',
-  '--max-inlined-bytecode-size=1000',
-  '--max-inlined-bytecode-size-cumulative=3000',
-];
+export const V8_FLAGS = {
+  /**
+   * For all threads that start later. After an idle period V8 would shrink the young generation to
+   * 1 MiB, and then collect it 150 times a second.
+   */
+  atStart: ['--min-semi-space-size=8'],
+  /**
+   * A request passes through more small functions than V8 inlines by default. The old generation would
+   * grow to four times its live size. Once these are set, V8 rejects the compiled code that Node.js has
+   * for its own modules, so a thread takes longer to start.
+   */
+  whenServing: [
+    '--heap-growing-percent=30',
+    '--max-inlined-bytecode-size=1000',
+    '--max-inlined-bytecode-size-cumulative=3000',
+  ],
+};
 
 /** Three semi-spaces of the size above. Under load V8 would let them grow to several times that. */
 const YOUNG_GENERATION_MIB = 24;
@@ -59,7 +65,7 @@ export class WorkerClient {
 
   constructor(start: EngineStart, handlers: WorkerHandlers) {
     this.#name = start.definition.name;
-    for (const flag of V8_FLAGS) setFlagsFromString(flag);
+    for (const flag of V8_FLAGS.atStart) setFlagsFromString(flag);
     this.#worker = new Worker(ENTRY, {
       workerData: start,
       transferList: [start.gate, start.shared?.port].filter((port) => port !== undefined),
@@ -67,6 +73,8 @@ export class WorkerClient {
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MIB },
     });
     this.#worker.on('message', (message: FromWorker) => {
+      if (message.kind === 'serving')
+        for (const flag of V8_FLAGS.whenServing) setFlagsFromString(flag);
       if ('id' in message) this.#pending.get(message.id)?.resolve(message);
       else if (message.kind === 'resumed' && this.#loading !== null) this.#loading.resolve(message);
       else handlers.message(message);

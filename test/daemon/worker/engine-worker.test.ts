@@ -56,7 +56,8 @@ function startIn(directory: string, delayMs: number): EngineStart {
 }
 
 test('this version of V8 knows the flags of the worker', () => {
-  const node = spawnSync(process.execPath, [...V8_FLAGS, '--eval', '0'], { encoding: 'utf8' });
+  const flags = Object.values(V8_FLAGS).flat();
+  const node = spawnSync(process.execPath, [...flags, '--eval', '0'], { encoding: 'utf8' });
   expect(node).toMatchObject({ status: 0, stderr: '' });
 });
 
