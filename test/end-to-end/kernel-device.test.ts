@@ -92,7 +92,7 @@ for (;;) {
 }
 `;
 
-testUnless(noMachine)(
+testUnless(noFullRun)(
   'attach mounts a mirror that outlives its engine but not --source, grows, and gets a spare for a pulled disk',
   async () => {
     const directory = scratchDirectory();

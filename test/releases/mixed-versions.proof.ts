@@ -97,17 +97,19 @@ for (const [one, other] of [
   [NEW, OLD],
 ] as const) {
   describeUnless(second.reason)(`${one.name} and ${other.name}`, () => {
-    test('commands of the second observe, change and end a daemon of the first', () =>
-      controlDaemon(one.program, other.program));
+    const noTime = one === NEW ? notInSample : null;
+    testUnless(noTime)('commands of the second observe, change and end a daemon of the first', () =>
+      controlDaemon(one.program, other.program),
+    );
     test('a daemon of the first uses leg servers of the second, one of which changes its version', () =>
       useLegServers(one.program, other.program));
-    const noTime = one === NEW ? notInSample : null;
     testUnless(noEtcd ?? noTime)(
       'both use and change a mirror that the first has created in etcd',
       () => shareMirror(one.program, other.program),
     );
-    testUnless(noEtcd)('the second takes over from the first, and recovers its stale leg', () =>
-      takeOver(one.program, other.program),
+    testUnless(noEtcd ?? noTime)(
+      'the second takes over from the first, and recovers its stale leg',
+      () => takeOver(one.program, other.program),
     );
   });
 }
