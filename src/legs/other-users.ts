@@ -20,6 +20,8 @@ import { ClosedWriters } from '../storage/syscalls/closed-writers.ts';
 export const LOOK_EVERY_MS = 1_000;
 /** A file system that hangs must not delay what else a look finds. */
 const ANSWER_MS_MAX = 500;
+/** If both traces have appeared, a time of modification that comes late costs the leg. */
+const VERDICT_MS_MAX = 3_000;
 /** The kernel closes the backing file a moment after the loop device is gone. */
 const CLOSE_MS_MAX = 2 * LOOK_EVERY_MS;
 
@@ -34,7 +36,10 @@ export class OtherUsers {
   readonly #asked = new WeakSet<OpenDevice>();
   /** Counts the looks. */
   #look = 0;
-  /** The time of modification of each file, and the first and last look that have found it. */
+  /**
+   * The time of modification of each file, and the first and last look that have found it. The time
+   * that a file had when its watch began counts as older than all looks.
+   */
   readonly #times = new WeakMap<OpenDevice, { mtimeNs: bigint; first: number; last: number }>();
 
   /** One call at a time. `devices`: all that are in use. */
@@ -44,15 +49,15 @@ export class OtherUsers {
     // Before the loop devices, so that their counters include what a closed writer has done.
     this.#closed = this.#writers.take();
     const own = devices.map(({ identity }) => identity);
-    const limit = new AbortController();
+    const answers = [this.#loops.look(own), ...devices.map((device) => this.#watch(device))];
+    this.#noteUnseen();
+    const isSuspected = this.#closed.size > 0 && this.#unseen !== null;
+    const [limit, limitMs] = [new AbortController(), isSuspected ? VERDICT_MS_MAX : ANSWER_MS_MAX];
     await Promise.race([
-      Promise.all([this.#loops.look(own), ...devices.map((device) => this.#watch(device))]),
-      setTimeout(ANSWER_MS_MAX, null, { signal: limit.signal }).catch(() => {}),
+      Promise.all(answers),
+      setTimeout(limitMs, null, { signal: limit.signal }).catch(() => {}),
     ]);
     limit.abort();
-    const [[path], atMs] = [this.#loops.unseenWriters, performance.now()];
-    if (path !== undefined) this.#unseen = { path, atMs, look: this.#look };
-    else if (atMs - (this.#unseen?.atMs ?? atMs) > CLOSE_MS_MAX) this.#unseen = null;
   }
 
   /** As of the last look. */
@@ -72,6 +77,15 @@ export class OtherUsers {
 
   close(): void {
     this.#writers.close();
+  }
+
+  /** Remembers it for the next look in any case, however late that comes. */
+  #noteUnseen(): void {
+    const [[path], atMs, look] = [this.#loops.unseenWriters, performance.now(), this.#look];
+    const known = this.#unseen;
+    if (path !== undefined) this.#unseen = { path, atMs, look };
+    else if (known !== null && known.look < look - 1 && atMs - known.atMs > CLOSE_MS_MAX)
+      this.#unseen = null;
   }
 
   async #watch(device: OpenDevice): Promise<void> {
@@ -95,7 +109,8 @@ export class OtherUsers {
     this.#asked.delete(device);
     if (!found?.isFile()) return;
     const before = this.#times.get(device);
-    const first = before?.mtimeNs === found.mtimeNs ? before.first : this.#look;
+    const isModified = before !== undefined && before.mtimeNs !== found.mtimeNs;
+    const first = isModified ? this.#look : (before?.first ?? Number.NEGATIVE_INFINITY);
     this.#times.set(device, { mtimeNs: found.mtimeNs, first, last });
   }
 }

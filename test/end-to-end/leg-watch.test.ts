@@ -1,13 +1,29 @@
 /** An active mirror notices by itself that a leg is gone, or that a loop device covers it. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import {
+  closeSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { OtherUsers } from '../../src/legs/other-users.ts';
 import { libc } from '../../src/storage/syscalls/libc.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { attachLoop, noLoopDevices, noMounts, testUnless } from '../storage/scratch-devices.ts';
+import {
+  attachLoop,
+  noLoopDevices,
+  noMounts,
+  openLeg,
+  testUnless,
+} from '../storage/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { setSize } from './change-leg.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
@@ -171,8 +187,6 @@ withLoops('a write between two looks is noticed, and remembered after a crash', 
 
 withLoops('a leg that is only opened beside the write of another loop device stays', async () => {
   const mirror = await activeMirror();
-  // Each status is a look, and the first ones learn when the leg was modified.
-  for (const _ of [1, 2, 3]) await mirror.status();
   const loop = cover(makeFile(path.join(mirror.directory, 'other.img'), MIB, 'zero'));
   scribble(loop.device);
   loop.detach();
@@ -180,6 +194,34 @@ withLoops('a leg that is only opened beside the write of another loop device sta
   await mirror.status();
   expect((await mirror.status()).health).toBe('ok');
 });
+
+for (const [when, stallMs] of [
+  ['at the first looks', 0],
+  ['by a process that stalls', 700],
+] as const) {
+  withLoops(`an opened leg is told from a written one ${when}`, async () => {
+    const directory = scratchDirectory();
+    const [opened = '', written = '', other] = ['a', 'b', 'other'].map((name) =>
+      makeFile(path.join(directory, name), MIB, 'zero'),
+    );
+    for (const file of [opened, written]) utimesSync(file, 0, 0);
+    const legs = [opened, written].map((file) => openLeg(file));
+    const users = new OtherUsers();
+    onTestFinished(() => users.close());
+    await users.look(legs);
+    const loop = cover(other);
+    scribble(loop.device);
+    loop.detach();
+    closeSync(openSync(opened, 'r+'));
+    writeFileSync(written, 'x', { flag: 'r+' });
+    await setImmediate();
+    const look = users.look(legs);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, stallMs);
+    await look;
+    const uses = legs.map((leg) => users.findUse(leg, { offsetBytes: 0, lengthBytes: MIB }));
+    expect(uses).toEqual([null, expect.objectContaining({ hasWritten: true })]);
+  });
+}
 
 withLoops('a change does not count as another writer of a leg that is a loop device', async () => {
   const directory = scratchDirectory();

@@ -59,7 +59,7 @@ const NO_WRITES = '0:0';
 export class LoopWatch {
   #counters = readCounters();
   #attachments: Attachment[] = [];
-  /** Those that have written since the previous look, but were attached at neither. */
+  /** Those that have written since the previous look, but were attached at neither. Set at once. */
   unseenWriters: readonly string[] = [];
 
   /** Resolves when new backing files are identified, which may be never. `own`: devices in use. */
