@@ -19,7 +19,7 @@ import { backingFileOf, identityOf, statOf } from './open/device-identity.ts';
 import { blockDeviceSize, fileSystemOf } from './open/device-properties.ts';
 import type { OpenDevice } from './open/open-device.ts';
 import { pathOfDescriptor } from './open/side-flush.ts';
-import { seekEnd } from './syscalls/file-calls.ts';
+import { seekEnd, truncateAsync } from './syscalls/file-calls.ts';
 import { ioErrorOfCause } from './syscalls/io-error.ts';
 
 /** The end of a leg. Plain data, so that it can be sent to other threads. */
@@ -111,12 +111,16 @@ export class LegEnds {
 }
 
 async function lengthenBacking(fd: number, id: string, bytes: number): Promise<void> {
-  const file = await fs.promises.open(pathOfDescriptor(fd), 'r+');
+  const file = await fs.promises.open(pathOfDescriptor(fd), 'r');
   try {
     // Another file may have the number of `fd`, if the table was replaced meanwhile.
     const stat = await file.stat({ bigint: true });
     if (!stat.isFile() || identityOf(stat)?.id !== id) throw new Error('its file was closed');
-    if (stat.size < bytes) await file.truncate(bytes);
+    if (stat.size >= bytes) return;
+    const errno = await new Promise<number>((resolve) =>
+      truncateAsync(pathOfDescriptor(file.fd), bytes, resolve),
+    );
+    if (errno < 0) throw Object.assign(new Error('it keeps its size'), { errno });
   } finally {
     await file.close();
   }

@@ -17,6 +17,7 @@ import { OtherUsers } from '../../src/legs/other-users.ts';
 import { libc } from '../../src/storage/syscalls/libc.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { stopProcess } from '../stop-process.ts';
 import {
   attachLoop,
   noLoopDevices,
@@ -113,8 +114,12 @@ withLoops('a disk that has disappeared is not called a deleted file that is in u
   const mirror = new ScratchMirror(directory, [file, device]);
   await mirror.do('create', 'm', file, device, '--nosync', '--yes');
   await mirror.activate();
+  const { pid } = await mirror.status();
+  // Otherwise it may find the file too short, and extend it before the device has its size.
+  stopProcess(pid);
   setSize(image, 0);
   execFileSync('losetup', ['--set-capacity', device]);
+  process.kill(pid as number, 'SIGCONT');
   const { status, action } = (await mirror.status()).attention;
   expect(status).toMatch(new RegExp(`^leg ${device} is gone: its disk was removed; [^;]*$`));
   expect(action).toContain('connect it again, then: mirrorctl leg clear m 1');

@@ -37,6 +37,7 @@ interface Libc {
   readonly fallocate: Deferrable<
     (fd: number, mode: number, offset: number, length: number) => number
   >;
+  readonly truncate: Deferrable<(path: string, length: number) => number>;
   readonly fadvise: Deferrable<
     (fd: number, offset: number, length: number, advice: number) => number
   >;
@@ -115,6 +116,7 @@ const SIGNATURES = {
   pwritev2: 'int64_t pwritev2(int, uintptr_t, int, int64_t, int)',
   lseek: 'int64_t lseek(int, int64_t, int)',
   fallocate: 'int fallocate(int, int, int64_t, int64_t)',
+  truncate: 'int truncate(const char *, int64_t)',
   fadvise: 'int posix_fadvise(int, int64_t, int64_t, int)',
   statx: 'int statx(int, const char *, int, unsigned int, void *)',
   getxattr: 'int64_t getxattr(const char *, const char *, void *, size_t)',
