@@ -12,6 +12,16 @@ test('regions are written as ranges', () => {
   expect([formatRegions([]), parseRegions('')]).toEqual(['', []]);
 });
 
+test.each([
+  ['without the list of a check', '{"claims":{"n.4":"4096-4097"}}', '{"torn":"4096-4097"}'],
+  ['with it', '{"claims":{"n.4":"4096-4097"},"claimedInSync":"4096"}', '{"torn":"4097"}'],
+])('stored claims of a dead node become torn regions: %s', (_, stored, after) => {
+  const chunk = Chunk.parse(1, stored, TABLE);
+  expect(chunk.format(TABLE.legs)).toBe(stored);
+  chunk.releaseAll('n.4', 0);
+  expect(chunk.format(TABLE.legs)).toBe(after);
+});
+
 test('a chunk is read as it was written', () => {
   const anyEntry = fc.record({
     region: anyRegion,
