@@ -59,7 +59,10 @@ const NO_WRITES = '0:0';
 export class LoopWatch {
   #counters = readCounters();
   #attachments: Attachment[] = [];
-  /** Those that have written since the previous look, but were attached at neither. Set at once. */
+  /**
+   * Those that have written since the previous look, but were attached at neither. `look` sets it
+   * before it waits.
+   */
   unseenWriters: readonly string[] = [];
 
   /** Resolves when new backing files are identified, which may be never. `own`: devices in use. */
