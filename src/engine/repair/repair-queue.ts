@@ -173,11 +173,8 @@ export class RepairQueue {
       );
       if (everywhere.length > 0) this.verifyBlocks(region, state.blocksOf(everywhere));
     }
-    // No recovery, whose end would clear its letter, comes for the only leg or after a failed repair.
-    const hasFailedRepair = legsOf(syncMap.allLegs).some((leg) => legs.letter(leg) === 'S');
-    const isOver =
-      legs.legCount === 1 ? damage.isEmpty : hasFailedRepair && this.#unread.size === 0;
-    if (isOver && state.isInSyncDue) state.reportIfInSync();
+    // A leg that has failed but stayed in sync has no recovery whose end would clear its letter.
+    if (this.#unread.size === 0 && state.isInSyncDue) state.reportIfInSync();
   }
 
   legOnline(leg: LegIndex): void {
