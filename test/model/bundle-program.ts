@@ -35,6 +35,12 @@ const SHORTCUTS: readonly Patch[] = [
   },
 ];
 
+/** All simulated processes share the variables of a module, but these must end with their process. */
+const PER_PROCESS: readonly Patch[] = [
+  { text: /(?<=const pending = )new Map<string, Promise<boolean>>\(\)/, by: 'mapOfProcess()' },
+  { text: /(?<=const silentPaths = )new Map<string, number>\(\)/, by: 'mapOfProcess()' },
+];
+
 const OWN_SOURCES = path.join(import.meta.dirname, '../../src');
 const WORKER = /\/(engine|copy)-worker\.ts$/;
 const UP_TO_LAST_IMPORT = /^[\s\S]* from '[^']+';\n/;
@@ -44,7 +50,8 @@ export async function bundleProgram(
   bugs: readonly Patch[] = [],
   sources: string = OWN_SOURCES,
 ): Promise<string> {
-  const uses = new Map([...SMALL_LIMITS, ...SHORTCUTS, ...bugs].map((patch) => [patch, 0]));
+  const patches = [...SMALL_LIMITS, ...SHORTCUTS, ...PER_PROCESS, ...bugs];
+  const uses = new Map(patches.map((patch) => [patch, 0]));
   const transform = (original: string, file: string): string => {
     if (!file.startsWith(sources)) return original.replaceAll('../../src', sources);
     let code = original.replaceAll('import.meta', `({ url: 'file://${file}' })`);

@@ -20,7 +20,7 @@ import { nodeFs } from './node-fs.ts';
 import { nodeNet } from './node-net.ts';
 import { nodeThreads } from './node-threads.ts';
 import { promisedTimers, timeGlobals } from './node-timers.ts';
-import type { Thread } from './scheduler.ts';
+import type { Process, Scheduler, Thread } from './scheduler.ts';
 
 export const STATE_DIRECTORY = '/tmp/state';
 const ENV = { MIRRORCTL_STATE_DIR: STATE_DIRECTORY, NO_COLOR: '1' };
@@ -54,6 +54,23 @@ function remember(owner: object, key: string, compute: () => unknown): unknown {
   return value;
 }
 
+/** A map of which each process has its own. */
+function mapOfProcess(scheduler: Scheduler): object {
+  const maps = new WeakMap<Process, Map<unknown, unknown>>();
+  const own = (): Map<unknown, unknown> => {
+    const { process } = scheduler.current;
+    const map = maps.get(process) ?? new Map();
+    maps.set(process, map);
+    return map;
+  };
+  return {
+    has: (key: unknown) => own().has(key),
+    get: (key: unknown) => own().get(key),
+    set: (key: unknown, value: unknown) => own().set(key, value),
+    delete: (key: unknown) => own().delete(key),
+  };
+}
+
 export class Machine {
   readonly kernel = new Kernel();
   readonly program: typeof Entry;
@@ -71,6 +88,7 @@ export class Machine {
     const globals = {
       ...time,
       remember,
+      mapOfProcess: () => mapOfProcess(this.kernel.scheduler),
       process,
       exports,
       require: modules,
