@@ -60,7 +60,7 @@ export function itemAt(dashboard: Dashboard, y: number): number | null {
   return overlay.kind === 'menu' ? index + firstShown(overlay.selected, count) : index;
 }
 
-/** The room for the text of an overlay, in characters. */
+/** The space for the text of an overlay, in characters. */
 interface Size {
   readonly width: number;
   readonly height: number;
