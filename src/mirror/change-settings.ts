@@ -38,7 +38,7 @@ import { isOfLaterVersion } from '../state-dir/json-file.ts';
 import { lockMirror, type MirrorLock } from '../state-dir/mirror-lock.ts';
 import { filePath } from '../state-dir/paths.ts';
 import { readStoredSettings, writeSettings } from '../state-dir/settings-file.ts';
-import { formatLastCopies } from '../status/damage-advice.ts';
+import { formatLastCopies, refuseUnnamedLoss } from '../status/damage-advice.ts';
 import type { PreparedPolicies } from '../store/mirror-store.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
 import { readCopies } from './find-last-copies.ts';
@@ -80,7 +80,10 @@ export async function changeSettings(
     const plan = await planSettings(mirror, given, change.resets === true);
     const { changes, after } = plan;
     const loss = await findLoss(mirror, changes);
-    if (loss !== null && !change.dryRun) await change.confirm(loss);
+    if (loss !== null && !change.dryRun) {
+      await change.confirm(loss);
+      refuseUnnamedLoss(await findLoss(mirror, changes), loss);
+    }
     const policies = changes.filter(({ key, before, after }) => isPolicy(key) && before !== after);
     const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
     if (policies.length > 0) prepared = await preparePolicies(mirror, changed);

@@ -112,6 +112,7 @@ export function damagedMirrorIn(
 ): DamagedMirror {
   const { definition, primary } = facts;
   const { legs } = copiesIn(facts);
+  const activate = `mirrorctl activate ${definition.name} --detach`;
   // Only a daemon lists the bytes that no leg can read. With a log in etcd, `withPreparation` starts one.
   const needsDaemon =
     definition.log.type !== 'etcd' && legs.some(({ damage }) => damage.unreadable.length > 0);
@@ -119,7 +120,8 @@ export function damagedMirrorIn(
     ...definition,
     primary: primary ?? definition.source,
     isHealingStopped: checksums?.healingStopped === true,
-    beforeRepair: needsDaemon ? `mirrorctl activate ${definition.name} --detach` : null,
+    beforeRepair: needsDaemon ? activate : null,
+    afterRepair: `if a repair does not help, to see whether a leg fails its writes: ${activate}`,
     legs: legs.map((copy, leg) => ({
       ...copy,
       path: definition.legs[leg]?.path ?? '',

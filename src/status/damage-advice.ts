@@ -4,6 +4,7 @@
  */
 import type { ByteRanges } from '../core/byte-ranges.ts';
 import { commonBytes, endOf, joinRanges, NO_BYTES, withoutBytes } from '../core/byte-ranges.ts';
+import { MirrorError } from '../core/errors.ts';
 import type { LastCopies, LegCopy } from '../engine/changes/last-copy.ts';
 import { mayHave, namedBytes, wholeOf, withoutSureCopy } from '../engine/changes/last-copy.ts';
 import type { CheckReport } from '../schema/check-report.ts';
@@ -22,6 +23,8 @@ export interface DamagedMirror {
   readonly check?: CheckReport | null;
   /** The command without which the repair would not help; null: none. */
   readonly beforeRepair: string | null;
+  /** What else to try if damage is left after a repair. */
+  readonly afterRepair?: string;
   readonly legs: readonly (LegCopy & { readonly path: string })[];
 }
 
@@ -33,6 +36,13 @@ export function formatLastCopies(
   if (ranges.length === 0) return null;
   const paths = legs.map((leg) => definition.legs[leg]?.path).join(' and ');
   return `only ${paths} may have the right data of ${formatByteRanges(ranges)}`;
+}
+
+/** Reads and checks go on while the administrator is asked, and may find damage that `accepted` lacks. */
+export function refuseUnnamedLoss(loss: string | null, accepted: string | null): void {
+  if (loss === null || accepted?.includes(loss)) return;
+  const message = `nothing was changed, because the known damage is different now: ${loss}`;
+  throw new MirrorError('MIRROR_BUSY', message, {}, 'to go on without that data, try again');
 }
 
 export const resumeIfPaused = (
@@ -74,10 +84,19 @@ export function adviseOnDamage(mirror: DamagedMirror): Attention | null {
     (mirror.isHealingStopped && healingStoppedAttention(mirror.name).status) ||
     (wrong && `wrong data that is not repaired: ${wrong}`) ||
     (unreadable && `bad sectors that are not rewritten: within ${unreadable}`);
-  return status === '' ? null : { status, action: findWays(mirror, online).join('; ') };
+  if (status === '') return null;
+  const { check, afterRepair } = mirror;
+  const lastRepair = check?.repairs && check.state === 'finished' ? check : null;
+  const ways = findWays(mirror, online, lastRepair);
+  if (lastRepair !== null && afterRepair !== undefined) ways.push(afterRepair);
+  return { status, action: ways.join('; ') };
 }
 
-function findWays(mirror: DamagedMirror, online: readonly LegCopy[]): string[] {
+function findWays(
+  mirror: DamagedMirror,
+  online: readonly LegCopy[],
+  lastRepair: CheckReport | null,
+): string[] {
   const { name, legs, primary, beforeRepair } = mirror;
   if (beforeRepair !== null) return [`before it can be repaired: ${beforeRepair}`];
   const doubted = joinRanges(online.flatMap(({ damage }) => doubtedBytes(damage)));
@@ -91,9 +110,8 @@ function findWays(mirror: DamagedMirror, online: readonly LegCopy[]): string[] {
   const repair = actionToRepair(name);
   if (open.length === 0 || online.some(isHealable)) {
     // The legs that the record does not name may differ among themselves.
-    const { repairs, state, differing = [] } = mirror.check ?? {};
     const choose = `if the legs still differ, to copy from the correct one: mirrorctl check ${name} --repair --from LEG`;
-    return repairs && state === 'finished' && differing.length > 0 ? [repair, choose] : [repair];
+    return lastRepair?.differing.length ? [repair, choose] : [repair];
   }
   // It heals the damage in these regions that nobody has met yet.
   const first = online.length > 1 ? [repair] : [];

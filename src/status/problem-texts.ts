@@ -178,14 +178,8 @@ export function mismatchAttention(seen: Observation): Attention | null {
   });
 }
 
-export function damageAttention(seen: Observation): Attention | null {
-  const damage = adviseOnDamage(seen.damage);
-  const isLeftByRepair =
-    seen.source === 'store' && seen.check?.repairs && seen.check.state === 'finished';
-  if (damage === null || !isLeftByRepair) return activateIfLegIsGone(seen, damage);
-  const watch = `if a repair does not help, to see whether a leg fails its writes: mirrorctl activate ${seen.definition.name} --detach`;
-  return activateIfLegIsGone(seen, { ...damage, action: joinWays(damage.action, watch) });
-}
+export const damageAttention = (seen: Observation): Attention | null =>
+  activateIfLegIsGone(seen, adviseOnDamage(seen.damage));
 
 /** No check of an inactive mirror reaches a leg that is gone, and only an activation ends its replacement. */
 function activateIfLegIsGone(seen: Observation, repair: Attention | null): Attention | null {

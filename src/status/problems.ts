@@ -337,7 +337,6 @@ const PROBLEMS: readonly Problem[] = [
     meaning: 'A spare is missing, too small or changed, or could not take over.',
     source: 'any',
     health: 'ok',
-    keepsAdvice: true,
     find(seen) {
       const spare = seen.spares.find(isUnusable);
       // The warning of injected faults is more important.

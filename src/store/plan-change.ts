@@ -38,7 +38,7 @@ import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import { isSameLeg, keepsOneLeg } from '../schema/definition.ts';
 import { NEVER_IN_SYNC, type StateFile } from '../schema/recorded-state.ts';
 import { addedLeg, withSecondPlace } from '../state-dir/state-file.ts';
-import { formatLastCopies } from '../status/damage-advice.ts';
+import { formatLastCopies, refuseUnnamedLoss } from '../status/damage-advice.ts';
 import { type LogGrowth, planFileGrowth, planLogGrowth, refuseLostFiles } from './grow-devices.ts';
 
 export type CopyEstimate = Pick<ChangePlan, 'copyRegions' | 'copyBytes' | 'sourcePath' | 'reason'>;
@@ -128,13 +128,6 @@ export async function planChange(
     refuseFurtherLoss: (damage) =>
       refuseUnnamedLoss(findLossOfRightData({ ...mirror, damage }, change), loss),
   };
-}
-
-/** Reads and checks go on while the administrator is asked, and may find damage that `accepted` lacks. */
-function refuseUnnamedLoss(loss: string | null, accepted: string | null): void {
-  if (loss === null || accepted?.includes(loss)) return;
-  const message = `nothing was changed, because damage was found meanwhile: ${loss}`;
-  throw new MirrorError('MIRROR_BUSY', message, {}, 'to go on without that data, try again');
 }
 
 function findLossOfRightData(mirror: ChangeableMirror, change: MirrorChange): string | null {

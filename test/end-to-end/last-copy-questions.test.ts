@@ -50,3 +50,30 @@ test('checksums=off asks while only they can prove a block of an offline leg', a
   await mirror.do('set', 'm', 'checksums=off', '--yes');
   expect((await mirror.status()).checksums).toBeNull();
 });
+
+test('--from is refused if its leg is found damaged while the question is open', async () => {
+  const { mirror, client, data, legs } = await summedMirror(2);
+  const from = ['check', 'm', '--repair', '--from', '0'];
+  const findDamage = () => {
+    damage(legs[0], BLOCK);
+    return mirror.run(...from);
+  };
+  const { stderr } = await mirror.confirmAfter(findDamage, ...from);
+  expect(stderr).toMatch(new RegExp(`nothing was changed.*${NAMED}`));
+  expect(data.equals(await client.read(0, data.length))).toBe(true);
+});
+
+test('checksums=off is refused if further damage is found while the question is open', async () => {
+  const { mirror, client, legs } = await summedMirror(2);
+  await mirror.do('leg', 'fail', 'm', '1');
+  await client.write(0, new Uint8Array(BLOCK));
+  const findDamage = (at: number) => {
+    damage(legs[0], at);
+    return expect(client.read(at, BLOCK)).rejects.toThrow(IO_ERROR);
+  };
+  await findDamage(BLOCK);
+  const off = ['set', 'm', 'checksums=off'];
+  const { stderr } = await mirror.confirmAfter(() => findDamage(2 * BLOCK), ...off);
+  expect(stderr).toMatch(/nothing was changed.*8 KiB at bytes 4096-12287/);
+  expect((await mirror.status()).checksums).not.toBeNull();
+});

@@ -137,7 +137,12 @@ export class ScratchMirror {
       : this.#runHere(words);
   }
 
-  async #runHere(words: readonly string[]): Promise<Ran> {
+  /** Runs a command on a terminal, and answers its question with yes after `meanwhile`. */
+  confirmAfter(meanwhile: () => Promise<unknown>, ...words: string[]): Promise<Ran> {
+    return this.#runHere(words, () => meanwhile().then(() => true));
+  }
+
+  async #runHere(words: readonly string[], confirm?: () => Promise<boolean>): Promise<Ran> {
     let stdout = '';
     let stderr = '';
     const environment = {
@@ -153,13 +158,13 @@ export class ScratchMirror {
       uid: process.geteuid?.() ?? 0,
       stdoutIsTerminal: false,
       stderrIsTerminal: false,
-      canAsk: false,
+      canAsk: confirm !== undefined,
       columns: () => 80,
       stderrColumns: () => 80,
       rows: () => Infinity,
       now: () => new Date(),
       sleep: (milliseconds: number) => setTimeout(Math.min(milliseconds, SLEEP_MS_MAX)),
-      confirm: async () => false,
+      confirm: confirm ?? (async () => false),
       prompt: async () => '',
       interruption: () => new AbortController().signal,
     };

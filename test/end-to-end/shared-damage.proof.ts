@@ -96,7 +96,7 @@ test('a leg does not become the primary if it was outvoted while the question wa
     .poll(async () => (await second.status()).legs[1]?.damagedRanges, WAIT_LIMIT)
     .toHaveLength(1);
   await expect(promotion.apply())
-    .rejects.toThrow('damage was found meanwhile')
+    .rejects.toThrow('the known damage is different now')
     .finally(promotion.close);
   expect((await first.status()).legs[0]?.primary).toBe(true);
 });

@@ -20,6 +20,7 @@ import { type CheckReport, hasPassed, unrepairedIn } from '../../schema/check-re
 import { namesBytes } from '../../schema/damage-record.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { parseThrottle } from '../../schema/throttle.ts';
+import { refuseUnnamedLoss } from '../../status/damage-advice.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { warnWithoutEffect } from '../args/flags-without-effect.ts';
@@ -132,7 +133,10 @@ async function confirmRepair(
   );
   if (loss !== null && flags.has('yes')) printNotes(environment, [loss], mirror.name);
   const repairLoss = joinLosses(formatRepairLoss(definition, request), loss);
+  const findKnownLoss = () => findLossOfRepair(mirror, definition, request, null);
+  const known = await findKnownLoss();
   await confirmLoss(environment, flags, joinLosses(repairLoss, otherLoss));
+  if (!flags.has('yes')) refuseUnnamedLoss(await findKnownLoss(), known);
 }
 
 /**
