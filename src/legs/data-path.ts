@@ -10,8 +10,8 @@
 import { getSystemErrorName } from 'node:util';
 import { MirrorError } from '../core/errors.ts';
 import type { Backend } from '../io/backend.ts';
-import type { InjectedFault } from '../io/faults/injected-fault.ts';
 import { FsBackend } from '../io/files/fs-backend.ts';
+import type { InjectedFault } from '../io/injected-faults.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
 import { type RingCalls, ringCalls } from '../io/syscalls/io-uring-calls.ts';
 import { NativeMemory } from '../io/syscalls/native-memory.ts';

@@ -15,7 +15,7 @@ import type { ControlServer } from '../../daemon/control/server.ts';
 import { findCertificates } from '../../daemon/listen-addresses.ts';
 import { LiveSettings } from '../../daemon/live-settings.ts';
 import { type DaemonParent, findParent } from '../../daemon/process/background-process.ts';
-import { parseInjectedFault } from '../../io/faults/injected-fault.ts';
+import { parseInjectedFault } from '../../io/injected-faults.ts';
 import { findGroup } from '../../io/sockets/socket-access.ts';
 import { lockCode, restartAsIoFlusher } from '../../io/syscalls/io-flusher.ts';
 import type { IoOptions } from '../../legs/data-path.ts';

@@ -14,7 +14,7 @@ import { MirrorError } from '../../core/errors.ts';
 import { invariant } from '../../core/invariant.ts';
 import { findReplacedLeg } from '../../engine/changes/change-rules.ts';
 import { Lifecycle, type LifecycleAction } from '../../engine/lifecycle.ts';
-import { FaultPlan } from '../../io/faults/faulty-backend.ts';
+import { FaultPlan } from '../../io/injected-faults.ts';
 import { formatErrno } from '../../io/syscalls/io-error.ts';
 import { openDataPath } from '../../legs/data-path.ts';
 import { gateClients } from '../../nbd/server/client-gate.ts';

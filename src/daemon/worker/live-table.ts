@@ -16,7 +16,7 @@ import { backendAccess, type CopyLeg } from '../../io/copy/copy-access.ts';
 import { CopyPool } from '../../io/copy/copy-pool.ts';
 import { type Copier, GuardedCopier, legsOfTask, TaskRunner } from '../../io/copy/copy-tasks.ts';
 import type { CopyOptions } from '../../io/copy/leg-copier.ts';
-import { type FaultPlan, FaultyBackend } from '../../io/faults/faulty-backend.ts';
+import { type FaultPlan, FaultyBackend } from '../../io/injected-faults.ts';
 import { LegEnds } from '../../io/leg-ends.ts';
 import { enableDirectIo } from '../../io/open/direct-io.ts';
 import { type DiskProgress, diskProgressOf } from '../../io/open/disk-progress.ts';

@@ -8,7 +8,7 @@
 import type { ByteRange } from '../../core/byte-ranges.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { IoError } from '../backend.ts';
-import type { FaultPlan } from '../faults/faulty-backend.ts';
+import type { FaultPlan } from '../injected-faults.ts';
 import { type CopyAccess, carryOut } from './copy-access.ts';
 import type { CompareJob, CompareOutcome, LegFailure } from './leg-comparer.ts';
 import { compareLegs } from './leg-comparer.ts';

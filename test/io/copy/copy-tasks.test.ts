@@ -4,8 +4,7 @@ import { byteCount, byteOffset, legIndex } from '../../../src/core/units.ts';
 import { GuardedCopier, type Task, withoutLegs } from '../../../src/io/copy/copy-tasks.ts';
 import type { CompareJob, CompareOutcome } from '../../../src/io/copy/leg-comparer.ts';
 import type { CopyJob, CopyOutcome } from '../../../src/io/copy/leg-copier.ts';
-import { FaultPlan } from '../../../src/io/faults/faulty-backend.ts';
-import { parseInjectedFault } from '../../../src/io/faults/injected-fault.ts';
+import { FaultPlan, parseInjectedFault } from '../../../src/io/injected-faults.ts';
 
 const JOB: CopyJob = {
   source: legIndex(0),

@@ -1,12 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { legIndex } from '../../../src/core/units.ts';
-import type { Backend, Operation } from '../../../src/io/backend.ts';
-import { FaultPlan, FaultyBackend } from '../../../src/io/faults/faulty-backend.ts';
-import { parseInjectedFault } from '../../../src/io/faults/injected-fault.ts';
-import { LEG_BYTES, testBackend } from '../backend-conformance.ts';
-import { MemoryBackend } from '../memory-backend.ts';
-import { flush, read, run, write, writeLog, zero } from '../operations.ts';
+import { legIndex } from '../../src/core/units.ts';
+import type { Backend, Operation } from '../../src/io/backend.ts';
+import { FaultPlan, FaultyBackend, parseInjectedFault } from '../../src/io/injected-faults.ts';
+import { LEG_BYTES, testBackend } from './backend-conformance.ts';
+import { MemoryBackend } from './memory-backend.ts';
+import { flush, read, run, write, writeLog, zero } from './operations.ts';
 
 const LENGTH = 512;
 
