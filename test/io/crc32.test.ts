@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto';
 import zlib from 'node:zlib';
 import { expect } from 'vitest';
-import { CRC_LIBRARIES } from '../../src/io/crc32.ts';
+import { CRC_LIBRARIES } from '../../src/io/block-sums.ts';
 import { testUnless } from './scratch-devices.ts';
 
 /** The check value of CRC-32 in the catalogues of CRCs. */

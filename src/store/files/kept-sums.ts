@@ -15,7 +15,7 @@ import type { ResumedSums, SumsFacts } from '../../engine/checksums/resume-sums.
 import { discardMarked, resizeSums, resumeSums } from '../../engine/checksums/resume-sums.ts';
 import { SumDirectory } from '../../engine/checksums/sum-directory.ts';
 import { choosePageBytes, pageCountOf } from '../../engine/checksums/sum-layout.ts';
-import { crc32 } from '../../io/crc32.ts';
+import { crc32 } from '../../io/block-sums.ts';
 import { identityAt } from '../../io/identity/device-identity.ts';
 import { closeDevices, type OpenDevice, openDevices } from '../../io/open/open-device.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';

@@ -14,8 +14,7 @@ import { resizeSums, type StoredSums } from '../../engine/checksums/resume-sums.
 import { directoryRange, SumDirectory } from '../../engine/checksums/sum-directory.ts';
 import type { SumLayout } from '../../engine/checksums/sum-layout.ts';
 import { hasTooManyPages, SUMS_HEADER_BYTES } from '../../engine/checksums/sum-layout.ts';
-import { SUM_BLOCK_BYTES } from '../../io/block-sums.ts';
-import { crc32 } from '../../io/crc32.ts';
+import { crc32, SUM_BLOCK_BYTES } from '../../io/block-sums.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { fileIdentity } from '../../io/identity/leg-identity.ts';
 import { type SumsHeader, sumsHeader } from '../../schema/sums-header.ts';

@@ -4,7 +4,7 @@ import { UNKNOWN_SUM } from '../../../src/core/sums.ts';
 import { directoryRange, SumDirectory } from '../../../src/engine/checksums/sum-directory.ts';
 import { choosePageBytes, pageCountOf } from '../../../src/engine/checksums/sum-layout.ts';
 import { SumTable } from '../../../src/engine/checksums/sum-table.ts';
-import { crc32 } from '../../../src/io/crc32.ts';
+import { crc32 } from '../../../src/io/block-sums.ts';
 
 const [BLOCK, BLOCKS] = [4096, 70];
 /** The last block and the last page are short. */
