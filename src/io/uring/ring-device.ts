@@ -26,8 +26,7 @@ import { beginDiskRead, endDiskRead, mayReadCached } from '../files/cached-reads
 import { ConcurrencyLimit } from '../files/concurrency-limit.ts';
 import { DurableWrites } from '../files/durable-writes.ts';
 import { writeError } from '../files/fs-backend.ts';
-import { readUnaligned, writeUnaligned } from '../files/unaligned-io.ts';
-import type { DirectAccess } from '../open/direct-io.ts';
+import { type DirectAccess, readUnaligned, writeUnaligned } from '../open/direct-io.ts';
 import type { OpenDevice } from '../open/open-device.ts';
 import { withSideFailures } from '../open/side-flush.ts';
 import { fadviseAsync } from '../syscalls/file-calls.ts';

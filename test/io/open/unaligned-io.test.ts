@@ -2,8 +2,7 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Done, IoError } from '../../../src/io/backend.ts';
-import type { BlockIo } from '../../../src/io/files/unaligned-io.ts';
-import { readUnaligned, writeUnaligned } from '../../../src/io/files/unaligned-io.ts';
+import { type BlockIo, readUnaligned, writeUnaligned } from '../../../src/io/open/direct-io.ts';
 
 const BLOCK = 512;
 const MIB = 2 ** 20;
