@@ -39,7 +39,7 @@ import {
 import type { ByteCount, ByteOffset, LegIndex } from '../core/units.ts';
 import { byteCount, byteOffset } from '../core/units.ts';
 import type { Backend, Done, IoError, Operation, ZeroOperation } from './backend.ts';
-import type { DiskProgress } from './open/disk-progress.ts';
+import type { DiskProgress } from './open/device-properties.ts';
 import { ioError } from './syscalls/io-error.ts';
 
 /** The error code of an abandoned operation. */

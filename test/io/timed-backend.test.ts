@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { legIndex } from '../../src/core/units.ts';
 import type { Done, IoError, Operation } from '../../src/io/backend.ts';
-import type { DiskProgress } from '../../src/io/open/disk-progress.ts';
+import type { DiskProgress } from '../../src/io/open/device-properties.ts';
 import { ABANDONED, REFUSED, TimedBackend } from '../../src/io/timed-backend.ts';
 import { LEG_BYTES, testBackend } from './backend-conformance.ts';
 import type { EndOperation } from './memory-backend.ts';

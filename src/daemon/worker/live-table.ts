@@ -18,8 +18,8 @@ import { type Copier, GuardedCopier, legsOfTask, TaskRunner } from '../../io/cop
 import type { CopyOptions } from '../../io/copy/leg-copier.ts';
 import { type FaultPlan, FaultyBackend } from '../../io/injected-faults.ts';
 import { LegEnds } from '../../io/leg-ends.ts';
+import { type DiskProgress, diskProgressOf } from '../../io/open/device-properties.ts';
 import { enableDirectIo } from '../../io/open/direct-io.ts';
-import { type DiskProgress, diskProgressOf } from '../../io/open/disk-progress.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { TimedBackend } from '../../io/timed-backend.ts';
 import type { DataPath } from '../../legs/data-path.ts';

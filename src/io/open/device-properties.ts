@@ -1,8 +1,8 @@
 /**
  * Properties of file systems and block devices: how legs on them are read and written, their sizes,
- * and the space that is left.
+ * the space that is left, and whether they complete writes.
  *
- * Source: Linux UAPI linux/magic.h and linux/fs.h.
+ * Source: Linux UAPI linux/magic.h and linux/fs.h; Documentation/block/stat.rst.
  */
 
 import fs from 'node:fs';
@@ -162,4 +162,38 @@ function describeSpace(file: fs.Stats, { blocks, bavail, bsize }: fs.StatsFs): F
   if (!file.isFile()) return null;
   const freeBytes = blocks === 0 ? null : bavail * bsize;
   return { usedBytes: file.blocks * STAT_BLOCK_BYTES, freeBytes };
+}
+
+/**
+ * Tells whether the disk below a leg completes writes. One flush may have gigabytes to write, and
+ * only this distinguishes it from one that hangs.
+ */
+export interface DiskProgress {
+  /** False for a file or a loop device, whose flush may also wait for a file system. */
+  readonly showsAllWork: boolean;
+  /** Returns a number that changes when a write completes; 0: the kernel does not count. */
+  read(): number;
+}
+
+/**
+ * The milliseconds that completed writes have taken. Device-mapper counts requests and sectors when
+ * they start, also those that never end.
+ */
+const WRITE_TICKS_FIELD = 7;
+
+/** Null: a remote leg, or one that is missing. */
+export function diskProgressOf({
+  identity,
+}: {
+  readonly identity: DeviceIdentity;
+}): DiskProgress | null {
+  const [, kind, number] = /^(block|file) (\d+:\d+)/.exec(identity.id) ?? [];
+  if (number === undefined) return null;
+  return {
+    showsAllWork: kind === 'block' && backingFileOf(number) === null,
+    read: () => {
+      const counters = readSysfs(`/sys/dev/block/${number}/stat`)?.split(/\s+/);
+      return Number(counters?.[WRITE_TICKS_FIELD] ?? 0);
+    },
+  };
 }

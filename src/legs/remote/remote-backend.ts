@@ -10,7 +10,7 @@ import { expected, MirrorError } from '../../core/errors.ts';
 import type { ByteCount, ByteOffset, LegIndex } from '../../core/units.ts';
 import type { Backend, Done, Operation } from '../../io/backend.ts';
 import { type LegTraits, localTraits } from '../../io/copy/copy-access.ts';
-import type { DiskProgress } from '../../io/open/disk-progress.ts';
+import type { DiskProgress } from '../../io/open/device-properties.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import { readRemoteLeg } from './ask-server.ts';
 import type { LegConnections } from './leg-connections.ts';

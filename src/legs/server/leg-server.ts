@@ -33,8 +33,7 @@ import {
 } from '../../io/identity/label-storage.ts';
 import { isTemporary, legIdentity, legStamp } from '../../io/identity/leg-identity.ts';
 import { LegEnds } from '../../io/leg-ends.ts';
-import { readFileSpace } from '../../io/open/device-properties.ts';
-import { diskProgressOf } from '../../io/open/disk-progress.ts';
+import { diskProgressOf, readFileSpace } from '../../io/open/device-properties.ts';
 import { announceDisks } from '../../io/open/notify-udev.ts';
 import { closeDevices, type OpenDevice, openDevices } from '../../io/open/open-device.ts';
 import { formatErrno } from '../../io/syscalls/io-error.ts';

@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { expect, test, vi } from 'vitest';
-import { diskProgressOf } from '../../../src/io/open/disk-progress.ts';
+import { diskProgressOf } from '../../../src/io/open/device-properties.ts';
 import { remoteDevice } from '../../../src/legs/remote/remote-leg.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
