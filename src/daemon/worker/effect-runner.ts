@@ -29,9 +29,8 @@ import { type AllocationRun, type Backend, END_OF_DEVICE, type IoError } from '.
 import { sumsOf } from '../../io/block-sums.ts';
 import { type CopyAccess, carryOut } from '../../io/copy/copy-access.ts';
 import type { Copier } from '../../io/copy/copy-tasks.ts';
-import type { CompareOutcome, LegFailure } from '../../io/copy/leg-comparer.ts';
+import type { CompareOutcome, LegFailure, SurveyOutcome } from '../../io/copy/leg-comparer.ts';
 import { type CopyOutcome, FAILS_SUMS } from '../../io/copy/leg-copier.ts';
-import type { SurveyOutcome } from '../../io/copy/leg-survey.ts';
 import { type LegEnds, mayContainHole } from '../../io/leg-ends.ts';
 import { ioError, isNoSpace } from '../../io/syscalls/io-error.ts';
 import { ABANDONED, REFUSED } from '../../io/timed-backend.ts';

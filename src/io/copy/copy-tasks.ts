@@ -10,10 +10,17 @@ import type { LegIndex } from '../../core/units.ts';
 import type { IoError } from '../backend.ts';
 import type { FaultPlan } from '../injected-faults.ts';
 import { type CopyAccess, carryOut } from './copy-access.ts';
-import type { CompareJob, CompareOutcome, LegFailure } from './leg-comparer.ts';
-import { compareLegs } from './leg-comparer.ts';
+import {
+  type CompareJob,
+  type CompareOutcome,
+  compareLegs,
+  EMPTY_SURVEY,
+  type LegFailure,
+  type SurveyJob,
+  type SurveyOutcome,
+  surveyLegs,
+} from './leg-comparer.ts';
 import { type CopyJob, type CopyOptions, type CopyOutcome, LegCopier } from './leg-copier.ts';
-import { EMPTY_SURVEY, type SurveyJob, type SurveyOutcome, surveyLegs } from './leg-survey.ts';
 
 interface TaskOf<Kind, Job, Outcome> {
   readonly kind: Kind;

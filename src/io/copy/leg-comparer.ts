@@ -1,5 +1,6 @@
 /**
- * Compares a range of the mirror on several legs.
+ * Compares a range of the mirror on several legs: as a whole (`compareLegs`), or block by block
+ * with checksums (`surveyLegs`).
  *
  *   leg 0   ████████████████████████
  *   leg 1   ████▒▒██████▒███████████        returns the range from the first to the last differing sector,
@@ -14,29 +15,16 @@
 
 import { createHash } from 'node:crypto';
 import { type ByteRange, between, endOf, unitsOf } from '../../core/byte-ranges.ts';
-import {
-  BLOCK_BYTES_MAX,
-  type ByteCount,
-  type ByteOffset,
-  byteCount,
-  byteOffset,
-  type LegIndex,
-  SECTOR_BYTES,
-} from '../../core/units.ts';
+import type { Sum } from '../../core/sums.ts';
+import type { ByteCount, ByteOffset, LegIndex } from '../../core/units.ts';
+import { BLOCK_BYTES_MAX, byteCount, byteOffset, SECTOR_BYTES } from '../../core/units.ts';
 import type { IoError } from '../backend.ts';
 import { FINE_BYTES, putDigests } from '../block-digests.ts';
+import { SUM_BLOCK_BYTES, sumOf, sumsOf } from '../block-sums.ts';
 import { isMediumError } from '../syscalls/io-error.ts';
 import { BlockSet } from './block-set.ts';
-import {
-  type CopyAccess,
-  type CopyBuffer,
-  firstError,
-  PIECE_BYTES,
-  readOperations,
-  release,
-  type Steps,
-  together,
-} from './copy-access.ts';
+import type { CopyAccess, CopyBuffer, Steps } from './copy-access.ts';
+import { firstError, PIECE_BYTES, readOperations, release, together } from './copy-access.ts';
 import { digestOperation, haveEqualDigest, partsOf } from './leg-digests.ts';
 
 /** Compares `length` bytes at `offset` of the mirror on at least two legs. */
@@ -144,15 +132,15 @@ function joined(earlier: ByteRange | null, start: number, end: number): ByteRang
   return between(earlier?.offset ?? start, end);
 }
 
-export function stretchEnd({ stretchBytes }: CopyAccess, start: number, end: number): number {
+function stretchEnd({ stretchBytes }: CopyAccess, start: number, end: number): number {
   return Math.min(start - (start % stretchBytes) + stretchBytes, end);
 }
 
-export function failuresOf(legs: readonly ComparedLeg[]): LegFailure[] {
+function failuresOf(legs: readonly ComparedLeg[]): LegFailure[] {
   return legs.flatMap(({ leg, error }) => (error === null ? [] : [{ leg, error }]));
 }
 
-export function readable(legs: readonly ComparedLeg[]): ComparedLeg[] {
+function readable(legs: readonly ComparedLeg[]): ComparedLeg[] {
   return legs.filter(({ error }) => error === null);
 }
 
@@ -198,7 +186,7 @@ function* readDiffering(one: ComparedLeg, range: ByteRange, model: Uint8Array): 
 }
 
 /** Returns the data of the legs that are readable afterwards. */
-export function* readLegs(
+function* readLegs(
   access: CopyAccess,
   all: readonly ComparedLeg[],
   range: ByteRange,
@@ -257,4 +245,74 @@ function differingSectors(contents: readonly Buffer[]): ByteRange | null {
   let last = Math.floor((first.length - 1) / SECTOR_BYTES) * SECTOR_BYTES;
   while (!differs(last)) last -= SECTOR_BYTES;
   return between(start, Math.min(last + SECTOR_BYTES, first.length));
+}
+
+/** Surveys whole blocks on at least one leg. */
+export interface SurveyJob extends CompareJob {
+  readonly uncached: boolean;
+}
+
+/** The result of a survey, in the form of the engine's `LegSurvey`. */
+export interface SurveyOutcome extends Pick<CompareOutcome, 'unreadable'> {
+  readonly sums: Int32Array | null;
+  readonly differences: readonly {
+    readonly block: number;
+    readonly versions: readonly { readonly legs: readonly LegIndex[]; readonly sum: Sum }[];
+  }[];
+}
+
+/** The outcome if nothing was read: all legs have a hole, or no leg is left. */
+export const EMPTY_SURVEY: SurveyOutcome = { unreadable: [], sums: null, differences: [] };
+
+type Difference = SurveyOutcome['differences'][number];
+
+/**
+ * Computes the checksums of whole blocks on one or more legs, and finds the legs that have the same
+ * bytes in each block. The legs are read as for a comparison.
+ */
+export function* surveyLegs(access: CopyAccess, job: SurveyJob): Steps<SurveyOutcome> {
+  const { offset, length, uncached } = job;
+  const end = offset + length;
+  const isHole = (start: number, stop: number): boolean =>
+    job.legs.every((leg) => start + access.holeAt(leg, start) >= stop);
+  if (isHole(offset, end)) return EMPTY_SURVEY;
+  const legs = job.legs.map((leg): ComparedLeg => {
+    return { leg, buffer: access.take(access.stretchBytes), error: null, isCached: !uncached };
+  });
+  const sums = new Int32Array(Math.ceil(length / SUM_BLOCK_BYTES));
+  const differences: Difference[] = [];
+  for (let start: number = offset; start < end && readable(legs).length > 0; ) {
+    const range = between(start, stretchEnd(access, start, end));
+    const first = (start - offset) / SUM_BLOCK_BYTES;
+    start = endOf(range);
+    // A leg that has failed may hang.
+    if (legs.every(({ error }) => error === null) && isHole(range.offset, endOf(range))) continue;
+    const contents = yield* readLegs(access, legs, range);
+    const [model] = contents;
+    if (model === undefined) break;
+    sums.set(sumsOf(model), first);
+    if (contents.every((other) => other === model || other.equals(model))) continue;
+    differences.push(...findDifferences(readable(legs), contents, first));
+  }
+  for (const { buffer, error } of legs) release(buffer, [error]);
+  return { unreadable: failuresOf(legs), sums, differences };
+}
+
+/** `contents`: of `legs`, from the block `first` on. */
+function* findDifferences(
+  legs: readonly ComparedLeg[],
+  contents: readonly Buffer[],
+  first: number,
+): Generator<Difference> {
+  for (let at = 0; at < (contents[0] as Buffer).length; at += SUM_BLOCK_BYTES) {
+    const blocks = contents.map((data) => data.subarray(at, at + SUM_BLOCK_BYTES));
+    const equal = Map.groupBy(legs, (_, place) =>
+      blocks.findIndex((block) => block.equals(blocks[place] as Buffer)),
+    );
+    if (equal.size === 1) continue;
+    const versions = [...equal].map(([place, group]) => {
+      return { legs: group.map(({ leg }) => leg), sum: sumOf(blocks[place] as Buffer) };
+    });
+    yield { block: first + at / SUM_BLOCK_BYTES, versions };
+  }
 }
