@@ -7,16 +7,8 @@
  * Their steps are generators, not async functions: a copy worker runs them to the end synchronously, and
  * the engine's thread would notice a resolved promise late (ring-loop.ts).
  */
-import { type ByteCount, byteOffset, type LegIndex } from '../../core/units.ts';
-import type {
-  Backend,
-  Done,
-  FlushOperation,
-  IoError,
-  LogWrite,
-  Operation,
-  ReadOperation,
-} from '../backend.ts';
+import type { ByteCount, LegIndex } from '../../core/units.ts';
+import type { Backend, Done, FlushOperation, IoError, LogWrite, Operation } from '../backend.ts';
 import { END_OF_DEVICE } from '../backend.ts';
 import { DIGESTED_BYTES_MAX } from '../block-digests.ts';
 import type { LegEnd } from '../leg-ends.ts';
@@ -25,7 +17,6 @@ import type { DirectAccess } from '../open/direct-io.ts';
 import type { OpenDevice } from '../open/open-device.ts';
 import { ioError } from '../syscalls/io-error.ts';
 import { ABANDONED } from '../timed-backend.ts';
-import type { BlockSet } from './block-set.ts';
 
 /** Larger pieces do not fit into the processor cache, smaller ones cost more system calls. */
 export const PIECE_BYTES = DIGESTED_BYTES_MAX;
@@ -154,18 +145,4 @@ export function* together<Result>(all: readonly Steps<Result>[]): Steps<Result[]
 /** Prefers an operation that was abandoned, because it may still use its buffer. */
 export function firstError(errors: readonly (IoError | null)[]): IoError | null {
   return errors.find((error) => error?.code === ABANDONED) ?? errors.find(Boolean) ?? null;
-}
-
-/** Reads `blocks` to their places in `data`, which is the buffer of their piece. */
-export function readOperations(
-  leg: LegIndex,
-  blocks: BlockSet,
-  data: Uint8Array,
-  flags: Pick<ReadOperation, 'sparse' | 'uncached'>,
-): ReadOperation[] {
-  return blocks.ranges().map(({ offset, length }) => {
-    const from = offset - blocks.piece.offset;
-    const into = data.subarray(from, from + length);
-    return { kind: 'read', leg, offset: byteOffset(offset), into, ...flags };
-  });
 }

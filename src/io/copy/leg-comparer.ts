@@ -22,10 +22,15 @@ import type { IoError } from '../backend.ts';
 import { FINE_BYTES, putDigests } from '../block-digests.ts';
 import { SUM_BLOCK_BYTES, sumOf, sumsOf } from '../block-sums.ts';
 import { isMediumError } from '../syscalls/io-error.ts';
-import { BlockSet } from './block-set.ts';
 import type { CopyAccess, CopyBuffer, Steps } from './copy-access.ts';
-import { firstError, PIECE_BYTES, readOperations, release, together } from './copy-access.ts';
-import { digestOperation, haveEqualDigest, partsOf } from './leg-digests.ts';
+import { firstError, PIECE_BYTES, release, together } from './copy-access.ts';
+import {
+  BlockSet,
+  digestOperation,
+  haveEqualDigest,
+  partsOf,
+  readOperations,
+} from './differing-blocks.ts';
 
 /** Compares `length` bytes at `offset` of the mirror on at least two legs. */
 export interface CompareJob {

@@ -31,19 +31,23 @@ import {
 import type { IoError, ZeroOperation } from '../backend.ts';
 import { areZeroes, FINE_BYTES } from '../block-digests.ts';
 import { SUM_BLOCK_BYTES, sumsOf } from '../block-sums.ts';
-import { BlockSet } from './block-set.ts';
 import {
   type CopyAccess,
   type CopyOperation,
   carryOut,
   firstError,
   PIECE_BYTES,
-  readOperations,
   release,
   type Steps,
   together,
 } from './copy-access.ts';
-import { findDifferences, findZeroes, partsOf } from './leg-digests.ts';
+import {
+  BlockSet,
+  findDifferences,
+  findZeroes,
+  partsOf,
+  readOperations,
+} from './differing-blocks.ts';
 import { LegHoles } from './leg-holes.ts';
 
 /** Copies `length` bytes at `offset` of the mirror. */
