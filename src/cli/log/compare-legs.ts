@@ -24,10 +24,9 @@ import {
 } from '../../forensics/log/legs-against-log.ts';
 import type { ExaminedLog, MirrorFacts } from '../../forensics/log/log-excerpt.ts';
 import type { CopyLeg } from '../../io/copy/copy-access.ts';
-import { scanLegs } from '../../io/copy/leg-scan.ts';
 import { closeDevices, type OpenDevice } from '../../io/open/open-device.ts';
 import { readDocument } from '../../io/open/read-bounded.ts';
-import { lockForReading, openInactiveLegs } from '../../legs/inactive-legs.ts';
+import { lockForReading, openInactiveLegs, scanLegs } from '../../legs/inactive-legs.ts';
 import { parseLeg } from '../../legs/leg-address.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import { replaceFile } from '../../state-dir/write-file.ts';
