@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { EtcdWatch } from '../../src/cluster/etcd/etcd-client.ts';
 import { EtcdLease } from '../../src/cluster/etcd/etcd-lease.ts';
-import { EtcdWatch } from '../../src/cluster/etcd/etcd-watch.ts';
 import type { Change, Compare, Transaction } from '../../src/cluster/rules/transaction.ts';
 import { describeUnless } from '../io/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';

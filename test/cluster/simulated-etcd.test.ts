@@ -1,7 +1,7 @@
 /** The simulator and the tests of the rules rely on `SimulatedEtcd`; here it is compared with etcd. */
 import { expect, onTestFinished } from 'vitest';
 import { SeededRandom } from '../../simulator/seeded-random.ts';
-import { EtcdWatch } from '../../src/cluster/etcd/etcd-watch.ts';
+import { EtcdWatch } from '../../src/cluster/etcd/etcd-client.ts';
 import type {
   Answer,
   Change,

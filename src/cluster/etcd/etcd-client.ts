@@ -16,10 +16,17 @@ import { Client, credentials, Metadata, status } from '@grpc/grpc-js';
 import { MirrorError } from '../../core/errors.ts';
 import { sleep } from '../../io/timers.ts';
 import { checkAnswer } from '../rules/stored-values.ts';
-import type { Answer, Compare, Entry, KeyRange, Transaction } from '../rules/transaction.ts';
+import type {
+  Answer,
+  Change,
+  Compare,
+  Entry,
+  KeyRange,
+  Transaction,
+} from '../rules/transaction.ts';
 import { type EtcdAccess, usesProxy } from './etcd-access.ts';
 import type { Answers, Call, KeyValue } from './etcd-messages.ts';
-import { EQUAL, methodOf, TARGETS } from './etcd-messages.ts';
+import { DELETED, EQUAL, methodOf, TARGETS } from './etcd-messages.ts';
 
 export interface CallLimits {
   /** How long the call is repeated; Infinity: until it is answered. */
@@ -138,7 +145,7 @@ export class EtcdClient {
     if (isTransient(error)) onFailure?.(isFull(error) ? FULL : this.#silence(error));
   }
 
-  /** Returns if the call can be repeated. */
+  /** Throws if etcd has refused the call; returns if the call can be repeated. */
   #throwRefusal(error: EtcdError): void {
     const { code, details } = error;
     const isUnknown =
@@ -156,11 +163,11 @@ export class EtcdClient {
   leave(member: number): void {
     if (member !== this.#current) return;
     this.#current = (member + 1) % this.#clients.length;
-    // A member that was restarted does not know it.
+    // A member that was restarted does not know the token.
     this.#token = null;
   }
 
-  /** A watch on the current member. */
+  /** Opens the stream of an `EtcdWatch` on the current member. */
   async openWatch(request: object) {
     const { path, encode, decode } = methodOf('Watch');
     const member = this.#current;
@@ -238,7 +245,7 @@ export class EtcdClient {
     });
   }
 
-  /** A member without a quorum still answers reads that need not be current. */
+  /** Finds out why calls fail. A member without a quorum still answers reads that need not be current. */
   async #explain(error: EtcdError): Promise<MirrorError> {
     if (isFull(error)) {
       const hint = 'etcdctl compact REVISION, etcdctl defrag --cluster, etcdctl alarm disarm';
@@ -337,7 +344,7 @@ function comparisonOf(compare: Compare, prefix: string) {
 }
 
 /** etcd takes a prefix as the range up to the next key that does not begin with it. */
-export function rangeOf({ key, isPrefix = false }: KeyRange, prefix: string) {
+function rangeOf({ key, isPrefix = false }: KeyRange, prefix: string) {
   const first = Buffer.from(prefix + key);
   if (!isPrefix) return { key: first };
   const end = Buffer.from(first);
@@ -349,4 +356,83 @@ export function rangeOf({ key, isPrefix = false }: KeyRange, prefix: string) {
 function entryOf({ key, value, createRevision, modRevision }: KeyValue, prefix: string): Entry {
   const text = Buffer.from(key).toString().slice(prefix.length);
   return { key: text, value: Buffer.from(value).toString(), createRevision, modRevision };
+}
+
+const WATCH_RETRY_MS = 100;
+
+export interface WatchHandlers {
+  /** All changes of one or more revisions. */
+  changed(changes: readonly Change[]): void;
+  /** The changes after the last reported one are lost; the watch has ended. */
+  compacted(): void;
+}
+
+/**
+ * Reports the changes of all keys with a prefix, in order and without gaps, also when the watch
+ * continues on another member. If etcd has removed the history meanwhile, the caller must read the
+ * keys again.
+ */
+export class EtcdWatch {
+  readonly #client: EtcdClient;
+  readonly #prefix: string;
+  readonly #handlers: WatchHandlers;
+  #revision: number;
+  #isClosed = false;
+  #cancel: (() => void) | null = null;
+
+  /** Begins after `revision`. */
+  constructor(client: EtcdClient, prefix: string, revision: number, handlers: WatchHandlers) {
+    this.#client = client;
+    this.#prefix = prefix;
+    this.#revision = revision;
+    this.#handlers = handlers;
+    void this.#run();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancel?.();
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isClosed) {
+      const range = rangeOf({ key: '', isPrefix: true }, this.#prefix);
+      const createRequest = { ...range, startRevision: this.#revision + 1 };
+      const opened = await this.#client.openWatch({ createRequest }).catch(() => null);
+      if (opened !== null) {
+        const { stream, member } = opened;
+        this.#cancel = () => stream.cancel();
+        if (this.#isClosed) stream.cancel();
+        await new Promise<void>((resolve) => {
+          stream.on('data', (answer: Answers['Watch']) => this.#handle(answer));
+          stream.on('error', () => resolve());
+          stream.on('end', () => resolve());
+        });
+        if (!this.#isClosed) this.#client.leave(member);
+      }
+      if (!this.#isClosed) await sleep(WATCH_RETRY_MS);
+    }
+  }
+
+  #handle({ canceled, compactRevision, events }: Answers['Watch']): void {
+    if (this.#isClosed) return;
+    if (canceled) {
+      this.#cancel?.();
+      if (compactRevision === 0) return;
+      this.#isClosed = true;
+      this.#handlers.compacted();
+      return;
+    }
+    // A member can report a revision again.
+    const news = events.filter(({ kv }) => kv.modRevision > this.#revision);
+    if (news.length === 0) return;
+    this.#revision = news.reduce((last, { kv }) => Math.max(last, kv.modRevision), 0);
+    this.#handlers.changed(
+      news.map(({ type, kv }) => ({
+        key: Buffer.from(kv.key).toString().slice(this.#prefix.length),
+        value: type === DELETED ? null : Buffer.from(kv.value).toString(),
+        revision: kv.modRevision,
+      })),
+    );
+  }
 }

@@ -6,9 +6,8 @@
  */
 
 import { findEtcdAccess, prefixOf } from '../../cluster/etcd/etcd-access.ts';
-import { EtcdClient } from '../../cluster/etcd/etcd-client.ts';
+import { EtcdClient, EtcdWatch, type WatchHandlers } from '../../cluster/etcd/etcd-client.ts';
 import { findLeaseMsMax } from '../../cluster/etcd/etcd-lease.ts';
-import { EtcdWatch, type WatchHandlers } from '../../cluster/etcd/etcd-watch.ts';
 import { createMirror } from '../../cluster/rules/create-and-change.ts';
 import { tableIn } from '../../cluster/rules/leg-fencing.ts';
 import { sharedLabel, uuidOf } from '../../cluster/rules/leg-proof.ts';

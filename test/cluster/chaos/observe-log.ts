@@ -1,8 +1,7 @@
 /** `observe-log.ts URI MIRROR FILE`: replays every revision of a log, and keeps the result in FILE. */
 import { renameSync, writeFileSync } from 'node:fs';
 import { findEtcdAccess, prefixOf } from '../../../src/cluster/etcd/etcd-access.ts';
-import { EtcdClient } from '../../../src/cluster/etcd/etcd-client.ts';
-import { EtcdWatch } from '../../../src/cluster/etcd/etcd-watch.ts';
+import { EtcdClient, EtcdWatch } from '../../../src/cluster/etcd/etcd-client.ts';
 import { LogHistory } from './log-history.ts';
 
 export interface Observation extends Pick<LogHistory, 'revisions' | 'violations' | 'isRedundant'> {
