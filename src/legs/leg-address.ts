@@ -7,7 +7,7 @@ import { attempt, MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import { parseOffset } from '../core/sizes.ts';
 import { byteCount, SECTOR_BYTES } from '../core/units.ts';
-import { identityAt } from '../io/identity/device-identity.ts';
+import { blockNumberIn, identityAt } from '../io/identity/device-identity.ts';
 import {
   formatPlace,
   isSameLeg,
@@ -160,7 +160,7 @@ export function legsCalled(legs: readonly LegPlace[], word: string, cwd: string)
 function localNames(file: string): string[] {
   const identity = identityAt(file);
   if (identity?.kind !== 'block') return [path.basename(file)];
-  return [path.basename(file), path.basename(realPath(file)), identity.id.replace('block ', '')];
+  return [path.basename(file), path.basename(realPath(file)), blockNumberIn(identity.id)];
 }
 
 function remoteNames(uri: string): string[] {

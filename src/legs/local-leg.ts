@@ -5,12 +5,11 @@ import { MirrorError } from '../core/errors.ts';
 import { LaterVersion } from '../core/format-versions.ts';
 import { JsonFault } from '../core/json-reader.ts';
 import { PROBE_MS_MAX } from '../core/time-limits.ts';
-import { SECTOR_BYTES } from '../core/units.ts';
 import type { FoundLeg } from '../engine/identity/judge-leg.ts';
 import type { DeviceContent } from '../io/identity/device-content.ts';
 import { isHole, readContent } from '../io/identity/device-content.ts';
 import type { DeviceIdentity } from '../io/identity/device-identity.ts';
-import { deviceNumber, identityAt, isSilent, readSysfs } from '../io/identity/device-identity.ts';
+import { deviceNumber, identityAt, isSilent, sizeInSysfs } from '../io/identity/device-identity.ts';
 import {
   eraseLabel,
   type LegRange,
@@ -174,6 +173,5 @@ function findSize(path: string): number {
   if (!stat.isBlockDevice()) {
     throw new MirrorError('LEG_UNUSABLE', `leg ${path} is neither a file nor a block device`);
   }
-  const sectors = readSysfs(`/sys/dev/block/${deviceNumber(stat.rdev)}/size`);
-  return sectors === null ? Infinity : Number(sectors) * SECTOR_BYTES;
+  return sizeInSysfs(deviceNumber(stat.rdev)) ?? Infinity;
 }

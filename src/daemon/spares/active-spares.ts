@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import { attempt, expected } from '../../core/errors.ts';
 import { SPARE_PAUSE_MS_MAX, SPARE_SILENCE_MS_MAX } from '../../core/time-limits.ts';
 import type { Absence } from '../../engine/changes/spare-replacement.ts';
-import { deviceNumber, pathOfDescriptor, readSysfs } from '../../io/identity/device-identity.ts';
+import { deviceNumber, pathOfDescriptor, sizeInSysfs } from '../../io/identity/device-identity.ts';
 import { legIdentity, legStamp } from '../../io/identity/leg-identity.ts';
 import { every, within } from '../../io/timers.ts';
 import { checkRoom, examineSpare } from '../../legs/examine-spares.ts';
@@ -199,6 +199,6 @@ async function signatureOf(path: string, round: string, isMissing: boolean): Pro
   if (isNbdUri(path)) return round;
   const stat = await fs.promises.stat(path, { bigint: true }).catch(() => null);
   if (stat === null) return round;
-  const sectors = readSysfs(`/sys/dev/block/${deviceNumber(stat.rdev)}/size`);
-  return [legIdentity(stat), legStamp(stat), stat.ctimeNs, sectors, isMissing && round].join(' ');
+  const bytes = sizeInSysfs(deviceNumber(stat.rdev));
+  return [legIdentity(stat), legStamp(stat), stat.ctimeNs, bytes, isMissing && round].join(' ');
 }

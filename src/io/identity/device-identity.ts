@@ -13,6 +13,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { DeviceExtent } from '../../core/byte-ranges.ts';
+import { SECTOR_BYTES } from '../../core/units.ts';
 
 export interface DeviceIdentity {
   readonly kind: 'file' | 'block' | 'remote';
@@ -36,8 +37,6 @@ export interface DeviceIdentity {
 export interface DeviceRange extends DeviceExtent {
   readonly identity: DeviceIdentity;
 }
-
-const SECTOR_BYTES = 512; // the unit of sysfs for all devices
 
 /** Null: neither a regular file nor a block device. */
 export function identityOf(stat: fs.BigIntStats): DeviceIdentity | null {
@@ -119,8 +118,7 @@ function overlap(one: DeviceRange, other: DeviceRange): boolean {
 /** A partition or loop device ends before its storage does. */
 function lengthOf({ identity: { kind, id }, offsetBytes, lengthBytes }: DeviceRange): number {
   if (kind !== 'block' || Number.isFinite(lengthBytes)) return lengthBytes;
-  const sectors = readSysfs(`/sys/dev/block/${blockNumberIn(id)}/size`);
-  return sectors === null ? lengthBytes : Number(sectors) * SECTOR_BYTES - offsetBytes;
+  return (sizeInSysfs(blockNumberIn(id)) ?? lengthBytes) - offsetBytes;
 }
 
 function storageOfBlockDevice(number: string): { storage: string; storageOffset: number } {
@@ -157,6 +155,18 @@ export function readSysfs(file: string): string | null {
     return null;
   }
 }
+
+/**
+ * The bytes of a block device, found without opening it; null: sysfs does not show it. sysfs counts
+ * in sectors of 512 bytes for all devices. `number`: as 8:1.
+ */
+export function sizeInSysfs(number: string): number | null {
+  const sectors = readSysfs(`/sys/dev/block/${number}/size`);
+  return sectors === null ? null : Number(sectors) * SECTOR_BYTES;
+}
+
+/** Linux chooses another identifier at each start of the system. Null: it cannot be read. */
+export const readBootId = (): string | null => readSysfs('/proc/sys/kernel/random/boot_id');
 
 /** The `deviceNumber` in the `id` of a block device: `8:1`. */
 export const blockNumberIn = (id: string): string => id.slice('block '.length);

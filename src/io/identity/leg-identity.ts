@@ -20,7 +20,7 @@ import type { BigIntStats } from 'node:fs';
 import fs from 'node:fs';
 import type { DeviceExtent } from '../../core/byte-ranges.ts';
 import { pageAlignedBuffer, preadSync } from '../syscalls/file-calls.ts';
-import { backingFileOf, deviceNumber, readSysfs, statOf } from './device-identity.ts';
+import { backingFileOf, deviceNumber, readBootId, readSysfs, statOf } from './device-identity.ts';
 
 /** Names in sysfs, below the directory of the device, of numbers that no other disk has. */
 const UNIQUE = ['dm/uuid', 'md/uuid', 'wwid', 'device/wwid', 'serial', 'device/serial'];
@@ -122,7 +122,7 @@ function mayBeEnclosed({ rdev }: BigIntStats): boolean {
 /** Changes when the system starts, and when a disk is inserted. */
 function systemStart(directory: string): string {
   const sequence = readSysfs(`${directory}/diskseq`) ?? readSysfs(`${directory}/../diskseq`);
-  return `${readSysfs('/proc/sys/kernel/random/boot_id')}:${sequence}`;
+  return `${readBootId()}:${sequence}`;
 }
 
 /** The status of the file behind a loop device or one of its partitions; null: there is none. */

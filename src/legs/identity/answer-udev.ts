@@ -10,10 +10,9 @@ import type fs from 'node:fs';
 import os from 'node:os';
 import { attempt } from '../../core/errors.ts';
 import { JsonFault } from '../../core/json-reader.ts';
-import { SECTOR_BYTES } from '../../core/units.ts';
-import { deviceNumber, readSysfs, statOf } from '../../io/identity/device-identity.ts';
+import { deviceNumber, sizeInSysfs, statOf } from '../../io/identity/device-identity.ts';
 import { labelPosition, readLabel } from '../../io/identity/label-storage.ts';
-import { legIdentity } from '../../io/identity/leg-identity.ts';
+import { isTemporary, legIdentity } from '../../io/identity/leg-identity.ts';
 import { peekDevice } from '../../io/open/probe-device.ts';
 import { decodeLabel } from '../../schema/leg-label.ts';
 import { findValidDefinition, listMirrors } from '../../state-dir/definition-file.ts';
@@ -38,12 +37,12 @@ const NESTED_BYTES_MIN = 2 ** 20;
 export function isLegDisk(paths: StatePaths, device: string, links: readonly string[]): boolean {
   const stat = statOf(device);
   if (!stat?.isBlockDevice()) return false;
-  const sectors = Number(readSysfs(`/sys/dev/block/${deviceNumber(stat.rdev)}/size`));
-  if (sectors === 0) return false;
+  const sizeBytes = sizeInSysfs(deviceNumber(stat.rdev)) ?? 0;
+  if (sizeBytes === 0) return false;
   const disk: ProbedDisk = {
     stat,
     identity: legIdentity(stat),
-    labelAt: labelPosition(sectors * SECTOR_BYTES),
+    labelAt: labelPosition(sizeBytes),
     lastingLinks: links.filter((link) => LASTING_LINK.test(link)),
   };
   return (
@@ -74,7 +73,7 @@ function isLegOfMirror(paths: StatePaths, name: string, disk: ProbedDisk): boole
     if (offsetBytes !== 0 || !path.startsWith('/dev/')) return false;
     const identity = records?.[leg]?.identity ?? null;
     if (identity === disk.identity) return true;
-    if (identity !== null && !identity.startsWith('boot ')) return false;
+    if (identity !== null && !isTemporary(identity)) return false;
     if (disk.lastingLinks.includes(path)) return true;
     return identity === null && isDefinedSinceStart && statOf(path)?.rdev === disk.stat.rdev;
   });

@@ -7,12 +7,8 @@
 import { existsSync, fstat, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import {
-  backingFileOf,
-  blockNumberIn,
-  type DeviceIdentity,
-  readSysfs,
-} from '../../io/identity/device-identity.ts';
+import type { DeviceIdentity } from '../../io/identity/device-identity.ts';
+import { backingFileOf, blockNumberIn, sizeInSysfs } from '../../io/identity/device-identity.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import { within } from '../../io/timers.ts';
 
@@ -76,8 +72,8 @@ function findDiskLoss({ id, storage }: DeviceIdentity): PathTarget | null {
   const number = blockNumberIn(id);
   const isDeleted = storage.startsWith('file ') && backingFileOf(number)?.endsWith(' (deleted)');
   if (isDeleted) return { leadsTo: 'gone', isDeleted };
-  const sectors = readSysfs(`/sys/dev/block/${number}/size`);
-  const isRemoved = sectors === null ? existsSync('/sys/dev/block') : sectors === '0';
+  const sizeBytes = sizeInSysfs(number);
+  const isRemoved = sizeBytes === null ? existsSync('/sys/dev/block') : sizeBytes === 0;
   return isRemoved ? { leadsTo: 'gone', isDeleted: false, isRemoved } : null;
 }
 

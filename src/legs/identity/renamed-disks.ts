@@ -12,7 +12,8 @@ import {
   startsAsBefore,
 } from '../../engine/identity/judge-leg.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
-import { legIdentity } from '../../io/identity/leg-identity.ts';
+import { isTemporary, legIdentity } from '../../io/identity/leg-identity.ts';
+import { namesIn } from '../../io/open/device-holders.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { findOnlineLegs } from '../examine-legs.ts';
@@ -41,15 +42,14 @@ export async function findRenamedDisk(
 }
 
 function listCandidates({ identity }: LegRecord): string[] {
-  const names = fs.existsSync(BLOCK_DEVICES) ? fs.readdirSync(BLOCK_DEVICES) : [];
-  return names.flatMap((name) => {
+  return namesIn(BLOCK_DEVICES).flatMap((name) => {
     // The kernel writes `!` for a `/` in the name of a device.
     const path = `/dev/${name.replaceAll('!', '/')}`;
     const stat = statOf(path);
     if (!stat?.isBlockDevice()) return [];
     const found = legIdentity(stat);
     // Without serial numbers only the label can tell.
-    const isUnnamed = [identity, found].every((one) => one?.startsWith('boot '));
+    const isUnnamed = [identity, found].every(isTemporary);
     return compareMedia(identity, found) === 'same' || (isUnnamed && isHardware(name))
       ? [path]
       : [];

@@ -22,7 +22,7 @@ import {
 } from '../../engine/identity/judge-leg.ts';
 import { judgeServedData } from '../../engine/identity/judge-served-data.ts';
 import { type DeviceContent, readContent } from '../../io/identity/device-content.ts';
-import { readSysfs } from '../../io/identity/device-identity.ts';
+import { readBootId } from '../../io/identity/device-identity.ts';
 import {
   fitLabel,
   type LegRange,
@@ -89,11 +89,7 @@ export class LegServer {
    * Throws the errors of `openDevices`, a `FileError` or STATE_WRITE_FAILED. Tests replace the
    * storage and simulate restarts of the system.
    */
-  constructor(
-    options: LegServerOptions,
-    openPath = openDataPath,
-    bootId = readSysfs('/proc/sys/kernel/random/boot_id') ?? '',
-  ) {
+  constructor(options: LegServerOptions, openPath = openDataPath, bootId = readBootId() ?? '') {
     const { path, name, paths, sizeBytes } = options;
     this.#options = options;
     const place = { role: 'leg', path, offsetBytes: byteCount(0), lengthBytes: sizeBytes } as const;
