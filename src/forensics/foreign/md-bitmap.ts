@@ -18,10 +18,10 @@
  * (`mdp_superblock_1`), mdadm 4.2 bitmap.c (the text output).
  */
 
+import { hexOf } from '../../core/bytes.ts';
 import type { RegionRange } from '../../core/region-geometry.ts';
 import { REGION_COUNT_MAX, regionCount, SECTOR_BYTES } from '../../core/units.ts';
 import { bitsetBytes, RegionBitset } from '../../engine/log/region-bitset.ts';
-import { hexOf } from '../log/hex.ts';
 import { aboutLog, type Finding, type Severity } from '../log/log-verify.ts';
 import { formatRanges, spansOf } from '../log/region-ranges.ts';
 

@@ -6,11 +6,11 @@
  *   turned-clean   dirty before, clean now         removed   regions of the first log only
  */
 
+import { hexOf } from '../../core/bytes.ts';
 import type { RegionRange } from '../../core/region-geometry.ts';
 import { type RegionCount, type RegionIndex, regionCount } from '../../core/units.ts';
 import { HEADER_BYTES } from '../../engine/log/disk-format.ts';
 import { RegionBitset } from '../../engine/log/region-bitset.ts';
-import { hexOf } from './hex.ts';
 import { dirtyRunsOf, otherBytesIn, plainLog } from './log-dump.ts';
 import type { ExaminedLog } from './log-excerpt.ts';
 import { formatRange } from './region-ranges.ts';

@@ -8,6 +8,7 @@
  *   original  =  plain log (header, bits, zeroes everywhere else)  overwritten by  `otherBytes`
  */
 
+import { bytesOfHex, hexOf } from '../../core/bytes.ts';
 import { FORMATS, versioned } from '../../core/format-versions.ts';
 import {
   converted,
@@ -25,7 +26,6 @@ import { formatBytes, formatRegions } from '../../core/sizes.ts';
 import { byteCount, REGION_COUNT_MAX, type RegionCount, regionCount } from '../../core/units.ts';
 import { CLEAN_BITS_OFFSET, cleanBitsIn, HEADER_BYTES } from '../../engine/log/disk-format.ts';
 import { bitsetBytes, type RegionBitset } from '../../engine/log/region-bitset.ts';
-import { bytesOfHex, hexOf } from './hex.ts';
 import { matchingRegionSizes } from './infer-geometry.ts';
 import type { ExaminedLog, HeaderState, LogExcerpt, MirrorFacts } from './log-excerpt.ts';
 import { examine } from './log-excerpt.ts';

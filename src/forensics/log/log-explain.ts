@@ -4,12 +4,12 @@
  * without gaps. `log dump --format hexdump` prints the same ranges with their bytes.
  */
 
+import { hexOf } from '../../core/bytes.ts';
 import { formatRegions } from '../../core/sizes.ts';
 import { byteCount } from '../../core/units.ts';
 import { CLEAN_BITS_OFFSET, HEADER_BYTES } from '../../engine/log/disk-format.ts';
 import { bitsetBytes } from '../../engine/log/region-bitset.ts';
 import { foreignContent } from '../foreign/foreign-signatures.ts';
-import { hexOf } from './hex.ts';
 import type { ExaminedLog, MirrorFacts } from './log-excerpt.ts';
 import { predictKernelResume, predictResume } from './predict-resume.ts';
 

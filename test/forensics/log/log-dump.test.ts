@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { bytesOfHex } from '../../../src/core/bytes.ts';
 import { JsonFault, readJson } from '../../../src/core/json-reader.ts';
 import { byteCount, regionCount } from '../../../src/core/units.ts';
-import { bytesOfHex } from '../../../src/forensics/log/hex.ts';
 import type { LogDump } from '../../../src/forensics/log/log-dump.ts';
 import {
   describeDump,
