@@ -6,6 +6,8 @@
  * block/partitions, drivers/md) and of LVM2 (lib/label/label.h).
  */
 import type { ByteRange } from '../../core/byte-ranges.ts';
+import { latin1Bytes } from '../../core/bytes.ts';
+import { SECTOR_BYTES } from '../../core/units.ts';
 
 export interface ForeignContent extends ByteRange {
   /** Completes "it looks like …". */
@@ -19,12 +21,11 @@ interface Signature {
   readonly bytes: string | readonly number[];
 }
 
-const SECTOR = 512;
 const SIGNATURES: readonly Signature[] = [
   { what: 'a dirty log of a big-endian host', offset: 0, bytes: [0x4d, 0x69, 0x52, 0x72] },
   ...[0, 1, 2, 3].map((sector) => ({
     what: 'an LVM physical volume',
-    offset: sector * SECTOR,
+    offset: sector * SECTOR_BYTES,
     bytes: 'LABELONE',
   })),
   { what: 'an XFS file system', offset: 0, bytes: 'XFSB' },
@@ -34,7 +35,7 @@ const SIGNATURES: readonly Signature[] = [
   { what: 'a FAT file system', offset: 54, bytes: 'FAT1' },
   { what: 'an ISO 9660 file system', offset: 32769, bytes: 'CD001' },
   { what: 'a LUKS volume', offset: 0, bytes: [0x4c, 0x55, 0x4b, 0x53, 0xba, 0xbe] },
-  { what: 'a disk with a GPT', offset: SECTOR, bytes: 'EFI PART' },
+  { what: 'a disk with a GPT', offset: SECTOR_BYTES, bytes: 'EFI PART' },
   { what: 'swap space', offset: 4086, bytes: 'SWAPSPACE2' },
   { what: 'an md member (metadata 1.2)', offset: 4096, bytes: [0xfc, 0x4e, 0x2b, 0xa9] },
   { what: 'an md member (metadata 1.1)', offset: 0, bytes: [0xfc, 0x4e, 0x2b, 0xa9] },
@@ -54,12 +55,12 @@ export function foreignContent(bytes: Uint8Array): ForeignContent | null {
   const same = bytes.length > 0 && bytes.every((byte) => byte === bytes[0]);
   if (same) return { what: uniform(bytes[0] ?? 0), offset: 0, length: Math.min(16, bytes.length) };
   for (const { what, offset, bytes: signature } of SIGNATURES) {
-    const wanted = typeof signature === 'string' ? asciiOf(signature) : signature;
+    const wanted = typeof signature === 'string' ? [...latin1Bytes(signature)] : signature;
     const found = wanted.every((byte, index) => bytes[offset + index] === byte);
     if (found) return { what, offset, length: wanted.length };
   }
   if (isExt(bytes)) return { what: EXT, offset: EXT_MAGIC_OFFSET, length: 2 };
-  return isText(bytes.subarray(0, SECTOR)) ? { what: 'text', offset: 0, length: 16 } : null;
+  return isText(bytes.subarray(0, SECTOR_BYTES)) ? { what: 'text', offset: 0, length: 16 } : null;
 }
 
 const EXT = 'an ext2, ext3 or ext4 file system';
@@ -78,10 +79,6 @@ function isExt(bytes: Uint8Array): boolean {
 function uniform(byte: number): string {
   if (byte === 0) return 'an area that was never written (all zeroes)';
   return `an area filled with 0x${byte.toString(16).padStart(2, '0')}`;
-}
-
-function asciiOf(text: string): number[] {
-  return Array.from(text, (character) => character.charCodeAt(0));
 }
 
 function isText(bytes: Uint8Array): boolean {

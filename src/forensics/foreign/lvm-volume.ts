@@ -15,6 +15,7 @@
  */
 
 import type { ByteRange } from '../../core/byte-ranges.ts';
+import { latin1Text, viewOf } from '../../core/bytes.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import {
   LvmMetadataFault,
@@ -139,21 +140,7 @@ function untilZero(bytes: Uint8Array): string {
 
 /** Names are ASCII. Descriptions can contain other bytes, but are not used. */
 function ascii(bytes: Uint8Array, start: number, length: number): string {
-  const pieces: string[] = [];
-  const end = Math.min(start + length, bytes.length);
-  for (let at = start; at < end; at += PIECE_BYTES) {
-    const piece: ArrayLike<number> = bytes.subarray(at, Math.min(at + PIECE_BYTES, end));
-    // `apply` is faster here than spreading.
-    pieces.push(String.fromCharCode.apply(null, piece as number[]));
-  }
-  return pieces.join('');
-}
-
-/** Safe number of arguments for one call. */
-const PIECE_BYTES = 4096;
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return latin1Text(bytes.subarray(start, start + length));
 }
 
 export function lvmCrc(bytes: Uint8Array): number {

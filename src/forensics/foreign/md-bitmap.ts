@@ -18,7 +18,7 @@
  * (`mdp_superblock_1`), mdadm 4.2 bitmap.c (the text output).
  */
 
-import { hexOf } from '../../core/bytes.ts';
+import { hexOf, viewOf } from '../../core/bytes.ts';
 import type { RegionRange } from '../../core/region-geometry.ts';
 import { REGION_COUNT_MAX, regionCount, SECTOR_BYTES } from '../../core/units.ts';
 import { bitsetBytes, RegionBitset } from '../../engine/log/region-bitset.ts';
@@ -161,10 +161,6 @@ export function readMdBitmap(
 
 function uuidAt(bytes: Uint8Array, offset: number): string {
   return (hexOf(bytes.subarray(offset, offset + 16)).match(/.{8}/g) ?? []).join(':');
-}
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 const STALE = 2;

@@ -12,6 +12,7 @@
  * contains LVM metadata, the report names the mirror of each log.
  */
 
+import { viewOf } from '../../core/bytes.ts';
 import { formatBytes, formatCount, formatRegions } from '../../core/sizes.ts';
 import { type ByteCount, SECTOR_BYTES } from '../../core/units.ts';
 import {
@@ -35,7 +36,7 @@ export const SCORE_MIN = 0.5;
 
 /** Returns the offsets of possible logs. `bytes` starts on a sector boundary. */
 export function signaturesIn(bytes: Uint8Array): number[] {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  const view = viewOf(bytes);
   const found: number[] = [];
   for (let at = 0; at + HEADER_BYTES <= bytes.length; at += SECTOR_BYTES) {
     if (view.getUint32(at, true) === LOG_MAGIC && isVersionKnown(view.getUint32(at + 4, true))) {

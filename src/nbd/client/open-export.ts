@@ -6,9 +6,10 @@
  * Source: NBD protocol document, "Fixed newstyle negotiation", `NBD_OPT_STARTTLS`, `NBD_OPT_GO`.
  */
 import { createConnection, type Socket } from 'node:net';
+import { concatBytes } from '../../core/bytes.ts';
 import { MirrorError } from '../../core/errors.ts';
 import type { NbdAddress, NbdUri } from '../../schema/nbd-uri.ts';
-import { concatBytes, u16, u32 } from '../protocol/big-endian.ts';
+import { u16, u32 } from '../protocol/big-endian.ts';
 import {
   HANDSHAKE_FLAG,
   INFO,

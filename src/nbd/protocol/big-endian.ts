@@ -1,5 +1,5 @@
 /**
- * Writes integers in network byte order (big-endian), and texts as Latin-1.
+ * Writes integers in network byte order (big-endian).
  *
  * `put…` write into an existing array without allocating, for replies. `u16`, `u32` and `u64`
  * return new arrays, for the handshake. To read integers, use a DataView: it is big-endian by
@@ -40,25 +40,4 @@ export function u64(value: number): Uint8Array {
   const bytes = new Uint8Array(8);
   putU64(bytes, 0, value);
   return bytes;
-}
-
-/** `text` contains only characters below 256. */
-export function latin1Bytes(text: string): Uint8Array {
-  return Uint8Array.from(text, (character) => character.charCodeAt(0));
-}
-
-export function latin1Text(bytes: Uint8Array): string {
-  let text = '';
-  for (const byte of bytes) text += String.fromCharCode(byte);
-  return text;
-}
-
-export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(pieces.reduce((total, piece) => total + piece.length, 0));
-  let at = 0;
-  for (const piece of pieces) {
-    whole.set(piece, at);
-    at += piece.length;
-  }
-  return whole;
 }

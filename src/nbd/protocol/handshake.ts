@@ -24,7 +24,9 @@
  *
  * Source: NBD protocol document, "Fixed newstyle negotiation", "Option types", "Metadata querying".
  */
-import { concatBytes, latin1Bytes, latin1Text, u16, u32, u64 } from './big-endian.ts';
+
+import { concatBytes, latin1Bytes, latin1Text, viewOf } from '../../core/bytes.ts';
+import { u16, u32, u64 } from './big-endian.ts';
 import {
   BLOCK_BYTES_MIN,
   BLOCK_BYTES_PREFERRED,
@@ -390,7 +392,7 @@ class OptionReader {
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    this.#view = viewOf(bytes);
   }
 
   /** The whole payload was read, and no field was missing. */

@@ -11,7 +11,7 @@
  *
  * Source: Linux 6.12 include/uapi/linux/{netlink,genetlink,nbd-netlink}.h.
  */
-import { concatBytes, latin1Bytes } from './big-endian.ts';
+import { concatBytes, latin1Bytes, viewOf } from '../../core/bytes.ts';
 
 const MESSAGE_HEADER_BYTES = 16;
 const COMMAND_HEADER_BYTES = 4;
@@ -166,8 +166,6 @@ function decodeAttributes(bytes: Uint8Array, from = 0): NetlinkAttributes {
 const socketList = (fd: number) => attribute(SOCKET_ITEM | NESTED, attribute(SOCKET_FD, u32(fd)));
 const text = (value: string) => latin1Bytes(`${value}\0`);
 const aligned = (length: number) => Math.ceil(length / 4) * 4;
-const viewOf = ({ buffer, byteOffset, byteLength }: Uint8Array) =>
-  new DataView(buffer, byteOffset, byteLength);
 const bytesOf = ({ buffer, byteOffset, byteLength }: DataView) =>
   new Uint8Array(buffer, byteOffset, byteLength);
 

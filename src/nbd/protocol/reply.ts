@@ -19,7 +19,9 @@
  *
  * Source: NBD protocol document, "Simple reply message", "Structured reply types".
  */
-import { latin1Bytes, putU16, putU32, putU64 } from './big-endian.ts';
+
+import { latin1Bytes } from '../../core/bytes.ts';
+import { putU16, putU32, putU64 } from './big-endian.ts';
 import { CHUNK, CHUNK_FLAG_DONE, CHUNK_MAGIC, SIMPLE_REPLY_MAGIC } from './constants.ts';
 import type { Cookie, Refusal, WireRequest } from './decode-request.ts';
 
