@@ -106,6 +106,24 @@ export function defaultRegionBytes(sizeBytes: ByteCount): ByteCount {
   return byteCount(bytes);
 }
 
+/**
+ * Returns the region sizes that divide `sizeBytes` into `count` regions, ascending. With `atMost`,
+ * `sizeBytes` is only an upper bound of the mirror's size.
+ */
+export function matchingRegionSizes(
+  count: RegionCount,
+  sizeBytes: ByteCount,
+  atMost: boolean,
+): ByteCount[] {
+  const fitting: ByteCount[] = [];
+  const largest = Math.min(sizeBytes, REGION_BYTES_MAX);
+  for (let bytes = REGION_BYTES_MIN; bytes <= largest; bytes *= 2) {
+    const fits = atMost ? (count - 1) * bytes < sizeBytes : Math.ceil(sizeBytes / bytes) === count;
+    if (fits) fitting.push(byteCount(bytes));
+  }
+  return fitting;
+}
+
 /** Works above 2^31, unlike JavaScript's bit operators. */
 export function isPowerOfTwo(value: number): boolean {
   return value >= 1 && Number.isInteger(Math.log2(value)) && 2 ** Math.log2(value) === value;

@@ -11,8 +11,8 @@ import { HINT_UPGRADE, LaterVersion } from '../../core/format-versions.ts';
 import { describeFault, JsonFault, readEditedJson } from '../../core/json-reader.ts';
 import type { RegionGeometry } from '../../core/region-geometry.ts';
 import { byteCount, LEG_COUNT_MAX } from '../../core/units.ts';
-import { inferGeometry } from '../../forensics/log/infer-geometry.ts';
 import {
+  inferGeometry,
   LegComparison,
   type ReceiptSubject,
   sampledRegions,

@@ -14,6 +14,7 @@
  */
 
 import type { ByteRange } from '../../core/byte-ranges.ts';
+import { MirrorError } from '../../core/errors.ts';
 import { FORMATS, versioned } from '../../core/format-versions.ts';
 import { invariant } from '../../core/invariant.ts';
 import {
@@ -30,17 +31,13 @@ import {
   text,
   type ValueOf,
 } from '../../core/json-reader.ts';
-import { RegionGeometry, type RegionRange } from '../../core/region-geometry.ts';
-import {
-  type ByteOffset,
-  byteCount,
-  byteOffset,
-  type RegionCount,
-  type RegionIndex,
-  regionIndex,
-  SECTOR_BYTES,
-} from '../../core/units.ts';
+import type { RegionRange } from '../../core/region-geometry.ts';
+import { matchingRegionSizes, RegionGeometry } from '../../core/region-geometry.ts';
+import { formatBytes } from '../../core/sizes.ts';
+import type { ByteCount, ByteOffset, RegionCount, RegionIndex } from '../../core/units.ts';
+import { byteCount, byteOffset, regionIndex, SECTOR_BYTES } from '../../core/units.ts';
 import type { RegionBitset } from '../../engine/log/region-bitset.ts';
+import type { ExaminedLog, MirrorFacts } from './log-excerpt.ts';
 
 export const VERDICTS = [
   'clean-different',
@@ -343,4 +340,54 @@ export function subjectChange(was: ReceiptSubject, is: ReceiptSubject): string |
   const keys = ['path', 'offsetBytes', 'sizeBytes', 'modifiedAtMs'] as const;
   const changed = is.legs.find((leg, at) => keys.some((key) => leg[key] !== was.legs[at]?.[key]));
   return changed === undefined ? null : `leg ${changed.path} has changed`;
+}
+
+/**
+ * Infers the geometry of a mirror from its log, which records only the region count. A region size
+ * R fits a mirror of `size` bytes if it is a power of two with ceil(size / R) = region count.
+ *
+ *   mirror size  region size   result
+ *   ───────────  ───────────   ────────────────────────────────────────────────────────────────
+ *   known        known         both
+ *   known        –             the region size that fits
+ *   –            known         the size that the log's regions cover, at most that of the smallest leg
+ *   –            –             the size of the smallest leg, and the region size that fits
+ *
+ * Throws GEOMETRY_INVALID if the given values are contradictory or insufficient.
+ */
+export function inferGeometry(
+  { ownRegionCount }: ExaminedLog,
+  { sizeBytes, regionSizeBytes }: MirrorFacts,
+  roomBytes: ByteCount,
+): RegionGeometry {
+  if (regionSizeBytes !== null) {
+    const covered = ownRegionCount === null ? roomBytes : ownRegionCount * regionSizeBytes;
+    const size = sizeBytes ?? byteCount(Math.min(roomBytes, covered));
+    return RegionGeometry.of(size, regionSizeBytes);
+  }
+  const size = sizeBytes ?? roomBytes;
+  if (ownRegionCount === null) throw unknownRegionSize(size);
+  const [only, ...more] = matchingRegionSizes(ownRegionCount, size, false);
+  if (only === undefined || more.length > 0) throw noRegionSize(size, ownRegionCount);
+  return RegionGeometry.of(size, only);
+}
+
+const HINT_GEOMETRY = 'give --size and --region-size, or --table';
+
+function unknownRegionSize(size: ByteCount): MirrorError {
+  const message = `the region size of the mirror (${formatBytes(size)}) is unknown`;
+  return new MirrorError('GEOMETRY_INVALID', message, { sizeBytes: size }, HINT_GEOMETRY);
+}
+
+function noRegionSize(size: ByteCount, count: RegionCount): MirrorError {
+  const possible = matchingRegionSizes(count, size, true).map(formatBytes);
+  const message = `no region size divides ${size} bytes into the log’s ${count} regions`;
+  const smaller =
+    possible.length === 0 ? '' : `; for a smaller mirror it may be ${possible.join(', ')}`;
+  return new MirrorError(
+    'GEOMETRY_INVALID',
+    `${message}${smaller}`,
+    { sizeBytes: size },
+    HINT_GEOMETRY,
+  );
 }

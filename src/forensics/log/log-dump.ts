@@ -21,12 +21,11 @@ import {
   type Reader,
   text,
 } from '../../core/json-reader.ts';
-import type { RegionRange } from '../../core/region-geometry.ts';
+import { matchingRegionSizes, type RegionRange } from '../../core/region-geometry.ts';
 import { formatBytes, formatRegions } from '../../core/sizes.ts';
 import { byteCount, REGION_COUNT_MAX, type RegionCount, regionCount } from '../../core/units.ts';
 import { CLEAN_BITS_OFFSET, cleanBitsIn, HEADER_BYTES } from '../../engine/log/disk-format.ts';
 import { bitsetBytes, type RegionBitset } from '../../engine/log/region-bitset.ts';
-import { matchingRegionSizes } from './infer-geometry.ts';
 import type { ExaminedLog, HeaderState, LogExcerpt, MirrorFacts } from './log-excerpt.ts';
 import { examine } from './log-excerpt.ts';
 import { predictKernelResume, predictResume } from './predict-resume.ts';

@@ -18,7 +18,7 @@
  */
 
 import { hexOf } from '../../core/bytes.ts';
-import type { RegionGeometry } from '../../core/region-geometry.ts';
+import { matchingRegionSizes, type RegionGeometry } from '../../core/region-geometry.ts';
 import { formatBytes, formatCount, formatRegions } from '../../core/sizes.ts';
 import type { RegionCount } from '../../core/units.ts';
 import {
@@ -31,7 +31,6 @@ import {
 } from '../../engine/log/disk-format.ts';
 import { bitsetBytes } from '../../engine/log/region-bitset.ts';
 import { foreignContent } from '../foreign/foreign-signatures.ts';
-import { matchingRegionSizes } from './infer-geometry.ts';
 import type { LegComparison, LegDifference, Verdict, VerdictRun } from './legs-against-log.ts';
 import { bytesOfRun } from './legs-against-log.ts';
 import { type ExaminedLog, examine, type LogExcerpt, type MirrorFacts } from './log-excerpt.ts';

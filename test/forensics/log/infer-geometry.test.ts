@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { RegionGeometry } from '../../../src/core/region-geometry.ts';
+import { matchingRegionSizes, RegionGeometry } from '../../../src/core/region-geometry.ts';
 import { byteCount, regionCount } from '../../../src/core/units.ts';
-import { matchingRegionSizes } from '../../../src/forensics/log/infer-geometry.ts';
 
 test('exactly one region size matches an exact mirror size', () => {
   const anyMirror = fc
