@@ -6,7 +6,7 @@
 import path from 'node:path';
 import { EXIT } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
-import { refuseLargeTable } from '../../core/region-limit.ts';
+import { refuseLargeTable } from '../../core/region-geometry.ts';
 import { LEG_COUNT_MAX } from '../../core/units.ts';
 import { formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import { findLeg, refusePlainLegs, resolvePlace } from '../../legs/leg-address.ts';

@@ -26,8 +26,11 @@ import {
   tagged,
   text,
 } from '../../core/json-reader.ts';
-import { RegionGeometry } from '../../core/region-geometry.ts';
-import { hasTooManyRegions, refuseTooManyRegions } from '../../core/region-limit.ts';
+import {
+  hasTooManyRegions,
+  RegionGeometry,
+  refuseTooManyRegions,
+} from '../../core/region-geometry.ts';
 import { checkSectors } from '../../core/sector-size.ts';
 import type { LegIndex } from '../../core/units.ts';
 import { byteCount, LEG_COUNT_MAX, LEG_COUNT_MIN, legIndex } from '../../core/units.ts';

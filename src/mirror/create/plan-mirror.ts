@@ -14,8 +14,11 @@ import { existsSync } from 'node:fs';
 import { MirrorError } from '../../core/errors.ts';
 import { invariant } from '../../core/invariant.ts';
 import { quoted } from '../../core/printable.ts';
-import { defaultRegionBytes, RegionGeometry } from '../../core/region-geometry.ts';
-import { refuseTooManyRegions } from '../../core/region-limit.ts';
+import {
+  defaultRegionBytes,
+  RegionGeometry,
+  refuseTooManyRegions,
+} from '../../core/region-geometry.ts';
 import { checkSectors, isSectorSize, storedSectorSize } from '../../core/sector-size.ts';
 import { type ByteCount, byteCount, legIndex, SECTOR_BYTES } from '../../core/units.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
