@@ -196,6 +196,16 @@ export class EtcdClient {
     timeoutMs: number,
   ): Promise<Answers[Name]> {
     const metadata = await this.#metadata(member, timeoutMs);
+    return await this.#send(member, name, request, metadata, timeoutMs);
+  }
+
+  #send<Name extends Call>(
+    member: number,
+    name: Name,
+    request: object,
+    metadata: Metadata,
+    timeoutMs: number,
+  ): Promise<Answers[Name]> {
     const client = this.#clients[member] as Client;
     const { path, encode, decode } = methodOf(name);
     const options = { deadline: Date.now() + timeoutMs };
@@ -211,7 +221,7 @@ export class EtcdClient {
         else resolve(answer as Answers[Name]);
       });
     }
-    return await promise;
+    return promise;
   }
 
   async #metadata(member: number, timeoutMs: number): Promise<Metadata> {
@@ -225,24 +235,13 @@ export class EtcdClient {
 
   /** Returns an empty token while etcd has no users. */
   #authenticate(member: number, user: object, timeoutMs: number): Promise<string> {
-    const { path, encode, decode } = methodOf('Authenticate');
-    const options = { deadline: Date.now() + timeoutMs };
-    return new Promise((resolve, reject) => {
-      const client = this.#clients[member] as Client;
-      client.makeUnaryRequest(
-        path,
-        encode,
-        decode,
-        user,
-        new Metadata(),
-        options,
-        (error, answer) => {
-          const isOff = error?.details.includes('authentication is not enabled');
-          if (error === null || isOff) resolve(answer?.token ?? '');
-          else reject(error);
-        },
-      );
-    });
+    return this.#send(member, 'Authenticate', user, new Metadata(), timeoutMs).then(
+      ({ token }) => token,
+      (error: Partial<EtcdError>) => {
+        if (error.details?.includes('authentication is not enabled')) return '';
+        throw error;
+      },
+    );
   }
 
   /** Finds out why calls fail. A member without a quorum still answers reads that need not be current. */
