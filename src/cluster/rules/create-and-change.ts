@@ -13,7 +13,7 @@ import { CHUNK_REGIONS, Chunk } from './keys-and-chunks.ts';
 import { labelKey } from './leg-proof.ts';
 import type { LogSummary } from './log-summary.ts';
 import type { StoredTable } from './log-view.ts';
-import type { NodeSession, StoredPrimary } from './node-session.ts';
+import { type NodeSession, putPrimary } from './node-session.ts';
 import { damageKey, RECORDS } from './shared-damage.ts';
 import {
   all,
@@ -47,11 +47,6 @@ const lacksFrom = (leg: string): string => `lacks/${leg}/from`;
 /** A leg with a debt does not become the primary. */
 const offlineDebt = (leg: string): Put => ({ key: `debt/${leg}/offline`, value: '' });
 const putTable = (table: StoredTable): Put => ({ key: 'table', value: JSON.stringify(table) });
-const putPrimary = (stored: StoredPrimary): Put => ({
-  key: 'primary',
-  value: JSON.stringify(stored),
-});
-
 /**
  * The transaction fails if table or primary have changed since `before`, if the new primary lacks
  * writes, or if a mirror that shrinks is in use or not in sync.
@@ -147,7 +142,7 @@ export function createMirror({ source, isInSync, ...table }: NewMirror): Transac
   const { legs, regionCount } = table;
   const isNew = [isMissing(key('table'))];
   const others = legs.reduce((mask, _, leg) => (leg === source ? mask : mask | (2 ** leg)), 0);
-  const puts: { key: string; value: string }[] = [];
+  const puts: Put[] = [];
   for (let first = 0; !isInSync && first < regionCount; first += CHUNK_REGIONS) {
     const number = first / CHUNK_REGIONS;
     const chunk = Chunk.parse(number, null, table);
@@ -157,12 +152,11 @@ export function createMirror({ source, isInSync, ...table }: NewMirror): Transac
       if (leg !== source) puts.push({ key: `lacks/${id}/${number}`, value: '' });
     }
   }
-  const primary: StoredPrimary = { leg: legs[source] ?? '' };
-  puts.push({ key: 'primary', value: JSON.stringify(primary) });
+  puts.push(putPrimary({ leg: legs[source] ?? '' }));
   const parts = Array.from({ length: Math.ceil(puts.length / OPERATIONS_MAX) }, (_, part) =>
     puts.slice(part * OPERATIONS_MAX, (part + 1) * OPERATIONS_MAX),
   );
-  const last = [{ key: 'table', value: JSON.stringify(table) }];
+  const last = [putTable(table)];
   return [
     { compares: isNew, puts: [], deletes: [all('')], reads: [] },
     ...[...parts, last].map((part) => ({ compares: isNew, puts: part, deletes: [], reads: [] })),

@@ -11,6 +11,7 @@ import type { LegIndex } from '../../core/units.ts';
 import { type LegMask, maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
 import { parseRegions } from './keys-and-chunks.ts';
 import { silenceMsOf, termsKeys } from './lease-times.ts';
+import { seenBy } from './leg-proof.ts';
 import type { NodeSession } from './node-session.ts';
 import type { Answer, Progress } from './transaction.ts';
 import { all, ask, find, findAll, key, ownerOfSession, partOf } from './transaction.ts';
@@ -60,8 +61,7 @@ export class DeadNodes {
     const death = this.#deaths.get(owner) ?? { revision: look.revision, noticedAt: now };
     this.#deaths.set(owner, death);
     const isSilent = (leg: string) => now - death.noticedAt >= silenceMsOf(look, leg, owner);
-    const seenBy = (leg: string) => Number(find(look, `seen/${leg}`)?.value ?? 0);
-    return legs.every((leg) => seenBy(leg) >= death.revision || isSilent(leg));
+    return legs.every((leg) => seenBy(look, leg) >= death.revision || isSilent(leg));
   }
 
   *#remove(owner: string): Progress<void> {

@@ -29,9 +29,9 @@ import {
   putTerms,
   validityMs,
 } from './lease-times.ts';
-import { judgeSharedLeg, LegGenerations, labelKey, proofKeys } from './leg-proof.ts';
+import { judgeSharedLeg, LegGenerations, labelKey, proofKeys, seenBy } from './leg-proof.ts';
 import type { StoredTable } from './log-view.ts';
-import type { StoredPrimary } from './node-session.ts';
+import { putPrimary, type StoredPrimary } from './node-session.ts';
 import {
   type Answer,
   all,
@@ -211,8 +211,7 @@ export class LegFence {
   }
 
   #compareSeen(look: Answer): void {
-    const found = find(look, `seen/${this.#options.leg}`)?.value ?? 0;
-    if (Number(found) < this.#seen) this.#isSetBack = true;
+    if (seenBy(look, this.#options.leg) < this.#seen) this.#isSetBack = true;
   }
 
   /** Null if that is not possible yet. */
@@ -293,9 +292,8 @@ class LegLoss {
     }
     if (yield* this.#handOver()) return 'again';
     // No leg is complete: what was not flushed is lost.
-    const lost: StoredPrimary = { leg: this.#leg, hasLostData: true };
     return yield* this.#end([
-      { key: 'primary', value: JSON.stringify(lost) },
+      putPrimary({ leg: this.#leg, hasLostData: true }),
       { key: 'loss', value: this.#leg },
     ]);
   }
@@ -316,10 +314,9 @@ class LegLoss {
   /** Returns false if there is no such leg. */
   *#handOver(): Progress<boolean> {
     for (const leg of this.#table.legs.filter((one) => one !== this.#leg)) {
-      const stored: StoredPrimary = { leg };
       const { isCommitted } = yield* ask({
         compares: [...this.#compares, ...isComplete(leg)],
-        puts: [{ key: 'primary', value: JSON.stringify(stored) }, this.#debt],
+        puts: [putPrimary({ leg }), this.#debt],
       });
       if (isCommitted) return true;
     }

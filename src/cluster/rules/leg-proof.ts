@@ -41,7 +41,11 @@ const ANCESTORS_MAX = 16;
 
 export const labelKey = (leg: string): { readonly key: string } => key(`label/${leg}`);
 
-/** What `judgeSharedLeg` needs. */
+/** The revision up to which the server of `leg` has cut off dead nodes; 0: it has written none. */
+export const seenBy = (look: Answer, leg: string): number =>
+  Number(find(look, `seen/${leg}`)?.value ?? 0);
+
+/** The keys that `judgeSharedLeg` needs. */
 export const proofKeys = (leg: string): KeyRange[] => [labelKey(leg), key(`seen/${leg}`)];
 
 export function judgeSharedLeg(
@@ -86,7 +90,7 @@ export function findLostRevision(
   if (record === null) return null;
   if (label.generation > record.generation) return label.generation;
   if (label.leg !== leg || seen?.mirror !== mirrorOf(table)) return null;
-  return seen.revision > Number(find(look, `seen/${leg}`)?.value ?? 0) ? seen.revision : null;
+  return seen.revision > seenBy(look, leg) ? seen.revision : null;
 }
 
 function isStampValid(look: Answer, leg: string, record: StoredLabel, found: FoundLeg): boolean {

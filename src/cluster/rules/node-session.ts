@@ -12,16 +12,24 @@ import { invariant } from '../../core/invariant.ts';
 import type { LegIndex } from '../../core/units.ts';
 import { LogView, type StoredTable } from './log-view.ts';
 import { RECORDS, TRACKERS, trackerKey } from './shared-damage.ts';
-import type {
-  Answer,
-  Change,
-  Compare,
-  Entry,
-  KeyRange,
-  Progress,
-  Transaction,
+import {
+  type Answer,
+  all,
+  ask,
+  type Change,
+  type Compare,
+  type Entry,
+  find,
+  findAll,
+  isMissing,
+  isUnchanged,
+  type KeyRange,
+  key,
+  type Progress,
+  type Put,
+  partOf,
+  type Transaction,
 } from './transaction.ts';
-import { all, ask, find, findAll, isMissing, isUnchanged, key, partOf } from './transaction.ts';
 import { GAP_KEYS } from './writes-in-gap.ts';
 
 /**
@@ -64,6 +72,11 @@ export interface StoredPrimary {
   /** Acknowledged writes are lost: no other leg had them. */
   readonly hasLostData?: boolean;
 }
+
+export const putPrimary = (stored: StoredPrimary): Put => ({
+  key: 'primary',
+  value: JSON.stringify(stored),
+});
 
 const POLL_INTERVAL = 200;
 const CONTENTS = [all('chunk/'), all('life/')];

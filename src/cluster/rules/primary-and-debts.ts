@@ -11,7 +11,8 @@ import type { LegIndex } from '../../core/units.ts';
 import type { PersistentState } from '../../engine/effect.ts';
 import { has, type LegMask, maskOf, NO_LEGS, without } from '../../engine/leg-mask.ts';
 import { leasesIn, silenceMsOf, termsKeys } from './lease-times.ts';
-import type { NodeSession, StoredPrimary } from './node-session.ts';
+import { seenBy } from './leg-proof.ts';
+import { type NodeSession, putPrimary } from './node-session.ts';
 import type { Entry, Progress, Transaction } from './transaction.ts';
 import { all, ask, find, findAll, isComplete, isUnchanged, key, partOf } from './transaction.ts';
 
@@ -66,20 +67,19 @@ export class StateRecord {
   *#movePrimary(leg: LegIndex, hasLostData: boolean, missing: LegMask): Progress<boolean> {
     const session = this.#session;
     const id = session.legs[leg] ?? '';
-    const stored: StoredPrimary = hasLostData ? { leg: id, hasLostData } : { leg: id };
-    const value = JSON.stringify(stored);
+    const put = putPrimary(hasLostData ? { leg: id, hasLostData } : { leg: id });
     const debts = this.#composeDebts(without(missing, maskOf(leg)));
     const former = { key: `former/${session.legs[session.primary]}`, value: '' };
     const mayBeRead = session.mode === 'shared' && leg !== session.primary;
     const answer = yield* session.commit({
       ...debts,
       compares: leg === session.primary ? [] : isComplete(id),
-      puts: [...debts.puts, { key: 'primary', value }, ...(mayBeRead ? [former] : [])],
+      puts: [...debts.puts, put, ...(mayBeRead ? [former] : [])],
       reads: [key('primary')],
     });
     if (!answer.isCommitted) return false;
     const entry = find(answer, 'primary');
-    if (entry?.value !== value) return yield* session.stop('primaryMoved');
+    if (entry?.value !== put.value) return yield* session.stop('primaryMoved');
     session.primary = leg;
     session.hasLostPrimary = hasLostData;
     session.primaryRevision = entry.modRevision;
@@ -97,7 +97,7 @@ export class StateRecord {
     for (const beganAt = session.now; ; ) {
       const look = yield* ask({ reads });
       if (find(look, former.key) === undefined) return;
-      if (Number(find(look, `seen/${leg}`)?.value ?? 0) >= former.modRevision) break;
+      if (seenBy(look, leg) >= former.modRevision) break;
       const readers = [...leasesIn(look).keys(), ...findAll(look, 'seq/').map(partOf)];
       if (readers.every((owner) => session.now - beganAt >= silenceMsOf(look, leg, owner))) break;
       yield* session.pause();
