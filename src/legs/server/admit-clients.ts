@@ -22,11 +22,13 @@ import { mirrorOfOwner } from '../../cluster/rules/owner-name.ts';
 import type { Peer } from '../../nbd/connection-peer.ts';
 import { META_CONTEXTS } from '../../nbd/protocol/constants.ts';
 import type { ExportInfo } from '../../nbd/protocol/handshake.ts';
-import type {
-  BlockRequest,
-  ExportClient,
-  ExportSet,
-  NbdExport,
+import {
+  type BlockRequest,
+  describeExport,
+  type ExportClient,
+  type ExportSet,
+  type NbdExport,
+  withSubmit,
 } from '../../nbd/server/nbd-export.ts';
 
 /** What a client asks for. */
@@ -83,8 +85,8 @@ export class LegExports implements ExportSet {
 
   list(): readonly ExportInfo[] {
     return [
-      describe(this.#data, 'data of a leg, served by mirrorctl'),
-      describe(this.#labels, 'label of the leg'),
+      describeExport(this.#data, 'data of a leg, served by mirrorctl', LEG_CONTEXTS),
+      describeExport(this.#labels, 'label of the leg', LEG_CONTEXTS),
     ];
   }
 
@@ -187,18 +189,13 @@ export class LegExports implements ExportSet {
   /** A client that may not read is told that all is data, so that it tries to read. */
   #withSubmit(submit: (request: BlockRequest) => void, mayRead = () => true): NbdExport {
     const data = this.#data;
-    const { exportName, sizeBytes, readOnly } = data;
     return {
-      exportName,
-      sizeBytes,
-      readOnly,
-      submit,
+      ...withSubmit(data, submit),
       isLeg: true,
       allocation: (offset, length, extentsMax, done) => {
         if (mayRead()) data.allocation(offset, length, extentsMax, done);
         else done([{ length, flags: 0 }]);
       },
-      regionStates: () => [],
     };
   }
 
@@ -223,11 +220,6 @@ export class LegExports implements ExportSet {
     const isLate = number < (this.#latest.get(owner) ?? 0);
     return isLate ? `${owner} has attached the leg again since` : null;
   }
-}
-
-function describe(served: NbdExport, description: string): ExportInfo {
-  const { exportName: name, sizeBytes, readOnly, zeroesByWriting = false } = served;
-  return { name, description, sizeBytes, readOnly, zeroesByWriting, metaContexts: LEG_CONTEXTS };
 }
 
 /** The connections of other clients are not numbered, so that they may open several. */

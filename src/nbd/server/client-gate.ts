@@ -5,7 +5,8 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { Peer } from '../connection-peer.ts';
-import { type ExportClient, type ExportSet, type NbdExport, singleExport } from './nbd-export.ts';
+import type { ExportClient, ExportSet, NbdExport } from './nbd-export.ts';
+import { singleExport, withSubmit } from './nbd-export.ts';
 
 export type FromGate =
   | { readonly kind: 'arrived'; readonly id: number; readonly peer: Peer }
@@ -66,18 +67,4 @@ function watch(served: NbdExport, wrote: () => void): NbdExport {
     }
     served.submit(request);
   });
-}
-
-function withSubmit(served: NbdExport, submit: NbdExport['submit']): NbdExport {
-  return {
-    exportName: served.exportName,
-    get sizeBytes() {
-      return served.sizeBytes;
-    },
-    readOnly: served.readOnly,
-    submit,
-    batch: (submitAll) => (served.batch ? served.batch(submitAll) : submitAll()),
-    allocation: (...range) => served.allocation(...range),
-    regionStates: (...range) => served.regionStates(...range),
-  };
 }

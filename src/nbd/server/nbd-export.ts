@@ -112,31 +112,40 @@ export interface ExportSet {
   disconnected(client: ExportClient): void;
 }
 
+/** What the handshake tells clients about an export. */
+export function describeExport(
+  served: NbdExport,
+  description: string,
+  metaContexts: ExportInfo['metaContexts'],
+): ExportInfo {
+  const { exportName: name, sizeBytes, readOnly } = served;
+  const { minimumBytes = BLOCK_BYTES_MIN, zeroesByWriting = false } = served;
+  return { name, description, sizeBytes, minimumBytes, readOnly, zeroesByWriting, metaContexts };
+}
+
 /** A server with one export, for any number of clients. */
 export function singleExport(nbdExport: NbdExport): ExportSet {
-  const info = (): ExportInfo => {
-    const {
-      exportName: name,
-      sizeBytes,
-      minimumBytes = BLOCK_BYTES_MIN,
-      readOnly,
-      zeroesByWriting = false,
-    } = nbdExport;
-    const description = `mirror ${name}, served by mirrorctl`;
-    return {
-      name,
-      description,
-      sizeBytes,
-      minimumBytes,
-      readOnly,
-      zeroesByWriting,
-      metaContexts: META_CONTEXTS,
-    };
-  };
+  const info = (): ExportInfo =>
+    describeExport(nbdExport, `mirror ${nbdExport.exportName}, served by mirrorctl`, META_CONTEXTS);
   return {
     list: () => [info()],
     find: (name) => (name === nbdExport.exportName ? info() : null),
     connect: () => nbdExport,
     disconnected: () => {},
+  };
+}
+
+/** `served` for one client, whose requests go to `submit`, which may refuse or observe them. */
+export function withSubmit(served: NbdExport, submit: NbdExport['submit']): NbdExport {
+  return {
+    exportName: served.exportName,
+    get sizeBytes() {
+      return served.sizeBytes;
+    },
+    readOnly: served.readOnly,
+    submit,
+    batch: (submitAll) => (served.batch ? served.batch(submitAll) : submitAll()),
+    allocation: (...range) => served.allocation(...range),
+    regionStates: (...range) => served.regionStates(...range),
   };
 }
