@@ -131,13 +131,12 @@ export class RemoteLegs {
 
   /** Null: a local leg. */
   statusOf(leg: LegIndex): RemoteLegStatus | null {
-    const entry = [...this.#entries.values()].find(({ index }) => index === leg);
-    return entry?.leg.status ?? null;
+    return this.#entryOf(leg)?.leg.status ?? null;
   }
 
   /** See `LegConnections.data`; null also for a local leg. */
   dataOf(leg: LegIndex): string | null {
-    return [...this.#entries.values()].find(({ index }) => index === leg)?.leg.data ?? null;
+    return this.#entryOf(leg)?.leg.data ?? null;
   }
 
   /**
@@ -145,7 +144,7 @@ export class RemoteLegs {
    * remote one, which returns when it is attached.
    */
   setMissing(leg: LegIndex): void {
-    const entry = [...this.#entries.values()].find(({ index }) => index === leg);
+    const entry = this.#entryOf(leg);
     if (entry === undefined) {
       this.#timed.setOffline(leg);
       return;
@@ -164,6 +163,10 @@ export class RemoteLegs {
 
   async closeAll(): Promise<void> {
     await Promise.all([...this.#entries.keys()].map((fd) => this.close(fd)));
+  }
+
+  #entryOf(leg: LegIndex): Entry | undefined {
+    return [...this.#entries.values()].find(({ index }) => index === leg);
   }
 
   #open(device: OpenDevice): Entry {

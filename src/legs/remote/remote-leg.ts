@@ -105,7 +105,7 @@ export async function examineRemoteLeg(
     sizeBytes,
     found: report?.found ?? { ...UNRECOGNIZABLE, identity: foreignIdentity(uri, sizeBytes) },
     client: report?.owner ?? null,
-    server: report && { life: report.life, data: report.data },
+    server: report && { data: report.data },
     guard: report?.id
       ? { id: report.id, mirror: report.mirror, isNew: report.isNew, seen: report.seen }
       : null,
