@@ -105,7 +105,7 @@ export class LegWatch {
       this.#paths.targets(before.devices),
       local.length === 0 || this.#isClosed
         ? null
-        : this.#loops.look(local.map(({ identity }) => identity)),
+        : this.#loops.poll(local.map(({ identity }) => identity)),
     ]);
     // A change may have loaded another table meanwhile.
     const { definition, devices } = this.#activeStore.table;

@@ -102,8 +102,8 @@ export function findPlannedLosses(
   const explanations = definition.legs.map((_, leg) => {
     const verdict = verdicts[leg];
     if (verdict?.kind !== 'diverged') return explainNewerLabel(definition, found, primary, leg);
-    const look = `mirrorctl activate ${definition.name} --read-only --source ${leg}`;
-    return explainDivergence(verdict, look);
+    const command = `mirrorctl activate ${definition.name} --read-only --source ${leg}`;
+    return explainDivergence(verdict, command);
   });
   return findLosses(definition, overwritten, found, explanations);
 }

@@ -29,7 +29,7 @@ interface SeenSpare extends Pick<LegFacts, 'sizeBytes' | 'client'> {
 }
 
 /** `lengthBytes`: the size of the mirror. Throws the errors of `Leg.examine`, or NOT_PERMITTED. */
-export async function lookAtSpare(place: LegPlace, lengthBytes: number): Promise<SeenSpare> {
+export async function readSpare(place: LegPlace, lengthBytes: number): Promise<SeenSpare> {
   const { path, offsetBytes } = place;
   const [extent, isLocal] = [{ path, offsetBytes, lengthBytes }, !isNbdUri(path)];
   if (isLocal && !(await pathAnswers(path))) throw noAnswerError(path);
@@ -101,7 +101,7 @@ export async function examineSpare(
   const status = (state: SpareStatus['state'], cause: string | null): SpareStatus => {
     return { path, offsetBytes, state, cause };
   };
-  const seen = await lookAtSpare(spare, sizeBytes).catch(expected);
+  const seen = await readSpare(spare, sizeBytes).catch(expected);
   if (seen instanceof MirrorError) return status('missing', causeIn(seen, path));
   const end = offsetBytes + sizeBytes;
   if (seen.sizeBytes < end) {

@@ -20,7 +20,7 @@ import { isProved, type Verdict } from '../engine/identity/judge-leg.ts';
 import { judgeSpare } from '../engine/identity/judge-spare.ts';
 import { closeDevices } from '../io/open/open-device.ts';
 import { refuseUnfitServers } from '../legs/check-new-legs.ts';
-import { examineSpare, lookAtSpare } from '../legs/examine-spares.ts';
+import { examineSpare, readSpare } from '../legs/examine-spares.ts';
 import {
   overlaps,
   refuseLegsInUse,
@@ -220,7 +220,7 @@ async function prepareSpare(
   if (openLeg(extent).isToBeCreated()) return { ...place, consent: OF_NEW_FILE };
   closeDevices(await openLegs([{ ...extent, role: 'leg', access: 'write' }]));
   await refuseUnfitServers([place], false);
-  const { mark, isEmpty } = await lookAtSpare(place, sizeBytes);
+  const { mark, isEmpty } = await readSpare(place, sizeBytes);
   const doubt = judgeSpare(mark, mark, isEmpty);
   if (doubt === null) return { ...place, consent: mark };
   const hint = 'erase it, or serve it with mirrorctl leg serve';

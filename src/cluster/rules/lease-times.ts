@@ -17,9 +17,9 @@ export const LEASE_SECONDS_DEFAULT = LEASE_SECONDS.max;
 export const LEASE_SECONDS_MIN = LEASE_SECONDS.min;
 
 export const renewalMs = (leaseSeconds: number): number => leaseSeconds * 250;
-/** How often the server of a leg looks at the sessions. */
-export const lookIntervalMs = (leaseSeconds: number): number => leaseSeconds * 100;
-/** How long it serves a node after the beginning of a look. */
+/** How often the server of a leg polls the sessions. */
+export const pollIntervalMs = (leaseSeconds: number): number => leaseSeconds * 100;
+/** How long the server of a leg serves a node after the beginning of a poll. */
 export const validityMs = (leaseSeconds: number): number => leaseSeconds * 500;
 /** A leg that writes no `seen` for so long has stopped serving the node, even with a slow clock. */
 export const silenceMs = (leaseSeconds: number): number => leaseSeconds * 550;
@@ -54,7 +54,7 @@ export function termsKeys(leg: string): KeyRange[] {
 
 /**
  * How long to wait for a silent leg, until it serves `owner` no more. `look` has read `termsKeys` and
- * `sess/`. The terms are void if a server has started or looked since: it may not know them.
+ * `sess/`. The terms are void if a server has started or polled since: it may not know them.
  */
 export function silenceMsOf(look: Answer, leg: string, owner: string): number {
   const [terms, ...others] = termsKeys(leg).map((range) => find(look, range.key));

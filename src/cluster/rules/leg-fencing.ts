@@ -1,13 +1,13 @@
 /**
- * Decides which nodes may use a leg, on the machine that serves it. It looks at the sessions in the
+ * Decides which nodes may use a leg, on the machine that serves it. It polls the sessions in the
  * log by itself, so it cuts off dead nodes that cannot be reached.
  *
- *   start ─▶ look ─▶ close connections of other nodes, wait until their I/O has ended ─▶ write `seen`
+ *   start ─▶ poll ─▶ close connections of other nodes, wait until their I/O has ended ─▶ write `seen`
  *              ▲                                                                            │
  *              └──────────────────── ten times in the shortest lease ───────────────────────┘
  *
  * Invariants:
- * - a node is served only for half of its lease after the beginning of the last complete look, so a
+ * - a node is served only for half of its lease after the beginning of the last complete poll, so a
  *   leg that writes no `seen` for longer than that serves no dead node (lease-times.ts);
  * - when the leg may have lost unflushed writes (another life), all regions that were marked or torn
  *   are missing on it before it serves a node. If it was the primary, another leg becomes the primary
@@ -25,7 +25,7 @@ import {
   LEASE_SECONDS_DEFAULT,
   type Leases,
   leasesIn,
-  lookIntervalMs,
+  pollIntervalMs,
   putTerms,
   validityMs,
 } from './lease-times.ts';
@@ -70,9 +70,9 @@ export class LegFence {
   #members: Leases = new Map();
   /** Nodes that may wrongly regard this leg as the primary. */
   #outdated: ReadonlySet<string> = new Set();
-  /** The beginning of the last complete look. */
-  #lookedAt = Number.NEGATIVE_INFINITY;
-  #isLookWanted = false;
+  /** The beginning of the last complete poll. */
+  #polledAt = Number.NEGATIVE_INFINITY;
+  #isPollWanted = false;
   #isCutOff = false;
   #seen: number;
   #primary: string | null = null;
@@ -85,12 +85,12 @@ export class LegFence {
     this.#seen = options.seen ?? 0;
   }
 
-  /** The revision of the last complete look; the caller keeps it. */
+  /** The revision of the last complete poll; the caller keeps it. */
   get seen(): number {
     return this.#seen;
   }
 
-  /** The primary at that revision; null before the first look. */
+  /** The primary at that revision; null before the first poll. */
   get primary(): string | null {
     return this.#primary;
   }
@@ -100,7 +100,7 @@ export class LegFence {
     return this.#isSetBack;
   }
 
-  /** Why the leg is not served; another object after each look. Null: it was not refused. */
+  /** Why the leg is not served; another object after each poll. Null: it was not refused. */
   get refusal(): Verdict | null {
     return this.#refusal;
   }
@@ -131,15 +131,15 @@ export class LegFence {
     this.#isCutOff = true;
   }
 
-  /** Looks at the sessions soon, because a node asks for the leg. */
-  lookSoon(): void {
-    this.#isLookWanted = true;
+  /** Polls the sessions soon, because a node asks for the leg. */
+  pollSoon(): void {
+    this.#isPollWanted = true;
   }
 
   /** True if the leg may carry out a request of this node now. */
   admits(owner: string, now: number): boolean {
     const lease = this.#members.get(owner);
-    return lease !== undefined && !this.#isSetBack && now - this.#lookedAt < validityMs(lease);
+    return lease !== undefined && !this.#isSetBack && now - this.#polledAt < validityMs(lease);
   }
 
   /** The same for a read. Only the primary has all writes, so the node must know which leg that is. */
@@ -153,7 +153,7 @@ export class LegFence {
       if (generations !== null) yield* this.#serve(generations);
       // A leg and its copy must not take the record from each other while no node wants them.
       const isUnwanted = generations !== null || this.#refusal !== null;
-      yield* this.#pause(isUnwanted ? Infinity : this.#lookInterval);
+      yield* this.#pause(isUnwanted ? Infinity : this.#pollInterval);
     }
   }
 
@@ -161,23 +161,23 @@ export class LegFence {
   *#serve(generations: LegGenerations): Progress<void> {
     this.#generations = generations;
     while (!generations.hasBegun) yield null;
-    while (yield* this.#look(generations)) yield* this.#pause(this.#lookInterval);
+    while (yield* this.#poll(generations)) yield* this.#pause(this.#pollInterval);
     this.#generations = null;
     this.#members = new Map();
   }
 
-  get #lookInterval(): number {
-    return lookIntervalMs(Math.min(LEASE_SECONDS_DEFAULT, ...this.#members.values()));
+  get #pollInterval(): number {
+    return pollIntervalMs(Math.min(LEASE_SECONDS_DEFAULT, ...this.#members.values()));
   }
 
   *#pause(interval: number): Progress<void> {
     const until = this.#now + interval;
     do yield null;
-    while (this.#now < until && !this.#isLookWanted);
-    this.#isLookWanted = false;
+    while (this.#now < until && !this.#isPollWanted);
+    this.#isPollWanted = false;
   }
 
-  *#look(generations: LegGenerations): Progress<boolean> {
+  *#poll(generations: LegGenerations): Progress<boolean> {
     const beganAt = this.#now;
     const { leg } = this.#options;
     const seen = `seen/${leg}`;
@@ -202,11 +202,11 @@ export class LegFence {
         ...generations.record(look.revision),
       ],
     });
-    // Otherwise an earlier attempt was committed; the next look finds its value.
+    // Otherwise an earlier attempt was committed; the next poll finds its value.
     if (!isCommitted) return true;
     this.#seen = look.revision;
     this.#primary = stored.leg;
-    this.#lookedAt = beganAt;
+    this.#polledAt = beganAt;
     return true;
   }
 
@@ -245,7 +245,7 @@ export function tableIn(look: Answer): StoredTable | null {
   return JSON.parse(find(look, 'table')?.value ?? 'null');
 }
 
-/** `again`: the log has changed, so the caller looks again. */
+/** `again`: the log has changed, so the caller reads it again. */
 type LossOutcome = 'recorded' | 'again' | 'refused';
 
 const debtKey = (leg: string): string => `debt/${leg}/restart`;

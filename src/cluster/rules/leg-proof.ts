@@ -77,7 +77,7 @@ interface SeenRevision {
 /**
  * A revision that the label or the server at the address of `leg` has seen, and etcd lacks, so it was
  * set back; null: none. That shows even if the server takes the leg for other data, and no longer
- * looks at the log. `look` has read the `proofKeys` of the label's leg after the server was asked.
+ * polls the log. `look` has read the `proofKeys` of the label's leg after the server was asked.
  */
 export function findLostRevision(
   look: Answer,

@@ -14,7 +14,7 @@ export const ownerOf = (table: StoredTable, session: string) => `${mirrorOf(tabl
 export const mirrorOfOwner = (owner: string): string | null =>
   /^([^:]+:[^:]+):[^:]+$/.exec(owner)?.[1] ?? null;
 
-/** Begins the refusal of a server that cannot look at the sessions. */
+/** Begins the refusal of a server that cannot poll the sessions. */
 export const NO_ETCD = 'the server cannot use etcd';
 
 /** Why a leg is refused that has seen more than etcd has. `primary`: empty if it is unknown. */

@@ -1,11 +1,11 @@
 /**
- * Follows the loop devices of this machine from one look to the next: what they cover, and whether
+ * Follows the loop devices of this machine from one poll to the next: what they cover, and whether
  * they have written. Locks do not exclude them, so this is how a leg gets mounted while it is in use.
  *
  * A write counts only if it is certain that it went through a loop device over the leg: the device has
- * confirmed its file, and has had no other one meanwhile. One that no look has seen is not noticed.
+ * confirmed its file, and has had no other one meanwhile. One that no poll has seen is not noticed.
  *
- * A look reads only /proc and /sys. The backing file of each loop device is identified once, in the
+ * A poll reads only /proc and /sys. The backing file of each loop device is identified once, in the
  * background, because its file system may hang.
  */
 
@@ -26,7 +26,7 @@ import { isBackedBy } from '../syscalls/loop-backing.ts';
 import { within } from '../timers.ts';
 import { describeBlockHolder, namesIn } from './device-holders.ts';
 
-/** A file system that hangs must not delay what else a look finds. */
+/** A file system that hangs must not delay what else a poll finds. */
 const ANSWER_MS_MAX = 500;
 
 /** A loop device that covers bytes of a range. */
@@ -38,7 +38,7 @@ export interface LoopUse {
   readonly isWritable: boolean;
   /** It may have written outside the range. */
   readonly hasWritten: boolean;
-  /** False: it was detached since the previous look. */
+  /** False: it was detached since the previous poll. */
   readonly isAttached: boolean;
 }
 
@@ -74,8 +74,8 @@ export class LoopWatch {
   #attachments: Attachment[] = [];
   #own: readonly DeviceIdentity[] = [];
 
-  /** One call at a time. `own`: the devices in use. */
-  async look(own: readonly DeviceIdentity[], limitMs: number = ANSWER_MS_MAX): Promise<void> {
+  /** Reads the state of all loop devices; calls must not overlap. `own`: the devices in use. */
+  async poll(own: readonly DeviceIdentity[], limitMs: number = ANSWER_MS_MAX): Promise<void> {
     this.#own = own;
     const added = this.#update();
     // Other loop devices are not opened, because that would delay their detachment.
@@ -116,7 +116,7 @@ export class LoopWatch {
     return added;
   }
 
-  /** Its device has had no other attachment since the previous look. */
+  /** Its device has had no other attachment since the previous poll. */
   #wasAlone(attachment: Attachment, sequencesBefore: readonly number[]): boolean {
     const { name, isAttached } = attachment;
     if (this.#attachments.some((one) => one.name === name && one !== attachment)) return false;
@@ -124,7 +124,10 @@ export class LoopWatch {
     return !mayHideAttachment(sequence, sequencesBefore, [...this.#sequences.values()]);
   }
 
-  /** The most harmful one at the last look. The loop devices that own devices consist of are ignored. */
+  /**
+   * The most harmful loop device over `range` at the last poll. Loop devices that the devices in use
+   * consist of are ignored.
+   */
   findUse(range: DeviceRange): LoopUse | null {
     const ignored = new Set(this.#own.flatMap((identity) => this.#loopsBelow(identity)));
     const uses = this.#attachments
@@ -147,7 +150,7 @@ export class LoopWatch {
 
 /**
  * Whether a device that has the `diskseq` `sequence` now may have been attached and detached between two
- * looks, which found the numbers `before` and `present` on all disks. Linux takes them from one counter,
+ * polls, which found the numbers `before` and `present` on all disks. Linux takes them from one counter,
  * at each attachment and detachment, so that leaves two numbers that no disk has.
  */
 export function mayHideAttachment(

@@ -87,7 +87,7 @@ const legReport = object({
   /** See `DiskProgress.read`. */
   diskCount: withDefault(count, 0),
   found: foundLeg,
-  /** At the server's last look. */
+  /** What the server has found at its last poll of the leg (served-leg-watch.ts). */
   finding: withDefault(legFinding, NOTHING_FOUND),
   /** Undetermined while a client uses the leg. */
   content: deviceContent,

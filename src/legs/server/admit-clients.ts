@@ -12,7 +12,7 @@
  *     └─ requests of closed connections run ───▶ waits until they have ended, then asks again
  *
  * So after a reconnect no earlier write can reach the leg, and the owner may repeat the requests that
- * were not answered. Any NBD client becomes the owner only with its first write, so that a look with
+ * were not answered. Any NBD client becomes the owner only with its first write, so that a query with
  * `nbdinfo` or a backup changes nothing.
  *
  * With a guard, the owners are the nodes with a session in the shared log of the mirror, and several may
@@ -169,7 +169,7 @@ export class LegExports implements ExportSet {
     return true;
   }
 
-  /** Also checks each request, because this process may have been stopped since the last look. */
+  /** Also checks each request, because this process may have been stopped since the last poll of etcd. */
   #guarded(owner: string, client: ExportClient, guard: OwnerGuard): NbdExport {
     return this.#withSubmit(
       (request) => {

@@ -3,14 +3,14 @@
  * The server asks etcd itself, so a node is cut off although it does not know yet that its session
  * has ended.
  *
- * A node connects as `MIRROR:UUID:NODE.T`, so the server knows in which log to look. It changes to
+ * A node connects as `MIRROR:UUID:NODE.T`, so the server knows which log to poll. It changes to
  * another log only if the table there has this leg, and that of the previous mirror no longer has.
  */
 
 import { randomUUID } from 'node:crypto';
 import { prefixOf } from '../../cluster/etcd/etcd-access.ts';
 import type { EtcdClient } from '../../cluster/etcd/etcd-client.ts';
-import { LEASE_SECONDS_MIN, lookIntervalMs } from '../../cluster/rules/lease-times.ts';
+import { LEASE_SECONDS_MIN, pollIntervalMs } from '../../cluster/rules/lease-times.ts';
 import { LegFence, tableIn } from '../../cluster/rules/leg-fencing.ts';
 import { type LegGenerations, labelKey } from '../../cluster/rules/leg-proof.ts';
 import {
@@ -27,7 +27,7 @@ import { every, sleep } from '../../io/timers.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { nameActivation } from '../../schema/lineage.ts';
 
-const RUN_MS = lookIntervalMs(LEASE_SECONDS_MIN);
+const RUN_MS = pollIntervalMs(LEASE_SECONDS_MIN);
 const POLL_MS = 50;
 const RETRY_MS = 1_000;
 const RECORD_MS = 10_000;
@@ -116,7 +116,7 @@ export class LegGuard {
       this.#fence?.isSetBack === true || ![null, earlier].includes(this.#fence?.refusal ?? null);
     const goesOn = (): boolean => !this.admits(owner) && !isRefused() && mayWait();
     await every(POLL_MS, goesOn, () => {
-      this.#fence?.lookSoon();
+      this.#fence?.pollSoon();
       this.#run();
     });
   }
@@ -289,7 +289,7 @@ export class LegGuard {
     void this.#commitFor(fence, transaction);
   }
 
-  /** While that fails, the fence does not look at the sessions, so it soon admits no node. */
+  /** While that fails, the fence does not poll the sessions, so it soon admits no node. */
   async #commitFor(fence: LegFence, transaction: Transaction): Promise<void> {
     // The table has the version of all keys.
     const reads = [...transaction.reads.filter((read) => read.key !== 'table'), key('table')];

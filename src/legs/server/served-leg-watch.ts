@@ -1,5 +1,5 @@
 /**
- * Looks at the file or disk of a leg server each second, as a mirror does for its local legs
+ * Polls the file or disk of a leg server each second, as a mirror does for its local legs
  * (daemon/leg-watch.ts). Mirrors read what it finds in the report of the server.
  *
  * After a loop device has written, the data gets another `id` and all clients are cut off. A shared log
@@ -37,7 +37,7 @@ export class ServedLegWatch {
   readonly #host: WatchHost;
   readonly #paths = new PathWatch();
   readonly #loops = new LoopWatch();
-  #lastLook: Promise<void> = Promise.resolve();
+  #lastPoll: Promise<void> = Promise.resolve();
   /** Of the latest label that a mirror has sent, which a leg may have no place for. */
   #sentLabel: string | null = null;
   #isClosed = false;
@@ -67,11 +67,11 @@ export class ServedLegWatch {
 
   /** Resolves after `close`. */
   async run(): Promise<void> {
-    const look = (): Promise<void> => {
-      this.#lastLook = this.#look();
-      return this.#lastLook;
+    const poll = (): Promise<void> => {
+      this.#lastPoll = this.#poll();
+      return this.#lastPoll;
     };
-    await every(LEG_WATCH_EVERY_MS, () => !this.#isClosed, look);
+    await every(LEG_WATCH_EVERY_MS, () => !this.#isClosed, poll);
   }
 
   /** Null: the mirror erases the label. */
@@ -81,17 +81,17 @@ export class ServedLegWatch {
     if (before !== undefined && before !== this.#sentLabel) this.#host.store(undefined);
   }
 
-  /** Looks a last time. */
+  /** Polls a last time. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#lastLook.then(() => this.#look());
+    await this.#lastPoll.then(() => this.#poll());
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const [device, previous] = [this.#device, this.finding];
     const [[target]] = await Promise.all([
       this.#paths.targets([device]),
-      this.#loops.look([device.identity]),
+      this.#loops.poll([device.identity]),
     ]);
     const { identity } = device;
     const loop = this.#loops.findUse({ identity, offsetBytes: 0, lengthBytes: this.#lengthBytes });

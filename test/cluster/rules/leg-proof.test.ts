@@ -17,7 +17,7 @@ beforeEach(() => {
   start('b');
 });
 
-function look(fence: LegFence, afterMs = 1_000): void {
+function poll(fence: LegFence, afterMs = 1_000): void {
   scene.now += afterMs;
   scene.runFence(fence);
 }
@@ -27,8 +27,8 @@ function start(leg: string, changes: Partial<FoundLeg> = {}): LegFence {
   const fence = scene.createFence(leg, 'life');
   scene.media[leg] = { ...mediumOf(leg), ...changes };
   fences[leg] = fence;
-  look(fence);
-  look(fence);
+  poll(fence);
+  poll(fence);
   return fence;
 }
 
@@ -38,8 +38,8 @@ const isServed = (fence: LegFence) => fence.generations !== null;
 function write(leg: string): void {
   const fence = fences[leg] as LegFence;
   fence.generations?.noteUse();
-  look(fence, 10_000);
-  look(fence);
+  poll(fence, 10_000);
+  poll(fence);
 }
 
 describe('a leg is served without a copy', () => {
@@ -96,8 +96,8 @@ describe('a leg is refused', () => {
     const log = scene.etcd.summary();
     const same = { table: log.table, primary: 'a', offline: [], growsFrom: null, shrinks: false };
     scene.etcd.commit(changeTable(log, { ...same, added: ['b'] }), '');
-    fence.lookSoon();
-    look(fence);
+    fence.pollSoon();
+    poll(fence);
     expect([isServed(fence), scene.keys('lacks/')]).toEqual([true, ['lacks/b/from=0']]);
   });
 
@@ -110,17 +110,17 @@ describe('a leg is refused', () => {
 test('a server whose copy has taken its place stops, and leaves the record alone', () => {
   const original = fences.b as LegFence;
   const { owner } = scene.join('host1').client;
-  look(original);
+  poll(original);
   expect(original.admits(owner, scene.now)).toBe(true);
   start('b', { identity: 'disk c' });
   const record = scene.keys('label/b');
-  for (const _ of [1, 2, 3]) look(original);
+  for (const _ of [1, 2, 3]) poll(original);
   expect([original.admits(owner, scene.now), scene.keys('label/b')]).toEqual([false, record]);
 });
 
 test('an idle leg begins no generation', () => {
   const before = [mediumOf('b'), scene.keys('label/b')];
-  look(fences.b as LegFence, 60_000);
+  poll(fences.b as LegFence, 60_000);
   expect([mediumOf('b'), scene.keys('label/b')]).toEqual(before);
 });
 

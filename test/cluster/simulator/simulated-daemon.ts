@@ -228,7 +228,7 @@ export class SimulatedDaemon {
     const missing = new Map<number, true>();
     const lives = legs.map(({ life }) => life);
     const end = network.now + LEASE;
-    for (const leg of legs) leg.fence.lookSoon();
+    for (const leg of legs) leg.fence.pollSoon();
     for (const leg of legs) {
       const isLost = (): boolean =>
         !leg.isUp(network.now) ||

@@ -38,31 +38,31 @@ async function watchedLeg() {
   const { identity } = openLeg(leg);
   const watch = new LoopWatch();
   onTestFinished(() => void detach());
-  const look = async () => {
-    await watch.look([identity], WAIT_LIMIT.timeout);
+  const poll = async () => {
+    await watch.poll([identity], WAIT_LIMIT.timeout);
     return watch.findUse({ identity, offsetBytes: 0, lengthBytes: SIZE });
   };
-  await look();
-  return { leg, other, look };
+  await poll();
+  return { leg, other, poll };
 }
 
-withLoops('a write counts although its loop device is seen at one look only', async () => {
-  const { leg, look } = await watchedLeg();
+withLoops('a write counts although its loop device is seen at one poll only', async () => {
+  const { leg, poll } = await watchedLeg();
   // Repeated, because the loop devices of other tests may leave a doubt.
   await vi.waitFor(async () => {
     detach();
-    await look();
+    await poll();
     await attach(leg);
     scribble();
-    expect(await look()).toMatchObject({ hasWritten: true, isAttached: true });
+    expect(await poll()).toMatchObject({ hasWritten: true, isAttached: true });
   }, WAIT_LIMIT);
   await vi.waitFor(async () => {
     detach();
     await attach(leg);
-    await look();
+    await poll();
     scribble();
     detach();
-    expect(await look()).toMatchObject({ hasWritten: true, isAttached: false });
+    expect(await poll()).toMatchObject({ hasWritten: true, isAttached: false });
   }, WAIT_LIMIT);
 });
 
@@ -70,26 +70,26 @@ for (const isSeen of [true, false]) {
   const use = `${isSeen ? 'a seen' : 'an unseen'} use of the device for another file`;
 
   withLoops(`${use} does not count for the leg that it covers next`, async () => {
-    const { leg, other, look } = await watchedLeg();
+    const { leg, other, poll } = await watchedLeg();
     await attach(other);
-    if (isSeen) await look();
+    if (isSeen) await poll();
     scribble();
     detach();
     await attach(leg);
-    expect(await look()).toMatchObject({ isWritable: true, hasWritten: false });
+    expect(await poll()).toMatchObject({ isWritable: true, hasWritten: false });
     scribble();
-    expect(await look()).toMatchObject({ hasWritten: true });
+    expect(await poll()).toMatchObject({ hasWritten: true });
   });
 
   withLoops(`${use} does not count for the leg that it covered before`, async () => {
-    const { leg, other, look } = await watchedLeg();
+    const { leg, other, poll } = await watchedLeg();
     await attach(leg);
-    await look();
+    await poll();
     detach();
     await attach(other);
     scribble();
     if (!isSeen) detach();
-    expect(await look()).toBeNull();
+    expect(await poll()).toBeNull();
   });
 }
 
@@ -99,19 +99,19 @@ for (const isAttached of [true, false]) {
   withLoops(
     `a device that is created again ${when} it covers the leg has not written`,
     async () => {
-      const { leg, other, look } = await watchedLeg();
+      const { leg, other, poll } = await watchedLeg();
       await attach(other);
       scribble();
       detach();
-      await look();
+      await poll();
       if (!isAttached) {
         await attach(leg);
-        await look();
+        await poll();
         detach();
       }
       await createAgain();
       if (isAttached) await attach(leg);
-      expect((await look())?.hasWritten).toBe(isAttached ? false : undefined);
+      expect((await poll())?.hasWritten).toBe(isAttached ? false : undefined);
     },
   );
 }
@@ -122,26 +122,26 @@ for (const isOverLeg of [true, false]) {
   withLoops(
     `a write through two loop devices whose file ${file} counts: ${isOverLeg}`,
     async () => {
-      const { leg, other, look } = await watchedLeg();
+      const { leg, other, poll } = await watchedLeg();
       const lower = attachLoop(isOverLeg ? leg : other);
       rmSync(other);
       // The path that sysfs shows now.
       linkSync(leg, `${other} (deleted)`);
       await attach(lower);
-      await look();
+      await poll();
       scribble();
-      expect((await look())?.hasWritten).toBe(isOverLeg || undefined);
+      expect((await poll())?.hasWritten).toBe(isOverLeg || undefined);
     },
   );
 }
 
 withLoops('a loop device that cannot be asked for its file is only reported', async () => {
-  const { leg, look } = await watchedLeg();
+  const { leg, poll } = await watchedLeg();
   vi.mocked(isBackedBy).mockResolvedValueOnce(null);
   await attach(leg);
-  await look();
+  await poll();
   scribble();
-  expect(await look()).toMatchObject({ path: DEVICE, isWritable: false, hasWritten: false });
+  expect(await poll()).toMatchObject({ path: DEVICE, isWritable: false, hasWritten: false });
 });
 
 test.each<[string, boolean, number, number[]]>([

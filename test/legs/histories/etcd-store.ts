@@ -170,7 +170,7 @@ class EtcdSession implements Session<Snapshot> {
     const present = this.#legs.filter((_, place) => this.#servers[place] !== null);
     const mask = present.reduce((all, leg) => all | (1 << leg), 0);
     this.#changeMissing((missing) => missing & ~mask);
-    this.#look();
+    this.#poll();
   }
 
   written(regions: number, without: number | null): void {
@@ -178,15 +178,15 @@ class EtcdSession implements Session<Snapshot> {
     const mask = without === null ? 0 : 1 << (this.#legs[without] as number);
     this.source = this.#choosePrimary(without);
     this.#changeMissing((missing, region) => ((regions >> region) & 1 ? missing | mask : missing));
-    this.#look();
+    this.#poll();
   }
 
   stop(): void {
     for (const server of this.#servers) server?.close();
   }
 
-  #look(): void {
-    for (const server of this.#servers) server?.look();
+  #poll(): void {
+    for (const server of this.#servers) server?.poll();
   }
 
   /** As a node does: a complete leg replaces a primary that cannot be used. Returns its path. */

@@ -50,7 +50,7 @@ export class ModelServer {
     const fence = new LegFence({ leg: id, life, seen, examine, nameActivation: () => this.#name });
     this.#fence = fence;
     for (let looks = 0; looks < LOOKS_MAX; looks += 1) {
-      this.look();
+      this.poll();
       if (fence.primary !== null) return true;
       if (fence.refusal !== null || fence.isSetBack) break;
     }
@@ -58,9 +58,9 @@ export class ModelServer {
   }
 
   /** Carries out what the fence does until it pauses. */
-  look(): void {
+  poll(): void {
     const fence = this.#fence as LegFence;
-    fence.lookSoon();
+    fence.pollSoon();
     // It waits once for the label, and once for the cut.
     for (let waits = 0; waits < 3; ) {
       fence.cutOff();
