@@ -57,7 +57,7 @@ export function changeTable(before: LogSummary, change: TableChange): Transactio
   const lacking = table.legs.flatMap((leg): Put[] => {
     const from = added.includes(leg) ? 0 : growsFrom;
     if (from === null || leg === primary) return [];
-    const earlier = Number(find(before.look, lacksFrom(leg))?.value ?? from);
+    const earlier = Number(find(before.snapshot, lacksFrom(leg))?.value ?? from);
     return [{ key: lacksFrom(leg), value: String(Math.min(from, earlier)) }];
   });
   const removed = before.table.legs.filter((leg) => !table.legs.includes(leg));
@@ -109,10 +109,10 @@ function* recordMissing(session: NodeSession, from: Entry): Progress<void> {
   let number = Math.floor(first / CHUNK_REGIONS);
   while (number * CHUNK_REGIONS < view.table.regionCount) {
     const reads = [key(`chunk/${number}`), key(from.key)];
-    const look = yield* ask({ reads });
+    const snapshot = yield* ask({ reads });
     // Another node has finished, and may have copied regions since.
-    if (find(look, from.key) === undefined) return;
-    view.learn(look, reads);
+    if (find(snapshot, from.key) === undefined) return;
+    view.learn(snapshot, reads);
     const chunk = view.chunk(number).copy();
     chunk.addMissingFrom(first, 2 ** legs.indexOf(leg));
     const { compares, puts } = view.writesOf(number, chunk);

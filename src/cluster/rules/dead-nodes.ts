@@ -44,36 +44,36 @@ export class DeadNodes {
   /** Removes the dead nodes that all legs have cut off, and returns the others. */
   *removeCutOff(): Progress<string[]> {
     const terms = this.#session.legs.flatMap(termsKeys);
-    const look = yield* ask({ reads: [all('seq/'), all('sess/'), ...terms] });
-    const dead = deadOwners(look);
+    const snapshot = yield* ask({ reads: [all('seq/'), all('sess/'), ...terms] });
+    const dead = deadOwners(snapshot);
     if (dead.includes(this.#session.owner)) yield* this.#session.stop('sessionLost');
     for (const owner of this.#deaths.keys()) if (!dead.includes(owner)) this.#deaths.delete(owner);
     const left: string[] = [];
     for (const owner of dead) {
-      if (this.#isCutOff(owner, look)) yield* this.#remove(owner);
+      if (this.#isCutOff(owner, snapshot)) yield* this.#remove(owner);
       else left.push(owner);
     }
     return left;
   }
 
-  #isCutOff(owner: string, look: Answer): boolean {
+  #isCutOff(owner: string, snapshot: Answer): boolean {
     const { now, legs } = this.#session;
-    const death = this.#deaths.get(owner) ?? { revision: look.revision, noticedAt: now };
+    const death = this.#deaths.get(owner) ?? { revision: snapshot.revision, noticedAt: now };
     this.#deaths.set(owner, death);
-    const isSilent = (leg: string) => now - death.noticedAt >= silenceMsOf(look, leg, owner);
-    return legs.every((leg) => seenBy(look, leg) >= death.revision || isSilent(leg));
+    const isSilent = (leg: string) => now - death.noticedAt >= silenceMsOf(snapshot, leg, owner);
+    return legs.every((leg) => seenBy(snapshot, leg) >= death.revision || isSilent(leg));
   }
 
   *#remove(owner: string): Progress<void> {
     const { legs, view } = this.#session;
-    const look = yield* ask({ reads: [all('mark/'), all('debt/'), all('chunk/')] });
-    view.learn(look, [all('chunk/')]);
-    const isIndebted = (leg: string) => find(look, `debt/${leg}/${owner}`) !== undefined;
+    const snapshot = yield* ask({ reads: [all('mark/'), all('debt/'), all('chunk/')] });
+    view.learn(snapshot, [all('chunk/')]);
+    const isIndebted = (leg: string) => find(snapshot, `debt/${leg}/${owner}`) !== undefined;
     const indebted = legs.reduce<LegMask>(
       (mask, leg, index) => (isIndebted(leg) ? union(mask, maskOf(index as LegIndex)) : mask),
       NO_LEGS,
     );
-    const marked = look.entries
+    const marked = snapshot.entries
       .filter((entry) => entry.key.startsWith('mark/') && entry.key.endsWith(`/${owner}`))
       .map((entry) => Number(partOf(entry)));
     for (const number of new Set([...marked, ...view.chunksClaimedBy(owner)])) {
@@ -107,10 +107,10 @@ export class DeadNodes {
   }
 }
 
-/** Nodes whose session has ended, and whose marks have not. `look` has read `sess/` and `seq/`. */
-export function deadOwners(look: Answer): string[] {
-  const alive = findAll(look, 'sess/').map(ownerOfSession);
-  return findAll(look, 'seq/')
+/** Nodes whose session has ended, and whose marks have not. `snapshot` has read `sess/` and `seq/`. */
+export function deadOwners(snapshot: Answer): string[] {
+  const alive = findAll(snapshot, 'sess/').map(ownerOfSession);
+  return findAll(snapshot, 'seq/')
     .map(partOf)
     .filter((owner) => !alive.includes(owner));
 }

@@ -36,9 +36,9 @@ function leaseOf({ value }: Entry): number {
   return Number(/ lease=([1-9])$/.exec(value)?.[1] ?? LEASE_SECONDS_DEFAULT);
 }
 
-/** `look` has read `sess/`. */
-export function leasesIn(look: Answer): Leases {
-  return new Map(findAll(look, 'sess/').map((one) => [ownerOfSession(one), leaseOf(one)]));
+/** `snapshot` has read `sess/`. */
+export function leasesIn(snapshot: Answer): Leases {
+  return new Map(findAll(snapshot, 'sess/').map((one) => [ownerOfSession(one), leaseOf(one)]));
 }
 
 /** Belongs into each transaction that writes `seen`. The value is a list of `NODE.T=SECONDS`. */
@@ -53,14 +53,14 @@ export function termsKeys(leg: string): KeyRange[] {
 }
 
 /**
- * How long to wait for a silent leg, until it serves `owner` no more. `look` has read `termsKeys` and
+ * How long to wait for a silent leg, until it serves `owner` no more. `snapshot` has read `termsKeys` and
  * `sess/`. The terms are void if a server has started or polled since: it may not know them.
  */
-export function silenceMsOf(look: Answer, leg: string, owner: string): number {
-  const [terms, ...others] = termsKeys(leg).map((range) => find(look, range.key));
+export function silenceMsOf(snapshot: Answer, leg: string, owner: string): number {
+  const [terms, ...others] = termsKeys(leg).map((range) => find(snapshot, range.key));
   if (terms === undefined || others.some((one) => (one?.modRevision ?? 0) > terms.modRevision)) {
     return silenceMs(LEASE_SECONDS_DEFAULT);
   }
   const listed = [...terms.value.matchAll(/^(.+)=([1-9])$/gm)].find(([, one]) => one === owner);
-  return silenceMs(leasesIn(look).get(owner) ?? Number(listed?.[2] ?? LEASE_SECONDS_DEFAULT));
+  return silenceMs(leasesIn(snapshot).get(owner) ?? Number(listed?.[2] ?? LEASE_SECONDS_DEFAULT));
 }

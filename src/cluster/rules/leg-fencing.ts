@@ -182,53 +182,55 @@ export class LegFence {
     const { leg } = this.#options;
     const seen = `seen/${leg}`;
     const reads = [all('sess/'), all('seq/'), key('table'), key('primary'), ...proofKeys(leg)];
-    const look = yield* ask({ reads });
-    const [table, primary] = [tableIn(look), find(look, 'primary')];
+    const snapshot = yield* ask({ reads });
+    const [table, primary] = [tableIn(snapshot), find(snapshot, 'primary')];
     if (table === null || primary === undefined) return false;
-    this.#compareSeen(look);
-    if (!generations.learn(look, table)) return false;
+    this.#compareSeen(snapshot);
+    if (!generations.learn(snapshot, table)) return false;
     const stored: StoredPrimary = JSON.parse(primary.value);
-    this.#members = leasesIn(look);
+    this.#members = leasesIn(snapshot);
     // Each transaction of a node proves that it knows the primary.
-    const outdated = findAll(look, 'seq/').filter((seq) => seq.modRevision < primary.modRevision);
+    const outdated = findAll(snapshot, 'seq/').filter(
+      (seq) => seq.modRevision < primary.modRevision,
+    );
     this.#outdated = new Set(stored.leg === leg ? [] : outdated.map(partOf));
     this.#isCutOff = false;
     while (!this.#isCutOff) yield null;
     const { isCommitted } = yield* ask({
-      compares: [seen, labelKey(leg).key].map((name) => isAsIn(look, name)),
+      compares: [seen, labelKey(leg).key].map((name) => isAsIn(snapshot, name)),
       puts: [
-        { key: seen, value: String(look.revision) },
+        { key: seen, value: String(snapshot.revision) },
         ...putTerms(leg, this.#members),
-        ...generations.record(look.revision),
+        ...generations.record(snapshot.revision),
       ],
     });
     // Otherwise an earlier attempt was committed; the next poll finds its value.
     if (!isCommitted) return true;
-    this.#seen = look.revision;
+    this.#seen = snapshot.revision;
     this.#primary = stored.leg;
     this.#polledAt = beganAt;
     return true;
   }
 
-  #compareSeen(look: Answer): void {
-    if (seenBy(look, this.#options.leg) < this.#seen) this.#isSetBack = true;
+  #compareSeen(snapshot: Answer): void {
+    if (seenBy(snapshot, this.#options.leg) < this.#seen) this.#isSetBack = true;
   }
 
   /** Null if that is not possible yet. */
   *#start(): Progress<LegGenerations | null> {
     const { leg, life, examine, nameActivation } = this.#options;
-    const look = yield* ask({ reads: [...lossKeys(leg), ...proofKeys(leg)] });
-    this.#compareSeen(look);
-    const table = tableIn(look);
+    const snapshot = yield* ask({ reads: [...lossKeys(leg), ...proofKeys(leg)] });
+    this.#compareSeen(snapshot);
+    const table = tableIn(snapshot);
     if (this.#isSetBack || !table?.legs.includes(leg)) return null;
     const found = examine();
-    const verdict = judgeSharedLeg(look, table, leg, found);
-    const loss = new LegLoss(look, table, leg, life);
+    const verdict = judgeSharedLeg(snapshot, table, leg, found);
+    const loss = new LegLoss(snapshot, table, leg, life);
     const outcome = yield* recordLoss(loss, verdict);
     this.#refusal = outcome === 'refused' ? verdict : null;
     if (outcome !== 'recorded') return null;
-    const generations = new LegGenerations(look, table, leg, found, nameActivation());
-    const compares = ['table', labelKey(leg).key].map((name) => isAsIn(look, name));
+    const generations = new LegGenerations(snapshot, table, leg, found, nameActivation());
+    const compares = ['table', labelKey(leg).key].map((name) => isAsIn(snapshot, name));
     return (yield* ask({ compares, puts: [generations.put] })).isCommitted ? generations : null;
   }
 }
@@ -241,8 +243,8 @@ function* recordLoss(loss: LegLoss, verdict: Verdict): Progress<LossOutcome> {
 }
 
 /** Null: the mirror was removed. */
-export function tableIn(look: Answer): StoredTable | null {
-  return JSON.parse(find(look, 'table')?.value ?? 'null');
+export function tableIn(snapshot: Answer): StoredTable | null {
+  return JSON.parse(find(snapshot, 'table')?.value ?? 'null');
 }
 
 /** `again`: the log has changed, so the caller reads it again. */
@@ -260,7 +262,7 @@ const lossKeys = (leg: string): KeyRange[] => [
  * primary, one that has all acknowledged writes takes its place first.
  */
 class LegLoss {
-  readonly #look: Answer;
+  readonly #snapshot: Answer;
   readonly #table: StoredTable;
   readonly #leg: string;
   readonly #newLife: Put;
@@ -269,22 +271,22 @@ class LegLoss {
   /** A transaction that etcd processes late must have no effect once the life is recorded. */
   readonly #compares: readonly Compare[];
 
-  /** `look` has read `lossKeys`. */
-  constructor(look: Answer, table: StoredTable, leg: string, life: string) {
-    this.#look = look;
+  /** `snapshot` has read `lossKeys`. */
+  constructor(snapshot: Answer, table: StoredTable, leg: string, life: string) {
+    this.#snapshot = snapshot;
     this.#table = table;
     this.#leg = leg;
     this.#newLife = { key: `life/${leg}`, value: life };
     this.#debt = { key: debtKey(leg), value: '' };
-    this.#compares = ['primary', 'table', this.#newLife.key].map((name) => isAsIn(look, name));
+    this.#compares = ['primary', 'table', this.#newLife.key].map((name) => isAsIn(snapshot, name));
   }
 
   /** In another life, the regions that were marked or torn are missing. */
   *ofCache(): Progress<LossOutcome> {
     const { key: lifeKey, value: life } = this.#newLife;
-    const isBegun = find(this.#look, this.#debt.key) !== undefined;
-    if (find(this.#look, lifeKey)?.value === life && !isBegun) return 'recorded';
-    const open = openRegions(this.#look, this.#table);
+    const isBegun = find(this.#snapshot, this.#debt.key) !== undefined;
+    if (find(this.#snapshot, lifeKey)?.value === life && !isBegun) return 'recorded';
+    const open = openRegions(this.#snapshot, this.#table);
     if (!this.#isPrimary() || open.size === 0) {
       return yield* this.#record(open.keys(), (chunk, number, mask) => {
         for (const region of open.get(number) ?? []) chunk.addMissing(region, mask);
@@ -307,7 +309,7 @@ class LegLoss {
   }
 
   #isPrimary(): boolean {
-    const primary: StoredPrimary = JSON.parse(find(this.#look, 'primary')?.value ?? '{}');
+    const primary: StoredPrimary = JSON.parse(find(this.#snapshot, 'primary')?.value ?? '{}');
     return primary.leg === this.#leg;
   }
 
@@ -332,12 +334,12 @@ class LegLoss {
     for (const number of numbers) {
       const name = `chunk/${number}`;
       // Nodes change the chunks meanwhile, and with many of them the caller would never finish.
-      for (let look = this.#look; ; ) {
-        const chunk = Chunk.parse(number, find(look, name)?.value ?? null, this.#table);
+      for (let snapshot = this.#snapshot; ; ) {
+        const chunk = Chunk.parse(number, find(snapshot, name)?.value ?? null, this.#table);
         addMissing(chunk, number, 2 ** legs.indexOf(this.#leg));
-        const same = ['table', this.#newLife.key].map((one) => isAsIn(this.#look, one));
+        const same = ['table', this.#newLife.key].map((one) => isAsIn(this.#snapshot, one));
         const answer = yield* ask({
-          compares: [...same, isAsIn(look, name)],
+          compares: [...same, isAsIn(snapshot, name)],
           puts: [
             { key: name, value: chunk.format(legs) },
             { key: `lacks/${this.#leg}/${number}`, value: '' },
@@ -345,8 +347,8 @@ class LegLoss {
           reads: [key(name)],
         });
         if (answer.isCommitted) break;
-        if (find(answer, name)?.modRevision === find(look, name)?.modRevision) return 'again';
-        look = answer;
+        if (find(answer, name)?.modRevision === find(snapshot, name)?.modRevision) return 'again';
+        snapshot = answer;
       }
     }
     return yield* this.#end([]);
@@ -363,9 +365,9 @@ class LegLoss {
 }
 
 /** For each chunk: the regions that any node has marked, and torn ones. */
-function openRegions(look: Answer, table: StoredTable): Map<number, Set<RegionIndex>> {
+function openRegions(snapshot: Answer, table: StoredTable): Map<number, Set<RegionIndex>> {
   const open = new Map<number, Set<RegionIndex>>();
-  for (const entry of look.entries) {
+  for (const entry of snapshot.entries) {
     const [kind] = entry.key.split('/');
     if (kind !== 'mark' && kind !== 'chunk') continue;
     const number = Number(partOf(entry));

@@ -42,28 +42,29 @@ const ANCESTORS_MAX = 16;
 export const labelKey = (leg: string): { readonly key: string } => key(`label/${leg}`);
 
 /** The revision up to which the server of `leg` has cut off dead nodes; 0: it has written none. */
-export const seenBy = (look: Answer, leg: string): number =>
-  Number(find(look, `seen/${leg}`)?.value ?? 0);
+export const seenBy = (snapshot: Answer, leg: string): number =>
+  Number(find(snapshot, `seen/${leg}`)?.value ?? 0);
 
 /** The keys that `judgeSharedLeg` needs. */
 export const proofKeys = (leg: string): KeyRange[] => [labelKey(leg), key(`seen/${leg}`)];
 
 export function judgeSharedLeg(
-  look: Answer,
+  snapshot: Answer,
   table: StoredTable,
   leg: string,
   found: FoundLeg,
 ): Verdict {
   const uuid = uuidOf(table);
-  const record = recordIn(look, table, leg);
+  const record = recordIn(snapshot, table, leg);
   const known = { uuid: leg, missesSince: null, generation: null, identity: null, stamp: null };
   if (record !== null) {
     const { written: generation, identity } = record;
-    const stamp = isStampValid(look, leg, record, found) ? record.stamp : null;
+    const stamp = isStampValid(snapshot, leg, record, found) ? record.stamp : null;
     return judgeLeg({ ...record, uuid }, { ...known, generation, identity, stamp }, found);
   }
   // mirrorctl 0.1 has served legs without a record, whatever label they had from earlier mirrors.
-  const isTakenOver = !find(look, labelKey(leg).key) && find(look, `seen/${leg}`) !== undefined;
+  const isTakenOver =
+    !find(snapshot, labelKey(leg).key) && find(snapshot, `seen/${leg}`) !== undefined;
   const mirror = { ...(ownLabel(table, found) ?? NO_LINEAGE), uuid };
   return judgeLeg(mirror, known, isTakenOver ? { ...found, label: ownLabel(table, found) } : found);
 }
@@ -77,24 +78,29 @@ interface SeenRevision {
 /**
  * A revision that the label or the server at the address of `leg` has seen, and etcd lacks, so it was
  * set back; null: none. That shows even if the server takes the leg for other data, and no longer
- * polls the log. `look` has read the `proofKeys` of the label's leg after the server was asked.
+ * polls the log. `snapshot` has read the `proofKeys` of the label's leg after the server was asked.
  */
 export function findLostRevision(
-  look: Answer,
+  snapshot: Answer,
   table: StoredTable,
   leg: string,
   label: LegLabel,
   seen: SeenRevision | null,
 ): number | null {
-  const record = label.mirror === uuidOf(table) ? recordIn(look, table, label.leg) : null;
+  const record = label.mirror === uuidOf(table) ? recordIn(snapshot, table, label.leg) : null;
   if (record === null) return null;
   if (label.generation > record.generation) return label.generation;
   if (label.leg !== leg || seen?.mirror !== mirrorOf(table)) return null;
-  return seen.revision > seenBy(look, leg) ? seen.revision : null;
+  return seen.revision > seenBy(snapshot, leg) ? seen.revision : null;
 }
 
-function isStampValid(look: Answer, leg: string, record: StoredLabel, found: FoundLeg): boolean {
-  const revisionOf = (name: string): number => find(look, name)?.modRevision ?? 0;
+function isStampValid(
+  snapshot: Answer,
+  leg: string,
+  record: StoredLabel,
+  found: FoundLeg,
+): boolean {
+  const revisionOf = (name: string): number => find(snapshot, name)?.modRevision ?? 0;
   // A server of mirrorctl 0.1 has had the leg since.
   if (revisionOf(`seen/${leg}`) > revisionOf(labelKey(leg).key)) return false;
   // Files are extended while they are served; the server notices other changes itself.
@@ -110,8 +116,8 @@ function ownLabel(table: StoredTable, { label }: FoundLeg): LegLabel | null {
   return label?.mirror === uuidOf(table) ? label : null;
 }
 
-function recordIn(look: Answer, table: StoredTable, leg: string): StoredLabel | null {
-  const record: StoredLabel | null = JSON.parse(find(look, labelKey(leg).key)?.value ?? 'null');
+function recordIn(snapshot: Answer, table: StoredTable, leg: string): StoredLabel | null {
+  const record: StoredLabel | null = JSON.parse(find(snapshot, labelKey(leg).key)?.value ?? 'null');
   return record?.mirror === mirrorOf(table) ? record : null;
 }
 
@@ -148,9 +154,15 @@ export class LegGenerations {
   #isUsed = false;
 
   /** `activation`: see `nameActivation`. The caller commits `put` before it takes a label. */
-  constructor(look: Answer, table: StoredTable, leg: string, found: FoundLeg, activation: string) {
+  constructor(
+    snapshot: Answer,
+    table: StoredTable,
+    leg: string,
+    found: FoundLeg,
+    activation: string,
+  ) {
     const label = ownLabel(table, found);
-    const parent = recordIn(look, table, leg) ?? label ?? NO_LINEAGE;
+    const parent = recordIn(snapshot, table, leg) ?? label ?? NO_LINEAGE;
     this.#leg = leg;
     this.#table = table;
     this.#written = label?.leg === leg ? label.generation : null;
@@ -158,7 +170,7 @@ export class LegGenerations {
       mirror: mirrorOf(table),
       activation,
       // Revisions make the generations of different legs comparable, if etcd is lost.
-      generation: Math.max(look.revision, parent.generation + 1),
+      generation: Math.max(snapshot.revision, parent.generation + 1),
       ancestors: ancestorsAfter([parent], [this.#written]).slice(0, ANCESTORS_MAX),
       written: this.#written,
       identity: found.identity,
@@ -199,8 +211,8 @@ export class LegGenerations {
    * False if the record is no longer this one's: the leg was removed or taken in anew, another server
    * has it, or this host was set back with its memory.
    */
-  learn(look: Answer, table: StoredTable): boolean {
-    const record = recordIn(look, table, this.#leg);
+  learn(snapshot: Answer, table: StoredTable): boolean {
+    const record = recordIn(snapshot, table, this.#leg);
     if (record?.activation !== this.#record.activation) return false;
     if ((record.written ?? 0) > (this.#written ?? 0)) return false;
     this.#table = table;
@@ -258,9 +270,9 @@ export function locateLegs(table: StoredTable, served: readonly (ServedFacts | n
   });
 }
 
-/** What the server will decide when a node asks it for `leg`. `look` was read before it was asked. */
+/** What the server will decide when a node asks it for `leg`. `snapshot` was read before it was asked. */
 export function judgeServedLeg(
-  look: Answer,
+  snapshot: Answer,
   table: StoredTable,
   leg: number,
   facts: ServedFacts,
@@ -269,7 +281,9 @@ export function judgeServedLeg(
   const { found } = facts;
   const other = legOf(table, facts);
   if (other === leg) {
-    return facts.isInUse ? { kind: 'current', reason: '' } : judgeSharedLeg(look, table, id, found);
+    return facts.isInUse
+      ? { kind: 'current', reason: '' }
+      : judgeSharedLeg(snapshot, table, id, found);
   }
   if (other >= 0) return describeOtherLeg(other);
   const uuid = uuidOf(table);

@@ -41,17 +41,17 @@ export interface NodeSummary {
 }
 
 export class LogSummary {
-  readonly look: Answer;
+  readonly snapshot: Answer;
   readonly table: StoredTable;
   readonly primary: string;
   /** True while table and primary are as here. */
   readonly isUnchanged: readonly Compare[];
 
-  /** `look` has read `SUMMARY_KEYS` of a mirror that exists. */
-  constructor(look: Answer) {
-    const [table, primary] = [find(look, 'table'), find(look, 'primary')];
+  /** `snapshot` has read `SUMMARY_KEYS` of a mirror that exists. */
+  constructor(snapshot: Answer) {
+    const [table, primary] = [find(snapshot, 'table'), find(snapshot, 'primary')];
     invariant(table !== undefined && primary !== undefined, 'a mirror has a table and a primary');
-    this.look = look;
+    this.snapshot = snapshot;
     this.table = JSON.parse(table.value);
     this.primary = (JSON.parse(primary.value) as StoredPrimary).leg;
     this.isUnchanged = [table, primary].map(isUnchanged);
@@ -59,26 +59,26 @@ export class LogSummary {
 
   /** True if the leg has all acknowledged writes. */
   isComplete(leg: string): boolean {
-    return isComplete(leg).every((missing) => findAll(this.look, missing.key).length === 0);
+    return isComplete(leg).every((missing) => findAll(this.snapshot, missing.key).length === 0);
   }
 
   /** One record for each leg, in a mirror of this size. */
   damage(sizeBytes: number): LegDamage[] {
-    return this.table.legs.map((leg) => damageWithin(recordIn(this.look, leg), sizeBytes));
+    return this.table.legs.map((leg) => damageWithin(recordIn(this.snapshot, leg), sizeBytes));
   }
 
   /** Those that are alive come first, in the order of their activation. */
   nodes(): NodeSummary[] {
-    const alive = findAll(this.look, 'sess/')
+    const alive = findAll(this.snapshot, 'sess/')
       .sort((one, other) => one.createRevision - other.createRevision)
       .map(ownerOfSession);
-    const owners = new Set([...alive, ...findAll(this.look, 'seq/').map(partOf)]);
-    const claims = findAll(this.look, 'chunk/').flatMap(({ value }) => Chunk.claimsIn(value));
+    const owners = new Set([...alive, ...findAll(this.snapshot, 'seq/').map(partOf)]);
+    const claims = findAll(this.snapshot, 'chunk/').flatMap(({ value }) => Chunk.claimsIn(value));
     return [...owners].map((owner) => ({
       node: nodeOf(owner),
       isAlive: alive.includes(owner),
-      hasDebts: findAll(this.look, 'debt/').some((debt) => debt.key.endsWith(`/${owner}`)),
-      marks: findAll(this.look, 'mark/')
+      hasDebts: findAll(this.snapshot, 'debt/').some((debt) => debt.key.endsWith(`/${owner}`)),
+      marks: findAll(this.snapshot, 'mark/')
         .filter((mark) => mark.key.endsWith(`/${owner}`))
         .flatMap(({ value }) => parseRegions(value)),
       claims: claims.filter(([, claimer]) => claimer === owner).map(([region]) => region),
@@ -87,7 +87,7 @@ export class LogSummary {
 
   /** The nodes that wait with `--standby`. One that waits for a leg is also among `nodes`. */
   standbys(): string[] {
-    const waiting = findAll(this.look, STANDBY_KEYS.key).filter(({ value }) => value !== '');
+    const waiting = findAll(this.snapshot, STANDBY_KEYS.key).filter(({ value }) => value !== '');
     return [...new Set(waiting.map((entry) => entry.key.split('/')[2] ?? ''))];
   }
 
@@ -96,7 +96,7 @@ export class LogSummary {
     const { legs, regionCount } = this.table;
     const others = 2 ** legs.length - 1 - 2 ** legs.indexOf(this.primary);
     const masks = new Uint16Array(regionCount);
-    const values = new Map(this.look.entries.map((entry) => [entry.key, entry.value]));
+    const values = new Map(this.snapshot.entries.map((entry) => [entry.key, entry.value]));
     for (let first = 0; first < regionCount; first += CHUNK_REGIONS) {
       const number = first / CHUNK_REGIONS;
       const chunk = Chunk.parse(number, values.get(`chunk/${number}`) ?? null, this.table);

@@ -153,12 +153,14 @@ export class NodeSession {
 
   *#tryToJoin(): Progress<void> {
     const { node, id, replaces } = this.#options;
-    const look = yield* ask({ reads: [key('table'), key('primary'), all('sess/'), key('alone')] });
-    if (find(look, 'table') === undefined) return yield* this.stop('noMirror');
-    this.#learnTable(look);
-    const own = find(look, `sess/${node}`);
+    const snapshot = yield* ask({
+      reads: [key('table'), key('primary'), all('sess/'), key('alone')],
+    });
+    if (find(snapshot, 'table') === undefined) return yield* this.stop('noMirror');
+    this.#learnTable(snapshot);
+    const own = find(snapshot, `sess/${node}`);
     if (own?.value === id) this.#token = own.modRevision;
-    else if (replaces === undefined) yield* this.#tryToOpen(look, own);
+    else if (replaces === undefined) yield* this.#tryToOpen(snapshot, own);
     else if (own?.value !== replaces) yield* this.stop('sessionLost');
     else {
       const session = { key: own.key, value: id, isLeased: true };
@@ -167,12 +169,12 @@ export class NodeSession {
   }
 
   /** `own`: the session of an earlier process of this node. */
-  *#tryToOpen(look: Answer, own: Entry | undefined): Progress<void> {
+  *#tryToOpen(snapshot: Answer, own: Entry | undefined): Progress<void> {
     const { mode } = this;
-    const sessions = findAll(look, 'sess/');
+    const sessions = findAll(snapshot, 'sess/');
     const [other] = sessions;
     const ended = sessions.filter((session) => mode === 'takeOver' || session === own);
-    const isShared = mode === 'shared' && find(look, 'alone') === undefined;
+    const isShared = mode === 'shared' && find(snapshot, 'alone') === undefined;
     if (ended.length > 0) yield* ask(endSessions(ended));
     else if (isShared || other === undefined) yield* ask(this.#openSession());
     else if (mode === 'standby') yield* this.waitFor(partOf(other));
@@ -229,8 +231,8 @@ export class NodeSession {
     return [`seq/${this.owner}`, `sess/${this.#options.node}`, 'table', 'primary'].map(key);
   }
 
-  #learnTable(look: Answer): void {
-    const [table, primary] = [find(look, 'table'), find(look, 'primary')];
+  #learnTable(snapshot: Answer): void {
+    const [table, primary] = [find(snapshot, 'table'), find(snapshot, 'primary')];
     invariant(table !== undefined && primary !== undefined, 'a mirror has a table and a primary');
     const { leg, hasLostData = false }: StoredPrimary = JSON.parse(primary.value);
     const stored: StoredTable = JSON.parse(table.value);
@@ -263,11 +265,11 @@ export class NodeSession {
     });
     if (!answer.isCommitted) {
       // An earlier attempt may have been committed, although its answer was lost.
-      const look = yield* ask({ reads: [...this.#identity, ...reads] });
-      answer = { ...look, isCommitted: find(look, seq.key)?.value === number };
+      const snapshot = yield* ask({ reads: [...this.#identity, ...reads] });
+      answer = { ...snapshot, isCommitted: find(snapshot, seq.key)?.value === number };
       const reason = this.#reasonToEnd(answer);
       if (reason !== null) yield* this.stop(reason);
-      if (!this.view.isLoaded) this.#learnTable(look);
+      if (!this.view.isLoaded) this.#learnTable(snapshot);
     }
     this.view.learn(answer, reads);
     if (answer.isCommitted) this.#committed = this.#latest;

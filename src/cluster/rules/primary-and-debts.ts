@@ -95,11 +95,12 @@ export class StateRecord {
     const leg = partOf(former);
     const reads = [...termsKeys(leg), key(former.key), all('sess/'), all('seq/')];
     for (const beganAt = session.now; ; ) {
-      const look = yield* ask({ reads });
-      if (find(look, former.key) === undefined) return;
-      if (seenBy(look, leg) >= former.modRevision) break;
-      const readers = [...leasesIn(look).keys(), ...findAll(look, 'seq/').map(partOf)];
-      if (readers.every((owner) => session.now - beganAt >= silenceMsOf(look, leg, owner))) break;
+      const snapshot = yield* ask({ reads });
+      if (find(snapshot, former.key) === undefined) return;
+      if (seenBy(snapshot, leg) >= former.modRevision) break;
+      const readers = [...leasesIn(snapshot).keys(), ...findAll(snapshot, 'seq/').map(partOf)];
+      if (readers.every((owner) => session.now - beganAt >= silenceMsOf(snapshot, leg, owner)))
+        break;
       yield* session.pause();
     }
     yield* ask({ compares: [isUnchanged(former)], deletes: [key(former.key)] });

@@ -42,21 +42,25 @@ export const trackerKey = (node: string): KeyRange => key(`tracks/${node}`);
 const parse = (value: string | null): LegDamage =>
   value === null ? NO_DAMAGE : readJson(value, legDamage);
 
-/** As it is stored. `look` has read `RECORDS`. */
-export const recordIn = (look: Answer, leg: string): LegDamage =>
-  parse(find(look, damageKey(leg).key)?.value ?? null);
+/** As it is stored. `snapshot` has read `RECORDS`. */
+export const recordIn = (snapshot: Answer, leg: string): LegDamage =>
+  parse(find(snapshot, damageKey(leg).key)?.value ?? null);
 
-/** As far as it can be trusted. `look` has read `DAMAGE_KEYS`. */
-export function damageIn(look: Answer, leg: string): LegDamage {
-  const storedAt = find(look, damageKey(leg).key)?.modRevision ?? look.revision;
-  const older = findOlderVersions(look, ({ modRevision }) => modRevision > storedAt, TRACKERS);
-  return older.length > 0 ? asSuspicion(recordIn(look, leg)) : recordIn(look, leg);
+/** As far as it can be trusted. `snapshot` has read `DAMAGE_KEYS`. */
+export function damageIn(snapshot: Answer, leg: string): LegDamage {
+  const storedAt = find(snapshot, damageKey(leg).key)?.modRevision ?? snapshot.revision;
+  const older = findOlderVersions(snapshot, ({ modRevision }) => modRevision > storedAt, TRACKERS);
+  return older.length > 0 ? asSuspicion(recordIn(snapshot, leg)) : recordIn(snapshot, leg);
 }
 
-/** Fails if the record has changed since `look`. The longest one takes a fifth of a transaction. */
-export function storeDamage(look: Answer, leg: string, damage: LegDamage): Partial<Transaction> {
+/** Fails if the record has changed since `snapshot`. The longest one takes a fifth of a transaction. */
+export function storeDamage(
+  snapshot: Answer,
+  leg: string,
+  damage: LegDamage,
+): Partial<Transaction> {
   const place = damageKey(leg);
-  const compares = [isAsIn(look, place.key)];
+  const compares = [isAsIn(snapshot, place.key)];
   return storedDamage(damage) === undefined
     ? { compares, deletes: [place] }
     : { compares, puts: [{ ...place, value: JSON.stringify(damage) }] };
@@ -128,14 +132,14 @@ export class SharedDamage {
     // Each leg once, because a check may change the records faster than they are stored.
     const done = new Set<number>();
     do {
-      const look = yield* ask({ reads: DAMAGE_KEYS });
-      this.learn(look);
-      this.#doubtOutdated(look);
+      const snapshot = yield* ask({ reads: DAMAGE_KEYS });
+      this.learn(snapshot);
+      this.#doubtOutdated(snapshot);
       const leg = this.#firstOwed(done);
       const [id, damage] = [this.#legs[leg], this.#engine?.records[leg]];
       if (id === undefined || damage === undefined) return;
       this.#sent = { leg, damage };
-      const answer = yield* commit({ ...storeDamage(look, id, damage), reads: [RECORDS] });
+      const answer = yield* commit({ ...storeDamage(snapshot, id, damage), reads: [RECORDS] });
       if (answer.isCommitted && this.#sent !== null) this.stored[leg] = damage;
       if (answer.isCommitted) done.add(leg);
       this.#sent = null;
@@ -143,9 +147,9 @@ export class SharedDamage {
     } while (this.#firstOwed(done) >= 0);
   }
 
-  #doubtOutdated(look: Answer): void {
+  #doubtOutdated(snapshot: Answer): void {
     for (const [leg, id] of this.#legs.entries()) {
-      if (this.#asOf[leg] === look.revision) this.#apply(leg, damageIn(look, id));
+      if (this.#asOf[leg] === snapshot.revision) this.#apply(leg, damageIn(snapshot, id));
     }
   }
 

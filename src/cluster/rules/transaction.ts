@@ -42,6 +42,7 @@ export interface Entry {
   readonly modRevision: number;
 }
 
+/** The answer to a transaction. One that is kept for what it has read is called a snapshot. */
 export interface Answer {
   /** All comparisons were true. */
   readonly isCommitted: boolean;
@@ -110,9 +111,9 @@ export const isUnchanged = ({ key: name, modRevision }: Entry): Compare => ({
   equals: modRevision,
 });
 
-/** The key is as in `look`, which has read it. */
-export function isAsIn(look: Answer, name: string): Compare {
-  const entry = find(look, name);
+/** The key is as in `snapshot`, which has read it. */
+export function isAsIn(snapshot: Answer, name: string): Compare {
+  const entry = find(snapshot, name);
   return entry === undefined ? isMissing(key(name)) : isUnchanged(entry);
 }
 

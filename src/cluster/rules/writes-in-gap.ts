@@ -30,17 +30,17 @@ export function putPresent(owner: string, { generation = '' }: StoredTable): Put
   return { key: `present/${nodeOf(owner)}`, value: generation };
 }
 
-/** `look` has read `GAP_KEYS`. Naming a source counts as a write; it begins another generation. */
-export function judgeGap(look: Answer, node: string, { generation = '' }: StoredTable): Gap {
-  const present = find(look, `present/${node}`);
+/** `snapshot` has read `GAP_KEYS`. Naming a source counts as a write; it begins another generation. */
+export function judgeGap(snapshot: Answer, node: string, { generation = '' }: StoredTable): Gap {
+  const present = find(snapshot, `present/${node}`);
   if (present === undefined) return 'unknown';
   const isInGap = ({ modRevision }: Entry): boolean => modRevision > present.modRevision;
-  const claims = findAll(look, 'chunk/').flatMap(({ value }) => Chunk.claimsIn(value));
+  const claims = findAll(snapshot, 'chunk/').flatMap(({ value }) => Chunk.claimsIn(value));
   const writers = [
-    ...findAll(look, 'wrote/').filter(isInGap).map(partOf),
-    ...findAll(look, 'mark/').map(({ key }) => nodeOf(key.slice(key.lastIndexOf('/') + 1))),
+    ...findAll(snapshot, 'wrote/').filter(isInGap).map(partOf),
+    ...findAll(snapshot, 'mark/').map(({ key }) => nodeOf(key.slice(key.lastIndexOf('/') + 1))),
     ...claims.map(([, owner]) => nodeOf(owner)),
-    ...findOlderVersions(look, isInGap, PRESENT),
+    ...findOlderVersions(snapshot, isInGap, PRESENT),
   ];
   const isWritten = present.value !== generation || writers.some((writer) => writer !== node);
   return isWritten ? 'written' : 'unwritten';
@@ -48,21 +48,21 @@ export function judgeGap(look: Answer, node: string, { generation = '' }: Stored
 
 /**
  * The nodes that had a session in the gap, with a mirrorctl that writes no key in `signs`. They may have
- * written. `look` has read `signs` and `VERSION_KEYS`.
+ * written. `snapshot` has read `signs` and `VERSION_KEYS`.
  */
 export function findOlderVersions(
-  look: Answer,
+  snapshot: Answer,
   isInGap: (entry: Entry) => boolean,
   signs: KeyRange,
 ): string[] {
   const upgradedAt = (node: string): number =>
-    find(look, signs.key + node)?.createRevision ?? Number.POSITIVE_INFINITY;
-  const events = findAll(look, EVENTS)
+    find(snapshot, signs.key + node)?.createRevision ?? Number.POSITIVE_INFINITY;
+  const events = findAll(snapshot, EVENTS)
     .filter(isInGap)
     .map(({ key, modRevision }) => ({ node: key.split('/')[2] ?? '', modRevision }));
-  const sessions = findAll(look, 'sess/').map(partOf);
+  const sessions = findAll(snapshot, 'sess/').map(partOf);
   return [
     ...events.filter((event) => event.modRevision < upgradedAt(event.node)).map(({ node }) => node),
-    ...sessions.filter((node) => upgradedAt(node) > look.revision),
+    ...sessions.filter((node) => upgradedAt(node) > snapshot.revision),
   ];
 }

@@ -217,11 +217,11 @@ export class LegGuard {
     const limit = AbortSignal.timeout(END_MS_MAX);
     const record = labelKey(this.#options.leg);
     const reads = [key('table'), record];
-    const look = await this.#commit(this.#mirror, { ...NOTHING, reads }, limit);
-    const table = look && tableIn(look);
-    if (look === null || table === null || !generations.learn(look, table)) return;
-    const puts = generations.record(look.revision, stamp);
-    const compares = [isAsIn(look, record.key)];
+    const snapshot = await this.#commit(this.#mirror, { ...NOTHING, reads }, limit);
+    const table = snapshot && tableIn(snapshot);
+    if (snapshot === null || table === null || !generations.learn(snapshot, table)) return;
+    const puts = generations.record(snapshot.revision, stamp);
+    const compares = [isAsIn(snapshot, record.key)];
     await this.#commit(this.#mirror, { ...NOTHING, compares, puts }, limit);
   }
 

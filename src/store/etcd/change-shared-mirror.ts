@@ -109,7 +109,7 @@ async function prepareFrom(
           change.change === 'moveLeg'
             ? await findServed(before, place)
             : servedIn(legs.examined[leg] as ExaminedLegs[number]);
-        const verdict = served && judgeServedLeg(log.look, log.table, leg, served);
+        const verdict = served && judgeServedLeg(log.snapshot, log.table, leg, served);
         return verdict === null || !isProved(verdict);
       },
       // Each node attaches the legs when it has loaded the table.
@@ -247,7 +247,7 @@ async function nextTable(
 
 /** Clients on other machines know the current size. */
 function refuseShrinking(log: LogSummary, { name }: MirrorDefinition): void {
-  if (log.nodes().length === 0 && findAll(log.look, 'lacks/').length === 0) return;
+  if (log.nodes().length === 0 && findAll(log.snapshot, 'lacks/').length === 0) return;
   const message = `${name} can shrink only when it is in sync and deactivated on all machines`;
   const hint = `while it is active with all legs: mirrorctl wait ${name} --until in-sync; then on each machine: mirrorctl deactivate ${name}`;
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
@@ -257,15 +257,15 @@ async function commit(stored: StoredMirror, before: LogSummary, next: TableChang
   const table = find(await stored.commit(changeTable(before, next)), 'table');
   const revision = table?.modRevision ?? 0;
   // The comparisons are false, too, if an earlier attempt was successful.
-  if (table?.value !== JSON.stringify(next.table) || revision <= before.look.revision) {
+  if (table?.value !== JSON.stringify(next.table) || revision <= before.snapshot.revision) {
     const message = 'the mirror or the state of its legs has changed meanwhile';
     throw new MirrorError('MIRROR_BUSY', message, {}, 'try again');
   }
   const isInEffect = async (): Promise<boolean> => {
-    const { look } = (await stored.read()).log;
-    const sessions = findAll(look, 'sess/');
+    const { snapshot } = (await stored.read()).log;
+    const sessions = findAll(snapshot, 'sess/');
     const haveJoined = sessions.every(({ modRevision }) => modRevision > revision);
-    return sessions.length === 0 || (haveJoined && deadOwners(look).length === 0);
+    return sessions.length === 0 || (haveJoined && deadOwners(snapshot).length === 0);
   };
   await pollUntil(isInEffect, { everyMs: POLL_MS, limitMs: 2 * (await stored.leaseMsMax()) });
 }

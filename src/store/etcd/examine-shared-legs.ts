@@ -36,7 +36,7 @@ export async function examineSharedLegs(
   const places = locateLegs(log.table, atAddresses.map(servedIn));
   const examined = places.map((place) => atAddresses[place] as ExaminedLegs[number]);
   const verdicts = examined.map(servedIn).map((served, leg) => {
-    return served && judgeServedLeg(log.look, log.table, leg, served);
+    return served && judgeServedLeg(log.snapshot, log.table, leg, served);
   });
   const missing = findOfflineLegs(definition);
   for (const [leg, facts] of examined.entries()) {
@@ -48,7 +48,7 @@ export async function examineSharedLegs(
 
 /** See `MirrorStore.recognizeLeg`. */
 export async function recognizeSharedLeg(
-  { look, table }: LogSummary,
+  { snapshot, table }: LogSummary,
   definition: MirrorDefinition,
   place: LegPlace,
 ): Promise<RecognizedLeg | null> {
@@ -60,8 +60,8 @@ export async function recognizeSharedLeg(
   const { path, offsetBytes, offline } = definition.legs[index] as LegDefinition;
   const leg = { path, offsetBytes };
   const original = offline === undefined ? await findServed(definition, leg) : null;
-  const isInPlace = original !== null && isProved(judgeServedLeg(look, table, index, original));
-  return { leg, verdict: judgeServedLeg(look, table, index, served), isInPlace };
+  const isInPlace = original !== null && isProved(judgeServedLeg(snapshot, table, index, original));
+  return { leg, verdict: judgeServedLeg(snapshot, table, index, served), isInPlace };
 }
 
 export async function findServed(

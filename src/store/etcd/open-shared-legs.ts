@@ -60,8 +60,8 @@ async function refuseLostRevision(
   { found: { label }, seen }: ServedFacts,
 ): Promise<void> {
   if (label === null) return;
-  const look = await stored.commit({ reads: proofKeys(label.leg) });
-  const revision = findLostRevision(look, table, table.legs[leg] ?? '', label, seen);
+  const snapshot = await stored.commit({ reads: proofKeys(label.leg) });
+  const revision = findLostRevision(snapshot, table, table.legs[leg] ?? '', label, seen);
   if (revision === null) return;
   const path = stored.definitionIn(table).legs[leg]?.path ?? '';
   const message = `leg ${path}: ${describeSetBack(revision, '')}`;

@@ -133,7 +133,7 @@ function findOtherNodes({ paths }: ActivationRequest, log: LogSummary): NodeSumm
 function refuseOtherNodes(request: ActivationRequest, log: LogSummary): void {
   const { name, mode, source } = request;
   const [other] = findOtherNodes(request, log);
-  const isExclusive = find(log.look, 'alone') !== undefined;
+  const isExclusive = find(log.snapshot, 'alone') !== undefined;
   const isRefused = source !== null || mode === 'exclusive' || (mode === 'shared' && isExclusive);
   if (other !== undefined && isRefused) throw activeError(name, other.node);
 }

@@ -34,9 +34,9 @@ export async function storeEarlierVotes(paths: StatePaths, stored: StoredMirror)
   for (const [leg, votes] of readEarlierVotes(paths, log, definition).entries()) {
     const id = log.table.legs[leg] ?? '';
     for (let isStored = votes.length === 0; !isStored; ) {
-      const look = await stored.commit({ reads: DAMAGE_KEYS });
-      const damage = withSuspect(damageIn(look, id), votes);
-      isStored = (await stored.commit(storeDamage(look, id, damage))).isCommitted;
+      const snapshot = await stored.commit({ reads: DAMAGE_KEYS });
+      const damage = withSuspect(damageIn(snapshot, id), votes);
+      isStored = (await stored.commit(storeDamage(snapshot, id, damage))).isCommitted;
     }
   }
 }
@@ -44,9 +44,9 @@ export async function storeEarlierVotes(paths: StatePaths, stored: StoredMirror)
 /** For each leg. They only make it suspect, because any machine may have written there since. */
 function readEarlierVotes(
   paths: StatePaths,
-  { look }: LogSummary,
+  { snapshot }: LogSummary,
   definition: MirrorDefinition,
 ): ByteRanges[] {
-  const isUpgraded = find(look, trackerKey(nodeName(paths)).key) !== undefined;
+  const isUpgraded = find(snapshot, trackerKey(nodeName(paths)).key) !== undefined;
   return isUpgraded ? [] : readEarlierDamage(paths, definition).map(doubtedBytes);
 }

@@ -91,9 +91,9 @@ export class StoredMirror {
   async read(
     signal?: AbortSignal,
   ): Promise<{ readonly log: LogSummary; readonly definition: MirrorDefinition }> {
-    const look = await this.commit({ reads: SUMMARY_KEYS }, this.#known.name, signal);
-    if (find(look, 'table') === undefined) throw this.unknownError();
-    const log = new LogSummary(look);
+    const snapshot = await this.commit({ reads: SUMMARY_KEYS }, this.#known.name, signal);
+    if (find(snapshot, 'table') === undefined) throw this.unknownError();
+    const log = new LogSummary(snapshot);
     return { log, definition: this.definitionIn(log.table) };
   }
 

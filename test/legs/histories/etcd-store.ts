@@ -157,9 +157,9 @@ class EtcdSession implements Session<Snapshot> {
     const report = server.report();
     const { label } = report.found;
     if (label === null || legOf(TABLE, report) >= 0) return server.isSetBack;
-    const { look } = this.#etcd.summary();
+    const { snapshot } = this.#etcd.summary();
     const leg = TABLE.legs[this.#legs[place] as number] as string;
-    return findLostRevision(look, TABLE, leg, label, report.seen) !== null;
+    return findLostRevision(snapshot, TABLE, leg, label, report.seen) !== null;
   }
 
   facts(): Snapshot {
