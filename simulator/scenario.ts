@@ -12,7 +12,7 @@ import { SeededRandom } from './seeded-random.ts';
 import type { OfflineFault } from './simulation-event.ts';
 
 export type LinkTraits = Pick<LegServer, 'hasFua'> & {
-  /** `mirrorctl leg serve`, which has a life. */
+  /** `mirrorctl leg serve`, which reports its incarnation. */
   readonly isTrusted: boolean;
 };
 

@@ -27,7 +27,7 @@ export class SimulatedLink {
   readonly #operations = new Map<number, RemoteOperation>();
   readonly #ids = new Map<RemoteOperation, number>();
   #nextId = 0;
-  #life = 0;
+  #incarnation = 0;
   /** The commands at the server, by the id of their request. */
   #commands = new Map<number, Command>();
   /** Commands of earlier attachments that have not ended. After `connect` none, except with a planted bug. */
@@ -92,7 +92,7 @@ export class SimulatedLink {
   connect(luck: number, reboot: (() => void) | null): { readonly isCertain: boolean } | null {
     this.#earlier = this.endCommands(this.#earlier, luck);
     if (reboot !== null) {
-      this.#life += 1;
+      this.#incarnation += 1;
       reboot();
     }
     return this.#attach();
@@ -109,12 +109,12 @@ export class SimulatedLink {
 
   #attach(): { readonly isCertain: boolean } | null {
     const { hasFua, isTrusted } = this.#traits;
-    const life = isTrusted ? `life ${this.#life}` : null;
+    const incarnation = isTrusted ? `incarnation ${this.#incarnation}` : null;
     const effects = this.#session.step({
       kind: 'connected',
       place: { attachment: this.#session.attachment, connection: 0 },
       server: {
-        life,
+        incarnation,
         hasFua,
         hasMultiConn: false,
         hasWriteZeroes: true,

@@ -14,7 +14,7 @@
  *   lacks/LEG/from      all regions from this one on are missing on the leg (create-and-change.ts)
  *   former/LEG          the leg was the primary, and nodes may still read it
  *   loss                written when the primary has lost writes that no other leg had
- *   life/LEG            changes when unflushed writes of the leg may have been lost
+ *   life/LEG            its incarnation: changes when unflushed writes may have been lost
  *   label/LEG           the generation of its label, and its file or disk (leg-proof.ts)
  *   damage/LEG          its record of damage, unless that is empty (shared-damage.ts)
  *   tracks/NODE         the version of mirrorctl on the node keeps those records up to date

@@ -9,9 +9,9 @@
  * Invariants:
  * - a node is served only for half of its lease after the beginning of the last complete poll, so a
  *   leg that writes no `seen` for longer than that serves no dead node (lease-times.ts);
- * - when the leg may have lost unflushed writes (another life), all regions that were marked or torn
- *   are missing on it before it serves a node. If it was the primary, another leg becomes the primary
- *   first;
+ * - when the leg may have lost unflushed writes (another incarnation), all regions that were marked or
+ *   torn are missing on it before it serves a node. If it was the primary, another leg becomes the
+ *   primary first;
  * - no node is served before the leg is proved (leg-proof.ts). A copy or an older state lacks all
  *   regions; other data is not served until the administrator takes it in;
  * - an etcd that was set back, for example restored from a snapshot, has lost marks. The leg remembers
@@ -54,7 +54,7 @@ export interface LegFenceOptions {
   /** As in the table. */
   readonly leg: string;
   /** Changes when unflushed writes may have been lost. */
-  readonly life: string;
+  readonly incarnation: string;
   /** `LegFence.seen` from before the server was restarted. */
   readonly seen?: number;
   /** What the server has now. */
@@ -218,14 +218,14 @@ export class LegFence {
 
   /** Null if that is not possible yet. */
   *#start(): Progress<LegGenerations | null> {
-    const { leg, life, examine, nameActivation } = this.#options;
+    const { leg, incarnation, examine, nameActivation } = this.#options;
     const snapshot = yield* ask({ reads: [...lossKeys(leg), ...proofKeys(leg)] });
     this.#compareSeen(snapshot);
     const table = tableIn(snapshot);
     if (this.#isSetBack || !table?.legs.includes(leg)) return null;
     const found = examine();
     const verdict = judgeSharedLeg(snapshot, table, leg, found);
-    const loss = new LegLoss(snapshot, table, leg, life);
+    const loss = new LegLoss(snapshot, table, leg, incarnation);
     const outcome = yield* recordLoss(loss, verdict);
     this.#refusal = outcome === 'refused' ? verdict : null;
     if (outcome !== 'recorded') return null;
@@ -265,27 +265,29 @@ class LegLoss {
   readonly #snapshot: Answer;
   readonly #table: StoredTable;
   readonly #leg: string;
-  readonly #newLife: Put;
-  /** Until its life is recorded, the leg cannot become the primary. */
+  readonly #newIncarnation: Put;
+  /** Until its incarnation is recorded, the leg cannot become the primary. */
   readonly #debt: Put;
-  /** A transaction that etcd processes late must have no effect once the life is recorded. */
+  /** A transaction that etcd processes late must have no effect once the incarnation is recorded. */
   readonly #compares: readonly Compare[];
 
   /** `snapshot` has read `lossKeys`. */
-  constructor(snapshot: Answer, table: StoredTable, leg: string, life: string) {
+  constructor(snapshot: Answer, table: StoredTable, leg: string, incarnation: string) {
     this.#snapshot = snapshot;
     this.#table = table;
     this.#leg = leg;
-    this.#newLife = { key: `life/${leg}`, value: life };
+    this.#newIncarnation = { key: `life/${leg}`, value: incarnation };
     this.#debt = { key: debtKey(leg), value: '' };
-    this.#compares = ['primary', 'table', this.#newLife.key].map((name) => isAsIn(snapshot, name));
+    this.#compares = ['primary', 'table', this.#newIncarnation.key].map((name) =>
+      isAsIn(snapshot, name),
+    );
   }
 
-  /** In another life, the regions that were marked or torn are missing. */
+  /** In another incarnation, the regions that were marked or torn are missing. */
   *ofCache(): Progress<LossOutcome> {
-    const { key: lifeKey, value: life } = this.#newLife;
+    const { key: incarnationKey, value: incarnation } = this.#newIncarnation;
     const isBegun = find(this.#snapshot, this.#debt.key) !== undefined;
-    if (find(this.#snapshot, lifeKey)?.value === life && !isBegun) return 'recorded';
+    if (find(this.#snapshot, incarnationKey)?.value === incarnation && !isBegun) return 'recorded';
     const open = openRegions(this.#snapshot, this.#table);
     if (!this.#isPrimary() || open.size === 0) {
       return yield* this.#record(open.keys(), (chunk, number, mask) => {
@@ -337,7 +339,7 @@ class LegLoss {
       for (let snapshot = this.#snapshot; ; ) {
         const chunk = Chunk.parse(number, find(snapshot, name)?.value ?? null, this.#table);
         addMissing(chunk, number, 2 ** legs.indexOf(this.#leg));
-        const same = ['table', this.#newLife.key].map((one) => isAsIn(this.#snapshot, one));
+        const same = ['table', this.#newIncarnation.key].map((one) => isAsIn(this.#snapshot, one));
         const answer = yield* ask({
           compares: [...same, isAsIn(snapshot, name)],
           puts: [
@@ -357,7 +359,7 @@ class LegLoss {
   *#end(puts: readonly Put[]): Progress<LossOutcome> {
     const { isCommitted } = yield* ask({
       compares: this.#compares,
-      puts: [this.#newLife, ...puts],
+      puts: [this.#newIncarnation, ...puts],
       deletes: [key(this.#debt.key)],
     });
     return isCommitted ? 'recorded' : 'again';

@@ -34,8 +34,8 @@ export class LogView {
   table: StoredTable = { definition: '', legs: [], regionCount: 0 };
   /** The contents of an engine were taken from it, so later changes concern that engine. */
   isLoaded = false;
-  /** The revision of each leg's `life`. */
-  readonly lives = new Map<string, number>();
+  /** For each leg: the revision at which its incarnation (`life/LEG`) was written. */
+  readonly incarnations = new Map<string, number>();
   readonly #chunks = new Map<number, KnownChunk>();
   /** Regions that have changed since `takeChanged`. */
   #changed = new Set<RegionIndex>();
@@ -72,7 +72,7 @@ export class LogView {
   learn({ entries, revision }: Answer, reads: readonly KeyRange[]): void {
     const found = new Map<number, Entry>();
     for (const entry of entries) {
-      if (entry.key.startsWith('life/')) this.lives.set(partOf(entry), entry.modRevision);
+      if (entry.key.startsWith('life/')) this.incarnations.set(partOf(entry), entry.modRevision);
       if (entry.key.startsWith('chunk/')) found.set(Number(partOf(entry)), entry);
     }
     for (const number of this.#numbersIn(reads, found)) {

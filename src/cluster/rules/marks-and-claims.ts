@@ -64,8 +64,8 @@ export class LogWriter {
   readonly #session: NodeSession;
   /** The marked regions of each chunk. */
   readonly #marks = new Map<number, Set<RegionIndex>>();
-  /** `LogView.lives` when a region was claimed. */
-  readonly #livesAtClaim = new Map<RegionIndex, ReadonlyMap<string, number>>();
+  /** `LogView.incarnations` when a region was claimed. */
+  readonly #incarnationsAtClaim = new Map<RegionIndex, ReadonlyMap<string, number>>();
   readonly #learnDamage: (answer: Answer) => void;
 
   /** `learnDamage` gets the answers that have read the records of damage. */
@@ -133,7 +133,10 @@ export class LogWriter {
     const answer = yield* this.#session.commitSurely(() => {
       const writes = [...changing.map((part) => this.#writeChunk(part)), ...marks];
       return {
-        compares: [...writes.flatMap(({ compares }) => compares), ...this.#compareLives(parts)],
+        compares: [
+          ...writes.flatMap(({ compares }) => compares),
+          ...this.#compareIncarnations(parts),
+        ],
         puts: [...writes.flatMap(({ puts }) => puts), ...wrote],
         deletes: writes.flatMap(({ deletes }) => deletes),
         reads,
@@ -141,8 +144,8 @@ export class LogWriter {
     });
     if (isShared) this.#learnDamage(answer);
     for (const { releases, completes } of parts) {
-      for (const region of releases) this.#livesAtClaim.delete(region);
-      for (const { region } of completes) this.#livesAtClaim.delete(region);
+      for (const region of releases) this.#incarnationsAtClaim.delete(region);
+      for (const { region } of completes) this.#incarnationsAtClaim.delete(region);
     }
     return this.#grantedOf(
       claiming.flatMap(({ claims }) => claims),
@@ -162,7 +165,7 @@ export class LogWriter {
       (region) =>
         view.chunk(chunkOf(region)).claims.get(region) === owner && !markedByOthers.has(region),
     );
-    for (const region of granted) this.#livesAtClaim.set(region, new Map(view.lives));
+    for (const region of granted) this.#incarnationsAtClaim.set(region, new Map(view.incarnations));
     return granted;
   }
 
@@ -205,16 +208,16 @@ export class LogWriter {
 
   #isCopyValid(region: RegionIndex): boolean {
     const { legs, view } = this.#session;
-    const before = this.#livesAtClaim.get(region);
-    return legs.every((leg) => before?.get(leg) === view.lives.get(leg));
+    const before = this.#incarnationsAtClaim.get(region);
+    return legs.every((leg) => before?.get(leg) === view.incarnations.get(leg));
   }
 
-  #compareLives(parts: readonly Part[]): Compare[] {
+  #compareIncarnations(parts: readonly Part[]): Compare[] {
     const { legs, view } = this.#session;
     return parts.every(({ completes }) => completes.length === 0)
       ? []
       : legs.map((leg) => ({
-          ...{ key: `life/${leg}`, target: 'modRevision', equals: view.lives.get(leg) ?? 0 },
+          ...{ key: `life/${leg}`, target: 'modRevision', equals: view.incarnations.get(leg) ?? 0 },
         }));
   }
 }

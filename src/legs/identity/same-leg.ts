@@ -2,7 +2,7 @@
  * Finds out whether different addresses lead to one leg:
  *
  *   two URIs            their hosts have an address in common, or their sockets are one file
- *   two of `leg serve`  the servers report the same life, which is random
+ *   two of `leg serve`  the servers report the same incarnation, which is random
  *   a URI and a path    `leg serve` runs on this machine, and reports the identity of the file or disk
  *
  * Identities on different hosts are not compared, because cloned machines have equal ones.

@@ -65,7 +65,10 @@ const legReport = object({
   sizeBytes: count,
   /** The logical block size of its disk. The server accepts any range. */
   sectorBytes: withDefault(count, SECTOR_BYTES),
-  /** See `life` and `id` in state-dir/served-leg-file.ts. */
+  /**
+   * The incarnation of the leg, and the identifier of its data: `life` and `id` in
+   * state-dir/served-leg-file.ts.
+   */
   life: text,
   data: text,
   /** The process that uses the leg; null: none. */

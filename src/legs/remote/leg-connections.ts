@@ -325,8 +325,8 @@ export class LegConnections {
       this.#problem = null;
       this.#zeroesByWriting = (opened.flags & QUICK_ZEROES) !== QUICK_ZEROES;
     }
-    const life = content?.life ?? null;
-    this.#feed({ kind: 'connected', place, server: serverOf(opened, life, isForeign) });
+    const incarnation = content?.life ?? null;
+    this.#feed({ kind: 'connected', place, server: serverOf(opened, incarnation, isForeign) });
   }
 
   #disconnect(): void {
@@ -341,6 +341,7 @@ export class LegConnections {
 
 /** What `leg serve` says of a leg. */
 interface LegContent extends Pick<LegReport, 'hasDigests' | 'space'> {
+  /** Its incarnation; null: the server is not `leg serve`. */
   readonly life: string | null;
   readonly data: string;
 }
@@ -360,11 +361,11 @@ const ERROR_NAMES = new Map<number, string>(
 
 function serverOf(
   { flags, limits }: OpenExport,
-  life: string | null,
+  incarnation: string | null,
   isForeign: boolean,
 ): LegServer {
   return {
-    life,
+    incarnation,
     // Other servers may limit their connections, and count those that an interruption has left.
     hasMultiConn: !isForeign && (flags & TRANSMISSION_FLAG.CAN_MULTI_CONN) !== 0,
     hasFua: (flags & TRANSMISSION_FLAG.SEND_FUA) !== 0,

@@ -109,7 +109,7 @@ export class LegServer {
       backend: this.#dataPath.openBackend([leg], null),
       hasFastZeroes: device.kind === 'file' && !device.traits.mayStall,
       zeroesByWriting: device.zeroesByWriting,
-      handleLostCache: () => this.#beginLife(),
+      handleLostCache: () => this.#beginIncarnation(),
     });
     this.#data = data;
     const labels = new LabelExport(data, this.#range, {
@@ -128,7 +128,7 @@ export class LegServer {
       options.etcd &&
       new LegGuard(
         options.etcd,
-        { leg: id, life, seen: owner === OTHER_PROGRAM ? undefined : seen },
+        { leg: id, incarnation: life, seen: owner === OTHER_PROGRAM ? undefined : seen },
         {
           examine: () => unlessFailing(() => this.#examine()),
           writeLabel: (label) => this.#writeLabel(label),
@@ -167,7 +167,7 @@ export class LegServer {
     return this.#listener.listen(address);
   }
 
-  /** Rejects with STATE_WRITE_FAILED when another life cannot be recorded: then the server must end. */
+  /** Rejects with STATE_WRITE_FAILED if an incarnation cannot be recorded: the server must end. */
   get failed(): Promise<never> {
     return this.#failure.promise;
   }
@@ -216,8 +216,8 @@ export class LegServer {
   /** Its flush may have met the failure of a cached write, which a later process would not learn of. */
   async #writeLabel(label: LegLabel): Promise<boolean> {
     const isWritten = await writeLabel(this.#range, encodeLabel(label)).catch(() => null);
-    // Each life begins with a label, so one that fails again begins no further life.
-    if (isWritten === null && !this.#hasLabelFailed) this.#beginLife();
+    // Each incarnation begins with a label, so a label that fails again begins no further one.
+    if (isWritten === null && !this.#hasLabelFailed) this.#beginIncarnation();
     this.#hasLabelFailed = isWritten === null;
     this.#announce(true);
     return isWritten === true;
@@ -291,9 +291,9 @@ export class LegServer {
     };
   }
 
-  #beginLife(): void {
+  #beginIncarnation(): void {
     this.#record({ ...this.#state, life: randomUUID() });
-    this.#guard?.beginLife(this.#state.life);
+    this.#guard?.beginIncarnation(this.#state.life);
   }
 
   #record(state: ServedLeg): void {
@@ -307,7 +307,7 @@ export class LegServer {
   }
 }
 
-/** Begins another life if the system was restarted, or if the leg has other data. */
+/** The state at the start. It has another incarnation if the system was restarted, or the data differs. */
 function nextState(
   before: ServedLeg | null,
   bootId: string,

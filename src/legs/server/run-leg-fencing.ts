@@ -59,7 +59,7 @@ export interface SeenLog {
 interface GuardOptions {
   /** See `LegFenceOptions`. */
   readonly leg: string;
-  readonly life: string;
+  readonly incarnation: string;
   readonly seen: SeenLog | undefined;
 }
 
@@ -177,14 +177,14 @@ export class LegGuard {
   }
 
   /** Unflushed writes may have been lost. */
-  beginLife(life: string): void {
-    this.#options = { ...this.#options, life, seen: this.seen };
+  beginIncarnation(incarnation: string): void {
+    this.#options = { ...this.#options, incarnation, seen: this.seen };
     if (this.#fence !== null) this.#fence = this.#createFence();
   }
 
   /** The data has another identifier from now on, so the log of the next node is checked again. */
-  becomeLeg(leg: string, life: string): void {
-    this.#options = { leg, life, seen: undefined };
+  becomeLeg(leg: string, incarnation: string): void {
+    this.#options = { leg, incarnation, seen: undefined };
     this.#mirror = '';
     this.#fence = null;
     this.#members = new Map();
@@ -228,7 +228,7 @@ export class LegGuard {
   #writeLabel(generations: LegGenerations, now: number): Promise<void> {
     const label = generations.takeLabel(now);
     if (label === null) return this.#labelWrite;
-    // After that of an earlier life.
+    // After that of an earlier incarnation.
     this.#labelWrite = this.#labelWrite.then(async () => {
       generations.labelEnded(await this.#host.writeLabel(label));
       this.#run();
@@ -251,11 +251,11 @@ export class LegGuard {
   }
 
   #createFence(): LegFence {
-    const { leg, life, seen } = this.#options;
+    const { leg, incarnation, seen } = this.#options;
     const revision = seen?.mirror === this.#mirror ? seen.revision : 0;
     return new LegFence({
       leg,
-      life,
+      incarnation,
       seen: revision,
       examine: () => this.#host.examine(),
       nameActivation: () => nameActivation(new Date().toISOString(), randomUUID()),
@@ -293,7 +293,7 @@ export class LegGuard {
   async #commitFor(fence: LegFence, transaction: Transaction): Promise<void> {
     // The table has the version of all keys.
     const reads = [...transaction.reads.filter((read) => read.key !== 'table'), key('table')];
-    // Otherwise it belongs to an earlier life or mirror.
+    // Otherwise it belongs to an earlier incarnation or mirror.
     while (this.#fence === fence) {
       const answer = await this.#commit(this.#mirror, { ...transaction, reads });
       if (this.#fence !== fence) return;

@@ -10,9 +10,9 @@
  * the next one only after all requests of earlier ones have ended. So a repeated request never
  * races with itself, and no write arrives late.
  *
- * Each server has a life, which changes when it may have lost writes that were not flushed. Other
- * servers than `leg serve` do not say that, so their life changes with each attachment. On another
- * life the effect `cacheLost` precedes all repeated requests.
+ * Each server has an incarnation, which changes when it may have lost writes that were not flushed,
+ * like the write verifier of NFS. Other servers than `leg serve` do not say that, so theirs changes
+ * with each attachment. After a change the effect `cacheLost` precedes all repeated requests.
  *
  * The engine never has overlapping writes in flight, and flushes only cover writes that were
  * answered. So requests may use any connection, in any order.
@@ -23,7 +23,7 @@ import { RECONNECT_PAUSE_MS } from '../../core/time-limits.ts';
 /** The properties of a server that was connected. */
 export interface LegServer {
   /** Null: the server does not say whether it has lost writes. */
-  readonly life: string | null;
+  readonly incarnation: string | null;
   /** A flush on one connection covers the writes of all. */
   readonly hasMultiConn: boolean;
   readonly hasFua: boolean;
@@ -96,7 +96,7 @@ export class ReconnectRules {
   readonly #inFlight: (number | null)[] = Array.from({ length: CONNECTIONS_MAX }, () => null);
   #server: LegServer | null = null;
   /** Undefined before the first attachment. */
-  #life: string | null | undefined;
+  #incarnation: string | null | undefined;
   #attachment: number;
   #failedAttempts = 0;
   #effects: SessionEffect[] = [];
@@ -180,11 +180,12 @@ export class ReconnectRules {
     if (connection > 0) return;
     this.#server = server;
     this.#failedAttempts = 0;
-    const isSameLife = server.life !== null && server.life === this.#life;
-    if (this.#life !== undefined && !isSameLife) {
-      this.#effects.push({ kind: 'cacheLost', isCertain: server.life !== null });
+    const isSameIncarnation =
+      server.incarnation !== null && server.incarnation === this.#incarnation;
+    if (this.#incarnation !== undefined && !isSameIncarnation) {
+      this.#effects.push({ kind: 'cacheLost', isCertain: server.incarnation !== null });
     }
-    this.#life = server.life;
+    this.#incarnation = server.incarnation;
     for (const [id, unanswered] of this.#unanswered) this.#send(id, unanswered, server);
     if (!server.hasMultiConn) return;
     for (let other = 1; other < CONNECTIONS_MAX; other += 1) this.#connect(other, 0);

@@ -8,8 +8,8 @@ beforeEach(() => {
   scene = new LogScene();
 });
 
-function startFence(leg: string, life = 'first'): LegFence {
-  const fence = scene.createFence(leg, life);
+function startFence(leg: string, incarnation = 'first'): LegFence {
+  const fence = scene.createFence(leg, incarnation);
   scene.runFence(fence);
   return fence;
 }

@@ -66,10 +66,15 @@ export class LogScene {
   }
 
   /** Commits all transactions of a leg. */
-  createFence(leg: string, life: string): LegFence {
+  createFence(leg: string, incarnation: string): LegFence {
     this.media[leg] ??= { ...UNRECOGNIZABLE, identity: `disk ${leg}` };
     const examine = () => this.media[leg] as FoundLeg;
-    return new LegFence({ leg, life, examine, nameActivation: () => `start${++this.#starts}` });
+    return new LegFence({
+      leg,
+      incarnation,
+      examine,
+      nameActivation: () => `start${++this.#starts}`,
+    });
   }
 
   runFence(fence: LegFence): void {

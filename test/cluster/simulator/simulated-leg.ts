@@ -112,7 +112,7 @@ export class SimulatedLeg {
   #createFence(seen = 0): LegFence {
     return new LegFence({
       leg: this.id,
-      life: `life${this.life}`,
+      incarnation: `life${this.life}`,
       seen,
       examine: () => this.#found,
       nameActivation: () => `start${++this.#activations}`,

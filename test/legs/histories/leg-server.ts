@@ -47,7 +47,13 @@ export class ModelServer {
     this.#record({ id });
     const { life, seen } = this.#state;
     const examine = () => this.#media.find(this.#place);
-    const fence = new LegFence({ leg: id, life, seen, examine, nameActivation: () => this.#name });
+    const fence = new LegFence({
+      leg: id,
+      incarnation: life,
+      seen,
+      examine,
+      nameActivation: () => this.#name,
+    });
     this.#fence = fence;
     for (let looks = 0; looks < LOOKS_MAX; looks += 1) {
       this.poll();

@@ -5,7 +5,7 @@ import { ReconnectRules } from '../../../src/nbd/reconnect/reconnect-rules.ts';
 
 const MIB = 1024 * 1024;
 const SERVER: LegServer = {
-  life: 'one',
+  incarnation: 'one',
   hasMultiConn: false,
   hasFua: true,
   hasWriteZeroes: true,
