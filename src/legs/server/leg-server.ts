@@ -49,7 +49,7 @@ import type { LegReport } from '../remote/ask-server.ts';
 import { LegExports } from './admit-clients.ts';
 import { DataExport } from './data-export.ts';
 import { LabelExport } from './label-export.ts';
-import { LegGuard, type SeenLog } from './run-leg-fencing.ts';
+import { LegGuard, type SeenLog } from './run-node-fencing.ts';
 import { ServedLegWatch } from './served-leg-watch.ts';
 
 export interface LegServerOptions {

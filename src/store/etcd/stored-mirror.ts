@@ -9,10 +9,10 @@ import { findEtcdAccess, prefixOf } from '../../cluster/etcd/etcd-access.ts';
 import { EtcdClient, EtcdWatch, type WatchHandlers } from '../../cluster/etcd/etcd-client.ts';
 import { findLeaseMsMax } from '../../cluster/etcd/etcd-lease.ts';
 import { createMirror } from '../../cluster/rules/create-and-change.ts';
-import { tableIn } from '../../cluster/rules/leg-fencing.ts';
 import { sharedLabel, uuidOf } from '../../cluster/rules/leg-proof.ts';
 import { LogSummary, SUMMARY_KEYS } from '../../cluster/rules/log-summary.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
+import { tableIn } from '../../cluster/rules/node-fencing.ts';
 import { invalidValue } from '../../cluster/rules/stored-values.ts';
 import type { Answer, Transaction } from '../../cluster/rules/transaction.ts';
 import {

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
+import type { NodeFence } from '../../../src/cluster/rules/node-fencing.ts';
 import { NOTHING } from '../../../src/cluster/rules/transaction.ts';
 import { LogScene } from './log-scene.ts';
 
@@ -8,7 +8,7 @@ beforeEach(() => {
   scene = new LogScene();
 });
 
-function startFences(): [LegFence, LegFence] {
+function startFences(): [NodeFence, NodeFence] {
   const [a, b] = [scene.createFence('a', 'first'), scene.createFence('b', 'first')];
   for (const fence of [a, b]) scene.runFence(fence);
   return [a, b];

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { changeTable, resetLog } from '../../../src/cluster/rules/create-and-change.ts';
-import type { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
 import { locateLegs } from '../../../src/cluster/rules/leg-proof.ts';
+import type { NodeFence } from '../../../src/cluster/rules/node-fencing.ts';
 import { NOTHING } from '../../../src/cluster/rules/transaction.ts';
 import type { FoundLeg } from '../../../src/engine/identity/judge-leg.ts';
 import { LogScene } from './log-scene.ts';
@@ -9,7 +9,7 @@ import { LogScene } from './log-scene.ts';
 const LACKS_ALL = (leg: string) => [`chunk/0={"missing":{"${leg}":"0-7"}}`];
 
 let scene: LogScene;
-let fences: Record<string, LegFence>;
+let fences: Record<string, NodeFence>;
 beforeEach(() => {
   scene = new LogScene();
   fences = {};
@@ -17,13 +17,13 @@ beforeEach(() => {
   start('b');
 });
 
-function poll(fence: LegFence, afterMs = 1_000): void {
+function poll(fence: NodeFence, afterMs = 1_000): void {
   scene.now += afterMs;
   scene.runFence(fence);
 }
 
 /** Starts the server of a leg, with other facts about its file or disk. */
-function start(leg: string, changes: Partial<FoundLeg> = {}): LegFence {
+function start(leg: string, changes: Partial<FoundLeg> = {}): NodeFence {
   const fence = scene.createFence(leg, 'life');
   scene.media[leg] = { ...mediumOf(leg), ...changes };
   fences[leg] = fence;
@@ -33,10 +33,10 @@ function start(leg: string, changes: Partial<FoundLeg> = {}): LegFence {
 }
 
 const mediumOf = (leg: string) => scene.media[leg] as FoundLeg;
-const isServed = (fence: LegFence) => fence.generations !== null;
+const isServed = (fence: NodeFence) => fence.generations !== null;
 
 function write(leg: string): void {
-  const fence = fences[leg] as LegFence;
+  const fence = fences[leg] as NodeFence;
   fence.generations?.noteUse();
   poll(fence, 10_000);
   poll(fence);
@@ -108,7 +108,7 @@ describe('a leg is refused', () => {
 });
 
 test('a server whose copy has taken its place stops, and leaves the record alone', () => {
-  const original = fences.b as LegFence;
+  const original = fences.b as NodeFence;
   const { owner } = scene.join('host1').client;
   poll(original);
   expect(original.admits(owner, scene.now)).toBe(true);
@@ -120,7 +120,7 @@ test('a server whose copy has taken its place stops, and leaves the record alone
 
 test('an idle leg begins no generation', () => {
   const before = [mediumOf('b'), scene.keys('label/b')];
-  poll(fences.b as LegFence, 60_000);
+  poll(fences.b as NodeFence, 60_000);
   expect([mediumOf('b'), scene.keys('label/b')]).toEqual(before);
 });
 

@@ -7,8 +7,8 @@ import {
   sessionId,
   silenceMs,
 } from '../../../src/cluster/rules/lease-times.ts';
-import { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
 import { LogClient } from '../../../src/cluster/rules/log-client.ts';
+import { NodeFence } from '../../../src/cluster/rules/node-fencing.ts';
 import type { JoinMode } from '../../../src/cluster/rules/node-session.ts';
 import type { SharedLog } from '../../../src/cluster/rules/shared-log.ts';
 import type { LegIndex, RegionIndex } from '../../../src/core/units.ts';
@@ -66,10 +66,10 @@ export class LogScene {
   }
 
   /** Commits all transactions of a leg. */
-  createFence(leg: string, incarnation: string): LegFence {
+  createFence(leg: string, incarnation: string): NodeFence {
     this.media[leg] ??= { ...UNRECOGNIZABLE, identity: `disk ${leg}` };
     const examine = () => this.media[leg] as FoundLeg;
-    return new LegFence({
+    return new NodeFence({
       leg,
       incarnation,
       examine,
@@ -77,7 +77,7 @@ export class LogScene {
     });
   }
 
-  runFence(fence: LegFence): void {
+  runFence(fence: NodeFence): void {
     for (let left = TRANSACTIONS_MAX; left > 0; left -= 1) {
       const label = fence.generations?.takeLabel(this.now);
       if (label) {

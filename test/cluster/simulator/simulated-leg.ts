@@ -1,6 +1,6 @@
 /**
  * Simulates a leg on another machine: a device with a cache, the real rules of its server
- * (cluster/rules/leg-fencing.ts), and the operations of all nodes that have reached it.
+ * (cluster/rules/node-fencing.ts), and the operations of all nodes that have reached it.
  *
  *   sent ──admitted──▶ started ──▶ performed ──▶ answered
  *
@@ -9,7 +9,7 @@
  */
 
 import { SimulatedDevice } from '../../../simulator/simulated-device.ts';
-import { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
+import { NodeFence } from '../../../src/cluster/rules/node-fencing.ts';
 import type { LegIndex } from '../../../src/core/units.ts';
 import type { FoundLeg } from '../../../src/engine/identity/judge-leg.ts';
 import { UNRECOGNIZABLE } from '../../../src/engine/identity/judge-leg.ts';
@@ -33,7 +33,7 @@ export class SimulatedLeg {
   readonly index: LegIndex;
   readonly id: string;
   readonly device: SimulatedDevice<number>;
-  fence: LegFence;
+  fence: NodeFence;
   life = 1;
   /** Until then its machine is switched off or unreachable. */
   upAt = 0;
@@ -109,8 +109,8 @@ export class SimulatedLeg {
     return true;
   }
 
-  #createFence(seen = 0): LegFence {
-    return new LegFence({
+  #createFence(seen = 0): NodeFence {
+    return new NodeFence({
       leg: this.id,
       incarnation: `life${this.life}`,
       seen,

@@ -1,5 +1,5 @@
 /**
- * The store in etcd: each run starts the servers of the legs, whose real `LegFence` judges them. What
+ * The store in etcd: each run starts the servers of the legs, whose real `NodeFence` judges them. What
  * a node records of missed writes is put into the log directly.
  */
 

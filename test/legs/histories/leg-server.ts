@@ -1,6 +1,7 @@
 /** Drives the rules of `leg serve --log` for one path, as src/legs/server/ does. */
-import { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
+
 import type { ServedFacts } from '../../../src/cluster/rules/leg-proof.ts';
+import { NodeFence } from '../../../src/cluster/rules/node-fencing.ts';
 import { judgeServedData } from '../../../src/engine/identity/judge-served-data.ts';
 import type { SimulatedEtcd } from '../../cluster/simulator/simulated-etcd.ts';
 import type { Media, ServerState } from './media.ts';
@@ -13,7 +14,7 @@ export class ModelServer {
   readonly #etcd: SimulatedEtcd;
   readonly #media: Media;
   readonly #place: number;
-  #fence: LegFence | null = null;
+  #fence: NodeFence | null = null;
 
   constructor(etcd: SimulatedEtcd, media: Media, place: number) {
     this.#etcd = etcd;
@@ -47,7 +48,7 @@ export class ModelServer {
     this.#record({ id });
     const { life, seen } = this.#state;
     const examine = () => this.#media.find(this.#place);
-    const fence = new LegFence({
+    const fence = new NodeFence({
       leg: id,
       incarnation: life,
       seen,
@@ -65,7 +66,7 @@ export class ModelServer {
 
   /** Carries out what the fence does until it pauses. */
   poll(): void {
-    const fence = this.#fence as LegFence;
+    const fence = this.#fence as NodeFence;
     fence.pollSoon();
     // It waits once for the label, and once for the cut.
     for (let waits = 0; waits < 3; ) {

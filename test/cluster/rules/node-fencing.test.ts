@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { LegFence } from '../../../src/cluster/rules/leg-fencing.ts';
+import type { NodeFence } from '../../../src/cluster/rules/node-fencing.ts';
 import type { LogNode } from './log-scene.ts';
 import { LogScene } from './log-scene.ts';
 
@@ -8,7 +8,7 @@ beforeEach(() => {
   scene = new LogScene();
 });
 
-function startFence(leg: string, incarnation = 'first'): LegFence {
+function startFence(leg: string, incarnation = 'first'): NodeFence {
   const fence = scene.createFence(leg, incarnation);
   scene.runFence(fence);
   return fence;

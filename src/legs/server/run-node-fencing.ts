@@ -1,5 +1,5 @@
 /**
- * Runs the rules of cluster/rules/leg-fencing.ts against etcd, in the server of a leg.
+ * Runs the rules of cluster/rules/node-fencing.ts against etcd, in the server of a leg.
  * The server asks etcd itself, so a node is cut off although it does not know yet that its session
  * has ended.
  *
@@ -11,8 +11,8 @@ import { randomUUID } from 'node:crypto';
 import { prefixOf } from '../../cluster/etcd/etcd-access.ts';
 import type { EtcdClient } from '../../cluster/etcd/etcd-client.ts';
 import { LEASE_SECONDS_MIN, pollIntervalMs } from '../../cluster/rules/lease-times.ts';
-import { LegFence, tableIn } from '../../cluster/rules/leg-fencing.ts';
 import { type LegGenerations, labelKey } from '../../cluster/rules/leg-proof.ts';
+import { NodeFence, tableIn } from '../../cluster/rules/node-fencing.ts';
 import {
   describeSetBack,
   mirrorOf,
@@ -57,7 +57,7 @@ export interface SeenLog {
 }
 
 interface GuardOptions {
-  /** See `LegFenceOptions`. */
+  /** See `NodeFenceOptions`. */
   readonly leg: string;
   readonly incarnation: string;
   readonly seen: SeenLog | undefined;
@@ -74,7 +74,7 @@ export class LegGuard {
   #recordedAt = Number.NEGATIVE_INFINITY;
   /** `MIRROR:UUID` of the latest client. */
   #mirror = '';
-  #fence: LegFence | null = null;
+  #fence: NodeFence | null = null;
   /** Why etcd cannot be used. */
   #problem: string | null = null;
   /** `MIRROR:UUID` of the latest client whose log must not have this leg, and why. */
@@ -250,10 +250,10 @@ export class LegGuard {
     return `${owner} has no session for a mirror with this leg, or etcd does not answer the server`;
   }
 
-  #createFence(): LegFence {
+  #createFence(): NodeFence {
     const { leg, incarnation, seen } = this.#options;
     const revision = seen?.mirror === this.#mirror ? seen.revision : 0;
-    return new LegFence({
+    return new NodeFence({
       leg,
       incarnation,
       seen: revision,
@@ -262,7 +262,7 @@ export class LegGuard {
     });
   }
 
-  #recordSeen({ isSetBack }: LegFence): void {
+  #recordSeen({ isSetBack }: NodeFence): void {
     const { seen } = this;
     const now = performance.now();
     const before = this.#options.seen;
@@ -290,7 +290,7 @@ export class LegGuard {
   }
 
   /** While that fails, the fence does not poll the sessions, so it soon admits no node. */
-  async #commitFor(fence: LegFence, transaction: Transaction): Promise<void> {
+  async #commitFor(fence: NodeFence, transaction: Transaction): Promise<void> {
     // The table has the version of all keys.
     const reads = [...transaction.reads.filter((read) => read.key !== 'table'), key('table')];
     // Otherwise it belongs to an earlier incarnation or mirror.

@@ -50,12 +50,12 @@ import {
   TransactionSequence,
 } from './transaction.ts';
 
-export interface LegFenceOptions {
+export interface NodeFenceOptions {
   /** As in the table. */
   readonly leg: string;
   /** Changes when unflushed writes may have been lost. */
   readonly incarnation: string;
-  /** `LegFence.seen` from before the server was restarted. */
+  /** `NodeFence.seen` from before the server was restarted. */
   readonly seen?: number;
   /** What the server has now. */
   examine(): FoundLeg;
@@ -63,8 +63,8 @@ export interface LegFenceOptions {
   nameActivation(): string;
 }
 
-export class LegFence {
-  readonly #options: LegFenceOptions;
+export class NodeFence {
+  readonly #options: NodeFenceOptions;
   readonly #sequence = new TransactionSequence(this.#run());
   #now = 0;
   #members: Leases = new Map();
@@ -80,7 +80,7 @@ export class LegFence {
   #refusal: Verdict | null = null;
   #generations: LegGenerations | null = null;
 
-  constructor(options: LegFenceOptions) {
+  constructor(options: NodeFenceOptions) {
     this.#options = options;
     this.#seen = options.seen ?? 0;
   }
