@@ -139,7 +139,7 @@ export async function findLosses(
     if (one?.identity == null || mayOverwrite(uuid, defined, one)) return [];
     const content = await openLeg({ path, offsetBytes, lengthBytes: sizeBytes }).readContent();
     if (content.kind === 'empty') return [];
-    const held = describeContent(content) + describeOwner(one);
+    const held = describeContent(content) + describeLabel(one);
     const text = `leg ${path} holds ${held}, which will be overwritten`;
     const why = explanations[leg] ? `; ${explanations[leg]}` : '';
     return [
@@ -154,7 +154,7 @@ export async function findLosses(
   return (await Promise.all(losses)).flat();
 }
 
-function describeOwner({ label, labelFault }: FoundLeg): string {
+function describeLabel({ label, labelFault }: FoundLeg): string {
   if (label !== null) return ` (a leg of mirror ${label.name})`;
   return labelFault === undefined ? '' : ` (it ${labelFault.text})`;
 }

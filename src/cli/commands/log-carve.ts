@@ -4,7 +4,7 @@ import { mkdirSync } from 'node:fs';
 import path from 'node:path';
 import { EXIT, MirrorError } from '../../core/errors.ts';
 import { byteCount } from '../../core/units.ts';
-import { mirrorOfLog, ownerOf } from '../../forensics/foreign/lvm-mirrors.ts';
+import { logicalVolumeAt, mirrorOfLog } from '../../forensics/foreign/lvm-mirrors.ts';
 import { type LvmEvidence, readLvm } from '../../forensics/foreign/lvm-volume.ts';
 import {
   type CarvedLog,
@@ -167,7 +167,7 @@ function scorePlace(file: ReadOnlyFile, lvm: LvmEvidence | null, offsetBytes: nu
 function carvedOwner(lvm: LvmEvidence | null, offsetBytes: number): CarvedOwner | null {
   const { group, pv } = lvm ?? { group: null, pv: null };
   if (group === null || pv === null) return null;
-  const owner = ownerOf(group, pv.name, offsetBytes);
+  const owner = logicalVolumeAt(group, pv.name, offsetBytes);
   if (owner === null) return null;
   const mirror = owner.atBytes === 0 ? mirrorOfLog(group, owner.lv) : null;
   return { vg: group.name, ...owner, mirror };

@@ -89,7 +89,7 @@ export function piecesOf(group: LvmVolumeGroup, name: string): readonly LvmPiece
  * Returns the logical volume, and the offset in it, to which byte `offset` of a physical volume
  * belongs.
  */
-export function ownerOf(
+export function logicalVolumeAt(
   group: LvmVolumeGroup,
   pv: string,
   offset: number,

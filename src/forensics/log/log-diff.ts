@@ -46,8 +46,8 @@ export function diffLogs(from: ExaminedLog, to: ExaminedLog): LogDiff {
   const header = headerChanges(from, to);
   const [before, after] = [from.cleanBits ?? NO_BITS, to.cleanBits ?? NO_BITS];
   const common = regionCount(Math.min(before.regionCount, after.regionCount));
-  const unlike = unlikeBits(before, after, common);
-  const runs = { [Symbol.iterator]: () => changedRuns(before, after, unlike) };
+  const changed = changedBits(before, after, common);
+  const runs = { [Symbol.iterator]: () => changedRuns(before, after, changed) };
   const [firstRun] = runs;
   const otherBytesDiffer = otherBytesOf(from) !== otherBytesOf(to);
   return {
@@ -77,20 +77,20 @@ function headerChanges(from: ExaminedLog, to: ExaminedLog): HeaderChange[] {
 function* changedRuns(
   before: RegionBitset,
   after: RegionBitset,
-  unlike: RegionBitset,
+  changed: RegionBitset,
 ): Generator<ChangedRun> {
-  for (const { first, count, set } of unlike.runs()) {
+  for (const { first, count, set } of changed.runs()) {
     if (set) yield* directedRuns(after, first, first + count);
   }
-  const first = unlike.regionCount;
+  const first = changed.regionCount;
   if (before.regionCount > first)
     yield { first, count: before.regionCount - first, change: 'removed' };
   if (after.regionCount > first) yield { first, count: after.regionCount - first, change: 'added' };
 }
 
-function unlikeBits(before: RegionBitset, after: RegionBitset, common: RegionCount): RegionBitset {
-  const unlike = new RegionBitset(common);
-  const bytes = unlike.bytes.map((_, at) => (before.bytes[at] ?? 0) ^ (after.bytes[at] ?? 0));
+function changedBits(before: RegionBitset, after: RegionBitset, common: RegionCount): RegionBitset {
+  const changed = new RegionBitset(common);
+  const bytes = changed.bytes.map((_, at) => (before.bytes[at] ?? 0) ^ (after.bytes[at] ?? 0));
   return new RegionBitset(common, bytes);
 }
 

@@ -10,9 +10,9 @@ import {
   volumeGroupIn,
 } from '../../../src/forensics/foreign/lvm-metadata.ts';
 import {
+  logicalVolumeAt,
   mirrorOfLog,
   mirrorsIn,
-  ownerOf,
   piecesOf,
 } from '../../../src/forensics/foreign/lvm-mirrors.ts';
 import {
@@ -232,10 +232,10 @@ describe('a volume group', () => {
   });
 
   test('maps a byte to its logical volume', () => {
-    expect(ownerOf(disk, 'pv2', MIB)).toEqual({ lv: 'lv_mlog', atBytes: 0 });
-    expect(ownerOf(disk, 'pv2', MIB + MIB / 2)).toBe(null);
-    expect(ownerOf(disk, 'pv2', MIB - 1)).toBe(null);
-    expect(ownerOf(disk, 'pv1', 3 * MIB)).toEqual({ lv: 'lv_mimage_1', atBytes: 2 * MIB });
+    expect(logicalVolumeAt(disk, 'pv2', MIB)).toEqual({ lv: 'lv_mlog', atBytes: 0 });
+    expect(logicalVolumeAt(disk, 'pv2', MIB + MIB / 2)).toBe(null);
+    expect(logicalVolumeAt(disk, 'pv2', MIB - 1)).toBe(null);
+    expect(logicalVolumeAt(disk, 'pv1', 3 * MIB)).toEqual({ lv: 'lv_mimage_1', atBytes: 2 * MIB });
   });
 
   test('with a mirrored log has one mirror with two log copies', () => {
