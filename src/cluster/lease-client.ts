@@ -110,7 +110,7 @@ export class SessionPort {
 
 export class SessionClient {
   readonly port: SessionPort;
-  /** As etcd has granted them. */
+  /** The length of the lease that etcd has granted; it may be more than was asked for. */
   readonly leaseSeconds: number;
   readonly #worker: Worker;
 
@@ -130,7 +130,7 @@ export class SessionClient {
     this.#worker = worker;
   }
 
-  /** For the `SessionPort` of another thread. */
+  /** Opens a channel to the session, from which another thread creates its `SessionPort`. */
   openPort(): MessagePort {
     const { port1, port2 } = new MessageChannel();
     this.#worker.postMessage({ kind: 'connect', port: port1 } satisfies ToSession, [port1]);

@@ -20,7 +20,7 @@ const CALL = { timeoutMs: 10_000 };
 const UNLIMITED = { timeoutMs: Infinity };
 const PROBE_MS = 2_000;
 const RETRY_MS = 500;
-/** Its comparison is never true. */
+/** A write that shows whether etcd accepts writes. It changes nothing: its comparison is never true. */
 const PROBE: Transaction = {
   ...NOTHING,
   compares: [{ key: 'probe', target: 'value', equals: 'true' }],
@@ -128,7 +128,7 @@ class Session {
     return true;
   }
 
-  /** Null if the lease has ended. */
+  /** Commits with the current lease, however long that takes. Null if the lease has ended. */
   #commit(transaction: Transaction): Promise<Answer | null> {
     const { id } = this.#lease;
     return this.#repeat(() =>
@@ -156,7 +156,7 @@ class Session {
   }
 }
 
-/** Throws errors that do not come from etcd. */
+/** Describes a refusal of etcd. Any other error is a bug, and is thrown again. */
 function unexpectedAnswer(error: unknown): MirrorError {
   const { details } = error as Partial<EtcdError>;
   if (details === undefined) throw error;

@@ -31,7 +31,7 @@ export class SharedNode {
     this.client = new LogClient(options, snapshot);
   }
 
-  /** Resolves with false if the client ends before. */
+  /** Commits transactions until `isReached`. Resolves with false if the client ends before. */
   async runUntil(isReached: () => boolean): Promise<boolean> {
     const goesOn = (): boolean => this.client.endReason === null && !isReached();
     // The port of the session keeps the thread alive, but not after it was closed.
@@ -54,7 +54,7 @@ export class SharedNode {
     this.run();
   }
 
-  /** To be called several times a second. */
+  /** Commits the next transaction, if there is one. Must be called several times a second. */
   run(): void {
     const transaction = this.client.take(performance.now());
     if (transaction === null) return;

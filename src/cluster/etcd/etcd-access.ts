@@ -13,7 +13,7 @@ export interface EtcdAccess {
   readonly tls: {
     /** Null: the authorities that Node.js trusts. */
     readonly authority: string | null;
-    /** Of this client; null: it has none. */
+    /** The certificate of this client; null: it has none. */
     readonly certificate: string | null;
     readonly key: string | null;
   } | null;

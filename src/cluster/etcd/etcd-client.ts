@@ -36,7 +36,7 @@ export interface CallLimits {
   readonly onFailure?: (reason: string) => void;
 }
 
-/** A member that does not answer in this time is left; the next ones get twice as much. */
+/** After this time without an answer the next member is asked, and gets twice the time. */
 const ATTEMPT_MS = 1_000;
 const ATTEMPT_MS_MAX = 8_000;
 const RETRY_MS = 50;
@@ -53,7 +53,7 @@ const CHANNEL_OPTIONS: ClientOptions = {
   'grpc.use_local_subchannel_pool': 1,
 };
 
-/** Statuses after which a call is repeated. It may have been carried out. */
+/** The statuses of gRPC after which a call is repeated, although etcd may have carried it out. */
 const TRANSIENT: ReadonlySet<number> = new Set([
   status.UNAVAILABLE,
   status.DEADLINE_EXCEEDED,
@@ -244,7 +244,10 @@ export class EtcdClient {
     );
   }
 
-  /** Finds out why calls fail. A member without a quorum still answers reads that need not be current. */
+  /**
+   * Finds out why calls fail. A member without a quorum still answers reads that need not be
+   * current.
+   */
   async #explain(error: EtcdError): Promise<MirrorError> {
     if (isFull(error)) {
       const hint = 'etcdctl compact REVISION, etcdctl defrag --cluster, etcdctl alarm disarm';

@@ -24,7 +24,7 @@ export async function findLeaseMsMax(client: EtcdClient, limits: CallLimits): Pr
 
 export class EtcdLease {
   readonly id: number;
-  /** As granted: at least one and a half election timeouts of etcd. */
+  /** The time that etcd has granted: at least one and a half of its election timeouts. */
   readonly seconds: number;
   /** Resolves when the lease has ended in etcd. */
   readonly ended: Promise<void>;

@@ -23,7 +23,7 @@ export interface JoinHost<Refusal> {
   newId(): string;
   /** The client whose transactions are committed from now on. */
   createClient(options: SessionOptions): LogClient;
-  /** Commits them until `isReached`, or until the client has ended. */
+  /** Commits the transactions of that client until `isReached`, or until it has ended. */
   commitUntil(isReached: () => boolean): Steps<unknown>;
   /** Returns the legs that do not admit `owner`. Meanwhile the client runs until it is ready. */
   attachLegs(stored: StoredTable, owner: string): Steps<ReadonlyMap<number, Refusal>>;
@@ -31,7 +31,7 @@ export interface JoinHost<Refusal> {
   reportPrimary(joined: Joined<Refusal>, refusal: Refusal): void;
   /** Takes another lease if the present one has ended; false if it has not. */
   replaceEndedLease(): Steps<boolean>;
-  /** Before the next attempt. */
+  /** Waits before the next attempt to join. */
   pause(): Steps<void>;
 }
 
@@ -114,7 +114,7 @@ export class JoinLoop<Refusal> {
     }
   }
 
-  /** Null if the session has not begun, or has ended. */
+  /** Attaches the legs and loads the log. Null if the session has not begun, or has ended. */
   *#load(
     client: LogClient,
     options: SessionOptions,

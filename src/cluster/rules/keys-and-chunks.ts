@@ -84,7 +84,7 @@ export class Chunk {
     return new Chunk(first, flags, new Map(claimsOf(stored)), claimedInSync);
   }
 
-  /** The claims alone, which takes no time for each region. */
+  /** Reads only the claims of a stored chunk. Unlike `parse`, it does not pass over all regions. */
   static claimsIn(value: string): [RegionIndex, string][] {
     return claimsOf(JSON.parse(value));
   }

@@ -36,12 +36,12 @@ function leaseOf({ value }: Entry): number {
   return Number(/ lease=([1-9])$/.exec(value)?.[1] ?? LEASE_SECONDS_DEFAULT);
 }
 
-/** `snapshot` has read `sess/`. */
+/** The lease of each node that has a session. `snapshot` has read `sess/`. */
 export function leasesIn(snapshot: Answer): Leases {
   return new Map(findAll(snapshot, 'sess/').map((one) => [ownerOfSession(one), leaseOf(one)]));
 }
 
-/** Belongs into each transaction that writes `seen`. The value is a list of `NODE.T=SECONDS`. */
+/** Writes `terms/LEG`, a list of `NODE.T=SECONDS`. Each transaction that writes `seen` needs this. */
 export function putTerms(leg: string, leases: Leases): Put[] {
   const short = [...leases].filter(([, seconds]) => seconds < LEASE_SECONDS_DEFAULT);
   const value = short.map(([owner, seconds]) => `${owner}=${seconds}`).join('\n');
@@ -53,8 +53,9 @@ export function termsKeys(leg: string): KeyRange[] {
 }
 
 /**
- * How long to wait for a silent leg, until it serves `owner` no more. `snapshot` has read `termsKeys` and
- * `sess/`. The terms are void if a server has started or polled since: it may not know them.
+ * How long to wait for a silent leg, until it serves `owner` no more. `snapshot` has read
+ * `termsKeys` and `sess/`. The terms are void if a server has started or polled since: it may not
+ * know them.
  */
 export function silenceMsOf(snapshot: Answer, leg: string, owner: string): number {
   const [terms, ...others] = termsKeys(leg).map((range) => find(snapshot, range.key));

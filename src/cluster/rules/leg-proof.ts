@@ -34,7 +34,10 @@ export interface StoredLabel extends Lineage {
   readonly stamp: string | null;
 }
 
-/** While a leg is written. A snapshot of its host from the last interval cannot be told from the leg. */
+/**
+ * A leg that is being written begins a generation this often. A snapshot of its host from the last
+ * interval cannot be told from the leg.
+ */
 const GENERATION_MS = 10_000;
 /** The record is read every second. A backup from before these starts of the server counts as diverged. */
 const ANCESTORS_MAX = 16;
@@ -121,7 +124,7 @@ function recordIn(snapshot: Answer, table: StoredTable, leg: string): StoredLabe
   return record?.mirror === mirrorOf(table) ? record : null;
 }
 
-/** With `NO_LINEAGE`, it only says to which mirror the leg belongs. */
+/** The label of a leg in a shared log. With `NO_LINEAGE` it only names the mirror of the leg. */
 export function sharedLabel(
   table: StoredTable,
   leg: string,
@@ -192,7 +195,10 @@ export class LegGenerations {
     this.#isUsed = true;
   }
 
-  /** Null: none is due. The caller makes it durable, then calls `labelEnded`. */
+  /**
+   * The next label to write; null: none is due. The caller makes it durable, then calls
+   * `labelEnded`.
+   */
   takeLabel(now: number): LegLabel | null {
     const isDue = this.#beganAt === null || (this.#isUsed && now - this.#beganAt >= GENERATION_MS);
     if (!isDue || this.#isWriting || this.#written === this.#record.generation) return null;
@@ -240,7 +246,7 @@ export interface ServedFacts {
   readonly isNew: boolean;
   /** It admits a node, so it has proved the leg. */
   readonly isInUse: boolean;
-  /** Also from before others have changed the leg. */
+  /** The latest revision that the server has seen, even if others have changed the leg since. */
   readonly seen: SeenRevision | null;
   readonly found: FoundLeg;
 }
@@ -270,7 +276,10 @@ export function locateLegs(table: StoredTable, served: readonly (ServedFacts | n
   });
 }
 
-/** What the server will decide when a node asks it for `leg`. `snapshot` was read before it was asked. */
+/**
+ * Predicts what the server decides when a node asks it for `leg`. `snapshot` was read before
+ * `facts`.
+ */
 export function judgeServedLeg(
   snapshot: Answer,
   table: StoredTable,

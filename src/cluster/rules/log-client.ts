@@ -36,7 +36,7 @@ import { find, findAll, TransactionSequence } from './transaction.ts';
 import { type Gap, judgeGap, putPresent } from './writes-in-gap.ts';
 
 export interface LogContents {
-  /** From it, a client in another thread continues the session with the same contents. */
+  /** The keys that were loaded. A client in another thread continues the session from them. */
   readonly snapshot: Answer;
   /** Other nodes may use the mirror at the same time. */
   readonly isShared: boolean;
@@ -116,7 +116,7 @@ export class LogClient {
     return this.#session.isJoined ? this.#session.view.table : null;
   }
 
-  /** Available once ready. */
+  /** The loaded log; available in the phase `ready`. */
   get contents(): LogContents {
     invariant(this.#contents !== null, 'the shared log is not loaded');
     return this.#contents;
@@ -228,7 +228,10 @@ export class LogClient {
     }
   }
 
-  /** It hides the writes of the gap, so the caller has acted on `gap` before it starts an engine. */
+  /**
+   * Writes `present/NODE`. That hides the writes of the gap, so the caller must have acted on `gap`
+   * before it starts an engine.
+   */
   *#writePresence(): Progress<void> {
     const { owner, view } = this.#session;
     this.#isFirstPresenceDue = false;

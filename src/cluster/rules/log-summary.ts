@@ -67,7 +67,7 @@ export class LogSummary {
     return this.table.legs.map((leg) => damageWithin(recordIn(this.snapshot, leg), sizeBytes));
   }
 
-  /** Those that are alive come first, in the order of their activation. */
+  /** The nodes with a session, in the order of their activation, then the dead ones. */
   nodes(): NodeSummary[] {
     const alive = findAll(this.snapshot, 'sess/')
       .sort((one, other) => one.createRevision - other.createRevision)

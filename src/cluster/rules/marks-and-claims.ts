@@ -103,7 +103,7 @@ export class LogWriter {
     return transactions;
   }
 
-  /** Upper bounds. */
+  /** The most operations and bytes that the changes of one chunk add to a transaction. */
   #sizeOf(part: Part): { readonly operations: number; readonly bytes: number } {
     const { legs, regionCount } = this.#session.view.table;
     // A list for each leg but the primary, and those of marks, claims and torn regions.

@@ -51,13 +51,13 @@ import {
 } from './transaction.ts';
 
 export interface NodeFenceOptions {
-  /** As in the table. */
+  /** The identifier of the leg in the table of the shared log. */
   readonly leg: string;
   /** Changes when unflushed writes may have been lost. */
   readonly incarnation: string;
   /** `NodeFence.seen` from before the server was restarted. */
   readonly seen?: number;
-  /** What the server has now. */
+  /** Reads the label, identity and stamp of the file or disk that the server has now. */
   examine(): FoundLeg;
   /** Another name with each call; see `nameActivation`. */
   nameActivation(): string;
@@ -105,7 +105,7 @@ export class NodeFence {
     return this.#refusal;
   }
 
-  /** The caller writes their labels. Null while the leg is not accepted. */
+  /** The generations of the leg, whose labels the caller writes. Null while the leg is not accepted. */
   get generations(): LegGenerations | null {
     return this.#generations;
   }
@@ -142,7 +142,10 @@ export class NodeFence {
     return lease !== undefined && !this.#isSetBack && now - this.#polledAt < validityMs(lease);
   }
 
-  /** The same for a read. Only the primary has all writes, so the node must know which leg that is. */
+  /**
+   * As `admits`, for a read. Only the primary has all writes, so the node must know which leg that
+   * is.
+   */
   admitsRead(owner: string, now: number): boolean {
     return !this.#outdated.has(owner) && this.admits(owner, now);
   }
@@ -157,7 +160,7 @@ export class NodeFence {
     }
   }
 
-  /** Ends when the record of the leg is no longer this server's. */
+  /** Polls the sessions until the record of the leg in etcd is no longer that of this server. */
   *#serve(generations: LegGenerations): Progress<void> {
     this.#generations = generations;
     while (!generations.hasBegun) yield null;
@@ -216,7 +219,7 @@ export class NodeFence {
     if (seenBy(snapshot, this.#options.leg) < this.#seen) this.#isSetBack = true;
   }
 
-  /** Null if that is not possible yet. */
+  /** Judges the leg, records what it has lost, and takes over its record. Null: not possible yet. */
   *#start(): Progress<LegGenerations | null> {
     const { leg, incarnation, examine, nameActivation } = this.#options;
     const snapshot = yield* ask({ reads: [...lossKeys(leg), ...proofKeys(leg)] });
@@ -242,7 +245,7 @@ function* recordLoss(loss: LegLoss, verdict: Verdict): Progress<LossOutcome> {
   return outcome === 'refused' && verdict.isDoubtful ? yield* loss.ofCache() : outcome;
 }
 
-/** Null: the mirror was removed. */
+/** The table that `snapshot` has read; null: the mirror was removed. */
 export function tableIn(snapshot: Answer): StoredTable | null {
   return JSON.parse(find(snapshot, 'table')?.value ?? 'null');
 }
@@ -283,7 +286,7 @@ class LegLoss {
     );
   }
 
-  /** In another incarnation, the regions that were marked or torn are missing. */
+  /** If the leg has another incarnation, records that it lacks the marked and the torn regions. */
   *ofCache(): Progress<LossOutcome> {
     const { key: incarnationKey, value: incarnation } = this.#newIncarnation;
     const isBegun = find(this.#snapshot, this.#debt.key) !== undefined;
@@ -302,7 +305,10 @@ class LegLoss {
     ]);
   }
 
-  /** Refused if no other leg is complete. */
+  /**
+   * Records that the leg lacks all regions. Refused if it is the primary, and no other leg is
+   * complete.
+   */
   *ofAllRegions(): Progress<LossOutcome> {
     if (this.#isPrimary()) return (yield* this.#handOver()) ? 'again' : 'refused';
     const length = Math.ceil(this.#table.regionCount / CHUNK_REGIONS);
@@ -315,7 +321,7 @@ class LegLoss {
     return primary.leg === this.#leg;
   }
 
-  /** Returns false if there is no such leg. */
+  /** Makes another leg the primary that has all acknowledged writes. False if there is none. */
   *#handOver(): Progress<boolean> {
     for (const leg of this.#table.legs.filter((one) => one !== this.#leg)) {
       const { isCommitted } = yield* ask({

@@ -84,7 +84,7 @@ const CONTENTS = [all('chunk/'), all('life/')];
 export class NodeSession {
   readonly view = new LogView();
   readonly mode: JoinMode;
-  /** In milliseconds; set by the log client. */
+  /** The current time in milliseconds; the log client sets it. */
   now = 0;
   primary = 0 as LegIndex;
   hasLostPrimary = false;
@@ -168,7 +168,7 @@ export class NodeSession {
     }
   }
 
-  /** `own`: the session of an earlier process of this node. */
+  /** One step towards a new session. `own`: the session of an earlier process of this node. */
   *#tryToOpen(snapshot: Answer, own: Entry | undefined): Progress<void> {
     const { mode } = this;
     const sessions = findAll(snapshot, 'sess/');
@@ -199,7 +199,7 @@ export class NodeSession {
     return { key: `sess/${node}`, target: 'modRevision', equals: this.#token };
   }
 
-  /** `hasMarks`: the marks stay, as those of a dead node. */
+  /** Ends the session in etcd. `hasMarks`: its marks stay, and are treated as those of a dead node. */
   *leave(hasMarks: boolean): Progress<never> {
     const session = [key(`sess/${this.#options.node}`)];
     const alone = this.mode === 'shared' ? [] : [key('alone')];
@@ -295,7 +295,10 @@ export class NodeSession {
     return isMoved && !isCommitted && this.view.isLoaded ? 'primaryMoved' : null;
   }
 
-  /** `isMoving`: this node may have moved the primary itself. */
+  /**
+   * Ends the session if an event of the watch outdates it. `isMoving`: this node may have moved the
+   * primary itself.
+   */
   changed({ key: name, value, revision }: Change, isMoving: boolean): void {
     if (name === `sess/${this.#options.node}` && revision > this.#token) this.end('sessionLost');
     if (name === 'table' && revision > this.#tableRevision) this.end('tableChanged');

@@ -42,11 +42,11 @@ export const trackerKey = (node: string): KeyRange => key(`tracks/${node}`);
 const parse = (value: string | null): LegDamage =>
   value === null ? NO_DAMAGE : readJson(value, legDamage);
 
-/** As it is stored. `snapshot` has read `RECORDS`. */
+/** The record of damage of a leg, as it is stored. `snapshot` has read `RECORDS`. */
 export const recordIn = (snapshot: Answer, leg: string): LegDamage =>
   parse(find(snapshot, damageKey(leg).key)?.value ?? null);
 
-/** As far as it can be trusted. `snapshot` has read `DAMAGE_KEYS`. */
+/** The record of a leg, as far as it can be trusted. `snapshot` has read `DAMAGE_KEYS`. */
 export function damageIn(snapshot: Answer, leg: string): LegDamage {
   const storedAt = find(snapshot, damageKey(leg).key)?.modRevision ?? snapshot.revision;
   const older = findOlderVersions(snapshot, ({ modRevision }) => modRevision > storedAt, TRACKERS);
@@ -114,7 +114,7 @@ export class SharedDamage {
     return this.#firstOwed() >= 0;
   }
 
-  /** `answer` has read `RECORDS`. */
+  /** Passes the changes of other nodes to the engine. `answer` has read `RECORDS`. */
   learn(answer: Answer): void {
     for (const [leg, id] of this.#legs.entries()) {
       this.#learn(leg, recordIn(answer, id), answer.revision);

@@ -30,7 +30,7 @@ export interface Unanswered<Request> {
   readonly failure: 'ioError' | 'noSpace' | null;
 }
 
-/** Only the primary has all writes of other machines. */
+/** The engine reads only from the primary, because no other leg has all writes of other machines. */
 export function createSharedEngine(
   contents: LogContents,
   { definition, missing }: Table,
@@ -51,7 +51,7 @@ export function createSharedEngine(
   return engine;
 }
 
-/** One object for all engines of a process. */
+/** Passes the state of an abandoned engine to the next. One object serves all engines of a process. */
 export class Handover<Request extends object> {
   readonly #failureCounts = new WeakMap<Request, number>();
 

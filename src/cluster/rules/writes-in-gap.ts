@@ -23,7 +23,10 @@ export const GAP_KEYS: readonly KeyRange[] = [
   ...VERSION_KEYS,
 ];
 
-/** Belongs into each transaction that deletes a mark of `owner`, or a claim under which it may have written. */
+/**
+ * Writes `wrote/NODE`. Each transaction needs this that deletes a mark of `owner`, or a claim under
+ * which it may have written.
+ */
 export const putWrote = (owner: string): Put => ({ key: `wrote/${nodeOf(owner)}`, value: '' });
 
 export function putPresent(owner: string, { generation = '' }: StoredTable): Put {
