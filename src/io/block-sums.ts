@@ -20,10 +20,10 @@ export const SUM_BLOCK_BYTES = BLOCK_BYTES_MAX;
 
 let crcOfZeroBlock: number | null = null;
 
-/** The last block of a mirror may be shorter than the others. */
+/** The checksum of one block. The last block of a mirror may be shorter than the others. */
 export const sumOf = (block: Uint8Array): Sum => sumOfCrc(crc32(block), block.length);
 
-/** `data` begins with a block. */
+/** The checksum of each block of `data`, which begins at the start of a block. */
 export function sumsOf(data: Uint8Array): Sum[] {
   if (data.length === SUM_BLOCK_BYTES) return [sumOf(data)];
   const crcOfPart = fastestCrc().ofParts(data);
@@ -48,7 +48,7 @@ export interface Crc32 {
   ofParts(data: Uint8Array): (start: number, length: number) => number;
 }
 
-/** The fastest first. Null: it is not installed. */
+/** Loads each library, the fastest first. Null: it is not installed. */
 export const CRC_LIBRARIES = {
   libdeflate(): Crc32 | null {
     const library = loadLibdeflate();

@@ -63,7 +63,10 @@ const SHORT_QUEUE = 2;
 /** One worker starts with the first job, and a further one after each so many. */
 const JOBS_PER_START = 64;
 
-/** Then all workers start: a later job need not wait for one, and an upgrade may replace its file. */
+/**
+ * After this time all workers start, so that no later job waits for one, and before an upgrade can
+ * replace their file.
+ */
 const ALL_START_MS = 30_000;
 
 /** A job leaves little garbage, but V8 would let it fill tens of MiB in each worker. */
@@ -202,7 +205,7 @@ export class CopyPool implements Copier {
     for (const worker of this.#workers) send(worker);
   }
 
-  /** `worker` was abandoned in a call on `leg`. */
+  /** Gives the tasks of `worker`, which was abandoned in a call on `leg`, to a new worker. */
   #replace(worker: CopyWorker, leg: LegIndex): void {
     const tasks = [...worker.queue.values()];
     worker.queue.clear();
@@ -237,7 +240,7 @@ export class CopyPool implements Copier {
     this.#workers = [...this.#workers, ...this.#tryToStart()];
   }
 
-  /** Empty if the process cannot have another thread. */
+  /** Returns a new worker, or none if the process cannot have another thread. */
   #tryToStart(): CopyWorker[] {
     try {
       return [this.#startWorker()];

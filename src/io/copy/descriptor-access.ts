@@ -119,7 +119,10 @@ function findRuns(leg: WatchedLeg, operation: AllocationOperation): IoError | nu
   return sizeOf(leg) < offset + length ? endOfLeg(leg, offset) : null;
 }
 
-/** The space behind the end of a file is reported as a hole, but is an error here. */
+/**
+ * The bytes that the leg has now. lseek reports the space behind them as a hole, but it is lost
+ * data.
+ */
 function sizeOf({ call, offsetBytes }: WatchedLeg): number {
   return call((fd) => fs.fstatSync(fd).size) - offsetBytes;
 }
@@ -166,7 +169,7 @@ function blockingCalls({ call }: WatchedLeg): ReadCalls {
   };
 }
 
-/** What was read may be a hole, if the leg is too short now. */
+/** Fails a read if the leg is too short now: its zeroes may be lost data. */
 function checkEnd(leg: WatchedLeg, at: number): IoError | null {
   const { end } = leg;
   return end !== null && leg.call(() => isShort(end)) ? endOfLeg(leg, at) : null;
@@ -176,7 +179,10 @@ function endOfLeg({ device }: CopyLeg, at: number): IoError {
   return ioError(END_OF_DEVICE, `${device.path}: ends before byte ${at} of the leg`);
 }
 
-/** In pieces, because each call has a time limit, and a disk may need as long as for writing. */
+/**
+ * Punches a hole in pieces, because each call has a time limit, and a disk may need as long for it
+ * as for writing.
+ */
 function makeHoles(leg: WatchedLeg, at: number, length: number): IoError | null {
   for (const unit of unitsOf({ offset: at, length }, HOLE_BYTES_MAX)) {
     const error = makeHole(leg, unit.offset, unit.length);

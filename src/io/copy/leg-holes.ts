@@ -57,7 +57,7 @@ export class LegHoles {
     return known === undefined ? at : Math.max(at, endOf(known));
   }
 
-  /** If there are too many, the shortest of the others is forgotten. */
+  /** Remembers a run of data. If there are too many, the shortest of the others is forgotten. */
   #addData(leg: LegIndex, run: ByteRange): void {
     let known = this.#dataRuns.get(leg) ?? NO_BYTES;
     if (known.length === KNOWN_RUNS_MAX) {

@@ -37,7 +37,7 @@ export const deviceContent = tagged('kind', {
 });
 export type DeviceContent = ValueOf<typeof deviceContent>;
 
-/** `blkid` is the program to run. */
+/** What a range of the file or disk at `place` holds. `blkid` is the program to run. */
 export function readContent(place: string, range: DeviceExtent, blkid = 'blkid'): DeviceContent {
   try {
     return withFile(place, (fd) => {
@@ -124,7 +124,7 @@ export function pathWithSbin({ PATH }: Readonly<Record<string, string | undefine
   return [...(PATH ? [PATH] : []), '/usr/sbin', '/sbin'].join(':');
 }
 
-/** Null if blkid recognizes nothing. */
+/** Runs blkid on the device. Null if it recognizes nothing. */
 function probe(blkid: string, path: string, offsetBytes: number): DeviceContent | null {
   const { status, stdout, stderr, error } = spawnSync(
     blkid,

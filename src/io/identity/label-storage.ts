@@ -61,7 +61,7 @@ export function labelledOffsets(device: Pick<LegRange, 'fd' | 'identity'>): numb
     .filter((offset) => offset >= 0);
 }
 
-/** The maximum of Linux. */
+/** The longest list of the names of extended attributes that Linux returns. */
 const ATTRIBUTE_NAMES_BYTES = 64 * 1024;
 
 /**
@@ -202,7 +202,7 @@ function hasRoomForLabel(disk: LabelledDisk): boolean {
   return findDiskLabel(disk) !== null || isFree(disk);
 }
 
-/** Durable when it resolves. False: there is no space. */
+/** Writes the label to a block of the disk; durable when it resolves. False: there is no space. */
 async function writeDiskLabel(disk: LabelledDisk, text: string): Promise<boolean> {
   const before = findDiskLabel(disk);
   if (Buffer.byteLength(text) >= TRAILER_AT || (before === null && !isFree(disk))) return false;
@@ -221,7 +221,7 @@ function eraseDiskLabels(disk: LabelledDisk): void {
   eraseBlocks(disk, [...labelsOn(disk)]);
 }
 
-/** See `fitLabel`. */
+/** `fitLabel` for a disk whose label is in one of its blocks. */
 function fitDiskLabel(disk: LabelledDisk, nextBytes: number): void {
   const labels = [...labelsOn(disk)];
   const [own] = labels;
@@ -254,7 +254,10 @@ const MIB = 2 ** 20;
 const NEAR_BYTES = 16 * MIB;
 const SIZE_UNITS = [MIB, 2 ** 30];
 const SIZES_PER_UNIT = 256;
-/** Only these are tried without a length, because then all disks of a machine are examined. */
+/**
+ * The only earlier sizes of a disk that are tried while the length of the mirror is unknown,
+ * because then all disks of a machine are examined.
+ */
 const POWERS_OF_TWO = Array.from({ length: 24 }, (_, exponent) => MIB * 2 ** exponent);
 /** A partition that fills a disk ends before the copy of the partition table. */
 const END_BYTES = 32 * 1024;

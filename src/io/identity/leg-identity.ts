@@ -28,22 +28,22 @@ const UNIQUE = ['dm/uuid', 'md/uuid', 'wwid', 'device/wwid', 'serial', 'device/s
 /** Begins an identity that is valid until the system restarts. */
 const TEMPORARY = 'boot ';
 
-/** Null: neither a regular file nor a block device. */
+/** The identity of a file or disk. Null: it is neither a regular file nor a block device. */
 export function legIdentity(stat: BigIntStats): string | null {
   if (stat.isFile()) return fileIdentity(stat);
   return stat.isBlockDevice() ? diskIdentity(`/sys/dev/block/${deviceNumber(stat.rdev)}`) : null;
 }
 
-/** Without the device number of the file system: it may change when the system starts. */
+/** The identity of a file. It omits the device number, which may change when the system starts. */
 export function fileIdentity({ dev, ino, birthtimeNs }: BigIntStats): string {
   const isWeak = birthtimeNs !== 0n && RENUMBERING.test(fileSystemType(dev));
   return `file ${ino} ${birthtimeNs}${isWeak ? ' renumbered' : ''}`;
 }
 
-/** They have times of birth, but may give out inode numbers anew at each mount. */
+/** File systems that have times of birth, but may give out inode numbers anew at each mount. */
 const RENUMBERING = /^(vfat|msdos|exfat|fuse)/;
 
-/** Empty if it is unknown. See proc_pid_mountinfo(5). */
+/** The type of a mounted file system; empty if it is unknown. See proc_pid_mountinfo(5). */
 function fileSystemType(dev: bigint): string {
   const line = new RegExp(`^\\d+ \\d+ ${deviceNumber(dev)} .* - (\\S+)`, 'm');
   return line.exec(readSysfs('/proc/self/mountinfo') ?? '')?.[1] ?? '';
@@ -74,7 +74,7 @@ function diskIdentity(directory: string): string {
   return unique === undefined ? `${TEMPORARY}${systemStart(directory)}` : `disk ${unique}`;
 }
 
-/** Null if writes cannot be detected. */
+/** The stamp of a file or disk; null if writes to it cannot be detected. */
 export function legStamp(stat: BigIntStats): string | null {
   if (stat.isFile()) return `file ${stat.size}:${stat.mtimeNs}`;
   if (!stat.isBlockDevice()) return null;
@@ -95,7 +95,10 @@ interface OpenRange extends DeviceExtent {
   readonly fd: number;
 }
 
-/** `stamp`: of the leg in `range`, which has no label. */
+/**
+ * Adds a digest of its first bytes to the stamp of a leg without a label, if its disk may be in an
+ * enclosure.
+ */
 export function withStartIfEnclosed(
   stat: BigIntStats,
   range: OpenRange,
@@ -119,7 +122,7 @@ function mayBeEnclosed({ rdev }: BigIntStats): boolean {
   return !place.startsWith('/sys/devices/') || /\/(usb|fw)\d+\//.test(place);
 }
 
-/** Changes when the system starts, and when a disk is inserted. */
+/** A text that changes when the system starts, and when a disk is inserted. */
 function systemStart(directory: string): string {
   const sequence = readSysfs(`${directory}/diskseq`) ?? readSysfs(`${directory}/../diskseq`);
   return `${readBootId()}:${sequence}`;

@@ -80,7 +80,7 @@ export function zeroesByWriting({ kind, id }: DeviceIdentity, traits: FileSystem
   return ['write_zeroes', 'discard'].some((command) => queueLimit(id, command) === '0');
 }
 
-/** A partition has the queue of its disk. */
+/** The most bytes of one `command`, as sysfs shows them. A partition has the queue of its disk. */
 function queueLimit(id: string, command: string): string | null {
   const [directory, name] = [`/sys/dev/block/${blockNumberIn(id)}`, `${command}_max_bytes`];
   return readSysfs(`${directory}/queue/${name}`) ?? readSysfs(`${directory}/../queue/${name}`);
@@ -181,7 +181,7 @@ export interface DiskProgress {
  */
 const WRITE_TICKS_FIELD = 7;
 
-/** Null: a remote leg, or one that is missing. */
+/** The progress of the disk below a local leg. Null: the leg is remote, or missing. */
 export function diskProgressOf({
   identity,
 }: {

@@ -86,7 +86,7 @@ export class LoopWatch {
     await within(limitMs, () => Promise.all(asked.map((one) => identify(one, own))));
   }
 
-  /** Returns the new attachments. */
+  /** Reads the attachments and their counters from the kernel. Returns the new attachments. */
   #update(): Attachment[] {
     const [countersBefore, sequencesBefore] = [this.#counters, [...this.#sequences.values()]];
     const known = this.#attachments.filter((one) => one.isAttached);
@@ -116,7 +116,7 @@ export class LoopWatch {
     return added;
   }
 
-  /** Its device has had no other attachment since the previous poll. */
+  /** True if the loop device of `attachment` has had no other one since the previous poll. */
   #wasAlone(attachment: Attachment, sequencesBefore: readonly number[]): boolean {
     const { name, isAttached } = attachment;
     if (this.#attachments.some((one) => one.name === name && one !== attachment)) return false;
@@ -173,7 +173,10 @@ function readSequences(): ReadonlyMap<string, number> {
   );
 }
 
-/** By name. Documentation/admin-guide/iostats.rst: the 7th and 14th value after the name. */
+/**
+ * The counters of all loop devices, by name. Documentation/admin-guide/iostats.rst: the 7th and
+ * 14th value after the name.
+ */
 function readCounters(): ReadonlyMap<string, Counter> {
   const lines = (readSysfs('/proc/diskstats') ?? '').matchAll(/^ *(\d+) +(\d+) (loop\d+) (.*)$/gm);
   return new Map(

@@ -86,7 +86,7 @@ export interface OpenDevice {
   readonly nowaitReads: boolean;
   /** It has no quick way to discard a range so that it reads as zeroes, or none is known. */
   readonly zeroesByWriting: boolean;
-  /** When it was opened. */
+  /** How its space was allocated when it was opened. */
   readonly space?: DeviceSpace | undefined;
   readonly sideFlushes: SideFlushes;
   readonly diskLock: DiskLock;
@@ -133,7 +133,7 @@ export function closeDevices(devices: readonly OpenDevice[]): void {
   }
 }
 
-/** Uses stat, because opening a named pipe would block. */
+/** The bytes that a request wants. Uses stat, because opening a named pipe would block. */
 function rangeOf(request: DeviceRequest): DeviceRange {
   const identity = identityAt(request.path) ?? missingIdentity(request);
   const { offsetBytes, lengthBytes } = request;
@@ -253,7 +253,7 @@ function blockSizes(request: DeviceRequest, fd: number) {
   return { sizeBytes: byteCount(size.sizeBytes), blockBytes: byteCount(size.logicalBlockBytes) };
 }
 
-/** All other results mean that the file system supports such reads. */
+/** Tries a read with RWF_NOWAIT. Any other error means that the file system supports such reads. */
 function supportsNowait(fd: number): boolean {
   const result = preadNowait(fd, new Uint8Array(1), 0);
   return result !== EOPNOTSUPP && result !== ENOSYS;

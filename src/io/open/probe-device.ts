@@ -39,12 +39,12 @@ interface ProbedDevice {
   readonly traits: { readonly mayStall: boolean };
 }
 
-/** For a daemon. Also false if the device was closed meanwhile. */
+/** Probes an open device, in a daemon. Also false if the device was closed meanwhile. */
 export async function deviceAnswers({ fd, traits }: ProbedDevice): Promise<boolean> {
   return !traits.mayStall || (await awaitProbe(pathOfDescriptor(fd), probeInPool));
 }
 
-/** For a command. This process leaves a path that does not answer alone, until it does. */
+/** Probes a path, in a command. This process does not touch a silent path until it answers. */
 export async function pathAnswers(path: string): Promise<boolean> {
   const answers = await awaitProbe(path, probeInProcess);
   if (answers) silentPaths.delete(path);
@@ -88,7 +88,7 @@ async function probeDownwards(path: string, probe: Probe): Promise<boolean> {
   return backing === null || (await probeDownwards(backing, probe));
 }
 
-/** Resolves to false if the probe was abandoned. */
+/** Keeps a probe in `pending` until it ends. Resolves to false if the probe was abandoned. */
 function register(path: string, ended: Promise<boolean>): Promise<boolean> {
   const probe: Promise<boolean> = ended.then(
     (answers) => pending.get(path) === probe && pending.delete(path) && answers,

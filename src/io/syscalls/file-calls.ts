@@ -60,7 +60,7 @@ const STATX_OFFSET_ALIGN_AT = 156;
 /** A struct iovec for preadv2. One is enough, because each call ends before the next. */
 const piece = new BigUint64Array(2);
 
-/** Blocks. A short count is possible; 0 is the end of the device. */
+/** pread(2); blocks the thread. A short count is possible; 0 is the end of the device. */
 export function preadSync(fd: number, into: Uint8Array, position: number): number {
   const { loadFailure, pread } = libc();
   if (loadFailure !== null) return withNode(() => fs.readSync(fd, into, 0, into.length, position));
@@ -104,14 +104,14 @@ export function mayBeCached(fd: number, position: number, length: number): boole
   return (cacheWords[CACHE_RANGE_BYTES / 4] as number) >= pages;
 }
 
-/** Blocks. A short count is possible. */
+/** pwrite(2); blocks the thread. A short count is possible. */
 export function pwriteSync(fd: number, from: Uint8Array, position: number): number {
   const { loadFailure, pwrite } = libc();
   if (loadFailure !== null) return withNode(() => fs.writeSync(fd, from, 0, from.length, position));
   return withErrno(pwrite(fd, from, from.length, position));
 }
 
-/** The kernel reads them until the call ends, so they must stay referenced. */
+/** The iovecs of writes in flight. The kernel reads them, so they must stay referenced. */
 const vectorsInUse = new Set<BigUint64Array>();
 
 /**
@@ -141,7 +141,7 @@ export function setDirect(fd: number, isDirect: boolean): number {
   return withErrno(libc().setFlags(fd, F_SETFL, isDirect ? fs.constants.O_DIRECT : 0));
 }
 
-/** Blocks. Also works on block devices, for whole logical blocks. */
+/** fallocate(2); blocks the thread. Also works on block devices, for whole logical blocks. */
 export function fallocateSync(
   fd: number,
   change: AllocationChange,
@@ -151,7 +151,7 @@ export function fallocateSync(
   return withErrno(libc().fallocate(fd, FALLOCATE_MODE[change], position, length));
 }
 
-/** Runs in libuv's thread pool. */
+/** fallocate(2) in libuv's thread pool. */
 export function fallocateAsync(
   fd: number,
   change: AllocationChange,
@@ -165,7 +165,7 @@ export function fallocateAsync(
   );
 }
 
-/** Blocks. */
+/** posix_fadvise(2); blocks the thread. */
 export function fadviseSync(
   fd: number,
   change: CacheAdvice,
@@ -176,7 +176,7 @@ export function fadviseSync(
   return 0 - libc().fadvise(fd, position, length, ADVICE[change]);
 }
 
-/** Runs in libuv's thread pool. `dontNeed` drops clean pages only. */
+/** posix_fadvise(2) in libuv's thread pool. `dontNeed` drops clean pages only. */
 export function fadviseAsync(
   fd: number,
   change: CacheAdvice,
