@@ -29,7 +29,7 @@ export function examineLegs({ legs, sizeBytes }: Legs): Promise<ExaminedLegs> {
   return Promise.all(examined.map((facts) => facts.catch(expected)));
 }
 
-/** Afterwards a local leg that hangs counts as missing, instead of blocking this process. */
+/** Probes the local legs, so that one that hangs counts as missing instead of blocking this process. */
 export async function probeLegs({ legs }: Pick<Legs, 'legs'>): Promise<void> {
   const local = legs.filter(({ path }) => path.startsWith('/') && !isSilent(path));
   await Promise.all(local.map(({ path }) => pathAnswers(path)));
@@ -38,7 +38,7 @@ export async function probeLegs({ legs }: Pick<Legs, 'legs'>): Promise<void> {
 const foundIn = (leg: ExaminedLegs[number]): FoundLeg | null =>
   leg instanceof MirrorError ? null : leg.found;
 
-/** Null for legs that cannot be opened or are offline. */
+/** What was found on each leg; null if it cannot be opened, or the administrator took it offline. */
 export function onlineLegsIn({ legs }: Legs, examined: ExaminedLegs): (FoundLeg | null)[] {
   return examined.map((leg, index) => (legs[index]?.offline === undefined ? foundIn(leg) : null));
 }
@@ -93,7 +93,7 @@ export interface ContentLoss {
   readonly text: string;
 }
 
-/** What an activation overwrites. */
+/** The content that an activation with this plan overwrites. */
 export function findPlannedLosses(
   definition: MirrorDefinition,
   { overwritten, verdicts, primary }: Pick<ActivationPlan, 'overwritten' | 'verdicts' | 'primary'>,
@@ -126,7 +126,7 @@ export function explainDivergence({ reason }: Verdict, command: string): string 
   return `it may have the only copy of some writes, because it ${reason}; to look at it first: ${command}`;
 }
 
-/** Only what the administrator has not yet agreed to lose. */
+/** The content of the legs in `overwritten`, as far as the administrator has not agreed to lose it. */
 export async function findLosses(
   { uuid, legs, sizeBytes }: Legs & { readonly uuid?: string },
   overwritten: readonly LegIndex[],
@@ -164,12 +164,12 @@ export function joinLosses(...losses: readonly (string | null)[]): string | null
   return losses.filter((loss) => loss !== null).join('; ') || null;
 }
 
-/** Null without losses. */
+/** The losses as one sentence without full stop; null if there are none. */
 export function formatLosses(losses: readonly ContentLoss[]): string | null {
   return joinLosses(...losses.map(({ text }) => text));
 }
 
-/** Records the answer, so that the activation need not ask again. */
+/** Records that the administrator agrees to the losses, so that the activation need not ask again. */
 export function agreeToLose(
   definition: MirrorDefinition,
   losses: readonly ContentLoss[],

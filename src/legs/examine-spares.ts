@@ -92,7 +92,7 @@ async function findSpace(path: string): Promise<FileSpace | null> {
   return answer instanceof MirrorError ? null : (answer.report?.fileSpace ?? null);
 }
 
-/** Takes seconds at most. */
+/** Whether a spare could replace a leg now, or why not. Takes seconds at most. */
 export async function examineSpare(
   spare: SpareDefinition,
   sizeBytes: number,

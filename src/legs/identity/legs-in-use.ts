@@ -83,7 +83,10 @@ export function rangesInUse(paths: StatePaths): RangeInUse[] {
   });
 }
 
-/** Without spares: one whose path leads elsewhere must not keep its mirror from changing. */
+/**
+ * The legs and the log of a mirror. Spares are left out, because one whose path leads elsewhere
+ * must not keep its mirror from changing.
+ */
 export function usedRanges({ legs, log, sizeBytes }: Devices): UsedRange[] {
   return [
     ...legs.map(

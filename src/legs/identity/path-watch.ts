@@ -31,7 +31,7 @@ export class PathWatch {
   readonly #known = new WeakMap<OpenDevice, PathTarget | null>();
   readonly #pending = new Set<OpenDevice>();
 
-  /** For a device whose file system does not answer, the last known result. */
+  /** Where the path of each device leads. If its file system does not answer, the last known result. */
   async targets(devices: readonly OpenDevice[]): Promise<readonly PathTarget[]> {
     const started = [...new Set(devices)].filter((device) => !this.#pending.has(device));
     await within(ANSWER_MS_MAX, () => Promise.all(started.map((device) => this.#update(device))));
@@ -45,7 +45,7 @@ export class PathWatch {
   }
 }
 
-/** Waits for the file system. */
+/** Where the path of an open device leads now. Waits for the file system, without a time limit. */
 export async function findPathTarget({
   path,
   fd,

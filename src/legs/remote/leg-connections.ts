@@ -114,7 +114,7 @@ export class LegConnections {
   #attachments = 0;
   #roundTripMs: number | null = null;
   #zeroesByWriting = false;
-  /** For each connection. */
+  /** What the server has offered in the handshake of each connection. */
   readonly #offers: ServerOffer[] = [];
   #traits: LegTraits;
 
@@ -151,7 +151,7 @@ export class LegConnections {
     return this.#zeroesByWriting;
   }
 
-  /** As of the last attachment. */
+  /** How the leg is best copied, according to its server at the last attachment. */
   get traits(): LegTraits {
     return this.#traits;
   }

@@ -72,7 +72,10 @@ export class RemoteLegs {
     return legs;
   }
 
-  /** Their operations would never end, and they would compete with a new connection to the leg. */
+  /**
+   * Closes removed legs that are not attached. Their operations would never end, and they would
+   * compete with a new connection to the leg.
+   */
   #closeLostLegs(): void {
     for (const entry of this.#entries.values()) {
       const { index, leg, unfence } = entry;
@@ -129,7 +132,7 @@ export class RemoteLegs {
     else if (index !== null && isReported) this.#host.reconnected(index, afterMs, entry.leg.status);
   }
 
-  /** Null: a local leg. */
+  /** The state of the connection to a leg; null: the leg is local. */
   statusOf(leg: LegIndex): RemoteLegStatus | null {
     return this.#entryOf(leg)?.leg.status ?? null;
   }

@@ -36,7 +36,7 @@ export class RemoteLeg implements Leg {
     return examineRemoteLeg(this.#extent.path);
   }
 
-  /** Of other servers a sparse copy is examined. */
+  /** `leg serve` reports the content. From other servers, samples are copied to a file and examined. */
   async readContent(): Promise<DeviceContent> {
     const { report } = await readRemoteLeg(this.#extent.path);
     if (report !== null) return report.content;
@@ -81,7 +81,7 @@ export class HeldRemoteLeg implements HeldLeg {
     return (await readRemoteLeg(this.#device.path)).sizeBytes;
   }
 
-  /** The server has left the space. */
+  /** None: the server has already left the space for the label. */
   labelReserve(): number {
     return 0;
   }

@@ -38,7 +38,7 @@ interface Attachment {
   readonly isMirror: boolean;
 }
 
-/** See `LegGuard`. */
+/** Decides which nodes of a shared log may use the leg. `LegGuard` implements it. */
 export interface OwnerGuard {
   admits(owner: string): boolean;
   admitsRead(owner: string): boolean;
@@ -169,7 +169,10 @@ export class LegExports implements ExportSet {
     return true;
   }
 
-  /** Also checks each request, because this process may have been stopped since the last poll of etcd. */
+  /**
+   * The data for a node. Each request is checked again, because this process may have been stopped
+   * since its last poll of etcd.
+   */
   #guarded(owner: string, client: ExportClient, guard: OwnerGuard): NbdExport {
     return this.#withSubmit(
       (request) => {

@@ -172,7 +172,7 @@ export class LegServer {
     return this.#failure.promise;
   }
 
-  /** Answers the requests in flight first. */
+  /** Answers the requests in flight, records the stamp of the leg, and closes it. */
   async close(): Promise<void> {
     await this.#watch.close();
     const seen = this.#guard?.seen;
@@ -195,7 +195,7 @@ export class LegServer {
     this.#isDrained = (await within(SERVER_DRAIN_MS_MAX, () => this.#data.writesEnded())) !== null;
   }
 
-  /** Resolves with the stamp of the leg; null if it cannot be flushed. */
+  /** Ends all requests and flushes the leg. Resolves with its stamp; null if that has failed. */
   async #settle(lastLabel: () => Promise<void>): Promise<string | null> {
     await this.#drain();
     if (!this.#isDrained) return null;
@@ -213,7 +213,10 @@ export class LegServer {
     return { ...found, stamp, isShort: this.#ends.isShort(legIndex(0)) };
   }
 
-  /** Its flush may have met the failure of a cached write, which a later process would not learn of. */
+  /**
+   * A label that fails begins another incarnation: its flush may have met the failure of a cached
+   * write, which a later process would not learn of.
+   */
   async #writeLabel(label: LegLabel): Promise<boolean> {
     const isWritten = await writeLabel(this.#range, encodeLabel(label)).catch(() => null);
     // Each incarnation begins with a label, so a label that fails again begins no further one.
@@ -307,7 +310,10 @@ export class LegServer {
   }
 }
 
-/** The state at the start. It has another incarnation if the system was restarted, or the data differs. */
+/**
+ * The state with which a server starts. The leg has another incarnation if the system was
+ * restarted, or if it has other data.
+ */
 function nextState(
   before: ServedLeg | null,
   bootId: string,

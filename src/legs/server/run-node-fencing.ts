@@ -42,7 +42,7 @@ interface LegGuardHost {
    * Closes the connections of all other owners. Returns false while requests of them are in flight.
    */
   cutOffOthers(isMember: (owner: string) => boolean): boolean;
-  /** Keeps it for the next process. */
+  /** Stores what the leg has seen, for the next server process. */
   recordSeen(seen: SeenLog): void;
   /** Why the server cannot use etcd; null: that has ended. */
   report(problem: string | null): void;
@@ -176,7 +176,7 @@ export class LegGuard {
     this.#problem = problem;
   }
 
-  /** Unflushed writes may have been lost. */
+  /** Judges the leg again, because unflushed writes may have been lost. */
   beginIncarnation(incarnation: string): void {
     this.#options = { ...this.#options, incarnation, seen: this.seen };
     if (this.#fence !== null) this.#fence = this.#createFence();
@@ -190,7 +190,7 @@ export class LegGuard {
     this.#members = new Map();
   }
 
-  /** Undefined if no node has used the leg yet. */
+  /** The latest revision of the log that the leg has seen; undefined if no node has used it yet. */
   get seen(): SeenLog | undefined {
     const fence = this.#fence;
     if (fence?.primary == null) return this.#options.seen;
@@ -289,7 +289,7 @@ export class LegGuard {
     void this.#commitFor(fence, transaction);
   }
 
-  /** While that fails, the fence does not poll the sessions, so it soon admits no node. */
+  /** Commits a transaction of the fence. While that fails it cannot poll, so it soon admits no node. */
   async #commitFor(fence: NodeFence, transaction: Transaction): Promise<void> {
     // The table has the version of all keys.
     const reads = [...transaction.reads.filter((read) => read.key !== 'table'), key('table')];

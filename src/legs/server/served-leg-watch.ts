@@ -51,7 +51,7 @@ export class ServedLegWatch {
     if (use !== undefined && use.label === undefined) this.#distrust(use);
   }
 
-  /** For `FoundLeg`. */
+  /** The loop device that has written the leg, for `FoundLeg`; undefined: none has. */
   get otherUse(): OtherUse | undefined {
     const use = this.#host.stored();
     return use?.label === undefined ? undefined : { by: use.by, isSure: use.isSure };
@@ -65,7 +65,7 @@ export class ServedLegWatch {
       : null;
   }
 
-  /** Resolves after `close`. */
+  /** Polls the leg until `close` is called. */
   async run(): Promise<void> {
     const poll = (): Promise<void> => {
       this.#lastPoll = this.#poll();
@@ -74,7 +74,7 @@ export class ServedLegWatch {
     await every(LEG_WATCH_EVERY_MS, () => !this.#isClosed, poll);
   }
 
-  /** Null: the mirror erases the label. */
+  /** A mirror writes this label, which may end the report of `otherUse`. Null: it erases the label. */
   noteLabel(label: LegLabel | null): void {
     this.#sentLabel = keyOf(label);
     const before = this.#host.stored()?.label;

@@ -136,7 +136,7 @@ function byKey(file: string, user: string | null): Credentials {
   };
 }
 
-/** In hexadecimal. The lines of other users may have faults. */
+/** The key of `user`, in hexadecimal. The lines of other users may have faults. */
 function keyOf(file: string, user: string): string {
   const { keys, faults } = readWith(readKeyFile, file);
   const key = keys.get(user);

@@ -27,7 +27,7 @@ import { checkTls, type TlsSource } from './tls-server.ts';
 const BACKLOG = 1024;
 const STALL_CHECK_INTERVAL_MS = 1_000;
 const GRACE_MS = 5_000;
-/** Then a machine that was lost no longer uses the export. */
+/** A client whose machine has acknowledged nothing for this time is disconnected. */
 const SILENCE_MS_MAX = 30_000;
 
 export type ListenAddress =

@@ -31,7 +31,7 @@ interface WritePayload {
 
 /** More than twice the socket buffer of a client, so that few receives end at the window's end. */
 const WINDOW_BYTES = 512 * 1024;
-/** For a client that may not be admitted; more than the longest option. */
+/** The window during the handshake, when a client may still be refused. Holds the longest option. */
 const FIRST_WINDOW_BYTES = 128 * 1024;
 /** A longer payload gets a window of its own if it is incomplete. */
 const LARGE_PAYLOAD_BYTES = 128 * 1024;
