@@ -39,6 +39,7 @@ const REVIEWED: readonly string[] = [
   // Options.
   'status/problem-texts.ts: limit',
   'legs/leg-address.ts: offset',
+  'state-dir/service-unit.ts: options',
   'store/etcd/shared-session.ts: flag',
 ];
 

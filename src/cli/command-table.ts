@@ -50,6 +50,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     entry('tui', 'Open the dashboard', () => import('./commands/tui.ts')),
     entry('top', 'Show charts of a mirror', () => import('./commands/top.ts')),
     entry('events', 'Show the event log of a mirror', () => import('./commands/events.ts')),
+    entry(
+      'acknowledge',
+      'Remove the incidents from the status',
+      () => import('./commands/acknowledge.ts'),
+    ),
     entry('regions', 'List the states of regions', () => import('./commands/regions.ts')),
     entry('why', 'Explain the state of a region', () => import('./commands/why.ts')),
     entry(

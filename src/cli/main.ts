@@ -8,6 +8,8 @@
 
 import { EXIT, type ExitCode, MirrorError } from '../core/errors.ts';
 import { nearestWord } from '../core/nearest-word.ts';
+import { findStatePaths } from '../state-dir/paths.ts';
+import { withServiceCommands } from '../state-dir/service-unit.ts';
 import { flagsOf, GLOBAL_FLAGS } from './args/common-arguments.ts';
 import {
   assignArguments,
@@ -85,12 +87,24 @@ async function runCommand(
     return EXIT.ok;
   }
   checkArguments(command.args, input, formatUsage(entry, command));
-  return await command.run(
-    environment,
-    assignArguments(command.args, input, expandPath),
-    flags,
-    table,
-  );
+  const assigned = assignArguments(command.args, input, expandPath);
+  try {
+    return await command.run(environment, assigned, flags, table);
+  } catch (error) {
+    throw error instanceof MirrorError ? withServiceHint(error, environment, flags) : error;
+  }
+}
+
+function withServiceHint(
+  error: MirrorError,
+  { env, cwd, uid }: Environment,
+  flags: Flags,
+): MirrorError {
+  if (uid !== 0) return error;
+  const paths = findStatePaths({ stateDir: flags.value('state-dir'), env, cwd, uid });
+  const hint = withServiceCommands(paths, error.hint);
+  if (hint === error.hint) return error;
+  return new MirrorError(error.code, error.message, error.facts, hint, error.cause);
 }
 
 function missingCommand(group: string, members: readonly CommandEntry[]): MirrorError {

@@ -37,6 +37,7 @@ export const FORMATS = {
   checksums: { schema: 'mirrorctl.sums/1' },
   event: { schema: 'mirrorctl.event/1', mayLackSchema: true },
   health: { schema: 'mirrorctl.health/1' },
+  trouble: { schema: 'mirrorctl.trouble/1' },
   historyRecord: { schema: 'mirrorctl.history/1', mayLackSchema: true },
   attachment: { schema: 'mirrorctl.attachment/1', mayLackSchema: true },
   clients: { schema: 'mirrorctl.clients/1' },

@@ -45,6 +45,7 @@ import {
   withConnectionProblem,
   writtenNotice,
 } from './events/event-text.ts';
+import { FullLegs } from './full-legs.ts';
 import { HealthMonitor } from './health-monitor.ts';
 import { LegWatch } from './leg-watch.ts';
 import { HistoryWriter } from './region-map/history-writer.ts';
@@ -82,6 +83,7 @@ class ActiveMirror {
   readonly stopped = this.#stopped.promise;
   exports: readonly string[] = [];
   readonly legWatch: LegWatch;
+  readonly fullLegs: FullLegs;
   readonly monitor: HealthMonitor;
   readonly spares: ActiveSpares;
   readonly #activeStore: ActiveStore;
@@ -114,15 +116,11 @@ class ActiveMirror {
       (message) => report(notice('hook-failed', 'warning', message)),
     );
     const file = new HealthFile(request.paths, definition.name, isReadOnly);
-    this.monitor = new HealthMonitor(
-      activeStore,
-      new Alerts(definition.name, file, hooks, report),
-      {
-        status: () => this.status(),
-        answer: (asked) => this.answer(asked),
-        report,
-      },
-    );
+    this.monitor = new HealthMonitor(activeStore, new Alerts(file, hooks, report), {
+      status: () => this.status(),
+      answer: (asked) => this.answer(asked),
+      report,
+    });
     this.#events = new EventLog(request.paths, definition.name, isReadOnly, (event) => {
       hooks.run(event);
       this.monitor.noteEvent(event);
@@ -153,6 +151,7 @@ class ActiveMirror {
       status: (asksStore) => this.#status.readWithoutSpares(asksStore ? undefined : NOTHING_TO_ADD),
       report,
     });
+    this.fullLegs = new FullLegs(activeStore, report);
     this.#status = new StatusReader(this, activeStore, worker, this.#reload);
     this.#requests = new RequestHandler(this, activeStore, worker, this.#events, this.#reload);
   }
@@ -247,6 +246,10 @@ class ActiveMirror {
       }
       case 'event':
         return this.#handleEvent(message);
+      case 'noSpace':
+        return this.fullLegs.noteRefusal(message.bytes);
+      case 'spaceFound':
+        return this.fullLegs.end();
       case 'reconnected':
         return this.#events.record(reconnectedNotice(message, this.definition));
       case 'deviceUnused':

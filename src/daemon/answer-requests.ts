@@ -19,6 +19,7 @@ import { FIRST_EVENT_NAMES } from './control/protocol/messages.ts';
 import type { RegionFacts } from './control/protocol/region-facts.ts';
 import type { EventLog } from './events/event-log.ts';
 import { RECOVERY_NOTICES } from './events/event-text.ts';
+import type { FullLegs } from './full-legs.ts';
 import type { HealthMonitor } from './health-monitor.ts';
 import type { LegWatch } from './leg-watch.ts';
 import { reportRegion } from './region-map/region-report.ts';
@@ -33,6 +34,7 @@ const DISCONNECT_POLL_MS = 10;
 interface ServedMirror {
   readonly exports: readonly string[];
   readonly legWatch: LegWatch;
+  readonly fullLegs: FullLegs;
   readonly monitor: HealthMonitor;
   status(): Promise<MirrorStatus>;
   stop(): Promise<DeactivationReport>;
@@ -81,14 +83,17 @@ export class RequestHandler {
         return this.#listEvents(request.since, request.all === true);
       case 'testAlert':
         return { tested: await this.#mirror.monitor.alerts.test() };
+      case 'sendAlerts':
+        return { sent: await this.#mirror.monitor.alerts.deliver() };
+      case 'acknowledge':
+        await this.#worker.run({ command: 'resetErrorCounts' });
+        this.#mirror.monitor.incidents.acknowledge();
+        return { done: true };
       case 'log':
         return this.#copyLog();
       case 'pauseRecovery':
       case 'resumeRecovery':
-        this.#refuseIfReadOnly();
-        await this.#worker.run({ command: request.ask });
-        this.#events.record(RECOVERY_NOTICES[request.ask]);
-        return { done: true };
+        return await this.#controlRecovery(request.ask);
       case 'throttleRecovery':
         return await this.#throttleRecovery(request.throttle);
       case 'settings':
@@ -115,6 +120,14 @@ export class RequestHandler {
         return { deactivated: true, outOfSyncRegions: outOfSync, logClean, badLegs };
       }
     }
+  }
+
+  async #controlRecovery(command: 'pauseRecovery' | 'resumeRecovery'): Promise<ControlAnswer> {
+    this.#refuseIfReadOnly();
+    await this.#worker.run({ command });
+    if (command === 'resumeRecovery') this.#mirror.fullLegs.end();
+    this.#events.record(RECOVERY_NOTICES[command]);
+    return { done: true };
   }
 
   async #controlCheck(request: CheckRequest): Promise<ControlAnswer> {

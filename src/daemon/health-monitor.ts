@@ -2,7 +2,7 @@
  * Sends the alerts of an active mirror, and starts its scheduled checks. It reads the status after each
  * event and every few seconds, so the alert and `status` cannot disagree:
  *
- *   status ─┬─▶ schema/alert-rule.ts ─▶ the event `health-changed`
+ *   status ─┬─▶ schema/alert-rule.ts, events/incidents.ts ─▶ the event `health-changed`
  *           └─▶ check/scheduled-checks.ts ──▶ a check
  */
 import { expected, MirrorError } from '../core/errors.ts';
@@ -21,13 +21,16 @@ import {
   isCompleteCheck,
 } from './check/scheduled-checks.ts';
 import type { ControlAnswer, ControlRequest } from './control/protocol/messages.ts';
-import { conditionOf, isLossOfLeg, withoutDaemon } from './events/alert-text.ts';
+import { conditionOf, isLossOfLeg, withNews, withoutDaemon } from './events/alert-text.ts';
 import type { Alerts } from './events/alerts.ts';
 import { type Notice, notice } from './events/event-text.ts';
+import { Incidents } from './events/incidents.ts';
 
 const TICK_MS = 250;
 /** While no event occurs, the status is read this seldom, because that reads a log in etcd. */
 const TICKS_PER_POLL = 20;
+/** Undelivered alerts are tried again each five minutes. */
+const TICKS_PER_DELIVERY = 1200;
 
 interface MonitorHost {
   status(): Promise<MirrorStatus>;
@@ -37,6 +40,7 @@ interface MonitorHost {
 
 export class HealthMonitor {
   readonly alerts: Alerts;
+  readonly incidents: Incidents;
   readonly #activeStore: ActiveStore;
   readonly #host: MonitorHost;
   readonly #rule = new AlertRule();
@@ -53,11 +57,13 @@ export class HealthMonitor {
   constructor(activeStore: ActiveStore, alerts: Alerts, host: MonitorHost) {
     this.#activeStore = activeStore;
     this.alerts = alerts;
+    this.incidents = new Incidents(alerts.trouble);
     this.#host = host;
     activeStore.request.settings.onChange(({ hooks }) => {
       alerts.hooks.current = hooks;
       alerts.file.update({ alertCommands: alerts.hooks.alertCommands });
       this.#hasNews = true;
+      if (this.#phase === 'serving') void alerts.deliver();
     });
   }
 
@@ -67,6 +73,7 @@ export class HealthMonitor {
     for (let tick = 0; ; tick += 1) {
       await sleep(TICK_MS, { ref: false });
       if (this.#phase !== 'serving') return;
+      if (tick % TICKS_PER_DELIVERY === 0) void this.alerts.deliver();
       if (this.#hasNews || this.#rule.isSettling || tick % TICKS_PER_POLL === 0) {
         // At first, the checks of other machines are not known yet.
         await this.#poll(tick >= TICKS_PER_POLL || this.#activeStore.markedByOthers === null);
@@ -77,6 +84,7 @@ export class HealthMonitor {
   noteEvent(event: EngineEvent): void {
     const { path } = event.fields;
     if (isLossOfLeg(event)) this.#losses.set(String(path), event.text);
+    this.incidents.noteEvent(event);
     this.#hasNews = true;
   }
 
@@ -97,6 +105,8 @@ export class HealthMonitor {
     };
     return {
       hooks: this.alerts.describeHooks(),
+      trouble: this.alerts.trouble.read(),
+      earlierErrors: this.incidents.earlierErrors,
       checkSchedule: describeSchedule(facts, Date.now()),
       recordErrors: this.#records.find(request.paths, table.definition),
     };
@@ -145,11 +155,15 @@ export class HealthMonitor {
 
   async #poll(mayCheck: boolean): Promise<void> {
     this.#hasNews = false;
+    const { earlierErrors } = this.incidents;
     // An error means that the worker has ended.
     const status = await this.#host.status().catch(expected);
     if (status instanceof MirrorError || this.#phase !== 'serving') return;
+    // The status has counts that were acknowledged meanwhile.
+    if (earlierErrors !== this.incidents.earlierErrors) return;
     this.#hadStoreProblem = status.recordErrors.length > 0 || status.inSyncRegions === null;
     this.alerts.file.restore();
+    this.alerts.trouble.restore();
     this.#judge(status, false);
     const check = mayCheck ? findDueCheck(status, Date.now()) : null;
     // It is refused during a change of the mirror, for example; the next poll tries again.
@@ -159,8 +173,13 @@ export class HealthMonitor {
   #judge(status: MirrorStatus, isLast: boolean): void {
     const [condition, nowMs] = [conditionOf(status, this.#losses), Date.now()];
     const reason = this.#rule.look(this.alerts.file.read().alert, condition, nowMs, isLast);
-    if (!this.#rule.isSettling) this.#losses.clear();
-    if (reason !== null) void this.alerts.send(condition, reason, nowMs);
+    this.incidents.noteStatus(status);
+    if (this.#rule.isSettling && !isLast) return;
+    this.#losses.clear();
+    const news = this.incidents.findNews(nowMs);
+    if (reason === null && news.length === 0) return;
+    void this.alerts.send(withNews(status.name, condition, news), reason ?? 'incident', nowMs);
+    this.incidents.recordAlert(nowMs);
   }
 }
 

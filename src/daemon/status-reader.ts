@@ -12,6 +12,7 @@ import type {
 import { observeActive } from '../status/observe-active.ts';
 import type { ActiveStore } from './active-store.ts';
 import type { ActiveTable } from './active-table.ts';
+import type { FullLegs } from './full-legs.ts';
 import type { HealthMonitor } from './health-monitor.ts';
 import type { LegWatch } from './leg-watch.ts';
 import type { Reload } from './reload.ts';
@@ -22,6 +23,7 @@ interface WatchedMirror {
   readonly exports: readonly string[];
   readonly isStopping: boolean;
   readonly legWatch: LegWatch;
+  readonly fullLegs: FullLegs;
   readonly monitor: HealthMonitor;
   readonly spares: ActiveSpares;
 }
@@ -71,6 +73,7 @@ export class StatusReader {
 
   async #observe(known: StoreStatus | undefined): Promise<ActiveObservation> {
     const store = known ?? (await this.#activeStore.readStatus());
+    const areLegsFull = await this.#mirror.fullLegs.areFull();
     const { table, findings, snapshot } = await this.#readTable();
     const { request, isReadOnly } = this.#activeStore;
     const { check } = this.#reload;
@@ -87,6 +90,7 @@ export class StatusReader {
         exports: this.#mirror.exports,
         readOnly: isReadOnly,
         store,
+        areLegsFull,
         injectedFaults: request.io.faults.map(({ text }) => text),
         check: report,
         checkError: check.error,

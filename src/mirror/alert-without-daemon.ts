@@ -1,6 +1,6 @@
 /**
- * Alerts without a daemon: of an activation that has failed, of a daemon that has died or hangs, and
- * the test of the hooks.
+ * What commands do about alerts: they report an activation that has failed and a daemon that has died or
+ * hangs, test the hooks, and acknowledge incidents.
  */
 
 import { attempt, EXIT, expected, MirrorError } from '../core/errors.ts';
@@ -9,29 +9,24 @@ import { Alerts } from '../daemon/events/alerts.ts';
 import { EventHooks, HOOK_LIMITS } from '../daemon/events/event-hooks.ts';
 import { EventLog } from '../daemon/events/event-log.ts';
 import { type Notice, notice } from '../daemon/events/event-text.ts';
-import { findAlertReason, needsRetry } from '../schema/alert-rule.ts';
+import { findAlertReason } from '../schema/alert-rule.ts';
 import type { Hook } from '../schema/settings/setting-table.ts';
-import type { HookTest } from '../schema/status/hooks-and-schedule.ts';
+import type { HookTest, SentAlert } from '../schema/status/hooks-and-schedule.ts';
 import type { ObservedStatus } from '../schema/status/mirror-status.ts';
-import { bootId } from '../state-dir/attachment-file.ts';
+import type { Incident } from '../schema/trouble-record.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
-import { HealthFile } from '../state-dir/health-file.ts';
+import { HealthFile, TroubleFile } from '../state-dir/health-file.ts';
 import { findDaemon } from '../state-dir/mirror-lock.ts';
 import { refuseForeignState } from '../state-dir/paths.ts';
+import { findEnabledService } from '../state-dir/service-unit.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import { ANSWER_MS_MAX, askWaiting } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
 
 const ASK_EVERY_MS = 500;
-/** An alert is not repeated sooner, because its hook may still run in another process. */
-const RETRY_AFTER_MS = HOOK_LIMITS.runMsMax + 10_000;
-
-export interface SentAlert {
-  readonly text: string;
-  /** False: a hook has failed, or there is none. */
-  readonly delivered: boolean;
-}
+/** A daemon may try many alerts, but a hook that hangs is tried with only two of them. */
+const DELIVERY_MS_MAX = 3 * HOOK_LIMITS.runMsMax;
 
 /** `given`: the hooks of an activation, with those of its flags. */
 function openAlerts(mirror: MirrorAccess, given: readonly Hook[] | null = null): Alerts {
@@ -50,7 +45,7 @@ function openAlerts(mirror: MirrorAccess, given: readonly Hook[] | null = null):
     caller.env,
     (message) => report(notice('hook-failed', 'warning', message)),
   );
-  return new Alerts(name, file, hooks, report);
+  return new Alerts(file, hooks, report);
 }
 
 /** Runs the hooks of an alert: in the daemon of this machine, if there is one. Throws HOOK_UNKNOWN. */
@@ -62,7 +57,7 @@ export async function testAlert(mirror: MirrorAccess): Promise<readonly HookTest
     ? (await mirror.ask({ ask: 'testAlert' }, 'tested', limitMs, 'here')).tested
     : await openAlerts(mirror, readSettings(paths, readDefinition(paths, name)).hooks).test();
   if (tested.length > 0) return tested;
-  const hint = `add one: mirrorctl set ${name} on.health-changed=COMMAND`;
+  const hint = `add one: mirrorctl set ${name} mail=root; or: mirrorctl set ${name} on.health-changed=COMMAND`;
   throw new MirrorError('HOOK_UNKNOWN', `${name} has no hook for alerts`, { mirror: name }, hint);
 }
 
@@ -92,29 +87,58 @@ export async function reportFailedActivation(
 }
 
 /**
- * Alerts if the mirror should be active and no daemon answers, or repeats an alert whose hook has
- * failed. `startsAtBoot`: it should be active unless it was deactivated since the machine started.
+ * Alerts if the mirror should be active and no daemon answers, and tries the alerts that were not
+ * delivered. `isExpected`: the mirror starts at boot, although it has no enabled service.
  */
-export async function alertIfNoDaemon(
+export async function sendDueAlerts(
   mirror: MirrorAccess,
-  startsAtBoot: boolean,
-): Promise<SentAlert | null> {
+  isExpected: boolean,
+): Promise<readonly SentAlert[]> {
   const alerts = openAlerts(mirror);
   const { file } = alerts;
-  const isAnswering = await daemonAnswers(mirror);
-  if (!isAnswering && startsAtBoot && file.read().deactivatedIn !== bootId()) {
-    file.update({ shouldBeActive: true });
-  }
-  const status =
-    !isAnswering && file.read().shouldBeActive ? await readStatus(mirror).catch(expected) : null;
+  if (await daemonAnswers(mirror)) return await deliverInDaemon(mirror, alerts);
+  const startsAtBoot = isExpected || findEnabledService(mirror.paths, mirror.name) !== null;
+  if (file.shouldBeActive(startsAtBoot)) file.update({ shouldBeActive: true });
+  const status = file.read().shouldBeActive ? await readStatus(mirror).catch(expected) : null;
   // Read again, because a deactivation may have been in progress.
-  const { shouldBeActive, isOpen, alert } = file.read();
+  const { shouldBeActive, isOpen } = file.read();
   const condition =
     status && shouldBeActive ? explainMissingDaemon(mirror.name, status, isOpen) : null;
-  const sent = condition && (await sendIfDue(mirror, alerts, condition));
-  const nowMs = mirror.caller.now().getTime();
-  if (sent !== null || alert === null || !needsRetry(alert, RETRY_AFTER_MS, nowMs)) return sent;
-  return await resultOf(alerts, alerts.repeat(alert, nowMs));
+  return (condition && (await sendIfDue(mirror, alerts, condition))) ?? (await alerts.deliver());
+}
+
+/** So that only one process delivers, and changes the list. */
+async function deliverInDaemon(
+  mirror: MirrorAccess,
+  alerts: Alerts,
+): Promise<readonly SentAlert[]> {
+  const answer = await mirror
+    .ask({ ask: 'sendAlerts' }, 'sent', DELIVERY_MS_MAX, 'here')
+    .catch(expected);
+  if (!(answer instanceof MirrorError)) return answer.sent;
+  if (isOfEarlierDaemon(answer)) return await alerts.deliver();
+  return alerts.trouble.read().undelivered.map(({ text }) => ({ text, delivered: false }));
+}
+
+const isOfEarlierDaemon = ({ code }: MirrorError): boolean => code === 'CONTROL_REQUEST_MALFORMED';
+
+/** Removes the incidents of this machine, and returns them. */
+export async function acknowledgeIncidents(
+  mirror: MirrorAccess,
+  dryRun: boolean,
+): Promise<readonly Incident[]> {
+  const { incidents } = await readStatus(mirror);
+  if (dryRun) return incidents;
+  if (mirror.isActiveHere() && (await askWaiting(mirror)) === null) {
+    const answer = await mirror
+      .ask({ ask: 'acknowledge' }, 'done', ANSWER_MS_MAX, 'here')
+      .catch(expected);
+    if (!(answer instanceof MirrorError)) return incidents;
+    if (!isOfEarlierDaemon(answer)) throw answer;
+  }
+  refuseForeignState(mirror.paths);
+  new TroubleFile(mirror.paths, mirror.name).store({ incidents: [] });
+  return incidents;
 }
 
 /** A daemon has no socket while it starts and stops. */
@@ -159,13 +183,8 @@ async function sendIfDue(
   { caller }: MirrorAccess,
   alerts: Alerts,
   condition: Condition,
-): Promise<SentAlert | null> {
+): Promise<SentAlert[] | null> {
   const nowMs = caller.now().getTime();
   const reason = findAlertReason(alerts.file.read().alert, condition, nowMs);
-  return reason && (await resultOf(alerts, alerts.send(condition, reason, nowMs)));
-}
-
-async function resultOf({ file, hooks }: Alerts, sending: Promise<boolean>): Promise<SentAlert> {
-  const text = file.read().alert?.text ?? '';
-  return { text, delivered: (await sending) && hooks.alertCommands.length > 0 };
+  return reason && (await alerts.send(condition, reason, nowMs));
 }

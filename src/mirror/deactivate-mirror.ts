@@ -11,6 +11,7 @@ import { readDefinition } from '../state-dir/definition-file.ts';
 import { HealthFile } from '../state-dir/health-file.ts';
 import { findDaemon } from '../state-dir/mirror-lock.ts';
 import { refuseForeignState, type StatePaths } from '../state-dir/paths.ts';
+import { findEnabledService } from '../state-dir/service-unit.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import { askWaiting, isEngineMissing } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
@@ -45,7 +46,7 @@ export async function deactivate(
 /** `status --alert` reports a mirror whose daemon has died, until the administrator accepts that. */
 function endAlerts(paths: StatePaths, name: string): void {
   const file = new HealthFile(paths, name);
-  if (file.read().shouldBeActive) {
+  if (file.shouldBeActive(findEnabledService(paths, name) !== null)) {
     refuseForeignState(paths);
     file.recordDeactivation();
     return;

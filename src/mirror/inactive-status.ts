@@ -21,9 +21,10 @@ import {
   NO_READINGS,
 } from '../schema/status/mirror-status.ts';
 import { type CheckFile, readCheckFile } from '../state-dir/check-file.ts';
+import { TroubleFile } from '../state-dir/health-file.ts';
 import { isLockedByCommand } from '../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../state-dir/paths.ts';
-import { buildStatus } from '../status/build-status.ts';
+import { buildStatus, checksumErrorsIn } from '../status/build-status.ts';
 import type { DamagedMirror } from '../status/damage-advice.ts';
 import type { InactiveObservation, ObservedLeg } from '../status/observation.ts';
 import { findInactiveErrors } from '../status/record-errors.ts';
@@ -60,6 +61,7 @@ function observeInactive(
   const active = others.silentDaemon !== null;
   const knowsSync = plan.ok && definition.log.type !== 'core' && !active;
   const checksums = readChecksums(paths, facts);
+  const trouble = new TroubleFile(paths, definition.name).read();
   const damage = { ...damagedMirrorIn(facts, checksums), check: check.report };
   return {
     ...others,
@@ -77,6 +79,8 @@ function observeInactive(
     ...observeLegs(facts, damage),
     log: { letter: plan.ok ? 'A' : 'U', cause: null },
     stateError: stateFile.ok ? null : stateFile.error,
+    trouble,
+    earlierErrors: checksumErrorsIn(trouble.incidents),
     recordErrors: findInactiveErrors(paths, definition),
     check: check.report,
     checkError: check.error,

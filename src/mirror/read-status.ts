@@ -9,11 +9,13 @@ import { describeHook } from '../daemon/events/alerts.ts';
 import { findMountPoint } from '../io/open/device-holders.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import type { MirrorStatus, ObservedStatus } from '../schema/status/mirror-status.ts';
+import { describeTrouble } from '../schema/trouble-record.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
 import { readCheckFile } from '../state-dir/check-file.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
-import { HealthFile } from '../state-dir/health-file.ts';
+import { HealthFile, TroubleFile } from '../state-dir/health-file.ts';
 import { findDaemon } from '../state-dir/mirror-lock.ts';
+import { findEnabledService, withServiceCommands } from '../state-dir/service-unit.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import type { MirrorFacts } from '../store/mirror-store.ts';
 import { askWaiting, isEngineMissing } from './daemon-connection.ts';
@@ -28,8 +30,11 @@ export async function readStatus(mirror: MirrorAccess): Promise<ObservedStatus> 
     (answer) => completeAnswer(mirror, definition, answer),
     (error: unknown) => readFromStore(mirror, definition, error, waiting !== null),
   );
-  const { shouldBeActive } = new HealthFile(paths, name).read();
-  const status = { ...known, shouldBeActive, waiting };
+  const service = findEnabledService(paths, name);
+  const shouldBeActive = new HealthFile(paths, name).shouldBeActive(service !== null);
+  const action = withServiceCommands(paths, known.attention.action);
+  const attention = { ...known.attention, action };
+  const status = { ...known, attention, shouldBeActive, service, waiting };
   const attachment = readAttachment(paths, name);
   if (attachment === null) return { ...status, attached: null };
   const { device, stale } = attachment;
@@ -39,7 +44,7 @@ export async function readStatus(mirror: MirrorAccess): Promise<ObservedStatus> 
   };
 }
 
-/** The daemon of another machine leaves out its hooks, and one of an earlier version the schedule too. */
+/** The daemon of another machine omits its hooks, and one of an earlier version the schedule too. Incidents are those of this machine. */
 function completeAnswer(
   mirror: MirrorAccess,
   definition: MirrorDefinition,
@@ -49,6 +54,7 @@ function completeAnswer(
   const { hooks, checkSchedule } = readHooksAndSchedule(mirror, definition, true);
   return {
     ...answer,
+    ...describeTrouble(new TroubleFile(mirror.paths, mirror.name).read()),
     hooks: answer.hooks ?? hooks,
     checkSchedule: answer.checkSchedule ?? checkSchedule,
   };

@@ -4,7 +4,7 @@
  *
  *   the health differs from the last alert, or there is a new problem ─ settles ─▶ change
  *   not healthy at an activation ──────────────────────────────────── settles ─▶ change
- *   not healthy for a day, or a hook of the last alert has failed ─────────────▶ reminder
+ *   not healthy for a day ─────────────────────────────────────────────────────▶ reminder
  *
  * A failure takes several steps, such as a timeout and the move of the primary. They make one alert,
  * because a difference must last for a moment.
@@ -17,9 +17,6 @@ const SETTLE_MS = { problem: 1_000, health: 2_000, unknown: 15_000 } as const;
 const RELAPSE_MS = 60_000;
 /** After so many recoveries within this time, the next one must last for that time. */
 const FLAPPING = { count: 10, ms: 3_600_000 } as const;
-/** For a daemon. The timer of the packages comes sooner, and its hooks have more rights. */
-const RETRY_AFTER_MS = 10 * 60_000;
-const ATTEMPTS_MAX = 4;
 
 export interface HealthSample {
   readonly health: ReportedHealth;
@@ -30,7 +27,7 @@ export interface HealthSample {
 }
 
 export type AlertReason = 'change' | 'reminder';
-type LastAlert = Pick<Alert, 'atMs' | 'health' | 'problems' | 'attempts'>;
+type LastAlert = Pick<Alert, 'atMs' | 'health' | 'problems'>;
 
 /** For a process that looks only once. */
 export function findAlertReason(
@@ -41,18 +38,8 @@ export function findAlertReason(
   const isNew = problems.some((problem) => last?.problems.includes(problem) !== true);
   if (isNew || health !== (last?.health ?? 'ok')) return 'change';
   if (last === null) return null;
-  const isDue = health !== 'ok' && hasPassed(last, REMIND_EVERY_MS, nowMs);
-  return isDue || needsRetry(last, RETRY_AFTER_MS, nowMs) ? 'reminder' : null;
-}
-
-/** A hook of the alert has failed, or its process has ended before. */
-export function needsRetry(last: LastAlert, afterMs: number, nowMs: number): boolean {
-  return last.attempts > 0 && last.attempts < ATTEMPTS_MAX && hasPassed(last, afterMs, nowMs);
-}
-
-/** Also if the clock was set back that far, which would otherwise delay the next alert. */
-function hasPassed({ atMs }: LastAlert, intervalMs: number, nowMs: number): boolean {
-  return Math.abs(nowMs - atMs) >= intervalMs;
+  // Also if the clock was set back that far, which would otherwise delay the next alert.
+  return health !== 'ok' && Math.abs(nowMs - last.atMs) >= REMIND_EVERY_MS ? 'reminder' : null;
 }
 
 function settleMs(

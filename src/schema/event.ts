@@ -61,6 +61,8 @@ export const EVENT_NAMES = [
   'bytes-unreadable',
   /** Unreadable bytes were given up, after `recovery skip`. */
   'bytes-lost',
+  /** A write of a client has failed, because no leg has space for it. */
+  'legs-full',
   /** A spare has begun to replace a leg. */
   'spare-used',
   /** A leg has been out for `spare-after`, but a spare could not replace it. */

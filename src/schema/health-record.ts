@@ -14,15 +14,14 @@ import {
 const health = oneOf('ok', 'degraded', 'failed', 'unknown');
 export type ReportedHealth = ValueOf<typeof health>;
 
-/** An event `health-changed`. */
+/** What the hooks get of an event `health-changed`. */
+export const ALERT_WORDS = { atMs: count, health, text, fields: recordOf(text) };
+
 const alert = object({
-  atMs: count,
-  health,
+  ...ALERT_WORDS,
   /** See `HealthSample`. */
   problems: listOf(text),
-  text,
-  fields: recordOf(text),
-  /** How often its hooks were started; 0 when they have succeeded. */
+  /** Above 0 if version 0.2.0 has not delivered it. Later versions keep such alerts in NAME.trouble. */
   attempts: count,
 });
 export type Alert = ValueOf<typeof alert>;

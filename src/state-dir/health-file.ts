@@ -1,6 +1,6 @@
 /**
- * Reads and writes STATE_DIR/NAME.health. An alert must not depend on it: a file that is missing or
- * damaged causes an alert too many, and what cannot be written is kept in memory.
+ * Reads and writes STATE_DIR/NAME.health and NAME.trouble. An alert must not depend on them: a file that
+ * is missing or damaged causes an alert too many, and what cannot be written is kept in memory.
  */
 
 import { existsSync } from 'node:fs';
@@ -8,56 +8,69 @@ import { isDeepStrictEqual } from 'node:util';
 import { attempt } from '../core/errors.ts';
 import { FORMATS } from '../core/format-versions.ts';
 import { type HealthRecord, healthRecord, NO_HEALTH_RECORD } from '../schema/health-record.ts';
+import { NO_TROUBLE, type TroubleRecord, troubleRecord } from '../schema/trouble-record.ts';
 import { bootId } from './attachment-file.ts';
 import { findValidDefinition } from './definition-file.ts';
 import { isFrozen } from './frozen-directory.ts';
-import { isOfLaterVersion, record } from './json-file.ts';
+import { isOfLaterVersion, type JsonRecord, record } from './json-file.ts';
 import { filePath, type StatePaths } from './paths.ts';
 
-const stored = record({
+const HEALTH = record({
   kind: 'health',
   format: FORMATS.health,
   reader: healthRecord,
   hasCommands: true,
 });
+const TROUBLE = record({ kind: 'trouble', format: FORMATS.trouble, reader: troubleRecord });
 
-export class HealthFile {
-  readonly #paths: StatePaths;
-  readonly #name: string;
+class FileOrMemory<Value extends { readonly uuid: string | null }> {
+  readonly paths: StatePaths;
+  readonly name: string;
+  readonly isReadOnly: boolean;
+  readonly #stored: JsonRecord<Value>;
+  readonly #empty: Value;
   readonly #uuid: string | null;
-  #mayWrite: boolean;
-  #known: HealthRecord = NO_HEALTH_RECORD;
+  #isOfLaterVersion = false;
+  #known: Value;
   #isUnwritten = false;
 
-  constructor(paths: StatePaths, name: string, isReadOnly = false) {
-    this.#paths = paths;
-    this.#name = name;
+  constructor(
+    stored: JsonRecord<Value>,
+    empty: Value,
+    paths: StatePaths,
+    name: string,
+    isReadOnly: boolean,
+  ) {
+    [this.#stored, this.#empty, this.#known] = [stored, empty, empty];
+    [this.paths, this.name, this.isReadOnly] = [paths, name, isReadOnly];
     this.#uuid = findValidDefinition(paths, name)?.uuid ?? null;
-    this.#mayWrite = !isReadOnly;
   }
 
   /** Anew each time, because `status --alert` writes the file while a daemon does not answer. */
-  read(): HealthRecord {
+  read(): Value {
     if (this.#isUnwritten) return this.#known;
-    const found = attempt(() => stored.read(this.#paths, this.#name));
-    if (!found.ok && isOfLaterVersion(found.error)) this.#mayWrite = false;
-    const health = found.ok ? found.value : null;
-    const isOfOther = this.#uuid !== null && (health?.uuid ?? this.#uuid) !== this.#uuid;
-    if (health !== null && !isOfOther) this.#known = health;
-    else this.#isUnwritten = this.#known !== NO_HEALTH_RECORD;
+    const found = attempt(() => this.#stored.read(this.paths, this.name));
+    if (!found.ok && isOfLaterVersion(found.error)) this.#isOfLaterVersion = true;
+    const value = found.ok ? found.value : null;
+    const isOfOther = this.#uuid !== null && (value?.uuid ?? this.#uuid) !== this.#uuid;
+    if (value !== null && !isOfOther) this.#known = value;
+    else this.#isUnwritten = this.#known !== this.#empty;
     return this.#known;
   }
 
-  update(change: Partial<HealthRecord>): void {
-    const before = this.read();
-    const health = { ...before, ...change };
-    if (isDeepStrictEqual(health, before) && !this.#isUnwritten) return;
-    this.#known = { ...health, uuid: this.#uuid ?? health.uuid };
-    const [paths, name] = [this.#paths, this.#name];
+  update(change: Partial<Value>): void {
+    if (!this.isReadOnly) attempt(() => this.store(change));
+    else this.#change(change);
+  }
+
+  /** For the request of a person: also for a read-only mirror, and throws STATE_WRITE_FAILED. */
+  store(change: Partial<Value>): void {
+    this.#change(change);
+    if (!this.#isUnwritten || this.#isOfLaterVersion || isFrozen()) return;
     // A hook may end after the mirror was removed.
-    const mayWrite =
-      this.#mayWrite && !isFrozen() && existsSync(filePath(paths, name, 'definition'));
-    this.#isUnwritten = !mayWrite || !attempt(() => stored.write(paths, name, this.#known)).ok;
+    if (!existsSync(filePath(this.paths, this.name, 'definition'))) return;
+    this.#stored.write(this.paths, this.name, this.#known);
+    this.#isUnwritten = false;
   }
 
   /** Writes what could not be written before, or was deleted or damaged since. */
@@ -65,8 +78,34 @@ export class HealthFile {
     this.update({});
   }
 
+  #change(change: Partial<Value>): void {
+    const before = this.read();
+    const value = { ...before, ...change };
+    if (isDeepStrictEqual(value, before)) return;
+    this.#known = { ...value, uuid: this.#uuid ?? value.uuid };
+    this.#isUnwritten = true;
+  }
+}
+
+export class HealthFile extends FileOrMemory<HealthRecord> {
+  constructor(paths: StatePaths, name: string, isReadOnly = false) {
+    super(HEALTH, NO_HEALTH_RECORD, paths, name, isReadOnly);
+  }
+
+  /** `startsAtBoot`: so it should be active, unless it was deactivated since the machine started. */
+  shouldBeActive(startsAtBoot: boolean): boolean {
+    const { shouldBeActive, deactivatedIn } = this.read();
+    return shouldBeActive || (startsAtBoot && deactivatedIn !== bootId());
+  }
+
   /** The administrator wants the mirror to be inactive. */
   recordDeactivation(): void {
     this.update({ shouldBeActive: false, deactivatedIn: bootId() });
+  }
+}
+
+export class TroubleFile extends FileOrMemory<TroubleRecord> {
+  constructor(paths: StatePaths, name: string, isReadOnly = false) {
+    super(TROUBLE, NO_TROUBLE, paths, name, isReadOnly);
   }
 }

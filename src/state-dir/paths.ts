@@ -21,6 +21,12 @@ export interface StatePaths {
   readonly runtimeDir: string;
 }
 
+/** Those of root, and of the service. */
+export const SYSTEM_PATHS: StatePaths = {
+  stateDir: '/var/lib/mirrorctl',
+  runtimeDir: '/run/mirrorctl',
+};
+
 /** The inputs that determine the directories. */
 export interface PathInputs {
   /** The value of `--state-dir`. */
@@ -34,7 +40,7 @@ export function findStatePaths({ stateDir, env, cwd, uid }: PathInputs): StatePa
   const { MIRRORCTL_STATE_DIR, XDG_STATE_HOME, XDG_RUNTIME_DIR } = env;
   const named = stateDir ?? (MIRRORCTL_STATE_DIR || null);
   if (named !== null) return withOwnSockets({ stateDir: path.resolve(cwd, named) });
-  if (uid === 0) return { stateDir: '/var/lib/mirrorctl', runtimeDir: '/run/mirrorctl' };
+  if (uid === 0) return SYSTEM_PATHS;
   const found = path.join(absolute(XDG_STATE_HOME) ?? homeState(env), 'mirrorctl');
   const runtime = absolute(XDG_RUNTIME_DIR);
   if (runtime === null) return withOwnSockets({ stateDir: found });
@@ -79,6 +85,8 @@ const RECORDS = {
   sums: '.sums',
   /** The last alert, and whether the mirror should be active. */
   health: '.health',
+  /** Incidents, and alerts that were not delivered. */
+  trouble: '.trouble',
   /** For how long legs have been out. */
   absences: '.absent',
   stateFile: '.state.json',

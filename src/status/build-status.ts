@@ -6,6 +6,7 @@ import { checkStatusOf } from '../schema/check-report.ts';
 import { logPlaceOf } from '../schema/definition.ts';
 import type { LegStatus, LogStatus, MirrorStatus } from '../schema/status/mirror-status.ts';
 import { LOG_STATE_OF_LETTER } from '../schema/status/mirror-status.ts';
+import { describeTrouble, type Incident } from '../schema/trouble-record.ts';
 import type { EngineSnapshot, Observation, ObservedLeg } from './observation.ts';
 import { diagnose } from './problems.ts';
 
@@ -36,6 +37,7 @@ export function buildStatus(seen: Observation): MirrorStatus {
     check: checkStatusOf(seen.check, engine?.check ?? null),
     checkSchedule: seen.checkSchedule,
     hooks: seen.hooks,
+    ...describeTrouble(seen.trouble),
     recordErrors: errors.flatMap((error) => error?.message ?? []),
     mismatchedRegions: seen.mismatchedRegions,
     unreadableRanges: engine?.unreadable ?? null,
@@ -51,11 +53,19 @@ export function buildStatus(seen: Observation): MirrorStatus {
   };
 }
 
-function legsOf({ definition, legs, primary }: Observation): LegStatus[] {
+/** By the path of a leg. */
+export function checksumErrorsIn(incidents: readonly Incident[]): Map<string, number> {
+  const ofChecksums = incidents.filter(({ kind }) => kind === 'checksums');
+  return new Map(ofChecksums.map(({ path, count }) => [path ?? '', count]));
+}
+
+function legsOf({ definition, legs, primary, checksums, earlierErrors }: Observation): LegStatus[] {
   return definition.legs.map(({ path, offsetBytes }, index) => {
     const { state, letter, readings, cause, usesOld, connection } = legs[index] as ObservedLeg;
     const place = { index, path, offsetBytes, primary: index === primary };
-    return { ...place, state, letter, ...readings, cause, usesOld, connection };
+    const earlier = checksums === null ? undefined : earlierErrors.get(path);
+    const total = earlier && { checksumErrors: earlier + (readings.checksumErrors ?? 0) };
+    return { ...place, state, letter, ...readings, ...(total || {}), cause, usesOld, connection };
   });
 }
 

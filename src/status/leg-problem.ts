@@ -19,7 +19,7 @@ import { causeIn } from '../legs/examine-legs.ts';
 import type { PathTarget } from '../legs/identity/path-watch.ts';
 import { formatLeg } from '../legs/leg-address.ts';
 import type { LegDefinition, MirrorDefinition } from '../schema/definition.ts';
-import { LEG_STATE_OF_LETTER } from '../schema/status/mirror-status.ts';
+import { type Attention, LEG_STATE_OF_LETTER } from '../schema/status/mirror-status.ts';
 import type { EngineSnapshot, LegProblem } from './observation.ts';
 
 export interface LegPlace {
@@ -176,6 +176,14 @@ function failureProblem(place: LegPlace, leg: LegState): LegProblem | null {
   const isOver = leg.failure === ABANDONED || leg.failure === END_OF_DEVICE;
   const failure = isOver ? null : leg.failure;
   return { state, letter: leg.letter, cause, action: actionAfterFailure(place, failure) };
+}
+
+export function fullLegsAttention({ name, legs }: MirrorDefinition): Attention {
+  const paths = legs.map(({ path }) => quoted(path)).join(' and ');
+  return {
+    status: 'writes to new places fail, because no leg has space left',
+    action: `free space for ${paths}, then: mirrorctl recovery resume ${name}`,
+  };
 }
 
 const NOT_WRITABLE = ['EROFS', 'EACCES', 'EPERM'];

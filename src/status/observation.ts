@@ -29,6 +29,7 @@ import type {
   Standby,
 } from '../schema/status/mirror-status.ts';
 import type { Throttle } from '../schema/throttle.ts';
+import type { TroubleRecord } from '../schema/trouble-record.ts';
 import type { DamagedMirror } from './damage-advice.ts';
 
 /** The state of the engine at one moment. */
@@ -146,6 +147,9 @@ export const NOTHING_TO_ADD: StoreStatus = {
 
 /** What the health monitor of a daemon adds to its status. */
 export interface MonitorFacts extends Pick<MirrorStatus, 'hooks' | 'checkSchedule'> {
+  readonly trouble: TroubleRecord;
+  /** By the path of a leg: the blocks that have failed their checksums in earlier activations. */
+  readonly earlierErrors: ReadonlyMap<string, number>;
   /** Why files of the mirror in the state directory cannot be read; see record-errors.ts. */
   readonly recordErrors: readonly MirrorError[];
 }
@@ -164,6 +168,8 @@ interface BasicFacts extends MonitorFacts {
 export interface DaemonFacts extends BasicFacts, Findings, Pick<MirrorStatus, 'pid' | 'exports'> {
   /** The arguments of `--inject`. */
   readonly injectedFaults: readonly string[];
+  /** Writes fail because no leg has space; see daemon/full-legs.ts. */
+  readonly areLegsFull: boolean;
   /** The errors of missing legs, by leg index. */
   readonly missing: ReadonlyMap<number, MirrorError>;
   readonly store: StoreStatus;

@@ -11,7 +11,7 @@ import { logPlaceOf } from '../schema/definition.ts';
 import type { Attention, Health, MirrorStatus } from '../schema/status/mirror-status.ts';
 import { lostAttention } from './bytes-problem.ts';
 import { noSumsAttention, sumsFailedAttention } from './damage-problem.ts';
-import { areAllDeleted, STALLED } from './leg-problem.ts';
+import { areAllDeleted, fullLegsAttention, STALLED } from './leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
 import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
 import {
@@ -160,6 +160,13 @@ const PROBLEMS: readonly Problem[] = [
     source: 'daemon',
     health: 'degraded',
     find: (seen) => (seen.engine.blockedWrites > 0 ? blockedWritesAttention(seen) : null),
+  },
+  {
+    id: 'legs-full',
+    meaning: 'A write has failed because the file systems or thin pools of all legs are full.',
+    source: 'daemon',
+    health: 'degraded',
+    find: ({ areLegsFull, definition }) => (areLegsFull ? fullLegsAttention(definition) : null),
   },
   {
     id: 'bytes-unreadable',

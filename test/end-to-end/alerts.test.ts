@@ -44,7 +44,10 @@ test('a dead daemon is reported once and then daily, and the next one reports th
   writeFileSync(fileOf('health'), '{');
   await expect.poll(() => readFileSync(fileOf('health'), 'utf8'), WAIT_LIMIT).toContain('isOpen');
   await mirror.kill();
-  expect(await mirror.do('status', 'm')).toContain('daemon: has died or not started');
+  expect(await mirror.run('status', 'm', '--check')).toMatchObject({
+    exitCode: 1,
+    stdout: expect.stringContaining('daemon: has died or not started'),
+  });
   expect(await mirror.do('status', '--alert')).toContain('has ended without a deactivation');
   age(23);
   await mirror.do('status', '--alert');
@@ -52,8 +55,9 @@ test('a dead daemon is reported once and then daily, and the next one reports th
   age(1);
   expect(await mirror.do('status', '--alert')).toContain('is still FAILED');
   await mirror.activate();
-  expect(await inbox.until(3)).toContain('is OK, was FAILED');
+  expect(await inbox.until(3)).toContain('is OK, was FAILED: the previous daemon');
   await mirror.do('deactivate', 'm');
+  await mirror.do('status', '--check');
   await mirror.do('status', '--alert', '--expect', 'm');
   expect(inbox.lines).toHaveLength(3);
   expect((await mirror.do('events', 'm', '--json')).match(/"event":"crashed"/g)).toHaveLength(1);
@@ -98,7 +102,7 @@ test('an activation without a control socket is one alert, also if it is repeate
 });
 
 test('the timer repeats an alert whose hook has failed in the daemon', async () => {
-  const { mirror, inbox, age } = await createMirror();
+  const { mirror, inbox } = await createMirror();
   await mirror.activate('--on', 'health-changed=echo "$MIRRORCTL_REASON"; exit 1');
   const tested = await mirror.run('events', 'm', '--test');
   expect(tested).toMatchObject({
@@ -107,10 +111,7 @@ test('the timer repeats an alert whose hook has failed in the daemon', async () 
   });
   await mirror.do('leg', 'fail', 'm', '1');
   await mirror.do('deactivate', 'm');
-  age(0.1);
-  await mirror.do('status', '--alert');
-  age(0.1);
-  await mirror.do('status', '--alert');
+  for (const _ of [1, 2]) await mirror.do('status', '--alert');
   expect(inbox.healths).toEqual(['degraded']);
   expect(await mirror.do('events', 'm', '--test')).toContain('on.health-changed worked');
 });
@@ -152,4 +153,49 @@ test.each([
   const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero');
   const refused = { exitCode, stderr: expect.stringContaining(words) };
   expect(await mirror.run(...line.split(' '))).toMatchObject(refused);
+});
+
+test('alerts wait while their hook fails, and arrive in order, once, and also after a crash', async () => {
+  const { mirror, inbox } = await createMirror();
+  const up = path.join(mirror.directory, 'up');
+  await mirror.do('set', 'm', `on.health-changed=[ -e ${up} ] && ${inbox.command}`);
+  await mirror.do('set', 'm', `on.any=echo "$MIRRORCTL_EVENT" >>${up}.any`);
+  const undelivered = async () => (await mirror.status()).undeliveredAlerts;
+  await mirror.activate();
+  await mirror.do('leg', 'fail', 'm', '1');
+  await expect.poll(undelivered, WAIT_LIMIT).toBe(1);
+  await mirror.do('leg', 'clear', 'm', '1');
+  await expect.poll(undelivered, WAIT_LIMIT).toBe(2);
+  expect((await mirror.run('status', '--alert')).exitCode).toBe(1);
+  expect(await mirror.do('status', 'm')).toContain('alerts: 2 not delivered yet');
+  await mirror.kill();
+  writeFileSync(up, '');
+  await mirror.do('status', '--alert');
+  expect([inbox.healths, await undelivered()]).toEqual([['degraded', 'ok', 'failed'], 0]);
+  expect(readFileSync(`${up}.any`, 'utf8').match(/health-changed/g)).toHaveLength(3);
+});
+
+test('good news carries the bad news with which its hook has failed', async () => {
+  const { mirror, inbox } = await createMirror();
+  await mirror.activate('--on', `health-changed=[ $MIRRORCTL_HEALTH = ok ] && ${inbox.command}`);
+  await mirror.do('leg', 'fail', 'm', '1');
+  await expect.poll(async () => (await mirror.status()).undeliveredAlerts, WAIT_LIMIT).toBe(1);
+  await mirror.do('leg', 'clear', 'm', '1');
+  expect(await inbox.until(1)).toMatch(
+    /^ok .* not delivered: .* is DEGRADED, was OK: leg .*1\.img/,
+  );
+  await mirror.do('status', '--alert');
+  expect(inbox.lines).toHaveLength(1);
+});
+
+test('an alert that version 0.2.0 has not delivered is sent', async () => {
+  const { mirror, inbox, fileOf } = await createMirror();
+  await mirror.activate();
+  await mirror.do('deactivate', 'm');
+  const fields = { health: 'degraded' };
+  const alert = { atMs: 1, ...fields, problems: [], text: 'a leg is lost', fields, attempts: 2 };
+  const health = JSON.parse(readFileSync(fileOf('health'), 'utf8'));
+  writeFileSync(fileOf('health'), JSON.stringify({ ...health, alert }));
+  for (const _ of [1, 2]) await mirror.do('status', '--alert');
+  expect(inbox.lines).toEqual(['degraded a leg is lost']);
 });

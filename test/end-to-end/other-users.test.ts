@@ -16,7 +16,7 @@ import { expect, onTestFinished } from 'vitest';
 import { NO_HEALTH_RECORD } from '../../src/schema/health-record.ts';
 import { writeAttachment } from '../../src/state-dir/attachment-file.ts';
 import { withOwnSockets } from '../../src/state-dir/paths.ts';
-import { missing, testUnless } from '../io/scratch-devices.ts';
+import { missing, noMounts, testUnless } from '../io/scratch-devices.ts';
 import { MIRRORCTL, ScratchMirror } from './scratch-mirror.ts';
 
 const [UID, GID] = [54_321, 54_322];
@@ -154,5 +154,51 @@ testUnless(reasonAgainst('true'))(
     const { stderr } = await mirror.run('events', 'm', '--test');
     await mirror.run('status', '--alert', '--expect', 'm');
     expect([existsSync(mark), stderr]).toEqual([false, expect.stringContaining(`user ${UID}`)]);
+  },
+);
+
+/** The default directories of root are empty in this mount namespace. */
+const AS_NEW_MACHINE = `
+mount -t tmpfs tmpfs /var/lib; mount -t tmpfs tmpfs /etc/systemd
+mirrorctl create m0 /var/lib/a /var/lib/b --size 1M >/dev/null 2>&1
+say() { "$@" 2>&1; echo "exit $?"; }`;
+
+async function onNewMachine(script: string): Promise<string> {
+  const env = { PATH: `${path.dirname(MIRRORCTL)}:${PATH}`, HOME: '/var/lib/home' };
+  const words = ['--mount', 'sh', '-c', `set -e${AS_NEW_MACHINE}\nset +e\n${script}`];
+  return (await execa('unshare', words, { env, extendEnv: false })).stdout;
+}
+
+testUnless(noMounts ?? reasonAgainst(MIRRORCTL, '--version'))(
+  'status --check of another user does not call the mirrors of root healthy',
+  async () => {
+    const said = await onNewMachine(
+      `say setpriv ${asUser(GID).join(' ')} mirrorctl status --check`,
+    );
+    expect(said).toMatch(/may not check those of root.*sudo mirrorctl status --check\nexit 77$/);
+  },
+);
+
+testUnless(noMounts)(
+  'a mirror with an enabled service should be active, and hints name the service',
+  async () => {
+    const said = await onNewMachine(`
+    mkdir -p /etc/systemd/system/multi-user.target.wants
+    ln -s /absent /etc/systemd/system/multi-user.target.wants/mirrorctl@m0.service
+    say mirrorctl status --check | grep -E 'daemon|exit'
+    say mirrorctl recovery pause m0
+    mirrorctl deactivate m0 2>/dev/null
+    say mirrorctl status --check | tail -n 1
+    mirrorctl remove m0 2>&1 >/dev/null
+    NOTIFY_SOCKET=/absent say mirrorctl activate m0 | tail -n 1`);
+    expect(said.split('\n')).toEqual([
+      expect.stringMatching(/not started; to start it: systemctl start mirrorctl@m0$/),
+      'exit 1',
+      expect.stringMatching(/is not active .*: systemctl start mirrorctl@m0$/),
+      'exit 69',
+      'exit 0',
+      expect.stringMatching(/to disable it: systemctl disable mirrorctl@m0$/),
+      'exit 78',
+    ]);
   },
 );

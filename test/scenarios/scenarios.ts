@@ -372,6 +372,10 @@ const OBSERVING = [
     expect(hooks).toMatchObject([{ failure: null, output: 'test\n' }]);
     await scene.do('set m on.health-changed=');
   }),
+  scenario('acknowledge', async (scene) => {
+    await scene.do('acknowledge m');
+    expect((await scene.status()).incidents).toEqual([]);
+  }),
   scenario('status --alert', async (scene) => {
     expect((await scene.json('status --alert --expect m')).alerts).toEqual([]);
   }),

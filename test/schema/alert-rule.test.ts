@@ -10,7 +10,6 @@ const copyingTo = (...healing: string[]): HealthSample => ({ ...OK, health: 'deg
 /** A daemon in virtual time. */
 class Daemon {
   nowMs = 1000 * DAY;
-  hooksWork = true;
   #rule = new AlertRule();
   #last: Parameters<AlertRule['look']>[0] = null;
 
@@ -21,8 +20,7 @@ class Daemon {
     for (const end = this.nowMs + forMs; this.nowMs < end; this.nowMs += stepMs) {
       const reason = this.#rule.look(this.#last, seen, this.nowMs, isLast);
       if (reason === null) continue;
-      const attempts = this.hooksWork ? 0 : (this.#last?.attempts ?? 0) + 1;
-      this.#last = { ...seen, atMs: this.nowMs, attempts };
+      this.#last = { ...seen, atMs: this.nowMs };
       alerts.push(`${reason} ${seen.health}`);
     }
     return alerts;
@@ -94,10 +92,4 @@ test('a clock that is set back does not end the reminders', () => {
   daemon.sees(without('b'), MINUTE);
   daemon.nowMs -= 365 * DAY;
   expect(daemon.sees(without('b'), 1.5 * DAY)).toEqual(Array(2).fill('reminder degraded'));
-});
-
-test('an alert whose hook fails is tried four times', () => {
-  const daemon = new Daemon();
-  daemon.hooksWork = false;
-  expect(daemon.sees(without('b'), DAY / 2)).toHaveLength(4);
 });

@@ -36,9 +36,15 @@ import { parseHook, readSettingFlags, settingFlags, settingKeysOf } from '../arg
 import type { Command } from '../command.ts';
 import { Foreground, TUI_FLAGS, wantsDashboard } from '../dashboard/foreground.ts';
 import type { Environment } from '../environment.ts';
-import { announceServing, extendStart, printExports } from '../output/announce-serving.ts';
+import {
+  announceServing,
+  announceStandby,
+  extendStart,
+  printExports,
+} from '../output/announce-serving.ts';
 import { printNotes } from '../output/print-answer.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
+import { reportError } from '../output/report-error.ts';
 import { confirmLoss } from '../prompts/confirm-loss.ts';
 import { prepareWithSource } from '../prompts/confirm-source.ts';
 import { formatDeactivated, formatWaitEnded } from './deactivate.ts';
@@ -160,10 +166,18 @@ export const command: Command = {
       parent?.reportFailure(error);
       if (parent === null && !hasServed)
         await reportFailure(environment, mirror, flags, request, error);
-      throw error;
+      if (!isUnknownToService(environment, error)) throw error;
+      reportError(error, flags.has('json'), environment);
+      return EXIT.badConfig;
     }
   },
 };
+
+/** The service tries again after exit code 66, because a leg may still appear. A mirror will not. */
+function isUnknownToService({ env: { NOTIFY_SOCKET } }: Environment, error: unknown): boolean {
+  const isUnknown = error instanceof MirrorError && error.code === 'MIRROR_UNKNOWN';
+  return isUnknown && NOTIFY_SOCKET !== undefined;
+}
 
 function refuseConflicts(flags: Flags): void {
   refuseTogether(flags, 'accept-log', 'init-log');
@@ -286,6 +300,7 @@ async function acquire(
   const wait = new ActivationWait(request, environment.interruption(), (note) => {
     printNotes(environment, [note]);
     parent?.reportWaiting(note);
+    if (request.mode === 'standby') announceStandby(environment);
   });
   try {
     return { activeStore: await prepared.acquire(wait), interruption: wait.signal };

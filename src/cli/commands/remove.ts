@@ -6,6 +6,7 @@
 
 import { EXIT } from '../../core/errors.ts';
 import { findValidDefinition } from '../../state-dir/definition-file.ts';
+import { findEnabledService } from '../../state-dir/service-unit.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { warnWithoutEffect } from '../args/flags-without-effect.ts';
@@ -36,10 +37,20 @@ export const command: Command = {
         await confirmLoss(environment, flags, loss);
         await apply();
       } else if (loss !== null) printNotes(environment, [loss]);
-      printAnswer(environment, flags, { mirror: mirror.name, removed, kept, loss, dryRun }, [
-        ...removed.map((file) => `${dryRun ? 'would remove' : 'removed'} ${file}`),
-        ...kept.map((file) => `kept ${file}`),
-      ]);
+      const service = findEnabledService(mirror.paths, mirror.name);
+      if (service !== null) {
+        const note = `its service is still enabled, and would fail at each boot; to disable it: systemctl disable ${service}`;
+        printNotes(environment, [note], mirror.name);
+      }
+      printAnswer(
+        environment,
+        flags,
+        { mirror: mirror.name, removed, kept, loss, service, dryRun },
+        [
+          ...removed.map((file) => `${dryRun ? 'would remove' : 'removed'} ${file}`),
+          ...kept.map((file) => `kept ${file}`),
+        ],
+      );
       return EXIT.ok;
     } finally {
       close();

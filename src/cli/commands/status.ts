@@ -2,13 +2,17 @@
  * `mirrorctl status [NAME…]`: prints the status of active and inactive mirrors, in several formats.
  */
 
-import { EXIT, type ExitCode } from '../../core/errors.ts';
+import { attempt, EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { escapeControls } from '../../core/printable.ts';
 import { parseSeconds } from '../../core/sizes.ts';
 import { type Listed, listStatuses, Mirror } from '../../mirror/mirror.ts';
-import { STATUS_SCHEMA, type StatusDocument } from '../../schema/status/mirror-status.ts';
+import {
+  type ObservedStatus,
+  STATUS_SCHEMA,
+  type StatusDocument,
+} from '../../schema/status/mirror-status.ts';
 import { listMirrors, readDefinition } from '../../state-dir/definition-file.ts';
-import type { StatePaths } from '../../state-dir/paths.ts';
+import { type StatePaths, SYSTEM_PATHS } from '../../state-dir/paths.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import {
   conflict,
@@ -52,7 +56,9 @@ export const command: Command = {
       choices: FORMATS,
       help: 'text (default); json, same as --json; dm, as `dmsetup status`; mdstat, as /proc/mdstat; openmetrics, for Prometheus',
     },
-    check: { help: 'exit with code 1 unless all mirrors are healthy' },
+    check: {
+      help: 'exit with code 1 unless all mirrors are healthy, and active if they should be',
+    },
     alert: {
       help: 'for a timer: instead of printing the status, run the hooks for health-changed if a mirror should be active and no daemon answers',
     },
@@ -78,11 +84,11 @@ export const command: Command = {
   ],
   notes: [
     'The status of an inactive mirror comes from its definition, log and legs. Unknown values are null in JSON, and - in the format dm.',
-    'A mirror should be active from `activate` until `deactivate` or SIGTERM. --alert reports it once and then daily, and also repeats an alert whose hook has failed. It prints only what it reports.',
+    'A mirror should be active from `activate`, or from the boot if its service is enabled, until `deactivate` or SIGTERM. --alert reports it once and then daily, and also tries the alerts that a hook has failed to deliver. It prints only what it reports.',
   ],
   exitCodes: {
     [EXIT.findings]:
-      'with --check: a mirror is not healthy; with --alert: no hook has delivered an alert',
+      'with --check: a mirror is not healthy, or not active although it should be; with --alert: no hook has delivered an alert',
     [EXIT.badConfig]: 'a definition is damaged; the other mirrors are still shown',
   },
 
@@ -96,19 +102,54 @@ export const command: Command = {
     const names = [...(isName ? [given] : []), ...input.all('NAME')];
     const seconds = watchSecondsFrom(isName ? '' : given, flags);
     if (seconds !== null) return watch(environment, paths, names, format, seconds);
-    const listed = await readStatuses(environment, paths, names);
-    environment.print(render(listed, format, environment.now()));
-    const { mirrors, faults } = split(listed);
-    if (format !== 'text' && format !== 'json') {
-      // These formats cannot contain errors.
-      for (const { fault } of faults) environment.printError(`${errorLine(fault)}\n`);
-    }
-    const [first] = faults;
-    if (first !== undefined) return first.fault.exitCode;
-    const healthy = mirrors.every(({ health }) => health === 'ok');
-    return flags.has('check') && !healthy ? EXIT.findings : EXIT.ok;
+    return printOnce(environment, await readStatuses(environment, paths, names), format, flags);
   },
 };
+
+function printOnce(
+  environment: Environment,
+  listed: readonly Listed[],
+  format: Format,
+  flags: Flags,
+): ExitCode {
+  if (flags.has('check') && listed.length === 0) refuseUnseenMirrors(environment, flags);
+  environment.print(render(listed, format, environment.now()));
+  const { mirrors, faults } = split(listed);
+  if (format !== 'text' && format !== 'json') {
+    // These formats cannot contain errors.
+    for (const { fault } of faults) environment.printError(`${errorLine(fault)}\n`);
+  }
+  const [first] = faults;
+  if (first !== undefined) return first.fault.exitCode;
+  return flags.has('check') && !mirrors.every(passesCheck) ? EXIT.findings : EXIT.ok;
+}
+
+/** A standby that waits for another machine is as it should be. */
+function passesCheck({
+  health,
+  active,
+  shouldBeActive,
+  waiting,
+  attached,
+}: ObservedStatus): boolean {
+  const isServed = waiting === null ? active || !shouldBeActive : waiting.kind === 'machine';
+  return health === 'ok' && isServed && attached?.stale !== true;
+}
+
+/** A monitor that runs as another user than root finds no mirrors, which must not pass as healthy. */
+function refuseUnseenMirrors({ env, uid }: Environment, flags: Flags): void {
+  const { MIRRORCTL_STATE_DIR } = env;
+  if (uid === 0 || flags.has('state-dir') || MIRRORCTL_STATE_DIR) return;
+  const ofRoot = attempt(() => listMirrors(SYSTEM_PATHS));
+  if (ofRoot.ok && ofRoot.value.length === 0) return;
+  const message = `this user has no mirrors, and may not check those of root in ${SYSTEM_PATHS.stateDir}`;
+  throw new MirrorError(
+    'NOT_PERMITTED',
+    message,
+    {},
+    'run it as root: sudo mirrorctl status --check',
+  );
+}
 
 function wantsAlert(flags: Flags): boolean {
   if (!flags.has('alert')) {

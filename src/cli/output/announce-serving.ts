@@ -21,6 +21,11 @@ export function announceServing(
   notifySystemd(environment.env, 'READY=1');
 }
 
+/** A standby may wait for months, so it counts as started. */
+export function announceStandby({ env }: Environment): void {
+  notifySystemd(env, 'READY=1');
+}
+
 /** The start of the service is making progress, so systemd must not end it for another minute. */
 export function extendStart({ env }: Environment): void {
   notifySystemd(env, 'EXTEND_TIMEOUT_USEC=60000000');

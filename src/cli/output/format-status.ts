@@ -26,6 +26,7 @@ import {
 } from '../../core/sizes.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { formatOneLeg, formatPlace } from '../../schema/definition.ts';
+import { mailSettingOf } from '../../schema/settings/setting-rules.ts';
 import type { CheckSchedule, HookStatus } from '../../schema/status/hooks-and-schedule.ts';
 import type {
   AttachedDevice,
@@ -34,6 +35,7 @@ import type {
   ObservedStatus,
 } from '../../schema/status/mirror-status.ts';
 import { formatSpare, formatTakeover } from '../../schema/status/spare-status.ts';
+import { formatIncident } from '../../schema/trouble-record.ts';
 import { formatClients, formatConnection, formatNodes } from '../../status/format-peers.ts';
 import { formatCheckStatus } from './format-check.ts';
 import { formatShare, speedParts } from './progress.ts';
@@ -65,12 +67,13 @@ export function formatStatus(status: ObservedStatus): string[] {
     ...(attention.action === '' ? [] : [labelled('action', attention.action)]),
     ...waitingLines(status),
     ...deadDaemonLines(status),
+    ...incidentLines(status),
     ...progressLines(status),
     labelled('size', formatBytes(status.sizeBytes)),
     ...(status.checksums === null
       ? []
       : [labelled('sums', formatChecksums(status.checksums, status.sizeBytes))]),
-    ...legLines(status.legs, status.checksums !== null),
+    ...legLines(status),
     ...(status.legs.length === 1 ? [labelled('note', formatOneLeg(status.name))] : []),
     ...status.legs.flatMap(({ index, connection }) =>
       connection === null
@@ -115,16 +118,31 @@ function waitingLines({ waiting }: ObservedStatus): string[] {
   ];
 }
 
-function deadDaemonLines({ name, active, waiting, shouldBeActive }: ObservedStatus): string[] {
+function deadDaemonLines(status: ObservedStatus): string[] {
+  const { name, active, waiting, shouldBeActive, service } = status;
   if (active || waiting !== null || !shouldBeActive) return [];
+  const start =
+    service === null ? `mirrorctl activate ${name} --detach` : `systemctl start ${service}`;
+  return [labelled('daemon', `has died or not started; to start it: ${start}`)];
+}
+
+function incidentLines({ name, incidents }: MirrorStatus): string[] {
+  if (incidents.length === 0) return [];
   return [
-    labelled('daemon', `has died or not started; to start it: mirrorctl activate ${name} --detach`),
+    ...incidents.map((one) =>
+      labelled('incident', `${toTheSecond(one.at)} ${formatIncident(one)}`),
+    ),
+    `${' '.repeat(LABEL_WIDTH)}  to remove ${incidents.length === 1 ? 'it' : 'them'}: mirrorctl acknowledge ${name}`,
   ];
 }
 
-function hookLines({ hooks }: MirrorStatus): string[] {
-  if (hooks?.length === 0) return [labelled('hooks', 'none')];
-  return (hooks ?? []).map((hook) => labelled('hook', formatHook(hook)));
+function hookLines({ name, hooks, undeliveredAlerts }: MirrorStatus): string[] {
+  const undelivered = `${undeliveredAlerts} not delivered yet; to see why: mirrorctl events ${name} --test`;
+  return [
+    ...(hooks?.length === 0 ? [labelled('hooks', 'none')] : []),
+    ...(hooks ?? []).map((hook) => labelled('hook', formatHook(hook))),
+    ...(undeliveredAlerts === 0 ? [] : [labelled('alerts', undelivered)]),
+  ];
 }
 
 /** A hook that runs longer is shown as running. */
@@ -145,7 +163,7 @@ function formatHook({ event, command, runningSeconds, failure }: HookStatus): st
     ...(failure === null ? [] : [`FAILED ${toTheSecond(failure.at)}, ${failure.reason}`]),
     ...(isSlow ? [`running for ${runningSeconds} s`] : []),
   ];
-  return `${event}${states.length === 0 ? '' : ` (${states.join('; ')})`}: ${command}`;
+  return `${event}${states.length === 0 ? '' : ` (${states.join('; ')})`}: ${mailSettingOf(command) ?? command}`;
 }
 
 function formatState({ active, health, activity, pid, nodes, log }: MirrorStatus): string {
@@ -187,7 +205,17 @@ function formatChecksums(
   ].join(', ');
 }
 
-function legLines(legs: readonly LegStatus[], hasChecksums: boolean): string[] {
+/** A leg that works may still lack most of the data. */
+function formatRole(leg: LegStatus, { regionCount, activity }: MirrorStatus): string {
+  const missing = leg.state === 'alive' ? (leg.outOfSyncRegions ?? 0) : 0;
+  const share = formatShare(regionCount - missing, regionCount);
+  const filling = `${activity === 'recovering' ? 'being filled' : 'incomplete'}: ${share}`;
+  const roles = [leg.primary && 'primary', leg.slow && 'slow', missing > 0 && filling];
+  return roles.filter(Boolean).join(', ');
+}
+
+function legLines(status: MirrorStatus): string[] {
+  const [{ legs }, hasChecksums] = [status, status.checksums !== null];
   const count = (errors: number | null) => (errors === null ? '-' : String(errors));
   const rows = legs.map((leg) => [
     String(leg.index),
@@ -195,7 +223,7 @@ function legLines(legs: readonly LegStatus[], hasChecksums: boolean): string[] {
     leg.state,
     ...[leg.readErrors, leg.writeErrors, leg.syncErrors, leg.flushErrors].map(count),
     ...(hasChecksums ? [count(leg.checksumErrors)] : []),
-    [...(leg.primary ? ['primary'] : []), ...(leg.slow ? ['slow'] : [])].join(', '),
+    formatRole(leg, status),
   ]);
   const errors = ['READ', 'WRITE', 'SYNC', 'FLUSH', ...(hasChecksums ? ['CKSUM'] : [])];
   const head = ['INDEX', 'LEG', 'STATE', ...errors, ''];

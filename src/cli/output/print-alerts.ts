@@ -1,8 +1,10 @@
 /** Prints the results of `events --test` and `status --alert`. */
 import { EXIT, type ExitCode } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
-import { alertIfNoDaemon, testAlert } from '../../mirror/alert-without-daemon.ts';
+import { sendDueAlerts, testAlert } from '../../mirror/alert-without-daemon.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
+import { mailSettingOf } from '../../schema/settings/setting-rules.ts';
+import type { HookTest } from '../../schema/status/hooks-and-schedule.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
 import { printAnswer } from './print-answer.ts';
@@ -13,13 +15,22 @@ export async function printAlertTest(
   mirror: Mirror,
 ): Promise<ExitCode> {
   const hooks = await testAlert(mirror);
-  const lines = hooks.flatMap(({ event, command, failure, output }) => [
-    `${mirror.name}: on.${event} ${failure === null ? 'worked' : `failed, ${failure}`}: ${command}`,
-    ...(output === '' ? [] : output.trimEnd().split('\n')).map((line) => `  ${line}`),
+  const lines = hooks.flatMap((hook) => [
+    `${mirror.name}: ${formatTest(hook)}`,
+    ...(hook.output === '' ? [] : hook.output.trimEnd().split('\n')).map((line) => `  ${line}`),
   ]);
   const document = { schema: 'mirrorctl.alert-test/1', mirror: mirror.name, hooks };
   printAnswer(environment, flags, document, lines.map(printable));
   return hooks.every(({ failure }) => failure === null) ? EXIT.ok : EXIT.findings;
+}
+
+/** The shell exits with 127 if it does not find a program. */
+function formatTest({ event, command, failure }: HookTest): string {
+  const result = failure === null ? 'worked' : `failed, ${failure}`;
+  const mail = mailSettingOf(command);
+  if (mail === null) return `on.${event} ${result}: ${command}`;
+  const install = "; install a program that provides sendmail, such as Debian's exim4 or msmtp-mta";
+  return `${mail} ${result}${failure === 'exit code 127' ? install : ''}`;
 }
 
 /** Prints nothing unless an alert was due, because cron mails all output. */
@@ -30,8 +41,8 @@ export async function printAbsences(
 ): Promise<ExitCode> {
   const results = await Promise.all(
     mirrors.map(async (mirror) => {
-      const sent = await alertIfNoDaemon(mirror, flags.values('expect').includes(mirror.name));
-      return sent === null ? [] : [{ mirror: mirror.name, ...sent }];
+      const sent = await sendDueAlerts(mirror, flags.values('expect').includes(mirror.name));
+      return sent.map((one) => ({ mirror: mirror.name, ...one }));
     }),
   );
   const alerts = results.flat();

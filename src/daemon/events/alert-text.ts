@@ -71,6 +71,14 @@ export function conditionOf(status: MirrorStatus, losses: ReadonlyMap<string, st
   };
 }
 
+/** `news`: incidents, which are reported whatever the health is. */
+export function withNews(mirror: string, condition: Condition, news: readonly string[]): Condition {
+  if (news.length === 0) return condition;
+  const acknowledge = `to remove this from the status: mirrorctl acknowledge ${mirror}`;
+  const cause = [...news, condition.cause].join('; ');
+  return { ...condition, cause, action: condition.action || acknowledge };
+}
+
 /** No daemon serves the mirror, although one should. */
 export function withoutDaemon(cause: string, action: string): Condition {
   return { health: 'failed', problems: ['daemon'], healing: [], cause, action };
@@ -81,7 +89,7 @@ export function wordAlert(
   mirror: string,
   { health, cause, action }: Pick<Condition, 'health' | 'cause' | 'action'>,
   previous: ReportedHealth,
-  reason: AlertReason | 'test',
+  reason: AlertReason | 'incident' | 'test',
 ): Pick<Alert, 'health' | 'text' | 'fields'> {
   const [host, now] = [hostname(), health.toUpperCase()];
   const state =

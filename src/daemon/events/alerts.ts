@@ -1,69 +1,113 @@
 /**
- * Sends the event `health-changed`, from a daemon or from a command that finds none, and keeps in
- * NAME.health what was sent and which hooks have failed.
+ * Sends the event `health-changed`, from a daemon or from a command that finds none.
  *
- *   record the alert as an attempt ─▶ event ─▶ its hooks succeed ─▶ record that
+ *   store the alert as undelivered ─▶ event ─▶ each hook gets what it lacks, in order ─▶ store that
  *
- * So an alert is repeated if its hook fails, or if the process ends before.
+ * So an alert is repeated if its hook fails, or if the process ends before. If a hook fails with an
+ * old alert, it gets the latest one with the texts of those before: one alert that it cannot handle
+ * must not stop all others, and good news must not replace bad news.
  */
 
-import { type AlertReason, REMIND_EVERY_MS } from '../../schema/alert-rule.ts';
-import type { Alert, HookFailure } from '../../schema/health-record.ts';
+import { toTheSecond } from '../../core/sizes.ts';
+import type { AlertReason } from '../../schema/alert-rule.ts';
+import type { HookFailure } from '../../schema/health-record.ts';
 import type { Hook } from '../../schema/settings/setting-table.ts';
-import type { HookStatus, HookTest } from '../../schema/status/hooks-and-schedule.ts';
-import type { HealthFile } from '../../state-dir/health-file.ts';
+import type { HookStatus, HookTest, SentAlert } from '../../schema/status/hooks-and-schedule.ts';
+import { type UndeliveredAlert, withUndelivered } from '../../schema/trouble-record.ts';
+import { type HealthFile, TroubleFile } from '../../state-dir/health-file.ts';
+import { withServiceCommands } from '../../state-dir/service-unit.ts';
 import { alertNotice, type Condition, wordAlert } from './alert-text.ts';
-import type { EventHooks } from './event-hooks.ts';
+import type { EventHooks, HookEvent } from './event-hooks.ts';
 import type { Notice } from './event-text.ts';
 
 export class Alerts {
   readonly file: HealthFile;
+  readonly trouble: TroubleFile;
   readonly hooks: EventHooks;
-  readonly #mirror: string;
   readonly #report: (notice: Notice) => void;
-  #sending: Promise<unknown> = Promise.resolve();
 
-  /** `report` records an event, and passes it to `hooks`. */
-  constructor(
-    mirror: string,
-    file: HealthFile,
-    hooks: EventHooks,
-    report: (notice: Notice) => void,
-  ) {
-    this.#mirror = mirror;
+  /** `report` records an event. */
+  constructor(file: HealthFile, hooks: EventHooks, report: (notice: Notice) => void) {
     this.file = file;
+    this.trouble = new TroubleFile(file.paths, file.name, file.isReadOnly);
     this.hooks = hooks;
     this.#report = report;
     hooks.onEnded = (command, reason) => this.#recordResult(command, reason);
   }
 
-  /** True when all its hooks have succeeded. */
-  send(condition: Condition, reason: AlertReason, nowMs: number): Promise<boolean> {
-    const last = this.file.read().alert;
-    const isRetry = reason === 'reminder' && Math.abs(nowMs - (last?.atMs ?? 0)) < REMIND_EVERY_MS;
-    if (last !== null && isRetry) return this.repeat(last, nowMs);
-    const words = wordAlert(this.#mirror, condition, last?.health ?? 'ok', reason);
-    return this.repeat({ ...words, problems: condition.problems, atMs: nowMs, attempts: 0 }, nowMs);
+  /** Resolves as `deliver`, with this alert as the last one. */
+  async send(
+    condition: Condition,
+    reason: AlertReason | 'incident',
+    nowMs: number,
+  ): Promise<SentAlert[]> {
+    const { paths, name } = this.file;
+    const action = withServiceCommands(paths, condition.action);
+    const previous = this.file.read().alert?.health ?? 'ok';
+    const words = { ...wordAlert(name, { ...condition, action }, previous, reason), atMs: nowMs };
+    const hasHooks = this.hooks.alertCommands.length > 0;
+    this.#keepEarlierVersionsAlert();
+    if (hasHooks) this.#keep(words);
+    this.file.update({ alert: { ...words, problems: condition.problems, attempts: 0 } });
+    this.#report(alertNotice(words));
+    return hasHooks ? await this.deliver() : [{ text: words.text, delivered: false }];
   }
 
-  repeat(last: Alert, nowMs: number): Promise<boolean> {
-    const alert = { ...last, atMs: nowMs, attempts: last.attempts + 1 };
-    this.file.update({ alert });
-    this.#report(alertNotice(alert));
-    const sent = this.hooks.lastAlert.then((isDelivered) => {
-      const isLatest = this.file.read().alert?.text === alert.text;
-      if (isDelivered && isLatest) this.file.update({ alert: { ...alert, attempts: 0 } });
-      return isDelivered;
-    });
-    this.#sending = Promise.all([this.#sending, sent]);
-    return sent;
+  /** Tries all undelivered alerts, and resolves with them when their hooks have ended. */
+  async deliver(): Promise<SentAlert[]> {
+    this.#keepEarlierVersionsAlert();
+    const { undelivered } = this.trouble.read();
+    if (undelivered.length === 0) return [];
+    await this.hooks.forAlerts((command, run) => this.#deliverTo(command, run));
+    // A hook that has failed may have been removed since.
+    if (this.hooks.alertCommands.length > 0) this.#recordDelivery('', []);
+    const left = this.trouble.read().undelivered;
+    return undelivered.map((one) => ({ text: one.text, delivered: !isAmong(one, left) }));
+  }
+
+  async #deliverTo(command: string, run: (event: HookEvent) => Promise<boolean>): Promise<void> {
+    const { undelivered } = this.trouble.read();
+    const lacking = undelivered.filter(({ deliveredTo }) => !deliveredTo.includes(command));
+    for (const [index, alert] of lacking.entries()) {
+      if (await run(eventOf([alert]))) {
+        this.#recordDelivery(command, [alert]);
+        continue;
+      }
+      const rest = lacking.slice(index);
+      if (rest.length > 1 && (await run(eventOf(rest)))) this.#recordDelivery(command, rest);
+      return;
+    }
+  }
+
+  #keep({ atMs, health, text, fields }: Omit<UndeliveredAlert, 'deliveredTo'>): void {
+    const alert = { atMs, health, text, fields, deliveredTo: [] };
+    this.trouble.update({ undelivered: withUndelivered(this.trouble.read().undelivered, alert) });
+  }
+
+  #keepEarlierVersionsAlert(): void {
+    const { alert } = this.file.read();
+    if (alert === null || alert.attempts === 0) return;
+    this.#keep(alert);
+    this.file.update({ alert: { ...alert, attempts: 0 } });
+  }
+
+  #recordDelivery(command: string, alerts: readonly UndeliveredAlert[]): void {
+    const undelivered = this.trouble
+      .read()
+      .undelivered.map((one) =>
+        isAmong(one, alerts) ? { ...one, deliveredTo: [...one.deliveredTo, command] } : one,
+      )
+      .filter(({ deliveredTo }) =>
+        this.hooks.alertCommands.some((one) => !deliveredTo.includes(one)),
+      );
+    this.trouble.update({ undelivered });
   }
 
   /** Runs the hooks of an alert without an event. */
   test(): Promise<HookTest[]> {
     const health = this.file.read().alert?.health ?? 'ok';
     const condition = { health, cause: 'this is a test of its alert', action: '' };
-    return this.hooks.test(alertNotice(wordAlert(this.#mirror, condition, health, 'test')));
+    return this.hooks.test(alertNotice(wordAlert(this.file.name, condition, health, 'test')));
   }
 
   describeHooks(): HookStatus[] {
@@ -74,9 +118,8 @@ export class Alerts {
   }
 
   /** Waits for the hooks for a limited time. */
-  async close(): Promise<void> {
-    await this.hooks.close();
-    await this.#sending;
+  close(): Promise<void> {
+    return this.hooks.close();
   }
 
   /** The time is that of the first of equal failures, so that a series of them writes one file. */
@@ -89,6 +132,21 @@ export class Alerts {
     const failure = reason === null ? [] : [{ command, at: new Date().toISOString(), reason }];
     this.file.update({ hookFailures: [...others, ...failure] });
   }
+}
+
+const isAmong = ({ atMs, text }: UndeliveredAlert, alerts: readonly UndeliveredAlert[]): boolean =>
+  alerts.some((one) => one.atMs === atMs && one.text === text);
+
+/** The event of the last of `alerts`, with the texts of the others. */
+function eventOf(alerts: readonly UndeliveredAlert[]): HookEvent {
+  const timeOf = ({ atMs }: UndeliveredAlert): string => new Date(atMs).toISOString();
+  const last = alerts.at(-1) as UndeliveredAlert;
+  const event = { ...alertNotice(last), at: timeOf(last) };
+  if (alerts.length === 1) return event;
+  const earlier = alerts.slice(0, -1).map((one) => `${toTheSecond(timeOf(one))} ${one.text}`);
+  const undelivered = earlier.join('; ');
+  const text = `${event.text}; earlier alerts that were not delivered: ${undelivered}`;
+  return { ...event, text, fields: { ...event.fields, undelivered } };
 }
 
 export function describeHook(

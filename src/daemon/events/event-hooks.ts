@@ -9,13 +9,16 @@
  * the queues have `closeMsMax` left.
  */
 
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { whenLate, within } from '../../io/timers.ts';
+import { whenLate } from '../../io/timers.ts';
 import { type EngineEvent, HOOK_EVENTS } from '../../schema/event.ts';
+import { mailSettingOf } from '../../schema/settings/setting-rules.ts';
 import type { Hook } from '../../schema/settings/setting-table.ts';
 import type { HookTest } from '../../schema/status/hooks-and-schedule.ts';
+import { formatMail } from './alert-mail.ts';
 import type { Notice } from './event-text.ts';
+import { HookProcess, type Variables } from './hook-process.ts';
+
+export type HookEvent = Omit<EngineEvent, 'number'>;
 
 export interface HookLimits {
   readonly runMsMax: number;
@@ -36,8 +39,6 @@ interface Queue {
 export class EventHooks {
   /** May be replaced; commands that wait already still run. */
   current: readonly Hook[];
-  /** True when all commands for the latest `health-changed` have succeeded. */
-  lastAlert: Promise<boolean> = Promise.resolve(true);
   /** `failure`: null if the command has succeeded. */
   onEnded: (command: string, failure: string | null) => void = () => {};
   readonly #mirror: string;
@@ -68,18 +69,36 @@ export class EventHooks {
     return this.#hooksFor(ALERT).map(({ command }) => command);
   }
 
+  /** For all events but the alert. */
   run(event: EngineEvent): void {
-    if (!HOOK_EVENTS.includes(event.event)) return;
-    const runs = this.#hooksFor(event.event).map((hook) => this.#enqueue(hook, event));
-    if (event.event !== ALERT) return;
-    this.lastAlert = Promise.all(runs).then((results) => results.every(Boolean));
+    if (!HOOK_EVENTS.includes(event.event) || event.event === ALERT) return;
+    for (const hook of this.#hooksFor(event.event)) {
+      const waiting = this.#queueOf(hook).length - 1;
+      if (waiting < this.#limits.waitingMax) {
+        void this.#enqueue(hook, () => this.#runNow(hook.command, event));
+      } else {
+        this.#reportFailure(`${hook.command}: dropped, ${waiting} commands are waiting`);
+      }
+    }
+  }
+
+  /** Calls `deliver` for each command of the alert, in its turn. `run` is true if that has succeeded. */
+  async forAlerts(
+    deliver: (command: string, run: (event: HookEvent) => Promise<boolean>) => Promise<void>,
+  ): Promise<void> {
+    const turns = this.#hooksFor(ALERT).map((hook) =>
+      this.#enqueue(hook, () =>
+        deliver(hook.command, (event) => this.#runNow(hook.command, event)),
+      ),
+    );
+    await Promise.all(turns);
   }
 
   /** Runs the commands for `what` now, and keeps their output. */
   test(what: Notice): Promise<HookTest[]> {
     const event = { ...what, at: new Date().toISOString() };
     const tests = this.#hooksFor(what.event).map(async (hook) => {
-      const started = this.#start(hook.command, event, 'pipe');
+      const started = this.#start(hook.command, event, true);
       const failure = await this.#finish(hook.command, started);
       return { ...hook, failure, output: started.output };
     });
@@ -109,37 +128,34 @@ export class EventHooks {
     return this.current.filter((hook) => hook.event === event || hook.event === 'any');
   }
 
-  /** True when the command has succeeded. */
-  async #enqueue({ command, event: wanted }: Hook, event: EngineEvent): Promise<boolean> {
-    const key = wanted === ALERT ? command : null;
+  #queueOf({ command, event }: Hook): Queue {
+    const key = event === ALERT ? command : null;
     const queue = this.#queues.get(key) ?? { length: 0, emptied: Promise.resolve() };
     this.#queues.set(key, queue);
-    if (queue.length > this.#limits.waitingMax && event.event !== ALERT) {
-      this.#reportFailure(`${command}: dropped, ${queue.length - 1} commands are waiting`);
-      return false;
-    }
-    queue.length += 1;
-    const run = queue.emptied.then(() => this.#runNow(command, event));
-    queue.emptied = run;
-    return await run.finally(() => {
-      queue.length -= 1;
-    });
+    return queue;
   }
 
-  async #runNow(command: string, event: EngineEvent): Promise<boolean> {
+  #enqueue(hook: Hook, task: () => Promise<unknown>): Promise<unknown> {
+    const queue = this.#queueOf(hook);
+    queue.length += 1;
+    queue.emptied = queue.emptied.then(task).finally(() => {
+      queue.length -= 1;
+    });
+    return queue.emptied;
+  }
+
+  async #runNow(command: string, event: HookEvent): Promise<boolean> {
     if (this.#isClosed) return false;
-    const failure = await this.#finish(command, this.#start(command, event, 'inherit'));
-    if (failure !== null && !this.#isClosed) this.#reportFailure(`${command}: ${failure}`);
+    const failure = await this.#finish(command, this.#start(command, event, false));
+    if (failure !== null && !this.#isClosed) {
+      this.#reportFailure(`${mailSettingOf(command) ?? command}: ${failure}`);
+    }
     return failure === null;
   }
 
-  #start(
-    command: string,
-    event: Omit<EngineEvent, 'number'>,
-    output: 'inherit' | 'pipe',
-  ): HookProcess {
+  #start(command: string, event: HookEvent, keepsOutput: boolean): HookProcess {
     const env = { ...this.#env, ...eventVariables(this.#mirror, event) };
-    const started = new HookProcess(command, env, this.#limits.runMsMax, output);
+    const started = new HookProcess({ command, env, runMsMax: this.#limits.runMsMax, keepsOutput });
     this.#running.set(started, command);
     return started;
   }
@@ -152,80 +168,16 @@ export class EventHooks {
   }
 }
 
-type Variables = Readonly<Record<string, string | undefined>>;
+/** Linux refuses to start a program with a variable of 128 KiB, and a character has up to three bytes. */
+const VALUE_LENGTH_MAX = 40_000;
 
-const OUTPUT_LENGTH_MAX = 4096;
-/** A child process that stays in the background may keep the pipes open. */
-const OUTPUT_MS_MAX = 500;
-
-/**
- * Runs the command of a hook with `sh -c`, as a process group, so that its child processes are killed
- * with it.
- *
- * Its environment describes the event: MIRRORCTL_EVENT, MIRRORCTL_MIRROR, MIRRORCTL_TIME,
- * MIRRORCTL_TEXT, and each field by its name (MIRRORCTL_LEG, MIRRORCTL_PATH, MIRRORCTL_REGION, …).
- */
-class HookProcess {
-  readonly startedAtMs = Date.now();
-  /** Why the command has failed; null: it has succeeded. */
-  readonly ended: Promise<string | null>;
-  /** The end of what it has printed, if that is captured. */
-  output = '';
-  #child: ChildProcess | null = null;
-
-  constructor(command: string, env: Variables, runMsMax: number, output: 'inherit' | 'pipe') {
-    this.ended = this.#run(command, env, runMsMax, output).catch((error: Error) => error.message);
-  }
-
-  readonly kill = (): void => {
-    if (this.#child?.pid === undefined) return;
-    try {
-      process.kill(-this.#child.pid, 'SIGKILL');
-    } catch {
-      // The process has already ended.
-    }
-  };
-
-  async #run(
-    command: string,
-    env: Variables,
-    runMsMax: number,
-    output: 'inherit' | 'pipe',
-  ): Promise<string | null> {
-    const child = spawn('sh', ['-c', command], {
-      env,
-      stdio: ['ignore', output, output],
-      detached: true,
-    });
-    this.#child = child;
-    for (const stream of [child.stdout, child.stderr]) {
-      stream?.setEncoding('utf8').on('data', (text: string) => {
-        this.output = (this.output + text).slice(-OUTPUT_LENGTH_MAX);
-      });
-    }
-    const closed = new Promise((resolve) => child.once('close', resolve));
-    let isLate = false;
-    process.once('exit', this.kill);
-    const [code, signal] = await whenLate(once(child, 'exit'), runMsMax, () => {
-      isLate = true;
-      this.kill();
-    }).finally(() => process.off('exit', this.kill));
-    await within(OUTPUT_MS_MAX, () => closed, { ref: false });
-    if (isLate) return `killed after ${runMsMax / 1000} s`;
-    if (code === null) return `killed by ${signal}`;
-    return code === 0 ? null : `exit code ${code}`;
-  }
-}
-
-function eventVariables(mirror: string, event: Omit<EngineEvent, 'number'>): Variables {
-  const fields = Object.entries(event.fields).map(([key, value]) => {
-    return [`MIRRORCTL_${key.toUpperCase()}`, String(value)];
-  });
-  return {
-    ...Object.fromEntries(fields),
-    MIRRORCTL_EVENT: event.event,
-    MIRRORCTL_MIRROR: mirror,
-    MIRRORCTL_TIME: event.at,
-    MIRRORCTL_TEXT: event.text,
-  };
+/** Each field has a variable of its name: MIRRORCTL_LEG, MIRRORCTL_PATH, MIRRORCTL_REGION, … */
+function eventVariables(mirror: string, event: HookEvent): Variables {
+  const values = { ...event.fields, event: event.event, mirror, time: event.at, text: event.text };
+  const variables = Object.entries(values).map(([key, value]) => [
+    `MIRRORCTL_${key.toUpperCase()}`,
+    String(value).slice(0, VALUE_LENGTH_MAX).replaceAll('\0', ''),
+  ]);
+  const mail = event.event === ALERT && { MIRRORCTL_MAIL: formatMail(mirror, event) };
+  return { ...Object.fromEntries(variables), ...mail };
 }

@@ -82,6 +82,9 @@ export interface EffectRunnerOptions {
 export interface EngineHost {
   handleEvent(event: MirrorEvent): void;
   handleStopped(logClean: boolean, outOfSync: number): void;
+  /** A write of this length has failed for lack of space; a write to the same place has succeeded. */
+  handleNoSpace(bytes: number): void;
+  handleSpaceFound(): void;
   /** The leg is shorter than the mirror. */
   handleLostData(leg: LegIndex): void;
   restoreLeg(leg: LegIndex): void;
@@ -96,6 +99,8 @@ export class EffectRunner implements NbdExport {
   readonly readOnly: boolean;
   readonly #options: EffectRunnerOptions;
   readonly #host: EngineHost;
+  /** The last write for which no leg had space; null: it has succeeded since. */
+  #refusedWrite: ByteRange | null = null;
   readonly #heldReads: HeldReads;
   readonly #gathering: GatheringTimer;
   readonly #requests = new SlotTable<BlockRequest>();
@@ -342,7 +347,20 @@ export class EffectRunner implements NbdExport {
     const micros = (this.#batchTime() - (this.#arrivedAt[request] ?? 0)) * 1000;
     const { verb } = blockRequest;
     addLatency(this.#options.view, verb === 'read' || verb === 'flush' ? verb : 'write', micros);
+    if (outcome === 'noSpace' || this.#refusedWrite !== null)
+      this.#noteSpace(blockRequest, outcome);
     blockRequest.done(outcome satisfies ReplyOutcome);
+  }
+
+  #noteSpace({ verb, offset, length }: BlockRequest, outcome: ReplyOutcome): void {
+    if (outcome === 'noSpace') {
+      this.#refusedWrite = { offset, length };
+      this.#host.handleNoSpace(length);
+    } else if (outcome === 'ok' && verb === 'write') {
+      if (!overlaps([this.#refusedWrite as ByteRange], { offset, length })) return;
+      this.#refusedWrite = null;
+      this.#host.handleSpaceFound();
+    }
   }
 
   #readLeg(effect: Extract<Effect, { kind: 'readLeg' }>, isRepeated = false): void {

@@ -13,6 +13,7 @@ import type { Unanswered } from '../../cluster/rules/shared-engine.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { invariant } from '../../core/invariant.ts';
 import { findReplacedLeg } from '../../engine/changes/change-rules.ts';
+import type { MirrorEvent } from '../../engine/effect.ts';
 import { Lifecycle, type LifecycleAction } from '../../engine/lifecycle.ts';
 import { FaultPlan } from '../../io/injected-faults.ts';
 import { formatErrno } from '../../io/syscalls/io-error.ts';
@@ -85,18 +86,14 @@ class EngineWorker {
     this.#context = {
       ...{ path, timed, remoteLegs, failures, readOnly, retry, faults: new FaultPlan(io.faults) },
       ...{ copyOptions: { compares: io.comparesCopies }, direct: io.direct },
-      handleEvent: (event) => {
-        const problem = ('leg' in event && remoteLegs.statusOf(event.leg)?.problem) || null;
-        const writtenBy = ('leg' in event && this.#legs.writers[event.leg]) || null;
-        const isOfSums = event.event === 'sumsFailed';
-        const failure = isOfSums ? (this.#table.sums?.failure ?? null) : failures.causeOf(event);
-        this.#post({ kind: 'event', event, failure, problem, writtenBy });
-      },
+      handleEvent: (event) => this.#postEvent(event),
       handleStopped: (logClean, outOfSync) => {
         const { online } = findSyncState(this.#table.engine);
         this.#stopReport = { logClean, outOfSync, online };
         this.#carryOut(this.#lifecycle.report('engineStopped'));
       },
+      handleNoSpace: (bytes) => this.#post({ kind: 'noSpace', bytes }),
+      handleSpaceFound: () => this.#post({ kind: 'spaceFound' }),
       handleLostData: (leg) => this.#legs.handleShortLeg(leg),
       restoreLeg: (leg) => this.#legs.restore(leg),
     };
@@ -126,6 +123,15 @@ class EngineWorker {
       (delayMs) => path.wakeWithin(delayMs),
     );
     port.on('message', (message: ToWorker) => this.#handleMessage(message));
+  }
+
+  #postEvent(event: MirrorEvent): void {
+    const { remoteLegs, failures, writers } = this.#legs;
+    const problem = ('leg' in event && remoteLegs.statusOf(event.leg)?.problem) || null;
+    const writtenBy = ('leg' in event && writers[event.leg]) || null;
+    const isOfSums = event.event === 'sumsFailed';
+    const failure = isOfSums ? (this.#table.sums?.failure ?? null) : failures.causeOf(event);
+    this.#post({ kind: 'event', event, failure, problem, writtenBy });
   }
 
   #openSums(sums: SumsStart | null = null): SumsIo | null {
@@ -221,6 +227,9 @@ class EngineWorker {
       case 'acceptFailure':
         runner.feed({ kind: 'acceptLegFailure', leg: command.leg });
         this.#legs.feedIfOnline(command.leg);
+        break;
+      case 'resetErrorCounts':
+        this.#table.engine.state.damage.resetErrors();
         break;
       case 'barLeg':
         this.#legs.bar(command.fd, command.offsetBytes, command.writer);

@@ -122,7 +122,9 @@ export type EngineCommand =
   | { readonly command: 'acceptLoss'; readonly ranges: ByteRanges }
   | { readonly command: 'startCheck'; readonly check: CheckRequest }
   | { readonly command: 'throttleCheck'; readonly throttle: Throttle }
-  | { readonly command: 'stopCheck' };
+  | { readonly command: 'stopCheck' }
+  /** Those of the blocks that have failed their checksums. */
+  | { readonly command: 'resetErrorCounts' };
 
 export type ToWorker =
   | { readonly kind: 'command'; readonly id: number; readonly command: EngineCommand }
@@ -190,6 +192,10 @@ export type FromWorker =
       /** As in the snapshot, for the leg of the event. */
       readonly writtenBy: string | null;
     }
+  /** A write of this length has failed, because no leg has space for it. */
+  | { readonly kind: 'noSpace'; readonly bytes: number }
+  /** The last such write, or a part of it, has succeeded now. */
+  | { readonly kind: 'spaceFound' }
   /** The server of a remote leg is connected again after an interruption. */
   | {
       readonly kind: 'reconnected';

@@ -98,6 +98,11 @@ export class KnownDamage {
     return this.#countsOf(leg).errors - this.#countsOf(leg).accepted;
   }
 
+  /** The administrator has seen the counts. */
+  resetErrors(): void {
+    this.#counts = this.#counts.map(() => ({ errors: 0, accepted: 0 }));
+  }
+
   acceptErrors(leg: LegIndex): void {
     this.#countsOf(leg).accepted = this.#countsOf(leg).errors;
   }

@@ -189,6 +189,23 @@ export const groupOrNone: Kind<string | null> = orWord<string>('none', {
   choices: [],
 });
 
+/** It is part of a shell command, so only these characters are allowed. */
+const MAIL_ADDRESS = /^\w[\w.+=-]{0,63}(@[A-Za-z0-9.-]{1,253})?$/;
+const MAIL_ADDRESSES_MAX = 16;
+
+export const mailAddresses: Kind<string | null> = orWord<string>('none', {
+  parse: (text) => {
+    const list = text.split(',', MAIL_ADDRESSES_MAX + 1).map((one) => one.trim());
+    const isValid =
+      list.length <= MAIL_ADDRESSES_MAX && list.every((one) => MAIL_ADDRESS.test(one));
+    return isValid ? list.join(',') : undefined;
+  },
+  format: String,
+  values: 'a user or a mail address, or several with commas',
+  metavar: 'ADDRESS',
+  choices: ['root'],
+});
+
 /** Null: auto. The owner always has access, because `attach` connects to the socket. */
 export const socketMode: Kind<number | null> = orWord<number>('auto', {
   parse: (text) => (/^0?[67][067][067]$/.test(text) ? Number.parseInt(text, 8) : undefined),

@@ -96,7 +96,22 @@ export function settingsOf(pairs: readonly SettingPair[]): Settings {
     const event = eventOf(key);
     return event === undefined ? [] : [{ event, command }];
   });
-  return { ...Object.fromEntries(values), hooks };
+  const settings: Settings = { ...Object.fromEntries(values), hooks };
+  if (settings.mail === null) return settings;
+  const mail: Hook = { event: 'health-changed', command: mailCommand(settings.mail) };
+  return { ...settings, hooks: [mail, ...hooks] };
+}
+
+/** The setting `mail` is this hook. cron's PATH lacks the directory of sendmail. */
+function mailCommand(addresses: string): string {
+  const sendmail = `PATH=$PATH:/usr/sbin sendmail -i -- ${addresses.replaceAll(',', ' ')}`;
+  return String.raw`printf 'To: %s\n%s' ${addresses} "$MIRRORCTL_MAIL" | ${sendmail}`;
+}
+
+/** `mail=root` for the hook of that setting; null for other commands. */
+export function mailSettingOf(command: string): string | null {
+  const [, , , addresses = ''] = command.split(' ', 4);
+  return command === mailCommand(addresses) ? `mail=${addresses}` : null;
 }
 
 /** What is stored for a new mirror. */

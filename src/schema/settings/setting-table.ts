@@ -16,6 +16,7 @@ import {
   groupOrNone,
   type Kind,
   leaseSeconds,
+  mailAddresses,
   onOrOff,
   pathOrNone,
   periodOrOff,
@@ -94,6 +95,10 @@ export const SETTINGS = {
     help: 'replace a leg by a spare when it has been out for this time',
     withoutEffect: (others) =>
       isReadOnly(others) ? 'no spare takes over in a read-only mirror' : null,
+  }),
+  mail: row(mailAddresses, {
+    default: null,
+    help: 'send each alert to this address, with sendmail',
   }),
   checksums: row(onOrOff, {
     default: false,

@@ -1,5 +1,13 @@
 /** The parts of the status that describe the hooks and the scheduled checks of a mirror. */
-import { amount, count, nullable, object, text, type ValueOf } from '../../core/json-reader.ts';
+import {
+  amount,
+  count,
+  flag,
+  nullable,
+  object,
+  text,
+  type ValueOf,
+} from '../../core/json-reader.ts';
 
 export const hookStatus = object({
   event: text,
@@ -20,6 +28,14 @@ export const hookTest = object({
   output: text,
 });
 export type HookTest = ValueOf<typeof hookTest>;
+
+/** The result of `status --alert` for one alert. */
+export const sentAlert = object({
+  text,
+  /** False: a hook has failed, or there is none. */
+  delivered: flag,
+});
+export type SentAlert = ValueOf<typeof sentAlert>;
 
 export const checkSchedule = object({
   /** RFC 3339: the end of the last check of all regions; null: there was none. */

@@ -21,6 +21,7 @@ import {
 import { checkStatus } from '../check-report.ts';
 import { doubtedBytes, type LegDamage } from '../damage-record.ts';
 import { throttle } from '../throttle.ts';
+import { incident } from '../trouble-record.ts';
 import { checkSchedule, hookStatus } from './hooks-and-schedule.ts';
 import { spareStatus, takeoverStatus } from './spare-status.ts';
 
@@ -88,7 +89,7 @@ const LEG_READINGS = {
   writeErrors: maybeCount,
   syncErrors: maybeCount,
   flushErrors: maybeCount,
-  /** Blocks that have failed their checksums; also null without checksums. */
+  /** Blocks that have failed their checksums, until `acknowledge`; null without checksums. */
   checksumErrors: newCount,
   /** Bytes that fail their checksums or were outvoted, and are not repaired. */
   damagedRanges: withDefault(byteRanges, []),
@@ -284,6 +285,10 @@ export const mirrorStatus = object({
   checkSchedule: withDefault(nullable(checkSchedule), null),
   /** Those of this machine; null: unknown. */
   hooks: withDefault(nullable(listOf(hookStatus)), null),
+  /** What has happened on this machine, until `acknowledge`. It does not count for the health. */
+  incidents: withDefault(listOf(incident), []),
+  /** The number of alerts that a hook has still to deliver. */
+  undeliveredAlerts: withDefault(count, 0),
   /** Why files of the mirror in the state directory cannot be read or written. */
   recordErrors: withDefault(listOf(text), []),
   /** Regions in which a check found that the legs differ, and which were not repaired since. */
@@ -343,8 +348,10 @@ export type ObservedStatus = MirrorStatus & {
   readonly attached: AttachedDevice | null;
   /** On this machine. */
   readonly waiting: WaitingActivation | null;
-  /** On this machine: from an activation, also one that has failed, until a deactivation. */
+  /** On this machine: from an activation, or the boot if its service is enabled, until a deactivation. */
   readonly shouldBeActive: boolean;
+  /** The enabled unit of systemd; null: there is none. */
+  readonly service: string | null;
 };
 
 export interface StatusDocument {

@@ -150,8 +150,8 @@ export class OtherNodes {
     let line: string;
     try {
       const request = decodeRequest(unpackMessage(value));
-      // Hooks stay on their machine.
-      if (request.ask === 'settings') {
+      // Hooks and incidents stay on their machine.
+      if (['settings', 'sendAlerts', 'acknowledge'].includes(request.ask)) {
         throw new MirrorError(
           'NOT_PERMITTED',
           'settings belong to one machine',

@@ -173,9 +173,13 @@ function alertOf(dashboard: Dashboard): AlertText {
   };
 }
 
-function describeCheckAndHooks({ checkSchedule, hooks }: MirrorStatus): string {
-  const failed = hooks?.some(({ failure }) => failure !== null) ? '; a hook has failed' : '';
-  return checkSchedule === null ? failed : `; ${formatLastCheck(checkSchedule)}${failed}`;
+function describeCheckAndHooks({ checkSchedule, hooks, incidents }: MirrorStatus): string {
+  const parts = [
+    ...(incidents.length === 0 ? [] : ['`status` lists incidents']),
+    ...(checkSchedule === null ? [] : [formatLastCheck(checkSchedule)]),
+    ...(hooks?.some(({ failure }) => failure !== null) ? ['a hook has failed'] : []),
+  ];
+  return parts.map((part) => `; ${part}`).join('');
 }
 
 function describeClients(status: MirrorStatus): string {

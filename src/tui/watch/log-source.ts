@@ -99,6 +99,8 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     hooks: null,
     spares: [],
     takeover: null,
+    incidents: [],
+    undeliveredAlerts: 0,
     recordErrors: [],
     mismatchedRegions: null,
     unreadableRanges: null,

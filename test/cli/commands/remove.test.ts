@@ -63,7 +63,7 @@ test('--keep-log keeps the log; a log that existed before create is always kept'
     mirror: 'm0',
     removed: [other.at('state/m0.settings'), other.at('state/m0.json')],
     kept: [other.at('a.img'), other.at('b.img'), other.at('their.log')],
-    ...{ loss: null, dryRun: false },
+    ...{ loss: null, service: null, dryRun: false },
   });
   expect(existsSync(other.at('their.log'))).toBe(true);
 });

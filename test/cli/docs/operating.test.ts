@@ -53,15 +53,16 @@ test.each([
   ],
 ])('%s: the mail names a leg, whatever its name', async (_, lines) => {
   const { run, at } = await createMirror(ODD_NAME);
-  writeFileSync(at('mail'), `#!/bin/sh\n{ printf '%s|' "$@"; cat; } >>'${at('sent')}'\n`, {
+  writeFileSync(at('sendmail'), `#!/bin/sh\n{ echo "$@"; cat; } >>'${at('sent')}'\n`, {
     mode: 0o755,
   });
   const sent = (): string => readFileSync(at('sent'), 'utf8');
   await run([...lines, ACTIVATE]);
-  expect(sent()).toMatch(/^-s\|.*m0 on .*\|root\|/);
+  expect(sent()).toMatch(/^-i -- root\nTo: root\nSubject: mirror m0 on /);
   expect(sent()).toContain('this is a test');
   rmSync(at(ODD_NAME));
-  await expect.poll(sent, WAIT_LIMIT).toContain(`${ODD_NAME.replace('\n', '\\n')} was deleted`);
+  const named = `${ODD_NAME.replace('\n', '\\n')} was deleted`;
+  await expect.poll(() => sent().replaceAll('\n  ', '; '), WAIT_LIMIT).toContain(named);
   expect(existsSync(at('ran'))).toBe(false);
 });
 

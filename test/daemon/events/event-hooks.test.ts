@@ -1,6 +1,9 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import path from 'node:path';
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { EventHooks } from '../../../src/daemon/events/event-hooks.ts';
 import type { EngineEvent, EventName } from '../../../src/schema/event.ts';
 import type { Hook } from '../../../src/schema/settings/setting-table.ts';
@@ -13,10 +16,10 @@ function event(name: EventName, fields: EngineEvent['fields'] = {}): EngineEvent
   return { number: 1, at, kind: 'bad', event: name, text: `a ${name}`, fields };
 }
 
-function hooksFor(hooks: readonly Hook[], limits: Partial<typeof LIMITS> = {}) {
+function hooksFor(hooks: readonly Hook[], limits: Partial<typeof LIMITS> = {}, variables = {}) {
   const file = path.join(scratchDirectory(), 'said');
   const failures: string[] = [];
-  const env = { ...process.env, SAID: file };
+  const env = { ...process.env, SAID: file, ...variables };
   const all = new EventHooks('m', hooks, env, (message) => failures.push(message), {
     ...LIMITS,
     ...limits,
@@ -110,6 +113,39 @@ test('an alert is not dropped from a full queue, and its own hook waits for no o
     { waitingMax: 0 },
   );
   hooks.run(event('mismatch'));
-  hooks.run(event('health-changed'));
-  expect([await hooks.lastAlert, said()]).toEqual([true, ['alert', 'any health-changed']]);
+  await hooks.forAlerts(async (_, run) => expect(await run(event('health-changed'))).toBe(true));
+  expect(said()).toEqual(['alert', 'any health-changed']);
+});
+
+/** Starts a shell for each connection, as mirrorctl-hook.socket does. */
+async function serveShells(): Promise<string> {
+  const file = path.join(scratchDirectory(), 'hook.socket');
+  const server = createServer({ pauseOnConnect: true }, (socket) => {
+    const env = { ...process.env, OUTSIDE: 'outside' };
+    spawn('sh', [], { env, stdio: [socket, socket, 'ignore'] }).on('spawn', () => socket.destroy());
+  });
+  await once(server.listen(file), 'listening');
+  onTestFinished(() => void server.close());
+  return file;
+}
+
+test('under the service a hook runs in the shell of the socket, and its variables stay text', async () => {
+  const text = `'"$(exit 9)\n\\ \`x\` ü`;
+  const command = `printf '%s|' "$OUTSIDE" "$MIRRORCTL_TEXT" "$NOTIFY_SOCKET"; echo no >&2; exit 3`;
+  const env = { MIRRORCTL_HOOK_SOCKET: await serveShells(), NOTIFY_SOCKET: '/run/notify' };
+  const { hooks } = hooksFor([{ event: 'mismatch', command }], {}, env);
+  expect(await hooks.test({ ...event('mismatch'), text })).toMatchObject([
+    { failure: 'exit code 3', output: `outside|${text}||no\n` },
+  ]);
+});
+
+test('under the service a hook is killed at its time limit, and runs as a child without the socket', async () => {
+  const socket = await serveShells();
+  const hook = { event: 'mismatch', command: '[ -z "$OUTSIDE" ] || sleep 1000 | cat' } as const;
+  const late = hooksFor([hook], { runMsMax: 50 }, { MIRRORCTL_HOOK_SOCKET: socket });
+  const inside = hooksFor([hook], {}, { MIRRORCTL_HOOK_SOCKET: `${socket}.absent` });
+  expect(await late.hooks.test(event('mismatch'))).toMatchObject([
+    { failure: 'killed after 0.05 s' },
+  ]);
+  expect(await inside.hooks.test(event('mismatch'))).toMatchObject([{ failure: null }]);
 });

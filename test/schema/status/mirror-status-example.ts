@@ -50,6 +50,8 @@ export const RUNNING: MirrorStatus = {
   hooks: null,
   spares: [],
   takeover: null,
+  incidents: [],
+  undeliveredAlerts: 0,
   recordErrors: [],
   mismatchedRegions: 0,
   unreadableRanges: [],
@@ -80,6 +82,7 @@ export const OBSERVED: ObservedStatus = {
   attached: null,
   waiting: null,
   shouldBeActive: false,
+  service: null,
 };
 
 /** What a command adds for a mirror without settings, if its daemon does not know these keys. */
@@ -87,4 +90,5 @@ export const WITHOUT_SETTINGS = {
   checkSchedule: { lastCompleteAt: null, ageSeconds: null, everySeconds: null, dueAt: null },
   hooks: [],
   shouldBeActive: false,
+  service: null,
 };

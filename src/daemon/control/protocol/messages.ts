@@ -32,7 +32,7 @@ import { mirrorChange } from '../../../engine/changes/change-rules.ts';
 import { REGION_STATES } from '../../../engine/region/region-transitions.ts';
 import { checkReport } from '../../../schema/check-report.ts';
 import { type EventName, engineEvent } from '../../../schema/event.ts';
-import { hookTest } from '../../../schema/status/hooks-and-schedule.ts';
+import { hookTest, sentAlert } from '../../../schema/status/hooks-and-schedule.ts';
 import { mirrorStatus, waitingActivation } from '../../../schema/status/mirror-status.ts';
 import { throttle } from '../../../schema/throttle.ts';
 import { type ChangeRequest, changePlan } from './change-plan.ts';
@@ -80,6 +80,10 @@ const controlRequest = tagged('ask', {
   events: object({ ask: oneOf('events'), since: count, all: optional(flag) }),
   /** Answered when the hooks for `health-changed` have ended. */
   testAlert: object({ ask: oneOf('testAlert') }),
+  /** Answered when the hooks have ended for the alerts that were not delivered. */
+  sendAlerts: object({ ask: oneOf('sendAlerts') }),
+  /** Removes the incidents. */
+  acknowledge: object({ ask: oneOf('acknowledge') }),
   log: object({ ask: oneOf('log') }),
   pauseRecovery: object({ ask: oneOf('pauseRecovery') }),
   resumeRecovery: object({ ask: oneOf('resumeRecovery') }),
@@ -150,6 +154,7 @@ const ANSWERS = {
   counters: object({ counters: counterReading }),
   events: object({ events: listOf(engineEvent) }),
   tested: object({ tested: listOf(hookTest) }),
+  sent: object({ sent: listOf(sentAlert) }),
   log: object({ log: logCopy }),
   plan: object({ plan: changePlan }),
   settings: object({ settings: activeSettings }),

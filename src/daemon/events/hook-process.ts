@@ -1,0 +1,139 @@
+/**
+ * Runs the command of one hook with `sh -c`. At its time limit it is killed with its child processes.
+ *
+ *   MIRRORCTL_HOOK_SOCKET   the command runs
+ *   not set                 as a child of this process
+ *   set, by the service     in the shell that systemd starts for a connection to that socket
+ *
+ * A child would inherit the sandbox of the service, in which a mail server cannot change its user.
+ */
+
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { whenLate, within } from '../../io/timers.ts';
+
+export type Variables = Readonly<Record<string, string | undefined>>;
+
+interface HookRun {
+  readonly command: string;
+  readonly env: Variables;
+  readonly runMsMax: number;
+  /** False: what it prints goes to the messages of the daemon, or to the journal. */
+  readonly keepsOutput: boolean;
+}
+
+const OUTPUT_LENGTH_MAX = 4096;
+/** A child process that stays in the background may keep the pipes open. */
+const OUTPUT_MS_MAX = 500;
+/** The time that systemd may take to start the shell. */
+const START_MS_MAX = 10_000;
+/** They describe the service of the mirror, of which the hook is no part. */
+const OF_SERVICE = /^(NOTIFY_SOCKET|INVOCATION_ID|JOURNAL_STREAM|MIRRORCTL_HOOK_SOCKET|PWD)$/;
+const END_OF_OUTPUT = /\nmirrorctl-exit-code (\d+)\n/;
+
+export class HookProcess {
+  readonly startedAtMs = Date.now();
+  /** Why the command has failed; null: it has succeeded. */
+  readonly ended: Promise<string | null>;
+  /** The end of what it has printed, if that is kept. */
+  output = '';
+  #kill: () => void = () => {};
+
+  constructor(run: HookRun) {
+    const { MIRRORCTL_HOOK_SOCKET: socket } = run.env;
+    const ended = socket ? this.#runOutside(run, socket) : this.#runAsChild(run);
+    this.ended = ended.catch((error: Error) => error.message);
+  }
+
+  /** A command outside the service goes on until its time limit. */
+  readonly kill = (): void => this.#kill();
+
+  #keep(text: string): void {
+    this.output = (this.output + text).slice(-OUTPUT_LENGTH_MAX);
+  }
+
+  async #runAsChild({ command, env, runMsMax, keepsOutput }: HookRun): Promise<string | null> {
+    const output = keepsOutput ? 'pipe' : 'inherit';
+    const child = spawn('sh', ['-c', command], {
+      env,
+      stdio: ['ignore', output, output],
+      detached: true,
+    });
+    this.#kill = () => killGroup(child.pid);
+    for (const stream of [child.stdout, child.stderr]) {
+      stream?.setEncoding('utf8').on('data', (text: string) => this.#keep(text));
+    }
+    const closed = new Promise((resolve) => child.once('close', resolve));
+    let isLate = false;
+    process.once('exit', this.kill);
+    const [code, signal] = await whenLate(once(child, 'exit'), runMsMax, () => {
+      isLate = true;
+      this.kill();
+    }).finally(() => process.off('exit', this.kill));
+    await within(OUTPUT_MS_MAX, () => closed, { ref: false });
+    if (isLate) return formatLate(runMsMax);
+    return code === null ? `killed by ${signal}` : formatExit(code);
+  }
+
+  async #runOutside(run: HookRun, socketPath: string): Promise<string | null> {
+    const socket = connect(socketPath);
+    const failure = await once(socket, 'connect').then(
+      () => null,
+      (error: Error) => error,
+    );
+    // Most hooks also work in the sandbox, so they do not depend on the unit of the socket.
+    if (failure !== null) return await this.#runAsChild(run);
+    this.#kill = () => socket.destroy();
+    socket.write(scriptFor(run));
+    const limitMs = run.runMsMax + START_MS_MAX;
+    const code = await whenLate(this.#readExitCode(socket), limitMs, this.kill).finally(this.kill);
+    if (code !== 0 && Date.now() - this.startedAtMs >= run.runMsMax)
+      return formatLate(run.runMsMax);
+    return code === null ? 'its shell has ended without a result' : formatExit(code);
+  }
+
+  #readExitCode(socket: Socket): Promise<number | null> {
+    return new Promise((resolve) => {
+      // 'close' follows each error.
+      socket.on('error', () => {}).on('close', () => resolve(null));
+      socket.setEncoding('utf8').on('data', (text: string) => {
+        this.#keep(text);
+        const end = END_OF_OUTPUT.exec(this.output);
+        if (end === null) return;
+        this.output = this.output.slice(0, end.index);
+        resolve(Number(end[1]));
+      });
+    });
+  }
+}
+
+/** The shell reads all of the braces first, so a script that is cut off does nothing. */
+function scriptFor({ command, env, runMsMax, keepsOutput }: HookRun): string {
+  const word = (text: string): string => `'${text.replaceAll("'", String.raw`'\''`)}'`;
+  const variables = Object.entries(env).flatMap(([name, value]) =>
+    value === undefined || OF_SERVICE.test(name) || !/^[A-Za-z_]\w*$/.test(name)
+      ? []
+      : [`export ${name}=${word(value)}`],
+  );
+  const output = keepsOutput ? '2>&1' : '>&2';
+  return [
+    '{',
+    ...variables,
+    `timeout -s KILL ${runMsMax / 1000} sh -c ${word(command)} </dev/null ${output}`,
+    String.raw`printf '\nmirrorctl-exit-code %d\n' $?`,
+    'exit',
+    '}\n',
+  ].join('\n');
+}
+
+function killGroup(pid: number | undefined): void {
+  try {
+    if (pid !== undefined) process.kill(-pid, 'SIGKILL');
+  } catch {
+    // The process has already ended.
+  }
+}
+
+const formatLate = (runMsMax: number): string => `killed after ${runMsMax / 1000} s`;
+const formatExit = (code: number): string | null => (code === 0 ? null : `exit code ${code}`);

@@ -1,0 +1,100 @@
+/**
+ * Keeps what has happened to an active mirror until the administrator acknowledges it. Events and the
+ * counts of damaged blocks become incidents (schema/trouble-record.ts).
+ */
+
+import { formatCount } from '../../core/sizes.ts';
+import type { EngineEvent, EventName } from '../../schema/event.ts';
+import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
+import {
+  formatIncident,
+  type Incident,
+  needsAlert,
+  withIncident,
+} from '../../schema/trouble-record.ts';
+import type { TroubleFile } from '../../state-dir/health-file.ts';
+import { checksumErrorsIn } from '../../status/build-status.ts';
+
+const KIND_OF_EVENT: Partial<Record<EventName, Incident['kind']>> = {
+  crashed: 'crash',
+  degraded: 'leg',
+  'leg-failed': 'leg',
+  'leg-timeout': 'leg',
+  'leg-lost-data': 'leg',
+  'leg-gone': 'leg',
+  'leg-written': 'leg',
+  'leg-repair': 'sectors',
+  'outvoted-repaired': 'vote',
+  'spare-used': 'spare-used',
+  'spare-unusable': 'spare-unusable',
+};
+
+export class Incidents {
+  /** By the path of a leg: its damaged blocks before this activation, which the engine does not count. */
+  earlierErrors: ReadonlyMap<string, number>;
+  readonly #file: TroubleFile;
+  /** Likewise: the count in the last status. */
+  readonly #counted: Map<string, number>;
+
+  constructor(file: TroubleFile) {
+    this.#file = file;
+    this.earlierErrors = checksumErrorsIn(file.read().incidents);
+    this.#counted = new Map(this.earlierErrors);
+  }
+
+  noteEvent({ event, at, text, fields: { path, spare = path } }: EngineEvent): void {
+    const kind = KIND_OF_EVENT[event];
+    if (kind === undefined) return;
+    this.#add({ kind, path: spare === undefined ? null : String(spare), count: 1, at, text });
+  }
+
+  /** The events about damaged blocks are limited in number, so the counts come from the status. */
+  noteStatus({ legs }: MirrorStatus): void {
+    for (const { path, checksumErrors, damagedRanges } of legs) {
+      if (checksumErrors === null) continue;
+      const added = Math.max(0, checksumErrors - (this.#counted.get(path) ?? 0));
+      this.#counted.set(path, checksumErrors);
+      const { incidents } = this.#file.read();
+      const known = incidents.find((one) => one.kind === 'checksums' && one.path === path);
+      const total = added + (known?.count ?? 0);
+      const text = formatFailedBlocks(path, total, damagedRanges.length === 0);
+      if (total === 0 || text === known?.text) continue;
+      this.#add({ kind: 'checksums', path, count: added, at: new Date().toISOString(), text });
+    }
+  }
+
+  /** The texts of the incidents that need an alert. */
+  findNews(nowMs: number): string[] {
+    const { incidents } = this.#file.read();
+    return incidents.filter((one) => needsAlert(one, nowMs)).map(formatIncident);
+  }
+
+  /** An alert has the result of `findNews`. */
+  recordAlert(nowMs: number): void {
+    const incidents = this.#file
+      .read()
+      .incidents.map((one) =>
+        needsAlert(one, nowMs) ? { ...one, alertedCount: one.count, alertedAtMs: nowMs } : one,
+      );
+    this.#file.update({ incidents });
+  }
+
+  /** The engine has reset its counts. Throws STATE_WRITE_FAILED. */
+  acknowledge(): void {
+    this.earlierErrors = new Map();
+    this.#counted.clear();
+    this.#file.store({ incidents: [] });
+  }
+
+  #add(next: Incident): void {
+    this.#file.update({ incidents: withIncident(this.#file.read().incidents, next) });
+  }
+}
+
+function formatFailedBlocks(path: string, count: number, areHealed: boolean): string {
+  const [failed, are] =
+    count === 1
+      ? ['1 block has failed its checksum', 'is']
+      : [`${formatCount(count)} blocks have failed their checksums`, 'are'];
+  return `leg ${path}: ${failed}${areHealed ? `, and ${are} healed` : ''}`;
+}

@@ -1,0 +1,99 @@
+/**
+ * The format and the rules of STATE_DIR/NAME.trouble: what a person has still to learn of.
+ *
+ *   incidents     stay in the status until the administrator acknowledges them
+ *   undelivered   alerts stay until each hook has succeeded with them
+ */
+import { count, listOf, nullable, object, oneOf, text, type ValueOf } from '../core/json-reader.ts';
+import { REMIND_EVERY_MS } from './alert-rule.ts';
+import { ALERT_WORDS } from './health-record.ts';
+
+const INCIDENT = {
+  kind: oneOf('crash', 'leg', 'sectors', 'checksums', 'vote', 'spare-used', 'spare-unusable'),
+  /** Of the leg or spare; null: it concerns the mirror. */
+  path: nullable(text),
+  /** How often it has occurred; for `checksums`, the number of blocks. */
+  count,
+  /** RFC 3339. The time and the text are those of its last occurrence. */
+  at: text,
+  text,
+};
+export const incident = object(INCIDENT);
+export type Incident = ValueOf<typeof incident>;
+
+const storedIncident = object({
+  ...INCIDENT,
+  /** The count that the last alert has reported, and when. */
+  alertedCount: count,
+  alertedAtMs: count,
+});
+export type StoredIncident = ValueOf<typeof storedIncident>;
+
+const undeliveredAlert = object({
+  ...ALERT_WORDS,
+  /** The commands that have succeeded with it. So a hook that is corrected gets what the old one missed. */
+  deliveredTo: listOf(text),
+});
+export type UndeliveredAlert = ValueOf<typeof undeliveredAlert>;
+
+export const troubleRecord = object({
+  /** The definition's uuid; null: it could not be read. */
+  uuid: nullable(text),
+  /** Both lists begin with the oldest. */
+  incidents: listOf(storedIncident),
+  undelivered: listOf(undeliveredAlert),
+});
+export type TroubleRecord = ValueOf<typeof troubleRecord>;
+
+export const NO_TROUBLE: TroubleRecord = { uuid: null, incidents: [], undelivered: [] };
+
+/** For the status. */
+export function describeTrouble({ incidents, undelivered }: TroubleRecord): {
+  readonly incidents: readonly Incident[];
+  readonly undeliveredAlerts: number;
+} {
+  return {
+    incidents: incidents.map(({ alertedCount, alertedAtMs, ...shown }) => shown),
+    undeliveredAlerts: undelivered.length,
+  };
+}
+
+const UNDELIVERED_MAX = 64;
+
+/** Adds an incident, or adds its count to an earlier one of the same kind and path. */
+export function withIncident(known: readonly StoredIncident[], next: Incident): StoredIncident[] {
+  const same = known.find(({ kind, path }) => kind === next.kind && path === next.path);
+  const { count: before = 0, alertedCount = 0, alertedAtMs = 0 } = same ?? {};
+  const others = known.filter((one) => one !== same);
+  return [...others, { ...next, count: before + next.count, alertedCount, alertedAtMs }];
+}
+
+/** These also change the health, so they are part of an alert already. */
+const CHANGES_HEALTH: readonly Incident['kind'][] = ['leg', 'sectors', 'vote'];
+
+/** A daemon that crashes each second must not send as many mails: the count must double, or a day pass. */
+export function needsAlert(one: StoredIncident, nowMs: number): boolean {
+  if (CHANGES_HEALTH.includes(one.kind) || one.count === one.alertedCount) return false;
+  return one.count >= 2 * one.alertedCount || Math.abs(nowMs - one.alertedAtMs) >= REMIND_EVERY_MS;
+}
+
+/** `the previous daemon has crashed (3 times)` */
+export function formatIncident({ kind, count: times, text: what }: Incident): string {
+  return times === 1 || kind === 'checksums' ? what : `${what} (${times} times)`;
+}
+
+/**
+ * A full list drops an alert that says nothing new, else good news, else the one before `next`. So it
+ * keeps how the trouble began, and how it is now.
+ */
+export function withUndelivered(
+  known: readonly UndeliveredAlert[],
+  next: UndeliveredAlert,
+): UndeliveredAlert[] {
+  if (known.length < UNDELIVERED_MAX) return [...known, next];
+  const dropped =
+    known.find(({ fields: { reason } }) => reason === 'reminder') ??
+    known.find(({ health, fields: { reason } }) => health === 'ok' && reason === 'change') ??
+    known.at(-1);
+  return [...known.filter((one) => one !== dropped), next];
+}

@@ -1,0 +1,126 @@
+/** What leaves a mirror healthy, but must reach a person: crashes, a used spare, healed damage, full legs. */
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { noMounts, testUnless } from '../io/scratch-devices.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import { Inbox } from './alerted-mirror.ts';
+import { MIB, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
+import { BLOCK, damage, summedMirror } from './summed-mirror.ts';
+
+const kindsOf = async (mirror: ScratchMirror): Promise<string[]> =>
+  (await mirror.status()).incidents.map(({ kind, count }) => `${count} ${kind}`);
+
+async function addInbox(mirror: ScratchMirror): Promise<Inbox> {
+  const inbox = new Inbox(mirror);
+  await mirror.do('set', 'm', `on.health-changed=${inbox.command}`);
+  return inbox;
+}
+
+test('a crash is an alert, and stays in the status of a healthy mirror until it is acknowledged', async () => {
+  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  const inbox = await addInbox(mirror);
+  await mirror.activate();
+  for (const count of [1, 2]) {
+    await mirror.kill();
+    await mirror.activate();
+    expect(await inbox.until(count)).toMatch(/^ok .*has crashed.*mirrorctl acknowledge m$/);
+  }
+  await mirror.do('deactivate', 'm');
+  expect(await mirror.do('status', 'm', '--check')).toMatch(
+    /incident: \S+ the previous .*\(2 times\)/,
+  );
+  await mirror.do('acknowledge', 'm', '--dry-run');
+  expect(await kindsOf(mirror)).toEqual(['2 crash']);
+  await mirror.do('acknowledge', 'm');
+  await mirror.activate();
+  expect(await kindsOf(mirror)).toEqual([]);
+});
+
+test('a used spare is an alert, and the status still names the lost leg afterwards', async () => {
+  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  const inbox = await addInbox(mirror);
+  await mirror.do('leg', 'add', 'm', 'spare.img', '--spare');
+  await mirror.do('set', 'm', 'spare-after=0s');
+  await mirror.activate();
+  rmSync(mirror.legs[1] ?? '');
+  await expect
+    .poll(() => inbox.lines.join('\n'), WAIT_LIMIT)
+    .toMatch(/spare \S+spare\.img replaces/);
+  await mirror.do('wait', 'm', '--until', 'healthy');
+  expect(await mirror.do('status', 'm')).toMatch(
+    /incident: .*1\.img: was deleted.*\nincident: .*spare\.img/,
+  );
+});
+
+test('healed damage is an alert, and its count lasts through a crash until it is acknowledged', async () => {
+  const { mirror, client, legs, errors } = await summedMirror(2);
+  const inbox = await addInbox(mirror);
+  damage(legs[0], BLOCK);
+  await client.read(BLOCK, BLOCK);
+  await expect.poll(() => inbox.lines.join('\n'), WAIT_LIMIT).toContain('1 block has failed its');
+  await mirror.kill();
+  expect(await errors()).toEqual([1, null]);
+  await mirror.activate();
+  await mirror.inSync();
+  damage(legs[0], 2 * BLOCK);
+  await mirror.run('check', 'm');
+  expect(await errors()).toEqual([2, 0]);
+  const status = () => mirror.do('status', 'm');
+  await expect
+    .poll(status, WAIT_LIMIT)
+    .toContain('2 blocks have failed their checksums, and are healed');
+  await mirror.do('acknowledge', 'm');
+  await mirror.do('deactivate', 'm');
+  await mirror.activate();
+  expect([await errors(), await kindsOf(mirror)]).toEqual([[0, 0], []]);
+});
+
+test('full legs are not healthy until the refused write succeeds, or the advice is followed', async () => {
+  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  const inbox = await addInbox(mirror);
+  // No file system here gains that much space by chance.
+  const data = Buffer.alloc(4 * MIB, 1);
+  const client = await mirror.serve(['0:write:enospc@0+4kx1', '1:write:enospc@0+4kx1']);
+  await expect(client.write(0, data)).rejects.toThrow('error 28');
+  expect(await inbox.until(1)).toMatch(/^degraded .*no leg has space left/);
+  await client.write(0, data);
+  await mirror.do('wait', 'm', '--until', 'healthy');
+});
+
+testUnless(noMounts)('full legs are healthy again when their file system has space', async () => {
+  const directory = memoryDirectory();
+  const disk = path.join(directory, 'disk');
+  mkdirSync(disk);
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=4M', 'tmpfs', disk]);
+  onTestFinished(() => void execFileSync('umount', ['--lazy', disk]));
+  const mirror = new ScratchMirror(directory, []);
+  await mirror.do('create', 'm', 'disk/a', 'disk/b', '--size', '8M');
+  const client = await mirror.serve();
+  expect(() => writeFileSync(path.join(disk, 'filler'), Buffer.alloc(5 * MIB))).toThrow('ENOSPC');
+  await expect(client.write(0, Buffer.alloc(BLOCK, 1))).rejects.toThrow('error 28');
+  expect(await mirror.run('status', 'm', '--check')).toMatchObject({
+    exitCode: 1,
+    stdout: expect.stringMatching(/no leg has space left\n +action: free space for /),
+  });
+  rmSync(path.join(disk, 'filler'));
+  await mirror.do('wait', 'm', '--until', 'healthy');
+});
+
+test('a leg that is being filled says so', async () => {
+  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'random');
+  await mirror.activate('--throttle', '1KiB/s', '--yes');
+  expect(await mirror.do('status', 'm')).toMatch(/1\.img +alive .* being filled: [\d.]+ %/);
+});
+
+test('the first version of NAME.trouble is read', async () => {
+  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero');
+  const file = path.join(mirror.stateDir, 'm.trouble');
+  copyFileSync(path.join(import.meta.dirname, '../../fixtures/trouble/trouble-1.json'), file);
+  const inbox = Inbox.of(mirror);
+  expect(await kindsOf(mirror)).toEqual(['2 crash']);
+  await mirror.do('status', '--alert');
+  expect(inbox.lines).toEqual([expect.stringMatching(/^degraded mirror m on nas is DEGRADED/)]);
+  expect(JSON.parse(readFileSync(file, 'utf8')).undelivered).toEqual([]);
+});
