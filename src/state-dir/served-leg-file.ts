@@ -1,8 +1,8 @@
 /**
  * Reads and writes STATE_DIR/legs/NAME.json: what a leg server must know after a restart.
  *
- * `life` names a period in which the leg has lost no write and has had one owner. A client that
- * finds another life after a reconnect must assume that its unflushed writes are lost.
+ * `life` names its incarnation: a period in which the leg has lost no write and has had one owner. A
+ * client that finds another one after a reconnect must assume that its unflushed writes are lost.
  *
  * `id` changes when the leg has data that its last owner has not written: it is another file or disk,
  * another client has taken it, or a program wrote to the file while it was not served
