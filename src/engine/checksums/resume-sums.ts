@@ -74,7 +74,7 @@ function whyOutdated(header: SumsHeader, facts: SumsFacts): string | null {
   const { definition, stateFile, source } = facts;
   if (header.uuid !== definition.uuid) return 'they belong to another mirror';
   if (source !== null) return 'the source was named';
-  if (definition.logIntent !== null) return 'the log was accepted or replaced';
+  if (isLogOverruled(definition)) return 'the log was accepted or replaced';
   if (stateFile === null) return 'there is no state file';
   if (isOtherLog(facts, stateFile)) return 'the log was changed while the mirror was inactive';
   // The header is written first, so an activation that was interrupted has two names.
@@ -82,6 +82,11 @@ function whyOutdated(header: SumsHeader, facts: SumsFacts): string | null {
   if (header.activation !== stateFile.activation) return 'the mirror was used without them';
   const wasDeactivated = !stateFile.open && stateFile.logHash !== null;
   return header.isOpen && wasDeactivated ? OLDER_COPY : null;
+}
+
+/** An activation of one leg stores `init` with `nosync` itself, until it has written the log (record-order.ts). */
+function isLogOverruled({ logIntent, syncIntent }: SumsFacts['definition']): boolean {
+  return logIntent === 'accept' || (logIntent === 'init' && syncIntent !== 'nosync');
 }
 
 /** Makes the sums unknown that are hints. */
