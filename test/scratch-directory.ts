@@ -1,12 +1,11 @@
+/** Directories and other things that last until the end of a test file (each-file.ts). */
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { afterAll } from 'vitest';
 
 const directories: string[] = [];
-afterAll(() => {
-  for (const directory of directories) rmSync(directory, { recursive: true, force: true });
-});
+/** They run in reverse order, before the directories are removed. */
+export const cleanups: (() => void)[] = [];
 
 /**
  * Creates an empty directory, on a disk by default, which is removed at the end of the test file.
@@ -16,4 +15,10 @@ export function scratchDirectory(parent: string = os.tmpdir()): string {
   const directory = mkdtempSync(path.join(parent, 'mc-'));
   directories.push(directory);
   return directory;
+}
+
+export function cleanUp(): void {
+  const removed = directories.splice(0);
+  for (const undo of cleanups.splice(0).reverse()) undo();
+  for (const directory of removed) rmSync(directory, { recursive: true, force: true });
 }

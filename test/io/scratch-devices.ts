@@ -8,19 +8,14 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { afterAll, describe, test } from 'vitest';
+import { describe, test } from 'vitest';
 import { byteCount } from '../../src/core/units.ts';
 import type { DeviceRequest, OpenDevice } from '../../src/io/open/open-device.ts';
 import { closeDevices, openDevices } from '../../src/io/open/open-device.ts';
-import { scratchDirectory } from '../scratch-directory.ts';
+import { cleanups, scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 
 export const GIB = 2 ** 30;
-
-const cleanups: (() => void)[] = [];
-afterAll(() => {
-  for (const undo of cleanups.splice(0).reverse()) undo();
-});
 
 /** Runs at the end of the test file, in reverse order of registration. */
 export function atEnd(undo: () => void): void {
