@@ -4,6 +4,7 @@ import path from 'node:path';
 import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
 import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 const SECTOR = 4 * KIB;
@@ -12,8 +13,8 @@ const bad = (at: number) => `0:read:eio@${at}+${SECTOR}`;
 const NEW_DATA = Buffer.alloc(SECTOR, 7);
 
 /** The inactive mirror of a.img and d/b.img, which is away. */
-async function withLegAway(...words: string[]) {
-  const mirror = new ScratchMirror(scratchDirectory(), []);
+async function withLegAway(Kind: typeof ScratchMirror, ...words: string[]) {
+  const mirror = new Kind(scratchDirectory(), []);
   const at = (name: string) => path.join(mirror.directory, name);
   const data = readFileSync(makeFile(at('a.img'), 2 * MIB, 'random'));
   mkdirSync(at('d'));
@@ -38,7 +39,7 @@ async function withLegAway(...words: string[]) {
 test.each(['disk', 'core'])(
   'a leg that a spare has displaced returns as status advises, and completes the spare; %s log',
   async (log) => {
-    const scene = await withLegAway(...(log === 'core' ? ['--log', 'core'] : []));
+    const scene = await withLegAway(InProcessMirror, ...(log === 'core' ? ['--log', 'core'] : []));
     const { mirror, data } = scene;
     await mirror.do('leg', 'add', 'm', 's.img', '--spare');
     await mirror.do('set', 'm', 'spare-after=0s');
@@ -54,7 +55,7 @@ test.each(['disk', 'core'])(
 );
 
 test('after a crash and a deactivation, it supplies a sector only where it has missed no write', async () => {
-  const scene = await withLegAway();
+  const scene = await withLegAway(ScratchMirror);
   const { mirror, data } = scene;
   await mirror.do('leg', 'replace', 'm', '1', 'c.img');
   const faults = [bad(KEPT), bad(WRITTEN)];
@@ -74,7 +75,7 @@ test('after a crash and a deactivation, it supplies a sector only where it has m
 });
 
 test('it supplies the sector also after a restart and the cancellation of the replacement', async () => {
-  const scene = await withLegAway();
+  const scene = await withLegAway(InProcessMirror);
   const { mirror, data } = scene;
   const client = await mirror.serve([bad(KEPT)]);
   await client.write(WRITTEN, NEW_DATA);
@@ -90,7 +91,7 @@ test('it supplies the sector also after a restart and the cancellation of the re
 });
 
 test('with --hold-on-failure, no write waits for a leg that is being replaced', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   await mirror.do('set', 'm', 'hold-on-failure=on');
   const client = await mirror.serve(['1:write:eio']);
   await mirror.do('recovery', 'pause', 'm');
@@ -102,7 +103,7 @@ test('with --hold-on-failure, no write waits for a leg that is being replaced', 
 });
 
 test('a spare saves the data when all legs were deleted', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random');
   await mirror.do('leg', 'add', 'm', 's.img', '--spare');
   await mirror.activate();
   await mirror.inSync();

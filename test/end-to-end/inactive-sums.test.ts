@@ -3,7 +3,8 @@ import { existsSync, readFileSync, utimesSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { MIB, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { MIB } from './scratch-mirror.ts';
 import { BLOCK, damage, SIZE, summedMirror } from './summed-mirror.ts';
 
 test('check --repair heals an inactive mirror', async () => {
@@ -60,7 +61,7 @@ test('without checksums, only an untouched leg can vouch for a touched one', asy
 });
 
 test('the checksums of a new mirror cover its empty legs', async () => {
-  const mirror = new ScratchMirror(scratchDirectory(), []);
+  const mirror = new InProcessMirror(scratchDirectory(), []);
   await mirror.do('create', 'm', 'a.img', 'b.img', '--size', String(SIZE), '--checksums');
   expect((await mirror.status()).checksums?.coveredBytes).toBe(SIZE);
   expect((await mirror.run('check', 'm')).stderr).not.toContain('not used');

@@ -5,11 +5,12 @@ import path from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { lockFile } from '../../src/io/open/file-locks.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { byteAt, KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { byteAt, KIB, MIB, makeFile } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
 
-async function writeAndStop(mirror: ScratchMirror, value: number): Promise<void> {
+async function writeAndStop(mirror: InProcessMirror, value: number): Promise<void> {
   const client = await mirror.serve();
   await client.write(0, Buffer.alloc(4 * KIB, value));
   client.close();
@@ -17,7 +18,7 @@ async function writeAndStop(mirror: ScratchMirror, value: number): Promise<void>
 }
 
 async function mirrorThatRan() {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   await writeAndStop(mirror, 7);
   return { mirror, legs: mirror.legs as readonly [string, string] };
 }
@@ -30,7 +31,7 @@ function lock(file: string): void {
 
 /** A mirror of another state directory uses `leg`. */
 async function useElsewhere(leg: string): Promise<void> {
-  const other = new ScratchMirror(scratchDirectory(), []);
+  const other = new InProcessMirror(scratchDirectory(), []);
   await other.do('create', 'm', leg);
   await writeAndStop(other, 9);
 }
@@ -145,14 +146,14 @@ test.each([
 ] as const)(
   'the first activation asks if another mirror has taken a leg %s',
   async (_, leg, content, flags) => {
-    const mirror = await ScratchMirror.create(scratchDirectory(), 2, content, ...flags);
+    const mirror = await InProcessMirror.create(scratchDirectory(), 2, content, ...flags);
     await useElsewhere(mirror.legs[leg] as string);
     await expect(mirror.activate()).rejects.toThrow(/leg of mirror m.*CONFIRMATION_NEEDED/s);
   },
 );
 
 test('the first activation asks if an empty leg that was declared equal has got data', async () => {
-  const mirror = new ScratchMirror(scratchDirectory(), []);
+  const mirror = new InProcessMirror(scratchDirectory(), []);
   const legs = ['a', 'b'].map((name) => makeFile(path.join(mirror.directory, name), 0, 'zero'));
   for (const leg of legs) fs.truncateSync(leg, SIZE);
   await mirror.do('create', 'm', ...legs, '--nosync');
@@ -163,7 +164,7 @@ test('the first activation asks if an empty leg that was declared equal has got 
 
 test('the label that a leg had when the mirror was created causes no question', async () => {
   const { legs } = await mirrorThatRan();
-  const second = new ScratchMirror(scratchDirectory(), legs);
+  const second = new InProcessMirror(scratchDirectory(), legs);
   await second.do('create', 'm', ...legs, '--nosync');
   expect((await second.run('activate', 'm', '-n')).stderr).toMatch(/^[^\n]*nothing to copy$/);
 });

@@ -22,6 +22,7 @@ import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { execa } from 'execa';
 import { onTestFinished } from 'vitest';
+import type { Environment } from '../../src/cli/environment.ts';
 import type { NamedChange } from '../../src/engine/changes/named-change.ts';
 import type { PlannedMirrorChange } from '../../src/mirror/change-mirror.ts';
 import { Mirror } from '../../src/mirror/mirror.ts';
@@ -95,7 +96,7 @@ export class ScratchMirror {
     const legs = Array.from({ length: legCount }, (_, leg) =>
       makeFile(path.join(directory, `${leg}.img`), 4 * MIB, content),
     );
-    const mirror = new ScratchMirror(directory, legs);
+    const mirror = new this(directory, legs);
     await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--yes', ...flags);
     return mirror;
   }
@@ -132,17 +133,18 @@ export class ScratchMirror {
   async run(...words: string[]): Promise<Ran> {
     const returns = ['--detach', '--dry-run', '-n'].some((flag) => words.includes(flag));
     const isEngine = words[0] === 'activate' && !returns;
-    return isEngine || MIRRORCTL_NODE !== undefined
-      ? this.#runProgram(words)
-      : this.#runHere(words);
+    return isEngine || MIRRORCTL_NODE !== undefined ? this.#runProgram(words) : this.runHere(words);
   }
 
   /** Runs a command on a terminal, and answers its question with yes after `meanwhile`. */
   confirmAfter(meanwhile: () => Promise<unknown>, ...words: string[]): Promise<Ran> {
-    return this.#runHere(words, () => meanwhile().then(() => true));
+    return this.runHere(words, { canAsk: true, confirm: () => meanwhile().then(() => true) });
   }
 
-  async #runHere(words: readonly string[], confirm?: () => Promise<boolean>): Promise<Ran> {
+  protected async runHere(
+    words: readonly string[],
+    changes: Partial<Environment> = {},
+  ): Promise<Ran> {
     let stdout = '';
     let stderr = '';
     const environment = {
@@ -158,15 +160,16 @@ export class ScratchMirror {
       uid: process.geteuid?.() ?? 0,
       stdoutIsTerminal: false,
       stderrIsTerminal: false,
-      canAsk: confirm !== undefined,
+      canAsk: false,
       columns: () => 80,
       stderrColumns: () => 80,
       rows: () => Infinity,
       now: () => new Date(),
       sleep: (milliseconds: number) => setTimeout(Math.min(milliseconds, SLEEP_MS_MAX)),
-      confirm: confirm ?? (async () => false),
+      confirm: async () => false,
       prompt: async () => '',
       interruption: () => new AbortController().signal,
+      ...changes,
     };
     const exitCode = await main(words, environment, COMMANDS);
     return { exitCode, stdout: stdout.replace(/\n$/, ''), stderr: stderr.replace(/\n$/, '') };
@@ -234,6 +237,7 @@ export class ScratchMirror {
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const { pid } = await this.status();
     if (pid === null) throw new Error(`${this.name} is not active`);
+    if (pid === process.pid) throw new Error(`the daemon of ${this.name} is the test's process`);
     process.kill(pid, signal);
     while (exists(pid)) await setTimeout(1);
   }

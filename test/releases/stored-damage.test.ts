@@ -19,7 +19,7 @@ import {
   OLD_DATA,
   SIZE_BYTES,
 } from './stored-case.ts';
-import { expectLegs, fileOf, noLabels, openCase } from './stored-mirror.ts';
+import { expectLegs, fileOf, noLabels, openInProcess } from './stored-mirror.ts';
 
 const RELEASE = 'e05e2fd';
 /** Far from the last write, so its sum outlasts a crash. */
@@ -65,7 +65,7 @@ async function expectHealed(
 
 describeUnless(noLabels)(`written by release ${RELEASE}`, () => {
   test('checksums cover everything after a clean stop, and heal the primary', async () => {
-    const mirror = openCase(RELEASE, 'checksums', DAMAGED_PRIMARY);
+    const mirror = openInProcess(RELEASE, 'checksums', DAMAGED_PRIMARY);
     const covered = { health: 'ok', checksums: { coveredBytes: LARGE_DATA.length } };
     expect(await mirror.status()).toMatchObject(covered);
     await mirror.activate();
@@ -76,7 +76,7 @@ describeUnless(noLabels)(`written by release ${RELEASE}`, () => {
   });
 
   test('checksums outlast a crash outside the marked regions, and blame no leg inside', async () => {
-    const mirror = openCase(RELEASE, 'checksums-killed', DAMAGED_PRIMARY);
+    const mirror = openInProcess(RELEASE, 'checksums-killed', DAMAGED_PRIMARY);
     await mirror.activate();
     await mirror.inSync();
     expect((await mirror.status()).legs).toMatchObject([
@@ -98,7 +98,7 @@ describeUnless(noLabels)(`written by release ${RELEASE}`, () => {
     const STOPPED = { health: 'degraded', checksums: { healingStopped: true } };
 
     test('stays stopped over restarts, reads are right, and check --repair heals', async () => {
-      const mirror = openCase(RELEASE, name);
+      const mirror = openInProcess(RELEASE, name);
       const damaged = readFileSync(fileOf(mirror, 'a.img'));
       expect(damaged.includes(DAMAGED_BYTE)).toBe(true);
       expect(await mirror.status()).toMatchObject(STOPPED);
@@ -113,7 +113,7 @@ describeUnless(noLabels)(`written by release ${RELEASE}`, () => {
     });
 
     test('is completed by check --repair of the inactive mirror', async () => {
-      const mirror = openCase(RELEASE, name);
+      const mirror = openInProcess(RELEASE, name);
       await repair(mirror);
       await mirror.activate();
       await expectHealed(mirror, LARGE_DATA);
@@ -121,14 +121,14 @@ describeUnless(noLabels)(`written by release ${RELEASE}`, () => {
   });
 
   test('the leg that a check has found right is not removed without naming the loss', async () => {
-    const mirror = openCase(RELEASE, 'healing-stopped-by-check');
+    const mirror = openInProcess(RELEASE, 'healing-stopped-by-check');
     const { stdout, stderr } = await mirror.run('leg', 'remove', 'm', 'b.img');
     expect(stderr).toContain('to confirm, add --yes');
     expect(stdout + stderr).toMatch(/right (data|copy)/);
   });
 
   test('an outvoted primary is not read, also after restarts, and check --repair heals it', async () => {
-    const mirror = openCase(RELEASE, 'outvoted');
+    const mirror = openInProcess(RELEASE, 'outvoted');
     const outvoted = {
       health: 'degraded',
       legs: [{ damagedRanges: [BAD_BLOCK] }, { damagedRanges: [] }, { damagedRanges: [] }],
@@ -144,7 +144,7 @@ describeUnless(noLabels)(`written by release ${RELEASE}`, () => {
   });
 
   test('an outvoted primary does not give its damage to a new leg', async () => {
-    const mirror = openCase(RELEASE, 'outvoted');
+    const mirror = openInProcess(RELEASE, 'outvoted');
     writeFileSync(fileOf(mirror, 'd.img'), Buffer.alloc(SIZE_BYTES));
     await mirror.activate();
     await mirror.do('leg', 'add', 'm', 'd.img', '--yes');
@@ -153,7 +153,7 @@ describeUnless(noLabels)(`written by release ${RELEASE}`, () => {
   });
 
   test('lost bytes cannot be read until they are written', async () => {
-    const mirror = openCase(RELEASE, 'lost-bytes');
+    const mirror = openInProcess(RELEASE, 'lost-bytes');
     const lost = { health: 'degraded', lostRanges: [BAD_BLOCK] };
     expect(await mirror.status()).toMatchObject(lost);
     await mirror.activate();

@@ -8,7 +8,7 @@ import { describe, expect, test } from 'vitest';
 import type { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { describeUnless, testUnless } from '../io/scratch-devices.ts';
 import { REGION_BYTES, RELEASES } from './stored-case.ts';
-import { cannotRestore, openCase, parseLines } from './stored-mirror.ts';
+import { cannotRestore, openInProcess, parseLines } from './stored-mirror.ts';
 
 const read = ({ directory }: ScratchMirror, name: string): Buffer =>
   readFileSync(path.join(directory, name));
@@ -16,7 +16,7 @@ const read = ({ directory }: ScratchMirror, name: string): Buffer =>
 for (const release of RELEASES) {
   describeUnless(cannotRestore(release))(`written by release ${release}`, () => {
     test('a check report lists its mismatch, before and after an activation', async () => {
-      const mirror = openCase(release, 'mismatch');
+      const mirror = openInProcess(release, 'mismatch');
       const stored = JSON.parse(read(mirror, 'state/m.check').toString());
       expect(stored.findings).toMatchObject([{ region: 5, offset: 5 * REGION_BYTES }]);
       const expectMismatch = async (): Promise<void> => {
@@ -30,7 +30,7 @@ for (const release of RELEASES) {
     });
 
     test('each record of the history gives the log of its time', async () => {
-      const mirror = openCase(release, 'failed-write');
+      const mirror = openInProcess(release, 'failed-write');
       const records = parseLines(read(mirror, 'state/m.history').toString());
       expect(records.map(({ cleanRegions }) => cleanRegions)).toContain(6);
       for (const { number, cleanRegions } of records) {
@@ -40,13 +40,13 @@ for (const release of RELEASES) {
     });
 
     test('a dump is restored to the same bytes', async () => {
-      const mirror = openCase(release, 'mismatch');
+      const mirror = openInProcess(release, 'mismatch');
       await mirror.do('log', 'restore', 'dump.json', 'new.log');
       expect(read(mirror, 'new.log')).toEqual(read(mirror, 'edited.log'));
     });
 
     test('the backup of a log undoes its change', async () => {
-      const mirror = openCase(release, 'mismatch');
+      const mirror = openInProcess(release, 'mismatch');
       const backup = readdirSync(mirror.directory).find((name) => name.includes('.backup-')) ?? '';
       expect(read(mirror, 'edited.log')).not.toEqual(read(mirror, 'state/m.log'));
       await mirror.do('log', 'restore', backup, 'edited.log', '--yes');
@@ -56,14 +56,14 @@ for (const release of RELEASES) {
     test('a receipt saves a second comparison of the legs', async () => {
       // Only the receipt knows where the legs differ.
       const changeLeg = (_: string, bytes: Buffer): Buffer => bytes.fill(1);
-      const mirror = openCase(release, 'mismatch', { changeLeg });
+      const mirror = openInProcess(release, 'mismatch', { changeLeg });
       await mirror.do('log', 'repair', 'm', '--legs', '--receipt', 'receipt.json', '--yes');
       const { dirtyRuns } = JSON.parse(await mirror.do('log', 'dump', 'm', '--json'));
       expect(dirtyRuns).toEqual([{ first: 5, count: 1 }]);
     });
 
     test('a recording shows the failed leg, the regions and the events', async () => {
-      const mirror = openCase(release, 'recording');
+      const mirror = openInProcess(release, 'recording');
       await mirror.do('tui', '--replay', 'recording.jsonl', '--export', 'screen.txt');
       const screen = read(mirror, 'screen.txt').toString();
       expect(screen).toMatch(/a\.img +write-failed.*★ b\.img +alive/s);
@@ -77,7 +77,7 @@ for (const release of RELEASES.filter((one) => one !== '1c6773b')) {
   testUnless(cannotRestore(release))(
     `the attachment file of release ${release} is read by status, remove and detach`,
     async () => {
-      const mirror = openCase(release, 'attached');
+      const mirror = openInProcess(release, 'attached');
       const device = path.join(mirror.stateDir, 'run/m.disk');
       expect(await mirror.status()).toMatchObject({ attached: { device, mountPoint: null } });
       expect((await mirror.run('remove', 'm', '--yes')).stderr).toContain('mirrorctl detach m');
@@ -126,7 +126,7 @@ const READINGS: readonly Reading[] = [
 
 describe.each(READINGS)('$file', ({ name, file, words, code, damages }) => {
   async function expectRefusal(pattern: RegExp, replacement: string, says: string): Promise<void> {
-    const mirror = openCase('1c6773b', name);
+    const mirror = openInProcess('1c6773b', name);
     const changed = read(mirror, file).toString().replace(pattern, replacement);
     writeFileSync(path.join(mirror.directory, file), changed);
     const { stderr } = await mirror.run(...words.split(' '));

@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect } from 'vitest';
+import { InProcessMirror } from '../end-to-end/in-process-mirror.ts';
 import { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import type { Release, RestoreOptions } from './stored-case.ts';
@@ -23,6 +24,10 @@ export function openCase(release: Release, name: string, options?: RestoreOption
   restoreCase(release, name, directory, options);
   return new ScratchMirror(directory, []);
 }
+
+/** The same for a test that needs no process of a daemon. */
+export const openInProcess: typeof openCase = (...which) =>
+  new InProcessMirror(openCase(...which).directory, []);
 
 /**
  * A byte in the last region, which is clean in every log. A test changes it on one leg. If it is

@@ -14,7 +14,7 @@ import {
   cannotRestore,
   expectLegs,
   expectStaleLeg0,
-  openCase,
+  openInProcess,
   parseLines,
   primaryOf,
   recover,
@@ -96,7 +96,7 @@ describe.each(RELEASES)('a mirror of release %s', (release: Release) => {
 
   for (const { name, result, primary, copiedRegions, legs } of EXPECTATIONS) {
     test(`${name}: ${result}`, async () => {
-      const mirror = openCase(release, name, withCanary(primary === 0 ? 'b.img' : 'a.img'));
+      const mirror = openInProcess(release, name, withCanary(primary === 0 ? 'b.img' : 'a.img'));
       const stored = readRecords(mirror);
       expect(await primaryOf(mirror)).toEqual([primary]);
       if (primary === 1) await expectStaleLeg0(mirror);
@@ -108,7 +108,7 @@ describe.each(RELEASES)('a mirror of release %s', (release: Release) => {
   }
 
   test('leg-fail: the leg is stale, and gets only the two regions that it lacks', async () => {
-    const mirror = openCase(release, 'leg-fail', withCanary('a.img'));
+    const mirror = openInProcess(release, 'leg-fail', withCanary('a.img'));
     const stored = readRecords(mirror);
     await expectStaleLeg0(mirror);
     await mirror.activate();
