@@ -7,7 +7,7 @@ import { noMounts, testUnless } from '../io/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
 import { MIB, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
-import { BLOCK, damage, summedMirror } from './summed-mirror.ts';
+import { BLOCK, damage, killableSummedMirror } from './summed-mirror.ts';
 
 const kindsOf = async (mirror: ScratchMirror): Promise<string[]> =>
   (await mirror.status()).incidents.map(({ kind, count }) => `${count} ${kind}`);
@@ -55,7 +55,7 @@ test('a used spare is an alert, and the status still names the lost leg afterwar
 });
 
 test('healed damage is an alert, and its count lasts through a crash until it is acknowledged', async () => {
-  const { mirror, client, legs, errors } = await summedMirror(2);
+  const { mirror, client, legs, errors } = await killableSummedMirror(2);
   const inbox = await addInbox(mirror);
   damage(legs[0], BLOCK);
   await client.read(BLOCK, BLOCK);
