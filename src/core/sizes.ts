@@ -83,9 +83,9 @@ export function parseSeconds(text: string, unitSeconds = 1): number {
   );
 }
 
-/** `1,234,567` */
+/** `1,234,567`. `toLocaleString` would load Intl, which delays each command. */
 export function formatCount(count: number): string {
-  return Math.round(count).toLocaleString('en-US');
+  return String(Math.round(count)).replaceAll(/\B(?=(\d{3})+$)/g, ',');
 }
 
 /** `1 leg`, `2 legs` */
