@@ -137,6 +137,7 @@ const BLOCKING_IN_ENGINE: Readonly<Record<string, string>> = {
   'nbd/client/start-tls.ts': 'keys and certificates',
   'nbd/connection-peer.ts': '/proc; options of sockets',
   'nbd/server/tls-server.ts': 'keys and certificates',
+  'io/sockets/socket-access.ts': 'only for a socket that was deleted',
   'io/sockets/unix-socket.ts': 'sockets',
   'io/files/allocation.ts': 'holes, only of legs without `mayStall`',
   'io/files/fs-backend.ts': 'writes in memory; reads as cached-reads.ts allows',

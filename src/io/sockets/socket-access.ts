@@ -15,7 +15,7 @@ import { MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 
 /** open(2); Node.js has no name for it. */
-const O_PATH = 0o10000000;
+export const O_PATH = 0o10000000;
 
 /** `group`: a name or number that this process may give to its files. Throws USAGE, NOT_PERMITTED. */
 export function findGroup(group: string): number {

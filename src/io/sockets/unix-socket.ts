@@ -1,5 +1,5 @@
 /**
- * Listens on a unix socket that only the current user can connect to, and removes its file later.
+ * Listens on a unix socket that only the current user can connect to, and keeps its file in place.
  *
  *   mkdir .Xy12Za (0700) ─▶ bind .Xy12Za/3f2a9c ─▶ chmod 0600 ─▶ link m0.nbd ─▶ remove .Xy12Za
  *
@@ -15,44 +15,120 @@
 import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
+  chownSync,
+  closeSync,
+  existsSync,
+  fstatSync,
   linkSync,
   lstatSync,
+  mkdirSync,
   mkdtempSync,
+  openSync,
   rmdirSync,
   rmSync,
+  type Stats,
+  statSync,
   unlinkSync,
 } from 'node:fs';
+import { lstat } from 'node:fs/promises';
 import { connect, createServer, type ListenOptions, type Server } from 'node:net';
 import path from 'node:path';
 import { MirrorError } from '../../core/errors.ts';
+import { every } from '../timers.ts';
+import { O_PATH, setSocketAccess } from './socket-access.ts';
 
 /** `sun_path` has 108 bytes, including the terminating zero. */
 const PATH_BYTES_MAX = 107;
 
-export interface SocketFile {
-  /** Removes the file, unless another one has replaced it. */
-  remove(): void;
-}
+const WATCH_EVERY_MS = 1_000;
 
 /**
  * Resolves when clients can connect to `socketPath`. Throws LISTEN_FAILED, with the fact `inUse` if
  * another process listens there, or the error of the file system.
  */
-export function listenOnUnixSocket(
+export async function listenOnUnixSocket(
   server: Server,
   socketPath: string,
   options: ListenOptions = {},
 ): Promise<SocketFile> {
-  return bindPrivately(server, socketPath, options, async (bindingPath) => {
-    const { dev, ino } = lstatSync(bindingPath, { bigint: true });
-    await linkOrReplaceStale(bindingPath, socketPath);
-    return {
-      remove: () => {
-        const found = lstatSync(socketPath, { bigint: true, throwIfNoEntry: false });
-        if (found?.dev === dev && found.ino === ino) unlinkSync(socketPath);
-      },
-    };
-  });
+  const listen = (): Promise<HeldFiles> =>
+    bindPrivately(server, socketPath, options, async (bindingPath) => {
+      await linkOrReplaceStale(bindingPath, socketPath);
+      const hold = (file: string): number => openSync(file, O_PATH);
+      return { socket: hold(bindingPath), directory: hold(path.dirname(socketPath)) };
+    });
+  return new SocketFile(server, socketPath, listen, await listen());
+}
+
+/** Descriptors, which tell the last owner and mode also of a file that was deleted. */
+interface HeldFiles {
+  readonly socket: number;
+  readonly directory: number;
+}
+
+/** Makes the socket again, with its group and mode, whenever it was deleted. Connections stay. */
+export class SocketFile {
+  readonly #server: Server;
+  readonly #path: string;
+  readonly #listen: () => Promise<HeldFiles>;
+  /** Null: the socket was removed. */
+  #held: HeldFiles | null;
+
+  constructor(server: Server, file: string, listen: () => Promise<HeldFiles>, held: HeldFiles) {
+    this.#server = server;
+    this.#path = file;
+    this.#listen = listen;
+    this.#held = held;
+    // After a failure, the next look tries again.
+    const look = (): Promise<void> => this.#restore().catch(() => {});
+    void every(WATCH_EVERY_MS, () => this.#held !== null, look);
+  }
+
+  /** Removes the file, unless another one has replaced it. */
+  remove(): void {
+    if (this.#held === null) return;
+    try {
+      const options = { bigint: true } as const;
+      const [own, found] = [fstatSync(this.#held.socket, options), lstatSync(this.#path, options)];
+      if (found.dev === own.dev && found.ino === own.ino) unlinkSync(this.#path);
+    } catch {
+      // It is gone, or its file system is read-only. The next server replaces a file that is left.
+    }
+    this.#hold(null);
+  }
+
+  async #restore(): Promise<void> {
+    const error = await lstat(this.#path).then(
+      () => null,
+      ({ code }: NodeJS.ErrnoException) => code,
+    );
+    if (error !== 'ENOENT' || this.#held === null) return;
+    const { gid, mode } = fstatSync(this.#held.socket);
+    if (!restoreDirectory(path.dirname(this.#path), fstatSync(this.#held.directory))) return;
+    this.#server.close();
+    const held = await this.#listen();
+    const wasRemoved = this.#held === null;
+    this.#hold(held);
+    if (wasRemoved) {
+      this.remove();
+      this.#server.close();
+    } else if ((mode & 0o077) !== 0) setSocketAccess(this.#path, gid, mode & 0o777);
+  }
+
+  #hold(held: HeldFiles | null): void {
+    for (const fd of Object.values(this.#held ?? {})) closeSync(fd);
+    this.#held = held;
+  }
+}
+
+/** Makes only a directory that this user had, and not its parents. False: it has another owner now. */
+function restoreDirectory(directory: string, { uid, gid, mode }: Stats): boolean {
+  if (!existsSync(directory) && uid === process.geteuid?.()) {
+    mkdirSync(directory, 0o700);
+    if (statSync(directory).gid !== gid) chownSync(directory, uid, gid);
+    chmodSync(directory, mode & 0o7777);
+  }
+  return statSync(directory).uid === uid;
 }
 
 /** Throws what `listenOnUnixSocket` would, without creating the file that clients may wait for. */
@@ -94,7 +170,7 @@ async function bindPrivately<Result>(
 export function startListening(server: Server, options: ListenOptions): Promise<void> {
   return new Promise((resolve, reject) => {
     // Not removed later: an error while accepting a connection must not end the process.
-    server.on('error', reject);
+    server.removeAllListeners('error').on('error', reject);
     server.listen(options, resolve);
   });
 }
