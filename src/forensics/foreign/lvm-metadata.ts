@@ -34,6 +34,8 @@ export class LvmTextFault extends Error {
 }
 
 const DEPTH_MAX = 16;
+/** Limits the memory. A volume has about 100 signs and parts of texts. */
+const TOKENS_MAX = 2 ** 22;
 
 /** Throws LvmTextFault. The result has no prototype, so keys such as `__proto__` are safe. */
 export function parseLvmText(text: string): LvmSection {
@@ -43,14 +45,16 @@ export function parseLvmText(text: string): LvmSection {
   return section;
 }
 
+// No pattern repeats a group, because a long match would overflow the stack.
 const NAME = /[\w.+-]+/y;
 const NUMBER = /-?\d+(?![\w.])/y;
-const TEXT = /"((?:[^"\\]|\\[\s\S])*)"/y;
-const BLANK = /(?:\s+|#[^\n]*)+/y;
+const TEXT_PART = /[^"\\]+|\\[\s\S]/y;
+const BLANK = /\s+|#[^\n]*/y;
 
 class TextReader {
   readonly #text: string;
   #at = 0;
+  #tokens = 0;
 
   constructor(text: string) {
     this.#text = text;
@@ -60,14 +64,14 @@ class TextReader {
     if (depth > DEPTH_MAX) throw this.#fault('sections are nested too deeply');
     const section: Record<string, LvmValue> = Object.create(null);
     for (;;) {
-      const name = this.#match(NAME);
+      const name = this.#word(NAME);
       if (name === null) return section;
       section[name] = this.#sectionOrValue(depth);
     }
   }
 
   end(): void {
-    this.#match(BLANK);
+    this.#skipBlank();
     if (this.#at < this.#text.length) throw this.#fault('expected a name');
   }
 
@@ -83,9 +87,8 @@ class TextReader {
 
   #value(depth: number): LvmValue {
     if (depth > DEPTH_MAX) throw this.#fault('lists are nested too deeply');
-    const text = this.#match(TEXT);
-    if (text !== null) return text.slice(1, -1).replaceAll(/\\([\s\S])/g, '$1');
-    const number = this.#match(NUMBER);
+    if (this.#take('"')) return this.#restOfText();
+    const number = this.#word(NUMBER);
     if (number !== null) return Number(number);
     this.#expect('[');
     const list: LvmValue[] = [];
@@ -99,10 +102,31 @@ class TextReader {
     return list;
   }
 
+  #restOfText(): string {
+    const [start, parts] = [this.#at - 1, [] as string[]];
+    for (let part = this.#match(TEXT_PART); part !== null; part = this.#match(TEXT_PART)) {
+      this.#count();
+      parts.push(part.startsWith('\\') ? part.slice(1) : part);
+    }
+    if (!this.#take('"')) throw new LvmTextFault(start, 'a text is not closed');
+    return parts.join('');
+  }
+
+  #word(pattern: RegExp): string | null {
+    this.#skipBlank();
+    return this.#match(pattern);
+  }
+
+  #count(): void {
+    this.#tokens += 1;
+    if (this.#tokens > TOKENS_MAX) throw this.#fault('there are too many values');
+  }
+
   #take(character: string): boolean {
     this.#skipBlank();
     if (this.#text[this.#at] !== character) return false;
     this.#at += 1;
+    this.#count();
     return true;
   }
 
@@ -111,7 +135,6 @@ class TextReader {
   }
 
   #match(pattern: RegExp): string | null {
-    if (pattern !== BLANK) this.#skipBlank();
     pattern.lastIndex = this.#at;
     const found = pattern.exec(this.#text)?.[0] ?? null;
     if (found !== null) this.#at += found.length;
@@ -119,7 +142,7 @@ class TextReader {
   }
 
   #skipBlank(): void {
-    this.#match(BLANK);
+    while (this.#match(BLANK) !== null);
   }
 
   #fault(message: string): LvmTextFault {
