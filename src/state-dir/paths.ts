@@ -143,8 +143,9 @@ export function nameOfDefinition(fileName: string): string | null {
 /** Throws NAME_MALFORMED. */
 export function checkMirrorName(name: string): void {
   if (isMirrorName(name)) return;
-  const hint =
-    'use 1 to 64 letters, digits, dots, dashes and underscores, a letter or digit first, not ending in .state';
+  const hint = name.includes('/')
+    ? 'give a name such as m0, not a path; the legs of a new mirror follow its name'
+    : 'use 1 to 64 letters, digits, dots, dashes and underscores, a letter or digit first, not ending in .state';
   throw new MirrorError('NAME_MALFORMED', `invalid mirror name: ${name}`, { name }, hint);
 }
 

@@ -5,9 +5,10 @@
 
 import path from 'node:path';
 import { EXIT } from '../../core/errors.ts';
-import { printable } from '../../core/printable.ts';
+import { printable, quoted } from '../../core/printable.ts';
 import { refuseLargeTable } from '../../core/region-geometry.ts';
 import { LEG_COUNT_MAX } from '../../core/units.ts';
+import { identityAt } from '../../io/identity/device-identity.ts';
 import { formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import { findLeg, refusePlainLegs, resolvePlace } from '../../legs/leg-address.ts';
 import {
@@ -139,6 +140,7 @@ export const command: Command = {
     refuseExisting(paths, name);
     const legs = await legsFrom(environment, paths, name, input, flags);
     const options = readCreateOptions(name, legs, flags, environment.cwd);
+    await warnOfSlip(environment, flags, name, legs);
     const given = readSettingFlags(SETTING_FLAGS, flags, environment.cwd);
     const settings = given.filter(([key]) => !isPolicy(key));
     const dryRun = flags.has('dry-run');
@@ -156,6 +158,47 @@ export const command: Command = {
     return EXIT.ok;
   },
 };
+
+/** A script may mean what it says, so only a terminal gets a question. */
+async function warnOfSlip(
+  environment: Environment,
+  flags: Flags,
+  name: string,
+  legs: readonly string[],
+): Promise<void> {
+  const slip = findSlip(name, legs, environment.cwd);
+  if (slip === null) return;
+  printNotes(environment, [`${slip.effect}; ${slip.hint}`], name);
+  if (environment.canAsk && !flags.has('dry-run'))
+    await confirmLoss(environment, flags, slip.effect);
+}
+
+/** Where they expect devices, `zpool create` takes these words. */
+const ZPOOL_WORD = /^(mirror|raidz[123]?|spare|log|cache)$/;
+const IMAGE_EXTENSION = /\.(img|raw|qcow2|iso|bin|disk)$/i;
+
+/** Finds a command line that is valid, but probably creates another mirror than was meant. */
+function findSlip(
+  name: string,
+  legs: readonly string[],
+  cwd: string,
+): { readonly effect: string; readonly hint: string } | null {
+  const word = legs.find((leg) => ZPOOL_WORD.test(leg));
+  if (word !== undefined) {
+    const words = legs.filter((leg) => leg !== word).map(quoted);
+    const isPlain = word === 'mirror' && words.length > 0;
+    const hint = isPlain
+      ? `unlike zpool, mirrorctl takes only the legs: mirrorctl create ${name} ${words.join(' ')}`
+      : 'unlike zpool, mirrorctl takes only the legs';
+    return { effect: `"${word}" is taken as the leg ${path.resolve(cwd, word)}`, hint };
+  }
+  const isLikeLeg = IMAGE_EXTENSION.test(name) || identityAt(path.resolve(cwd, name)) !== null;
+  if (!isLikeLeg || legs.length === 0 || legs.some((leg) => path.basename(leg) === name))
+    return null;
+  const words = [name, ...legs].map(quoted);
+  const hint = `the name comes first: mirrorctl create NAME ${words.join(' ')}`;
+  return { effect: `${name} is taken as the name of the mirror, not as a leg`, hint };
+}
 
 /** On a terminal the legs may be chosen from a list. */
 async function legsFrom(

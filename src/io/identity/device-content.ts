@@ -173,9 +173,11 @@ function decode(latin1: string): string {
   return Buffer.from(bytes, 'latin1').toString();
 }
 
+export const MD_MEMBER = 'a member of an md array';
+
 const NAMES: Readonly<Record<string, string>> = {
   LVM2_member: 'an LVM physical volume',
-  linux_raid_member: 'a member of an md array',
+  linux_raid_member: MD_MEMBER,
   crypto_LUKS: 'a LUKS volume',
   swap: 'swap space',
   gpt: 'a GPT partition table',

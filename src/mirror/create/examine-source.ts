@@ -16,6 +16,7 @@ import type { LegExtent } from '../../legs/leg.ts';
 import { openLeg } from '../../legs/local-or-remote.ts';
 import { openLegs } from '../../legs/open-legs.ts';
 import type { LegDefinition } from '../../schema/definition.ts';
+import { COPY_ARRAY, isMdMember } from './md-member.ts';
 
 /** Sentences without full stop. */
 export interface SourceFindings {
@@ -37,7 +38,9 @@ export async function examineSource(
   const holds = `leg ${path} holds ${describeContent(content)}`;
   const convert = `qemu-img convert -O raw ${quoted(path)} RAW_IMAGE`;
   const container = `${holds}: the container is mirrored, not the disk in it, and cannot grow in the mirror; to get the disk: ${convert}`;
-  const cautions = content.usage === 'container' ? [container] : [];
+  const member = `leg ${path} is a member of an md array: the mirror would serve the member with md's metadata, not the array; ${COPY_ARRAY}`;
+  const cautions =
+    content.usage === 'container' ? [container] : isMdMember(content) ? [member] : [];
   const legBytes = await measure();
   const contentBytes = readContentBytes(path, offsetBytes, content.type);
   if (Math.min(legBytes, contentBytes ?? legBytes) <= lengthBytes) return { cut: null, cautions };

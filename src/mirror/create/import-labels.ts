@@ -6,6 +6,7 @@ import { findOnlineLegs } from '../../legs/examine-legs.ts';
 import { parseLeg } from '../../legs/leg-address.ts';
 import type { LegDefinition } from '../../schema/definition.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
+import { explainMdMember } from './md-member.ts';
 import type { CreateOptions } from './plan-mirror.ts';
 
 interface LabelledLeg {
@@ -45,7 +46,8 @@ async function readLabel(leg: LegDefinition): Promise<LabelledLeg> {
   const [found] = await findOnlineLegs({ legs: [leg], sizeBytes: byteCount(0) });
   if (found?.label != null) return { leg, label: found.label };
   const message = `${leg.path} ${found == null ? 'cannot be opened' : (found.labelFault?.text ?? 'has no label of a mirror')}`;
-  throw usageError(message, 'for the physical volumes of an LVM mirror, add --lvm');
+  const hint = 'for the physical volumes of an LVM mirror, add --lvm';
+  throw explainMdMember(leg.path, usageError(message, hint));
 }
 
 function refuseMixture(name: string, legs: readonly LabelledLeg[]): void {

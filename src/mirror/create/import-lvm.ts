@@ -21,6 +21,7 @@ import { openReadOnly } from '../../io/open/read-only-file.ts';
 import type { LegDefinition } from '../../schema/definition.ts';
 import { filePath, makeDirectory, type StatePaths } from '../../state-dir/paths.ts';
 import { whileNew, writeNewMirror } from './create-mirror.ts';
+import { explainMdMember } from './md-member.ts';
 import { type NewMirror, planMirror } from './plan-mirror.ts';
 
 export interface PlannedLvmImport {
@@ -98,7 +99,7 @@ function readVolume(cwd: string, word: string): LvmEvidence & { word: string; fi
   const file = openReadOnly(path.resolve(cwd, word));
   try {
     const lvm = readLvm(file);
-    if (lvm === null) throw noMetadata(word);
+    if (lvm === null) throw explainMdMember(file.path, noMetadata(word));
     return { ...lvm, word, file: file.path };
   } finally {
     file.close();

@@ -27,7 +27,7 @@ import { restoreStateFile } from '../../engine/activation/restore-state.ts';
 import { UNRECOGNIZABLE } from '../../engine/identity/judge-leg.ts';
 import { withSeen } from '../../engine/identity/taken-legs.ts';
 import { logImageBytes } from '../../engine/log/disk-format.ts';
-import { describeContent } from '../../io/identity/device-content.ts';
+import { describeContent, MD_MEMBER } from '../../io/identity/device-content.ts';
 import { checkNewFiles, type NewFile } from '../../io/open/create-files.ts';
 import { closeDevices, type DeviceRequest, type OpenDevice } from '../../io/open/open-device.ts';
 import { findSharedDisks } from '../../legs/check-new-legs.ts';
@@ -54,6 +54,7 @@ import {
   NO_FINDINGS,
   type SourceFindings,
 } from './examine-source.ts';
+import { actionToRelease } from './md-member.ts';
 
 /** Applies to `--region-size`; a table may have smaller regions. */
 const REGION_BYTES_MIN = 4096;
@@ -137,7 +138,11 @@ export async function planMirror(paths: StatePaths, options: CreateOptions): Pro
     ? []
     : await findPlannedLosses(definition, firstActivation, found);
   const findings = await findSurprises(options, definition, missing);
-  return { definition, makes, input, firstActivation, losses, ...findings };
+  const members = losses
+    .filter(({ content }) => content.startsWith(MD_MEMBER))
+    .map(({ place: { path } }) => `leg ${path} is ${MD_MEMBER}; ${actionToRelease(path)}`);
+  const cautions = [...findings.cautions, ...members];
+  return { definition, makes, input, firstActivation, losses, ...findings, cautions };
 }
 
 function withSeenLegs(definition: MirrorDefinition, found: PlanInput['found']): MirrorDefinition {

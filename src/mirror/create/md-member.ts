@@ -1,0 +1,32 @@
+/**
+ * Says how to go on with a member of an md array. Only md knows which members are current and where
+ * their data begins, so the data is taken from the assembled array.
+ *
+ * Source: mdadm(8) of mdadm 4.2, "Assemble mode", "Manage mode" and `--zero-superblock`.
+ */
+
+import { MirrorError } from '../../core/errors.ts';
+import { quoted } from '../../core/printable.ts';
+import { type DeviceContent, readContent } from '../../io/identity/device-content.ts';
+import { identityAt } from '../../io/identity/device-identity.ts';
+
+const HEAD_BYTES = 2 ** 20;
+
+export const isMdMember = (content: DeviceContent): boolean =>
+  content.kind === 'known' && content.type === 'linux_raid_member';
+
+export const COPY_ARRAY =
+  'to move the data of the array, assemble it (mdadm --assemble --scan) and copy it to another disk: mirrorctl create NAME /dev/mdN NEW';
+
+/** For a member that is to be overwritten. */
+export const actionToRelease = (path: string): string =>
+  `if the array can do without it, first take it out: mdadm /dev/mdN --fail ${quoted(path)} --remove ${quoted(path)} && mdadm --zero-superblock ${quoted(path)}`;
+
+/** For `import`, if a device is not what was expected. `error`: what is thrown unless it is a member. */
+export function explainMdMember(path: string, error: MirrorError): MirrorError {
+  // blkid finds a superblock at the end, too. The length only limits the search for other data.
+  const head = { offsetBytes: 0, lengthBytes: HEAD_BYTES };
+  if (identityAt(path) === null || !isMdMember(readContent(path, head))) return error;
+  const message = `${path} is a member of an md array, which cannot be imported`;
+  return new MirrorError(error.code, message, { path }, COPY_ARRAY);
+}
