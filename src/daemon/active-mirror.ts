@@ -50,6 +50,7 @@ import { HealthMonitor } from './health-monitor.ts';
 import { LegWatch } from './leg-watch.ts';
 import { HistoryWriter } from './region-map/history-writer.ts';
 import { Reload } from './reload.ts';
+import { keepFiles } from './restore-files.ts';
 import { ActiveSpares } from './spares/active-spares.ts';
 import { StatusReader } from './status-reader.ts';
 import { WorkerClient } from './worker/worker-client.ts';
@@ -300,6 +301,8 @@ class ActiveMirror {
     const unwatch = watchForFreeze(this.#activeStore.request.paths.stateDir);
     this.stopped.then(unwatch, unwatch);
     this.#failOn(this.legWatch.run());
+    const goesOn = (): boolean => !this.isStopping;
+    this.#failOn(keepFiles(this.#activeStore, goesOn, (what) => this.#report(what)));
     this.#failOn(this.monitor.run());
     this.#failOn(this.spares.run());
     await this.#reload.resumeCheck();

@@ -5,6 +5,7 @@
  *
  *   start ─▶ begin ─▶ writeState, change, rejoin … ─▶ stopWaiting ─▶ recordEnd ─▶ release
  */
+
 import type { EndReason } from '../cluster/rules/node-session.ts';
 import type { MirrorError } from '../core/errors.ts';
 import type { LegIndex } from '../core/units.ts';
@@ -15,6 +16,7 @@ import type { OpenDevice } from '../io/open/open-device.ts';
 import type { LegPlace } from '../schema/definition.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { OtherUse } from '../schema/recorded-state.ts';
+import type { MirrorLock } from '../state-dir/mirror-lock.ts';
 import type { EngineSnapshot, StoreStatus } from '../status/observation.ts';
 import type { ActivationRequest } from './activation-request.ts';
 import type { ActiveTable } from './active-table.ts';
@@ -34,6 +36,7 @@ export interface ActiveStore {
   /** Neither legs and log nor the files in the state directory are written. */
   readonly isReadOnly: boolean;
   readonly table: ActiveTable;
+  readonly lock: Pick<MirrorLock, 'isInPlace' | 'renew'>;
   /** Judged by what was written since the previous activation on this machine. */
   readonly clients: KnownClients;
   /** The legs without which the engine starts. Some may return by themselves. */
@@ -51,6 +54,8 @@ export interface ActiveStore {
   begin(state: PersistentState): Promise<void>;
   /** False if the state could not be written; then the engine must not acknowledge the write. */
   writeState(state: PersistentState): Promise<boolean>;
+  /** Writes the state file again as it was last written, if the store has one. */
+  rewriteState?(): void;
   /** For a local leg. Durable before any later `writeState`. See `withOtherUse`. */
   recordOtherUse(leg: LegPlace, use: OtherUse | null): void;
   /** An event of this machine was recorded. */

@@ -49,6 +49,11 @@ export class LiveSettings {
     return overlay(this.#stored, this.#overrides);
   }
 
+  /** Without the flags. */
+  get stored(): readonly SettingPair[] {
+    return this.#stored;
+  }
+
   /** The keys whose stored values do not apply. */
   get overridden(): readonly string[] {
     return this.#overrides.map(([key]) => key);

@@ -17,17 +17,19 @@ import {
   fstatSync,
   ftruncateSync,
   openSync,
-  rmSync,
-  statSync,
+  readlinkSync,
   writeSync,
 } from 'node:fs';
 import os from 'node:os';
 import { MirrorError } from '../core/errors.ts';
 import { invariant } from '../core/invariant.ts';
+import { readSysfs, statOf } from '../io/identity/device-identity.ts';
+import { namesIn } from '../io/open/device-holders.ts';
 import { checkLocking, isLockedElsewhere, lockFile } from '../io/open/file-locks.ts';
 import { cannotWrite } from './file-errors.ts';
 import { readText } from './json-file.ts';
 import { checkMirrorName, filePath, makeStateDirectory, type StatePaths } from './paths.ts';
+import { removeQuietly } from './write-file.ts';
 
 const { O_RDWR, O_CREAT, O_NOFOLLOW, O_RDONLY } = constants;
 const { EAGAIN } = os.constants.errno;
@@ -42,6 +44,10 @@ export type LockPurpose = 'activate' | 'change' | 'serve' | 'attach' | 'set';
 export interface MirrorLock {
   /** For a child process, which calls `inheritLock`. */
   readonly fd: number;
+  /** False if the file was deleted or replaced, so that the lock excludes nobody. */
+  isInPlace(): boolean;
+  /** Locks the file that has the name now, or a new one. False if another process was faster. */
+  renew(): boolean;
   release(): void;
   /** Closes the lock in this process only, after a child process has inherited it. */
   handOver(): void;
@@ -57,15 +63,27 @@ export function lockMirror(paths: StatePaths, name: string, purpose: LockPurpose
   checkMirrorName(name);
   makeStateDirectory(paths);
   const file = lockPath(paths, name, purpose);
+  const lock = tryLock(file, purpose);
+  if (lock === null) throw lockedElsewhere(name, readHolder(file), purpose);
+  return lock;
+}
+
+/** Null if another process has locked the file. Throws STATE_WRITE_FAILED or NOT_PERMITTED. */
+export function tryLock(file: string, purpose: LockPurpose): MirrorLock | null {
+  const fd = openLocked(file);
+  return fd === null ? null : createLock(fd, file, purpose);
+}
+
+function openLocked(file: string): number | null {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const fd = openLock(file);
     const outcome = lockFile(fd, 'write');
-    if (outcome === 0 && isFileOfName(fd, file)) return createLock(fd, file, purpose);
+    if (outcome === 0 && isFileOfName(fd, file)) return fd;
     closeSync(fd);
-    if (outcome === -EAGAIN) throw lockedElsewhere(name, readHolder(file), purpose);
+    if (outcome === -EAGAIN) return null;
     if (outcome !== 0) throw cannotLock(file, outcome);
   }
-  throw lockedElsewhere(name, null, purpose);
+  return null;
 }
 
 /** The lock that the parent process has passed as descriptor `fd`; null if it has not. */
@@ -130,7 +148,8 @@ function lockPath(paths: StatePaths, name: string, purpose: LockPurpose): string
     : filePath(paths, name, 'activationLock');
 }
 
-function createLock(fd: number, file: string, purpose: LockPurpose): MirrorLock {
+function createLock(first: number, file: string, purpose: LockPurpose): MirrorLock {
+  let fd = first;
   writeHolder(fd, purpose);
   let open = true;
   const close = () => {
@@ -140,10 +159,19 @@ function createLock(fd: number, file: string, purpose: LockPurpose): MirrorLock 
   };
   return {
     fd,
+    isInPlace: () => open && isFileOfName(fd, file),
+    renew: () => {
+      const next = open ? openLocked(file) : null;
+      if (next === null) return false;
+      closeSync(fd);
+      fd = next;
+      writeHolder(fd, purpose);
+      return true;
+    },
     release: () => {
       // Removed before the lock is released: the next process then notices that it locked a removed
-      // file.
-      if (open && isFileOfName(fd, file)) rmSync(file, { force: true });
+      // file. One that cannot be removed does no harm.
+      if (open && isFileOfName(fd, file)) removeQuietly(file);
       close();
     },
     handOver: close,
@@ -169,8 +197,7 @@ function openLock(file: string): number {
 }
 
 function isFileOfName(fd: number, file: string): boolean {
-  const named = statSync(file, { throwIfNoEntry: false });
-  const opened = fstatSync(fd);
+  const [named, opened] = [statOf(file), fstatSync(fd, { bigint: true })];
   return named?.ino === opened.ino && named.dev === opened.dev;
 }
 
@@ -204,7 +231,7 @@ function lockedElsewhere(name: string, holder: Holder | null, wanted: LockPurpos
       hint,
     );
   }
-  if (holder?.pid != null && isZombie(holder.pid)) {
+  if (holder?.pid != null && stateOf(holder.pid) === 'Z') {
     const message = `${by}, in which ${name} was active, has been stopped, but a request of it is still in flight`;
     const hint = 'try again when the device has answered';
     return new MirrorError('MIRROR_ACTIVE', message, facts, hint);
@@ -213,14 +240,36 @@ function lockedElsewhere(name: string, holder: Holder | null, wanted: LockPurpos
   return new MirrorError('MIRROR_ACTIVE', `${name} is active in ${by}`, facts, hint);
 }
 
-/** The process has ended, except for threads that wait for a device. */
-function isZombie(pid: number): boolean {
-  try {
-    return /^State:\tZ/m.test(readText(`/proc/${pid}/status`) ?? '');
-  } catch {
-    // It has just ended completely.
-    return false;
+/** As in ps(1). Z: it has ended, except for threads that wait for a device. T: it is stopped. */
+function stateOf(pid: number): string | undefined {
+  return /^State:\t(\w)/m.exec(readSysfs(`/proc/${pid}/status`) ?? '')?.[1];
+}
+
+/** The daemon of a mirror, as far as signals can help with it. */
+export interface DaemonProcess {
+  /** Null: unknown, or the number is not valid here, as that of a process in a container. */
+  readonly pid: number | null;
+  /** By SIGSTOP or Ctrl-Z. */
+  readonly isStopped: boolean;
+  /** It has ended, except for threads that wait for a device. */
+  readonly isZombie?: true;
+}
+
+/** `pid`: as the lock file has it. */
+export function examineDaemon(name: string, pid: number | null): DaemonProcess {
+  const hasLock = (fd: string): boolean => {
+    try {
+      return readlinkSync(`/proc/${pid}/fd/${fd}`).endsWith(`/${name}.lock`);
+    } catch {
+      // The descriptor was closed meanwhile.
+      return false;
+    }
+  };
+  if (pid !== null && stateOf(pid) === 'Z') return { pid, isStopped: false, isZombie: true };
+  if (pid === null || !namesIn(`/proc/${pid}/fd`).some(hasLock)) {
+    return { pid: null, isStopped: false };
   }
+  return { pid, isStopped: stateOf(pid) === 'T' };
 }
 
 function cannotLock(file: string, outcome: number): MirrorError {

@@ -128,10 +128,11 @@ function writeDurably(file: string, text: string): void {
   }
 }
 
-function removeQuietly(file: string): void {
+/** For a file that does no harm if it stays. */
+export function removeQuietly(file: string): void {
   try {
     unlinkSync(file);
   } catch {
-    // The file may not exist. The caller reports the first error.
+    // The file may not exist, or its file system may be read-only.
   }
 }

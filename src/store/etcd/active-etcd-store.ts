@@ -52,7 +52,7 @@ export class ActiveEtcdStore implements ActiveStore {
   readonly missingAtStart: ActiveTable['missing'];
   table: ActiveTable;
   readonly #session: SharedSession;
-  readonly #lock: MirrorLock;
+  readonly lock: MirrorLock;
   /** Set by `start`. */
   #host!: StoreHost;
   #rejoining: Promise<void> | null = null;
@@ -78,7 +78,7 @@ export class ActiveEtcdStore implements ActiveStore {
     // Legs that cannot be reached are offline only until they are connected.
     this.table = createTable({ definition, devices, missing: findOfflineLegs(definition) });
     this.#session = session;
-    this.#lock = lock;
+    this.lock = lock;
   }
 
   get fixedSource(): LegIndex | null {
@@ -211,7 +211,7 @@ export class ActiveEtcdStore implements ActiveStore {
   async release(): Promise<void> {
     closeDevices(this.table.devices);
     await this.#session.close();
-    this.#lock.release();
+    this.lock.release();
   }
 }
 

@@ -37,7 +37,7 @@ export class ActiveFileStore implements ActiveStore {
   readonly fixedSource = null;
   readonly markedByOthers = null;
   readonly #files: StateAndLabels;
-  readonly #lock: MirrorLock;
+  readonly lock: MirrorLock;
   /** Set by `start`. */
   #host!: StoreHost;
   #changes!: ActiveChanges;
@@ -58,7 +58,7 @@ export class ActiveFileStore implements ActiveStore {
     this.isReadOnly = files.isReadOnly;
     this.missingAtStart = files.table.missing;
     this.#files = files;
-    this.#lock = lock;
+    this.lock = lock;
   }
 
   get table(): ActiveTable {
@@ -94,6 +94,10 @@ export class ActiveFileStore implements ActiveStore {
     const isWritten = await this.#files.writeState(state);
     this.#reportWriteError();
     return isWritten;
+  }
+
+  rewriteState(): void {
+    if (!this.isReadOnly) this.#files.writeStateFile(this.#files.stateFile);
   }
 
   /** A read-only mirror also runs where nothing can be stored. */
@@ -198,6 +202,6 @@ export class ActiveFileStore implements ActiveStore {
     this.#isStopping = true;
     closeDevices(this.table.devices);
     this.#files.sums.release();
-    this.#lock.release();
+    this.lock.release();
   }
 }

@@ -1,0 +1,54 @@
+/**
+ * Writes the files again without which no command finds an active mirror, if they are deleted: the
+ * state directory, the lock, the definition, and with them the settings and the state file. A file
+ * that exists is never replaced. Sockets restore themselves (io/sockets/unix-socket.ts), and `status`
+ * advises on a log that was deleted, too.
+ */
+
+import { existsSync } from 'node:fs';
+import path from 'node:path';
+import { attempt } from '../core/errors.ts';
+import { every } from '../io/timers.ts';
+import { findDefinition, writeDefinition } from '../state-dir/definition-file.ts';
+import { isFrozen } from '../state-dir/frozen-directory.ts';
+import { type FileKind, filePath, makeStateDirectory } from '../state-dir/paths.ts';
+import { writeSettings } from '../state-dir/settings-file.ts';
+import type { ActiveStore } from './active-store.ts';
+import { type Notice, notice } from './events/event-text.ts';
+
+const LOOK_EVERY_MS = 1_000;
+
+/** Resolves when `goesOn` is false. After a failure, the next look tries again. */
+export function keepFiles(
+  activeStore: ActiveStore,
+  goesOn: () => boolean,
+  report: (what: Notice) => void,
+): Promise<void> {
+  return every(LOOK_EVERY_MS, goesOn, () => {
+    const restored = attempt(() => !isFrozen() && restoreFiles(activeStore));
+    if (!restored.ok || !restored.value) return;
+    const text = `files in ${activeStore.request.paths.stateDir} were deleted; those that the daemon has in memory are written again`;
+    report(notice('record-unreadable', 'warning', text));
+  });
+}
+
+/** False if nothing was done. */
+function restoreFiles(activeStore: ActiveStore): boolean {
+  const { lock, request, table } = activeStore;
+  const { paths, name, settings } = request;
+  const isMissing = (kind: FileKind): boolean => !existsSync(filePath(paths, name, kind));
+  if (lock.isInPlace() && !isMissing('definition')) return false;
+  // More than the state directory is gone, for example the whole file system.
+  if (!existsSync(path.dirname(paths.stateDir))) return false;
+  // The table may be older than what the change has committed.
+  activeStore.refuseWhileChanging();
+  makeStateDirectory(paths);
+  const stored = findDefinition(paths, name);
+  if (stored !== null && stored.uuid !== table.definition.uuid) return false;
+  if (!lock.isInPlace() && !lock.renew()) return false;
+  if (isMissing('stateFile')) activeStore.rewriteState?.();
+  if (isMissing('settings')) writeSettings(paths, table.definition, settings.stored);
+  // Last, as for a new mirror. A read-only activation has not used up its options for the log.
+  if (stored === null) writeDefinition(paths, { ...table.definition, logIntent: null });
+  return true;
+}
