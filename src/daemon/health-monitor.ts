@@ -5,6 +5,7 @@
  *   status ─┬─▶ schema/alert-rule.ts, events/incidents.ts ─▶ the event `health-changed`
  *           └─▶ check/scheduled-checks.ts ──▶ a check
  */
+
 import { expected, MirrorError } from '../core/errors.ts';
 import { sleep } from '../io/timers.ts';
 import { AlertRule } from '../schema/alert-rule.ts';
@@ -14,6 +15,7 @@ import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import type { MonitorFacts } from '../status/observation.ts';
 import { RecordErrors } from '../status/record-errors.ts';
 import type { ActiveStore } from './active-store.ts';
+import { CheckTurn } from './check/check-turn.ts';
 import {
   checkEveryMs,
   describeSchedule,
@@ -45,6 +47,7 @@ export class HealthMonitor {
   readonly #host: MonitorHost;
   readonly #rule = new AlertRule();
   readonly #records = new RecordErrors();
+  readonly #turn: CheckTurn;
   /** The texts of recent events that lost a leg, by its path. They count until the rule has decided. */
   readonly #losses = new Map<string, string>();
   /** The last complete check of each other machine. */
@@ -59,6 +62,7 @@ export class HealthMonitor {
     this.alerts = alerts;
     this.incidents = new Incidents(alerts.trouble);
     this.#host = host;
+    this.#turn = new CheckTurn(activeStore);
     activeStore.request.settings.onChange(({ hooks }) => {
       alerts.hooks.current = hooks;
       alerts.file.update({ alertCommands: alerts.hooks.alertCommands });
@@ -123,6 +127,7 @@ export class HealthMonitor {
   end(): void {
     if (this.#phase === 'ended') return;
     this.#phase = 'ended';
+    this.#turn.release();
     this.alerts.file.update({ isOpen: false });
     this.alerts.file.recordDeactivation();
   }
@@ -166,8 +171,9 @@ export class HealthMonitor {
     this.alerts.trouble.restore();
     this.#judge(status, false);
     const check = mayCheck ? findDueCheck(status, Date.now()) : null;
+    const isOurTurn = this.#turn.update(status.check?.state === 'running', check !== null);
     // It is refused during a change of the mirror, for example; the next poll tries again.
-    if (check !== null) await this.#host.answer(check).catch(expected);
+    if (check !== null && isOurTurn) await this.#host.answer(check).catch(expected);
   }
 
   #judge(status: MirrorStatus, isLast: boolean): void {

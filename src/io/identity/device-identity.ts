@@ -121,7 +121,8 @@ function lengthOf({ identity: { kind, id }, offsetBytes, lengthBytes }: DeviceRa
   return (sizeInSysfs(blockNumberIn(id)) ?? lengthBytes) - offsetBytes;
 }
 
-function storageOfBlockDevice(number: string): { storage: string; storageOffset: number } {
+/** Through partitions and loop devices. */
+export function storageOfBlockDevice(number: string): { storage: string; storageOffset: number } {
   return oneLevelDown(number) ?? { storage: `block ${number}`, storageOffset: 0 };
 }
 

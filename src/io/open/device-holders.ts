@@ -17,6 +17,7 @@ import {
   identityOf,
   readSysfs,
   statOf,
+  storageOfBlockDevice,
 } from '../identity/device-identity.ts';
 import { isBackedBySync } from '../syscalls/loop-backing.ts';
 
@@ -63,6 +64,38 @@ export function disksBelow(number: string): string[] {
     : namesIn(`${directory}/slaves`).map((name) => `slaves/${name}`);
   const numbers = below.flatMap((place) => readSysfs(`${directory}/${place}/dev`) ?? []);
   return numbers.length === 0 ? [number] : numbers.flatMap(disksBelow);
+}
+
+/**
+ * `disksBelow` for an open file or device, also through loop devices. A file system without a disk,
+ * such as tmpfs or NFS, counts as one. Empty for a leg that is remote or missing.
+ */
+export function disksHolding({
+  identity,
+  fd,
+}: {
+  readonly identity: DeviceIdentity;
+  readonly fd: number;
+}): string[] {
+  const [, kind, number] = /^(block|file) (\d+:\d+)/.exec(identity.storage) ?? [];
+  if (number === undefined) return [];
+  const isOwnFile = kind === 'file' && identity.kind === 'file';
+  const mounted = isOwnFile && number.startsWith('0:') ? findMountedDevice(fd) : null;
+  return disksBelow(mounted ?? number).flatMap((disk) => {
+    const { storage } = storageOfBlockDevice(disk);
+    if (storage === `block ${disk}`) return disk;
+    return disksHolding({ identity: { ...identity, kind: 'block', storage }, fd });
+  });
+}
+
+/** btrfs gives each subvolume a number of its own, which is not that of a disk. */
+function findMountedDevice(fd: number): string | null {
+  const id = /^mnt_id:\s*(\d+)/m.exec(readSysfs(`/proc/self/fdinfo/${fd}`) ?? '')?.[1];
+  const lines = (readSysfs('/proc/self/mountinfo') ?? '').split('\n');
+  const fields = lines.find((line) => line.startsWith(`${id} `))?.split(' ') ?? [];
+  const source = fields[fields.indexOf('-') + 2];
+  const stat = source?.startsWith('/dev/') ? statOf(unescapeOctal(source)) : null;
+  return stat?.isBlockDevice() ? deviceNumber(stat.rdev) : null;
 }
 
 /** As `describeHolder`, without searching for processes. `number`: as 8:1. */
