@@ -33,6 +33,7 @@ const REVIEWED: readonly string[] = [
   'io/open/open-device.ts: offsetBytes + (lengthBytes ?? 0)',
   "io/open/open-device.ts: lengthBytes === null ? 'SIZE' : offsetBytes + lengthBytes",
   // Quoted before.
+  "cli/commands/create.ts: words.join(' ')",
   "cli/output/format-devices.ts: words.join(' ')",
   'state-dir/clients-file.ts: file',
   'state-dir/settings-file.ts: file',
@@ -101,4 +102,14 @@ test('no hint contains a path or other text that is not passed through quoted()'
     return values.map((value) => `${file}: ${value}`);
   });
   expect(found.filter((value) => !REVIEWED.includes(value))).toEqual([]);
+});
+
+test('no hint names an activation that stays in the foreground', () => {
+  const found = globSync('**/*.ts', { cwd: SRC }).flatMap((file) => {
+    const source = readFileSync(path.join(SRC, file), 'utf8');
+    // After `next:`, and in the overview, it is how a mirror is tried.
+    const commands = source.match(/(?<!next: |\[`)mirrorctl activate \$\{[^`;]*/g) ?? [];
+    return commands.filter((command) => !/ (--detach|-n)\b/.test(command));
+  });
+  expect(found).toEqual([]);
 });

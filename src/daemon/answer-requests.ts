@@ -217,7 +217,7 @@ export class RequestHandler {
   #refuseIfReadOnly(): void {
     if (!this.#activeStore.isReadOnly) return;
     const { name } = this.#activeStore.table.definition;
-    const hint = `mirrorctl deactivate ${name} && mirrorctl activate ${name} --read-write`;
+    const hint = `mirrorctl deactivate ${name} && mirrorctl activate ${name} --read-write --detach`;
     throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, {}, hint);
   }
 

@@ -102,7 +102,7 @@ export function findPlannedLosses(
   const explanations = definition.legs.map((_, leg) => {
     const verdict = verdicts[leg];
     if (verdict?.kind !== 'diverged') return explainNewerLabel(definition, found, primary, leg);
-    const command = `mirrorctl activate ${definition.name} --read-only --source ${leg}`;
+    const command = `mirrorctl activate ${definition.name} --read-only --source ${leg} --detach`;
     return explainDivergence(verdict, command);
   });
   return findLosses(definition, overwritten, found, explanations);

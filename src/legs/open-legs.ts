@@ -120,11 +120,16 @@ export async function openAvailable(
   return { devices, missing };
 }
 
-/** The leg does not answer, or is locked by a request in flight or for another client of its server. */
+/**
+ * The leg is not there yet, does not answer, or is locked by a request in flight or for another client
+ * of its server.
+ */
 export function returnsByItself({ code, facts }: MirrorError): boolean {
   const { path, holder } = facts;
   const passes = holder === undefined || isNbdUri(String(path));
-  return code === 'LEG_UNREACHABLE' || (code === 'LEG_LOCKED' && passes);
+  return (
+    code === 'LEG_NOT_FOUND' || code === 'LEG_UNREACHABLE' || (code === 'LEG_LOCKED' && passes)
+  );
 }
 
 /** All or none. Throws the errors of `openDevices`, or LEG_UNREACHABLE. */

@@ -213,7 +213,7 @@ function refuseRepair(facts: MirrorFacts, check: CheckOptions): void {
   const { name } = definition;
   if (definition.readOnly) {
     const message = `cannot repair ${name}: it is not active, and read-only`;
-    const hint = `activate it first: mirrorctl activate ${name} --read-write`;
+    const hint = `activate it first: mirrorctl activate ${name} --read-write --detach`;
     throw new MirrorError('ENGINE_UNREACHABLE', message, { mirror: name }, hint);
   }
   if (plan.ok || (check.repairFrom === null && touched)) return;

@@ -61,7 +61,7 @@ export class MirrorCheck {
   requireActive(subject: string): void {
     if (this.isActive) return;
     const { name: mirror } = this.definition;
-    const hint = `activate it first: mirrorctl activate ${mirror}`;
+    const hint = `activate it first: mirrorctl activate ${mirror} --detach`;
     throw new MirrorError('ENGINE_UNREACHABLE', `${subject} is not active`, { mirror }, hint);
   }
 
@@ -135,8 +135,9 @@ export class MirrorCheck {
       const { bytesPerSecond = null, etaSeconds = null } = check ?? {};
       onProgress(report, { bytesPerSecond, etaSeconds });
       await caller.sleep(POLL_EVERY_MS);
-      if (interruption.aborted) await this.control({ ask: 'pauseCheck' });
-      interruption.throwIfAborted();
+      if (!interruption.aborted) continue;
+      await this.control({ ask: 'pauseCheck' });
+      throw withPause(interruption.reason, name, `to resume it: mirrorctl check ${name} --resume`);
     }
   }
 
@@ -157,6 +158,9 @@ export class MirrorCheck {
       interruption,
       onProgress: (sofar) => onProgress(sofar, null),
     });
+    if (interruption.aborted && report.state === 'paused') {
+      throw withPause(interruption.reason, this.#mirror.name, 'to resume it, repeat the command');
+    }
     interruption.throwIfAborted();
     const legs = this.definition.legs.flatMap(({ path }, leg) => {
       const cause = faults[leg] ?? null;
@@ -171,4 +175,11 @@ function requireFinished(name: string, report: CheckReport | null): CheckReport 
   const where = report === null ? 'stopped' : `${report.state} at region ${report.next}`;
   const hint = `to resume a paused check: mirrorctl check ${name} --resume`;
   throw new MirrorError('CHECK_UNFINISHED', `the check of ${name} was ${where}`, {}, hint);
+}
+
+/** `reason`: why the command ends. */
+function withPause(reason: unknown, name: string, hint: string): unknown {
+  if (!(reason instanceof MirrorError)) return reason;
+  const message = `${reason.message}; the check of ${name} is paused`;
+  return new MirrorError(reason.code, message, reason.facts, hint);
 }

@@ -14,7 +14,7 @@ import { readAttachment } from '../state-dir/attachment-file.ts';
 import { readCheckFile } from '../state-dir/check-file.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
 import { HealthFile, TroubleFile } from '../state-dir/health-file.ts';
-import { findDaemon } from '../state-dir/mirror-lock.ts';
+import { examineDaemon, findDaemon } from '../state-dir/mirror-lock.ts';
 import { findEnabledService, withServiceCommands } from '../state-dir/service-unit.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import type { MirrorFacts } from '../store/mirror-store.ts';
@@ -84,8 +84,11 @@ async function readFromStore(
   const path = facts.faults[primary] === null ? legs[primary]?.path : undefined;
   const examined = await examineSpares(facts.definition);
   const spares = await Promise.all(examined.map((spare) => checkRoom(spare, path, sizeBytes)));
-  const remote = isElsewhere ? { pid: null, remoteError: error } : null;
-  const silentDaemon = daemon === null ? remote : { pid: daemon.pid, remoteError: null };
+  const pid = daemon?.pid ?? null;
+  const silentDaemon =
+    daemon === null && !isElsewhere
+      ? null
+      : { pid, process: examineDaemon(mirror.name, pid), remoteError: daemon ? null : error };
   const monitored = readHooksAndSchedule(mirror, definition, silentDaemon !== null);
   return inactiveStatus(mirror.paths, facts, { silentDaemon, spares, ...monitored });
 }

@@ -105,7 +105,7 @@ export function readStateFile(
     const version = versionOf(FORMATS.stateFile, (value as { schema: unknown }).schema, at);
     return version < DAMAGE_SINCE ? withEarlierDamage(paths, definition, matched) : matched;
   };
-  const hint = `to copy everything from one leg: mirrorctl activate ${name} --source LEG`;
+  const hint = `to copy everything from one leg: mirrorctl activate ${name} --source LEG --detach`;
   const read = attempt(() =>
     withRepairHint(hint, () => stateRecord.read(paths, name, readDocument)),
   );

@@ -63,24 +63,31 @@ interface LegFacts {
 
 export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
   const { missing, target, loop, leg } = facts;
-  const { mirror, index, path } = place;
-  const clear = `mirrorctl leg clear ${mirror} ${index}`;
-  if (missing !== null) {
-    const cause = causeIn(missing, path);
-    if (missing.code === 'LEG_OFFLINE') return { state: 'out', letter: 'D', cause, action: clear };
-    const remedies: Partial<Record<MirrorErrorCode, string>> = {
-      LEG_FOREIGN: 'to overwrite it',
-      LEG_LOCKED: 'when it is no longer in use',
-    };
-    const remedy = remedies[missing.code] ?? `restore ${quoted(path)}, then`;
-    const action = joinWays(`${remedy}: ${clear}`, orReplace(place), actionIfMoved(mirror));
-    return { state: 'missing', letter: 'D', cause, action };
-  }
+  if (missing !== null) return missingProblem(place, missing, target);
   if (leg.writtenBy !== null) return writtenProblem(place, leg.writtenBy, facts.isPrimary);
   if (target !== undefined && target.leadsTo !== 'same') return targetProblem(place, target);
   if (facts.isShortened) return shortenedProblem(place);
   if (leg.isOffline) return offlineProblem(place, leg);
   return failureProblem(place, leg) ?? (loop && loopProblem(place, loop));
+}
+
+function missingProblem(place: LegPlace, error: MirrorError, target?: PathTarget): LegProblem {
+  const { mirror, index, path } = place;
+  const clear = `mirrorctl leg clear ${mirror} ${index}`;
+  const cause = causeIn(error, path);
+  if (error.code === 'LEG_OFFLINE') return { state: 'out', letter: 'D', cause, action: clear };
+  // The stand-in of a missing leg is another file than whatever is at its path.
+  if (error.code === 'LEG_NOT_FOUND' && target?.leadsTo === 'other') {
+    const action = joinWays(`to use it: ${clear}`, orReplace(place));
+    return { state: 'missing', letter: 'D', cause: 'was missing, and is there now', action };
+  }
+  const remedies: Partial<Record<MirrorErrorCode, string>> = {
+    LEG_FOREIGN: 'to overwrite it',
+    LEG_LOCKED: 'when it is no longer in use',
+  };
+  const remedy = remedies[error.code] ?? `restore ${quoted(path)}, then`;
+  const action = joinWays(`${remedy}: ${clear}`, orReplace(place), actionIfMoved(mirror));
+  return { state: 'missing', letter: 'D', cause, action };
 }
 
 function shortenedProblem({ mirror, index, path, isIrreplaceable }: LegPlace): LegProblem {
@@ -137,7 +144,7 @@ function writtenProblem(
   isPrimary: boolean,
 ): LegProblem {
   const next = isPrimary
-    ? `to continue with a leg as it is: mirrorctl deactivate ${mirror} && mirrorctl activate ${mirror} --source LEG --yes`
+    ? `to continue with a leg as it is: mirrorctl deactivate ${mirror} && mirrorctl activate ${mirror} --source LEG --yes --detach`
     : `to overwrite the leg: mirrorctl leg clear ${mirror} ${index}`;
   const action = `save what was written there, and unmount or detach the loop device; ${next}`;
   return {
@@ -195,7 +202,7 @@ export function actionAfterFailure(place: LegPlace, code: string | null): string
     return joinWays(`when ${quoted(path)} responds, it returns by itself`, orReplace(place));
   const retry = `recovery tries again automatically; to try now: mirrorctl recovery resume ${mirror}`;
   if (code === END_OF_DEVICE) {
-    return `restore ${quoted(path)}; to continue with another leg: mirrorctl deactivate ${mirror} && mirrorctl activate ${mirror} --source LEG --yes`;
+    return `restore ${quoted(path)}; to continue with another leg: mirrorctl deactivate ${mirror} && mirrorctl activate ${mirror} --source LEG --yes --detach`;
   }
   if (isNoSpace(code)) return `free space for ${quoted(path)}; ${retry}`;
   if (NOT_WRITABLE.includes(code ?? '')) return `make ${quoted(path)} writable; ${retry}`;

@@ -5,6 +5,7 @@
  *                                                                    ├─▶ build-status.ts, problems.ts
  *   the store, if no daemon answers ────── mirror/inactive-status.ts ┘
  */
+
 import type { ByteRanges } from '../core/byte-ranges.ts';
 import type { MirrorError, Result } from '../core/errors.ts';
 import type { LegIndex } from '../core/units.ts';
@@ -30,6 +31,7 @@ import type {
 } from '../schema/status/mirror-status.ts';
 import type { Throttle } from '../schema/throttle.ts';
 import type { TroubleRecord } from '../schema/trouble-record.ts';
+import type { DaemonProcess } from '../state-dir/mirror-lock.ts';
 import type { DamagedMirror } from './damage-advice.ts';
 
 /** The state of the engine at one moment. */
@@ -234,6 +236,7 @@ export interface ActiveObservation extends CommonFacts, DaemonFacts {
 export interface SilentDaemon {
   /** Null: unknown, or on another machine. */
   readonly pid: number | null;
+  readonly process: DaemonProcess;
   /** Why the daemon of another machine cannot be asked; null: the daemon runs on this machine. */
   readonly remoteError: MirrorError | null;
 }

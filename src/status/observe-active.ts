@@ -185,7 +185,8 @@ function checksumsOf(
     healedBlocks,
     outdatedBlocks,
     healingStopped,
-    problem: (sumsError === null ? failure : noSumsAttention(sumsError))?.status ?? null,
+    problem:
+      (sumsError === null ? failure : noSumsAttention(definition.name, sumsError))?.status ?? null,
   };
 }
 

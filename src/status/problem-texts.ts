@@ -130,7 +130,7 @@ function actionForUnusableLeg(seen: InactiveObservation, leg: number): string | 
   const { name, legs } = definition;
   const { path, offline } = legs[leg] as LegDefinition;
   const clear = `mirrorctl leg clear ${name} ${leg}`;
-  const choose = `mirrorctl activate ${name} --source LEG`;
+  const choose = `mirrorctl activate ${name} --source LEG --detach`;
   // A change is refused while the activation after it would be.
   const refusal = !plan.ok && plan.error.code === 'LEG_CHANGED' ? plan.error : null;
   if (offline !== undefined) return refusal === null ? clear : null;
@@ -194,7 +194,7 @@ export function recoveryAttention(seen: ActiveObservation): Attention {
   if (seen.readOnly) {
     return {
       status: `${outOfSync}; a read-only mirror is not recovered`,
-      action: `mirrorctl deactivate ${name} && mirrorctl activate ${name} --read-write`,
+      action: `mirrorctl deactivate ${name} && mirrorctl activate ${name} --read-write --detach`,
     };
   }
   if (seen.engine.recovery.paused) {
@@ -218,12 +218,12 @@ export function plannedCopyAttention(seen: InactiveObservation): Attention | nul
   if (seen.readOnly) {
     return {
       status: `read-only: ${amount} are out of sync and read from ${sourcePath} only: ${reason}`,
-      action: `to copy them: mirrorctl activate ${definition.name} --read-write`,
+      action: `to copy them: mirrorctl activate ${definition.name} --read-write --detach`,
     };
   }
   return {
     status: `the next activation copies ${amount} from ${sourcePath}: ${reason}`,
-    action: `mirrorctl activate ${definition.name}`,
+    action: `mirrorctl activate ${definition.name} --detach`,
   };
 }
 

@@ -4,12 +4,15 @@
  *
  *   health            the worst of all problems that are found
  *   text and advice   those of the first problem that is found and has a text
+ *
+ * test/end-to-end/advice.proof.ts provokes each one, and follows its advice.
  */
 
 import type { MirrorError } from '../core/errors.ts';
 import { logPlaceOf } from '../schema/definition.ts';
 import type { Attention, Health, MirrorStatus } from '../schema/status/mirror-status.ts';
 import { lostAttention } from './bytes-problem.ts';
+import { actionForSilentDaemon } from './daemon-problem.ts';
 import { noSumsAttention, sumsFailedAttention } from './damage-problem.ts';
 import { areAllDeleted, fullLegsAttention, STALLED } from './leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
@@ -71,12 +74,12 @@ const PROBLEMS: readonly Problem[] = [
     source: 'store',
     health: 'unknown',
     hidesRest: true,
-    find({ definition, silentDaemon }) {
+    find({ definition, silentDaemon, canServe }) {
       if (silentDaemon === null || silentDaemon.remoteError !== null) return null;
       const daemon = silentDaemon.pid === null ? 'the daemon' : `process ${silentDaemon.pid}`;
       return {
         status: `${daemon} has activated ${definition.name}, but does not answer`,
-        action: `wait until it has started or stopped; if that takes long, examine ${daemon}`,
+        action: actionForSilentDaemon(silentDaemon.process, !canServe),
       };
     },
   },
@@ -239,7 +242,8 @@ const PROBLEMS: readonly Problem[] = [
     meaning: 'The mirror should have checksums, but was activated without them.',
     source: 'daemon',
     health: 'degraded',
-    find: ({ store }) => (store.sumsError == null ? null : noSumsAttention(store.sumsError)),
+    find: ({ definition, store }) =>
+      store.sumsError == null ? null : noSumsAttention(definition.name, store.sumsError),
   },
   {
     id: 'legs-differ',
@@ -355,18 +359,25 @@ const PROBLEMS: readonly Problem[] = [
 
 const SEVERITY: Readonly<Record<Health, number>> = { ok: 0, unknown: 1, degraded: 2, failed: 3 };
 
-export function diagnose(seen: Observation): Pick<MirrorStatus, 'health' | 'attention'> {
+/** For the test that follows the advice of each row. */
+export const PROBLEM_IDS: readonly string[] = PROBLEMS.map(({ id }) => id);
+
+export function diagnose(
+  seen: Observation,
+): Pick<MirrorStatus, 'health' | 'attention' | 'problems'> {
+  const problems: string[] = [];
   let health: Health = 'ok';
   let attention: Attention | null = null;
   for (const problem of PROBLEMS) {
     const isWorse = SEVERITY[problem.health] > SEVERITY[health];
     const found: Attention | null = isWorse || attention === null ? findIn(seen, problem) : null;
     if (found === null) continue;
+    problems.push(problem.id);
     if (isWorse) health = problem.health;
     attention ??= textOf(seen, problem, found);
     if (problem.hidesRest) break;
   }
-  return { health, attention: withInjectedFaults(seen, attention ?? NO_TEXT) };
+  return { health, problems, attention: withInjectedFaults(seen, attention ?? NO_TEXT) };
 }
 
 function textOf(seen: Observation, problem: Problem, found: Attention): Attention | null {

@@ -81,6 +81,8 @@ export interface MirrorFacts {
 /** See files/touched-legs.ts. */
 export interface TouchedLegs {
   readonly legs: readonly LegIndex[];
+  /** The complete legs that have their recorded stamps. */
+  readonly untouched: readonly LegIndex[];
   /** The plan of the activation if the new stamps of these legs are accepted. */
   readonly plan: ActivationPlan;
   readonly sums: SumDirectory | null;

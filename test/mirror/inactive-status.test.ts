@@ -9,7 +9,7 @@ test.each([
   { changedLegs: [1], action: 'to overwrite it: mirrorctl leg clear m 1' },
   {
     changedLegs: [0, 1],
-    action: 'to continue with one leg as it is: mirrorctl activate m --source LEG',
+    action: 'to continue with one leg as it is: mirrorctl activate m --source LEG --detach',
   },
 ])('if legs $changedLegs were changed by others, it offers "$action"', async (expected) => {
   const bench = new Bench();

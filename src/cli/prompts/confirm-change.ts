@@ -152,7 +152,7 @@ function formatResult(outcome: Outcome): string {
   if (copyRegions === 0) return 'changed';
   return isActive
     ? `changed; recovery is running: mirrorctl wait ${name} --until in-sync`
-    : `changed; the next activation copies: mirrorctl activate ${name}`;
+    : `changed; the next activation copies: mirrorctl activate ${name} --detach`;
 }
 
 function formatSpareChange({ change, makes, paths, definition }: Outcome): string {

@@ -134,8 +134,9 @@ function askForRestart(mirror: string, error: unknown): unknown {
 }
 
 function noAnswer(socketPath: string, reason: string): MirrorError {
-  const message = `the daemon of ${mirrorOf(socketPath)} does not answer (${reason})`;
-  const hint = 'check whether its process waits for a leg';
+  const mirror = mirrorOf(socketPath);
+  const message = `the daemon of ${mirror} does not answer (${reason})`;
+  const hint = `to see what can be done: mirrorctl status ${mirror}`;
   return new MirrorError('ENGINE_UNREACHABLE', message, { path: socketPath }, hint);
 }
 
@@ -150,6 +151,6 @@ function connectionError(socketPath: string, cause: NodeJS.ErrnoException): Mirr
   const message = NOT_LISTENING.has(code)
     ? `${mirror} is not active`
     : `cannot connect to the daemon of ${mirror}: ${code}`;
-  const hint = `activate it first: mirrorctl activate ${mirror}`;
+  const hint = `activate it first: mirrorctl activate ${mirror} --detach`;
   return new MirrorError('ENGINE_UNREACHABLE', message, { path: socketPath }, hint, cause);
 }

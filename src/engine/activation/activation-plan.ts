@@ -211,8 +211,8 @@ export function planNextActivation(input: Omit<PlanInput, 'source' | 'confirmed'
   } catch (error) {
     if (!(error instanceof MirrorError)) throw error;
     const { code, message, facts } = error;
-    const activate = `: mirrorctl activate ${input.definition.name} --`;
-    const hint = error.hint.replaceAll(', add --', activate);
+    const activate = `: mirrorctl activate ${input.definition.name} $1 --detach`;
+    const hint = error.hint.replaceAll(/, add (--[^;]*)/g, activate);
     throw new MirrorError(code, message, facts, hint, error);
   }
 }
@@ -275,13 +275,19 @@ function effectiveIntent(
 /** Throws if it is unknown which leg has the right data, because nothing is copied on a guess. */
 function refuseContradictions(
   input: PlanInput,
-  { stateFile, blank, contradictions, newest }: RecognizedLegs,
+  { stateFile, blank, contradictions, newest, verdicts }: RecognizedLegs,
 ): void {
   const { definition, log } = input;
   const { name, logIntent, legs } = definition;
   if (contradictions.length > 0) {
-    const inspect = `to look at a leg first: mirrorctl activate ${name} --read-only --source LEG`;
-    const message = `${name}: ${contradictions.join('; ')}; ${inspect}`;
+    const inspect = `to look at a leg first: mirrorctl activate ${name} --read-only --source LEG --detach`;
+    const unchanged = legs
+      .filter(
+        (_, leg) => verdicts[leg]?.kind === 'current' && stateFile?.legs[leg]?.missesSince === null,
+      )
+      .filter(({ path }) => !contradictions.some((text) => text.includes(`${path} `)))
+      .map(({ path }) => `leg ${path} is as the mirror has left it`);
+    const message = `${name}: ${[...contradictions, ...unchanged].join('; ')}; ${inspect}`;
     const path = legs[newest ?? -1]?.path;
     const hint =
       path === undefined

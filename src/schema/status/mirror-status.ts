@@ -311,6 +311,8 @@ export const mirrorStatus = object({
   io: ioStatus,
   /** The problem and the next step; both empty if there is none. */
   attention: object({ status: text, action: text }),
+  /** The ids of the problems that decide `health` and `attention`; see status/problems.ts. */
+  problems: withDefault(listOf(text), []),
 });
 export type MirrorStatus = ValueOf<typeof mirrorStatus>;
 /** The most important problem, and what to do about it. */

@@ -127,7 +127,7 @@ export function refuseTwice({ legs }: MirrorDefinition, ids: readonly string[]):
 /** `cause`: the error of the primary. */
 export function noPrimaryError(name: string, cause: MirrorError, leg: EventFields): MirrorError {
   const first = cause.code === 'LEG_UNGUARDED' ? cause.hint : 'bring it back';
-  const hint = `${first}; if it is lost, continue with older data: deactivate on all machines, then mirrorctl activate ${name} --source LEG`;
+  const hint = `${first}; if it is lost, continue with older data: deactivate on all machines, then mirrorctl activate ${name} --source LEG --detach`;
   return new MirrorError(
     cause.code,
     `${cause.message}; no other usable leg has all data`,

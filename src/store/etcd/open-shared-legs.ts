@@ -109,8 +109,8 @@ export function refuseSetBack(
   // A leg that has not answered may know a later primary.
   const isCertain = primary >= 0 && !refusals.includes(null);
   const hint = isCertain
-    ? `${quoted(legs[primary]?.path ?? primary)} was the primary last; to copy everything from it: mirrorctl activate ${name} --source ${primary} --yes`
-    : `status shows the legs and the primary of the snapshot; find the last primary with mirrorctl events ${name}; then: mirrorctl activate ${name} --source LEG --yes`;
+    ? `${quoted(legs[primary]?.path ?? primary)} was the primary last; to copy everything from it: mirrorctl activate ${name} --source ${primary} --yes --detach`
+    : `status shows the legs and the primary of the snapshot; find the last primary with mirrorctl events ${name}; then: mirrorctl activate ${name} --source LEG --yes --detach`;
   throw new MirrorError('LOG_WENT_BACK', message, { mirror: name }, hint);
 }
 

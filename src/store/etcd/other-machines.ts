@@ -116,7 +116,7 @@ async function askNode(
     watch.close();
   }
   const host = hostOf(node);
-  const hint = 'try again; if that machine has died, its session ends within 10 seconds';
+  const hint = `if that machine has died, its session ends within 10 seconds; if its daemon hangs, ask for the status there; to cut it off and use the mirror here: mirrorctl activate ${stored.name} --take-over --detach`;
   throw new MirrorError(
     'ENGINE_UNREACHABLE',
     `the daemon on ${host} does not answer`,

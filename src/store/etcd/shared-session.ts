@@ -237,7 +237,7 @@ export class SharedSession {
         : reason;
     const message = `${hostOf(node)} was cut off from ${mirror}: ${cause}`;
     const flag = this.mode === 'shared' ? ' --shared' : '';
-    const hint = `to use it here again: mirrorctl activate ${mirror}${flag}`;
+    const hint = `to use it here again: mirrorctl activate ${mirror}${flag} --detach`;
     return new MirrorError('NODE_FENCED', message, { mirror }, hint);
   }
 }
@@ -259,6 +259,6 @@ function whenRefused({ port }: SessionClient): Promise<never> {
 
 export function activeError(mirror: string, node: string): MirrorError {
   const host = hostOf(node);
-  const hint = `deactivate it there, or use --shared on all machines; to cut ${quoted(host)} off: mirrorctl activate ${mirror} --take-over`;
+  const hint = `deactivate it there, or use --shared on all machines; to cut ${quoted(host)} off: mirrorctl activate ${mirror} --take-over --detach`;
   return new MirrorError('MIRROR_ACTIVE', `${mirror} is active on ${host}`, { mirror, host }, hint);
 }

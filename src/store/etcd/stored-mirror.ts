@@ -82,6 +82,10 @@ export class StoredMirror {
     return findLeaseMsMax(this.#client, { timeoutMs: this.#timeoutMs }).catch(() => LEASE_MS_MAX);
   }
 
+  get name(): string {
+    return this.#known.name;
+  }
+
   /** Reports changes after `revision`, with keys relative to `prefix`. */
   watch(prefix: string, revision: number, handlers: WatchHandlers): EtcdWatch {
     return new EtcdWatch(this.#client, prefixOf(this.#known.name) + prefix, revision, handlers);

@@ -21,6 +21,7 @@ import {
 } from '../../engine/changes/change-rules.ts';
 import { IS_COPY, isProved, judgeLeg, type Verdict } from '../../engine/identity/judge-leg.ts';
 import { identityAt } from '../../io/identity/device-identity.ts';
+import { createImage } from '../../io/open/create-files.ts';
 import { isLockedElsewhere } from '../../io/open/file-locks.ts';
 import { closeDevices, type OpenDevice } from '../../io/open/open-device.ts';
 import { pathAnswers, peekDevice } from '../../io/open/probe-device.ts';
@@ -133,7 +134,7 @@ export class ActiveChanges {
   }
 
   /**
-   * Takes back legs that did not answer at the activation. Those with other data stay
+   * Takes back legs that did not exist or answer at the activation. Those with other data stay
    * offline until `leg clear`, which asks first.
    */
   async returnUnreachableLegs(): Promise<void> {
@@ -196,6 +197,7 @@ export class ActiveChanges {
     const { change } = request;
     const adjust = review ?? (await this.#acceptFailures(change, dryRun));
     const oldLog = table.devices[table.definition.legs.length];
+    if (change.change === 'reattachLog' && !dryRun) await createIfGone(oldLog);
     const replacesLog = change.change === 'reattachLog' && (await isOtherFile(oldLog));
     let devices: readonly OpenDevice[] = [];
     try {
@@ -356,6 +358,12 @@ function doubtSnapshot(verdict: Verdict, table: ActiveTable, leg: number, path: 
 async function isOpenAt(device: OpenDevice, path: string): Promise<boolean> {
   if (device.kind === 'remote') return device.path === path;
   return (await findPathTarget({ ...device, path })).leadsTo === 'same';
+}
+
+/** Makes a new file in the place of a log that was deleted or renamed. */
+async function createIfGone(log: OpenDevice | undefined): Promise<void> {
+  if (log?.kind !== 'file' || (await findPathTarget(log)).leadsTo !== 'gone') return;
+  createImage(log.path, log.sizeBytes);
 }
 
 /** True if the path of an open device leads to another file, for example after a remount. */

@@ -172,11 +172,11 @@ async function applyChange(
 
 function refuseChange({ name, readOnly }: MirrorDefinition, { change }: MirrorChange): void {
   if (readOnly) {
-    const hint = `to make it writable: mirrorctl activate ${name} --read-write`;
+    const hint = `to make it writable: mirrorctl activate ${name} --read-write --detach`;
     throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, { mirror: name }, hint);
   }
   if (change !== 'reattachLog') return;
-  const hint = `to write its log again: mirrorctl activate ${name}`;
+  const hint = `to write its log again: mirrorctl activate ${name} --detach`;
   throw new MirrorError('ENGINE_UNREACHABLE', `${name} is not active`, { mirror: name }, hint);
 }
 

@@ -7,6 +7,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { quoted } from '../../core/printable.ts';
 import type { ActivationRequest, DegradedMode } from '../../daemon/activation-request.ts';
 import { createTable } from '../../daemon/active-table.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
@@ -144,7 +145,9 @@ async function planUsable(
 /** A leg that does not exist may have moved, and a new file in its place would not have its data. */
 function withMoveHint(error: unknown, { name }: MirrorDefinition): unknown {
   if (!(error instanceof MirrorError) || error.code !== 'LEG_NOT_FOUND') return error;
-  const hint = `${error.hint}; ${actionIfMoved(name)}`;
+  const { path } = error.facts;
+  const restore = `restore ${quoted(String(path))}, or mount its file system`;
+  const hint = `${error.hint.replace('check the path', () => restore)}; ${actionIfMoved(name)}`;
   return new MirrorError(error.code, error.message, error.facts, hint, error.cause);
 }
 

@@ -50,12 +50,14 @@ export function findTouchedLegs(paths: StatePaths, input: PlanInput): TouchedLeg
   if (!planned.ok || legs.some((leg) => planned.value.blank.includes(leg))) return null;
   const plan = planned.value;
   const sums = findSums(paths, accepted, plan);
-  const hasWitness = findIntactLegs(plan).some((leg) => !stamps.has(leg) && !isMissing(found[leg]));
+  const untouched = findIntactLegs(plan).filter(
+    (leg) => !stamps.has(leg) && !isMissing(found[leg]),
+  );
   // A leg that is missing would return as in sync, so it must not differ where no sum is known.
   const isProvable =
-    hasWitness ||
+    untouched.length > 0 ||
     (sums !== null && (sums.coveredBytes === definition.sizeBytes || !found.some(isMissing)));
-  return isProvable ? { legs, plan, sums } : null;
+  return isProvable ? { legs, untouched, plan, sums } : null;
 }
 
 function withStamps(stateFile: StateFile, stamps: ReadonlyMap<number, string | null>): StateFile {
@@ -141,7 +143,7 @@ function changedError(
   touched: TouchedLegs,
   report: CheckReport,
 ): MirrorError {
-  const look = `to look at a leg first: mirrorctl activate ${definition.name} --read-only --source LEG`;
+  const look = `to look at a leg first: mirrorctl activate ${definition.name} --read-only --source LEG --detach`;
   return refusal(definition, touched, [...describeFindings(report), look]);
 }
 
@@ -152,9 +154,12 @@ function refusal(
   details: readonly string[],
 ): MirrorError {
   const { name } = definition;
-  const message = [describe(definition, touched), ...details].join('; ');
+  const unchanged = touched.untouched.map(
+    (leg) => `leg ${definition.legs[leg]?.path} is as the mirror has left it`,
+  );
+  const message = [describe(definition, touched), ...unchanged, ...details].join('; ');
   const repair = `to keep what the checksums say: mirrorctl check ${name} --repair; if the change was deliberate, `;
-  const source = `to copy everything from one leg: mirrorctl activate ${name} --source LEG`;
+  const source = `to copy everything from one leg: mirrorctl activate ${name} --source LEG --detach`;
   const hint = (touched.sums === null || definition.readOnly ? '' : repair) + source;
   return new MirrorError('LEG_CHANGED', message, { mirror: name }, hint);
 }

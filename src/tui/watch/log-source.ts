@@ -116,5 +116,6 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
       status: `at the next activation, Linux ${dump.kernelOnResume}`,
       action: '',
     },
+    problems: [],
   };
 }

@@ -159,7 +159,7 @@ test('a daemon that is starting or stopping has no socket, so the command can be
   onTestFinished(() => lock.release());
   expect(await bench.run('deactivate', 'home')).toMatchObject({
     code: 75,
-    aside: `mirrorctl: home is being activated or deactivated by process ${process.pid} [MIRROR_BUSY]; try again\n`,
+    aside: `mirrorctl: process ${process.pid} has activated home, but does not answer [MIRROR_BUSY]; if it is starting or stopping, wait; to deactivate it: kill ${process.pid}; if it hangs: kill -KILL ${process.pid}\n`,
   });
 });
 

@@ -61,7 +61,7 @@ test('recovery commands fail for an inactive mirror', async () => {
     expect(await bench.run('recovery', ...words)).toMatchObject({
       code: 69,
       aside: expect.stringContaining(
-        '[ENGINE_UNREACHABLE]; activate it first: mirrorctl activate home',
+        '[ENGINE_UNREACHABLE]; activate it first: mirrorctl activate home --detach',
       ),
     });
   }

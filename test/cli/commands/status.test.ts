@@ -203,7 +203,7 @@ test('the regions in sync of an inactive mirror come from its log', async () => 
     recovery: { active: false, doneRegions: 12, totalRegions: 16 },
     attention: {
       status: `the next activation copies 4 regions (2 MiB) from ${bench.at('a.img')}: the log says so`,
-      action: 'mirrorctl activate m0',
+      action: 'mirrorctl activate m0 --detach',
     },
   });
 });

@@ -349,7 +349,7 @@ test.each([
   await expect(askDaemon(socketPath, { ask: 'status' }, WAIT_LIMIT.timeout)).rejects.toMatchObject({
     code: 'ENGINE_UNREACHABLE',
     message: `${name} is not active`,
-    hint: `activate it first: mirrorctl activate ${name}`,
+    hint: `activate it first: mirrorctl activate ${name} --detach`,
   });
 });
 

@@ -58,6 +58,7 @@ export const RUNNING: MirrorStatus = {
   lostRanges: [],
   checksums: null,
   healedRanges: [],
+  problems: [],
   exports: ['nbd+unix:///m0?socket=/run/m0.nbd'],
   clients: [{ address: null, pid: 4712, command: 'qemu-nbd' }],
   nodes: [],

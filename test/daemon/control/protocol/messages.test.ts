@@ -199,6 +199,7 @@ test('a status without one of its keys is refused, except those that older daemo
     'checksums',
     'clients',
     'healedRanges',
+    'problems',
     'hooks',
     'lostRanges',
     'nodes',
