@@ -3,7 +3,7 @@
  * environment, so commands use neither `process` nor the clock directly.
  */
 
-import { existsSync, readlinkSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, fsyncSync, openSync, readlinkSync, writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 import path from 'node:path';
 import { isatty } from 'node:tty';
@@ -138,6 +138,22 @@ export function writeText(stream: NodeJS.WriteStream, text: string, kind: TextKi
   } else {
     // The stream would ignore that a nearly full disk accepts only a part.
     writeFileSync((stream as { fd: number }).fd, shown);
+  }
+}
+
+/**
+ * For the end of the process. An exit handler of koffi 3.3 calls fsync on stderr, and deadlocks if
+ * that fails, as on a file system that has become read-only.
+ */
+export function dropBrokenStderr(): void {
+  try {
+    fsyncSync(2);
+  } catch (error) {
+    // Terminals and pipes have nothing to flush.
+    if (['EINVAL', 'EBADF'].includes((error as NodeJS.ErrnoException).code ?? '')) return;
+    closeSync(2);
+    // It gets the lowest free descriptor.
+    openSync('/dev/null', 'w');
   }
 }
 

@@ -5,10 +5,11 @@
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
 
 if (major > 20 || (major === 20 && minor >= 19)) {
-  const [{ COMMANDS }, { processEnvironment }] = await Promise.all([
+  const [{ COMMANDS }, { dropBrokenStderr, processEnvironment }] = await Promise.all([
     import('./command-table.ts'),
     import('./environment.ts'),
   ]);
+  process.once('exit', dropBrokenStderr);
   const [first, ...words] = process.argv.slice(2);
   const environment = processEnvironment();
   if (first === '__complete') {

@@ -4,13 +4,22 @@
  */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
+import { execa } from 'execa';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { PROBLEM_IDS } from '../../src/status/problems.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
-import { noMounts, smallFileSystem, testUnless } from '../io/scratch-devices.ts';
+import {
+  missing,
+  mountInside,
+  noLoopDevices,
+  noMounts,
+  smallFileSystem,
+  testUnless,
+} from '../io/scratch-devices.ts';
 import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { stopProcess } from '../stop-process.ts';
@@ -445,6 +454,34 @@ test('sockets that are deleted return with their mode, and clients stay connecte
   await client.read(0, BLOCK);
   client.close();
   await expectHealthAndData();
+});
+
+testUnless(noLoopDevices ?? missing('mkfs.ext4'))(
+  'the daemon ends also if the file system of its state directory has failed',
+  async () => {
+    const directory = mountInside(
+      makeFile(path.join(mirror.directory, 'fs'), 8 * MIB, 'zero'),
+      'ext4',
+    );
+    use(new ScratchMirror(mirror.directory, [a, b], path.join(directory, 'state')));
+    await start();
+    const pid = await pidOf();
+    execFileSync('mount', ['-o', 'remount,abort', directory]);
+    expect((await mirror.run('deactivate', 'm')).stdout).toContain('its log is not clean');
+    await eventually(() => fs.existsSync(`/proc/${pid}`)).toBe(false);
+  },
+);
+
+test('an interrupted check says how to resume it', async () => {
+  await start();
+  const env = { MIRRORCTL_STATE_DIR: mirror.stateDir };
+  const check = execa(MIRRORCTL, ['check', 'm', '--throttle', '4KiB/s', '--progress', 'json'], {
+    env,
+    reject: false,
+  });
+  await once(check.stderr, 'data');
+  check.kill('SIGINT');
+  expect((await check).stderr).toMatch(/is paused \[INTERRUPTED\]; .*mirrorctl check m --resume$/);
 });
 
 const OTHER = 'create other c.img d.img --size 2M --region-size 64k';
