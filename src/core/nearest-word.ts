@@ -7,6 +7,8 @@ export function nearestWord(typed: string, known: readonly string[]): string | n
   let best: string | null = null;
   let fewest = Math.floor(Math.max(typed.length, 3) * WRONG_SHARE_MAX) + 1;
   for (const word of known) {
+    // The distance is at least that, and takes long for a long word.
+    if (typed.length - word.length >= fewest) continue;
     const distance = editDistance(typed, word);
     if (distance < fewest) [best, fewest] = [word, distance];
   }

@@ -4,7 +4,7 @@
  */
 
 const NARROW = /^[ -~]*$/;
-const INVISIBLE = /^[\p{Cc}\p{Cf}\p{Mn}\p{Me}]+$/u;
+const VISIBLE = /[^\p{Cc}\p{Cf}\p{Mn}\p{Me}]/u;
 const EMOJI = /^\p{Emoji_Presentation}|^\p{Emoji}\ufe0f/u;
 /** The blocks of East Asian scripts and of full-width forms. */
 const WIDE =
@@ -16,7 +16,7 @@ export function widthOf(text: string): number {
 }
 
 function widthOfCharacter(character: string): number {
-  if (INVISIBLE.test(character)) return 0;
+  if (!VISIBLE.test(character)) return 0;
   return WIDE.test(character) || EMOJI.test(character) ? 2 : 1;
 }
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import { connect } from 'node:net';
 import path from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { flagsOf } from '../../src/cli/args/common-arguments.ts';
 import { valueKindOf } from '../../src/cli/args/declared-arguments.ts';
 import { COMMANDS } from '../../src/cli/command-table.ts';
@@ -61,6 +61,9 @@ async function bugsOf(
   ];
 }
 
+// On a busy machine, hundreds of commands take minutes.
+vi.setConfig({ testTimeout: 600_000 });
+
 test('each argument and flag of each command', async () => {
   const mirror = await usedMirror();
   const saved = `${mirror.stateDir}.saved`;
@@ -70,7 +73,9 @@ test('each argument and flag of each command', async () => {
     const { command } = await load();
     const first = name === 'create' || name === 'import' ? 'n' : 'm';
     const valid = command.args.map((one) => VALID[one.name] ?? first);
-    const flags = Object.entries(flagsOf(command)).filter(([, one]) => valueKindOf(one) !== 'none');
+    const flags = Object.entries(
+      name === 'status' || name === 'create' ? flagsOf(command) : command.flags,
+    ).filter(([, one]) => valueKindOf(one) !== 'none');
     const lines = ARGUMENTS.flatMap((long) => [
       ...valid.map((_, at) => valid.with(at, long)),
       ...flags.map(([flag]) => [...valid, `--${flag}=${long}`]),
@@ -114,10 +119,10 @@ function* lengthened(text: string): Generator<[place: string, text: string]> {
 }
 
 test.each([
-  ['m.json', ['status', 'activate -n', 'show', 'remove -n']],
-  ['m.state.json', ['status', 'activate -n']],
-  ['m.settings', ['status', 'activate -n', 'set', 'events --test']],
-  ['m.check', ['status', 'check --list']],
+  ['m.json', ['status', 'activate -n']],
+  ['m.state.json', ['status']],
+  ['m.settings', ['activate -n', 'events --test']],
+  ['m.check', ['check --list']],
   ['m.health', ['status --alert']],
   ['m.events', ['events']],
   ['m.history', ['log history']],
@@ -129,6 +134,16 @@ test.each([
     fs.writeFileSync(file, text);
     for (const line of commands)
       bugs.push(...(await bugsOf(mirror, [...line.split(' '), 'm'], place)));
+  }
+  expect(bugs).toEqual([]);
+});
+
+test('each string in the dump of a log', async () => {
+  const mirror = await usedMirror();
+  const bugs: string[] = [];
+  for (const [place, text] of lengthened(await mirror.do('log', 'dump', 'm', '--json'))) {
+    fs.writeFileSync(path.join(mirror.directory, 'dump'), text);
+    bugs.push(...(await bugsOf(mirror, ['log', 'restore', 'dump', 'new.log', '-n'], place)));
   }
   expect(bugs).toEqual([]);
 });

@@ -199,15 +199,17 @@ test('a status without one of its keys is refused, except those that older daemo
     'checksums',
     'clients',
     'healedRanges',
-    'problems',
     'hooks',
+    'incidents',
     'lostRanges',
     'nodes',
+    'problems',
     'recordErrors',
     'recoverableRegions',
     'spares',
     'standbys',
     'takeover',
+    'undeliveredAlerts',
     'unreadableRanges',
   ];
   const required = Object.keys(RUNNING).filter((key) => !added.includes(key));
