@@ -12,7 +12,7 @@ import type { WaitingActivation } from '../schema/status/mirror-status.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
 import { locateSockets } from '../state-dir/locate-daemon.ts';
 import { findDaemon } from '../state-dir/mirror-lock.ts';
-import { checkMirrorName, filePath, type StatePaths } from '../state-dir/paths.ts';
+import { checkMirrorName, filePath, type StatePaths, withOwnSockets } from '../state-dir/paths.ts';
 import type { OtherMachines } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
 
@@ -47,10 +47,11 @@ export class DaemonConnection {
     this.#name = name;
     this.#timeoutMs = timeoutMs;
     this.#mayAskOthers = !isLocalOnly;
-    this.#local = new ControlClient(
-      filePath(locateSockets(paths, name), name, 'controlSocket'),
-      timeoutMs,
-    );
+    const located = filePath(locateSockets(paths, name), name, 'controlSocket');
+    // A daemon makes deleted sockets again one by one; meanwhile its second one answers.
+    const second = filePath(withOwnSockets(paths), name, 'controlSocket');
+    const socket = !existsSync(located) && existsSync(second) ? second : located;
+    this.#local = new ControlClient(socket, timeoutMs);
   }
 
   /** The definition may be damaged or missing; only if there is no daemon, its error is thrown. */
