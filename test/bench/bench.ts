@@ -12,8 +12,7 @@
  *   tls         the loads of `remote` that write, with TLS
  *   connections 4 KiB writes on four connections
  *   silence     how long clients wait for a server that is stopped or killed
- *   recovery    a whole recovery against dd, cp and nbdcopy; one after a crash, with checksums, also
- *               against another build (`--against COMMAND`)
+ *   recovery    a whole recovery against dd, cp and nbdcopy; one after a crash, with checksums
  *   direct-recovery   the same with direct I/O
  *   remote-recovery   the same to a leg behind qemu-nbd, against nbdcopy
  *   thin        the space and the network traffic of a new leg of a thin mirror
@@ -32,7 +31,7 @@
  *
  * Run it on a machine without other load; otherwise it warns that the figures are not reliable.
  * Requires fio; servers that are not installed are skipped with a message. `--quick` runs one short
- * round.
+ * round. With `--against COMMAND`, `matrix` and `recovery` compare with that build instead.
  *
  * To compare two versions, give both the same legs: where legs lie in memory changes a result by up
  * to a quarter. On a machine whose speed varies, run one fio for each version and let them take
@@ -75,13 +74,14 @@ const { values, positionals } = parseArgs({
     against: { type: 'string' },
   },
 });
-const { quick } = values;
+const { quick, against } = values;
 const rounds = Number(values.rounds ?? (quick ? 1 : 5));
 const seconds = quick ? 1 : 3;
 const legMib = 512;
 
 const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
-  matrix: () => benchMatrix(MATRICES.matrix, { rounds, seconds, legMib, parent: IN_MEMORY }),
+  matrix: () =>
+    benchMatrix(MATRICES.matrix, { rounds, seconds, legMib, parent: IN_MEMORY, against }),
   buffered: () => benchMatrix(MATRICES.buffered, { rounds, seconds, legMib, parent: tmpdir() }),
   direct: () => benchMatrix(MATRICES.direct, { rounds, seconds, legMib, parent: tmpdir() }),
   checksums: async () =>
@@ -98,8 +98,8 @@ const SECTIONS: Readonly<Record<string, () => Promise<string>>> = {
   silence: () => benchSilence(rounds, IN_MEMORY),
   recovery: async () =>
     [
-      await benchRecovery({ rounds, legMib: quick ? 512 : 4096, parents }),
-      await benchCrashRecovery(rounds, quick ? 512 : 2048, parents, values.against),
+      await benchRecovery({ rounds, legMib: quick ? 512 : 4096, parents, against }),
+      await benchCrashRecovery(rounds, quick ? 512 : 2048, parents, against),
     ].join('\n\n'),
   'direct-recovery': () =>
     benchDirectRecovery({ rounds, legMib: quick ? 512 : 2048, parents: [tmpdir()] }),

@@ -14,7 +14,7 @@ import path from 'node:path';
 import { switchChecksums } from './checksum-peers.ts';
 import { RANDOM_WRITES, runFio } from './fio.ts';
 import type { LegServer, Peer } from './peers.ts';
-import { OURS, serveLeg, serveOwnLeg, startPeers, writeKeys } from './peers.ts';
+import { OURS, serveLeg, serveOwnLeg, startBuilds, startPeers, writeKeys } from './peers.ts';
 import { cpuSeconds, inScratch, makeLeg, median, stopServer, table } from './scratch.ts';
 
 export interface Cell {
@@ -111,6 +111,8 @@ export interface MatrixOptions {
   readonly legMib: number;
   /** Directory of the legs. */
   readonly parent: string;
+  /** The command of another build, which is then the only peer. */
+  readonly against?: string;
   /** For short cells: mirrorctl first gets requests for so long, while V8 compiles it. */
   readonly compileSeconds?: number;
 }
@@ -142,7 +144,7 @@ export async function benchMatrix(
         makeLeg(path.join(directory, 'c.img'), options.legMib, 1);
         legServers.push(await serveOwnLeg(path.join(directory, 'c.img'), keys));
       }
-      peers = await startPeers(directory, direct, legServers);
+      peers = await startRivals(directory, direct, legServers, options);
       await letCompile(peers, options.compileSeconds);
       const rivals = checksums ? switchChecksums(peers, directory, options.legMib) : peers;
       const runs = await runRounds(cells, rivals, options);
@@ -156,6 +158,16 @@ export async function benchMatrix(
       for (const { server } of [...peers, ...legServers]) await stopServer(server);
     }
   });
+}
+
+function startRivals(
+  directory: string,
+  direct: boolean,
+  legServers: readonly LegServer[],
+  { against, legMib }: MatrixOptions,
+): Promise<Peer[]> {
+  if (against === undefined) return startPeers(directory, direct, legServers);
+  return startBuilds(directory, legMib, against);
 }
 
 async function letCompile([ours]: readonly Peer[], seconds: number | undefined): Promise<void> {

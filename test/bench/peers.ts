@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { freePorts } from '../cluster/free-ports.ts';
-import { has, MIRRORCTL, mirrorctl, startServer } from './scratch.ts';
+import { has, MIRRORCTL, makeLeg, mirrorctl, runBuild, startServer } from './scratch.ts';
 
 export interface Peer {
   readonly name: string;
@@ -107,6 +107,24 @@ export async function startPeers(
       ...[`first=${leg('a.img')}`, `second=${leg('b.img')}`],
     ]);
   } else console.log('not measured: plain C mirror (needs nbdkit, its headers and a compiler)');
+  return peers;
+}
+
+/** This build and `other`. Each locks its legs, so they cannot share them as the other peers do. */
+export async function startBuilds(
+  directory: string,
+  legMib: number,
+  other: string,
+): Promise<Peer[]> {
+  const peers: Peer[] = [];
+  for (const [name, program] of Object.entries({ [OURS]: MIRRORCTL, other })) {
+    const at = (suffix: string) => path.join(directory, `${name}.${suffix}`);
+    for (const leg of ['a', 'b']) makeLeg(at(leg), legMib, 1);
+    runBuild(program, at('state'), 'create', 'm', at('a'), at('b'), '--nosync', '--yes');
+    const where = ['--state-dir', at('state'), '--listen', `unix:${at('sock')}`];
+    const server = await startServer([program, 'activate', 'm', ...where], at('sock'));
+    peers.push({ name, uri: `nbd+unix:///m?socket=${at('sock')}`, server });
+  }
   return peers;
 }
 

@@ -21,6 +21,7 @@ import {
   makeLeg,
   median,
   mirrorctl,
+  runBuild,
   statusOf,
   stopServer,
   table,
@@ -30,6 +31,8 @@ export interface RecoveryOptions {
   readonly rounds: number;
   readonly legMib: number;
   readonly parents: readonly string[];
+  /** The command of another build, which takes turns with this one. */
+  readonly against?: string;
 }
 
 type CopyCommand = (from: string, to: string) => string[];
@@ -112,8 +115,10 @@ const formatRate = (mib: number, seconds: number) => ((mib * MIB) / 1e6 / second
 
 async function runContest(
   { title, tools: all, activation, settle }: Contest,
-  { rounds, legMib, parents }: RecoveryOptions,
+  { rounds, legMib, parents, against }: RecoveryOptions,
 ): Promise<string> {
+  if (against !== undefined)
+    return await runBuilds(title, settle, { rounds, legMib, parents, against });
   const tools = Object.keys(all).filter((tool) => has(tool.split(' ')[0] ?? ''));
   const rows: string[][] = [];
   for (const parent of parents) {
@@ -144,6 +149,34 @@ async function runContest(
   }
   const head = ['legs on', ...tools, 'mirrorctl', '× fastest'];
   return `### ${title}, MB/s (medians)\n\n${table(head, rows)}`;
+}
+
+async function runBuilds(
+  title: string,
+  settle: Contest['settle'],
+  { rounds, legMib, parents, against }: Required<RecoveryOptions>,
+): Promise<string> {
+  const rows: string[][] = [];
+  for (const parent of parents) {
+    await inScratch(parent, async (directory) => {
+      const { a, b, state } = makeLegs(directory, legMib);
+      const took: number[][] = [[], []];
+      for (let turn = 0; turn < 2 * rounds; turn += 1) {
+        const program = turn % 2 === 0 ? MIRRORCTL : against;
+        runBuild(program, state, 'create', 'm', a, b, '--yes');
+        settle(a, b);
+        took[turn % 2].push(await recoverySeconds(state, [], program));
+        runBuild(program, state, 'remove', 'm', '--yes');
+      }
+      const ratio = median(took[1].map((seconds, round) => seconds / took[0][round]));
+      rows.push([
+        parent,
+        ...took.map((each) => formatRate(legMib, median(each))),
+        ratio.toFixed(2),
+      ]);
+    });
+  }
+  return `### ${title}, MB/s (medians)\n\n${table(['legs on', 'mirrorctl', 'other', '× other'], rows)}`;
 }
 
 /** The latency of one client without and during recovery. */
@@ -179,7 +212,7 @@ const CLIENT_SECONDS = 2;
  */
 async function foregroundMicros(state: string, directory: string) {
   const socket = path.join(directory, 'nbd');
-  const engine = startEngine(state, '--listen', `unix:${socket}`);
+  const engine = startEngine(state, ['--listen', `unix:${socket}`]);
   await lineWith(engine.stdout, 'serving');
   mirrorctl(state, 'recovery', 'pause', 'm');
   const uri = `nbd+unix:///m?socket=${socket}`;
@@ -223,17 +256,21 @@ function copySeconds([tool = '', ...words]: readonly string[]): number {
   return (performance.now() - started) / 1000;
 }
 
-function startEngine(state: string, ...words: string[]) {
+function startEngine(state: string, words: readonly string[], program = MIRRORCTL) {
   // The other tools have written to the second leg meanwhile.
   const copyAll = ['--source', '0', '--yes'];
-  return spawn(MIRRORCTL, ['activate', 'm', ...copyAll, '--state-dir', state, ...words], {
+  return spawn(program, ['activate', 'm', ...copyAll, '--state-dir', state, ...words], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
 }
 
 /** Time from the activation until all regions are in sync. */
-async function recoverySeconds(state: string, activation: readonly string[]): Promise<number> {
-  const engine = startEngine(state, ...activation);
+async function recoverySeconds(
+  state: string,
+  activation: readonly string[],
+  program = MIRRORCTL,
+): Promise<number> {
+  const engine = startEngine(state, activation, program);
   const serving = lineWith(engine.stdout, 'serving').then(() => performance.now());
   const inSync = lineWith(engine.stderr, 'all regions are in sync\n').then(() => performance.now());
   const seconds = ((await inSync) - (await serving)) / 1000;

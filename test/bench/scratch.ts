@@ -38,8 +38,12 @@ export function makeLeg(file: string, sizeMib: number, seed: number): void {
   closeSync(fd);
 }
 
-export function mirrorctl(stateDir: string, ...words: string[]): string {
-  return execFileSync(MIRRORCTL, [...words, '--state-dir', stateDir], {
+export const mirrorctl = (stateDir: string, ...words: string[]): string =>
+  runBuild(MIRRORCTL, stateDir, ...words);
+
+/** `program`: the command of this or another build. */
+export function runBuild(program: string, stateDir: string, ...words: string[]): string {
+  return execFileSync(program, [...words, '--state-dir', stateDir], {
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'pipe'],
   });
