@@ -472,6 +472,19 @@ testUnless(noLoopDevices ?? missing('mkfs.ext4'))(
   },
 );
 
+test('deactivate gives up a daemon whose main thread hangs, and says how to end it', async () => {
+  await start();
+  const pid = await pidOf();
+  // The daemon blocks when it opens the pipe.
+  execFileSync('mkfifo', [inState('m.check')]);
+  const { stderr } = await mirror.run('deactivate', 'm');
+  const [, command = 'false'] = /; if it hangs: (.*)$/.exec(stderr) ?? [];
+  fs.rmSync(inState('m.check'));
+  execFileSync('sh', ['-c', command]);
+  await eventually(() => fs.existsSync(`/proc/${pid}`)).toBe(false);
+  await expectHealthAndData();
+});
+
 test('an interrupted check says how to resume it', async () => {
   await start();
   const env = { MIRRORCTL_STATE_DIR: mirror.stateDir };
