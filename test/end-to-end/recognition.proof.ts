@@ -227,7 +227,8 @@ test('a half that has run alone can be looked at, and is overwritten only after 
   renameSync(`${first}.away`, first);
   await writeAndStop(mirror, 0xbb);
   renameSync(`${second}.away`, second);
-  const question = /used apart from the other legs.*--read-only --source 1 \[CONFIRMATION_NEEDED/;
+  const question =
+    /used apart from the other legs.*--read-only --source 1 --detach \[CONFIRMATION_NEEDED/;
   expect((await mirror.run('activate', 'm', '--detach')).stderr).toMatch(question);
   await mirror.activate('--read-only', '--source', '1');
   expect(await firstByte(mirror)).toBe(NEW);

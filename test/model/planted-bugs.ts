@@ -91,7 +91,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   },
   'touched legs are not compared with their sums, and no question says so': {
     patches: [
-      { text: 'return isProvable ? { legs, plan, sums } : null;', by: 'return null;' },
+      { text: 'return isProvable ? { legs, untouched, plan, sums } : null;', by: 'return null;' },
       { text: 'isBlind ? OVERRULED : null', by: 'null' },
     ],
     history: 'the advice for touched legs keeps the data that matches its sum',

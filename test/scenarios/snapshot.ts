@@ -9,8 +9,8 @@ import { WAIT_LIMIT } from '../wait-limit.ts';
 /** By the name of a file or key. */
 export type Snapshot = Readonly<Record<string, string>>;
 
-/** Runtime directories hold sockets and locks, which do not outlast a restart. */
-const RUNTIME = /(^|\/)run\//;
+/** Sockets and locks, which do not outlast a restart. */
+const RUNTIME = /(^|\/)(run\/|\.check-of-)/;
 
 const SERVED_LEG = /^server\/legs\/\w+\.json$/;
 
