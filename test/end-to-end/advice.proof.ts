@@ -115,11 +115,21 @@ async function mismatch(ofCreate = ''): Promise<void> {
   await mirror.run('check', 'm');
 }
 
+function signalAtEnd(pid: number, signal: NodeJS.Signals): void {
+  onTestFinished(() => {
+    try {
+      process.kill(pid, signal);
+    } catch {
+      // It has ended.
+    }
+  });
+}
+
 async function hang(): Promise<void> {
   await start();
   const pid = await pidOf();
   stopProcess(pid);
-  onTestFinished(() => void fs.existsSync(`/proc/${pid}`) && process.kill(pid, 'SIGCONT'));
+  signalAtEnd(pid, 'SIGCONT');
 }
 
 /** As a daemon of an earlier version, which does not make its sockets again. */
@@ -185,7 +195,7 @@ async function otherMachine(...flags: string[]): Promise<ScratchMirror> {
   await other.do('import', 'm', `${etcd?.uri}`);
   await other.do('activate', 'm', '--detach', ...flags);
   const pid = await pidOf(other);
-  onTestFinished(() => void fs.existsSync(`/proc/${pid}`) && process.kill(pid, 'SIGKILL'));
+  signalAtEnd(pid, 'SIGKILL');
   return other;
 }
 
