@@ -88,8 +88,9 @@ const CACHE_RANGE_BYTES = 16;
 let cacheAddress = 0;
 
 /**
- * False if a page of the range is not in the page cache. True if the kernel does not tell: before
- * Linux 6.5, where reads with RWF_NOWAIT start no I/O.
+ * False if a page of the range is not in the page cache, or if the call is refused, as by a filter of
+ * system calls. True before Linux 6.5, which lacks the call, and where reads with RWF_NOWAIT start no
+ * I/O.
  */
 export function mayBeCached(fd: number, position: number, length: number): boolean {
   const { address, cachestat } = libc();
@@ -98,10 +99,18 @@ export function mayBeCached(fd: number, position: number, length: number): boole
   cacheWords[1] = position / 2 ** 32;
   cacheWords[2] = length;
   const counts = cacheAddress + CACHE_RANGE_BYTES;
-  if (cachestat(NR_CACHESTAT, fd, cacheAddress, counts, 0) < 0) return true;
+  if (cachestat(NR_CACHESTAT, fd, cacheAddress, counts, 0) < 0) return lacksCachestat();
   const pageBytes = systemPageBytes();
   const pages = Math.ceil((position + length) / pageBytes) - Math.floor(position / pageBytes);
   return (cacheWords[CACHE_RANGE_BYTES / 4] as number) >= pages;
+}
+
+let isOldKernel: boolean | undefined;
+
+/** The error does not tell: filters answer with EPERM or ENOSYS on any kernel. */
+function lacksCachestat(): boolean {
+  isOldKernel ??= /^([0-5]\.|6\.[0-4]\b)/.test(os.release());
+  return isOldKernel;
 }
 
 /** pwrite(2); blocks the thread. A short count is possible. */

@@ -86,6 +86,11 @@ function socketAt(path: string): string[] {
 
 function isOwnAddress(address: string): boolean {
   if (isLoopback(address)) return true;
-  const own = Object.values(os.networkInterfaces()).flat();
-  return own.some((one) => one?.address === address);
+  try {
+    const own = Object.values(os.networkInterfaces()).flat();
+    return own.some((one) => one?.address === address);
+  } catch {
+    // A service may forbid netlink sockets. The command that added the leg has compared it.
+    return false;
+  }
 }
