@@ -106,3 +106,34 @@ testUnless(noMachine)(
     expect(cloned).toContain('plain repairs 0 regions');
   },
 );
+
+/** Disks: a the root file system, b the state directory, c and d the legs, e no leg. */
+const ASK_UDEV = `${ENTER_ROOT}
+mount -t ext4 /dev/vdb /r/srv
+export MIRRORCTL_STATE_DIR=/srv/state
+chroot /r /bin/node /use.mjs
+for disk in vdc vdd vde; do
+  echo $disk $(chroot /r /bin/node /mirrorctl/dist/cli/chunks/udev-probe.js /dev/$disk)
+done
+`;
+
+const USE_MIRROR = `
+import { createMirror } from '/mirrorctl/dist/index.js';
+const options = { stateDir: '/srv/state', sizeBytes: ${SIZE}, confirmed: true };
+const mirror = await createMirror('m', ['/dev/vdc', '/dev/vdd'], options);
+await mirror.activate();
+await mirror.deactivate({ confirmed: true });
+`;
+
+testUnless(noMachine)('udev does not hide a disk that has the serial number of a leg', async () => {
+  const directory = scratchDirectory();
+  const at = (name: string) => path.join(directory, name);
+  const root = `${makeRoot(directory, { 'use.mjs': USE_MIRROR })},ro`;
+  mkdirSync(at('empty'));
+  const state = makeFileSystem(at('state'), 16 * MIB, at('empty'));
+  const disks = ['A', 'B', 'A'].map(
+    (serial, index) => `${makeFile(at(String(index)), SIZE, 'zero')},serial=${serial}`,
+  );
+  const said = await runInMachine(directory, ASK_UDEV, [root, state, ...disks], '--timeout', '600');
+  expect(said).toContain('vdc MIRRORCTL_LEG=1\nvdd MIRRORCTL_LEG=1\nvde MIRRORCTL_LEG=0');
+});

@@ -117,7 +117,7 @@ function digestStart({ fd, offsetBytes, lengthBytes }: OpenRange): string {
 }
 
 /** True for a disk on USB or FireWire, and if sysfs does not show how it is connected. */
-function mayBeEnclosed({ rdev }: BigIntStats): boolean {
+export function mayBeEnclosed({ rdev }: BigIntStats): boolean {
   const place = fs.realpathSync(`/sys/dev/block/${deviceNumber(rdev)}`);
   return !place.startsWith('/sys/devices/') || /\/(usb|fw)\d+\//.test(place);
 }

@@ -4,23 +4,33 @@
  * directory is touched.
  *
  * A wrong yes could hide a disk that the system needs. So the name of a disk counts only if it cannot
- * have passed to another one.
+ * have passed to another one. The same holds for a serial number: an enclosure reports its own for
+ * whatever disk is in it, and clones of a virtual disk may have the same.
  */
 import type fs from 'node:fs';
 import os from 'node:os';
 import { attempt } from '../../core/errors.ts';
 import { JsonFault } from '../../core/json-reader.ts';
+import { startOf } from '../../engine/identity/judge-leg.ts';
 import { deviceNumber, sizeInSysfs, statOf } from '../../io/identity/device-identity.ts';
 import { labelPosition, readLabel } from '../../io/identity/label-storage.ts';
-import { isTemporary, legIdentity } from '../../io/identity/leg-identity.ts';
+import {
+  isTemporary,
+  legIdentity,
+  mayBeEnclosed,
+  withStartIfEnclosed,
+} from '../../io/identity/leg-identity.ts';
+import { namesIn } from '../../io/open/device-holders.ts';
 import { peekDevice } from '../../io/open/probe-device.ts';
 import { decodeLabel } from '../../schema/leg-label.ts';
+import type { LegRecord } from '../../schema/recorded-state.ts';
 import { findValidDefinition, listMirrors } from '../../state-dir/definition-file.ts';
 import { filePath, legPaths, type StatePaths } from '../../state-dir/paths.ts';
 import { readServedLeg } from '../../state-dir/served-leg-file.ts';
 import { readStateFile } from '../../state-dir/state-file.ts';
 
 interface ProbedDisk {
+  readonly device: string;
   readonly stat: fs.BigIntStats;
   readonly identity: string | null;
   /** The position of a label. */
@@ -40,6 +50,7 @@ export function isLegDisk(paths: StatePaths, device: string, links: readonly str
   const sizeBytes = sizeInSysfs(deviceNumber(stat.rdev)) ?? 0;
   if (sizeBytes === 0) return false;
   const disk: ProbedDisk = {
+    device,
     stat,
     identity: legIdentity(stat),
     labelAt: labelPosition(sizeBytes),
@@ -48,7 +59,7 @@ export function isLegDisk(paths: StatePaths, device: string, links: readonly str
   return (
     someName(paths, (name) => isLegOfMirror(paths, name, disk)) ||
     someName(legPaths(paths), (name) => isServedWithoutLabel(legPaths(paths), name, disk)) ||
-    hasLabel(device, disk)
+    hasLabel(disk)
   );
 }
 
@@ -65,28 +76,76 @@ function isLegOfMirror(paths: StatePaths, name: string, disk: ProbedDisk): boole
   const definition = findValidDefinition(paths, name);
   if (!definition?.legs.some(({ path }) => path.startsWith('/dev/'))) return false;
   const read = readStateFile(paths, definition);
-  const records = read.ok ? read.value?.legs : undefined;
-  const definedMs = statOf(filePath(paths, name, 'definition'))?.mtimeMs ?? 0n;
-  const isDefinedSinceStart = Number(definedMs) > Date.now() - os.uptime() * 1000;
+  const records = (read.ok ? read.value?.legs : undefined) ?? [];
   return definition.legs.some(({ path, offsetBytes }, leg) => {
     // Before a leg with an offset, the disk has other content.
     if (offsetBytes !== 0 || !path.startsWith('/dev/')) return false;
-    const identity = records?.[leg]?.identity ?? null;
-    if (identity === disk.identity) return true;
-    if (identity !== null && !isTemporary(identity)) return false;
-    if (disk.lastingLinks.includes(path)) return true;
-    return identity === null && isDefinedSinceStart && statOf(path)?.rdev === disk.stat.rdev;
+    const record = records[leg];
+    const wasAtPath = (kind: 'definition' | 'stateFile'): boolean =>
+      statOf(path)?.rdev === disk.stat.rdev && isWrittenSinceStart(filePath(paths, name, kind));
+    if (record?.identity === disk.identity) {
+      return isRecordedDisk(record, records, disk, wasAtPath('stateFile'));
+    }
+    const identity = record?.identity ?? null;
+    if (identity === null && wasAtPath('definition')) return true;
+    const mayBeNamed = identity === null || isTemporary(identity);
+    return mayBeNamed && hasOwnLink(disk, path) && mayHaveContent(record, disk);
   });
+}
+
+function isWrittenSinceStart(file: string): boolean {
+  return Number(statOf(file)?.mtimeMs ?? 0) > Date.now() - os.uptime() * 1000;
+}
+
+/** A link that leads to another disk belongs to both. */
+function hasOwnLink({ lastingLinks, stat }: ProbedDisk, link: string): boolean {
+  return lastingLinks.includes(link) && (statOf(link) ?? stat).rdev === stat.rdev;
+}
+
+/** `disk` has the identity of `record`. `wasUsed`: the mirror has opened it since the system started. */
+function isRecordedDisk(
+  record: LegRecord,
+  records: readonly LegRecord[],
+  disk: ProbedDisk,
+  wasUsed: boolean,
+): boolean {
+  if (!disk.identity?.startsWith('disk ')) return true;
+  const legsAlike = records.filter(({ identity }) => identity === disk.identity).length;
+  if (countAlike(disk) > legsAlike) {
+    return (wasUsed || Boolean(startOf(record.stamp))) && mayHaveContent(record, disk);
+  }
+  return !mayBeEnclosed(disk.stat) || mayHaveContent(record, disk);
+}
+
+/** The number of disks of this machine that have the identity of `disk`. */
+function countAlike({ identity }: ProbedDisk): number {
+  // The identity of a loop device is that of its file, which may hang.
+  const names = namesIn('/sys/class/block').filter((name) => !name.startsWith('loop'));
+  return names.filter((name) => {
+    const stat = statOf(`/dev/${name}`);
+    return stat?.isBlockDevice() && legIdentity(stat) === identity;
+  }).length;
 }
 
 /** The file of a server outlives the mirror, so a disk that has space for a label is left to that. */
 function isServedWithoutLabel(paths: StatePaths, name: string, disk: ProbedDisk): boolean {
   const served = readServedLeg(paths, name);
   const isDisk = served?.identity === disk.identity && !disk.identity?.startsWith('file ');
-  return isDisk && (served?.sizeBytes ?? 0) > disk.labelAt;
+  return isDisk && (served?.sizeBytes ?? 0) > disk.labelAt && countAlike(disk) <= 1;
 }
 
-function hasLabel(device: string, { labelAt, identity }: ProbedDisk): boolean {
+/** False for a leg with a label, which is left to that, and for a disk that begins with other data. */
+function mayHaveContent(record: LegRecord | undefined, { device, stat }: ProbedDisk): boolean {
+  if ((record?.generation ?? null) !== null) return false;
+  const start = startOf(record?.stamp);
+  if (!start) return true;
+  const stamp = peekDevice(device, 'r', ({ fd }) =>
+    withStartIfEnclosed(stat, { fd, offsetBytes: 0, lengthBytes: 0 }, null),
+  );
+  return startOf(stamp) === start;
+}
+
+function hasLabel({ device, labelAt, identity }: ProbedDisk): boolean {
   // With this length, the label of an enlarged disk is not searched for: that takes seconds.
   const range = { offsetBytes: 0, lengthBytes: labelAt };
   const text = peekDevice(device, 'r', (opened) => readLabel({ ...opened, ...range }));
