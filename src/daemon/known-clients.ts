@@ -74,6 +74,7 @@ export class KnownClients {
   get refusals(): Notice[] {
     const stale = this.#clients.filter(({ state, pid }) => state === 'stale' && pid !== null);
     const device = this.#staleAttachment?.device;
+    // Up to mirrorctl 0.2, nbdkit connects the file of `attach`.
     const isDevice = ({ pid, command }: KnownClient): boolean =>
       pid === ATTACHED_DEVICE || command === 'nbdkit';
     if (device === undefined) return refusalsOf(stale);

@@ -13,7 +13,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import { MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
-import { devicePath, kernelName } from '../daemon/attach/attacher.ts';
+import { attachedPath, devicePath, isStarting, kernelName } from '../daemon/attach/attacher.ts';
 import {
   checkDriver,
   disconnectKernelDevice,
@@ -31,11 +31,10 @@ import {
   writeAttachment,
 } from '../state-dir/attachment-file.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
-import { locateSockets } from '../state-dir/locate-daemon.ts';
 import { findDaemon } from '../state-dir/mirror-lock.ts';
 import { filePath, refuseForeignState } from '../state-dir/paths.ts';
 import { type PlannedActivation, planActivation, startCommand } from './activate-mirror.ts';
-import { ANSWER_MS_MAX } from './daemon-connection.ts';
+import { ANSWER_MS_MAX, refuseWaiting } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
 export interface PlannedAttachment extends AttachedDevice {
@@ -43,34 +42,61 @@ export interface PlannedAttachment extends AttachedDevice {
   readonly activation: Pick<PlannedActivation, 'notes' | 'loss'> | null;
   /** Why the device is a file of nbdfuse, as a phrase; null: it is a block device. */
   readonly obstacle: string | null;
+  /** The device appears when an activation that waits begins to serve. */
+  readonly isDeferred: boolean;
   /** The caller has accepted the loss of the activation. `onActivated` gets the daemon's notes. */
   apply(onActivated: (notes: readonly string[]) => void): Promise<void>;
 }
 
-/** `directory`: where the file system is mounted; null: nowhere. */
+export interface AttachOptions {
+  /** Where the file system is mounted; null: nowhere. */
+  readonly directory: string | null;
+  /** As `--yes` of an activation. */
+  readonly confirmed: boolean;
+  /** An activation that waits is no error. Not together with `directory`. */
+  readonly whenActive: boolean;
+}
+
 export async function prepareAttachment(
   mirror: MirrorAccess,
-  directory: string | null,
-  confirmed: boolean,
+  { directory, confirmed, whenActive }: AttachOptions,
 ): Promise<PlannedAttachment> {
   const { paths, name, caller } = mirror;
+  if (!whenActive) await refuseWaiting(mirror);
   readDefinition(paths, name);
   refuseForeignState(paths);
   const obstacle = findObstacle();
   const wanted: AttachedDevice = {
-    device:
-      obstacle === null ? devicePath(name) : filePath(locateSockets(paths, name), name, 'fuseDisk'),
+    device: attachedPath(paths, name, obstacle),
     mountPoint: directory === null ? null : path.resolve(caller.cwd, directory),
   };
   checkMount(name, wanted, obstacle);
   if (readAttachment(paths, name) === null) refuseForeignDevice(name);
+  if (whenActive && !hasDevice(mirror) && (await isStarting(paths, name))) {
+    const apply = (): Promise<void> => attachLater(mirror);
+    return { ...wanted, activation: null, obstacle, isDeferred: true, apply };
+  }
   refuseStale(mirror);
   const activation = mirror.isActiveHere() ? null : await planActivation(mirror, confirmed);
   const apply: PlannedAttachment['apply'] = async (onActivated) => {
     if (activation !== null) onActivated((await activation.apply()).notes);
     await attach(mirror, wanted, activation !== null);
   };
-  return { ...wanted, activation, obstacle, apply };
+  return { ...wanted, activation, obstacle, isDeferred: false, apply };
+}
+
+/** False also if the attachment is recorded, but its file has ended with its processes. */
+function hasDevice({ paths, name }: MirrorAccess): boolean {
+  if (readAttachment(paths, name) === null) return false;
+  return findDaemon(paths, name, 'attach') !== null || findKernelDevice(kernelName(name)) !== null;
+}
+
+/** An attacher that finds no attachment waits for the activation, and records it then. */
+async function attachLater(mirror: MirrorAccess): Promise<void> {
+  const { paths, name } = mirror;
+  if (findDaemon(paths, name, 'attach') !== null) return;
+  removeAttachment(paths, name);
+  await startCommand(mirror, 'attach', []);
 }
 
 function findObstacle(): string | null {
@@ -131,7 +157,8 @@ async function attach(
   }
   if (mountPoint !== null && findMountPoint(device) === null) {
     const hint = `if it has no file system yet: mkfs.ext4 ${quoted(device)}`;
-    await runMount(hint, 'mount', device, mountPoint);
+    // With this option, systemd unmounts it before it stops the service of the mirror, or the network.
+    await runMount(hint, 'mount', '-o', '_netdev', device, mountPoint);
     writeAttachment(paths, name, { ...done, mountPoint });
   }
 }
@@ -159,9 +186,7 @@ export function prepareDetachment(mirror: MirrorAccess): PlannedDetachment {
   const { paths, name } = mirror;
   refuseForeignState(paths);
   const stored = readAttachment(paths, name);
-  if (stored === null) {
-    throw new MirrorError('NOT_ATTACHED', `${name} is not attached`, { mirror: name });
-  }
+  if (stored === null) return prepareCancellation(mirror);
   const { device, mountPoint, activated } = stored;
   const attachment =
     findMountPoint(device) === mountPoint ? stored : { ...stored, mountPoint: null };
@@ -178,15 +203,43 @@ export function prepareDetachment(mirror: MirrorAccess): PlannedDetachment {
   };
 }
 
+/** Ends the attacher of `--when-active`, which has no device yet. */
+function prepareCancellation(mirror: MirrorAccess): PlannedDetachment {
+  const { paths, name } = mirror;
+  const pid = findDaemon(paths, name, 'attach')?.pid ?? null;
+  if (pid === null) {
+    throw new MirrorError('NOT_ATTACHED', `${name} is not attached`, { mirror: name });
+  }
+  const device = attachedPath(paths, name, checkDriver());
+  return {
+    attachment: { device, mountPoint: null, activated: false },
+    loss: null,
+    apply: async () => {
+      process.kill(pid, 'SIGKILL');
+      await awaitAttacherEnd(mirror);
+      return null;
+    },
+  };
+}
+
+async function awaitAttacherEnd({ paths, name, caller }: MirrorAccess): Promise<void> {
+  await pollUntil(() => findDaemon(paths, name, 'attach') === null, {
+    everyMs: CHECK_EVERY_MS,
+    pausesMsMax: ATTACHER_MS_MAX,
+    sleep: caller.sleep,
+  });
+}
+
 /**
  * Programs cannot be stopped while they wait for a mirror that is not active. So then the device is
  * disconnected first, which lets their requests fail.
  */
 async function detach(
-  { paths, name, caller }: MirrorAccess,
+  mirror: MirrorAccess,
   { device, mountPoint }: Attachment,
   isActive: boolean,
 ): Promise<void> {
+  const { paths, name } = mirror;
   const unmount = async (): Promise<void> => {
     if (mountPoint !== null) await runMount(UNMOUNT_HINT, 'umount', mountPoint);
   };
@@ -196,11 +249,7 @@ async function detach(
   if (!isFuseFile) disconnect(name, device, isActive);
   else if (isMountedFile(device)) await runMount(UNMOUNT_HINT, 'fusermount3', '-u', device);
   if (!isActive) await unmount();
-  await pollUntil(() => findDaemon(paths, name, 'attach') === null, {
-    everyMs: CHECK_EVERY_MS,
-    pausesMsMax: ATTACHER_MS_MAX,
-    sleep: caller.sleep,
-  });
+  await awaitAttacherEnd(mirror);
   rmSync(device, { force: true });
   removeAttachment(paths, name);
 }

@@ -25,7 +25,7 @@ import { settleSettings } from '../state-dir/settings-file.ts';
 import type { MirrorStore, PreparedActivation } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
 import type { PlannedActivation } from './activate-mirror.ts';
-import type { PlannedAttachment, PlannedDetachment } from './attach-and-detach.ts';
+import type { AttachOptions, PlannedAttachment, PlannedDetachment } from './attach-and-detach.ts';
 import type { PlannedMirrorChange } from './change-mirror.ts';
 import type { SettingsChange } from './change-settings.ts';
 import type { MirrorCheck } from './check-legs.ts';
@@ -147,17 +147,8 @@ export class Mirror implements MirrorAccess {
     return await (await import('./activate-mirror.ts')).planActivation(this, confirmed);
   }
 
-  /** `directory`: where its file system is mounted. `confirmed`: as `--yes` of an activation. */
-  async prepareAttachment(
-    directory: string | null,
-    confirmed: boolean,
-  ): Promise<PlannedAttachment> {
-    await refuseWaiting(this);
-    return await (await import('./attach-and-detach.ts')).prepareAttachment(
-      this,
-      directory,
-      confirmed,
-    );
+  async prepareAttachment(options: AttachOptions): Promise<PlannedAttachment> {
+    return await (await import('./attach-and-detach.ts')).prepareAttachment(this, options);
   }
 
   async prepareDetachment(): Promise<PlannedDetachment> {

@@ -3,7 +3,8 @@
  * kernel-device.test.ts tests them with the kernel's driver.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, rmSync, statSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { constants, existsSync, rmSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import path from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
@@ -67,6 +68,21 @@ describeUnless(noFuse)('attach', () => {
     await file.close();
     await mirror.do('detach', 'm');
     expect(mirror.legs.map((leg) => byteAt(leg, 0))).toEqual([7, 7]);
+  });
+
+  test('an error of the mirror reaches the program, and the rest of the file stays usable', async () => {
+    const faults = ['0:read:eio@512k+4k', '1:read:eio@512k+4k'];
+    await mirror.activate(...faults.map((fault) => `--inject=${fault}`));
+    await mirror.inSync();
+    await mirror.do('attach', 'm');
+    const file = await open(device, constants.O_RDWR | constants.O_DIRECT);
+    const data = randomBytes(300 * KIB);
+    await file.write(data, 0, data.length, 1);
+    await file.write(data, 0, 4 * KIB, 512 * KIB);
+    await expect(file.read(Buffer.alloc(KIB), 0, KIB, 512 * KIB)).rejects.toThrow('EIO');
+    const { buffer } = await file.read(Buffer.alloc(data.length), 0, data.length, 1);
+    await file.close();
+    expect(buffer.equals(data)).toBe(true);
   });
 
   test('detach fails while a program uses the device, and changes nothing', async () => {

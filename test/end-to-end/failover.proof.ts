@@ -204,7 +204,7 @@ testUnless(noEtcd ?? missing('qemu-io'))(
 
 const noFuse = existsSync('/dev/fuse') ? null : '/dev/fuse is missing';
 
-testUnless(noEtcd ?? noFuse ?? missing('nbdfuse') ?? missing('nbdkit'))(
+testUnless(noEtcd ?? noFuse ?? missing('nbdfuse'))(
   'an attached disk ends when another machine has written, and can be attached again',
   async () => {
     const { first, second, legs } = await createMirror();

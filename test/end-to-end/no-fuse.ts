@@ -6,7 +6,6 @@ import { checkDriver } from '../../src/daemon/attach/kernel-device.ts';
 /** Why it cannot, or does not; null: it does. */
 export const noFuse = (() => {
   if (checkDriver() === null) return 'attach uses the nbd driver of the kernel';
-  const missing = ['nbdfuse', 'nbdkit'].find((name) => spawnSync(name, ['--version']).error);
-  if (missing !== undefined) return `needs ${missing}`;
+  if (spawnSync('nbdfuse', ['--version']).error) return 'needs nbdfuse';
   return existsSync('/dev/fuse') ? null : 'needs /dev/fuse';
 })();

@@ -1,6 +1,7 @@
 /** An activation that waits says what it waits for, and can be ended. */
 
-import { readdirSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { execa } from 'execa';
@@ -9,7 +10,8 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { noFuse } from './no-fuse.ts';
+import { byteAt, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 
 const test = testUnless(noEtcd);
@@ -66,6 +68,29 @@ test('all machines list a standby, and `deactivate` on its machine ends it', asy
   expect(readdirSync(path.join(second.stateDir, 'run'))).toEqual([]);
   expect(await first.status()).toMatchObject({ active: true, waiting: null, standbys: [] });
 });
+
+testUnless(noEtcd ?? noFuse)(
+  'attach --when-active follows the takeover, unless detached',
+  async () => {
+    const { first, second, legs } = await activeMirror();
+    const { prints } = startActivation(second, '--standby');
+    await prints('m: waiting until');
+    const attach = (...flags) => second.do('attach', 'm', '--when-active', ...flags);
+    onTestFinished(async () => void (await second.run('detach', 'm', '--yes')));
+    expect(await attach('--dry-run')).toMatch(/^m would be attached as .* when it is active$/);
+    await attach();
+    await second.do('detach', 'm');
+    expect((await second.run('detach', 'm')).stderr).toContain('[NOT_ATTACHED]');
+
+    const { device, deferred } = JSON.parse(await attach('--json'));
+    expect([deferred, (await second.status()).attached]).toEqual([true, null]);
+    await first.do('deactivate', 'm');
+    await expect.poll(() => statSync(device).size, WAIT_LIMIT).toBe(2 * MIB);
+    await writeFile(device, Buffer.of(7), { flag: 'r+', flush: true });
+    expect(legs.map(({ file }) => byteAt(file, 0))).toEqual([7, 7]);
+    await second.do('detach', 'm');
+  },
+);
 
 test('a dry run says that it would cut off the other machine, or wait for it', async () => {
   const { first, second } = await activeMirror();

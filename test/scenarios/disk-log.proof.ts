@@ -16,7 +16,7 @@ await runScenarios(
 /** What they do depends on neither the log nor the legs, so tests of their own suffice. */
 const TESTED_ELSEWHERE = [
   / --(plain|progress|tui|no-tui|tls-certificates)$/,
-  /^attach --mount$/,
+  /^attach --(mount|when-active)$/,
   /^import --(lvm|lv|read-write)$/,
   /^log \w+ --(?!dry-run)/,
 ];

@@ -11,6 +11,7 @@ import type { PlannedAttachment } from '../../mirror/attach-and-detach.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
+import { refuseTogether } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import { formatAttached } from '../output/format-status.ts';
 import { printAnswer, printNotes } from '../output/print-answer.ts';
@@ -23,6 +24,9 @@ export const command: Command = {
       metavar: 'DIR',
       completes: 'directory',
       help: 'mount the file system of the mirror on DIR',
+    },
+    'when-active': {
+      help: 'if an activation waits, such as a standby: return now, and attach the mirror when it is served',
     },
   },
   changes: true,
@@ -38,12 +42,17 @@ export const command: Command = {
   ],
 
   async run(environment, input, flags) {
+    refuseTogether(flags, 'mount', 'when-active');
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const { paths, name } = mirror;
     const parent = findParent(paths, name, 'attach');
     if (parent !== null) return await runAttacher(paths, name, parent);
-    const planned = await mirror.prepareAttachment(flags.value('mount'), flags.has('yes'));
-    const { activation, device, mountPoint, obstacle } = planned;
+    const planned = await mirror.prepareAttachment({
+      directory: flags.value('mount'),
+      confirmed: flags.has('yes'),
+      whenActive: flags.has('when-active'),
+    });
+    const { activation, device, mountPoint, obstacle, isDeferred: deferred } = planned;
     const loss = activation?.loss ?? null;
     const dryRun = flags.has('dry-run');
     if (!dryRun) {
@@ -55,7 +64,8 @@ export const command: Command = {
       const note = `${obstacle}, so nbdfuse provides a file instead of a block device`;
       printNotes(environment, [`${note}; \`mount -o loop\` (root) or \`fuse2fs\` mounts it`], name);
     }
-    const document = { mirror: name, activates: activation !== null, device, mountPoint, dryRun };
+    const activates = activation !== null;
+    const document = { mirror: name, activates, device, mountPoint, deferred, dryRun };
     printAnswer(environment, flags, document, [formatPlan(name, planned, dryRun)]);
     return EXIT.ok;
   },
@@ -79,6 +89,9 @@ async function runAttacher(
 
 function formatPlan(name: string, planned: PlannedAttachment, dryRun: boolean): string {
   const where = printable(formatAttached(planned));
+  if (planned.isDeferred) {
+    return `${name} ${dryRun ? 'would' : 'will'} be attached as ${where} when it is active`;
+  }
   if (!dryRun) return `${name} is attached as ${where}`;
   return `would ${planned.activation === null ? '' : 'activate and '}attach ${name} as ${where}`;
 }

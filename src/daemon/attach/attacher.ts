@@ -2,37 +2,50 @@
  * The process that keeps a mirror attached. `attach` starts it in the background.
  *
  *   kernel's nbd driver ─▶ /dev/nbdN ◀─ /dev/mirrorctl/NAME      block device
- *   nbdfuse, nbdkit     ─▶ RUNTIME_DIR/NAME.disk                 file, without root or the driver
+ *   nbdfuse             ─▶ RUNTIME_DIR/NAME.disk                 file, without root or the driver
  *
  * Both wait while the mirror is not active, and end if others have written meanwhile: then programs
  * get errors until `detach`. If this process is killed, the block device remains; `attach` then takes
  * it over.
  */
 
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
+import { createConnection } from 'node:net';
 import path from 'node:path';
 import { attempt, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import { pollUntil } from '../../io/timers.ts';
 import { ATTACHED_DEVICE } from '../../schema/waiting-clients.ts';
-import { readAttachment, writeAttachment } from '../../state-dir/attachment-file.ts';
-import { findStartTicks, readClients } from '../../state-dir/clients-file.ts';
-import { findValidDefinition, readDefinition } from '../../state-dir/definition-file.ts';
+import {
+  readAttachment,
+  removeAttachment,
+  writeAttachment,
+} from '../../state-dir/attachment-file.ts';
+import { readClients } from '../../state-dir/clients-file.ts';
+import { findValidDefinition } from '../../state-dir/definition-file.ts';
 import { locateSockets } from '../../state-dir/locate-daemon.ts';
+import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
 import type { DaemonParent } from '../process/background-process.ts';
-import { checkDriver, keepKernelDevice } from './kernel-device.ts';
+import { keepFuseFile } from './fuse-file.ts';
+import {
+  checkDriver,
+  findKernelDevice,
+  keepKernelDevice,
+  RECONNECT_EVERY_MS,
+} from './kernel-device.ts';
+import { outliveMounts } from './outlive-mounts.ts';
 
 /** The name of the device in /dev and for the driver. */
 export const kernelName = (name: string) => `mirrorctl/${name}`;
 export const devicePath = (name: string) => `/dev/${kernelName(name)}`;
 
-const CHECK_EVERY_MS = 20;
-const STALE_CHECK_MS = 500;
-/** The retry filter of nbdkit tries once per second. */
-const RETRIES = 24 * 60 * 60;
+/** What `attach` provides. `obstacle`: the result of `checkDriver`. */
+export function attachedPath(paths: StatePaths, name: string, obstacle: string | null): string {
+  if (obstacle === null) return devicePath(name);
+  return filePath(locateSockets(paths, name), name, 'fuseDisk');
+}
 
 /** Runs in the child process; returns when the mirror is detached. */
 export async function keepAttached(
@@ -40,27 +53,70 @@ export async function keepAttached(
   name: string,
   parent: DaemonParent,
 ): Promise<void> {
-  const isReady = (device: string) => parent.reportServing({ exports: [device], notes: [] });
+  const obstacle = checkDriver();
+  const device = attachedPath(paths, name, obstacle);
+  const isReady = (): void => parent.reportServing({ exports: [device], notes: [] });
+  if (readAttachment(paths, name) !== null) return await keepDevice(paths, name, obstacle, isReady);
+  // `--when-active`. A device that was recorded before would count as one that has missed writes.
+  isReady();
+  await pollUntil(async () => !(await isStarting(paths, name)), { everyMs: RECONNECT_EVERY_MS });
+  if (findDaemon(paths, name) === null) return;
+  const fresh = { device, mountPoint: null, activated: false, attachedAt: Date.now() };
+  writeAttachment(paths, name, readAttachment(paths, name) ?? fresh);
+  try {
+    await keepDevice(paths, name, obstacle, isReady);
+  } catch (error) {
+    if (findKernelDevice(kernelName(name)) === null) removeAttachment(paths, name);
+    throw error;
+  }
+}
+
+async function keepDevice(
+  paths: StatePaths,
+  name: string,
+  obstacle: string | null,
+  isReady: () => void,
+): Promise<void> {
+  const device = attachedPath(paths, name, obstacle);
   const located = locateSockets(paths, name);
-  if (checkDriver() !== null) return await keepFuseFile(located, name, isReady);
   const address = { path: filePath(located, name, 'nbdSocket') };
+  const mustEnd = (): boolean => endsAsStale(paths, name);
+  if (obstacle !== null) {
+    const hint = `read ${quoted(filePath(located, name, 'messages'))}`;
+    return await keepFuseFile(device, address, name, isReady, mustEnd, hint);
+  }
+  const isActivatedByAttach = readAttachment(paths, name)?.activated ?? false;
   const connected = (index: number): void => {
-    link(devicePath(name), `../nbd${index}`);
-    isReady(devicePath(name));
+    link(device, `../nbd${index}`);
+    outliveMounts(process.pid, `Device of mirror ${name}`, true);
+    const daemon = findDaemon(paths, name)?.pid ?? null;
+    if (daemon !== null) outliveMounts(daemon, `Mirror ${name}`, isActivatedByAttach);
+    isReady();
   };
-  const mustEnd = (): boolean => endsAsStale(paths, name, ATTACHED_DEVICE);
   const wantedBytes = (): number | null => findWantedSize(paths, name);
   await keepKernelDevice(kernelName(name), address, name, connected, mustEnd, wantedBytes);
   // Another mirror may get the number of the device.
-  rmSync(devicePath(name), { force: true });
+  rmSync(device, { force: true });
 }
 
-/** Records it, if only the pid `client` is known to be stale (schema/waiting-clients.ts). */
-function endsAsStale(paths: StatePaths, name: string, client: number): boolean {
+/** True while a daemon has locked the mirror and does not serve it yet, as a standby. */
+export async function isStarting(paths: StatePaths, name: string): Promise<boolean> {
+  if (findDaemon(paths, name) === null) return false;
+  const socket = createConnection(filePath(locateSockets(paths, name), name, 'controlSocket'));
+  const isRefused = await once(socket, 'connect').then(
+    () => false,
+    () => true,
+  );
+  socket.destroy();
+  return isRefused;
+}
+
+/** Records it, if only the list of clients says that the device is stale (schema/waiting-clients.ts). */
+function endsAsStale(paths: StatePaths, name: string): boolean {
   try {
     const attachment = readAttachment(paths, name);
     if (attachment === null || attachment.stale) return attachment !== null;
-    const known = readClients(paths, name)?.clients.find(({ pid }) => pid === client);
+    const known = readClients(paths, name)?.clients.find(({ pid }) => pid === ATTACHED_DEVICE);
     if (known?.state !== 'stale') return false;
     writeAttachment(paths, name, { ...attachment, stale: true });
     return true;
@@ -73,66 +129,11 @@ function endsAsStale(paths: StatePaths, name: string, client: number): boolean {
 
 /** udev may have made the link. */
 function link(device: string, target: string): void {
+  const isLink = lstatSync(device, { throwIfNoEntry: false })?.isSymbolicLink();
+  if (isLink && readlinkSync(device) === target) return;
   mkdirSync(path.dirname(device), { recursive: true });
   rmSync(device, { force: true });
   symlinkSync(target, device);
-}
-
-async function keepFuseFile(
-  paths: StatePaths,
-  name: string,
-  isReady: (file: string) => void,
-): Promise<void> {
-  const file = filePath(paths, name, 'fuseDisk');
-  // nbdfuse mounts its file over this one.
-  writeFileSync(file, '');
-  const pidFile = `${file}.pid`;
-  // Programs may access any range of a file, but nbdkit sends only whole sectors of the mirror.
-  const { sectorBytes } = readDefinition(paths, name);
-  const server = [
-    ...['nbdkit', '--exit-with-parent', '--pidfile', pidFile],
-    ...(sectorBytes === undefined ? [] : ['--filter=blocksize']),
-    '--filter=retry',
-    ...['nbd', `socket=${filePath(paths, name, 'nbdSocket')}`, `export=${name}`],
-    ...[`retries=${RETRIES}`, 'retry-delay=1', 'retry-exponential=no'],
-    ...(sectorBytes === undefined ? [] : [`minblock=${sectorBytes}`]),
-  ];
-  const nbdfuse = spawn('nbdfuse', [file, '[', ...server, ']'], { stdio: 'inherit' });
-  const ended = once(nbdfuse, 'exit');
-  const waiting = new AbortController();
-  await Promise.race([ended, hasContent(file, waiting.signal)])
-    .finally(() => waiting.abort())
-    .catch((cause: unknown) => {
-      const message = `cannot run nbdfuse: ${(cause as Error).message}`;
-      const hint = 'install nbdfuse and nbdkit (Debian: libnbd-bin, nbdkit)';
-      throw new MirrorError('IO_UNAVAILABLE', message, {}, hint, cause);
-    });
-  if (nbdfuse.exitCode !== null || nbdfuse.signalCode !== null) {
-    const message = `nbdfuse ended with ${nbdfuse.signalCode ?? `exit code ${nbdfuse.exitCode}`}`;
-    throw new MirrorError(
-      'NBD_CLIENT_FAILED',
-      message,
-      {},
-      `read ${quoted(filePath(paths, name, 'messages'))}`,
-    );
-  }
-  const nbdkit = Number(readFileSync(pidFile, 'utf8'));
-  const startTicks = findStartTicks(nbdkit);
-  rmSync(pidFile);
-  isReady(file);
-  // nbdkit would repeat the requests that fail. Without it, nbdfuse returns errors.
-  const timer = setInterval(() => {
-    if (!endsAsStale(paths, name, nbdkit)) return;
-    clearInterval(timer);
-    if (findStartTicks(nbdkit) === startTicks) process.kill(nbdkit, 'SIGKILL');
-  }, STALE_CHECK_MS);
-  await ended.finally(() => clearInterval(timer));
-}
-
-/** Resolves when nbdfuse provides the file. */
-async function hasContent(file: string, signal: AbortSignal): Promise<void> {
-  const isOver = (): boolean => signal.aborted || statSync(file).size > 0;
-  await pollUntil(isOver, { everyMs: CHECK_EVERY_MS, signal });
 }
 
 /**

@@ -45,8 +45,8 @@ const SO_RCVTIMEO = 20;
 const NETLINK_ADDRESS = Uint8Array.of(AF_NETLINK, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0);
 const DATAGRAM_BYTES_MAX = 16 * 1024;
 
-const RECONNECT_SECONDS_MAX = 24 * 60 * 60;
-const RECONNECT_EVERY_MS = 200;
+export const RECONNECT_SECONDS_MAX = 24 * 60 * 60;
+export const RECONNECT_EVERY_MS = 200;
 const ASK_MS_MAX = 2_000;
 /**
  * Requests in flight when the connection was lost are sent again after this time. It does not limit
@@ -85,7 +85,8 @@ export function disconnectKernelDevice(index: number): void {
 
 /**
  * Connects an export as the device `name`, or takes over the device that has this name, and calls
- * `connected`. Returns when the device was disconnected; it does that itself once `mustEnd`.
+ * `connected`, also after each new connection. Returns when the device was disconnected; it does that
+ * itself once `mustEnd`.
  * The device grows with the export; the server is asked while `wantedBytes` is larger than the device.
  * Throws NBD_CLIENT_FAILED, IO_UNAVAILABLE.
  */
@@ -106,7 +107,7 @@ export async function keepKernelDevice(
   while (nameOf(`nbd${index}`) === name) {
     if (mustEnd()) return await end(name, index);
     if (isLost) {
-      isLost = !(await reconnect(driver, name, index, address, exportName));
+      isLost = !(await reconnect(driver, name, index, address, exportName, connected));
       continue;
     }
     // Blocks this process, which has nothing else to do.
@@ -197,6 +198,7 @@ async function reconnect(
   index: number,
   address: NbdAddress,
   exportName: string,
+  connected: (index: number) => void,
 ): Promise<boolean> {
   const request = { command: 'reconfigure', index, backend: name } as const;
   try {
@@ -212,6 +214,7 @@ async function reconnect(
     }
     // The driver has set it to the default.
     setResendTime(index, RESEND_MS);
+    connected(index);
     return true;
   } catch (error) {
     if (!(error instanceof MirrorError)) throw error;

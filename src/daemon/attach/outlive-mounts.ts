@@ -1,0 +1,54 @@
+/**
+ * Takes the processes of a block device out of the login session or script that has started them.
+ *
+ * At shutdown, systemd ends these before it unmounts file systems, which could then not write what they
+ * have cached. A scope without default dependencies lasts until all are unmounted (systemd.scope(5)).
+ */
+import { spawnSync } from 'node:child_process';
+import { readSysfs } from '../../io/identity/device-identity.ts';
+
+/** The line of systemd in /proc/PID/cgroup. */
+const UNIT = /^(?:0:|\d+:name=systemd):.*\/([^/]+\.(?:scope|service))$/m;
+const OWN_UNIT = /^mirrorctl(@|-\d+\.scope$)/;
+const SYSTEMD = ['org.freedesktop.systemd1', '/org/freedesktop/systemd1'];
+const ANSWER_MS_MAX = 30_000;
+
+/**
+ * Does nothing without systemd. `isOfAttach`: `attach` has started the process; any other one stays in
+ * its service, which may want to stop it.
+ */
+export function outliveMounts(pid: number, description: string, isOfAttach: boolean): void {
+  const [, unit] = UNIT.exec(readSysfs(`/proc/${pid}/cgroup`) ?? '') ?? [];
+  if (unit === undefined || OWN_UNIT.test(unit)) return;
+  if (unit.endsWith('.service') && (!isOfAttach || endsWithout(unit, pid))) return;
+  const properties = [
+    ['Description', 's', description],
+    ['DefaultDependencies', 'b', 'no'],
+    ['PIDs', 'au', '1', String(pid)],
+  ];
+  const method = ['org.freedesktop.systemd1.Manager', 'StartTransientUnit', 'ssa(sv)a(sa(sv))'];
+  const values = [
+    `mirrorctl-${pid}.scope`,
+    'fail',
+    String(properties.length),
+    ...properties.flat(),
+    '0',
+  ];
+  spawnSync('busctl', ['call', ...SYSTEMD, ...method, ...values], {
+    stdio: ['ignore', 'ignore', 'inherit'],
+    timeout: ANSWER_MS_MAX,
+  });
+}
+
+/** True if systemd would take the service for ended when the process leaves it, or does not tell. */
+function endsWithout(service: string, pid: number): boolean {
+  const words = ['show', '--property=MainPID,RemainAfterExit,Type', '--', service];
+  const { status, stdout } = spawnSync('systemctl', words, {
+    encoding: 'utf8',
+    timeout: ANSWER_MS_MAX,
+  });
+  const has = (line: string): boolean => stdout.split('\n').includes(line);
+  return (
+    status !== 0 || has(`MainPID=${pid}`) || (has('Type=forking') && has('RemainAfterExit=no'))
+  );
+}
