@@ -120,10 +120,11 @@ function waitingLines({ waiting }: ObservedStatus): string[] {
 
 function deadDaemonLines(status: ObservedStatus): string[] {
   const { name, active, waiting, shouldBeActive, service } = status;
-  if (active || waiting !== null || !shouldBeActive) return [];
+  if (active || waiting !== null || (!shouldBeActive && service === null)) return [];
   const start =
     service === null ? `mirrorctl activate ${name} --detach` : `systemctl start ${service}`;
-  return [labelled('daemon', `has died or not started; to start it: ${start}`)];
+  const state = shouldBeActive ? 'has died or not started' : 'was stopped';
+  return [labelled('daemon', `${state}; to start it: ${start}`)];
 }
 
 function incidentLines({ name, incidents }: MirrorStatus): string[] {
