@@ -46,10 +46,10 @@ function install(fstab: string, mirrors: Record<string, string[]>, units: Record
 }
 
 /** Expects no cycle. The result tells whether the units start in the given order. */
-function boot(fstab: string, mirrors: Record<string, string[]>, units = {}) {
+function boot(fstab: string, mirrors: Record<string, string[]>, units = {}, shown: string[] = []) {
   const env = { ...install(fstab, mirrors, units), SYSTEMD_LOG_LEVEL: 'debug' };
   const services = Object.keys(mirrors).map((name) => `mirrorctl@${name}.service`);
-  const words = ['verify', '--man=no', 'all.target', 'remote-fs-pre.target', ...services];
+  const words = ['verify', '--man=no', 'all.target', 'remote-fs-pre.target', ...services, ...shown];
   const { stdout, stderr } = spawnSync('systemd-analyze', words, { env, encoding: 'utf8' });
   expect(stderr.match(/.*ordering cycle.*/g)).toBeNull();
   const later = new Map<string, string[]>();
@@ -80,6 +80,18 @@ withSystemd('a mirror starts after network, disks and file systems, and before _
   expect(isOrder('network-online.target', M0, 'remote-fs-pre.target', 'opt.mount')).toBe(true);
   expect(isOrder('legs.mount', M0, 'srv.mount')).toBe(true);
   expect(isOrder('mirrorctl-disks@m0.service', M0)).toBe(true);
+});
+
+withSystemd('a mirror starts before a mount with nofail, also if its name has a dash', () => {
+  const fstab = '/dev/mirrorctl/m0 /srv ext4 nofail 0 0\n/dev/mirrorctl/m-1 /opt ext4 nofail 0 0\n';
+  const isOrder = boot(fstab, { m0: ['/dev/sdb'], 'm-1': ['/dev/sdc'] }, {}, [
+    'srv.mount',
+    'opt.mount',
+  ]);
+  expect([isOrder(M0, 'srv.mount'), isOrder('mirrorctl@m-1.service', 'opt.mount')]).toEqual([
+    true,
+    true,
+  ]);
 });
 
 withSystemd('a mirror starts between the NFS mount of a leg and its own mounts', () => {

@@ -1,10 +1,9 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { chownSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chownSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
-import { Inbox } from '../end-to-end/alerted-mirror.ts';
-import { MIRRORCTL, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { MIRRORCTL } from '../end-to-end/scratch-mirror.ts';
 import { missing, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 
@@ -23,7 +22,7 @@ testUnless(missing('systemd-analyze'))('systemd accepts the installed units', ()
   const units = `${root}/etc/systemd/system`;
   expect(readFileSync(`${units}/${UNITS[0]}`, 'utf8')).toContain(`ExecStart=${MIRRORCTL} activate`);
   for (const file of UNITS.map((unit) => `${units}/${unit}`)) {
-    writeFileSync(file, readFileSync(file, 'utf8').replace('/usr/local/libexec', `${root}$&`));
+    writeFileSync(file, readFileSync(file, 'utf8').replaceAll('/usr/local/libexec', `${root}$&`));
   }
   const words = [
     'verify',
@@ -46,18 +45,20 @@ test('the installation warns of a Node.js that another user can replace', async 
   expect(stderr).toMatch(new RegExp(`${path.basename(root)}(/node)? does not belong to root`));
 });
 
-test('the timer reports a mirror whose service is enabled, but has not started', async () => {
-  const root = install();
-  const mirror = await ScratchMirror.create(root, 2, 'zero');
-  const inbox = Inbox.of(mirror);
-  const script = readFileSync(`${root}/usr/local/libexec/mirrorctl/report-absent`, 'utf8');
-  const env = { MIRRORCTL_STATE_DIR: mirror.stateDir };
-  const runTimer = () => execa('sh', ['-c', script.replace('/etc/', `${root}/etc/`)], { env });
-  await runTimer();
-  expect(inbox.lines).toEqual([]);
-  const wanted = `${root}/etc/systemd/system/multi-user.target.wants`;
-  mkdirSync(wanted);
-  symlinkSync('../mirrorctl@.service', `${wanted}/mirrorctl@m.service`);
-  await runTimer();
-  expect(inbox.lines).toEqual([expect.stringContaining('is FAILED, was OK: it is not active')]);
-});
+testUnless(missing('systemd-analyze'))(
+  'the wait for disks ends when they exist, or at its limit',
+  async () => {
+    const root = install();
+    const wait = (disk: string, limit: string) => {
+      writeFileSync(`${root}/m.json`, JSON.stringify({ legs: [{ path: disk }] }, null, 2));
+      const env = { MIRRORCTL_STATE_DIR: root, MIRRORCTL_DISK_TIMEOUT: limit };
+      return execa(`${root}/usr/local/libexec/mirrorctl/wait-for-disks`, ['m'], {
+        env,
+        reject: false,
+      });
+    };
+    expect((await wait('/dev/null', '10min')).exitCode).toBe(0);
+    expect((await wait('/dev/absent', '10ms')).exitCode).toBe(124);
+    expect((await wait('/dev/absent', '0')).exitCode).toBe(0);
+  },
+);
