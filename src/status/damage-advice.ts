@@ -140,7 +140,7 @@ function formatFirstRegions(ranges: ByteRanges, regionBytes: number): string {
   return run.length === 1 ? `${run.offset}` : `${run.offset}-${endOf(run) - 1}`;
 }
 
-const WRITING_COMMAND = /mirrorctl (leg |check \S+ --repair|recovery skip)/;
+const WRITING_COMMAND = /mirrorctl (leg |check \S+ --repair|recovery (skip|resume))/;
 
 /** A read-only mirror refuses changes and repairs, so `command`, which allows them, takes their place. */
 export function whileReadOnly({ status, action }: Attention, command: string): Attention {

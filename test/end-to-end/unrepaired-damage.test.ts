@@ -1,6 +1,6 @@
 /** What becomes of damaged blocks that are known, but not healed. */
 import { randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFileSync, renameSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { MIB } from './scratch-mirror.ts';
@@ -187,6 +187,30 @@ test('an activation with a core log leaves a mismatch to the administrator', asy
   await mirror.run('check', 'm', '--repair', '--from', '1', '--yes');
   await mirror.inSync();
   expect(data.subarray(0, BLOCK).equals(await client.read(0, BLOCK))).toBe(true);
+});
+
+test('a leg that comes after an activation with a core log keeps its side of a mismatch', async () => {
+  const { mirror, data, legs } = await summedMirror(2, ['--log', 'core']);
+  await mirror.inSync();
+  damage(legs[0], 0);
+  await mirror.run('check', 'm');
+  await mirror.do('deactivate', 'm', '--yes');
+  renameSync(legs[1], `${legs[1]}.away`);
+  await mirror.activate();
+  renameSync(`${legs[1]}.away`, legs[1]);
+  const outOfSync = async () => (await mirror.status()).legs[1]?.outOfSyncRegions;
+  await expect.poll(outOfSync, WAIT_LIMIT).toBe(0);
+  expect(data.equals(readFileSync(legs[1]))).toBe(true);
+  expect((await mirror.status()).attention.action).toContain('--repair --from');
+});
+
+test('the advice for damage on a read-only mirror allows writes first', async () => {
+  const { mirror, legs } = await summedMirror(2);
+  damage(legs[0], 0);
+  await mirror.do('deactivate', 'm', '--yes');
+  await mirror.activate('--read-only');
+  await mirror.run('check', 'm');
+  expect((await mirror.status()).attention.action).toMatch(/^to change or repair it, allow writes/);
 });
 
 test('damage that a read-only mirror has found is recorded, and remove names it', async () => {

@@ -95,13 +95,13 @@ export function optionsOfActivation(
  * would decide what is left to the administrator.
  */
 function findUndecided(start: ActivationStart, region: ByteRange): LegMask {
-  const { intact, damage, missing, syncIntent } = start;
+  const { intact, damage, syncIntent } = start;
   const isDecided = damage.some((record) => overlaps(doubtedBytes(record), region));
   if (isDecided || syncIntent === 'sync') return NO_LEGS;
   const current = intact.flatMap((ranges, leg) =>
     withoutBytes([region], ranges).length === 0 ? [legIndex(leg)] : [],
   );
-  return without(maskOfLegs(current), maskOfLegs(missing));
+  return maskOfLegs(current);
 }
 
 export function engineOptions(
