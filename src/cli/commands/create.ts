@@ -5,7 +5,7 @@
 
 import path from 'node:path';
 import { EXIT } from '../../core/errors.ts';
-import { printable, quoted } from '../../core/printable.ts';
+import { printable } from '../../core/printable.ts';
 import { refuseLargeTable } from '../../core/region-geometry.ts';
 import { LEG_COUNT_MAX } from '../../core/units.ts';
 import { identityAt } from '../../io/identity/device-identity.ts';
@@ -168,13 +168,15 @@ async function warnOfSlip(
 ): Promise<void> {
   const slip = findSlip(name, legs, environment.cwd);
   if (slip === null) return;
-  printNotes(environment, [`${slip.effect}; ${slip.hint}`], name);
-  if (environment.canAsk && !flags.has('dry-run'))
-    await confirmLoss(environment, flags, slip.effect);
+  const asks = environment.canAsk && !flags.has('dry-run');
+  const creates = !flags.has('dry-run') && (!asks || flags.has('yes'));
+  const undo = creates ? `, after: mirrorctl remove ${name}` : '';
+  printNotes(environment, [`${slip.effect}; ${slip.hint}${undo}`], name);
+  if (asks) await confirmLoss(environment, flags, slip.effect);
 }
 
-/** Where they expect devices, `zpool create` takes these words. */
-const ZPOOL_WORD = /^(mirror|raidz[123]?|spare|log|cache)$/;
+/** Where they expect devices, `zpool create` and its relatives take these words. */
+const ZPOOL_WORD = /^(mirror|raid1|raidz[123]?|spare|log|cache)$/;
 const IMAGE_EXTENSION = /\.(img|raw|qcow2|iso|bin|disk)$/i;
 
 /** Finds a command line that is valid, but probably creates another mirror than was meant. */
@@ -185,18 +187,13 @@ function findSlip(
 ): { readonly effect: string; readonly hint: string } | null {
   const word = legs.find((leg) => ZPOOL_WORD.test(leg));
   if (word !== undefined) {
-    const words = legs.filter((leg) => leg !== word).map(quoted);
-    const isPlain = word === 'mirror' && words.length > 0;
-    const hint = isPlain
-      ? `unlike zpool, mirrorctl takes only the legs: mirrorctl create ${name} ${words.join(' ')}`
-      : 'unlike zpool, mirrorctl takes only the legs';
+    const hint = `unlike zpool, mirrorctl takes only the legs, so repeat the command without "${word}"`;
     return { effect: `"${word}" is taken as the leg ${path.resolve(cwd, word)}`, hint };
   }
   const isLikeLeg = IMAGE_EXTENSION.test(name) || identityAt(path.resolve(cwd, name)) !== null;
   if (!isLikeLeg || legs.length === 0 || legs.some((leg) => path.basename(leg) === name))
     return null;
-  const words = [name, ...legs].map(quoted);
-  const hint = `the name comes first: mirrorctl create NAME ${words.join(' ')}`;
+  const hint = `the name comes first, so repeat the command with a name before ${name}`;
   return { effect: `${name} is taken as the name of the mirror, not as a leg`, hint };
 }
 
