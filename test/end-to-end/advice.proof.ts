@@ -393,6 +393,9 @@ problem('checksums-missing', 'a directory is in the place of their file', async 
   admin.work.set(/^remove the directory/, () => fs.rmdirSync(inState('m.sums')));
   await activate();
 });
+problem('checksums-missing', 'their file is deleted under the daemon', () =>
+  start('', '--checksums').then(() => fs.rmSync(inState('m.sums'))),
+);
 problem('legs-differ', 'two legs without checksums', mismatch);
 problem('legs-may-differ', 'an inactive mirror with a core log', () =>
   mismatch('--log core').then(stop),

@@ -137,7 +137,7 @@ export class ActiveFileStore implements ActiveStore {
     return {
       ...NOTHING_TO_ADD,
       stateError: this.#files.writeError,
-      sumsError: this.#files.sums.error,
+      sumsError: this.#files.sums.findProblem(),
     };
   }
 

@@ -7,7 +7,7 @@
  * does not name this activation, so the next one discards them.
  */
 import { ftruncateSync } from 'node:fs';
-import { attempt, type MirrorError } from '../../core/errors.ts';
+import { attempt, MirrorError } from '../../core/errors.ts';
 import { byteCount } from '../../core/units.ts';
 import type { SumsStart } from '../../daemon/worker/worker-messages.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
@@ -50,6 +50,15 @@ export class KeptSums {
   /** True if the engine has checksums exactly if the settings ask for them. */
   get followsSettings(): boolean {
     return this.#isWanted() === (this.#inUse !== null);
+  }
+
+  /** `error`, or that the file of the sums in use is gone. */
+  findProblem(): MirrorError | null {
+    if (this.#inUse === null || isInPlace(this.#inUse.device)) return this.error;
+    const [{ path }, name] = [this.#inUse.device, this.#name];
+    const message = `${path} was deleted or replaced, so they end with this activation`;
+    const hint = `to use them a last time: mirrorctl check ${name}`;
+    return new MirrorError('STATE_WRITE_FAILED', message, { path }, hint);
   }
 
   /** Changes no file. */

@@ -6,6 +6,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import type { ActivationRequest, DegradedMode } from '../../daemon/activation-request.ts';
@@ -17,6 +18,7 @@ import { createStateFile } from '../../engine/activation/record-order.ts';
 import { findLegIndex } from '../../engine/changes/change-rules.ts';
 import type { FoundLeg } from '../../engine/identity/judge-leg.ts';
 import { recordLostData } from '../../engine/identity/recognize-legs.ts';
+import { isSilent } from '../../io/identity/device-identity.ts';
 import { closeDevices, type OpenDevice } from '../../io/open/open-device.ts';
 import {
   type ContentLoss,
@@ -143,10 +145,21 @@ async function planUsable(
 }
 
 /** A leg that does not exist may have moved, and a new file in its place would not have its data. */
-function withMoveHint(error: unknown, { name }: MirrorDefinition): unknown {
+function withMoveHint(error: unknown, { name, legs, hasRun }: MirrorDefinition): unknown {
   if (!(error instanceof MirrorError) || error.code !== 'LEG_NOT_FOUND') return error;
   const { path } = error.facts;
   const restore = `restore ${quoted(String(path))}, or mount its file system`;
+  const paths = legs.map((leg) => leg.path);
+  if (hasRun && paths.every((one) => one.startsWith('/') && !isSilent(one) && !existsSync(one))) {
+    const message = `${error.message}; all legs are missing: ${paths.join(', ')}`;
+    return new MirrorError(
+      error.code,
+      message,
+      error.facts,
+      `${restore}; ${actionIfMoved(name)}`,
+      error.cause,
+    );
+  }
   const hint = `${error.hint.replace('check the path', () => restore)}; ${actionIfMoved(name)}`;
   return new MirrorError(error.code, error.message, error.facts, hint, error.cause);
 }
