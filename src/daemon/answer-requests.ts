@@ -84,7 +84,7 @@ export class RequestHandler {
       case 'testAlert':
         return { tested: await this.#mirror.monitor.alerts.test() };
       case 'sendAlerts':
-        return { sent: await this.#mirror.monitor.alerts.deliver() };
+        return { sent: await this.#mirror.monitor.alerts.retry() };
       case 'acknowledge':
         await this.#worker.run({ command: 'resetErrorCounts' });
         this.#mirror.monitor.incidents.acknowledge();

@@ -12,6 +12,8 @@ import { AlertRule } from '../schema/alert-rule.ts';
 import type { CheckReport } from '../schema/check-report.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
+import { HealthFile } from '../state-dir/health-file.ts';
+import { findEnabledService } from '../state-dir/service-unit.ts';
 import type { MonitorFacts } from '../status/observation.ts';
 import { RecordErrors } from '../status/record-errors.ts';
 import type { ActiveStore } from './active-store.ts';
@@ -31,7 +33,7 @@ import { Incidents } from './events/incidents.ts';
 const TICK_MS = 250;
 /** While no event occurs, the status is read this seldom, because that reads a log in etcd. */
 const TICKS_PER_POLL = 20;
-/** Undelivered alerts are tried again each five minutes. */
+/** Undelivered alerts are tried again at most each five minutes. */
 const TICKS_PER_DELIVERY = 1200;
 
 interface MonitorHost {
@@ -77,7 +79,8 @@ export class HealthMonitor {
     for (let tick = 0; ; tick += 1) {
       await sleep(TICK_MS, { ref: false });
       if (this.#phase !== 'serving') return;
-      if (tick % TICKS_PER_DELIVERY === 0) void this.alerts.deliver();
+      if (tick % TICKS_PER_DELIVERY === 0)
+        void (tick === 0 ? this.alerts.deliver() : this.alerts.retry());
       if (this.#hasNews || this.#rule.isSettling || tick % TICKS_PER_POLL === 0) {
         // At first, the checks of other machines are not known yet.
         await this.#poll(tick >= TICKS_PER_POLL || this.#activeStore.markedByOthers === null);
@@ -129,7 +132,10 @@ export class HealthMonitor {
     this.#phase = 'ended';
     this.#turn.release();
     this.alerts.file.update({ isOpen: false });
-    this.alerts.file.recordDeactivation();
+    const { paths, name, isReadOnly } = this.alerts.file;
+    // A read-only mirror writes no files, but with a service it would count as one that has not started.
+    const needsRecord = isReadOnly && findEnabledService(paths, name) !== null;
+    (needsRecord ? new HealthFile(paths, name) : this.alerts.file).recordDeactivation();
   }
 
   /** Alerts that an error ends the daemon. Until the mirror serves, `activate` does that instead. */

@@ -9,9 +9,17 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { attempt } from '../core/errors.ts';
 import { every } from '../io/timers.ts';
+import type { Settings } from '../schema/settings/setting-table.ts';
 import { findDefinition, writeDefinition } from '../state-dir/definition-file.ts';
 import { isFrozen } from '../state-dir/frozen-directory.ts';
-import { type FileKind, filePath, makeStateDirectory } from '../state-dir/paths.ts';
+import {
+  type FileKind,
+  filePath,
+  makeRuntimeDirectory,
+  makeStateDirectory,
+  openRuntimeDirectory,
+  type StatePaths,
+} from '../state-dir/paths.ts';
 import { writeSettings } from '../state-dir/settings-file.ts';
 import type { ActiveStore } from './active-store.ts';
 import { type Notice, notice } from './events/event-text.ts';
@@ -37,7 +45,8 @@ function restoreFiles(activeStore: ActiveStore): boolean {
   const { lock, request, table } = activeStore;
   const { paths, name, settings } = request;
   const isMissing = (kind: FileKind): boolean => !existsSync(filePath(paths, name, kind));
-  if (lock.isInPlace() && !isMissing('definition')) return false;
+  const lacksSettings = settings.stored.length > 0 && isMissing('settings');
+  if (lock.isInPlace() && !isMissing('definition') && !lacksSettings) return false;
   // More than the state directory is gone, for example the whole file system.
   if (!existsSync(path.dirname(paths.stateDir))) return false;
   // The table may be older than what the change has committed.
@@ -50,5 +59,13 @@ function restoreFiles(activeStore: ActiveStore): boolean {
   if (isMissing('settings')) writeSettings(paths, table.definition, settings.stored);
   // Last, as for a new mirror. A read-only activation has not used up its options for the log.
   if (stored === null) writeDefinition(paths, { ...table.definition, logIntent: null });
+  reopenSockets(paths, settings.current);
   return true;
+}
+
+/** A new state directory is private, and may contain sockets that other users must reach. */
+function reopenSockets(paths: StatePaths, settings: Settings): void {
+  if (settings['socket-group'] === null && settings['socket-mode'] === null) return;
+  makeRuntimeDirectory(paths);
+  openRuntimeDirectory(paths);
 }

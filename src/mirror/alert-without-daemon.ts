@@ -52,14 +52,22 @@ function openAlerts(mirror: MirrorAccess, given: readonly Hook[] | null = null):
 export async function testAlert(mirror: MirrorAccess): Promise<readonly HookTest[]> {
   const { paths, name } = mirror;
   const hasDaemon = mirror.isActiveHere() && (await askWaiting(mirror)) === null;
-  const limitMs = HOOK_LIMITS.runMsMax + ANSWER_MS_MAX;
+  const limitMs = HOOK_LIMITS.runMsMax + DELIVERY_MS_MAX;
   const tested = hasDaemon
     ? (await mirror.ask({ ask: 'testAlert' }, 'tested', limitMs, 'here')).tested
     : await openAlerts(mirror, readSettings(paths, readDefinition(paths, name)).hooks).test();
   if (tested.length > 0) return tested;
+  if (readSettings(paths, readDefinition(paths, name)).mail !== null) {
+    const message = `the daemon of ${name} is an earlier version, which sends no mail`;
+    const restart = `restart it: mirrorctl deactivate ${name} && mirrorctl activate ${name} --detach`;
+    throw new MirrorError('HOOK_UNKNOWN', message, { mirror: name }, restart);
+  }
   const hint = `add one: mirrorctl set ${name} mail=root; or: mirrorctl set ${name} on.health-changed=COMMAND`;
   throw new MirrorError('HOOK_UNKNOWN', `${name} has no hook for alerts`, { mirror: name }, hint);
 }
+
+const isMistyped = ({ code, facts }: MirrorError): boolean =>
+  code === 'USAGE' || (code === 'LEG_NOT_FOUND' && !('path' in facts));
 
 /**
  * For an activation that no person watches. `hooks`: null if the error came before they were known.
@@ -75,7 +83,7 @@ export async function reportFailedActivation(
   const { NOTIFY_SOCKET } = mirror.caller.env;
   const isService = NOTIFY_SOCKET !== undefined;
   const isNoFailure = ['MIRROR_ACTIVE', 'MIRROR_BUSY', 'MIRROR_UNKNOWN', 'INTERRUPTED'];
-  if (isNoFailure.includes(error.code) || (error.code === 'USAGE' && !isService)) return;
+  if (isNoFailure.includes(error.code) || (isMistyped(error) && !isService)) return;
   if (!attempt(() => refuseForeignState(mirror.paths)).ok) return;
   const alerts = openAlerts(mirror, hooks);
   if (alerts.hooks.alertCommands.length === 0 && !isService) return;
@@ -104,7 +112,7 @@ export async function sendDueAlerts(
   const { shouldBeActive, isOpen } = file.read();
   const condition =
     status && shouldBeActive ? explainMissingDaemon(mirror.name, status, isOpen) : null;
-  return (condition && (await sendIfDue(mirror, alerts, condition))) ?? (await alerts.deliver());
+  return (condition && (await sendIfDue(mirror, alerts, condition))) ?? (await alerts.retry());
 }
 
 /** So that only one process delivers, and changes the list. */
@@ -116,7 +124,7 @@ async function deliverInDaemon(
     .ask({ ask: 'sendAlerts' }, 'sent', DELIVERY_MS_MAX, 'here')
     .catch(expected);
   if (!(answer instanceof MirrorError)) return answer.sent;
-  if (isOfEarlierDaemon(answer)) return await alerts.deliver();
+  if (isOfEarlierDaemon(answer)) return await alerts.retry();
   return alerts.trouble.read().undelivered.map(({ text }) => ({ text, delivered: false }));
 }
 
@@ -137,7 +145,7 @@ export async function acknowledgeIncidents(
     if (!isOfEarlierDaemon(answer)) throw answer;
   }
   refuseForeignState(mirror.paths);
-  new TroubleFile(mirror.paths, mirror.name).store({ incidents: [] });
+  new TroubleFile(mirror.paths, mirror.name).acknowledge();
   return incidents;
 }
 

@@ -263,7 +263,10 @@ async function askDaemon(
   const answer = await mirror
     .ask({ ask: 'settings', changed }, 'settings', limitMs, 'here')
     .catch(expected);
-  if (!(answer instanceof MirrorError)) return answer.settings;
+  if (!(answer instanceof MirrorError)) {
+    const { values, sendsMail } = answer.settings;
+    return { ...answer.settings, values: sendsMail ? values : { ...values, mail: 'none' } };
+  }
   const { code, message, facts, hint } = answer;
   if (code === 'CONTROL_REQUEST_MALFORMED') return 'earlier';
   if (code === 'ENGINE_UNREACHABLE') return 'silent';
@@ -279,6 +282,7 @@ function predict(daemon: DaemonAnswer, changes: SettingsReport['changes']): Daem
     values: { ...daemon.values, ...Object.fromEntries(live.map(({ key, after }) => [key, after])) },
     overridden: daemon.overridden.filter((key) => live.every((one) => one.key !== key)),
     warnings: [],
+    sendsMail: daemon.sendsMail,
   };
 }
 

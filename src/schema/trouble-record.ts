@@ -42,10 +42,17 @@ export const troubleRecord = object({
   /** Both lists begin with the oldest. */
   incidents: listOf(storedIncident),
   undelivered: listOf(undeliveredAlert),
+  /** When the hooks were last run for these. */
+  triedAtMs: count,
 });
 export type TroubleRecord = ValueOf<typeof troubleRecord>;
 
-export const NO_TROUBLE: TroubleRecord = { uuid: null, incidents: [], undelivered: [] };
+export const NO_TROUBLE: TroubleRecord = {
+  uuid: null,
+  incidents: [],
+  undelivered: [],
+  triedAtMs: 0,
+};
 
 /** For the status. */
 export function describeTrouble({ incidents, undelivered }: TroubleRecord): {
@@ -59,6 +66,7 @@ export function describeTrouble({ incidents, undelivered }: TroubleRecord): {
 }
 
 const UNDELIVERED_MAX = 64;
+const QUICK_RETRIES_MS = 20 * 60_000;
 
 /** Adds an incident, or adds its count to an earlier one of the same kind and path. */
 export function withIncident(known: readonly StoredIncident[], next: Incident): StoredIncident[] {
@@ -80,6 +88,16 @@ export function needsAlert(one: StoredIncident, nowMs: number): boolean {
 /** `the previous daemon has crashed (3 times)` */
 export function formatIncident({ kind, count: times, text: what }: Incident): string {
   return times === 1 || kind === 'checksums' ? what : `${what} (${times} times)`;
+}
+
+/**
+ * A hook may act and then fail, so the pause between two attempts grows with the age of the latest
+ * alert.
+ */
+export function isRetryDue({ undelivered, triedAtMs }: TroubleRecord, nowMs: number): boolean {
+  const ageMs = Math.abs(triedAtMs - (undelivered.at(-1)?.atMs ?? 0));
+  const pauseMs = ageMs < QUICK_RETRIES_MS ? 0 : Math.min(ageMs / 4, REMIND_EVERY_MS);
+  return Math.abs(nowMs - triedAtMs) >= pauseMs;
 }
 
 /**

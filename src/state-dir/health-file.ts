@@ -64,7 +64,7 @@ class FileOrMemory<Value extends { readonly uuid: string | null }> {
   }
 
   /** For the request of a person: also for a read-only mirror, and throws STATE_WRITE_FAILED. */
-  store(change: Partial<Value>): void {
+  protected store(change: Partial<Value>): void {
     this.#change(change);
     if (!this.#isUnwritten || this.#isOfLaterVersion || isFrozen()) return;
     // A hook may end after the mirror was removed.
@@ -107,5 +107,10 @@ export class HealthFile extends FileOrMemory<HealthRecord> {
 export class TroubleFile extends FileOrMemory<TroubleRecord> {
   constructor(paths: StatePaths, name: string, isReadOnly = false) {
     super(TROUBLE, NO_TROUBLE, paths, name, isReadOnly);
+  }
+
+  /** The administrator knows of the trouble. Throws STATE_WRITE_FAILED. */
+  acknowledge(): void {
+    this.store({ incidents: [], undelivered: [] });
   }
 }

@@ -5,6 +5,8 @@
 
 import { lstatSync, readdirSync } from 'node:fs';
 import path from 'node:path';
+import { readSysfs } from '../io/identity/device-identity.ts';
+import { findDaemon } from './mirror-lock.ts';
 import { type StatePaths, SYSTEM_PATHS } from './paths.ts';
 
 const UNITS = '/etc/systemd/system';
@@ -29,21 +31,34 @@ export function findEnabledService({ stateDir }: StatePaths, name: string): stri
 const ACTIVATION =
   /(?<!systemctl stop \S{1,80} && )(mirrorctl deactivate [\w.-]+ && )?mirrorctl activate ([\w.-]+)((?: --(?:source \w+|yes|read-write|accept-log|init-log|detach))*)(?= && |[;,]|$)/g;
 
-/** `serviceOf`: as `findEnabledService`. Other activations in `advice` stay as they are. */
+interface Service {
+  readonly unit: string;
+  /** A daemon that the service has not started has the mirror, so only `deactivate` stops it. */
+  readonly isBypassed: boolean;
+}
+
+/** `serviceOf` returns null without an enabled service. Other activations in `advice` stay as they are. */
 export function rewordForService(
   advice: string,
-  serviceOf: (name: string) => string | null,
+  serviceOf: (name: string) => Service | null,
 ): string {
   return advice.replaceAll(ACTIVATION, (command, stop, name: string, given: string) => {
-    const unit = serviceOf(name);
-    if (unit === null) return command;
-    const options = given.replace(' --detach', '');
-    if (options === '') return `systemctl ${stop === undefined ? 'start' : 'restart'} ${unit}`;
+    const service = serviceOf(name);
+    if (service === null) return command;
+    const { unit, isBypassed } = service;
+    const [first, options] = [isBypassed ? (stop ?? '') : '', given.replace(' --detach', '')];
+    if (options === '')
+      return `${first}systemctl ${stop === undefined ? 'start' : 'restart'} ${unit}`;
     const once = `mirrorctl activate ${name}${options} --detach && mirrorctl deactivate ${name} --yes`;
-    return `systemctl stop ${unit} && ${once} && systemctl start ${unit}`;
+    return `${first}systemctl stop ${unit} && ${once} && systemctl start ${unit}`;
   });
 }
 
 export function withServiceCommands(paths: StatePaths, advice: string): string {
-  return rewordForService(advice, (name) => findEnabledService(paths, name));
+  return rewordForService(advice, (name) => {
+    const unit = findEnabledService(paths, name);
+    if (unit === null) return null;
+    const groups = readSysfs(`/proc/${findDaemon(paths, name)?.pid}/cgroup`);
+    return { unit, isBypassed: groups !== null && !groups.includes(`/${unit}.service`) };
+  });
 }

@@ -175,17 +175,45 @@ test('alerts wait while their hook fails, and arrive in order, once, and also af
   expect(readFileSync(`${up}.any`, 'utf8').match(/health-changed/g)).toHaveLength(3);
 });
 
-test('good news carries the bad news with which its hook has failed', async () => {
+test('good news carries the bad news with which its hook has failed, and does not replace it', async () => {
   const { mirror, inbox } = await createMirror();
-  await mirror.activate('--on', `health-changed=[ $MIRRORCTL_HEALTH = ok ] && ${inbox.command}`);
+  const up = path.join(mirror.directory, 'up');
+  const hook = `{ [ $MIRRORCTL_HEALTH = ok ] || [ -e ${up} ]; } && ${inbox.command}`;
+  await mirror.activate('--on', `health-changed=${hook}`);
   await mirror.do('leg', 'fail', 'm', '1');
   await expect.poll(async () => (await mirror.status()).undeliveredAlerts, WAIT_LIMIT).toBe(1);
   await mirror.do('leg', 'clear', 'm', '1');
   expect(await inbox.until(1)).toMatch(
     /^ok .* not delivered: .* is DEGRADED, was OK: leg .*1\.img/,
   );
-  await mirror.do('status', '--alert');
-  expect(inbox.lines).toHaveLength(1);
+  await mirror.run('status', '--alert');
+  expect(inbox.healths).toEqual(['ok']);
+  writeFileSync(up, '');
+  await mirror.do('events', 'm', '--test');
+  expect(inbox.healths).toEqual(['ok', 'ok', 'degraded', 'ok']);
+});
+
+test('alerts that no hook will take are no failure, and acknowledge drops them', async () => {
+  const { mirror } = await createMirror();
+  await mirror.activate('--on', 'health-changed=false');
+  await mirror.do('leg', 'fail', 'm', '1');
+  await mirror.do('deactivate', 'm');
+  await mirror.do('set', 'm', 'on.health-changed=');
+  expect(await mirror.do('status', '--alert')).toBe('');
+  expect((await mirror.status()).undeliveredAlerts).toBe(1);
+  await mirror.do('acknowledge', 'm');
+  expect((await mirror.status()).undeliveredAlerts).toBe(0);
+});
+
+test('a mistyped leg is no alert, and deleted settings do not end the alerts', async () => {
+  const { mirror, inbox, fileOf } = await createMirror();
+  expect((await mirror.run('activate', 'm', '--detach', '--source', 'typo')).exitCode).toBe(66);
+  await mirror.activate();
+  rmSync(fileOf('settings'));
+  await expect
+    .poll(() => mirror.do('set', 'm'), WAIT_LIMIT)
+    .toMatch(/on\.health-changed .* stored/);
+  expect(inbox.lines).toEqual([]);
 });
 
 test('an alert that version 0.2.0 has not delivered is sent', async () => {

@@ -1,5 +1,10 @@
 import { expect, test } from 'vitest';
-import { needsAlert, withIncident, withUndelivered } from '../../src/schema/trouble-record.ts';
+import {
+  isRetryDue,
+  needsAlert,
+  withIncident,
+  withUndelivered,
+} from '../../src/schema/trouble-record.ts';
 
 const DAY = 86_400_000;
 const CRASH = { kind: 'crash', path: null, count: 1, at: '', text: 'crashed' } as const;
@@ -27,4 +32,16 @@ test('months of reminders displace neither the first bad news nor the latest ale
   known = withUndelivered(known, alert(200, 'ok', 'change'));
   expect(known).toHaveLength(64);
   expect([known[0].atMs, known[1].atMs, known.at(-1).atMs]).toEqual([0, 1, 200]);
+});
+
+test('a hook that always fails is tried seldom, but at least daily', () => {
+  const trouble = { undelivered: [{ atMs: 0 }], triedAtMs: 0 };
+  const triesOnDay = Array(30).fill(0);
+  for (let nowMs = 0; nowMs < 30 * DAY; nowMs += 300_000) {
+    if (!isRetryDue(trouble, nowMs)) continue;
+    trouble.triedAtMs = nowMs;
+    triesOnDay[Math.floor(nowMs / DAY)] += 1;
+  }
+  expect(triesOnDay[0]).toBeLessThan(30);
+  expect(triesOnDay.slice(10)).toEqual(Array(20).fill(1));
 });

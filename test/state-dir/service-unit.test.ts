@@ -2,7 +2,9 @@ import { expect, test } from 'vitest';
 import { rewordForService } from '../../src/state-dir/service-unit.ts';
 
 const reword = (advice: string): string =>
-  rewordForService(advice, (name) => (name === 'm-1' ? 'mirrorctl@m-1' : null));
+  rewordForService(advice, (name) =>
+    name === 'm-1' ? { unit: 'mirrorctl@m-1', isBypassed: false } : null,
+  );
 
 test.each([
   ['mirrorctl activate m-1', 'systemctl start mirrorctl@m-1'],
@@ -31,4 +33,11 @@ test.each([
   'mirrorctl activate m-1 -n',
 ])('`%s` stays', (advice) => {
   expect(reword(advice)).toBe(advice);
+});
+
+test('a daemon that runs beside the service is deactivated first', () => {
+  const advice = 'mirrorctl deactivate m && mirrorctl activate m --detach';
+  expect(rewordForService(advice, () => ({ unit: 'mirrorctl@m', isBypassed: true }))).toBe(
+    'mirrorctl deactivate m && systemctl restart mirrorctl@m',
+  );
 });

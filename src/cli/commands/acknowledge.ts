@@ -15,7 +15,7 @@ export const command: Command = {
   changes: true,
   examples: [{ words: 'mirrorctl acknowledge m0', does: 'remove the incidents of m0' }],
   notes: [
-    'A crash, a failed leg, a used spare and healed damage stay in `status` as incidents, also when the mirror is healthy again. This command removes those of this machine, and resets the counts of damaged blocks, like `zpool clear`. It changes neither the health nor a leg.',
+    'A crash, a failed leg, a used spare and healed damage stay in `status` as incidents, also when the mirror is healthy again. This command removes those of this machine, drops the alerts that were not delivered, and resets the counts of damaged blocks, like `zpool clear`. It changes neither the health nor a leg.',
   ],
 
   async run(environment, input, flags): Promise<ExitCode> {

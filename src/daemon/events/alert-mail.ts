@@ -2,33 +2,36 @@
 
 import { printable } from '../../core/printable.ts';
 import type { EngineEvent } from '../../schema/event.ts';
+import { summaryOf } from './alert-text.ts';
 
-const SUBJECT_LENGTH_MAX = 120;
 /** Of a line, without its end (RFC 5322, 2.1.1). */
 const LINE_BYTES_MAX = 998;
 /** So many code points are at most 48 characters of base64, which keeps a line below 76 (RFC 2047, 2). */
 const ENCODED_WORD_LENGTH = 9;
 /** Linux refuses a variable of 128 KiB, and a character may take four bytes of base64. */
-const PART_LENGTH_MAX = 8000;
+const PART_LENGTH_MAX = 5000;
+/** Up to the next `; ` outside the quotes of a shell. */
+const CLAUSE = /(?:\\.|'[^']*'|(?!; ).)+/gs;
 
 export function formatMail(
   mirror: string,
   { at, text, fields }: Omit<EngineEvent, 'number'>,
 ): string {
   const { cause = '', action = '', undelivered = '', host = '' } = fields;
-  const [summary = ''] = text.split(/; |\. Next step: /, 1);
   const [head = ''] = text.split(': ', 1);
   const body = [
     `${head}, at ${at}:`,
-    listed(cause),
-    ...(action === '' ? [] : ['What to do:', listed(action)]),
-    ...(undelivered === '' ? [] : ['Earlier alerts that were not delivered:', listed(undelivered)]),
+    indented([shortened(cause)]),
+    ...(action === '' ? [] : ['What to do:', indented(splitWays(shortened(action)))]),
+    ...(undelivered === ''
+      ? []
+      : ['Earlier alerts that were not delivered:', indented(String(undelivered).split('\n'))]),
     `To see the current state, on ${printable(String(host))}:`,
     `  mirrorctl status ${mirror}\n  mirrorctl events ${mirror}\n`,
   ].join('\n\n');
   const fits = body.split('\n').every((line) => Buffer.byteLength(line) <= LINE_BYTES_MAX);
   return [
-    `Subject: ${formatSubject(summary)}`,
+    `Subject: ${formatSubject(summaryOf(text))}`,
     'Auto-Submitted: auto-generated',
     'MIME-Version: 1.0',
     'Content-Type: text/plain; charset=UTF-8',
@@ -38,22 +41,20 @@ export function formatMail(
   ].join('\n');
 }
 
-/** A line for each clause, so that a command can be copied. */
-function listed(text: string | number): string {
-  const clauses = printable(String(text)).slice(0, PART_LENGTH_MAX).split('; ');
-  return clauses.map((clause) => `  ${clause}`).join('\n');
+const indented = (lines: readonly string[]): string => lines.map((line) => `  ${line}`).join('\n');
+const shortened = (text: string | number): string =>
+  printable(String(text)).slice(0, PART_LENGTH_MAX);
+
+/** A line for each way, so that a command can be copied. */
+function splitWays(action: string): string[] {
+  return (action.match(CLAUSE) ?? []).map((way) => way.trimStart());
 }
 
 /** A mail program would decode `=?…?=` in a path, so that is encoded, too. */
-function formatSubject(summary: string): string {
-  const points = [...printable(summary)];
-  const subject = points.length > SUBJECT_LENGTH_MAX ? cut(points) : points.join('');
+function formatSubject(subject: string): string {
   if (/^[ -~]*$/.test(subject) && !subject.includes('=?')) return subject;
   const words = subject.match(new RegExp(`.{1,${ENCODED_WORD_LENGTH}}`, 'gsu')) ?? [];
   return words.map((word) => `=?UTF-8?B?${base64(word)}?=`).join('\n ');
 }
-
-const cut = (points: readonly string[]): string =>
-  `${points.slice(0, SUBJECT_LENGTH_MAX).join('')}...`;
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');

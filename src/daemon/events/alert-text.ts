@@ -6,6 +6,7 @@ import type { EngineEvent } from '../../schema/event.ts';
 import type { Alert, ReportedHealth } from '../../schema/health-record.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { formatTakeover } from '../../schema/status/spare-status.ts';
+import { formatIncident, type Incident } from '../../schema/trouble-record.ts';
 import { type Notice, notice } from './event-text.ts';
 
 export interface Condition extends HealthSample {
@@ -27,6 +28,8 @@ export function isLossOfLeg({ event }: EngineEvent): boolean {
   return ['leg-failed', 'leg-repair', 'leg-timeout', 'leg-lost-data'].includes(event);
 }
 
+const FAILS_WRITES = ['legs-full', 'writes-blocked'];
+
 /** What is wrong besides the legs: by the name of the problem, its description. */
 function otherProblems(status: MirrorStatus): (readonly [string, string])[] {
   const { log, mismatchedRegions, unreadableRanges, lostRanges, recordErrors, checksums } = status;
@@ -39,6 +42,10 @@ function otherProblems(status: MirrorStatus): (readonly [string, string])[] {
     ],
     ['healing', checksums?.healingStopped ? 'healing has stopped' : null],
     ['checksums', checksums?.problem ?? null],
+    [
+      'writes',
+      status.problems.some((id) => FAILS_WRITES.includes(id)) ? status.attention.status : null,
+    ],
     ['records', recordErrors[0] ?? null],
   ] as const;
   return found.flatMap(([name, text]) => (text === null ? [] : [[name, text] as const]));
@@ -72,11 +79,20 @@ export function conditionOf(status: MirrorStatus, losses: ReadonlyMap<string, st
 }
 
 /** `news`: incidents, which are reported whatever the health is. */
-export function withNews(mirror: string, condition: Condition, news: readonly string[]): Condition {
+export function withNews(
+  mirror: string,
+  condition: Condition,
+  news: readonly Incident[],
+): Condition {
   if (news.length === 0) return condition;
-  const acknowledge = `to remove this from the status: mirrorctl acknowledge ${mirror}`;
-  const cause = [...news, condition.cause].join('; ');
-  return { ...condition, cause, action: condition.action || acknowledge };
+  const needsSpare = news.some(({ kind }) => kind === 'spare-used' || kind === 'spare-unusable');
+  const ways = [
+    condition.action,
+    needsSpare ? `to have another spare: mirrorctl leg add ${mirror} NEW --spare` : '',
+    `to remove the incident from the status: mirrorctl acknowledge ${mirror}`,
+  ];
+  const cause = [...news.map(formatIncident), condition.cause].join('; ');
+  return { ...condition, cause, action: ways.filter(Boolean).join('; ') };
 }
 
 /** No daemon serves the mirror, although one should. */
@@ -92,12 +108,24 @@ export function wordAlert(
   reason: AlertReason | 'incident' | 'test',
 ): Pick<Alert, 'health' | 'text' | 'fields'> {
   const [host, now] = [hostname(), health.toUpperCase()];
-  const state =
-    previous === health ? `is still ${now}` : `is ${now}, was ${previous.toUpperCase()}`;
+  const same = reason === 'incident' ? `is ${now} after an incident` : `is still ${now}`;
+  const state = previous === health ? same : `is ${now}, was ${previous.toUpperCase()}`;
   const head = `mirror ${mirror} on ${host}${reason === 'test' ? '' : ` ${state}`}`;
   const text = `${head}: ${cause}${action === '' ? '' : `. Next step: ${action}`}`;
   const fields = { health, previous, reason, host, cause, action };
   return { health, text: printable(text), fields };
+}
+
+/** So many of them fit into one mail that all undelivered alerts do. */
+const SUMMARY_LENGTH_MAX = 240;
+
+/** The text of an alert without its advice. */
+export function summaryOf(text: string): string {
+  const [head = ''] = text.split('. Next step: ', 1);
+  const points = [...head.slice(0, 2 * SUMMARY_LENGTH_MAX + 1)];
+  return points.length > SUMMARY_LENGTH_MAX
+    ? `${points.slice(0, SUMMARY_LENGTH_MAX).join('')}...`
+    : head;
 }
 
 export function alertNotice({ health, text, fields }: ReturnType<typeof wordAlert>): Notice {

@@ -5,7 +5,7 @@
  *
  * So an alert is repeated if its hook fails, or if the process ends before. If a hook fails with an
  * old alert, it gets the latest one with the texts of those before: one alert that it cannot handle
- * must not stop all others, and good news must not replace bad news.
+ * must not stop all others. Good news does not deliver bad news that way, because a hook may ignore it.
  */
 
 import { toTheSecond } from '../../core/sizes.ts';
@@ -13,10 +13,10 @@ import type { AlertReason } from '../../schema/alert-rule.ts';
 import type { HookFailure } from '../../schema/health-record.ts';
 import type { Hook } from '../../schema/settings/setting-table.ts';
 import type { HookStatus, HookTest, SentAlert } from '../../schema/status/hooks-and-schedule.ts';
-import { type UndeliveredAlert, withUndelivered } from '../../schema/trouble-record.ts';
+import { isRetryDue, type UndeliveredAlert, withUndelivered } from '../../schema/trouble-record.ts';
 import { type HealthFile, TroubleFile } from '../../state-dir/health-file.ts';
 import { withServiceCommands } from '../../state-dir/service-unit.ts';
-import { alertNotice, type Condition, wordAlert } from './alert-text.ts';
+import { alertNotice, type Condition, summaryOf, wordAlert } from './alert-text.ts';
 import type { EventHooks, HookEvent } from './event-hooks.ts';
 import type { Notice } from './event-text.ts';
 
@@ -53,29 +53,41 @@ export class Alerts {
     return hasHooks ? await this.deliver() : [{ text: words.text, delivered: false }];
   }
 
+  /** For a timer: as `deliver`, but it only returns the alerts while the next attempt is not due. */
+  async retry(): Promise<SentAlert[]> {
+    this.#keepEarlierVersionsAlert();
+    const trouble = this.trouble.read();
+    if (isRetryDue(trouble, Date.now()) || this.hooks.alertCommands.length === 0)
+      return await this.deliver();
+    return trouble.undelivered.map(({ text }) => ({ text, delivered: false }));
+  }
+
   /** Tries all undelivered alerts, and resolves with them when their hooks have ended. */
   async deliver(): Promise<SentAlert[]> {
     this.#keepEarlierVersionsAlert();
     const { undelivered } = this.trouble.read();
-    if (undelivered.length === 0) return [];
+    if (undelivered.length === 0 || this.hooks.alertCommands.length === 0) return [];
+    this.trouble.update({ triedAtMs: Date.now() });
     await this.hooks.forAlerts((command, run) => this.#deliverTo(command, run));
-    // A hook that has failed may have been removed since.
-    if (this.hooks.alertCommands.length > 0) this.#recordDelivery('', []);
     const left = this.trouble.read().undelivered;
     return undelivered.map((one) => ({ text: one.text, delivered: !isAmong(one, left) }));
   }
 
+  /** The hook also gets again what it has got too early, so that the last alert that it gets is the latest. */
   async #deliverTo(command: string, run: (event: HookEvent) => Promise<boolean>): Promise<void> {
     const { undelivered } = this.trouble.read();
-    const lacking = undelivered.filter(({ deliveredTo }) => !deliveredTo.includes(command));
-    for (const [index, alert] of lacking.entries()) {
+    const lacks = ({ deliveredTo }: UndeliveredAlert): boolean => !deliveredTo.includes(command);
+    const waiting = undelivered.filter((_, index) => undelivered.slice(0, index + 1).some(lacks));
+    // Another hook, which has failed, may have been removed since.
+    this.#recordDelivery(command, []);
+    for (const [index, alert] of waiting.entries()) {
       if (await run(eventOf([alert]))) {
         this.#recordDelivery(command, [alert]);
         continue;
       }
-      const rest = lacking.slice(index);
-      if (rest.length > 1 && (await run(eventOf(rest)))) this.#recordDelivery(command, rest);
-      return;
+      const [rest, latest = alert] = [waiting.slice(index).filter(lacks), waiting.at(-1)];
+      if (latest === alert || !lacks(latest) || !(await run(eventOf(rest)))) return;
+      return this.#recordDelivery(command, latest.health === 'ok' ? [latest] : rest);
     }
   }
 
@@ -91,23 +103,27 @@ export class Alerts {
     this.file.update({ alert: { ...alert, attempts: 0 } });
   }
 
+  /** An alert stays in the list as long as an earlier one does. */
   #recordDelivery(command: string, alerts: readonly UndeliveredAlert[]): void {
-    const undelivered = this.trouble
-      .read()
-      .undelivered.map((one) =>
-        isAmong(one, alerts) ? { ...one, deliveredTo: [...one.deliveredTo, command] } : one,
-      )
-      .filter(({ deliveredTo }) =>
-        this.hooks.alertCommands.some((one) => !deliveredTo.includes(one)),
-      );
-    this.trouble.update({ undelivered });
+    const all = this.trouble.read().undelivered.map((one) => {
+      const deliveredTo = [...new Set([...one.deliveredTo, command])];
+      return isAmong(one, alerts) ? { ...one, deliveredTo } : one;
+    });
+    const first = all.findIndex(({ deliveredTo }) =>
+      this.hooks.alertCommands.some((one) => !deliveredTo.includes(one)),
+    );
+    this.trouble.update({ undelivered: first < 0 ? [] : all.slice(first) });
   }
 
-  /** Runs the hooks of an alert without an event. */
-  test(): Promise<HookTest[]> {
+  /** Runs the hooks of an alert without an event. If they work, they get the undelivered ones. */
+  async test(): Promise<HookTest[]> {
     const health = this.file.read().alert?.health ?? 'ok';
     const condition = { health, cause: 'this is a test of its alert', action: '' };
-    return this.hooks.test(alertNotice(wordAlert(this.file.name, condition, health, 'test')));
+    const tests = await this.hooks.test(
+      alertNotice(wordAlert(this.file.name, condition, health, 'test')),
+    );
+    if (tests.every(({ failure }) => failure === null)) await this.deliver();
+    return tests;
   }
 
   describeHooks(): HookStatus[] {
@@ -143,10 +159,11 @@ function eventOf(alerts: readonly UndeliveredAlert[]): HookEvent {
   const last = alerts.at(-1) as UndeliveredAlert;
   const event = { ...alertNotice(last), at: timeOf(last) };
   if (alerts.length === 1) return event;
-  const earlier = alerts.slice(0, -1).map((one) => `${toTheSecond(timeOf(one))} ${one.text}`);
-  const undelivered = earlier.join('; ');
-  const text = `${event.text}; earlier alerts that were not delivered: ${undelivered}`;
-  return { ...event, text, fields: { ...event.fields, undelivered } };
+  const earlier = alerts
+    .slice(0, -1)
+    .map((one) => `${toTheSecond(timeOf(one))} ${summaryOf(one.text)}`);
+  const text = `${event.text}; earlier alerts that were not delivered: ${earlier.join('; ')}`;
+  return { ...event, text, fields: { ...event.fields, undelivered: earlier.join('\n') } };
 }
 
 export function describeHook(

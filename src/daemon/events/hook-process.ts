@@ -30,6 +30,7 @@ const OUTPUT_MS_MAX = 500;
 const START_MS_MAX = 10_000;
 /** They describe the service of the mirror, of which the hook is no part. */
 const OF_SERVICE = /^(NOTIFY_SOCKET|INVOCATION_ID|JOURNAL_STREAM|MIRRORCTL_HOOK_SOCKET|PWD)$/;
+const STARTED = /^mirrorctl-started\n/;
 const END_OF_OUTPUT = /\nmirrorctl-exit-code (\d+)\n/;
 
 export class HookProcess {
@@ -78,30 +79,30 @@ export class HookProcess {
 
   async #runOutside(run: HookRun, socketPath: string): Promise<string | null> {
     const socket = connect(socketPath);
-    const failure = await once(socket, 'connect').then(
-      () => null,
-      (error: Error) => error,
-    );
-    // Most hooks also work in the sandbox, so they do not depend on the unit of the socket.
-    if (failure !== null) return await this.#runAsChild(run);
     this.#kill = () => socket.destroy();
     socket.write(scriptFor(run));
     const limitMs = run.runMsMax + START_MS_MAX;
     const code = await whenLate(this.#readExitCode(socket), limitMs, this.kill).finally(this.kill);
     if (code !== 0 && Date.now() - this.startedAtMs >= run.runMsMax)
       return formatLate(run.runMsMax);
+    // Most hooks also work in the sandbox, so they do not depend on the unit of the socket.
+    if (code === 'refused') return await this.#runAsChild(run);
     return code === null ? 'its shell has ended without a result' : formatExit(code);
   }
 
-  #readExitCode(socket: Socket): Promise<number | null> {
+  /** `refused`: nothing listens, or systemd has closed the connection without starting a shell. */
+  #readExitCode(socket: Socket): Promise<number | 'refused' | null> {
     return new Promise((resolve) => {
-      // 'close' follows each error.
-      socket.on('error', () => {}).on('close', () => resolve(null));
+      const refuse = (): void => resolve(socket.bytesRead === 0 ? 'refused' : null);
+      socket
+        .on('error', refuse)
+        .on('end', refuse)
+        .on('close', () => resolve(null));
       socket.setEncoding('utf8').on('data', (text: string) => {
         this.#keep(text);
         const end = END_OF_OUTPUT.exec(this.output);
         if (end === null) return;
-        this.output = this.output.slice(0, end.index);
+        this.output = this.output.slice(0, end.index).replace(STARTED, '');
         resolve(Number(end[1]));
       });
     });
@@ -119,6 +120,7 @@ function scriptFor({ command, env, runMsMax, keepsOutput }: HookRun): string {
   const output = keepsOutput ? '2>&1' : '>&2';
   return [
     '{',
+    'echo mirrorctl-started',
     ...variables,
     `timeout -s KILL ${runMsMax / 1000} sh -c ${word(command)} </dev/null ${output}`,
     String.raw`printf '\nmirrorctl-exit-code %d\n' $?`,

@@ -6,12 +6,7 @@
 import { formatCount } from '../../core/sizes.ts';
 import type { EngineEvent, EventName } from '../../schema/event.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
-import {
-  formatIncident,
-  type Incident,
-  needsAlert,
-  withIncident,
-} from '../../schema/trouble-record.ts';
+import { type Incident, needsAlert, withIncident } from '../../schema/trouble-record.ts';
 import type { TroubleFile } from '../../state-dir/health-file.ts';
 import { checksumErrorsIn } from '../../status/build-status.ts';
 
@@ -44,7 +39,8 @@ export class Incidents {
 
   noteEvent({ event, at, text, fields: { path, spare = path } }: EngineEvent): void {
     const kind = KIND_OF_EVENT[event];
-    if (kind === undefined) return;
+    // A read-only activation cannot record that it has reported a crash. The next other one does.
+    if (kind === undefined || (kind === 'crash' && this.#file.isReadOnly)) return;
     this.#add({ kind, path: spare === undefined ? null : String(spare), count: 1, at, text });
   }
 
@@ -63,10 +59,9 @@ export class Incidents {
     }
   }
 
-  /** The texts of the incidents that need an alert. */
-  findNews(nowMs: number): string[] {
-    const { incidents } = this.#file.read();
-    return incidents.filter((one) => needsAlert(one, nowMs)).map(formatIncident);
+  /** The incidents that need an alert. */
+  findNews(nowMs: number): Incident[] {
+    return this.#file.read().incidents.filter((one) => needsAlert(one, nowMs));
   }
 
   /** An alert has the result of `findNews`. */
@@ -83,7 +78,7 @@ export class Incidents {
   acknowledge(): void {
     this.earlierErrors = new Map();
     this.#counted.clear();
-    this.#file.store({ incidents: [] });
+    this.#file.acknowledge();
   }
 
   #add(next: Incident): void {

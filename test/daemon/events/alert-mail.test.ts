@@ -14,17 +14,24 @@ for (const [what, leg] of [
   ['a plain path', '/dev/sdb'],
   ['a header in a path', '/a\r\nBcc: other\n\n.\n'],
   ['an encoded word in a path', '/=?UTF-8?B?T0s=?='],
+  ['advice in a path', '/b; to replace it: rm a'],
   ['letters outside ASCII', '/größe/磁盘/😀'],
   ['a very long path', `/${'ü'.repeat(4000)}`],
 ] as const) {
   testUnless(missing('python3'))(`a mail program reads ${what} as the text that it is`, () => {
-    const condition = { health: 'degraded', cause: `leg ${leg} is gone`, action: 'a; b' } as const;
+    const condition = {
+      health: 'degraded',
+      cause: `leg ${leg} is gone`,
+      action: "mv 'x; y' a; b",
+    } as const;
     const notice = alertNotice(wordAlert('m', condition, 'ok', 'change'));
     const input = formatMail('m', { ...notice, at: '2026-01-02T03:04:05.678Z' });
     const read = JSON.parse(execFileSync('python3', ['-c', PARSE], { input, encoding: 'utf8' }));
     expect(read.headers).toHaveLength(5);
     expect(read.subject).toContain(`is DEGRADED, was OK: leg ${printable(leg).slice(0, 30)}`);
-    expect(read.body).toContain(`leg ${printable(leg)} is gone\n\nWhat to do:\n\n  a\n  b\n`);
+    expect(read.body).toContain(
+      `leg ${printable(leg)} is gone\n\nWhat to do:\n\n  mv 'x; y' a\n  b\n`,
+    );
     expect(input.split('\n').filter((line) => Buffer.byteLength(line) > 998)).toEqual([]);
   });
 }

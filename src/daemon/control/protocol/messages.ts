@@ -47,6 +47,8 @@ const activeSettings = object({
   overridden: listOf(text),
   /** Sentences on settings that do not have the effect that they should. */
   warnings: listOf(text),
+  /** A daemon of 0.2.0 lists the key `mail`, but does not know it. */
+  sendsMail: optional(flag),
 });
 export type ActiveSettings = ValueOf<typeof activeSettings>;
 
