@@ -73,7 +73,8 @@ export function sumsFailedAttention(name: string, failure: string | null): Atten
 /** `error`: why a mirror that should have checksums was activated without them. */
 export function noSumsAttention(name: string, { message, hint }: MirrorError): Attention {
   const restart = `mirrorctl deactivate ${name} && mirrorctl activate ${name} --detach && mirrorctl check ${name}`;
-  const [remedy] = hint.split('; ');
-  const action = `${remedy ? `${remedy}, then: ` : ''}${restart}; to do without: mirrorctl set ${name} checksums=off`;
+  const [remedy = ''] = hint.split('; ');
+  const first = remedy && remedy + (remedy.startsWith('mirrorctl ') ? ' && ' : ', then: ');
+  const action = `${first}${restart}; to do without: mirrorctl set ${name} checksums=off`;
   return { status: `there are no stored checksums: ${message}`, action };
 }

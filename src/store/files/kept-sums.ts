@@ -57,7 +57,8 @@ export class KeptSums {
     if (this.#inUse === null || isInPlace(this.#inUse.device)) return this.error;
     const [{ path }, name] = [this.#inUse.device, this.#name];
     const message = `${path} was deleted or replaced, so they end with this activation`;
-    const hint = `to use them a last time: mirrorctl check ${name}`;
+    // They heal a last time, so that their successors are computed from right data.
+    const hint = `mirrorctl check ${name}`;
     return new MirrorError('STATE_WRITE_FAILED', message, { path }, hint);
   }
 
