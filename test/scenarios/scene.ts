@@ -145,6 +145,8 @@ export class Scene {
   /** Does nothing if the mirror is active. */
   async activate(): Promise<void> {
     if (this.#isActive()) return;
+    // The counts of damaged blocks last through activations.
+    if (this.#wasOverwritten) await this.mirror.do('acknowledge', 'm');
     await this.mirror.do('activate', 'm', '--detach');
     this.#isDefault.activate = true;
     this.#wasOverwritten = false;
