@@ -70,6 +70,8 @@ async function countErrors(mirror: ScratchMirror): Promise<number> {
   await mirror.run('check', 'm');
   const { legs, checksums } = await mirror.status();
   expect(checksums).toMatchObject({ outdatedBlocks: 0, problem: null });
+  // Otherwise the counts last through the next kill.
+  await mirror.do('acknowledge', 'm');
   return legs.reduce((sum, leg) => sum + leg.checksumErrors, 0);
 }
 
