@@ -1,8 +1,9 @@
 /**
  * Bundles the program with the packages that it uses, for checkouts and packages alike: a few files
  * start faster than hundreds, and users install only koffi, resvg and crc32, which contain machine code.
+ * The bundles are CommonJS, which Node.js loads faster; version 20 can keep compiled code only for that.
  *
- *   dist/index.js              the library
+ *   dist/index.js              the library, as an ES module
  *   dist/types/                its declarations
  *   dist/cli/start.js          the program
  *   dist/cli/chunks/           as deep as the sources that look for other files relative to themselves
@@ -27,9 +28,31 @@ const CHANGES = {
       ...['requireNormalize()', 'requireLib$1()', 'promisify(execFile)'],
       "import { execFile } from 'node:child_process'",
     ].reduce((rest, text) => replace(rest, `${text};`, '{};'), code),
+  // CommonJS has no `await` at the top level. With this hook, Emscripten's code is ready at once.
+  'yoga-layout/dist/src/index.js': (code) => replace(code, 'await loadYoga()', 'loadYoga()'),
+  'yoga-layout/dist/binaries/yoga-wasm-base64-esm.js': (code) => {
+    const [base64] = /(?<=;base64,)[^"]+/.exec(code);
+    const load = `export default () => {
+      const compiled = new WebAssembly.Module(Buffer.from('${base64}', 'base64'));
+      const yoga = { instantiateWasm: (imports, done) => done(new WebAssembly.Instance(compiled, imports)) };
+      loadYoga(yoga);
+      return yoga;
+    }`;
+    return replace(replace(code, base64, ''), 'export default loadYoga', load);
+  },
+  // Only its developer tools need an ES module.
+  'ink/build/reconciler.js': (code) =>
+    [
+      "import.meta.resolve('react-devtools-core')",
+      "await import('./devtools.js')",
+      'await loadPackageJson()',
+    ].reduce((rest, text) => replace(rest, text, '{}'), code),
   // The other widgets use packages with known vulnerabilities.
   'blessed-contrib/index.js': () =>
     "exports.line = require('./lib/widget/charts/line'); exports.donut = require('./lib/widget/donut');",
+  // Node.js would print a warning onto the screen.
+  'drawille-blessed-contrib/index.js': (code) =>
+    replace(withoutOctals(code), 'new Buffer(', 'Buffer.alloc('),
   // Computed paths cannot be bundled.
   'blessed/lib/widget.js': (code) => {
     const [classes = ''] = /(?<=classes = )\[[^\]]*/.exec(code) ?? [];
@@ -45,7 +68,7 @@ function replace(code, text, by) {
   return code.replace(text, () => by);
 }
 
-/** Modules, unlike scripts, cannot contain octal numbers. */
+/** Strict code cannot contain octal numbers. */
 function withoutOctals(code) {
   return code
     .replaceAll(/\\([0-3][0-7]{2})/g, (_, digits) => {
@@ -57,7 +80,9 @@ function withoutOctals(code) {
 const changePackages = {
   name: 'change-packages',
   transform: {
-    filter: { id: /\/node_modules\/(meow|[a-z-]*blessed[a-z-]*)\// },
+    filter: {
+      id: [/\/node_modules\/[a-z-]*blessed[a-z-]*\//, RegExp(Object.keys(CHANGES).join('|'))],
+    },
     handler(code, id) {
       const change = CHANGES[path.relative(PACKAGES, id)] ?? withoutOctals;
       return change(code);
@@ -65,12 +90,30 @@ const changePackages = {
   },
 };
 
+const CONSTANT = /(?<=^(const|(async )?function\*?) )[\w$]+|(?<=^var )[\w$]+(?= = class\b)/gm;
+const GETTER =
+  /^Object\.defineProperty\(exports, ['"]([\w$]+)['"], \{[^}]*return ([\w$]+);\s*\}\s*\}\);/gm;
+
+/** Rolldown exports each name with a getter, which would run at each use in another chunk. */
+const exportConstants = {
+  name: 'export-constants',
+  renderChunk(code) {
+    const constants = new Set(code.match(CONSTANT));
+    return code.replaceAll(GETTER, (getter, key, name) =>
+      constants.has(name) ? `exports.${key} = ${name};` : getter,
+    );
+  },
+};
+
 const addFiles = {
   name: 'add-files',
-  generateBundle() {
+  generateBundle(_, bundle) {
+    const add = (fileName, source) => this.emitFile({ type: 'asset', fileName, source });
+    const library = 'cli/chunks/library.js';
+    add('index.js', `export { ${bundle[library].exports.join(', ')} } from './${library}';\n`);
+    add('cli/package.json', '{ "type": "commonjs" }\n');
     for (const name of ['xterm', 'xterm-256color']) {
-      const source = readFileSync(path.join(PACKAGES, 'blessed/usr', name));
-      this.emitFile({ type: 'asset', fileName: `cli/usr/${name}`, source });
+      add(`cli/usr/${name}`, readFileSync(path.join(PACKAGES, 'blessed/usr', name)));
     }
   },
 };
@@ -134,20 +177,25 @@ const COMMON = {
     },
     define: {
       'process.env.NODE_ENV': '"production"',
-      __dirname: 'import.meta.dirname',
     },
   },
 };
 
+const FORMAT = { format: 'cjs', strict: true, dynamicImportInCjs: false };
+
 const PROGRAM = {
   ...COMMON,
   input: {
-    index: 'src/index.ts',
     'cli/start': 'src/cli/start.ts',
+    'cli/chunks/library': 'src/index.ts',
+    // Tests run commands in their own process through these two.
+    'cli/chunks/main': 'src/cli/main.ts',
+    'cli/chunks/command-table': 'src/cli/command-table.ts',
     'cli/chunks/lease-worker': 'src/cluster/lease-worker.ts',
   },
-  plugins: [changePackages, addFiles, addNotices, addDeclarations],
+  plugins: [changePackages, exportConstants, addFiles, addNotices, addDeclarations],
   output: {
+    ...FORMAT,
     dir: 'dist',
     cleanDir: true,
     chunkFileNames: 'cli/chunks/[name].js',
@@ -174,7 +222,7 @@ const WORKERS = [
   input,
   plugins: [addNotices],
   treeshake: { moduleSideEffects: 'no-external' },
-  output: { dir: 'dist/cli/chunks', codeSplitting: false },
+  output: { ...FORMAT, dir: 'dist/cli/chunks', codeSplitting: false },
 }));
 
 export default defineConfig([PROGRAM, ...WORKERS]);

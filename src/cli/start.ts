@@ -13,7 +13,10 @@ const isSupported = range.split(' || ').some((part) => {
   return major === first ? minor >= second : major > first && part.startsWith('>=');
 });
 
-if (isSupported) {
+/** As Node.js ends a module that still waits when nothing can wake it. */
+const EXIT_UNFINISHED = 13;
+
+async function run(): Promise<void> {
   const [{ COMMANDS }, { processEnvironment }] = await Promise.all([
     import('./command-table.ts'),
     import('./environment.ts'),
@@ -32,6 +35,7 @@ if (isSupported) {
     for (const line of await completeLine(words, environment, COMMANDS)) {
       environment.print(`${line}\n`);
     }
+    process.exitCode = 0;
   } else {
     const [{ main }, { reportError }] = await Promise.all([
       import('./main.ts'),
@@ -46,6 +50,12 @@ if (isSupported) {
     // After an error, a thread or socket could keep the process running.
     environment.exit(exitCode);
   }
+}
+
+if (isSupported) {
+  process.exitCode = EXIT_UNFINISHED;
+  // Node.js reports a rejection, and ends the process.
+  void run();
 } else {
   process.stderr.write(
     `mirrorctl: needs Node.js ${range}; ${process.execPath} is ${process.versions.node} [ENGINE_UNREACHABLE]; install a newer one, and put it first in PATH or set MIRRORCTL_NODE to its path\n`,

@@ -1,4 +1,5 @@
 /** Runs the built program: streams, signals, exit codes. */
+import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
@@ -194,4 +195,13 @@ test.each([
   bench.file('state/m0.state.json', 1);
   expect(await onTerminal(bench, ['remove', 'm0'], keys)).toBe(code);
   expect(existsSync(bench.at('state/m0.json'))).toBe(code !== 0);
+});
+
+test.each([
+  ['waits for something that cannot happen', 'new Promise(() => {})', 13],
+  ['throws', 'Promise.reject(new Error("unforeseen"))', 1],
+])('the process does not report success if main %s', (_, result, exitCode) => {
+  const script = `require('./chunks/main.js').main = () => ${result}; require('./start.js');`;
+  const cwd = path.resolve(import.meta.dirname, '../../dist/cli');
+  expect(spawnSync(process.execPath, ['--eval', script], { cwd }).status).toBe(exitCode);
 });

@@ -25,7 +25,6 @@ import { onTestFinished } from 'vitest';
 import type { Environment } from '../../src/cli/environment.ts';
 import type { NamedChange } from '../../src/engine/changes/named-change.ts';
 import type { PlannedMirrorChange } from '../../src/mirror/change-mirror.ts';
-import { Mirror } from '../../src/mirror/mirror.ts';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { withOwnSockets } from '../../src/state-dir/paths.ts';
@@ -116,7 +115,9 @@ export class ScratchMirror {
   }
 
   /** For a test that acts between the plan of a change and its confirmation. */
-  prepareChange(change: NamedChange): Promise<PlannedMirrorChange> {
+  async prepareChange(change: NamedChange): Promise<PlannedMirrorChange> {
+    // It loads a hundred sources, which few tests need.
+    const { Mirror } = await import('../../src/mirror/mirror.ts');
     const paths = withOwnSockets({ stateDir: this.stateDir });
     const interruption = (): AbortSignal => new AbortController().signal;
     const caller = {

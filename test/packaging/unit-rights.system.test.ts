@@ -133,7 +133,8 @@ testUnless(missing('systemd-analyze') ?? missing('strace'))(
     const calls = [...traced.matchAll(/^\d+ +(\w+)\(/gm)].map(([, name = '']) =>
       name === 'syscall_0x1c3' ? 'cachestat' : name,
     );
-    expect(calls).toContain('fdatasync');
+    // A thread of the pool stores the sums, with one write or with several and a flush.
+    expect(/RWF_DSYNC|fdatasync\(/.test(traced), 'the trace has a durable write').toBe(true);
     expect(findRefused(calls).filter((call) => !OPTIONAL.test(call))).toEqual([]);
     const families = [...traced.matchAll(/ socket(?:pair)?\((\w+)/g)].map(([, name = '']) => name);
     expect(families.filter((name) => !(name in FAMILIES))).toEqual([]);

@@ -47,6 +47,7 @@ test('the dashboard shows the same state as status --json, and q restores the te
   const screen = open(120, 30, 'tui', 'm');
   const counts = /clean 2,048 .*dirty 0 .*out of sync 0/;
   await screen.until(...COMPLETE, counts, ...legs.map((leg) => new RegExp(leg)));
+  expect(screen.output).not.toContain('Warning');
   expect(screen.isAlternate).toBe(true);
   screen.send('q');
   expect(await screen.exited).toMatchObject({ exitCode: 0 });
@@ -188,6 +189,6 @@ test('status does not load the dashboard', async () => {
   const loaded = readdirSync(coverage)
     .map((file) => readFileSync(path.join(coverage, file), 'utf8'))
     .join();
-  expect(loaded).toContain('/dist/cli/chunks/status.js');
+  expect(loaded).toContain('/dist/cli/chunks/common.js');
   expect(loaded).not.toMatch(/chunks\/(\w+-)?(dashboard|screen|watch|wallboard)/);
 });

@@ -54,6 +54,7 @@ test.each([
 ])('at %d × %d all boxes are shown, and q restores the terminal', async (columns, rows) => {
   const screen = open(columns, rows);
   await screen.until(...COMPLETE);
+  expect(screen.output).not.toContain('Warning');
   screen.send('q');
   expect(await screen.exited).toMatchObject({ exitCode: 0 });
   await screen.text();

@@ -207,7 +207,7 @@ function valuesByMeow(
     ]),
   );
   const parsed = meow({
-    importMeta: import.meta,
+    importMeta: { url: import.meta.url } as ImportMeta,
     argv: [...canonical, '--', ...input],
     flags: meowFlags,
     pkg: { name: 'mirrorctl' },

@@ -204,7 +204,8 @@ async function withLeg<Value>(
   limitMs = SERVER_CALL_MS_MAX,
 ): Promise<Value> {
   const limit = new AbortController();
-  signal?.addEventListener('abort', () => limit.abort());
+  const abort = (): void => limit.abort();
+  signal?.addEventListener('abort', abort);
   const connect = async (suffix: string): Promise<NbdClient> => {
     const parsed = parseNbdUri(uri);
     const opener = suffix === '' ? openData : openExport;
@@ -220,12 +221,13 @@ async function withLeg<Value>(
     return await use(await connect(''), null);
   };
   try {
-    return await whenLate(call(), limitMs, () => limit.abort());
+    return await whenLate(call(), limitMs, abort);
   } catch (cause) {
     const silence = new Error(`no answer for ${limitMs / 1000} seconds`);
     throw unreachable(uri, limit.signal.aborted ? silence : (cause as Error));
   } finally {
-    limit.abort();
+    signal?.removeEventListener('abort', abort);
+    abort();
   }
 }
 

@@ -37,6 +37,9 @@ const CHALK_LEVEL = { 0: '0', 16: '1', 256: '2', 16777216: '3' } as const;
 /** Sets the environment variables for ink and React, which read them when they are imported. */
 export function configureInk({ depth }: TerminalTraits): void {
   Object.assign(process.env, { FORCE_COLOR: CHALK_LEVEL[depth], NODE_ENV: 'production' });
+  if (depth === 0) return;
+  // Even if they are empty, Node.js would print onto the screen that FORCE_COLOR overrides them.
+  for (const name of ['NO_COLOR', 'NODE_DISABLE_COLORS']) delete process.env[name];
 }
 
 /** Returns `output` with another `write`, for a library that writes to the terminal itself. */
