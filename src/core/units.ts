@@ -57,8 +57,9 @@ export function bytesToSectors(bytes: ByteCount): SectorCount {
 }
 
 function checked(value: number, limit: number): number {
+  // First, because V8 formats `value` once for all messages, before the first test that needs it.
+  if (Number.isSafeInteger(value) && value >= 0 && value <= limit) return value;
   if (!Number.isSafeInteger(value)) failInvariant(`${value} is not a safe integer`);
   if (value < 0) failInvariant(`${value} is negative`);
-  if (value > limit) failInvariant(`${value} is above the limit of ${limit}`);
-  return value;
+  return failInvariant(`${value} is above the limit of ${limit}`);
 }

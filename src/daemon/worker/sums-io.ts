@@ -4,14 +4,14 @@
  */
 
 import type { Sums } from '../../core/sums.ts';
-import { byteCount, byteOffset, legIndex } from '../../core/units.ts';
+import { byteOffset, legIndex } from '../../core/units.ts';
 import { SumDirectory } from '../../engine/checksums/sum-directory.ts';
 import { wholeBlocks } from '../../engine/checksums/sum-layout.ts';
 import { SumTable } from '../../engine/checksums/sum-table.ts';
 import type { Effect } from '../../engine/effect.ts';
 import type { Input } from '../../engine/input.ts';
 import { crc32, sumsOf } from '../../io/block-sums.ts';
-import { FsBackend } from '../../io/files/fs-backend.ts';
+import { SideFileBackend } from '../../io/files/side-file-backend.ts';
 import { TimedBackend } from '../../io/timed-backend.ts';
 import type { BlockRequest } from '../../nbd/server/nbd-export.ts';
 import type { SumsStart } from './worker-messages.ts';
@@ -21,7 +21,7 @@ const FILE = legIndex(0);
 /** The file is read like a leg, and written like a log: in parts, and with one flush. */
 export function sideFileBackend(device: SumsStart['device'], limitMs: number): TimedBackend {
   const backend = new TimedBackend(limitMs, () => {});
-  backend.replaceBackend(new FsBackend([{ device, offsetBytes: byteCount(0) }], device), [null]);
+  backend.replaceBackend(new SideFileBackend(device), [null]);
   return backend;
 }
 

@@ -42,6 +42,8 @@ export const IN_FLIGHT_MAX = 64;
  * prepared.
  */
 const SUBMIT_BATCH = 4;
+/** Disks that are idle get a write to two legs before the next receive is prepared. */
+const FIRST_BATCH = 2;
 const RWF_NOWAIT = 8;
 /** struct iovec { address, length }. */
 const PAIR_BYTES = 16;
@@ -194,7 +196,9 @@ export class RingDevice {
     this.#limit.enter(() => transfer(this.#ring, this.#device, kind, range, ended));
     // A short write starts before this thread writes the last leg, a long one with the next receive.
     const isUrgent = kind === TRANSFER.writeOnWorker && range.length < LONG_BYTES;
-    if (isUrgent || this.#ring.prepared >= SUBMIT_BATCH) this.#ring.enter(0);
+    const isFirst = this.#direct !== null && this.#ring.transfers === FIRST_BATCH;
+    const batch = isFirst ? FIRST_BATCH : SUBMIT_BATCH;
+    if (isUrgent || this.#ring.prepared >= batch) this.#ring.enter(0);
   }
 
   #addressOf(bytes: Uint8Array): number {
