@@ -177,7 +177,7 @@ export type Effect =
       readonly offset: number;
       readonly length: number;
     }
-  /** At most one in flight. `durable`: so are all earlier ones. Ends as `sumsWritten`. */
+  /** At most one in flight. `durable` holds for its own parts only. Ends as `sumsWritten`. */
   | ({ readonly kind: 'writeSums' } & Pick<LogWrite, 'parts' | 'durable'>)
   /** At most one in flight. Ends as `erasWritten`, once they are durable. */
   | ({ readonly kind: 'writeEras' } & Pick<LogWrite, 'parts'>)

@@ -102,7 +102,7 @@ export class Engine {
       { ...workers, flushes, holes },
       recoveriesMax,
     );
-    const add = (operation: LegRead | LegWrite) => this.#operations.put(operation);
+    const add = (operation: LegWrite) => this.#operations.put(operation);
     const sums = state.sums && new WriteSums(state, state.sums, repair);
     const { legCount, speeds } = state.legs;
     const balancer = new ReadBalancer(readPolicy, legCount, remoteLegs, speeds);
@@ -122,7 +122,7 @@ export class Engine {
     const parts = { log, stateWriter: writer, flushes, scheduler, recovery, repair, sums };
     this.#writes = new WritePath(state, parts, add);
     this.#lostData = new LostDataPath(state, writer, salvage);
-    this.#reads = new ReadPath(state, balancer, repair, writer, add);
+    this.#reads = new ReadPath(state, balancer, repair, writer, this.#operations);
     this.#blockStatus = new BlockStatus(state, remoteLegs);
   }
 
@@ -381,8 +381,12 @@ export class Engine {
     if (operation.type === 'read' && outcome === 'ok' && tookMs !== undefined) {
       this.#reads.recordTime(operation, tookMs);
     }
-    if (operation.type === 'write') this.#writes.legWriteEnded(operation, outcome);
-    else this.#reads.legReadEnded(operation, outcome, input.sums);
+    if (operation.type === 'write') {
+      this.#writes.legWriteEnded(operation, outcome);
+      this.#reads.legWriteEnded(operation);
+    } else {
+      this.#reads.legReadEnded(operation, outcome, input.sums);
+    }
   }
 
   #flush(request: RequestId): void {
@@ -408,6 +412,7 @@ export class Engine {
       this.recovery.startCopies();
     } while (state.releasedWrites.length > 0);
     this.#recoveryMonitor.update();
+    if (this.#stopPhase === 'none') this.#sweep.flushCompletedLegs();
     if (this.#stopPhase !== 'stopped') this.#stateWriter.startWrite();
     this.#log.startWrite();
     if (this.#stopPhase !== 'none') this.#advanceStop();

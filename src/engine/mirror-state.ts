@@ -167,7 +167,6 @@ export class MirrorState {
     this.#leavingLegs = options.leavingLegs ?? NO_LEGS;
     this.badBytes = new BadBytes(options.lost ?? NO_BYTES);
     this.reserves = options.reserves ?? new ReserveLegs(geometry);
-    if (log.type !== 'shared') this.reserves.recordIntact(syncMap);
     this.sectorBytes = options.sectorBytes ?? Math.min(BLOCK_BYTES_MAX, geometry.regionBytes);
     this.legs = new LegSet(legsOf(syncMap.allLegs).length, primary);
     this.sums = options.sums ?? null;
@@ -191,7 +190,7 @@ export class MirrorState {
     }
     this.regionHash = new RegionHash(states);
     this.#trackMarkedMismatches();
-    this.#noteUnheard(without(syncMap.allLegs, syncMap.onlineLegs));
+    this.#recordReserves();
     const localLegs = without(this.syncMap.allLegs, options.remoteLegs ?? NO_LEGS);
     this.legsInWriteOrder = [
       ...legsOf(without(this.syncMap.allLegs, localLegs)),
@@ -233,7 +232,6 @@ export class MirrorState {
     this.damage.continueFrom(before.damage, known, this.geometry.sizeBytes);
     this.#holdLegs();
     if (this.sums !== null) this.#continueHints(before.hints);
-    this.#noteUnheard(without(this.syncMap.allLegs, this.syncMap.onlineLegs));
     for (const [leg, old] of known.entries()) {
       if (old === null) continue;
       if (has(before.undecidedLegs, old)) this.#awaitDecision(leg as LegIndex);
@@ -271,7 +269,7 @@ export class MirrorState {
   /** A region that is in sync because its other legs were removed is never settled. */
   #continueHints(before: HintedRegions): void {
     for (const region of before) {
-      if (!this.geometry.contains(region)) return;
+      if (!this.geometry.contains(region)) break;
       if (this.syncMap.isInSync(region)) {
         this.sums?.forget(this.rangeOf(region));
         this.countAsWritten(region);
@@ -279,6 +277,7 @@ export class MirrorState {
         this.hints.add(region);
       }
     }
+    if (!this.hints.isEmpty) this.#recordReserves();
   }
 
   /** The sums of `region` are certain from now on. */
@@ -308,7 +307,25 @@ export class MirrorState {
   /** The data of the primary counts from now on, because it is about to be written or was chosen. */
   giveUpSettling(region: RegionIndex): void {
     this.#dropHints(region);
-    this.reserves.miss(region, this.syncMap.outOfSyncLegs(region));
+    this.missWrite(region, this.syncMap.outOfSyncLegs(region));
+  }
+
+  /** `legs` miss a write to `region`, or may have lost one. */
+  missWrite(region: RegionIndex, legs: LegMask): void {
+    const { coarseLegs } = this.reserves;
+    this.reserves.miss(region, legs, this.#needsExactReserves);
+    this.#noteUnheard(without(this.reserves.coarseLegs, coarseLegs));
+  }
+
+  #recordReserves(): void {
+    const { log, reserves, syncMap } = this;
+    if (log.type !== 'shared') reserves.recordIntact(syncMap, this.#needsExactReserves);
+    this.#noteUnheard(union(reserves.coarseLegs, without(syncMap.allLegs, syncMap.onlineLegs)));
+  }
+
+  /** A crash now would leave hints in regions that were not written, and only a reserve shows rot there. */
+  get #needsExactReserves(): boolean {
+    return this.kept.leavesHints || (this.sums !== null && !this.hints.isEmpty);
   }
 
   emit(effect: Effect): void {
@@ -447,7 +464,7 @@ export class MirrorState {
     if (added !== NO_LEGS) this.desyncHistory.record(region, added, this.now);
     if (this.differing.has(region)) this.#keepVersions(region, without(added, this.lostLegs));
     this.syncMap.setOutOfSync(region, legs);
-    this.reserves.miss(region, legs);
+    this.missWrite(region, legs);
     this.differing.setInSyncLegs(region, this.syncMap.inSyncLegs(region));
     if (this.syncMap.isInSync(region)) return;
     const { mark, released } = this.regionHash.desync(region);

@@ -12,9 +12,10 @@
  */
 import { type ByteRanges, commonBytes, joinRanges, NO_BYTES } from '../core/byte-ranges.ts';
 import { invariant } from '../core/invariant.ts';
-import type { LegDamage } from '../schema/damage-record.ts';
+import type { LegIndex } from '../core/units.ts';
+import { type LegDamage, withUnheard } from '../schema/damage-record.ts';
 import type { PersistentState } from './effect.ts';
-import { type LegMask, NO_LEGS } from './leg-mask.ts';
+import { has, type LegMask, NO_LEGS } from './leg-mask.ts';
 import { type MirrorState, RESUMED_EPOCH } from './mirror-state.ts';
 
 /** `isDurable` is false if the state file could not be written. */
@@ -33,6 +34,8 @@ export class StateWriter {
   /** Called when the next write ends. */
   #nextCallbacks: StateCallback[] = [];
   #isWriteWanted = false;
+  /** The last write has named a leg as unheard in kept extents. */
+  #namesKept = false;
   /** The records of damage in the last write that has begun, whatever its result. */
   #triedDamage: PersistentState['damage'];
   /** The stored sums of their wrong bytes are not older than these records. */
@@ -123,7 +126,8 @@ export class StateWriter {
     const hasImproved =
       (this.#isWriteWanted || this.#hasWrongNews) && !isEqual(this.current, this.#written);
     this.#isWriteWanted = false;
-    if (this.#nextCallbacks.length === 0 && !hasImproved) return;
+    const isReleased = this.#namesKept && !this.#state.kept.leavesHints;
+    if (this.#nextCallbacks.length === 0 && !hasImproved && !isReleased) return;
     this.#writing = this.current;
     this.#triedDamage = this.#writing.damage;
     this.#recordedLost = joinRanges([...this.#recordedLost, ...this.#writing.lost]);
@@ -131,8 +135,22 @@ export class StateWriter {
     this.#nextCallbacks = [];
     this.#storeSumsOfWrong(this.#writing, (state) => {
       this.#writing = state;
-      this.#state.emit({ kind: 'writeState', state });
+      this.#state.emit({ kind: 'writeState', state: this.#withKeptExtents(state) });
     });
+  }
+
+  /**
+   * After a crash, a leg that has lost whole zones is no reserve in kept extents, so it is unheard
+   * there. Only the file says so: without a crash the sums stay certain, and no question is needed.
+   */
+  #withKeptExtents(next: PersistentState): PersistentState {
+    const { kept, reserves } = this.#state;
+    this.#namesKept = next.logTrusted && kept.leavesHints && reserves.coarseLegs !== NO_LEGS;
+    if (!this.#namesKept) return next;
+    const damage = next.damage.map((record, leg) =>
+      has(reserves.coarseLegs, leg as LegIndex) ? withUnheard(record, kept.markedRanges) : record,
+    );
+    return { ...next, damage };
   }
 
   /**

@@ -115,6 +115,11 @@ export function withUnheard(damage: LegDamage, ranges: ByteRanges): LegDamage {
   return unheard === before ? damage : { ...damage, unheard: coarser(unheard) };
 }
 
+export function withoutUnheard(damage: LegDamage, ranges: ByteRanges): LegDamage {
+  const unheard = damage.unheard && coarser(withoutBytes(damage.unheard, ranges));
+  return unheard === damage.unheard ? damage : { ...damage, unheard };
+}
+
 /** The leg has read `range`. */
 export function withoutUnreadable(damage: LegDamage, range: ByteRange): LegDamage {
   const unreadable = removed(damage.unreadable, range);

@@ -103,17 +103,19 @@ export function adviseOnDamage(mirror: DamagedMirror): Attention | null {
 }
 
 const formatHeld = ({ path, damage }: DamagedMirror['legs'][number]): string =>
-  `${path} has missed writes, but may have the only right version of other blocks within ${formatByteRanges(damage.disputed ?? NO_BYTES)}`;
+  `${path} has missed writes, but may have the only right version of other blocks within ${formatByteRanges(damage.disputed ?? damage.unheard ?? NO_BYTES)}`;
 
 /** A leg that is away has a problem of its own, unless it is being replaced. */
 export function adviseOnHeldLeg(
   { name, legs }: DamagedMirror,
   definition: MirrorDefinition,
+  inSync: readonly number[],
 ): Attention | null {
-  const held = legs.find(
-    ({ isOnline, damage }, leg) =>
-      damage.disputed && (isOnline || definition.legs[leg]?.stage === 'leaving'),
-  );
+  const held = legs.find(({ isOnline, damage }, leg) => {
+    if (isOnline) return damage.disputed;
+    if (definition.legs[leg]?.stage !== 'leaving') return false;
+    return damage.disputed || (damage.unheard?.length && inSync.includes(leg + 1));
+  });
   if (held === undefined) return null;
   if (!held.isOnline)
     return { status: formatHeld(held), action: bringBackOrGiveUp(name, legs.indexOf(held)) };

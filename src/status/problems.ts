@@ -213,7 +213,7 @@ export const PROBLEMS: readonly Problem[] = [
       'A leg has missed writes where the legs differed or were not compared, so recovery leaves it alone.',
     source: 'daemon',
     health: 'degraded',
-    find: ({ damage, definition }) => adviseOnHeldLeg(damage, definition),
+    find: ({ damage, definition, engine }) => adviseOnHeldLeg(damage, definition, engine.inSync),
   },
   {
     id: 'leg-failed',

@@ -77,7 +77,7 @@ export interface MirrorFacts {
   readonly nodes: readonly NodeStatus[];
   readonly standbys?: readonly Standby[];
   /** Returns why there are none, which continues "because …". Absent if there can be none. */
-  readSums?(): SumDirectory | string;
+  readSums?(withHints?: boolean): SumDirectory | string;
   /** Tells the regions that the activation will not copy. Throws the error of `plan`. */
   readCleanRegions(): RegionBitset;
   /** What `activate --dry-run` finds or throws, as far as that needs no lock and no comparison. */

@@ -10,7 +10,7 @@
  * which region; on disk the log has one bit per region for all legs.
  */
 
-import { type ByteRanges, joinRanges, NO_BYTES } from '../core/byte-ranges.ts';
+import { type ByteRanges, commonBytes, joinRanges, NO_BYTES } from '../core/byte-ranges.ts';
 import { MirrorError } from '../core/errors.ts';
 import { RegionGeometry } from '../core/region-geometry.ts';
 import { formatBytes } from '../core/sizes.ts';
@@ -52,6 +52,8 @@ export interface ChangeableMirror {
   readonly damage: readonly (LegDamage | undefined)[];
   /** See `MirrorCopies`. */
   disputed(): ByteRanges;
+  /** The bytes whose checksums are hints after a crash. */
+  readonly hinted?: ByteRanges | undefined;
   /** For each region, the legs that are out of sync; null: unknown. */
   readonly outOfSync: Uint16Array | null;
   /** Nobody can be asked, so the change is refused if it would lose right data. */
@@ -168,7 +170,7 @@ function formatAnswer(
 }
 
 function copyOn(mirror: ChangeableMirror, leg: LegIndex): LegCopy {
-  const { definition, stateFile, syncState, outOfSync } = mirror;
+  const { definition, stateFile, syncState, outOfSync, hinted = NO_BYTES } = mirror;
   const record = stateFile?.legs[leg];
   const isJoining = definition.legs[leg]?.stage === 'joining';
   const inSync = outOfSync === null || isJoining ? [] : rangesInSync(definition, outOfSync, leg);
@@ -179,6 +181,7 @@ function copyOn(mirror: ChangeableMirror, leg: LegIndex): LegCopy {
     damage: mirror.damage[leg] ?? NO_DAMAGE,
     isNew: isJoining || (outOfSync !== null && record?.missesSince === NEVER_IN_SYNC),
     isOnline: syncState.online.includes(leg),
+    hinted: record?.missesSince === null ? hinted : commonBytes(hinted, record?.intact ?? NO_BYTES),
   };
 }
 

@@ -98,7 +98,7 @@ describe('recovery with an offline leg', () => {
     mirror.feed({ kind: 'legOffline', leg: L2 }).feed({ kind: 'resumeRecovery' });
     expect(mirror.effects().slice(1)).toEqual(['copy 0: 0 to 1', 'copy 1: 0 to 1']);
     mirror.end('copy');
-    expect(mirror.effects()).toEqual([]);
+    expect(mirror.effects()).toEqual(['flush leg 0', 'flush leg 1']);
     expect([mirror.engine.recovery.isRunning, mirror.inSyncLegs(1)]).toEqual([false, [0, 1]]);
     expect(
       mirror
@@ -115,7 +115,12 @@ describe('recovery with an offline leg', () => {
     mirror.effects();
     mirror.feed({ kind: 'legOnline', leg: L2 });
     expect(mirror.effects()).toEqual(['event legOnline 2', 'copy 1: 0 to 2']);
-    expect(mirror.end('copy').effects()).toEqual(['event inSync']);
+    expect(mirror.end('copy').effects()).toEqual([
+      'event inSync',
+      'flush leg 0',
+      'flush leg 1',
+      'flush leg 2',
+    ]);
   });
 
   test('discards a copy to a leg that was offline meanwhile', () => {

@@ -147,6 +147,16 @@ export class ScriptedMirror {
     return this;
   }
 
+  /** Completes the read of `request` with data that has these checksums. */
+  endRead(request: number, sums: readonly number[]): this {
+    const name = this.inFlight.find((one) => one.startsWith(`read ${request} `)) ?? '';
+    const effect = this.#inFlight.get(name);
+    assert(effect?.kind === 'readLeg');
+    this.#inFlight.delete(name);
+    const { operation } = effect;
+    return this.feed({ kind: 'legOperationEnded', operation, outcome: 'ok', sums });
+  }
+
   /**
    * Completes a comparison. `contents` has one letter for each leg; equal letters mean equal data.
    */

@@ -44,19 +44,20 @@ describe('a write of the state file', () => {
     const mirror = new ScriptedMirror({ outOfSync, recovers: true, options });
     mirror.end('copy 0').tick(1_000);
     mirror.end('copy 1').end('flush').effects();
-    expect([mirror.inSyncLegs(1), mirror.inFlight]).toEqual([[0, 1], []]);
-    expect(mirror.tick(1_000).end('flush').effects()).toContain(
-      'state: primary 0, missing none, log trusted',
-    );
+    expect([mirror.inSyncLegs(1), mirror.inFlight]).toEqual([
+      [0, 1],
+      ['flush leg 0', 'flush leg 1'],
+    ]);
+    expect(mirror.end('flush').effects()).toContain('state: primary 0, missing none, log trusted');
   });
 
   test('is repeated after a failure, even if all legs are in sync again', () => {
     const mirror = new ScriptedMirror({ recovers: true });
     failWrite(mirror, 1, 0, 1);
     mirror.end('state', 'failed').tick(10).end('copy 0');
-    mirror.flush(2).end('flush').effects();
+    mirror.flush(2).end('flush').end('flush').effects();
     expect(mirror.inFlight).toEqual(['state']);
-    expect(mirror.end('state').effects()).toContain('reply 2 ok');
+    expect(mirror.end('state').end('state').effects()).toContain('reply 2 ok');
   });
 
   test('cannot end if none is in flight', () => {

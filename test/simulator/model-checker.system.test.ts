@@ -40,14 +40,13 @@ describe('the model checker', () => {
 });
 
 describe('the model checker detects a planted bug', () => {
-  const countDetections = (name: string) => {
+  const isDetected = (name: string) => {
     const bug = PLANTED_BUGS.find((one) => one.name === name);
     if (bug === undefined) throw new TypeError(`no planted bug: ${name}`);
-    const detecting = SMALL_MODELS.filter(([, model]) => {
+    return SMALL_MODELS.some(([, model]) => {
       const check = () => new ModelChecker({ ...model, crashes: false }, bug.createEngine).check();
       return isExpected(bug, whilePlanted(bug, check).failure?.message ?? null);
     });
-    return detecting.length;
   };
 
   test.each([
@@ -55,6 +54,6 @@ describe('the model checker detects a planted bug', () => {
     'log written without a flush',
     'failed write of a leg ignored',
   ])('%s', (name) => {
-    expect(countDetections(name)).toBeGreaterThan(0);
+    expect(isDetected(name)).toBe(true);
   });
 });

@@ -22,6 +22,7 @@ import { createMirror, REAL_ENGINE, violationMessage } from '../../simulator/sim
 import type { CrashLuck, SimulationEvent } from '../../simulator/simulation-event.ts';
 import { NOTHING_LOST } from '../../simulator/simulation-event.ts';
 import { violate } from '../../simulator/violation.ts';
+import { SweepPath } from '../../src/engine/log/sweep-path.ts';
 
 export interface SmallModel {
   readonly scenario: Scenario;
@@ -35,6 +36,11 @@ export interface SmallModel {
   readonly ticksMax: number;
   readonly tick: number;
   readonly crashes: boolean;
+  /**
+   * The flush that follows the last copy multiplies the orders. Without this key it waits for a tick, as
+   * it does when a leg completes twice within a second.
+   */
+  readonly flushesAfterCopy?: true;
 }
 
 export interface ModelReport {
@@ -83,6 +89,16 @@ export class ModelChecker {
 
   /** Runs all orders, up to the first failure. */
   check(): ModelReport {
+    const { flushCompletedLegs } = SweepPath.prototype;
+    if (!this.#model.flushesAfterCopy) SweepPath.prototype.flushCompletedLegs = () => {};
+    try {
+      return this.#runAll();
+    } finally {
+      SweepPath.prototype.flushCompletedLegs = flushCompletedLegs;
+    }
+  }
+
+  #runAll(): ModelReport {
     let failure: ModelReport['failure'] = null;
     do {
       failure = this.#run();

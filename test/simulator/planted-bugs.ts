@@ -509,6 +509,19 @@ const FLUSH_FAILS_IN_SWEEP: RecordedRun = {
   ],
 };
 
+/** A write of a killed process reaches one leg after the next process has recovered its region. */
+const WRITE_OUTLIVES_PROCESS: RecordedRun = {
+  scenario: { ...NO_FAULTS, sectorCount: 4 },
+  events: [
+    ...['open', 'log', 'log', 'session'].map((name) => ended(name)),
+    { kind: 'write', request: 1, sector: 0, count: 1, fua: false },
+    ended('log'),
+    { kind: 'crash', luck: { ...NOTHING_LOST, power: false } },
+    ...['open', 'log', 'log', 'session', 'copy 0'].map((name) => ended(name)),
+    { kind: 'late', operation: 'previous write 1 leg 1 at 0', outcome: 'ok', luck: 0 },
+  ],
+};
+
 /** Each breaks one of the region rules of `engine/region/region-transitions.ts`. */
 const BROKEN_RULES: readonly PlantedBug[] = [
   {
@@ -833,8 +846,8 @@ const LEG_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror activated while a write of the previous process is in flight',
     violations: ['legs differ in sync', 'acknowledged write lost'],
-    seedsMin: 2,
-    overrides: { ...LEGS_HANG, crashes: 0.03 },
+    seedsMin: 0,
+    run: WRITE_OUTLIVES_PROCESS,
     createEngine: REAL_ENGINE,
     plant: plantNoWaitForPreviousProcess,
   },

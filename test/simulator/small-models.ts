@@ -58,6 +58,10 @@ export const SMALL_MODELS: readonly (readonly [string, SmallModel])[] = [
     'one write, one error, two sweeps',
     { ...ACTIVE, requests: [write(1, 0)], errorsMax: 1, ticksMax: 2 },
   ],
+  [
+    'one write during recovery and its flush',
+    { ...ACTIVE, scenario: OUT_OF_SYNC, requests: [write(1, 0)], flushesAfterCopy: true },
+  ],
 ];
 
 export const LARGEST_MODEL = 'two writes, one flush, one error';

@@ -27,6 +27,7 @@ import { compareStamps, HAS_LOST_DATA, IS_COPY } from '../identity/judge-leg.ts'
 import { isMissing, type RecognizedLegs, recognizeLegs } from '../identity/recognize-legs.ts';
 import { DiskLog } from '../log/disk-log.ts';
 import type { LogArea, ResumeDecision } from '../log/log-resume.ts';
+import { byPrecedence } from './restore-state.ts';
 
 export const HINT_SOURCE = [retry('to copy everything from one leg', command`--source LEG`)];
 
@@ -67,7 +68,7 @@ export interface ActivationPlan {
   readonly overwritten: readonly LegIndex[];
   /** For each leg: where it has missed no write, whatever the log says (reserve-legs.ts). */
   readonly intact: readonly ByteRanges[];
-  /** The legs that were in sync at a crash, but may not be `intact` in all regions with hints. */
+  /** The legs that were in sync, or copies of them, but may not be `intact` in all regions with hints. */
   readonly absent?: readonly LegIndex[] | undefined;
   /** The record of damage of each leg. */
   readonly damage: readonly LegDamage[];
@@ -149,13 +150,19 @@ function completeLegs({ found }: PlanInput, { stateFile, blank }: RecognizedLegs
   });
 }
 
-function findAbsent({ found }: PlanInput, { stateFile, blank }: RecognizedLegs): LegIndex[] {
+export const hasOwnLabel = ({ found, definition }: PlanInput, leg: number): boolean =>
+  found[leg]?.label?.mirror === definition.uuid;
+
+function findAbsent(input: PlanInput, { stateFile, blank, verdicts }: RecognizedLegs): LegIndex[] {
   if (stateFile === null) return [];
   // The last session began with a crash, and was deactivated before the end of its recovery.
   const stopped = !stateFile.open && stateFile.hints !== undefined ? stateFile.session : null;
   return stateFile.legs.flatMap(({ missesSince, unfilled }, leg) => {
-    const counts = missesSince === null ? isMissing(found[leg]) : missesSince === stopped;
-    return counts && !unfilled && !blank.includes(legIndex(leg)) ? [legIndex(leg)] : [];
+    // A copy may be all that is left of the leg, but decides nothing, because its age is unknown.
+    const isCopy = verdicts[leg]?.kind === 'unproved' && hasOwnLabel(input, leg);
+    if (unfilled || (blank.includes(legIndex(leg)) && !isCopy)) return [];
+    const isAway = isCopy || isMissing(input.found[leg]);
+    return (missesSince === null ? isAway : missesSince === stopped) ? [legIndex(leg)] : [];
   });
 }
 
@@ -199,17 +206,20 @@ export function findIntactLegs({ intact, geometry }: ActivationPlan): LegIndex[]
   );
 }
 
+/** A copy of a held or unheard leg has its version too. */
+function damageOfCopy(input: PlanInput, leg: number, { disputed, unheard }: LegDamage): LegDamage {
+  if (input.found[leg]?.isEmpty) return NO_DAMAGE;
+  if (disputed) return { ...NO_DAMAGE, disputed };
+  return unheard && hasOwnLabel(input, leg) ? { ...NO_DAMAGE, unheard } : NO_DAMAGE;
+}
+
 /** A source that was named is right by definition, and the other legs are overwritten. */
 function findDamage(input: PlanInput, legs: RecognizedLegs): LegDamage[] {
   const { definition, source } = input;
   return definition.legs.map((_, leg) => {
     const stored = legs.stateFile?.legs[leg]?.damage;
     if (stored === undefined || source !== null) return NO_DAMAGE;
-    if (legs.blank.includes(legIndex(leg))) {
-      // A copy of a held leg has its version too.
-      const { disputed } = stored;
-      return disputed && !input.found[leg]?.isEmpty ? { ...NO_DAMAGE, disputed } : NO_DAMAGE;
-    }
+    if (legs.blank.includes(legIndex(leg))) return damageOfCopy(input, leg, stored);
     const damage = damageWithin(stored, definition.sizeBytes);
     return definition.logIntent === 'accept' ? asSuspicion(damage) : damage;
   });
@@ -353,13 +363,20 @@ export function outdatedError(
   message: string,
   others: Advice = [],
 ): MirrorError {
-  const labelled = legs
-    .filter((_, leg) => (found[leg] ?? offline?.[leg])?.label?.mirror === uuid)
-    .map(formatPlace);
+  const labelled = legs.flatMap((place, leg) => {
+    const one = found[leg] ?? offline?.[leg];
+    return one?.label?.mirror === uuid ? [{ ...one, label: one.label, place }] : [];
+  });
+  const [newest] = labelled.toSorted(byPrecedence);
+  // `import` refuses a leg that is too small, as one may be that the mirror has grown without.
+  const fitting = labelled
+    .filter(({ label }) => label.sizeBytes >= (newest?.label.sizeBytes ?? 0))
+    .filter(({ isShort }) => !isShort || newest?.isShort)
+    .map(({ place }) => formatPlace(place));
   const again = step(
     'to define the mirror again from its legs: ',
     command`mirrorctl remove ${name}`,
-    command`mirrorctl import ${name} ${labelled}`,
+    command`mirrorctl import ${name} ${fitting}`,
   );
   return new MirrorError('LEG_CHANGED', message, { mirror: name }, [again, ...others]);
 }
@@ -446,7 +463,7 @@ function formatBlank(
   return verdicts[leg]?.reason ?? HAS_LOST_DATA;
 }
 
-function logAreaOf(
+export function logAreaOf(
   definition: MirrorDefinition,
   stateFile: StateFile | null,
   { path, bytes, blockBytes }: LogImage,

@@ -129,16 +129,18 @@ function holdDisputed(start: ActivationStart, { differing, missing }: RegionView
     definition: { legs, regionSizeBytes: unit, sizeBytes },
     primary,
     blank,
+    absent = [],
     isNamed,
   } = start;
   const others = without(allLegs(legs.length), maskOf(primary));
+  const withoutData = without(maskOfLegs(blank), maskOfLegs(absent));
   const damage = [...start.damage];
   const decided = joinRanges(damage.flatMap(doubtedBytes));
   for (let region = 0; !isNamed && region < differing.length; region += 1) {
     if (!differing[region] || missing[region] !== others) continue;
     const range = between(region * unit, Math.min((region + 1) * unit, sizeBytes));
     if (overlaps(decided, range)) continue;
-    for (const leg of legsOf(without(others, maskOfLegs(blank))))
+    for (const leg of legsOf(without(others, withoutData)))
       damage[leg] = withDisputed(damage[leg] ?? NO_DAMAGE, range);
   }
   return damage;

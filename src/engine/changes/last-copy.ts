@@ -38,6 +38,8 @@ export interface LegCopy {
   readonly isNew: boolean;
   /** A leg that is offline may never return, so no step relies on it. */
   readonly isOnline: boolean;
+  /** Where the checksums are hints after a crash, and this leg could show damage of another. */
+  readonly hinted?: ByteRanges;
 }
 
 export interface MirrorCopies {
@@ -74,6 +76,16 @@ const ASKED: unique symbol = Symbol('asked');
 /** Proves that the question was asked for a step of this kind. */
 export interface Answer<Kind extends Step['change']> extends LastCopies {
   readonly [ASKED]: Kind;
+}
+
+/** A request for a step that a daemon carries out. JSON omits the proof. */
+export type Answered<Request, Kind extends Step['change']> = Request & { readonly [ASKED]: Kind };
+
+export function withAnswer<Request, Kind extends Step['change']>(
+  request: Request,
+  answer: Answer<Kind>,
+): Answered<Request, Kind> {
+  return { ...request, [ASKED]: answer[ASKED] };
 }
 
 export function findLastCopies<Asked extends Step>(
@@ -127,16 +139,20 @@ function findRisk(mirror: MirrorCopies, step: Step): Risk {
   const others = all.filter((other) => other !== index);
   const staying = legs.filter(({ isOnline }, other) => isOnline && other !== index);
   const withoutLeg = { givenUp: [index], atRisk: withoutSureCopy(whole, staying) };
+  const leaving = (): Risk => ({
+    ...withoutLeg,
+    atRisk: joinRanges([...withoutLeg.atRisk, ...findUnconfirmed(leg, staying)]),
+  });
   switch (step.change) {
     case 'removeLeg':
-      return withoutLeg;
+      return leaving();
     case 'failLeg':
       return leg.isOnline ? withoutLeg : NO_RISK;
     case 'replaceLeg':
-      return leavesAtOnce(definition, step, leg.isOnline) ? withoutLeg : NO_RISK;
+      return leavesAtOnce(definition, step, leg.isOnline) ? leaving() : NO_RISK;
     case 'clearLeg':
     case 'moveLeg':
-      return step.isBlank ? withoutLeg : { givenUp: [index], atRisk: releasedBy(step, leg) };
+      return step.isBlank ? leaving() : { givenUp: [index], atRisk: releasedBy(step, leg) };
     case 'setPrimary':
       // Machines that share a mirror read only its primary. Elsewhere the record guides every read.
       if (definition.log.type !== 'etcd') return NO_RISK;
@@ -167,6 +183,15 @@ function findRisk(mirror: MirrorCopies, step: Step): Risk {
     case 'reattachLog':
       return NO_RISK;
   }
+}
+
+/** Where the staying legs may have a rotten block that passes for a write, and `leg` the right one. */
+function findUnconfirmed(
+  { hinted = NO_BYTES, damage }: LegCopy,
+  staying: readonly LegCopy[],
+): ByteRanges {
+  const onOneLeg = staying.flatMap((_, at) => withoutSureCopy(hinted, staying.toSpliced(at, 1)));
+  return joinRanges([...onOneLeg, ...(damage.unheard ?? NO_BYTES)]);
 }
 
 const releasedBy = ({ change }: Step, { damage }: LegCopy): ByteRanges =>

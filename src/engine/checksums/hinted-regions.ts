@@ -25,6 +25,10 @@ export class HintedRegions {
     return this.#listed;
   }
 
+  get isEmpty(): boolean {
+    return this.#count === 0;
+  }
+
   relist(): void {
     if (this.#count > 0) this.#listed = null;
   }

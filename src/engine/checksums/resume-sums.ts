@@ -8,7 +8,7 @@
  *   the mirror was not deactivated                             those of marked regions are hints
  */
 
-import { type ByteRange, type ByteRanges, NO_BYTES } from '../../core/byte-ranges.ts';
+import { type ByteRange, type ByteRanges, joinRanges, NO_BYTES } from '../../core/byte-ranges.ts';
 import type { RegionIndex } from '../../core/units.ts';
 import type { SideHeader, SumsHeader } from '../../schema/sums-header.ts';
 import { type ActivationPlan, isOtherLog, type PlanInput } from '../activation/activation-plan.ts';
@@ -93,6 +93,12 @@ function isLogOverruled({ logIntent, syncIntent }: SumsFacts['definition']): boo
 /** Makes the sums unknown that are hints. */
 export function discardMarked(directory: SumDirectory, plan: SumsPlan): void {
   for (const range of markedRanges(plan)) directory.discard(range);
+}
+
+/** Where the sums of an inactive mirror are hints, if it has any. */
+export function hintedRanges(plan: SumsPlan): ByteRanges {
+  const { stateFile } = plan;
+  return stateFile?.open ? joinRanges([...markedRanges(plan)]) : (stateFile?.hints ?? NO_BYTES);
 }
 
 /** What may have been written just before a crash. */

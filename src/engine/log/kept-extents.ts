@@ -4,11 +4,13 @@
  *   many writes to clean regions ─▶ the whole extent is marked ─▶ not busy for `keepMs` ─▶ released
  *
  * Only the bits of the log differ. The sweep still flushes the legs, stores sums and eras, and makes
- * the regions `clean`. So a failed leg misses only what was written, and a release needs no flush.
+ * the regions `clean`. So a failed leg misses only what was written, and a release flushes no leg.
  *
  * After a crash, marked regions are copied and their sums are only hints. So a mirror keeps nothing
- * while that would cost more than time (`#isHealthy`).
+ * while that would cost more than time (`#isHealthy`). With checksums, the log is flushed after a
+ * release, because the state file must allow for these marks until then (state-writer.ts).
  */
+import { type ByteRanges, between, joinRanges } from '../../core/byte-ranges.ts';
 import type { RegionGeometry } from '../../core/region-geometry.ts';
 import type { RegionIndex } from '../../core/units.ts';
 import type { KnownDamage } from '../checksums/known-damage.ts';
@@ -53,6 +55,9 @@ export class KeptExtents {
   readonly #writes = new Map<number, number>();
   /** Regions of released extents that are still to be cleared. */
   readonly #released: RegionIndex[] = [];
+  /** For each released extent whose marks may still be on disk: the number of its release. */
+  readonly #unflushed = new Map<number, number>();
+  #releases = 0;
   #mirrorWrites = 0;
   #windowBeganAt = 0;
   /** The most that is kept. A lower limit releases extents at the next tick. */
@@ -69,6 +74,32 @@ export class KeptExtents {
 
   get isEmpty(): boolean {
     return this.#busyAt.size === 0;
+  }
+
+  /** True if the checksums of unwritten regions would be hints after a crash now. */
+  get leavesHints(): boolean {
+    return this.#state.sums !== null && this.#busyAt.size + this.#unflushed.size > 0;
+  }
+
+  /** The extents that may be marked on disk. */
+  get markedRanges(): ByteRanges {
+    const { regionBytes, sizeBytes } = this.#state.geometry;
+    const unit = this.#policy.extentRegions * regionBytes;
+    const extents = [...this.#busyAt.keys(), ...this.#unflushed.keys()];
+    return joinRanges(
+      extents.map((at) => between(at * unit, Math.min((at + 1) * unit, sizeBytes))),
+    );
+  }
+
+  /** The number of the last release, if the log has all its clears and must be flushed. */
+  get releaseToFlush(): number | null {
+    return this.#unflushed.size > 0 && this.#released.length === 0 ? this.#releases : null;
+  }
+
+  releaseFlushed(last: number): void {
+    for (const [extent, release] of this.#unflushed) {
+      if (release <= last) this.#unflushed.delete(extent);
+    }
   }
 
   has(region: RegionIndex): boolean {
@@ -111,6 +142,8 @@ export class KeptExtents {
     for (const [extent, busyAt] of this.#busyAt) {
       if (this.#busyAt.size <= count && state.now - busyAt < this.#policy.keepMs) continue;
       this.#busyAt.delete(extent);
+      this.#releases += 1;
+      if (state.sums !== null) this.#unflushed.set(extent, this.#releases);
       this.#released.push(...this.#regionsOf(extent));
     }
     for (const region of this.#released.splice(0)) {

@@ -41,6 +41,9 @@ type Health = 'ok' | 'failing' | 'bypassed' | 'readonly' | 'blocking' | 'rewriti
 /** Receives pieces that no longer wait; `isMarked` is false if they must fail. */
 type Continue = (pieces: readonly WritePiece[], isMarked: boolean) => void;
 
+/** A durable write with parts may use FUA, which does nothing for earlier clears. */
+const FLUSH: LogWrite = { epoch: 0, parts: [], durable: true };
+
 export class LogPath {
   readonly #state: MirrorState;
   readonly #stateWriter: StateWriter;
@@ -52,6 +55,8 @@ export class LogPath {
   /** The write in flight contains changes, so the log must be informed of its end. */
   #hasChanges = false;
   #health: Health = 'ok';
+  /** A release of kept extents whose clears are written or in flight. A flush follows. */
+  #takenRelease: number | null = null;
 
   constructor(
     state: MirrorState,
@@ -80,7 +85,9 @@ export class LogPath {
   }
 
   get isIdle(): boolean {
-    return !this.#isWriting && (!this.#isWritable() || this.#state.log.owes() === 'nothing');
+    if (this.#isWriting) return false;
+    const { log, kept } = this.#state;
+    return !this.#isWritable() || (log.owes() === 'nothing' && kept.releaseToFlush === null);
   }
 
   /** Not a getter: V8 does not inline private ones, and each step calls this. */
@@ -103,8 +110,11 @@ export class LogPath {
   startWrite(): void {
     if (this.#isWriting || !this.#isWritable()) return;
     if (this.#gathering.delaysLog(this.#waiting.length)) return;
-    const write = this.#state.log.takeWrite();
+    const { log, kept } = this.#state;
+    const write = this.#takenRelease === null ? log.takeWrite() : null;
+    if (this.#health === 'ok') this.#takenRelease ??= kept.releaseToFlush;
     if (write !== null) this.#start(write);
+    else if (this.#takenRelease !== null) this.#start(FLUSH);
   }
 
   gatherMarks(): void {
@@ -150,7 +160,7 @@ export class LogPath {
   /** Flushes the log's device before the engine stops, so that all clears are durable. */
   flush(): void {
     invariant(this.isIdle, 'the log is still being written');
-    if (!this.hasFailed) this.#start({ epoch: 0, parts: [], durable: true });
+    if (!this.hasFailed) this.#start(FLUSH);
   }
 
   #start(write: LogWrite): void {
@@ -165,8 +175,13 @@ export class LogPath {
     const { log } = this.#state;
     if (this.#hasChanges) log.writeEnded(outcome === 'ok');
     if (outcome !== 'ok') {
+      this.#takenRelease = null;
       this.#fail();
       return;
+    }
+    if (!this.#hasChanges && this.#takenRelease !== null) {
+      this.#state.kept.releaseFlushed(this.#takenRelease);
+      this.#takenRelease = null;
     }
     const isComplete = log.durableEpoch >= RESUMED_EPOCH && log.owes() !== 'marks';
     if (this.#health === 'rewriting' && isComplete) this.#reattached();

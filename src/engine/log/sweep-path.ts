@@ -12,7 +12,7 @@
  * crash.
  *
  * A leg that recovery has completed can replace the primary only after a flush, and after the state
- * says so. That sweep waits neither for idle regions nor for the pause.
+ * says so. That sweep begins with the end of the last copy; its repetitions wait for INTERVAL_MS.
  *
  * While the log rejects marks, nothing is cleared, because marks may be missing on disk. Nor is
  * anything while checksums or eras cannot be stored: those of a clean region are believed after a crash.
@@ -21,7 +21,7 @@
 import type { RegionIndex } from '../../core/units.ts';
 import type { EraTable } from '../backup/era-table.ts';
 import type { WriteSums } from '../checksums/write-sums.ts';
-import { NO_LEGS, union, without } from '../leg-mask.ts';
+import { type LegMask, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
 import type { StateWriter } from '../state-writer.ts';
 import type { FlushPath } from '../write/flush-path.ts';
@@ -48,6 +48,8 @@ export class SweepPath {
   /** The last attempt to store the checksums has failed. */
   #hasUnstoredSums = false;
   #firstFlush: 'due' | 'running' | 'done' = 'due';
+  /** Their completion has begun a sweep in this interval. A leg whose flushes fail completes again and again. */
+  #hurriedLegs: LegMask = NO_LEGS;
   #nextAt = 0;
   #pauseEndsAt = 0;
   #sumsDueAt = 0;
@@ -80,6 +82,7 @@ export class SweepPath {
     this.#storeChangedSums();
     if (!this.#log.rejectsMarks) this.#state.kept.tick();
     if (this.#isSweeping || now < this.#nextAt || this.#log.rejectsMarks) return;
+    this.#hurriedLegs = NO_LEGS;
     const isDue = this.#hasCompletedLeg;
     if (now < this.#pauseEndsAt && !isDue) return;
     this.#nextAt = now + INTERVAL_MS;
@@ -89,6 +92,16 @@ export class SweepPath {
     const hasNewSums = this.#state.sums?.cache.hasDue === true;
     if (regions.length > 0 || isDue || hasNewSums || eras?.hasFailed)
       this.#sweep(regions, () => {});
+  }
+
+  /** Runs at the end of each step, because `status` shows a completed leg as in sync from then on. */
+  flushCompletedLegs(): void {
+    const { syncMap, legs, regionHash, now } = this.#state;
+    const unflushed = without(legs.unflushedLegs, union(syncMap.incompleteLegs, this.#hurriedLegs));
+    if ((unflushed & syncMap.onlineLegs) === NO_LEGS) return;
+    if (this.#isSweeping || this.#log.rejectsMarks) return;
+    this.#hurriedLegs = union(this.#hurriedLegs, unflushed);
+    this.#sweep(regionHash.beginSweep(now - IDLE_MS), () => {});
   }
 
   /**

@@ -19,6 +19,7 @@
  * Data that fails its checksum is read again in the same way, but does not count against the leg
  * before it is verified. A block that matches on no leg is read once more after that, while its region
  * is locked. Bytes that the record of damage calls wrong count as failing, without being read.
+ * A write to the same bytes of the leg explains a mismatch, so the read is first repeated after it.
  *
  * While other machines write, only the primary is sure to have their writes. Another leg is read for
  * bytes that the shared record still calls wrong on the primary, because a write would have ended that.
@@ -26,13 +27,15 @@
 
 import type { ByteRange } from '../../core/byte-ranges.ts';
 import { commonBytes, endOf, isInOneUnit, overlaps, withoutBytes } from '../../core/byte-ranges.ts';
+import type { SlotTable } from '../../core/slot-table.ts';
 import type { Sums } from '../../core/sums.ts';
 import { byteCount, byteOffset, type LegIndex, type RegionIndex } from '../../core/units.ts';
-import type { IoOutcome, OperationId, RequestId } from '../input.ts';
+import type { IoOutcome, RequestId } from '../input.ts';
 import { has, intersection, type LegMask, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
 import type { RepairQueue } from '../repair/repair-queue.ts';
 import type { StateWriter } from '../state-writer.ts';
+import type { LegWrite } from '../write/write-request.ts';
 import type { ReadBalancer } from './read-balancer.ts';
 
 interface ReadRequest {
@@ -45,6 +48,8 @@ interface ReadRequest {
   readonly lossCount: number;
   rangesLeft: number;
   hasFailed: boolean;
+  /** It waits only once, because a block may be written without end. */
+  hasAwaitedWrite: boolean;
 }
 
 /** A part of a request that one leg can answer. */
@@ -82,20 +87,22 @@ export class ReadPath {
   readonly #balancer: ReadBalancer;
   readonly #repair: RepairQueue;
   readonly #stateWriter: StateWriter;
-  readonly #addOperation: (operation: LegRead) => OperationId;
+  readonly #operations: SlotTable<LegRead | LegWrite>;
+  /** The reads that are repeated when a write has ended. */
+  readonly #awaiting = new Map<LegWrite, LegRead[]>();
 
   constructor(
     state: MirrorState,
     balancer: ReadBalancer,
     repair: RepairQueue,
     stateWriter: StateWriter,
-    addOperation: (operation: LegRead) => OperationId,
+    operations: SlotTable<LegRead | LegWrite>,
   ) {
     this.#state = state;
     this.#balancer = balancer;
     this.#repair = repair;
     this.#stateWriter = stateWriter;
-    this.#addOperation = addOperation;
+    this.#operations = operations;
   }
 
   begin(id: RequestId, offset: number, length: number, wanted?: ByteRange): void {
@@ -109,6 +116,7 @@ export class ReadPath {
       lossCount,
       rangesLeft: 1,
       hasFailed: false,
+      hasAwaitedWrite: false,
     };
     if (lost.length > 0 && overlaps(lost, wantedOf(request, request))) {
       this.#fail(request);
@@ -153,12 +161,32 @@ export class ReadPath {
     }
   }
 
+  legWriteEnded(write: LegWrite): void {
+    if (this.#awaiting.size === 0) return;
+    for (const read of this.#awaiting.get(write) ?? []) this.#readAgain(read);
+    this.#awaiting.delete(write);
+  }
+
+  /** Returns true if `read` waits for a write that is changing its bytes. */
+  #awaitWrite(read: LegRead): boolean {
+    if (read.request.hasAwaitedWrite) return false;
+    for (const write of this.#operations.values()) {
+      if (write.type !== 'write' || write.leg !== read.leg) continue;
+      if (!overlaps([write.piece], read)) continue;
+      read.request.hasAwaitedWrite = true;
+      this.#awaiting.set(write, [...(this.#awaiting.get(write) ?? []), read]);
+      return true;
+    }
+    return false;
+  }
+
   #judgeData(operation: LegRead, sums: Sums): void {
     const { leg, mismatch, cacheLossesAtStart, offset } = operation;
     const { legs, sums: table } = this.#state;
     if (has(legs.legsWithCacheLossSince(cacheLossesAtStart), leg)) {
       this.#readAgain(operation);
     } else if (table?.matches(offset, sums) === false) {
+      if (this.#awaitWrite(operation)) return;
       const mismatched = union(mismatch?.legs ?? NO_LEGS, maskOf(leg));
       this.#readAgain({
         ...operation,
@@ -332,7 +360,7 @@ export class ReadPath {
     const { request, offset, length, bufferOffset, failedLegs, mismatch, restBytes } = range;
     this.#state.emit({
       kind: 'readLeg',
-      operation: this.#addOperation({
+      operation: this.#operations.put({
         type: 'read',
         request,
         offset,

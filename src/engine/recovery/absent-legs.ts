@@ -9,11 +9,18 @@
  *   they differ       they are disputed, and the region is left alone until `leg clear`
  *
  * The version of that leg is never taken unasked: it may lack a write that clients have read since.
+ * Its removal asks, too (last-copy.ts), except for regions that a further leg has got with all sums.
  */
-import { type ByteRange, isInOneUnit, overlaps, unitsOf } from '../../core/byte-ranges.ts';
+import {
+  type ByteRange,
+  isInOneUnit,
+  joinRanges,
+  overlaps,
+  unitsOf,
+} from '../../core/byte-ranges.ts';
 import { UNKNOWN_SUM } from '../../core/sums.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
-import { withDisputed } from '../../schema/damage-record.ts';
+import { withDisputed, withoutUnheard } from '../../schema/damage-record.ts';
 import type { LegSurvey } from '../input.ts';
 import {
   intersection,
@@ -38,6 +45,8 @@ interface Comparison {
 export class AbsentLegs {
   readonly #state: MirrorState;
   readonly #surveys: Surveys;
+  /** Recovered regions in which no block lacks a checksum. */
+  readonly #proved: ByteRange[] = [];
 
   constructor(state: MirrorState, surveys: Surveys) {
     this.#state = state;
@@ -55,6 +64,20 @@ export class AbsentLegs {
     const [source = state.legs.primary] = state.sourcesOf(region);
     const pieces = [...this.#surveys.piecesOf([state.rangeOf(region)])];
     this.#next({ region, source, returned, pieces, done });
+  }
+
+  /** The records change only at the end of the recovery, because a change voids a question that is open. */
+  noteRecovered(region: RegionIndex): void {
+    const state = this.#state;
+    const { sums, damage, syncMap } = state;
+    if (state.unheardLegs(region) !== NO_LEGS) {
+      const range = state.rangeOf(region);
+      if (sums?.isLoaded(range) && !sums.get(range).includes(UNKNOWN_SUM)) this.#proved.push(range);
+    }
+    if (this.#proved.length === 0 || syncMap.recoverableCount > 0) return;
+    const proved = joinRanges(this.#proved.splice(0));
+    for (const leg of legsOf(syncMap.allLegs))
+      damage.replace(leg, withoutUnheard(damage.of(leg), proved));
   }
 
   #next(job: Comparison): void {

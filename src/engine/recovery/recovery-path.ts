@@ -179,14 +179,14 @@ export class RecoveryPath {
   }
 
   /**
-   * Recovers a region with hints before its first write, which must wait for a comparison anyway. A leg
-   * that missed the write would be no reserve in its whole zone after another crash (reserve-legs.ts).
+   * Recovers a region with hints before its first write, which must wait for a comparison anyway. So no
+   * reserve misses the write (reserve-legs.ts). During a pause, only legs that are equal are recovered.
    * Returns false if the region cannot be recovered now.
    */
   claimForWrite(region: RegionIndex): boolean {
     const state = this.#state;
     const reserves = intersection(state.reserveLegs(region), state.syncMap.targetLegs);
-    if (!state.hints.has(region) || reserves === NO_LEGS || this.#isPaused) return false;
+    if (!state.hints.has(region) || reserves === NO_LEGS) return false;
     const hasFailed =
       this.#scheduler.retryAt(region) !== null ||
       this.#scheduler.waitingLegs(state.now) !== NO_LEGS;
@@ -347,7 +347,9 @@ export class RecoveryPath {
     }
     const released = regionHash.endCopy(region, isInSync ? 'copySucceeds' : 'copyFails');
     this.#state.release(released);
-    if (recovered !== NO_LEGS) this.#state.reportIfInSync();
+    if (recovered === NO_LEGS) return;
+    this.#absent.noteRecovered(region);
+    this.#state.reportIfInSync();
   }
 
   /** Starts a copy. Completes without one if legs went offline since the region was claimed. */
@@ -364,8 +366,10 @@ export class RecoveryPath {
       ...{ lacking: targets, failedTargets: NO_LEGS, isVerified: false, pass: null },
     };
     this.#copies.set(region, copy);
+    const onlyCompares = this.#isPaused && this.#state.hints.has(region);
     this.#settle.start(region, (equal) => {
-      copy.lacking = without(targets, equal ?? NO_LEGS);
+      if (onlyCompares && equal !== null) copy.targets = intersection(targets, equal);
+      copy.lacking = without(copy.targets, equal ?? NO_LEGS);
       if (equal === null) this.#endCopy(copy, false);
       else this.#copyUndisputed(copy);
     });

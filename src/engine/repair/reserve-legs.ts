@@ -9,16 +9,30 @@
  * file lists the *intact* ranges of each leg that is out of sync, in which it has missed no write. They
  * are durable before a write that the leg misses is acknowledged. To limit these writes of the state
  * file, the ranges are made of at most `ZONES_MAX` zones.
+ *
+ * Where many regions are marked without being written, a zone would take the reserve from regions that
+ * need it after a crash. The caller then asks for *exact* ranges, which lose single regions.
  */
 import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
-import { commonBytes, joinRanges, overlaps, withoutBytes } from '../../core/byte-ranges.ts';
+import { between, commonBytes, endOf, overlaps, withoutBytes } from '../../core/byte-ranges.ts';
 import type { RegionGeometry } from '../../core/region-geometry.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import type { LegMask } from '../leg-mask.ts';
-import { has, intersection, legsOf, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
+import {
+  has,
+  intersection,
+  legsOf,
+  maskOf,
+  maskOfLegs,
+  NO_LEGS,
+  union,
+  without,
+} from '../leg-mask.ts';
 import type { SyncMap } from '../region/sync-map.ts';
 
 const ZONES_MAX = 256;
+/** Each costs a write of the state file, and a range in it. */
+const EXACT_MISSES_MAX = 1024;
 
 export class ReserveLegs {
   readonly #geometry: RegionGeometry;
@@ -29,6 +43,8 @@ export class ReserveLegs {
   /** The legs whose caches have nothing left of the previous process, or have lost it. */
   #flushedLegs = NO_LEGS;
   #intact: readonly ByteRanges[] = [];
+  #exactMisses = 0;
+  #coarseLegs = NO_LEGS;
 
   constructor(geometry: RegionGeometry) {
     this.#geometry = geometry;
@@ -54,20 +70,39 @@ export class ReserveLegs {
     return this.#intact;
   }
 
+  /** The legs that have lost whole zones although exact ranges were asked for. */
+  get coarseLegs(): LegMask {
+    return this.#coarseLegs;
+  }
+
   /** Starts to keep the intact ranges. A shared log needs none: it knows what each leg lacks. */
-  recordIntact(syncMap: SyncMap): void {
+  recordIntact(syncMap: SyncMap, isExact = false): void {
     this.#intact = legsOf(syncMap.allLegs).map((leg) => {
       const hasMissed = (region: RegionIndex): boolean =>
         has(without(syncMap.outOfSyncLegs(region), this.of(region)), leg);
       if (!has(syncMap.incompleteLegs, leg)) return this.#whole;
+      if (isExact) {
+        const missed = this.#zonesWhere(hasMissed, 1);
+        if (missed.length <= EXACT_MISSES_MAX) return withoutBytes(this.#whole, missed);
+        this.#coarseLegs = union(this.#coarseLegs, maskOf(leg));
+      }
       return withoutBytes(this.#whole, this.#zonesWhere(hasMissed));
     });
   }
 
   /** `legs` miss a write to `region`, or may have lost one. */
-  miss(region: RegionIndex, legs: LegMask): void {
+  miss(region: RegionIndex, legs: LegMask, isExact = false): void {
     this.set(region, without(this.of(region), legs));
-    if (legs !== NO_LEGS) this.#shrink(legs, [this.#zoneOf(region)]);
+    const own = this.#zoneOf(region, 1);
+    const listed = maskOfLegs(legsOf(legs).filter((leg) => overlaps(this.#intact[leg] ?? [], own)));
+    if (listed === NO_LEGS) return;
+    if (isExact && this.#exactMisses < EXACT_MISSES_MAX) {
+      this.#exactMisses += 1;
+      this.#shrink(listed, [own]);
+      return;
+    }
+    if (isExact) this.#coarseLegs = union(this.#coarseLegs, listed);
+    this.#shrink(listed, [this.#zoneOf(region)]);
   }
 
   /** Leg i was leg `known[i]` in the previous table; null if it is new. */
@@ -100,6 +135,8 @@ export class ReserveLegs {
     const isShort = (ranges: ByteRanges, leg: number): boolean =>
       has(legs, leg as LegIndex) && ranges !== this.#whole;
     if (!this.#intact.some(isShort)) return;
+    this.#exactMisses = 0;
+    this.#coarseLegs = without(this.#coarseLegs, legs);
     this.#intact = this.#intact.map((ranges, leg) => (isShort(ranges, leg) ? this.#whole : ranges));
   }
 
@@ -112,20 +149,25 @@ export class ReserveLegs {
     );
   }
 
-  #zonesWhere(isIncluded: (region: RegionIndex) => boolean): ByteRanges {
+  #zonesWhere(
+    isIncluded: (region: RegionIndex) => boolean,
+    zoneRegions = this.#zoneRegions,
+  ): ByteRanges {
     const zones: ByteRange[] = [];
     for (let region = 0; region < this.#geometry.regionCount; region += 1) {
       if (!isIncluded(region as RegionIndex)) continue;
-      zones.push(this.#zoneOf(region));
-      region += this.#zoneRegions - 1 - (region % this.#zoneRegions);
+      const [zone, last] = [this.#zoneOf(region, zoneRegions), zones.at(-1)];
+      if (last === undefined || endOf(last) < zone.offset) zones.push(zone);
+      else zones[zones.length - 1] = between(last.offset, endOf(zone));
+      region += zoneRegions - 1 - (region % zoneRegions);
     }
-    return joinRanges(zones);
+    return zones;
   }
 
-  #zoneOf(region: number): ByteRange {
+  #zoneOf(region: number, zoneRegions = this.#zoneRegions): ByteRange {
     const { regionBytes } = this.#geometry;
-    const first = region - (region % this.#zoneRegions);
-    return { offset: first * regionBytes, length: this.#zoneRegions * regionBytes };
+    const first = region - (region % zoneRegions);
+    return { offset: first * regionBytes, length: zoneRegions * regionBytes };
   }
 }
 

@@ -242,7 +242,7 @@ export class WritePath {
         regionHash.beginWrite(region) ?? regionHash.recordMark(region, log.mark(region));
       piece.epoch = Math.max(piece.epoch, epoch);
       if (syncMap.isInSync(region)) continue;
-      this.#state.reserves.miss(region, syncMap.outOfSyncLegs(region));
+      this.#state.missWrite(region, syncMap.outOfSyncLegs(region));
       this.#scheduler.prioritize(region);
     }
   }

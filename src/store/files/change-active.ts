@@ -79,7 +79,7 @@ export class ActiveChanges {
       const isNew = found !== null && found.leg.path === request.newFile;
       const returning = isNew ? { leg: found.leg, isBlank: true } : found;
       const { table, stateFile } = this.#files;
-      const plan = await this.#planAndApply(request, returning, dryRun);
+      const plan = await this.#planAndApply(request, returning, dryRun, null);
       if (!dryRun) this.#reportChange(change, table.definition, stateFile.primary);
       return plan;
     });
@@ -167,7 +167,8 @@ export class ActiveChanges {
         const change = { change: 'clearLeg', leg, isBlank: false } as const;
         const returning = await this.#findReturning(change);
         if (returning?.isBlank !== false) return;
-        await this.#planAndApply({ change, growLegs: false }, returning, false);
+        // Unlike `leg clear`, this releases no leg that is held.
+        await this.#planAndApply({ change, growLegs: false }, returning, false, (state) => state);
       });
     }
   }
@@ -207,7 +208,7 @@ export class ActiveChanges {
     request: ChangeRequest,
     returning: ReturningLeg | null,
     dryRun: boolean,
-    review?: (syncState: LegSyncState) => LegSyncState,
+    review: ((syncState: LegSyncState) => LegSyncState) | null,
   ): Promise<ChangePlan> {
     const { paths, table, stateFile } = this.#files;
     const { change } = request;
@@ -226,8 +227,10 @@ export class ActiveChanges {
           syncState: adjust(snapshot),
           damage: snapshot.legs.map(({ damage }) => damage),
           disputed: () => disputedBytes(table.definition, table.view.differing),
+          // The state file names hints until its next write.
+          hinted: snapshot.inSync.length > 1 ? undefined : stateFile.hints,
           outOfSync: table.view.missing,
-          isAutomatic: review !== undefined,
+          isAutomatic: review !== null,
           isBlank: async () => returning?.isBlank === true,
           openDevices: async (next) => {
             refuseChange(table, change, next);

@@ -76,7 +76,7 @@ export async function readFacts(
     touched,
     primary: findPrimary({ definition, stateFile, plan }),
     nodes: [],
-    readSums: () => {
+    readSums: (withHints) => {
       if (touched?.sums) return touched.sums;
       if (!read.ok) return read.error.message;
       // Each option that overrules a refusal discards them.
@@ -85,7 +85,7 @@ export async function readFacts(
         return [message.replace(`${definition.name}: `, ''), hint].filter(Boolean).join('; ');
       }
       const input = { definition, stateFile: read.value, found, source: null };
-      return predictSums(paths, { ...input, log: readLog(definition) }, plan.value);
+      return predictSums(paths, { ...input, log: readLog(definition) }, plan.value, withHints);
     },
     readCleanRegions: () => cleanRegionsOf(plan),
     predict: (degraded) => predict({ definition, plan, found, faults, foreign, losses }, degraded),
@@ -183,7 +183,7 @@ function hangingLogError(path: string): MirrorError {
 }
 
 /** Works also while the log is in use. */
-function readLog(definition: MirrorDefinition): PlanInput['log'] {
+export function readLog(definition: MirrorDefinition): PlanInput['log'] {
   if (definition.log.type !== 'disk') return null;
   // A short log is judged by its content. Only the error for a missing one needs the length.
   const requests = deviceRequests(definition, 'peek')

@@ -94,13 +94,14 @@ export function predictSums(
   paths: StatePaths,
   input: SumsFacts & Pick<PlanInput, 'found'>,
   plan: ActivationPlan,
+  withHints = false,
 ): SumDirectory | string {
   const resumed = resumeStored(paths, input, plan);
   if (typeof resumed === 'string') {
     const isNew = isEmpty(input) && !input.definition.readOnly;
     return isNew ? newDirectory(input.definition, true) : resumed;
   }
-  if (resumed.hinted.length > 0) discardMarked(resumed.directory, plan);
+  if (resumed.hinted.length > 0 && !withHints) discardMarked(resumed.directory, plan);
   return resumed.directory;
 }
 

@@ -192,6 +192,9 @@ export class SimulatedNode implements SharedEngine {
       case 'compareRegion':
         this.#compareRegion(effect);
         break;
+      case 'surveyLegs':
+        this.#surveyLegs(effect);
+        break;
       case 'reply':
         this.#requests.take(effect.request).done(effect.outcome);
         break;
@@ -199,7 +202,10 @@ export class SimulatedNode implements SharedEngine {
         this.#isEnding = true;
         this.#host.handleStopped();
         break;
+      case 'event':
+        break;
       default:
+        throw new Error(`the effect ${effect.kind} is not simulated, so the engine would wait`);
     }
   }
 
@@ -310,6 +316,29 @@ export class SimulatedNode implements SharedEngine {
       if (contents.size > 1 && !this.#isEnding)
         violate(`region ${region} differs: ${[...contents].join(' and ')}`);
       this.feed({ kind: 'compareEnded', region, unreadable: maskOfLegs(failed), difference: null });
+    });
+  }
+
+  /** The sum of each sector is the value of its block. */
+  #surveyLegs({ region, legs, offset, length }: EffectOf<'surveyLegs'>): void {
+    const { sectorBytes } = this.engine.state;
+    const blocks = Array.from({ length: length / sectorBytes }, (_, sector) =>
+      Math.floor((offset + sector * sectorBytes) / BLOCK_BYTES),
+    );
+    const contents = new Map<LegIndex, number[]>();
+    const read: Perform = (device, leg) => void contents.set(leg, [...device.contents]);
+    this.#sendToAll(legs, 'read', read, (unreadable) => {
+      const readable = legs.filter((leg) => !unreadable.includes(leg));
+      const sectors = blocks.map((block, sector) => {
+        const bySum = Map.groupBy(readable, (leg) => contents.get(leg)?.[block]);
+        return {
+          block: sector,
+          versions: [...bySum].map(([sum, equal]) => ({ sum, legs: equal })),
+        };
+      });
+      const sums = Int32Array.from(sectors, ({ versions }) => versions[0]?.sum ?? 0);
+      const differences = sectors.filter(({ versions }) => versions.length > 1);
+      this.feed({ kind: 'surveyEnded', region, survey: { unreadable, sums, differences } });
     });
   }
 

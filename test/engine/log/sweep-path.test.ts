@@ -93,20 +93,26 @@ describe('the next sweep', () => {
 describe('a leg that recovery has completed', () => {
   const COMPLETE = 'state: primary 0, missing none, log trusted';
 
-  test('is recorded within a second, although its flush had hung before', () => {
+  test('is recorded without a pause, although its flush had hung before', () => {
     const mirror = new ScriptedMirror({ log: 'disk', recovers: true });
     mirror.write(1, 0, 512).endAll().tick(4_000).end('flush leg 0').tick(15_000);
     mirror.feed({ kind: 'legOffline', leg: legIndex(1) }).end('flush leg 1', 'failed');
     mirror.endAll().feed({ kind: 'legOnline', leg: legIndex(1) });
-    expect(mirror.tick(1).endAll().effects()).not.toContain(COMPLETE);
-    expect(mirror.inSyncLegs(0)).toEqual([0, 1]);
-    expect(mirror.tick(1_000).endAll().effects()).toContain(COMPLETE);
+    expect(mirror.tick(1).endAll().effects()).toContain(COMPLETE);
   });
 
-  test('is recorded within a second, although a client keeps writing and flushing', () => {
+  test('is flushed again only after a second, if that flush fails', () => {
     const mirror = new ScriptedMirror({ log: 'disk', outOfSync: [[0, 1]], recovers: true });
-    mirror.end('copy 0').write(1, 0, 512).endAll().flush(2).endAll().effects();
-    expect(mirror.tick(1_000).endAll().effects()).toContain(COMPLETE);
+    mirror.end('copy 0').end('flush leg 1', 'failed').endAll().tick(500).endAll();
+    expect(mirror.inSyncLegs(0)).toEqual([0, 1]);
+    expect(mirror.effects()).not.toContain(COMPLETE);
+    expect(mirror.tick(500).endAll().effects()).toContain(COMPLETE);
+  });
+
+  test('is recorded without a tick, although a client keeps writing and flushing', () => {
+    const mirror = new ScriptedMirror({ log: 'disk', outOfSync: [[0, 1]], recovers: true });
+    mirror.end('copy 0').write(1, 0, 512).endAll().flush(2).endAll();
+    expect(mirror.effects()).toContain(COMPLETE);
     expect(mirror.write(3, 0, 512).endAll().tick(1_000).inFlight).toEqual([]);
   });
 });

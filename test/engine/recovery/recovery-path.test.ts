@@ -57,7 +57,7 @@ describe('recovery', () => {
       recovers: true,
     });
     expect(mirror.end('copy 0').effects()).toEqual([]);
-    expect(mirror.end('copy 1').effects()).toEqual(['event inSync']);
+    expect(mirror.end('copy 1').effects()).toEqual(['event inSync', 'flush leg 0', 'flush leg 1']);
   });
 
   test('copies up to recoveriesMax regions at the same time', () => {
@@ -100,6 +100,8 @@ describe('recovery and client writes', () => {
       'event inSync',
       'write 2 leg 0 at 512+512',
       'write 2 leg 1 at 512+512',
+      'flush leg 0',
+      'flush leg 1',
     ]);
   });
 

@@ -76,7 +76,7 @@ describe('a check', () => {
     const check = requestOf();
     mirror.feed({ kind: 'startCheck', check });
     expect(mirror.inFlight).toEqual(['copy 1']);
-    mirror.end('copy 1').tick(100);
+    mirror.end('copy 1').end('flush').end('state').tick(100);
     expect(mirror.inFlight).toEqual(['compare 0', 'compare 1', 'compare 2', 'compare 3']);
   });
 

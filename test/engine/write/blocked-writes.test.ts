@@ -34,6 +34,8 @@ describe('with holdOnFailure, a write that failed on a leg', () => {
     mirror.tick(100).effects();
     expect(mirror.end('copy 0').effects()).toEqual([
       'event inSync',
+      'flush leg 0',
+      'flush leg 1',
       'state: primary 0, missing 1, log trusted',
     ]);
     expect(mirror.end('state').effects()).toEqual(['reply 1 ok']);

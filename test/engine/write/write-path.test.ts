@@ -123,7 +123,7 @@ describe('writes that share a block', () => {
       'write 2 leg 0 at 1024+512',
       'write 2 leg 1 at 1024+512',
     ]);
-    mirror.end('copy').effects();
+    mirror.end('copy').end('flush').effects();
     expect(mirror.inFlight.filter((name) => name.includes('leg 0'))).toEqual([
       'write 2 leg 0 at 1024+512',
       'write 1 leg 0 at 0+1024',
@@ -230,7 +230,7 @@ describe('a recovered leg', () => {
     const mirror = new ScriptedMirror({ outOfSync: [[3, 1]], recovers: true });
     mirror.end('copy 3').write(1, 0, 512).end('write 1 leg 0', 'failed').end('write 1');
     expect(mirror.primary).toBe(0);
-    mirror.tick(0).end('copy 0').flush(2).end('flush');
+    mirror.tick(0).end('copy 0').flush(2).end('flush').end('flush');
     mirror.write(3, 0, 512).end('write 3 leg 0', 'failed').end('write 3');
     expect(mirror.primary).toBe(1);
   });
