@@ -96,7 +96,7 @@ export async function changeSettings(
     const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
     if (policies.length > 0) prepared = await preparePolicies(mirror, changed);
     const daemon = await askDaemon(mirror, null);
-    const reportWith = (answer: DaemonAnswer): SettingsReport => {
+    const reportWith = (answer: DaemonAnswer, ofLabels: readonly string[] = []): SettingsReport => {
       const { settings, warnings } = report(mirror, after, answer, changes);
       const unused = findSettingsWithoutEffect(change.pairs, settings, plan.definition);
       return {
@@ -106,6 +106,7 @@ export async function changeSettings(
           ...(loss === null ? [] : [loss]),
           ...unused,
           ...findSharedKeys(plan),
+          ...ofLabels,
           ...warnings,
         ],
       };
@@ -122,32 +123,39 @@ export async function changeSettings(
     writeSettings(mirror.paths, plan.definition, local);
     prepared?.close();
     prepared = null;
-    if (daemon === 'none') await labelProtections(mirror, plan);
+    const ofLabels = daemon === 'none' ? await labelProtections(mirror, plan) : [];
     const target = new Map(given).has('backup-to') && settingsOf(after)['backup-to'];
     if (target) rememberDirectory(mirror.paths, target);
     const keys = changes.map(({ key }) => key);
     const limitMs = daemon === 'silent' ? ANSWER_MS_MAX : APPLY_MS_MAX;
-    return reportWith(await askDaemon(mirror, keys, limitMs));
+    return reportWith(await askDaemon(mirror, keys, limitMs), ofLabels);
   } finally {
     prepared?.close();
     lock?.release();
   }
 }
 
-/** As far as the legs can be written now; the next activation labels them in any case. */
-async function labelProtections({ paths, name }: MirrorAccess, plan: SettingsPlan): Promise<void> {
+/** As far as the legs can be written now; the next activation labels them in any case. Returns warnings. */
+async function labelProtections(
+  { paths, name }: MirrorAccess,
+  plan: SettingsPlan,
+): Promise<string[]> {
   const definition = readDefinition(paths, name);
-  if (!definition.hasRun || definition.readOnly || definition.log.type === 'etcd') return;
+  if (!definition.hasRun || definition.readOnly || definition.log.type === 'etcd') return [];
   const { incidents } = new TroubleFile(paths, name).read();
   const protections = findProtections(plan.after, definition, incidents);
   if (protections.join(' ') === findProtections(plan.local, plan.definition, incidents).join(' '))
-    return;
+    return [];
   const { labelInactive } = await import('../store/files/label-inactive.ts');
   const lock = attempt(() => lockMirror(paths, name, 'change'));
-  if (!lock.ok) return;
-  await labelInactive(paths, definition)
+  if (!lock.ok) return [];
+  const left = await labelInactive(paths, definition)
     .catch(expected)
     .finally(() => lock.value.release());
+  return (left instanceof MirrorError ? [] : left).map(
+    (leg) =>
+      `${leg} keeps its label, because it is not as the mirror left it; until the next activation, an import of it lacks this change`,
+  );
 }
 
 async function findLoss(

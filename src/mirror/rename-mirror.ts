@@ -20,7 +20,9 @@ import { readClients } from '../state-dir/clients-file.ts';
 import { findRenamed, readDefinition, writeDefinition } from '../state-dir/definition-file.ts';
 import { lockMirror, type MirrorLock } from '../state-dir/mirror-lock.ts';
 import { filePath, recordPaths, type StatePaths } from '../state-dir/paths.ts';
+import { readStateFile, writeStateFile } from '../state-dir/state-file.ts';
 import { copyFile, moveFile, removeFile, replaceFile } from '../state-dir/write-file.ts';
+import { isLogRestored } from '../store/files/restored-log.ts';
 import { moveSideFile } from '../store/files/side-file.ts';
 import { lockSettings } from './change-settings.ts';
 import { refuseExisting } from './create/create-mirror.ts';
@@ -83,6 +85,15 @@ function withName(paths: StatePaths, definition: MirrorDefinition, name: string)
   return { ...definition, name, log: { ...log, path } };
 }
 
+/** Copies have new times, so the state file records what those of the originals have shown. */
+function copyCrashedState(paths: StatePaths, definition: MirrorDefinition, name: string): void {
+  const read = readStateFile(paths, definition);
+  const stateFile = read.ok ? read.value : null;
+  if (stateFile?.open !== true) return;
+  const isCopy = isLogRestored({ definition, stateFile }) || undefined;
+  writeStateFile(paths, name, { ...stateFile, isCopy });
+}
+
 function carryOut(paths: StatePaths, before: MirrorDefinition, after: MirrorDefinition): void {
   const filesOf = (name: string): string[] => [
     ...recordPaths(paths, name),
@@ -99,6 +110,7 @@ function carryOut(paths: StatePaths, before: MirrorDefinition, after: MirrorDefi
       const source = sources[index] ?? '';
       if (!moved.has(source) && existsSync(source)) copyFile(source, target);
     }
+    copyCrashedState(paths, before, after.name);
   });
   if (!copied.ok) {
     for (const file of [...targets, filePath(paths, after.name, 'renamed')])

@@ -96,6 +96,8 @@ export interface StateFile extends Lineage {
   readonly session: number;
   /** True while the mirror is active and after a crash, false after a deactivation. */
   readonly open: boolean;
+  /** The file was copied while `open`, so the log may be an older copy. It lasts until the next activation. */
+  readonly isCopy?: boolean | undefined;
   /** Index in `legs`. */
   readonly primary: LegIndex;
   /** On disk in any order; `readStateFile` returns them in the definition's. */

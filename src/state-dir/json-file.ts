@@ -37,7 +37,7 @@ export interface JsonRecord<Value> {
    */
   read(paths: StatePaths, name: string, readDocument?: Reader<Value | null>): Value | null;
   /** Adds the key `schema`. Durable when it returns. Throws STATE_WRITE_FAILED. */
-  write(paths: StatePaths, name: string, document: object): void;
+  write(paths: StatePaths, name: string, document: object, mtimeSeconds?: number): void;
   /** Durable when it returns. Throws STATE_WRITE_FAILED. */
   remove(paths: StatePaths, name: string): void;
 }
@@ -56,9 +56,9 @@ export function record<Value>(options: RecordOptions<Value>): JsonRecord<Value> 
         throw fault instanceof JsonFault ? invalidFile(file, fault) : fault;
       }
     },
-    write(paths, name, document) {
+    write(paths, name, document, mtimeSeconds) {
       const text = JSON.stringify({ schema: format.schema, ...document }, null, isIndented && 2);
-      replaceFile(filePath(paths, name, kind), `${text}\n`);
+      replaceFile(filePath(paths, name, kind), `${text}\n`, mtimeSeconds);
     },
     remove: (paths, name) => removeFile(filePath(paths, name, kind)),
   };

@@ -4,6 +4,9 @@
  *
  *   definition   a  b  d          result   a      b      d
  *   state file      b  a  c                known  known  never in sync      c is dropped
+ *
+ * While the mirror is active, the file contains its own time of modification. A plain `cp` gives it
+ * another one, also if it writes into the same inode.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -39,9 +42,9 @@ import { bytes, leg, legPlace, UUID_PATTERN } from './definition-reader.ts';
 import { readEarlierDamage } from './earlier-damage.ts';
 import type { FileError } from './file-errors.ts';
 import { record, withRepairHint } from './json-file.ts';
-import { makeDirectory, type StatePaths } from './paths.ts';
+import { filePath, makeDirectory, type StatePaths } from './paths.ts';
 
-const stateFileReader = object<StateFile>(
+const stateFileReader = object<StateFile & { readonly mtimeSeconds?: number | undefined }>(
   {
     schema: oneOf(STATE_FILE_SCHEMA),
     uuid: matching(UUID_PATTERN, 'a UUID'),
@@ -50,6 +53,8 @@ const stateFileReader = object<StateFile>(
     activation: text,
     ancestors: listOf(generationReader),
     open: flag,
+    mtimeSeconds: optional(count),
+    isCopy: optional(flag),
     primary: leg,
     legs: listOf(
       object<LegRecord>(
@@ -97,13 +102,14 @@ export function readStateFile(
   const { name } = definition;
   const reader = versioned(FORMATS.stateFile, stateFileReader, definition.legs);
   const readDocument: Reader<StateFile | null> = (value, at) => {
-    const found = reader(value, at);
+    const { mtimeSeconds, ...found } = reader(value, at);
     const { primary, legs, uuid } = found;
     if (primary >= legs.length) {
       throw new JsonFault('primary', `is ${primary}, but there are ${legs.length} legs`);
     }
     if (uuid !== definition.uuid) return null;
-    const matched = matchLegs(definition, found);
+    const isCopy = mtimeSeconds !== undefined && !hasMtime(paths, name, mtimeSeconds);
+    const matched = matchLegs(definition, isCopy ? { ...found, isCopy } : found);
     const version = versionOf(FORMATS.stateFile, (value as { schema: unknown }).schema, at);
     return version < DAMAGE_SINCE ? withEarlierDamage(paths, definition, matched) : matched;
   };
@@ -118,6 +124,10 @@ export function readStateFile(
   );
   if (!read.ok) return reject(read.error as FileError);
   return accept(read.value && { ...read.value, legs: read.value.legs.map(identifyDisk) });
+}
+
+function hasMtime(paths: StatePaths, name: string, seconds: number): boolean {
+  return statOf(filePath(paths, name, 'stateFile'))?.mtimeNs === BigInt(seconds) * 1_000_000_000n;
 }
 
 /** The first version of the state file with records of damage. */
@@ -186,7 +196,12 @@ export function addedLeg({ path, offsetBytes }: LegPlace): LegRecord {
 /** Durable when it returns. The caller has locked the mirror. Throws STATE_WRITE_FAILED. */
 export function writeStateFile(paths: StatePaths, name: string, stateFile: StateFile): void {
   makeDirectory(paths.stateDir);
-  stateRecord.write(paths, name, stateFile);
+  // FAT stores only even seconds.
+  const mtimeSeconds = stateFile.open ? 2 * Math.floor(Date.now() / 2000) : undefined;
+  stateRecord.write(paths, name, { ...stateFile, mtimeSeconds }, mtimeSeconds);
+  // Where times cannot be set, each crash would pass for a copy, and cost the checksums.
+  if (mtimeSeconds !== undefined && !hasMtime(paths, name, mtimeSeconds))
+    stateRecord.write(paths, name, stateFile);
 }
 
 /**

@@ -19,6 +19,7 @@ import {
   copyFileSync,
   fstatSync,
   fsyncSync,
+  futimesSync,
   openSync,
   readSync,
   renameSync,
@@ -35,10 +36,10 @@ const { O_NOFOLLOW } = constants;
 const NEWLINE = 0x0a;
 
 /** Durable when it returns. Throws STATE_WRITE_FAILED. */
-export function replaceFile(file: string, text: string): void {
+export function replaceFile(file: string, text: string, mtimeSeconds?: number): void {
   const fresh = `${file}.new`;
   try {
-    writeDurably(fresh, text);
+    writeDurably(fresh, text, mtimeSeconds);
     renameSync(fresh, file);
     syncDirectory(path.dirname(file));
   } catch (cause) {
@@ -118,10 +119,19 @@ function endsWithIncompleteLine(fd: number): boolean {
   return size > 0 && readSync(fd, last, 0, 1, size - 1) === 1 && last[0] !== NEWLINE;
 }
 
-function writeDurably(file: string, text: string): void {
+function setTimes(fd: number, seconds: number): void {
+  try {
+    futimesSync(fd, seconds, seconds);
+  } catch {
+    // Some mounts allow that only to their owner. The content must be stored there, too.
+  }
+}
+
+function writeDurably(file: string, text: string, mtimeSeconds?: number): void {
   const fd = openSync(file, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW, 0o600);
   try {
     writeFileSync(fd, text);
+    if (mtimeSeconds !== undefined) setTimes(fd, mtimeSeconds);
     fsyncSync(fd);
   } finally {
     closeSync(fd);

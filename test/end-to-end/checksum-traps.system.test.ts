@@ -52,9 +52,12 @@ test('checksums are discarded after a change of the log, and if they are an olde
   await mirror.kill();
   const edited = await mirror.run('log', 'edit', 'm', '--set-dirty', '0', '--yes');
   expect(edited.stderr).toContain('discard the checksums of m');
+  expect((await mirror.run('activate', 'm', '-n')).stderr).toMatch(
+    /compared instead of copied.*starting without stored checksums/s,
+  );
   await mirror.activate();
   await mirror.inSync();
-  expect(await covered(mirror)).toBe(512 * KIB);
+  await mirror.do('wait', 'm', '--until', 'idle');
 
   await mirror.do('check', 'm');
   await restart(mirror);

@@ -13,7 +13,7 @@ const BLOCK = 4 * KIB;
 const ROTTEN = 10 * BLOCK;
 
 /** An active mirror in which each byte is 1. */
-async function scene(names = 'a b', settings = '', Kind = InProcessMirror) {
+async function scene(names = 'a b', settings = '', Kind = InProcessMirror, creation = '') {
   const directory = scratchDirectory();
   const file = (name) => path.join(directory, name);
   const mirror = new Kind(directory, names.split(' ').map(file));
@@ -22,7 +22,8 @@ async function scene(names = 'a b', settings = '', Kind = InProcessMirror) {
     file,
     do: (line) => mirror.do(...line.split(' ')),
     errorOf: async (line) => (await mirror.run(...line.split(' '))).stderr,
-    copy: (from, to) => execFileSync('cp', ['-aT', from, to], { cwd: directory }),
+    copy: (from, to, flags = '-a') =>
+      execFileSync('cp', [flags, '-T', from, to], { cwd: directory }),
     versions: () => mirror.legs.map((leg) => fs.readFileSync(leg)[ROTTEN]),
     async write(offset, length = BLOCK, value = 2) {
       const client = await mirror.connect();
@@ -45,7 +46,7 @@ async function scene(names = 'a b', settings = '', Kind = InProcessMirror) {
       await m.do('wait m --until in-sync');
     },
   };
-  await m.do(`create m ${names} --size 2M`);
+  await m.do(`create m ${names} --size 2M${creation}`);
   if (settings !== '') await m.do(`set m ${settings}`);
   await mirror.activate();
   await m.write(0, 2 * MIB, 1);
@@ -273,7 +274,7 @@ test('import says that damage was known', async () => {
 });
 
 /** Puts back a state directory that lacks the last write before a crash, and has the same generation. */
-async function restoreAfterCrash(m, prepare) {
+async function restoreAfterCrash(m, prepare, flags = '-a') {
   await m.do('deactivate m');
   await m.start();
   await m.do(prepare);
@@ -281,7 +282,7 @@ async function restoreAfterCrash(m, prepare) {
   m.copy(m.mirror.stateDir, 'old');
   await m.write(ROTTEN);
   await m.mirror.kill();
-  m.copy('old', m.mirror.stateDir);
+  m.copy('old', m.mirror.stateDir, flags);
 }
 
 test('a stale leg is neither read nor overwritten where a restored log calls it clean', async () => {
@@ -308,6 +309,60 @@ test('a backup and a check find the writes that a restored log lacks', async () 
   expect(fs.readFileSync(m.file('image'))[ROTTEN]).toBe(2);
   await expect.poll(() => m.mirror.status(), WAIT_LIMIT).toMatchObject({ mismatchedRegions: 1 });
   expect(m.versions()).toEqual([2, 9]);
+});
+
+test.each(['-r', '-a'])(
+  'a new name does not hide that cp %s has put an older log back',
+  async (flags) => {
+    const m = await scene('a b', '', ScratchMirror);
+    await restoreAfterCrash(m, 'status m', flags);
+    m.rot('b');
+    await m.do('set m name=n');
+    await m.do('set n name=m');
+    await m.start();
+    await expect.poll(() => m.mirror.status(), WAIT_LIMIT).toMatchObject({ mismatchedRegions: 1 });
+    expect(m.versions()).toEqual([2, 9]);
+    await m.mirror.kill();
+    expect(Object.values(await m.mirror.run('activate', 'm', '-n')).join()).not.toContain(
+      'older copy',
+    );
+  },
+);
+
+const LOSSES_OF_SUMS = {
+  'the state file is touched': (m) => fs.utimesSync(m.file('state/m.state.json'), 1, 1),
+  'the sums get other permissions': (m) => fs.chmodSync(m.file('state/m.sums'), 0o640),
+  'the sums are damaged': (m) => fs.writeFileSync(m.file('state/m.sums'), 'x'),
+  'the sums are deleted': (m) => fs.rmSync(m.file('state/m.sums')),
+};
+
+test.each([
+  ...Object.keys(LOSSES_OF_SUMS).map((loss) => [loss, '']),
+  ['the sums are deleted', ' --log core --nosync --yes'],
+])('a marked region is compared, not copied, if after a crash %s%s', async (loss, flags) => {
+  const m = await scene('a b', 'checksums=on', ScratchMirror, flags);
+  await m.write(0);
+  await m.mirror.kill();
+  m.rot('a');
+  LOSSES_OF_SUMS[loss](m);
+  await m.start();
+  expect(m.versions()).toEqual([9, 1]);
+  await expect.poll(() => m.mirror.status(), WAIT_LIMIT).toMatchObject({ mismatchedRegions: 1 });
+  await m.errorOf('check m --repair --from 1 --yes');
+  expect(m.versions()).toEqual([1, 1]);
+  await m.do('deactivate m');
+  if (flags === '') expect(m.mirror.logBits(1)).toBe('0f');
+});
+
+test('a leg that has missed writes is recovered although a crash has cost the sums', async () => {
+  const m = await scene('a b', 'checksums=on', ScratchMirror);
+  await m.do('leg fail m b');
+  await m.write(ROTTEN);
+  await m.mirror.kill();
+  LOSSES_OF_SUMS['the sums are deleted'](m);
+  await m.do('leg clear m b');
+  await m.start();
+  expect(m.versions()).toEqual([2, 2]);
 });
 
 test('neither a crash nor a new name passes for a restored log', async () => {

@@ -10,22 +10,33 @@ const KEPT = `create m a b --size 48k --region-size 16k --checksums; ${ACTIVATE}
 const ROTTEN = `${KEPT}; power-cut; damage a 20k+4k`;
 const ALONE = `leave b; ${ACTIVATE}`;
 const SLOWLY = `${ACTIVATE} --throttle 1B/s`;
+/** Its zones have two regions, and the rotten block is in the zone of 16k. */
+const LARGE = `${KEPT.replace('48k --region-size 16k', '2056k --region-size 8k')}; write 16k+4k; sleep 6`;
+const ROT = 'power-cut; damage a 24k+4k';
+const PAUSED = `${SLOWLY}; recovery pause m; write 16k+4k`;
+const FAILING = `${SLOWLY}; flush; leave b; write 16k+4k`;
+const AGAIN = `${ACTIVATE} --throttle off; sleep 6`;
 const BACK = 'return b; sleep 40; status m';
 
 let machine: Machine;
+/** Each missed write costs a zone. */
+let coarse: Machine;
 
 beforeAll(async () => {
   machine = new Machine(await bundleProgram([KEEP_EAGERLY]));
+  const patch = { text: 'EXACT_MISSES_MAX = 1024', by: 'EXACT_MISSES_MAX = 0' };
+  coarse = new Machine(await bundleProgram([KEEP_EAGERLY, patch]));
 });
 
 /** Returns what the last step has printed. */
-async function run(history: string): Promise<string> {
+async function run(history: string, on = machine): Promise<string> {
   const transcript: string[] = [];
-  expect((await replay(machine, history.split('; '), transcript)).violation).toBeNull();
+  expect((await replay(on, history.split('; '), transcript)).violation).toBeNull();
   return transcript.at(-1);
 }
 
-const contentOf = (leg, kib) => valueAt(machine.kernel.files.get(`/mnt/${leg}`), kib * 1024);
+const contentOf = (leg, kib, on = machine) =>
+  valueAt(on.kernel.files.get(`/mnt/${leg}`), kib * 1024);
 
 test.each([
   ['nothing', ALONE],
@@ -47,12 +58,139 @@ test.each([
 test.each(['deactivate m', 'crash', 'power-cut'])(
   '%s during the recovery keeps a right copy beside a region that was written',
   async (end) => {
-    const large = KEPT.replace('48k --region-size 16k', '2056k --region-size 8k');
-    const crashed = `${large}; write 16k+4k; sleep 6; power-cut; damage a 24k+4k`;
-    await run(`${crashed}; ${SLOWLY}; write 16k+4k; ${end}; ${ACTIVATE} --throttle off; sleep 6`);
+    await run(`${LARGE}; ${ROT}; ${SLOWLY}; write 16k+4k; ${end}; ${AGAIN}`);
     expect(contentOf('b', 24)).toBeGreaterThan(0);
   },
 );
+
+const DIFFERENT = `${ROT}; damage b 20k+4k; ${PAUSED}`;
+
+test.each([
+  ['in a paused recovery', `${ROT}; ${PAUSED}; power-cut`],
+  ['that the other leg has missed', `${DIFFERENT}; power-cut`],
+  ['and two crashes', `${DIFFERENT}; crash; ${SLOWLY}; crash`],
+  ['and a new engine', `${DIFFERENT}; set m read-policy=primary; crash`],
+  ['in a failing recovery', `${ROT}; ${FAILING}; crash; return b`],
+  ['that failed just before the crash', `leave b; write 16k+4k; ${ROT}; return b`],
+])('a rotten block loses after a write beside it %s', async (_, history) => {
+  await run(`${LARGE}; ${history}; ${AGAIN}`);
+  expect(contentOf('b', 24)).toBeGreaterThan(0);
+  expect(contentOf('a', 24)).toBe(contentOf('b', 24));
+});
+
+test('in a paused recovery a write reaches a leg that is equal, and nothing is copied', async () => {
+  await run(`${LARGE}; ${ROT}; ${PAUSED}`);
+  expect(contentOf('b', 16)).toBe(contentOf('a', 16));
+  await run(`${LARGE}; ${DIFFERENT}`);
+  expect(contentOf('b', 20)).not.toBe(contentOf('a', 20));
+});
+
+test('a leg that has missed too many writes to list them keeps the only right copy', async () => {
+  const status = await run(`${LARGE}; ${DIFFERENT}; crash; ${AGAIN}; status m`, coarse);
+  expect(status).toMatch(/only right version.* 24576-28671\n/);
+});
+
+const MISSED = 'leave b; write 16k+4k';
+
+test.each([
+  ['before the extents are released', MISSED],
+  ['after their release', `${MISSED}; sleep 1`],
+])('a leg that has lost a zone keeps the only right copy in a crash %s', async (_, failure) => {
+  await run(`${LARGE}; ${failure}; ${ROT}; return b; ${AGAIN}`, coarse);
+  expect(contentOf('b', 24, coarse)).toBeGreaterThan(0);
+});
+
+test.each([
+  `${MISSED}; leg add m c; sleep 6; leg remove m b`,
+  `${MISSED}; leg replace m b c`,
+  `${MISSED}; return b; sleep 40`,
+  `${MISSED}; deactivate m; leg replace m b c; ${ACTIVATE}`,
+  `${MISSED}; sleep 1; power-cut; ${ACTIVATE}; leg replace m b c`,
+  'write 16k+4k; leg fail m b; leg replace m b c',
+])('a leg that has lost a zone causes no question: %s', async (history) => {
+  expect(await run(`${LARGE}; ${history}; sleep 10; status m`, coarse)).toContain('state: OK');
+});
+
+test('only the state file calls that leg unheard, and only until the release is flushed', async () => {
+  expect(await run(`${LARGE}; ${MISSED}; leg remove m b`, coarse)).not.toContain('right data');
+  const removal = 'power-cut; leg remove m b';
+  expect(await run(`${LARGE}; ${MISSED}; ${removal}`, coarse)).toContain('right data');
+  expect(await run(`${LARGE}; ${MISSED}; sleep 1; ${removal}`, coarse)).not.toContain('right data');
+});
+
+test.each(['sleep 1', 'deactivate m'])(
+  'leg remove asks for a leg that was away: %s',
+  async (then) => {
+    const asked = await run(`${ROTTEN}; ${ALONE}; leg add m c; sleep 6; ${then}; leg remove m b`);
+    expect(asked).toMatch(/only \S+b may have the right data of .* 16384-32767/);
+  },
+);
+
+test.each([
+  ['leg remove before the activation', 'leg remove m b'],
+  ['leg remove without the sums', 'lose-sums; leg remove m b'],
+  ['leg remove of a missing leg', 'leave b; leg remove m b'],
+  [
+    'leg remove after a paused recovery',
+    `${SLOWLY}; recovery pause m; deactivate m; leg remove m b`,
+  ],
+  ['leg remove in a paused recovery', `${SLOWLY}; recovery pause m; leg remove m b`],
+  ['leg replace by a copy', `copy b c; ${ALONE}; leg replace m b c`],
+])('%s names the bytes that only that leg may have', async (_, steps) => {
+  const transcript = [];
+  const history = `${LARGE}; ${ROT}; ${steps}`.split('; ');
+  expect((await replay(machine, history, transcript)).violation).toBeNull();
+  const asked = transcript.slice(transcript.lastIndexOf(steps.split('; ').at(-1)));
+  expect(asked.join()).toMatch(/only \S+b may have the right data/);
+});
+
+test.each(['leave b', `${ALONE}; deactivate m`])(
+  'a rescued copy of a leg keeps the only right block, after %s',
+  async (away) => {
+    const moved = `${ROTTEN}; copy b c; ${away}; leg replace m b c`;
+    const status = await run(`${moved}; ${ACTIVATE}; sleep 10; status m`);
+    expect(contentOf('c', 20)).toBeGreaterThan(0);
+    expect(status).toMatch(/only right version.* 20480-24575\n/);
+  },
+);
+
+test('a held leg that is missing at an activation stays held when it returns', async () => {
+  const status = await run(`${ROTTEN}; ${ALONE}; ${BACK}; deactivate m; ${ALONE}; ${BACK}`);
+  expect(contentOf('b', 20)).toBeGreaterThan(0);
+  expect(status).toMatch(/only right version.* 20480-24575\n/);
+});
+
+const WITHOUT_SUMS = `${ROTTEN}; lose-sums`;
+
+test.each([
+  ['returns by itself', 'b', `${ALONE}; ${BACK}`],
+  ['was rescued', 'c', `copy b c; leave b; leg replace m b c; ${ACTIVATE}; sleep 10; status m`],
+])('without the sums, a leg that %s keeps its version until leg clear', async (_, leg, steps) => {
+  expect(await run(`${WITHOUT_SUMS}; ${steps}`)).toContain('only right version');
+  expect(contentOf(leg, 20)).toBeGreaterThan(0);
+  const cleared = `${WITHOUT_SUMS}; ${steps}; leg clear m ${leg} | yes; sleep 10; status m`;
+  expect(await run(cleared)).toContain('state: OK');
+});
+
+test('a leg that was away stays after its replacement only if a block has failed its hint', async () => {
+  const replaced = `${ALONE}; leg replace m b c; sleep 10`;
+  expect(await run(`${KEPT}; power-cut; ${replaced}; status m`)).toContain('state: OK');
+  const held = `${ROTTEN}; ${replaced}`;
+  expect(await run(`${held}; status m`)).toMatch(/only right version.* 16384-32767\n/);
+  const waited = await run(
+    `${ROTTEN}; ${ALONE}; leg replace m b c; wait m --until in-sync --timeout 5`,
+  );
+  expect(waited).toMatch(/waiting until.*only right version.*mirrorctl leg remove m 1/);
+  expect(await run(`${held}; ${BACK}`)).toMatch(/only right version.* 20480-24575\n/);
+  expect(await run(`${held}; advice 1 | yes; status m`)).toContain('state: OK');
+});
+
+test('after a crash, status counts the hints, and says that the legs are compared', async () => {
+  const status = await run(`${ROTTEN}; status m`);
+  expect(status).toContain('copies only what differs');
+  expect(status).toMatch(/checksums cover 100.*confirm/);
+  expect(await run(`${ROTTEN}; leave b; status m`)).not.toContain('what differs');
+});
 
 test('the other regions of that leg are recovered, and leg clear asks for the rest', async () => {
   const held = `${ROTTEN}; ${ALONE}; write 40k+4k; ${BACK}; deactivate m; ${ACTIVATE}`;

@@ -12,7 +12,7 @@ export const HEALED_BLOCKS_MAX = 3;
 
 /** So that a mirror of a few blocks has several pages of sums and clusters, and reaches the end of healing. */
 const SMALL_LIMITS: readonly Patch[] = [
-  { text: /(?<=const HEALED_BLOCKS_MAX = )\w+/, by: `${HEALED_BLOCKS_MAX}` },
+  { text: /const HEALED_BLOCKS_MAX = \w+/, by: `const HEALED_BLOCKS_MAX = ${HEALED_BLOCKS_MAX}` },
   { text: 'const PAGE_BYTES = { min: 512 * 1024', by: 'const PAGE_BYTES = { min: 16 * 1024' },
   { text: 'const CLUSTER_BITS = 16', by: 'const CLUSTER_BITS = 12' },
   { text: 'const BLOCK_BYTES = 64 * 1024', by: 'const BLOCK_BYTES = 4096' },
@@ -26,7 +26,7 @@ export const KEEP_EAGERLY: Patch = {
 
 /** They save time, and change no decision: smaller buffers, and a memory for two pure parsers. */
 const SHORTCUTS: readonly Patch[] = [
-  { text: /(?<=const DIGESTED_BYTES_MAX = )[^;]+/, by: '64 * 1024' },
+  { text: /const DIGESTED_BYTES_MAX = [^;]+/, by: 'const DIGESTED_BYTES_MAX = 64 * 1024' },
   { text: 'const PIECE_BYTES = 64 * 1024;', by: 'const PIECE_BYTES = 2048;' },
   { text: 'isDeeperThan(DEPTH_MAX, parsed)', by: 'false' },
   {
@@ -45,8 +45,14 @@ const SHORTCUTS: readonly Patch[] = [
 
 /** All simulated processes share the variables of a module, but these must end with their process. */
 const PER_PROCESS: readonly Patch[] = [
-  { text: /(?<=const pending = )new Map<string, Promise<boolean>>\(\)/, by: 'mapOfProcess()' },
-  { text: /(?<=const silentPaths = )new Map<string, number>\(\)/, by: 'mapOfProcess()' },
+  {
+    text: 'const pending = new Map<string, Promise<boolean>>()',
+    by: 'const pending = mapOfProcess()',
+  },
+  {
+    text: 'const silentPaths = new Map<string, number>()',
+    by: 'const silentPaths = mapOfProcess()',
+  },
 ];
 
 const OWN_SOURCES = path.join(import.meta.dirname, '../../src');

@@ -17,10 +17,15 @@ const SHRUNK_AND_GROWN = [
 /** Returns the first violation. The last history is one in which the job ends. */
 async function stopEverywhere(before: string[], stop: string, patches: Patch[] = []) {
   const machine = new Machine(await bundleProgram(patches));
-  const hasCrashed = vi.spyOn(Kernel.prototype, 'hasCrashed', 'get');
-  onTestFinished(() => hasCrashed.mockRestore());
+  const { crash } = Kernel.prototype;
+  let wasStopped = false;
+  const spy = vi.spyOn(Kernel.prototype, 'crash').mockImplementation(function (losesPower) {
+    wasStopped ||= this.hasCrashed;
+    crash.call(this, losesPower);
+  });
+  onTestFinished(() => spy.mockRestore());
   for (let changes = 0; ; changes += 1) {
-    hasCrashed.mockClear();
+    wasStopped = false;
     const [stopped, transcript] = [`${BACK_UP} --keep 1 | ${stop} ${changes}`, []];
     const outcome = await replay(
       machine,
@@ -29,7 +34,7 @@ async function stopEverywhere(before: string[], stop: string, patches: Patch[] =
     );
     if (outcome.violation !== null) return describeOutcome(outcome);
     expect(transcript.slice(transcript.lastIndexOf(ACTIVATE)).join()).toMatch(/; 1 backup\b/);
-    if (!hasCrashed.mock.results.some(({ value }) => value)) return null;
+    if (!wasStopped) return null;
   }
 }
 

@@ -88,4 +88,8 @@ export const KNOWN_HISTORIES = {
   'an advised backup has the data of its moment': `${BACKED_UP}; ${BACK_UP}; ${ACTIVATE}; advice 0; write 8k+4k; ${BACK_UP}`,
   'a restored leg with a newer label stops an advised repair': `${SUMMED}; save-state 1; ${ACTIVATE} --source b | yes; restore-state 1; leave b; advice 1; mend 0`,
   'an import takes the protections of all newest labels': `${TWO}; use a 28k+4k; set m backups=on; lose-state; import m a b`,
+  'a leg can replace the primary when its recovery ends': `create m a b c --size 48k --region-size 8k --log core; leave a; ${ACTIVATE}; leave b; write 2560+6k`,
+  'the advised import omits a leg that the mirror has outgrown': `create m a b --size 48k --region-size 16k; save-state 1; lose-state; import m a | yes; resize m 53760 --grow-legs; ${ACTIVATE}; restore-state 1; mend 2`,
+  'set names the legs whose labels do not get a protection': `${TWO}; use a 28k+4k; use b 28k+4k; set m backups=on; lose-state; import m a b`,
+  'a failed flush of the only leg is reported once': `create m a --size 48k --region-size 16k; ${ACTIVATE}; leave a; leg add m b; return a; resize m 36k | yes; flush`,
 } as const;

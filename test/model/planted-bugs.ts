@@ -84,7 +84,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   'the removal of a leg ignores the record of damage': {
     patches: [
       {
-        text: "case 'removeLeg':\n      return withoutLeg;",
+        text: "case 'removeLeg':\n      return leaving();",
         by: "case 'removeLeg':\n      return NO_RISK;",
       },
     ],

@@ -12,19 +12,19 @@ type Settings = Readonly<Record<string, string>>;
 
 export class Protections {
   readonly #kernel: Kernel;
-  /** By key: the legs that could not be told when it was switched on. */
-  readonly #on = new Map<string, readonly string[]>();
+  /** By key: the legs that could not be told when it was switched on, and what `set` printed. */
+  readonly #on = new Map<string, { untold: readonly string[]; printed: string }>();
 
   constructor(kernel: Kernel) {
     this.#kernel = kernel;
   }
 
   /** After `set`. A command that was interrupted promises nothing. */
-  follow(isDone: boolean, untold: readonly string[]): void {
+  follow(isDone: boolean, untold: readonly string[], printed = ''): void {
     const settings = this.#settings();
     for (const key of [...SWITCHES, HOOK]) {
       if (!isDone || ['', 'off'].includes(settings[key] ?? '')) this.#on.delete(key);
-      else if (!this.#on.has(key)) this.#on.set(key, untold);
+      else if (!this.#on.has(key)) this.#on.set(key, { untold, printed });
     }
   }
 
@@ -33,8 +33,9 @@ export class Protections {
     const settings = this.#settings();
     if (settings[HOOK]) throw new Violation('protection', 'a command was taken from a label');
     const isHookNamed = /hook|on\.\w/.test(shown.replace('hooks: none', ''));
-    for (const [key, untold] of this.#on) {
+    for (const [key, { untold, printed }] of this.#on) {
       if (peers.some((path) => untold.includes(path))) continue;
+      if (peers.every((path) => printed.includes(`${path} keeps its label`))) continue;
       if (key === HOOK ? isHookNamed : settings[key] === 'on') continue;
       throw new Violation('protection', `${key} is gone after the import`);
     }

@@ -16,7 +16,7 @@ import type { File } from './machine/files.ts';
 import { PAGE, SECTOR } from './machine/files.ts';
 import type { Image } from './machine/kernel.ts';
 import { HOME } from './machine/kernel.ts';
-import type { Command, Machine } from './machine/machine.ts';
+import { type Command, type Machine, STATE_DIRECTORY } from './machine/machine.ts';
 import { fillSector, type Oracle } from './oracle.ts';
 import { Interrupted, Session } from './session.ts';
 import type { Step } from './steps.ts';
@@ -83,6 +83,8 @@ export class Run {
   readonly #transcript: string[] | null;
   /** A leg was touched since the mirror was active. */
   #isTouched = false;
+  /** A flush of the last good leg has failed. As with fsync, the next one of a client reports that. */
+  #owesFlushError = false;
 
   constructor(machine: Machine, status: MirrorStatus, transcript: string[] | null) {
     this.#machine = machine;
@@ -166,6 +168,7 @@ export class Run {
     fill: (leg) => this.#changeDisk(leg, { isFull: true }),
     touch: (leg) => this.#touch(leg),
     use: (leg, { words }) => this.#use(leg, parseRange(words[2] ?? '')),
+    'lose-sums': () => this.#machine.kernel.files.delete(`${STATE_DIRECTORY}/m.sums`),
     'lose-state': () => this.#replaceState(null),
     'restore-state': (name) => this.#replaceState(name),
     crash: () => this.#crash(false, true),
@@ -205,6 +208,10 @@ export class Run {
       status = await this.#session.status();
     }
     if (status.active) this.#isTouched = false;
+    const failedFlushes = ({ legs }: MirrorStatus): number =>
+      legs.find(({ primary }) => primary)?.flushErrors ?? 0;
+    const hasFailed = failedFlushes(status) > failedFlushes(this.status);
+    this.#owesFlushError = status.active && (this.#owesFlushError || hasFailed);
     this.#oracle.observe(status, words[0] === 'leg' && words[1] === 'remove');
     this.#succession.observe();
   }
@@ -357,10 +364,12 @@ export class Run {
   async #flush(): Promise<void> {
     if (!this.status.active) return;
     const leg = this.#oracle.findServingLeg();
+    const isRepeated = leg !== null && this.#owesFlushError;
+    this.#owesFlushError = false;
     await this.#request(
       'flush',
       leg,
-      (client) => client.flush(),
+      (client) => (isRepeated ? client.flush().catch(() => client.flush()) : client.flush()),
       () => this.#oracle.flushed(),
     );
   }

@@ -12,6 +12,7 @@
  *   copy LEG NEW                                 with its label and its time of modification
  *   save-state NAME, restore-state NAME          the state directory; the latter begins with a crash
  *   lose-state                                   a crash, after which the state directory is gone
+ *   lose-sums                                    their file is deleted; not in random histories
  *   crash, power-cut                             the latter also loses pages that were not flushed
  *   sleep SECONDS
  *   advice N                                     do the Nth thing that `status` advises

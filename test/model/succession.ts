@@ -173,7 +173,7 @@ export class Succession {
     if (contradiction !== null && hasActed && exitCode !== null) {
       checkContradictionNamed(contradiction, dialogue);
     }
-    if (verb === 'set') this.#protections.follow(isDone, this.#untoldLegs());
+    if (verb === 'set') this.#protections.follow(isDone, this.#untoldLegs(), dialogue.printed);
     if (verb !== 'backup') return;
     if (question !== undefined) this.#isStrangerToBackups = false;
     if (isDone && this.#isStrangerToBackups) {

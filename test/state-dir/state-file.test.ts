@@ -1,7 +1,8 @@
 /** Reading and writing state files, and matching their legs with the definition. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import fs, { mkdirSync, writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import path from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { byteCount, legIndex } from '../../src/core/units.ts';
 import type { LegDefinition } from '../../src/schema/definition.ts';
 import { NEVER_IN_SYNC } from '../../src/schema/recorded-state.ts';
@@ -29,6 +30,21 @@ function newStatePaths(): StatePaths {
 test('a state file is read as it was written', () => {
   const paths = newStatePaths();
   writeStateFile(paths, 'home', STATE);
+  expect(readStateFile(paths, HOME)).toEqual({ ok: true, value: STATE });
+});
+
+test('a state file whose time cannot be set does not pass for a copy', () => {
+  const setTimes = vi.spyOn(fs, 'futimesSync').mockImplementation(() => {
+    throw new Error('EPERM');
+  });
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    setTimes.mockRestore();
+    syncBuiltinESMExports();
+  });
+  const paths = newStatePaths();
+  writeStateFile(paths, 'home', STATE);
+  expect(setTimes).toHaveBeenCalled();
   expect(readStateFile(paths, HOME)).toEqual({ ok: true, value: STATE });
 });
 

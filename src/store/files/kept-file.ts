@@ -82,6 +82,11 @@ export class KeptFile<Start> {
     return this.#isWanted() === (this.#inUse !== null);
   }
 
+  /** Between `plan` and `open`: the mirror should have stored content, but starts without. */
+  get isLost(): boolean {
+    return this.#isWanted() && this.#resumed === null;
+  }
+
   /** `error`, or that the file of the sums in use is gone. */
   findProblem(): MirrorError | null {
     if (this.#inUse === null || isInPlace(this.#inUse.device)) return this.error;

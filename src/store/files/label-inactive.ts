@@ -13,11 +13,14 @@ import { readStoredSettings } from '../../state-dir/settings-file.ts';
 import { readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { labelLeg } from './state-and-labels.ts';
 
-/** Only legs that are current are written: the labels and stamps of the others are evidence. */
+/**
+ * Only legs that are current are written: the labels and stamps of the others are evidence. Returns the
+ * paths of those others that `import` would count among the newest.
+ */
 export async function labelInactive(
   paths: StatePaths,
   definition: MirrorDefinition,
-): Promise<void> {
+): Promise<readonly string[]> {
   const { incidents } = new TroubleFile(paths, definition.name).read();
   const settings = readStoredSettings(paths, definition);
   const names = findProtections(
@@ -29,29 +32,31 @@ export async function labelInactive(
   let devices: readonly OpenDevice[] = [];
   try {
     const read = readStateFile(paths, definition);
-    if (!read.ok || read.value === null) return;
+    if (!read.ok || read.value === null) return [];
     const requests = deviceRequests(definition, 'write').filter(({ role }) => role === 'leg');
     const available = await openAvailable(requests, () => true, findOfflineLegs(definition));
     devices = available.devices;
     let stateFile = read.value;
-    for (const [leg, record] of read.value.legs.entries()) {
-      if (available.missing.has(leg)) continue;
+    const left: { path: string; generation: number }[] = [];
+    const present = [...stateFile.legs.entries()].filter(([leg]) => !available.missing.has(leg));
+    for (const [leg, record] of present) {
       const held = heldLeg(devices[leg] as OpenDevice, {
         ...record,
         lengthBytes: definition.sizeBytes,
       });
       const found = await held.recognize();
-      if (
-        found.label?.protections === undefined ||
-        judgeLeg(stateFile, record, found).kind !== 'current'
-      )
+      if (found.label?.protections === undefined) continue;
+      if (judgeLeg(stateFile, record, found).kind !== 'current') {
+        left.push({ path: record.path, generation: found.label.generation });
         continue;
+      }
       await labelLeg(held, { ...found.label, protections: formatProtections(names, stateFile) });
       // A label on a disk counts as a write. After a crash here, the activation compares the legs.
       const stamp = record.stamp && (await held.recognize()).stamp;
       stateFile = { ...stateFile, legs: stateFile.legs.with(leg, { ...record, stamp }) };
       if (stamp !== record.stamp) writeStateFile(paths, definition.name, stateFile);
     }
+    return left.filter((leg) => leg.generation >= stateFile.generation).map(({ path }) => path);
   } finally {
     closeDevices(devices);
   }

@@ -14,7 +14,7 @@ import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { createTable } from '../../daemon/active-table.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
-import { planActivation } from '../../engine/activation/activation-plan.ts';
+import { hasOwnLabel, planActivation } from '../../engine/activation/activation-plan.ts';
 import { createStateFile } from '../../engine/activation/record-order.ts';
 import { findLegIndex } from '../../engine/changes/change-rules.ts';
 import { type Answer, findLastCopies, recordedCopies } from '../../engine/changes/last-copy.ts';
@@ -57,8 +57,8 @@ import {
   refuseWithoutSource,
 } from './leave-out-legs.ts';
 import { followDisks } from './moved-legs.ts';
+import { planComparison } from './plan-comparison.ts';
 import { readLogArea } from './read-log-device.ts';
-import { planComparison } from './restored-log.ts';
 import { StateAndLabels } from './state-and-labels.ts';
 import { SUMS_FILE } from './sums-file.ts';
 import { admitTouchedLegs } from './touched-legs.ts';
@@ -89,12 +89,12 @@ export async function prepareActivation(
     const { sums, changes } = kept;
     sums.plan(input, plan);
     const { answer, loss } = askLastCopies(request, definition, plan);
-    const comparison = isReadOnly ? null : planComparison(request.paths, input, plan);
+    const comparison = isReadOnly ? null : planComparison(request.paths, input, plan, sums.isLost);
     return {
       notes: [
         ...notes,
         ...describeActivation(definition, plan, isReadOnly, missing),
-        ...(comparison ? [comparison.note] : []),
+        ...(comparison?.notes ?? []),
         ...sums.notes,
         ...clients.notes,
       ],
@@ -287,8 +287,8 @@ function recognizeOpenLegs(
 function withComparison(
   request: ActivationRequest,
   { blank }: ActivationPlan,
-  { definition, found }: PlanInput,
+  input: PlanInput,
 ): ActivationRequest {
-  const hasCopy = blank.some((leg) => found[leg]?.label?.mirror === definition.uuid);
+  const hasCopy = blank.some((leg) => hasOwnLabel(input, leg));
   return hasCopy ? { ...request, io: { ...request.io, comparesCopies: true } } : request;
 }

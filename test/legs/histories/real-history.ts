@@ -195,8 +195,11 @@ export class RealHistory {
     for (const name of STORE_FILES) {
       const file = path.join(this.#mirror.stateDir, name);
       const copy = path.join(this.#mirror.directory, `backup-${backup}-${name}`);
-      if (direction === 'away') fs.copyFileSync(file, copy);
-      else fs.copyFileSync(copy, file);
+      const [from, to] = direction === 'away' ? [file, copy] : [copy, file];
+      // The model restores a snapshot, which the times of the files do not reveal.
+      fs.copyFileSync(from, to);
+      const { atime, mtime } = fs.statSync(from);
+      if (name === 'm.state.json') fs.utimesSync(to, atime, mtime);
     }
   }
 

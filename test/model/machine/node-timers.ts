@@ -34,7 +34,10 @@ export function timeGlobals(scheduler: Scheduler) {
         const either = new AbortController();
         for (const signal of signals) {
           if (signal.aborted) either.abort(signal.reason);
-          signal.addEventListener('abort', () => either.abort(signal.reason));
+          if (either.signal.aborted) break;
+          const abort = (): void => either.abort(signal.reason);
+          signal.addEventListener('abort', abort);
+          either.signal.addEventListener('abort', () => signal.removeEventListener('abort', abort));
         }
         return either.signal;
       },

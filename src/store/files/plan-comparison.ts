@@ -1,0 +1,66 @@
+/**
+ * What the state directory cannot tell after a crash is compared, as after an `import`:
+ *
+ *   the log may be an older copy    the regions that it calls clean, because they may have been written
+ *   the checksums are lost          the marked regions, because no hint shows a rotten primary
+ */
+import {
+  type ByteRanges,
+  commonBytes,
+  joinRanges,
+  NO_BYTES,
+  withoutBytes,
+} from '../../core/byte-ranges.ts';
+import { orderComparison } from '../../daemon/check/check-recorder.ts';
+import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
+import { findIntactLegs } from '../../engine/activation/activation-plan.ts';
+import { wholeOf } from '../../engine/changes/last-copy.ts';
+import { hintedRanges, markedRanges } from '../../engine/checksums/resume-sums.ts';
+import { readCheckFile, refuseLaterReport, writeCheckReport } from '../../state-dir/check-file.ts';
+import type { StatePaths } from '../../state-dir/paths.ts';
+import { isLogRestored } from './restored-log.ts';
+
+/** Null if nothing is in doubt. Call `store` before the log or the checksums are written. */
+export function planComparison(
+  paths: StatePaths,
+  input: PlanInput,
+  plan: ActivationPlan,
+  hasLostSums: boolean,
+): { readonly notes: readonly string[]; store(): void } | null {
+  const { definition } = input;
+  const { name, legs } = definition;
+  const doubts = [
+    {
+      ranges: findUnlogged(input, plan),
+      note: `${name}: the log may be an older copy, so the legs are compared`,
+    },
+    {
+      ranges: hasLostSums ? findUnproved(input, plan) : NO_BYTES,
+      note: `${name}: no checksum shows which leg is right, so the regions of the crash are compared instead of copied`,
+    },
+  ].filter(({ ranges }) => ranges.length > 0);
+  if (doubts.length === 0 || legs.length === 1) return null;
+  const stored = readCheckFile(paths, definition);
+  refuseLaterReport(stored);
+  const compared = joinRanges(doubts.flatMap(({ ranges }) => ranges));
+  const voters = findIntactLegs(plan).flatMap((leg) => legs[leg]?.path ?? []);
+  return {
+    notes: doubts.map(({ note }) => note),
+    store: () =>
+      writeCheckReport(paths, name, orderComparison(definition, stored.report, compared, voters)),
+  };
+}
+
+function findUnlogged(input: PlanInput, plan: ActivationPlan): ByteRanges {
+  if (!isLogRestored(input) || plan.syncIntent === 'sync') return NO_BYTES;
+  return withoutBytes(wholeOf(input.definition), joinRanges([...markedRanges(plan)]));
+}
+
+/** Where hints would have decided between the primary and a leg that has missed no write. */
+function findUnproved({ definition }: PlanInput, plan: ActivationPlan): ByteRanges {
+  if (plan.isNamed || definition.logIntent !== null) return NO_BYTES;
+  const reserved = plan.absent?.length
+    ? wholeOf(definition)
+    : joinRanges(plan.intact.flatMap((ranges, leg) => (leg === plan.primary ? [] : ranges)));
+  return commonBytes(hintedRanges(plan), reserved);
+}
