@@ -178,14 +178,16 @@ test('every file starts with a comment that says what it does', () => {
 
 test('only code that has an answer of last-copy.ts erases labels or discards records', () => {
   const erases =
-    /(?<!function )\b(eraseLabels|removeSideFile|shrinkSums|recordPaths|createStateFile)\(/;
+    /(?<!function )\b(eraseLabels|removeSideFile|shrinkSums|recordPaths|createStateFile|writeSettings)\(/;
   const hasAnswer = /\b(findLastCopies|PlannedChange|PreparedRemoval)\b/;
   const unasked = files
     .filter(({ name, lines }) => !name.startsWith(SIMULATOR) && erases.test(lines.join('\n')))
     .filter(({ lines }) => !hasAnswer.test(lines.join('\n')));
   expect(unasked.map(({ name }) => name).sort()).toEqual([
-    // It moves the records.
+    // They write the same records again, or move them.
+    'daemon/restore-files.ts',
     'mirror/rename-mirror.ts',
+    'state-dir/settings-file.ts',
     // They follow an activation, a setting or a change that has asked.
     'store/files/kept-file.ts',
     'store/files/sums-file.ts',

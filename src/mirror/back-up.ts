@@ -9,7 +9,6 @@ import { findMissingDisk, realPlace, rememberDirectory } from '../backup/missing
 import { command, retry, step } from '../core/advice.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
 import { recordBackup } from '../daemon/backup-jobs.ts';
-import type { ControlRequest } from '../daemon/control/protocol/messages.ts';
 import type { BackupReport } from '../schema/backup-record.ts';
 import { describeAdvice } from '../schema/status/advice-step.ts';
 import { findValidDefinition, readDefinition } from '../state-dir/definition-file.ts';
@@ -20,7 +19,7 @@ import { readSettings } from '../state-dir/settings-file.ts';
 import { alertWithoutDaemon } from './alert-without-daemon.ts';
 import { filesNeededBy, findBackupSource, refuseOnMirror } from './backup-source.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
-import type { MirrorAccess } from './mirror-access.ts';
+import type { AllowedRequest, MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
 
 export type LocalBackup = Omit<BackupRequest, 'source' | 'isRemote'>;
@@ -129,7 +128,7 @@ function findKnown({ paths, name }: MirrorAccess, directory: string): string | n
   return all.find((one) => one !== null && spellings.includes(one)) ?? null;
 }
 
-export async function tellDaemon(mirror: MirrorAccess, request: ControlRequest): Promise<boolean> {
+export async function tellDaemon(mirror: MirrorAccess, request: AllowedRequest): Promise<boolean> {
   const answer = await mirror.ask(request, 'done', ANSWER_MS_MAX, 'here').catch(expected);
   return !(answer instanceof MirrorError);
 }

@@ -17,7 +17,7 @@ import type { LegStatus } from '../schema/status/mirror-status.ts';
 import { readCheckFile } from '../state-dir/check-file.ts';
 import type { PreparedActivation } from '../store/mirror-store.ts';
 import { wantsChecksums } from './inactive-sums.ts';
-import type { MirrorAccess } from './mirror-access.ts';
+import type { AllowedCheck, MirrorAccess } from './mirror-access.ts';
 
 const POLL_EVERY_MS = 200;
 
@@ -99,7 +99,7 @@ export class MirrorCheck {
     throw new MirrorError('CHECK_UNKNOWN', `${name} has no unfinished check`, {}, hint);
   }
 
-  async control(request: CheckRequest): Promise<void> {
+  async control(request: Exclude<CheckRequest, StartCheck>): Promise<void> {
     await this.#mirror.ask(request, 'done');
   }
 
@@ -110,7 +110,7 @@ export class MirrorCheck {
   }
 
   /** Joins a running check with the same regions and repair; the daemon refuses a different one. */
-  async start(request: StartCheck): Promise<void> {
+  async start(request: AllowedCheck): Promise<void> {
     const { throttle, anew, repairFrom } = request;
     if (repairFrom !== null) await this.#refuseOtherLeg(repairFrom);
     if (!this.isActive) {
@@ -119,7 +119,7 @@ export class MirrorCheck {
     }
     const running = await this.currentReport();
     if (running?.state !== 'running' || !isSameCheck(running, request) || anew)
-      await this.control(request);
+      await this.#mirror.ask(request, 'done');
     else if (throttle !== null) await this.control({ ask: 'throttleCheck', throttle });
   }
 

@@ -2,7 +2,7 @@
 import { type ByteRange, type ByteRanges, joinRanges, NO_BYTES } from '../core/byte-ranges.ts';
 import { expected, MirrorError } from '../core/errors.ts';
 import { RegionGeometry } from '../core/region-geometry.ts';
-import type { LegCopy, MirrorCopies } from '../engine/changes/last-copy.ts';
+import type { Answer, LegCopy, MirrorCopies } from '../engine/changes/last-copy.ts';
 import { findLastCopies, recordedCopies } from '../engine/changes/last-copy.ts';
 import { joinLosses } from '../legs/examine-legs.ts';
 import { type CheckReport, unrepairedIn } from '../schema/check-report.ts';
@@ -43,7 +43,10 @@ export async function readCopies(mirror: MirrorAccess): Promise<MirrorCopies> {
 }
 
 /** The paths of the legs that may have some of the bytes that `recovery skip` gives up. */
-export async function findUntriedLegs(mirror: MirrorAccess, ranges: ByteRanges): Promise<string[]> {
+export async function findUntriedLegs(
+  mirror: MirrorAccess,
+  ranges: ByteRanges,
+): Promise<{ readonly paths: readonly string[]; readonly answer: Answer<'acceptLoss'> }> {
   const definition = await mirror.definition();
   const read = readStateFile(mirror.paths, definition);
   if (!read.ok) throw read.error;
@@ -53,8 +56,8 @@ export async function findUntriedLegs(mirror: MirrorAccess, ranges: ByteRanges):
     // A leg gets its first generation when it is in sync.
     isNew: copy.isNew || read.value?.legs[leg]?.generation === 0,
   }));
-  const last = findLastCopies({ ...recorded, legs }, { change: 'acceptLoss', ranges });
-  return last.legs.flatMap((leg) => definition.legs[leg]?.path ?? []);
+  const answer = findLastCopies({ ...recorded, legs }, { change: 'acceptLoss', ranges });
+  return { paths: answer.legs.flatMap((leg) => definition.legs[leg]?.path ?? []), answer };
 }
 
 /** `activate --source` or `check --repair --from`. */
@@ -70,24 +73,29 @@ const OVERRULED =
   'not all blocks could be verified first, and their checksums are overruled and discarded';
 
 /** The right data that is lost if the leg is declared right; null: none. */
-export async function findLossOfTrust(mirror: MirrorAccess, trust: Trust): Promise<string | null> {
+export async function findLossOfTrust(
+  mirror: MirrorAccess,
+  trust: Trust,
+): Promise<{ readonly loss: string | null; readonly answer: Answer<'trustLeg'> }> {
   const check = await openCheck(mirror);
   const { sizeBytes, regionSizeBytes, legs } = check.definition;
-  if (legs.length === 1) return null;
+  const hasOthers = legs.length > 1;
   const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
   const { first, end } = trust.regions ?? { first: 0, end: regionCount };
   const { onLook } = trust;
-  const looks = onLook !== null && check.canJudge;
+  const looks = hasOthers && onLook !== null && check.canJudge;
   const found = looks ? await look(mirror, check, { first, end }, onLook) : null;
-  const copies = withFindings(await readCopies(mirror), found?.report ?? null);
+  const known = hasOthers ? await readCopies(mirror) : recordedCopies(check.definition, null);
+  const copies = withFindings(known, found?.report ?? null);
   const range: ByteRange = {
     offset: first * regionSizeBytes,
     length: (end - first) * regionSizeBytes,
   };
-  const last = findLastCopies(copies, { change: 'trustLeg', leg: trust.leg, range });
-  const named = formatLastCopies(copies.definition, last);
+  const answer = findLastCopies(copies, { change: 'trustLeg', leg: trust.leg, range });
+  const named = formatLastCopies(copies.definition, answer);
   const isBlind = looks && check.hasChecksums && found?.isComplete !== true;
-  return joinLosses(named && `${named}, which is lost`, isBlind ? OVERRULED : null);
+  const loss = joinLosses(named && `${named}, which is lost`, isBlind ? OVERRULED : null);
+  return { loss, answer };
 }
 
 /**

@@ -5,6 +5,7 @@
 import type { ActivationRequest } from '../daemon/activation-request.ts';
 import type { AnswerKey, AnswerWith } from '../daemon/control/client.ts';
 import type { ControlRequest } from '../daemon/control/protocol/messages.ts';
+import type { Answered } from '../engine/changes/last-copy.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import type { MirrorLock } from '../state-dir/mirror-lock.ts';
@@ -14,6 +15,18 @@ import type { DaemonConnection } from './daemon-connection.ts';
 
 /** The machines whose daemon may answer. */
 type Where = 'here' | 'anywhere';
+
+type RequestTo<Ask> = Extract<ControlRequest, { readonly ask: Ask }>;
+
+/** A check that declares a leg right needs an answer of last-copy.ts. */
+export type AllowedCheck =
+  | (RequestTo<'startCheck'> & { readonly repairFrom: null })
+  | Answered<RequestTo<'startCheck'>, 'trustLeg'>;
+
+export type AllowedRequest =
+  | Exclude<ControlRequest, RequestTo<'startCheck' | 'acceptLoss'>>
+  | AllowedCheck
+  | Answered<RequestTo<'acceptLoss'>, 'acceptLoss'>;
 
 export interface MirrorAccess {
   readonly paths: StatePaths;
@@ -26,7 +39,7 @@ export interface MirrorAccess {
   activeStatus(): Promise<MirrorStatus>;
   /** Sends one request to a daemon. Its answer must have the key `key`. */
   ask<Key extends AnswerKey>(
-    request: ControlRequest,
+    request: AllowedRequest,
     key: Key,
     timeoutMs?: number,
     where?: Where,

@@ -11,7 +11,6 @@ import type { JobWatcher } from '../backup/job-watcher.ts';
 import { expected, MirrorError } from '../core/errors.ts';
 import type { ActivationRequest } from '../daemon/activation-request.ts';
 import { type AnswerKey, type AnswerWith, requireAnswer } from '../daemon/control/client.ts';
-import type { ControlRequest } from '../daemon/control/protocol/messages.ts';
 import type { Serving } from '../daemon/process/background-process.ts';
 import type { DeactivationReport } from '../daemon/worker/worker-messages.ts';
 import type { NamedChange } from '../engine/changes/named-change.ts';
@@ -39,7 +38,7 @@ import {
   refuseWaiting,
 } from './daemon-connection.ts';
 import type { RegionAnswer } from './explain-region.ts';
-import type { CallingProcess, MirrorAccess } from './mirror-access.ts';
+import type { AllowedRequest, CallingProcess, MirrorAccess } from './mirror-access.ts';
 import type { EventOptions } from './read-events.ts';
 import { readStatus } from './read-status.ts';
 import type { RegionStates } from './region-states.ts';
@@ -187,7 +186,7 @@ export class Mirror implements MirrorAccess {
   }
 
   /** Sends a request that can be repeated to the daemons of all machines that use the mirror. */
-  async askAll(request: ControlRequest): Promise<void> {
+  async askAll(request: AllowedRequest): Promise<void> {
     const definition = findValidDefinition(this.paths, this.name);
     const others = definition && (await openStore(this.paths, definition)).otherMachines();
     try {
@@ -203,7 +202,7 @@ export class Mirror implements MirrorAccess {
   }
 
   async ask<Key extends AnswerKey>(
-    request: ControlRequest,
+    request: AllowedRequest,
     key: Key,
     timeoutMs = ANSWER_MS_MAX,
     where: 'here' | 'anywhere' = 'anywhere',

@@ -5,6 +5,7 @@ import { printable } from '../../core/printable.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { formatBytes, formatLegCount, formatRegions } from '../../core/sizes.ts';
 import { isRepair } from '../../daemon/check/check-recorder.ts';
+import { withAnswer } from '../../engine/changes/last-copy.ts';
 import { isRepairable } from '../../engine/checksums/judge-blocks.ts';
 import { parseRanges } from '../../forensics/log/region-ranges.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
@@ -17,13 +18,14 @@ import type {
 } from '../../mirror/check-legs.ts';
 import { findLossOfTrust } from '../../mirror/find-last-copies.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
+import type { AllowedCheck } from '../../mirror/mirror-access.ts';
 import {
   type CheckReport,
   hasComparedAll,
   hasPassed,
   unrepairedIn,
 } from '../../schema/check-report.ts';
-import type { MirrorDefinition } from '../../schema/definition.ts';
+import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import { isOnline, type MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { parseThrottle } from '../../schema/throttle.ts';
 import { refuseUnnamedLoss } from '../../status/damage-advice.ts';
@@ -111,8 +113,11 @@ export const command: Command = {
     const { notes, loss } = await check.plan(request);
     printNotes(environment, notes);
     if (flags.has('dry-run')) return printPlan(environment, mirror, check, request, loss);
-    if (isRepair(request)) await confirmRepair(environment, mirror, request, flags, loss);
-    await check.start(request);
+    await check.start(
+      isRepair(request)
+        ? await confirmRepair(environment, mirror, check, request, flags, loss)
+        : { ...request, repairFrom: null },
+    );
     return follow(environment, mirror, check, flags);
   },
 };
@@ -158,7 +163,7 @@ async function printPlan(
   // Throws if the legs need a daemon, and no machine has one.
   if (check.isActive) await check.currentReport();
   environment.print(`${formatCheckPlan(check, request)}\n`);
-  const loss = await findLossOfRepair(mirror, check.definition, request, null);
+  const { loss } = await findLossOfRepair(mirror, check.definition, request, null);
   if (loss !== null) environment.print(`${mirror.name}: ${printable(loss)}\n`);
   const repairLoss = joinLosses(formatRepairLoss(check.definition, request), loss);
   if (isRepair(request)) foreseeLoss(environment, joinLosses(repairLoss, otherLoss));
@@ -169,20 +174,22 @@ async function printPlan(
 async function confirmRepair(
   environment: Environment,
   mirror: Mirror,
+  { definition }: MirrorCheck,
   request: StartCheck,
   flags: Flags,
   otherLoss: string | null,
-): Promise<void> {
-  const definition = await mirror.definition();
-  const loss = await withCheckProgress(environment, flags, mirror.name, (onLook) =>
+): Promise<AllowedCheck> {
+  const { loss, allowed } = await withCheckProgress(environment, flags, mirror.name, (onLook) =>
     findLossOfRepair(mirror, definition, request, onLook),
   );
   if (loss !== null && flags.has('yes')) printNotes(environment, [loss], mirror.name);
   const repairLoss = joinLosses(formatRepairLoss(definition, request), loss);
-  const findKnownLoss = () => findLossOfRepair(mirror, definition, request, null);
+  const findKnownLoss = async () =>
+    (await findLossOfRepair(mirror, definition, request, null)).loss;
   const known = flags.has('yes') ? null : await findKnownLoss();
   await confirmLoss(environment, flags, joinLosses(repairLoss, otherLoss));
   if (!flags.has('yes')) refuseUnnamedLoss(await findKnownLoss(), known);
+  return allowed;
 }
 
 /**
@@ -192,24 +199,26 @@ async function confirmRepair(
 async function findLossOfRepair(
   mirror: Mirror,
   { legs }: MirrorDefinition,
-  { repairFrom, first, end }: StartCheck,
+  request: StartCheck,
   onLook: CheckProgress | null,
-): Promise<string | null> {
-  const leg = legs[repairFrom ?? -1];
-  if (leg === undefined) return null;
-  return await findLossOfTrust(mirror, { leg, regions: { first, end }, onLook });
+): Promise<{ readonly loss: string | null; readonly allowed: AllowedCheck }> {
+  const { repairFrom, first, end } = request;
+  if (repairFrom === null) return { loss: null, allowed: { ...request, repairFrom } };
+  const leg = legs[repairFrom] as LegPlace;
+  const { loss, answer } = await findLossOfTrust(mirror, { leg, regions: { first, end }, onLook });
+  return { loss, allowed: withAnswer(request, answer) };
 }
 
 /**
  * Runs `find`, which checks the legs before a question, and shows its progress. With `--yes` or
  * `--dry-run` nothing is asked, so `find` gets null and checks nothing.
  */
-export async function withCheckProgress(
+export async function withCheckProgress<Found>(
   environment: Environment,
   flags: Flags,
   name: string,
-  find: (onLook: CheckProgress | null) => Promise<string | null>,
-): Promise<string | null> {
+  find: (onLook: CheckProgress | null) => Promise<Found>,
+): Promise<Found> {
   if (flags.has('yes') || flags.has('dry-run')) return await find(null);
   const progress = new Progress(environment, flags, checkJob(name));
   return await find(checkProgressIn(progress, environment)).finally(() => progress.end());

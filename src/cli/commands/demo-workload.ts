@@ -70,7 +70,7 @@ export function flipBits(file: string, offsets: readonly number[]): void {
 }
 
 export const BLOCK_BYTES = 4096;
-const WRITES_IN_FLIGHT = 32;
+const REQUESTS_IN_FLIGHT = 32;
 /**
  * The moving pattern writes to this share of the mirror at a time, and passes all of it in so many
  * batches.
@@ -133,7 +133,7 @@ export class Workload {
   async writeBatch(): Promise<void> {
     const blocks = this.#client.sizeBytes / BLOCK_BYTES;
     const batch = new Set(
-      Array.from({ length: WRITES_IN_FLIGHT }, (_, index) => this.#pickBlock(index, blocks)),
+      Array.from({ length: REQUESTS_IN_FLIGHT }, (_, index) => this.#pickBlock(index, blocks)),
     );
     this.#batches += 1;
     await Promise.all([...batch].map((block, index) => this.#write(block, this.#count + index)));
@@ -167,10 +167,14 @@ export class Workload {
   /** Returns how many of the written blocks have the expected content. */
   async readBack(): Promise<number> {
     let correct = 0;
-    for (const [block, number] of this.#written) {
-      const found = await this.#client.read(block * BLOCK_BYTES, BLOCK_BYTES);
-      if (Buffer.compare(found, numberedBlock(number)) === 0) correct += 1;
-    }
+    const unread = this.#written.entries();
+    const readRest = async (): Promise<void> => {
+      for (const [block, number] of unread) {
+        const found = await this.#client.read(block * BLOCK_BYTES, BLOCK_BYTES);
+        if (Buffer.compare(found, numberedBlock(number)) === 0) correct += 1;
+      }
+    };
+    await Promise.all(Array.from({ length: REQUESTS_IN_FLIGHT }, readRest));
     return correct;
   }
 

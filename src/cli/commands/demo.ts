@@ -24,9 +24,9 @@ import { invariant } from '../../core/invariant.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { byteCount } from '../../core/units.ts';
 import { askDaemon } from '../../daemon/control/client.ts';
-import type { StartCheck } from '../../mirror/check-legs.ts';
 import { isEngineMissing } from '../../mirror/daemon-connection.ts';
 import { Mirror } from '../../mirror/mirror.ts';
+import type { AllowedCheck } from '../../mirror/mirror-access.ts';
 import type { NbdAddress } from '../../schema/nbd-uri.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
@@ -347,7 +347,7 @@ class Demo {
     const status = await this.#status();
     if (!this.#canHeal(status)) return;
     flipBits(this.#legs[0], WATCHED_DAMAGE);
-    const request: StartCheck = {
+    const request: AllowedCheck = {
       ask: 'startCheck',
       first: 0,
       end: status.regionCount,

@@ -4,6 +4,7 @@ import { type ByteRanges, commonBytes } from '../../core/byte-ranges.ts';
 import { EXIT, type ExitCode } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import type { ControlRequest } from '../../daemon/control/protocol/messages.ts';
+import { withAnswer } from '../../engine/changes/last-copy.ts';
 import { pollUntil } from '../../io/timers.ts';
 import { findUntriedLegs } from '../../mirror/find-last-copies.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
@@ -120,7 +121,8 @@ export const recoverySkip: Command = {
       ranges,
       offline.map(({ path }) => printable(path)),
     );
-    const stale = (await findUntriedLegs(mirror, ranges))
+    const { paths: untried, answer } = await findUntriedLegs(mirror, ranges);
+    const stale = untried
       .filter((path) => offline.every((leg) => leg.path !== path))
       .map((path) => `; ${printable(path)} has missed writes nearby, but may have them`);
     const loss = `${name}: ${unreadable}${stale.join('')}; these bytes will be lost`;
@@ -131,7 +133,7 @@ export const recoverySkip: Command = {
     }
     if (owners.length > 0 && !flags.has('json')) environment.print(`${owners.join('\n')}\n`);
     await confirmLoss(environment, flags, loss);
-    await mirror.ask(request, 'done');
+    await mirror.ask(withAnswer(request, answer), 'done');
     const result = formatAcceptance(await awaitLoss(environment, mirror, ranges), ranges);
     printAnswer(environment, flags, document, [`${name}: ${result}`]);
     return EXIT.ok;

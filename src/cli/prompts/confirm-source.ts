@@ -39,7 +39,7 @@ export async function prepareWithSource(
     const onLook = parent === null ? progress : null;
     return leg === null
       ? findLossOfNewLog(mirror, onLook)
-      : findLossOfTrust(mirror, { leg, regions: null, onLook });
+      : findLossOfTrust(mirror, { leg, regions: null, onLook }).then((found) => found.loss);
   });
   if (loss === null) return await prepare();
   const prepared = await prepare().catch((error: unknown) => {
