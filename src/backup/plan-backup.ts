@@ -104,7 +104,8 @@ function whyFull(
   if (wishes.isFull) return '--full is given';
   if (uuid !== facts.uuid) return 'that is a backup of another mirror';
   if (image.sizeBytes !== facts.sizeBytes) return 'the size has changed';
-  if (!facts.isIncremental) return 'the mirror does not know what has changed since then';
+  if (!facts.isIncremental)
+    return 'a leg was offline, has failed or was changed since then, or the record of changes was reset';
   const [touched] = directory.touched;
   if (touched !== undefined) return `${touched.file} may have been modified`;
   const days = Math.abs(wishes.now().getTime() / 1000 - comparedAt) / (24 * 3600);

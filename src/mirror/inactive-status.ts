@@ -106,10 +106,20 @@ function observeInactive(
 /** The checksums as the next activation will find them; null: they are off. */
 function readChecksums(paths: StatePaths, facts: MirrorFacts): MirrorStatus['checksums'] {
   if (!wantsChecksums(paths, facts.definition)) return null;
-  const read = attempt(() => facts.readSums?.());
-  const sums = read.ok && typeof read.value === 'object' ? read.value : null;
+  const countBytes = (withHints: boolean): number => {
+    const sums = facts.readSums?.(withHints);
+    return typeof sums === 'object' ? sums.coveredBytes : 0;
+  };
+  const read = attempt(() => {
+    const coveredBytes = countBytes(false);
+    const recovers = facts.plan.ok && facts.plan.value.copyRegions > 0;
+    return {
+      coveredBytes,
+      hintedBytes: recovers ? Math.max(0, countBytes(true) - coveredBytes) : 0,
+    };
+  });
   return {
-    coveredBytes: sums?.coveredBytes ?? 0,
+    ...(read.ok ? read.value : { coveredBytes: 0, hintedBytes: 0 }),
     healedBlocks: null,
     outdatedBlocks: null,
     healingStopped: facts.plan.ok && facts.plan.value.damage.some(stopsHealing),

@@ -182,6 +182,7 @@ function checksumsOf(
   const failure = sums?.failure == null ? null : sumsFailedAttention(definition.name, sums.failure);
   return {
     coveredBytes: sums?.coveredBytes ?? 0,
+    hintedBytes: null,
     healedBlocks,
     outdatedBlocks,
     healingStopped,

@@ -369,7 +369,8 @@ function describeLog({ log, dirtyRegions, keptRegions }: MirrorStatus): string {
 
 function describeChecksums({ checksums, sizeBytes }: MirrorStatus): string[] {
   if (checksums === null) return [];
-  return [`Checksums cover ${Math.floor((100 * checksums.coveredBytes) / sizeBytes)} percent.`];
+  const bytes = checksums.coveredBytes + (checksums.hintedBytes ?? 0);
+  return [`Checksums cover ${Math.floor((100 * bytes) / sizeBytes)} percent.`];
 }
 
 /** Returns the two largest units: `1 hour 3 minutes`, `1 minute 34 seconds`, `8 seconds`. */

@@ -56,6 +56,11 @@ test('the screen shows damaged and healed regions, errors, coverage and the last
   await terminal.until(/^\.\.H\.{77}$/m, /H healed 1 +$/m);
 });
 
+test('the first screen of a large mirror shows its kept extents', async () => {
+  const engine = new ScriptedEngine(12_288, { ...DAMAGED, keptRegions: 2 ** 30 / REGION });
+  await new DashboardOnTerminal(engine, 80, 24).until(/1 GiB kept/);
+});
+
 test('the wallboard and a screen reader have the checksum errors of a leg', () => {
   expect(legLines({ ...RUNNING, ...DAMAGED }, [], 60)).toMatch(/b\.img .* 3 errors/);
   const spoken = describeMirror(dashboardIn({ status: DAMAGED }).watch.snapshot, 'm0').join(' ');

@@ -216,9 +216,10 @@ function formatChecksums(
   checksums: NonNullable<MirrorStatus['checksums']>,
   sizeBytes: number,
 ): string {
-  const { coveredBytes, healedBlocks, outdatedBlocks, healingStopped } = checksums;
+  const { coveredBytes, hintedBytes, healedBlocks, outdatedBlocks, healingStopped } = checksums;
   return [
-    `checksums cover ${formatShare(coveredBytes, sizeBytes)}`,
+    `checksums cover ${formatShare(coveredBytes + (hintedBytes ?? 0), sizeBytes)}`,
+    ...(hintedBytes ? [`recovery will confirm those of ${formatBytes(hintedBytes)}`] : []),
     ...(healedBlocks ? [`healed blocks: ${formatCount(healedBlocks)}`] : []),
     ...(outdatedBlocks ? [`outdated sums: ${formatCount(outdatedBlocks)}`] : []),
     ...(healingStopped ? ['healing has stopped'] : []),

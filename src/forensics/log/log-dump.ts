@@ -161,7 +161,7 @@ export function describeDump(dump: ScannedLog, runsMax: number): string[] {
     ),
     ...bitLines(dump, runsMax),
     line('kernel', `on resume ${dump.kernelOnResume}`),
-    line('mirrorctl', `on activation ${dump.mirrorctlOnResume}`),
+    line('mirrorctl', `the next activation ${dump.mirrorctlOnResume}`),
   ];
 }
 

@@ -129,7 +129,7 @@ export const sizeOrZero: Kind<number> = {
     return size.ok && (size.value === 0 || size.value >= 128 * 2 ** 20) ? size.value : undefined;
   },
   format: (bytes) => (bytes === 0 ? '0' : formatExactBytes(bytes)),
-  values: 'a size of at least 128MiB, or 0',
+  values: 'a size of at least 128MiB and below 8PiB, or 0',
   metavar: 'SIZE',
   choices: ['0', '4GiB', '64GiB'],
 };

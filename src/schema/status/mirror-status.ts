@@ -198,6 +198,8 @@ const recoveryStatus = object({
 const checksumStatus = object({
   /** The bytes of the mirror that have a checksum. */
   coveredBytes: count,
+  /** Further bytes whose checksums recovery must confirm after a crash; null while the mirror is active. */
+  hintedBytes: newCount,
   healedBlocks: maybeCount,
   /** Blocks whose checksum was given up, because legs agreed against it. */
   outdatedBlocks: maybeCount,

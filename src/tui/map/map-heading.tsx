@@ -1,7 +1,7 @@
 /** The two rows above the map: its legend, and a title with regions, checksums and cursor. */
 
 import { Text } from 'ink';
-import { formatCount, formatRegions } from '../../core/sizes.ts';
+import { formatBytes, formatCount, formatRegions } from '../../core/sizes.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { formatPercent } from '../format-values.ts';
@@ -64,14 +64,22 @@ export function MapTitle({ dashboard }: { readonly dashboard: Dashboard }) {
   );
 }
 
-/** Empty without checksums, or if it does not fit into `width`. */
+/** The kept extents and the share that has checksums, as far as they fit into `width`. */
 function formatCoverage({ watch }: Dashboard, end: string, width: number): string {
   const { status } = watch.snapshot;
-  if (status?.checksums == null) return '';
-  const share = formatPercent(status.checksums.coveredBytes / status.sizeBytes);
-  const texts = ['checksums cover', 'checksums', 'sums'].map(
-    (label) => ` ${label} ${share} ${end}`,
-  );
+  if (status === null) return '';
+  const { checksums, keptRegions, regionSizeBytes, sizeBytes } = status;
+  const kept = keptRegions ? formatBytes(keptRegions * regionSizeBytes) : null;
+  const share =
+    checksums && formatPercent((checksums.coveredBytes + (checksums.hintedBytes ?? 0)) / sizeBytes);
+  const texts = [
+    [kept && `${kept} kept marked`, share && `checksums cover ${share}`],
+    [kept && `${kept} kept`, share && `checksums ${share}`],
+    [kept && `${kept} kept`, share && `sums ${share}`],
+    [kept && `${kept} kept`],
+  ]
+    .map((parts) => parts.filter(Boolean).join(', '))
+    .map((text) => text && ` ${text} ${end}`);
   return texts.find((text) => text.length <= width) ?? '';
 }
 

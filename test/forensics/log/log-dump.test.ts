@@ -200,7 +200,7 @@ describe('describeDump', () => {
       '           12-15  bytes 6291456 to 8388608',
       '           127  bytes 66584576 to 67108352',
       '   kernel: on resume copies 5 regions from the default mirror',
-      'mirrorctl: on activation copies 5 regions from the primary',
+      'mirrorctl: the next activation copies 5 regions from the primary',
     ]);
   });
 
