@@ -154,7 +154,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<string> | Promise<void>>> 
     ),
   digests: () => benchDigests(tmpdir()),
   foreground: () => benchForeground({ rounds, legMib: quick ? 2048 : 4096, parents }),
-  pace: () => benchRecoveryPace(rounds, IN_MEMORY, tmpdir()),
+  pace: () => benchRecoveryPace(rounds, IN_MEMORY, tmpdir(), local.only),
   'slow-leg': () => benchSlowLeg(rounds, IN_MEMORY),
   'shared-log': () => benchSharedLog(rounds, seconds, IN_MEMORY),
   'etcd-marks': () => benchEtcdMarks(rounds, IN_MEMORY, tmpdir()),

@@ -39,30 +39,40 @@ export async function benchRecoveryPace(
   rounds: number,
   inMemory: string,
   onDisk: string,
+  only: RegExp,
 ): Promise<string> {
   const rows = [
-    ...(await measurePlace(rounds, inMemory, { memory: [] })),
-    ...(await measurePlace(rounds, onDisk, { buffered: [], direct: ['--direct'] })),
+    ...(await measurePlace(rounds, inMemory, { memory: [] }, only)),
+    ...(await measurePlace(rounds, onDisk, { buffered: [], direct: ['--direct'] }, only)),
   ];
   const head = ['legs', 'client', 'recovery, MiB/s', 'recovery × alone', 'client × alone'];
   return `### Recovery beside a client (medians)\n\n${table(head, rows)}`;
 }
 
-function measurePlace(
+async function measurePlace(
   rounds: number,
   parent: string,
   modes: Record<string, string[]>,
+  only: RegExp,
 ): Promise<string[][]> {
-  return inScratch(parent, async (directory) => {
+  const chosen = Object.entries(modes)
+    .map(([mode, options]) => {
+      const clients = Object.entries(CLIENTS).filter(([name]) => only.test(`${mode} ${name}`));
+      return { mode, options, clients: Object.fromEntries(clients) };
+    })
+    .filter(({ clients }) => Object.keys(clients).length > 0);
+  if (chosen.length === 0) return [];
+  return await inScratch(parent, async (directory) => {
     const legs = ['a.img', 'b.img'].map((name) => path.join(directory, name));
     makeLegs(legs, LEG_MIB, 0);
     const state = path.join(directory, 'state');
     mirrorctl(state, 'create', 'm', ...legs, '--yes');
     const rows: string[][] = [];
-    for (const [mode, options] of Object.entries(modes)) {
+    for (const { mode, options, clients } of chosen) {
       const results: number[][][] = [];
-      while (results.length < rounds) results.push(await measureRound({ state, legs, options }));
-      for (const [row, client] of Object.keys(CLIENTS).entries()) {
+      while (results.length < rounds)
+        results.push(await measureRound({ state, legs, options }, Object.values(clients)));
+      for (const [row, client] of Object.keys(clients).entries()) {
         const of = (at: number): number => median(results.map((one) => one[row]?.[at] ?? 0));
         rows.push([mode, client, of(0).toFixed(0), of(1).toFixed(2), of(2).toFixed(2)]);
       }
@@ -72,11 +82,14 @@ function measurePlace(
 }
 
 /** The three figures of each client. */
-async function measureRound(subject: Subject): Promise<number[][]> {
+async function measureRound(
+  subject: Subject,
+  loads: readonly (readonly string[])[],
+): Promise<number[][]> {
   const { state } = subject;
   const uri = `nbd+unix:///m?socket=${path.join(state, 'run', 'm.nbd')}`;
   const figures: number[][] = [];
-  for (const load of Object.values(CLIENTS)) {
+  for (const load of loads) {
     const run = (ms: number) => runFio(uri, [`--ramp_time=${FIO_START_MS}ms`, ...load], ms / 1000);
     await whilePaused(subject, async () => {
       const before = await run(WINDOW_MS / 2);
