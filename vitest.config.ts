@@ -7,8 +7,10 @@
 import os from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { LOADER } from './test/loader/options.ts';
+import { LongFilesFirst } from './test/long-files-first.ts';
 import { OWN_MOUNTS } from './test/own-mounts.ts';
-import { QUICK_START } from './test/quick-start.ts';
+import { PLAIN_EXPORTS } from './test/plain-exports.ts';
+import { COMPILER, QUICK_START } from './test/quick-start.ts';
 import { IS_SAMPLE } from './test/sample.ts';
 
 /** Only a test that hangs takes this long, even on a busy machine. */
@@ -19,12 +21,23 @@ const BUILT = `${import.meta.dirname}/dist/`.replaceAll(/[\\^$.*+?()[\]{}|]/g, '
 
 export default defineConfig({
   root: import.meta.dirname,
+  plugins: [PLAIN_EXPORTS],
   test: {
     projects: [
       // To start a process and load the sources takes longer than most of these files do.
       { extends: true, test: { name: 'quick', include: ALL, exclude: SYSTEM, isolate: false } },
-      { extends: true, test: { name: 'system', include: SYSTEM, pool: OWN_MOUNTS } },
+      {
+        extends: true,
+        test: {
+          name: 'system',
+          include: SYSTEM,
+          pool: OWN_MOUNTS,
+          // They start the program thousands of times.
+          env: { NODE_OPTIONS: `--require ${JSON.stringify(COMPILER)}` },
+        },
+      },
     ],
+    sequence: { sequencer: LongFilesFirst },
     globalSetup: 'test/each-run.ts',
     setupFiles: ['test/loader/built-ins.ts', 'test/each-file.ts'],
     execArgv: LOADER,

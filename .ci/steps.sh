@@ -5,7 +5,7 @@ RESULTS=.cache/ci
 COUNTS=$RESULTS/counts
 FAILURES=$RESULTS/failures
 # No step runs beyond this minute of the run.
-LAST_MINUTE=85
+LAST_MINUTE=89
 # The words before the command of each step, such as `nice`.
 launcher=()
 

@@ -10,6 +10,9 @@ import { cleanUp } from './scratch-directory.ts';
 // A property that fails prints this seed with its smallest input.
 fc.configureGlobal({ seed: SEED });
 
+// As without vitest, which records 100 frames for each missing file that the program looks for.
+Error.stackTraceLimit = 10;
+
 afterAll(() => {
   vi.useRealTimers().restoreAllMocks().unstubAllEnvs().unstubAllGlobals();
   cleanUp();

@@ -1,5 +1,7 @@
-/** What lets the processes of the tests start faster, without a change to what they do. */
+/** What lets the processes of the tests start faster. */
 import path from 'node:path';
+
+export const COMPILER: string = path.join(import.meta.dirname, 'loader/compiled.cjs');
 
 export const QUICK_START: Record<string, string> = {
   NODE_COMPILE_CACHE: path.resolve(import.meta.dirname, '../.cache/compiled'),

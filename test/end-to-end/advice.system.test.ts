@@ -91,6 +91,13 @@ function writeInBackground(): Promise<void> {
   return ended;
 }
 
+/** For a problem that recovery would end before `status` has shown it. */
+async function withoutRecovery(provoke: () => unknown) {
+  await run('recovery pause m');
+  await provoke();
+  return () => run('recovery resume m');
+}
+
 /** The administrator can restore them. */
 function takeAway(...files: string[]): void {
   for (const file of files) fs.renameSync(file, `${file}.away`);
@@ -326,7 +333,7 @@ problem('log-failed', 'a write of the log fails', async () => {
 });
 problem('writes-blocked', 'a leg fails with --hold-on-failure', async () => {
   await start('--inject 1:write:eiox1', '--hold-on-failure');
-  void writeInBackground();
+  return withoutRecovery(() => void writeInBackground());
 });
 problem('bytes-unreadable', 'a block is damaged on all legs', loseBlock);
 problem('bytes-lost', 'a block was given up', () =>
@@ -351,11 +358,11 @@ problem('leg-failed', 'another file appears in the place of a missing leg', asyn
 problem('leg-failed', 'a leg is deleted', () => start().then(() => fs.rmSync(b)));
 problem('leg-failed', 'the primary is another file', () => start().then(() => replace(a)));
 problem('leg-failed', 'the primary is truncated', () =>
-  start().then(() => fs.truncateSync(a, MIB)),
+  start().then(() => withoutRecovery(() => fs.truncateSync(a, MIB))),
 );
 problem('leg-failed', 'a leg is offline', failLeg);
 problem('leg-failed', 'a leg fails a write', () =>
-  start('--inject 1:write:eiox1').then(() => write()),
+  start('--inject 1:write:eiox1').then(() => withoutRecovery(write)),
 );
 problem('leg-unusable', 'a leg is lost', () => inactive().then(() => fs.rmSync(b)));
 problem('leg-unusable', 'a leg is too small', () => inactive().then(() => fs.truncateSync(b, MIB)));

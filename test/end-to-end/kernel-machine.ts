@@ -40,16 +40,17 @@ mount -t ext4 /dev/vda /r
 for d in proc sys dev; do mount --bind /$d /r/$d; done
 for d in tmp run; do mount -t tmpfs t /r/$d; done
 echo 0 >/proc/sys/kernel/randomize_va_space
-export NODE_COMPILE_CACHE=/tmp/compiled
+export NODE_OPTIONS='--require /mirrorctl/test/loader/compiled.cjs'
 `;
 
 /** A busy computer is too slow for the kernel's test of the timer. */
 const KERNEL_OPTIONS =
   'console=ttyS0 loglevel=5 panic=-1 mitigations=off nokaslr tsc=reliable no_timer_check ' +
-  'random.trust_cpu=on cryptomgr.notests';
+  'random.trust_cpu=on cryptomgr.notests init_on_alloc=0';
 const EMULATOR_OPTIONS = [
   ...['-nodefaults', '-no-user-config', '-no-reboot', '-display', 'none', '-m', '1024'],
-  ...['-machine', 'pc,accel=tcg,vmport=off', '-cpu', 'max', '-append', KERNEL_OPTIONS],
+  // Later processors have instructions that are slow to emulate.
+  ...['-machine', 'pc,accel=tcg,vmport=off', '-cpu', 'Nehalem,+rdrand', '-append', KERNEL_OPTIONS],
   ...['-kernel', path.join(MACHINE, 'kernel'), '-initrd', path.join(MACHINE, 'initramfs')],
 ];
 const NETWORK = ['-netdev', 'user,id=net', '-device', 'virtio-net-pci,netdev=net,romfile='];
@@ -145,8 +146,14 @@ export function makeRoot(
     const found = execFileSync('sh', ['-c', `command -v ${program}`], { encoding: 'utf8' }).trim();
     copyProgram(root, found, `/bin/${program}`);
   }
-  cpSync(path.join(HOME, 'dist'), path.join(root, 'mirrorctl/dist'), { recursive: true });
-  cpSync(path.join(HOME, 'package.json'), path.join(root, 'mirrorctl/package.json'));
+  for (const name of [
+    'dist',
+    'package.json',
+    'test/loader',
+    `.cache/compiled/${process.version}`,
+  ]) {
+    cpSync(path.join(HOME, name), path.join(root, 'mirrorctl', name), { recursive: true });
+  }
   const list = ['ls', '--all', '--omit=dev', '--omit=optional', '--parseable'];
   const packages = execFileSync('npm', list, { cwd: HOME, encoding: 'utf8' }).split('\n');
   for (const folder of packages.filter((name) => name.includes('/node_modules/'))) {

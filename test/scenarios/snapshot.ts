@@ -1,7 +1,7 @@
 /** Records everything that a mirror stores, to show that a dry run changes none of it. */
-import { hash } from 'node:crypto';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, readFileSync, readSync, statSync } from 'node:fs';
 import path from 'node:path';
+import { crc32 } from 'node:zlib';
 import type { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
 import { all, NOTHING } from '../../src/cluster/rules/transaction.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -17,6 +17,19 @@ const SERVED_LEG = /^server\/legs\/\w+\.json$/;
 /** A leg server keeps recording the revision of etcd. */
 const withoutSeen = (text: string) => JSON.stringify({ ...JSON.parse(text), seen: null });
 
+/** One for all files: new buffers would cost more time than the commands do. */
+const piece = Buffer.alloc(256 * 1024);
+
+function sumOf(file: string): number {
+  const fd = openSync(file, 'r');
+  let sum = 0;
+  for (let count = readSync(fd, piece); count > 0; count = readSync(fd, piece)) {
+    sum = crc32(piece.subarray(0, count), sum);
+  }
+  closeSync(fd);
+  return sum;
+}
+
 /** The time of the last change also shows a new label, and a write of the same bytes. */
 export function snapshotFiles(directory: string): Snapshot {
   const names = readdirSync(directory, { recursive: true, encoding: 'utf8' });
@@ -29,7 +42,7 @@ export function snapshotFiles(directory: string): Snapshot {
         if (!stat.isFile()) return [];
         if (SERVED_LEG.test(name)) return [[name, withoutSeen(readFileSync(file, 'utf8'))]];
         return [
-          [name, hash('sha1', readFileSync(file))],
+          [name, `${stat.size} ${sumOf(file)}`],
           [`${name} changed`, String(stat.ctimeNs)],
         ];
       } catch (error) {
