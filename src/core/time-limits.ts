@@ -145,3 +145,8 @@ export const ADMIT_WITHOUT_ETCD_MS_MAX = 2_000;
 export const ATTACH_MS_MAX = ADMIT_MS_MAX + 500;
 /** A node that cannot record a new primary for this time ends its session, and joins again. */
 export const PRIMARY_MOVE_MS_MAX = 5_000;
+/**
+ * For this time from its start, a check waits for regions that other nodes have marked. Their sweep
+ * ends a mark about four seconds after the last write or copy, and later if the legs flush slowly.
+ */
+export const CHECK_AWAITS_MARKS_MS = 15_000;

@@ -22,9 +22,13 @@
  *
  * The check locks no region while recovery has claimed any, and no more regions than recovery may
  * claim.
+ *
+ * A shared log refuses a region that another node has marked, also seconds after its last write. The
+ * check asks again until the marks from before its start have had time to end, and then skips it.
  */
 
 import { invariant } from '../../core/invariant.ts';
+import { CHECK_AWAITS_MARKS_MS } from '../../core/time-limits.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import { type CheckTally, EMPTY_TALLY } from '../../schema/check-report.ts';
 import type { Throttle } from '../../schema/throttle.ts';
@@ -67,6 +71,9 @@ interface CheckParts {
   readonly holes: SharedHoles;
 }
 
+/** Each claim costs two transactions, and briefly delays the writes of other nodes. */
+const CLAIM_EVERY_MS = 500;
+
 export class CheckPath {
   readonly progress = new SpeedMeter();
   readonly #state: MirrorState;
@@ -81,8 +88,11 @@ export class CheckPath {
   readonly #locked = new Set<RegionIndex>();
   readonly #lockHolder: LockHolder = {
     granted: (region) => this.#examine(region),
-    refused: (region) => this.#skip(region),
+    refused: (region) => this.#postponeOrSkip(region),
   };
+  /** Regions that a shared log has refused, with the time of their next claim. They are not locked. */
+  readonly #postponed = new Map<RegionIndex, number>();
+  #postponesUntil = 0;
   /** Locked regions that were verified. */
   readonly #verified = new Map<RegionIndex, Verification>();
   /** Locked regions, with the legs whose unreadable sectors are being rewritten, or have been. */
@@ -155,7 +165,7 @@ export class CheckPath {
 
   /** All regions of the check before this one are done. */
   get position(): number {
-    return Math.min(this.#cursor, ...this.#locked);
+    return Math.min(this.#cursor, ...this.#locked, ...this.#postponed.keys());
   }
 
   get regionsLeft(): number {
@@ -212,7 +222,7 @@ export class CheckPath {
     this.#repairMarked();
     if (this.#phase === 'running' && this.#isLockingDue) this.#lockRegions();
     if (this.lockedCount > 0) return;
-    if (this.#phase === 'running' && this.#cursor === this.#end) this.#finish('checkFinished');
+    if (this.#phase === 'running' && this.position === this.#end) this.#finish('checkFinished');
     if (this.#phase === 'stopping') this.#finish('checkStopped');
   }
 
@@ -275,11 +285,15 @@ export class CheckPath {
   #run(): void {
     this.#phase = 'running';
     this.#isLockingDue = true;
+    if (this.#state.log.type === 'shared')
+      this.#postponesUntil = this.#state.now + CHECK_AWAITS_MARKS_MS;
     this.#emit('checkStarted');
   }
 
   #finish(event: 'checkFinished' | 'checkStopped'): void {
     this.#phase = 'none';
+    this.#count('skipped', this.#postponed.size);
+    this.#postponed.clear();
     const { compared, skipped } = this.#tally;
     const isComplete = compared + skipped >= this.#state.geometry.regionCount;
     if (event === 'checkFinished' && isComplete) this.#state.damage.restartCounts();
@@ -350,6 +364,12 @@ export class CheckPath {
 
   /** The next region that can be examined, or null. */
   #nextRegion(): RegionIndex | null {
+    for (const [region, dueAt] of this.#postponed) {
+      // No later region begins, because a check that continues after a crash would count it twice.
+      if (this.#state.now < dueAt) return null;
+      this.#postponed.delete(region);
+      return region;
+    }
     for (; this.#cursor < this.#end; this.#cursor += 1) {
       const region = this.#cursor as RegionIndex;
       if (this.#canExamine(region)) {
@@ -359,6 +379,17 @@ export class CheckPath {
       this.#count('skipped');
     }
     return null;
+  }
+
+  #postponeOrSkip(region: RegionIndex): void {
+    const { now } = this.#state;
+    if (now >= this.#postponesUntil) {
+      this.#skip(region);
+      return;
+    }
+    if (this.lockedCount === 1) this.#speed.recordIdle(now);
+    this.#postponed.set(region, now + CLAIM_EVERY_MS);
+    this.#unlock(region);
   }
 
   #skip(region: RegionIndex): void {

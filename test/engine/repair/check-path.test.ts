@@ -1,4 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { SharedLog } from '../../../src/cluster/rules/shared-log.ts';
+import { CHECK_AWAITS_MARKS_MS } from '../../../src/core/time-limits.ts';
 import { legIndex, regionIndex } from '../../../src/core/units.ts';
 import type { CheckRequest } from '../../../src/engine/input.ts';
 import { EMPTY_TALLY } from '../../../src/schema/check-report.ts';
@@ -189,6 +191,60 @@ describe('writes and the check', () => {
     expect(mirror.inFlight).toEqual(['compare 0']);
     mirror.endAll();
     expect(mirror.stateOf(0)).toBe('dirty');
+  });
+});
+
+describe('a check of a region that another node has marked', () => {
+  /** The check has come to region 1, and can lock one region at a time. */
+  function refusedInRegion1() {
+    const log = new SharedLog(new Uint16Array(4));
+    const mirror = checked({}, { options: { log, recoveriesMax: 1 } });
+    const marked = new Set([1]);
+    const granted = () => new Set([0, 1, 2, 3].filter((one) => !marked.has(one)).map(regionIndex));
+    const run = () => {
+      while (mirror.inFlight.length > 0) {
+        const [next] = mirror.inFlight;
+        if (next.startsWith('log')) log.committed([], granted());
+        mirror.end(next);
+      }
+      return mirror.effects().filter((line) => !line.startsWith('log'));
+    };
+    expect(run()).toEqual(['event checkStarted at 0: nothing', 'compare 0: 0,1']);
+    return { mirror, marked, run };
+  }
+
+  test('compares it when the mark has ended', () => {
+    const { mirror, marked, run } = refusedInRegion1();
+    mirror.tick(4_000);
+    expect(run()).toEqual([]);
+    expect(mirror.engine.check.position).toBe(1);
+    marked.clear();
+    mirror.tick(1_000);
+    expect(run()).toEqual([
+      'compare 1: 0,1',
+      'compare 2: 0,1',
+      'compare 3: 0,1',
+      'event checkFinished at 4: 4 compared',
+    ]);
+  });
+
+  test('delays no write while it waits', () => {
+    const { mirror, run } = refusedInRegion1();
+    mirror.write(1, REGION_BYTES, 512);
+    expect(run()).toContain('reply 1 ok');
+  });
+
+  test('waits only once for regions that stay marked', () => {
+    const { mirror, marked, run } = refusedInRegion1();
+    marked.add(3);
+    mirror.tick(CHECK_AWAITS_MARKS_MS);
+    expect(run()).toEqual(['compare 2: 0,1', 'event checkFinished at 4: 2 compared, 2 skipped']);
+  });
+
+  test('counts it as skipped when the check is stopped', () => {
+    const { mirror, run } = refusedInRegion1();
+    mirror.feed({ kind: 'stopCheck' });
+    expect(run()).toEqual(['event checkStopped at 2: 1 compared, 1 skipped']);
   });
 });
 
