@@ -24,7 +24,7 @@
  * claim.
  *
  * A shared log refuses a region that another node has marked, also seconds after its last write. The
- * check asks again until the marks from before its start have had time to end, and then skips it.
+ * check goes back to it until the marks from before its start have had time to end, and then skips it.
  */
 
 import { invariant } from '../../core/invariant.ts';
@@ -87,12 +87,9 @@ export class CheckPath {
   readonly #walk: RegionWalk;
   readonly #locked = new Set<RegionIndex>();
   readonly #lockHolder: LockHolder = {
-    granted: (region) => this.#examine(region),
-    refused: (region) => this.#postponeOrSkip(region),
+    granted: (region) => this.#lockEnded(region, true),
+    refused: (region) => this.#lockEnded(region, false),
   };
-  /** Regions that a shared log has refused, with the time of their next claim. They are not locked. */
-  readonly #postponed = new Map<RegionIndex, number>();
-  #postponesUntil = 0;
   /** Locked regions that were verified. */
   readonly #verified = new Map<RegionIndex, Verification>();
   /** Locked regions, with the legs whose unreadable sectors are being rewritten, or have been. */
@@ -105,6 +102,10 @@ export class CheckPath {
   #request: CheckRequest | null = null;
   /** The next region to lock. */
   #cursor = 0;
+  /** The end of the regions that are examined or counted. The cursor cannot go back before it. */
+  #begunEnd = 0;
+  #goesBackUntil = 0;
+  #locksFrom = 0;
   #tally: CheckTally = EMPTY_TALLY;
   /** More regions may be locked than at the last attempt. */
   #isLockingDue = false;
@@ -165,7 +166,7 @@ export class CheckPath {
 
   /** All regions of the check before this one are done. */
   get position(): number {
-    return Math.min(this.#cursor, ...this.#locked, ...this.#postponed.keys());
+    return Math.min(this.#cursor, ...this.#locked);
   }
 
   get regionsLeft(): number {
@@ -179,6 +180,7 @@ export class CheckPath {
     this.#state.nonVoters = maskOfLegs(request.nonVoters ?? []);
     this.#hadUncompared = this.#state.differing.hasUncompared;
     this.#cursor = request.next;
+    this.#begunEnd = request.next;
     this.#tally = before;
     if (repairFrom !== null && !this.#makePrimary(repairFrom)) {
       this.#emit('checkRefused');
@@ -222,7 +224,7 @@ export class CheckPath {
     this.#repairMarked();
     if (this.#phase === 'running' && this.#isLockingDue) this.#lockRegions();
     if (this.lockedCount > 0) return;
-    if (this.#phase === 'running' && this.position === this.#end) this.#finish('checkFinished');
+    if (this.#phase === 'running' && this.#cursor === this.#end) this.#finish('checkFinished');
     if (this.#phase === 'stopping') this.#finish('checkStopped');
   }
 
@@ -283,17 +285,15 @@ export class CheckPath {
   }
 
   #run(): void {
+    const { log, now } = this.#state;
     this.#phase = 'running';
     this.#isLockingDue = true;
-    if (this.#state.log.type === 'shared')
-      this.#postponesUntil = this.#state.now + CHECK_AWAITS_MARKS_MS;
+    if (log.type === 'shared') this.#goesBackUntil = now + CHECK_AWAITS_MARKS_MS;
     this.#emit('checkStarted');
   }
 
   #finish(event: 'checkFinished' | 'checkStopped'): void {
     this.#phase = 'none';
-    this.#count('skipped', this.#postponed.size);
-    this.#postponed.clear();
     const { compared, skipped } = this.#tally;
     const isComplete = compared + skipped >= this.#state.geometry.regionCount;
     if (event === 'checkFinished' && isComplete) this.#state.damage.restartCounts();
@@ -322,6 +322,7 @@ export class CheckPath {
     const { now, geometry } = this.#state;
     while (
       !this.#holes.isPassing &&
+      now >= this.#locksFrom &&
       this.lockedCount < this.#speed.parallelMax &&
       this.#recovery.claimedCount + this.#queue.lockedCount === 0 &&
       this.#speed.allows(now, this.lockedCount)
@@ -364,32 +365,36 @@ export class CheckPath {
 
   /** The next region that can be examined, or null. */
   #nextRegion(): RegionIndex | null {
-    for (const [region, dueAt] of this.#postponed) {
-      // No later region begins, because a check that continues after a crash would count it twice.
-      if (this.#state.now < dueAt) return null;
-      this.#postponed.delete(region);
-      return region;
-    }
     for (; this.#cursor < this.#end; this.#cursor += 1) {
       const region = this.#cursor as RegionIndex;
+      // The check has gone back, and the log has not answered for this region yet.
+      if (this.#locked.has(region)) return null;
       if (this.#canExamine(region)) {
         this.#cursor += 1;
         return region;
       }
+      this.#begunEnd = region + 1;
       this.#count('skipped');
     }
     return null;
   }
 
-  #postponeOrSkip(region: RegionIndex): void {
+  /** The regions after one that the check goes back to are unlocked unexamined, so none counts twice. */
+  #lockEnded(region: RegionIndex, isGranted: boolean): void {
     const { now } = this.#state;
-    if (now >= this.#postponesUntil) {
-      this.#skip(region);
+    const mayGoBack = now < this.#goesBackUntil && region >= this.#begunEnd;
+    if (!isGranted && mayGoBack && region < this.#cursor) {
+      this.#cursor = region;
+      this.#locksFrom = now + CLAIM_EVERY_MS;
+    }
+    if (region >= this.#cursor) {
+      if (this.lockedCount === 1) this.#speed.recordIdle(now);
+      this.#unlock(region);
       return;
     }
-    if (this.lockedCount === 1) this.#speed.recordIdle(now);
-    this.#postponed.set(region, now + CLAIM_EVERY_MS);
-    this.#unlock(region);
+    this.#begunEnd = Math.max(this.#begunEnd, region + 1);
+    if (isGranted) this.#examine(region);
+    else this.#skip(region);
   }
 
   #skip(region: RegionIndex): void {

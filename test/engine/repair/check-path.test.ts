@@ -195,10 +195,9 @@ describe('writes and the check', () => {
 });
 
 describe('a check of a region that another node has marked', () => {
-  /** The check has come to region 1, and can lock one region at a time. */
-  function refusedInRegion1() {
+  function startedBesideMarks(setting: Partial<MirrorSetup> = {}) {
     const log = new SharedLog(new Uint16Array(4));
-    const mirror = checked({}, { options: { log, recoveriesMax: 1 } });
+    const mirror = checked({}, { ...setting, options: { log } });
     const marked = new Set([1]);
     const granted = () => new Set([0, 1, 2, 3].filter((one) => !marked.has(one)).map(regionIndex));
     const run = () => {
@@ -209,8 +208,13 @@ describe('a check of a region that another node has marked', () => {
       }
       return mirror.effects().filter((line) => !line.startsWith('log'));
     };
-    expect(run()).toEqual(['event checkStarted at 0: nothing', 'compare 0: 0,1']);
     return { mirror, marked, run };
+  }
+
+  function refusedInRegion1() {
+    const scene = startedBesideMarks();
+    expect(scene.run()).toEqual(['event checkStarted at 0: nothing', 'compare 0: 0,1']);
+    return scene;
   }
 
   test('compares it when the mark has ended', () => {
@@ -241,10 +245,16 @@ describe('a check of a region that another node has marked', () => {
     expect(run()).toEqual(['compare 2: 0,1', 'event checkFinished at 4: 2 compared, 2 skipped']);
   });
 
-  test('counts it as skipped when the check is stopped', () => {
+  test('stops before it, so that a resumed check compares it', () => {
     const { mirror, run } = refusedInRegion1();
     mirror.feed({ kind: 'stopCheck' });
-    expect(run()).toEqual(['event checkStopped at 2: 1 compared, 1 skipped']);
+    expect(run()).toEqual(['event checkStopped at 1: 1 compared']);
+  });
+
+  test('counts no later region twice', () => {
+    const { mirror, run } = startedBesideMarks({ outOfSync: [[2, 1]] });
+    const effects = [0, 1_000, CHECK_AWAITS_MARKS_MS].flatMap((ms) => mirror.tick(ms) && run());
+    expect(effects.at(-1)).toBe('event checkFinished at 4: 2 compared, 2 skipped');
   });
 });
 
