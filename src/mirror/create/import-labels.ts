@@ -9,7 +9,7 @@ import { isOriginal } from '../../engine/identity/judge-leg.ts';
 import { findOnlineLegs, formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import type { LegDefinition } from '../../schema/definition.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
-import { DAMAGE, restoreProtections } from '../../schema/settings/protections.ts';
+import { hasDoubts, restoreProtections } from '../../schema/settings/protections.ts';
 import { NO_TROUBLE } from '../../schema/trouble-record.ts';
 import { writeCheckReport } from '../../state-dir/check-file.ts';
 import { TROUBLE } from '../../state-dir/health-file.ts';
@@ -108,7 +108,7 @@ function describeMembers(legs: readonly LabelledLeg[], { legs: uuids }: LegLabel
 
 /** The records that kept recovery from the damaged bytes are gone. */
 function describeStaleLegs(stale: readonly LabelledLeg[], { protections }: LegLabel): string[] {
-  if (!protections?.split(' ').includes(DAMAGE)) return [];
+  if (!hasDoubts(protections)) return [];
   return stale.map(
     ({ leg }) =>
       `${leg.path} has missed writes and will be overwritten, but may have the only right version of damaged bytes`,
