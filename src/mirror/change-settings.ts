@@ -46,7 +46,7 @@ import { formatLossOfSums, refuseUnnamedLoss } from '../status/damage-advice.ts'
 import type { PreparedPolicies } from '../store/mirror-store.ts';
 import { refuseUnfitDirectories } from './backup-source.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
-import { readCopies } from './find-last-copies.ts';
+import { readCopies, withHints } from './find-last-copies.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
 const LOCK_POLL_MS = 20;
@@ -164,7 +164,7 @@ async function findLoss(
 ): Promise<string | null> {
   const sums = changes.find(({ key }) => key === 'checksums');
   if (sums?.before !== 'on' || sums.after === 'on') return null;
-  const copies = await readCopies(mirror);
+  const copies = await withHints(mirror, await readCopies(mirror));
   const last = findLastCopies(copies, { change: 'dropChecksums' });
   return formatLossOfSums(copies.definition, last);
 }

@@ -1,5 +1,11 @@
 /** Finds out what each leg has, for the commands that ask last-copy.ts. */
-import { type ByteRange, type ByteRanges, joinRanges, NO_BYTES } from '../core/byte-ranges.ts';
+import {
+  type ByteRange,
+  type ByteRanges,
+  commonBytes,
+  joinRanges,
+  NO_BYTES,
+} from '../core/byte-ranges.ts';
 import { expected, MirrorError } from '../core/errors.ts';
 import { RegionGeometry } from '../core/region-geometry.ts';
 import type { Answer, LegCopy, MirrorCopies } from '../engine/changes/last-copy.ts';
@@ -40,6 +46,26 @@ export async function readCopies(mirror: MirrorAccess): Promise<MirrorCopies> {
     lost: status.lostRanges,
     disputed: NO_BYTES,
   };
+}
+
+/** Adds where a leg could show damage of the primary, as long as the checksums of a crash are hints. */
+export async function withHints(mirror: MirrorAccess, copies: MirrorCopies): Promise<MirrorCopies> {
+  const { definition } = copies;
+  const read = readStateFile(mirror.paths, definition);
+  if (!read.ok || read.value === null) return copies;
+  const stateFile = read.value;
+  const { findHinted } = await import('../store/files/find-hinted.ts');
+  const isActive = mirror.isActiveHere();
+  const hints = isActive ? stateFile.hints : findHinted(mirror.paths, definition, stateFile);
+  const recorded = recordedCopies(definition, stateFile).legs;
+  const legs = copies.legs.map((copy, leg): LegCopy => {
+    // A daemon names hints in the state file until its next write.
+    if (leg === stateFile.primary || (isActive && copy.current.length > 0)) return copy;
+    const { current, damage } = recorded[leg] ?? copy;
+    const hinted = [...commonBytes(hints ?? NO_BYTES, current), ...(damage.unheard ?? NO_BYTES)];
+    return { ...copy, hinted: joinRanges(hinted) };
+  });
+  return { ...copies, legs };
 }
 
 /** The paths of the legs that may have some of the bytes that `recovery skip` gives up. */

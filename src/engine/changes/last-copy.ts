@@ -210,12 +210,13 @@ function riskOfSkipping({ legs }: MirrorCopies, ranges: ByteRanges): Risk {
   return { givenUp, atRisk: joinRanges(untried.flat()) };
 }
 
-/** Only its sum can prove a block on a leg that has missed writes. */
+/** Only its sum can prove a block on a leg that has missed writes, or that recovery overwrites after a crash. */
 function riskWithoutSums({ definition, legs }: MirrorCopies): Risk {
-  const givenUp = legs.flatMap(({ current }, leg) =>
-    withoutBytes(wholeOf(definition), current).length > 0 ? [leg] : [],
+  const givenUp = legs.flatMap(({ current, hinted = NO_BYTES }, leg) =>
+    withoutBytes(wholeOf(definition), current).length + hinted.length > 0 ? [leg] : [],
   );
-  return { givenUp, atRisk: unhealable(legs) };
+  const unconfirmed = legs.flatMap(({ hinted = NO_BYTES }) => hinted);
+  return { givenUp, atRisk: joinRanges([...unhealable(legs), ...unconfirmed]) };
 }
 
 function riskOfActivation(mirror: MirrorCopies, plan: ActivationPlan, dropsSums: boolean): Risk {

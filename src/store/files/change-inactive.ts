@@ -6,7 +6,6 @@
  *   apply:  extend files ─▶ commit (commit-change.ts) ─▶ erase the labels of removed legs
  */
 
-import { type ByteRanges, NO_BYTES } from '../../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { type ByteCount, legIndex } from '../../core/units.ts';
@@ -15,14 +14,9 @@ import type {
   ChangeRequest,
   LengthenedFile,
 } from '../../daemon/control/protocol/change-plan.ts';
-import {
-  logAreaOf,
-  outdatedError,
-  planNextActivation,
-} from '../../engine/activation/activation-plan.ts';
+import { outdatedError, planNextActivation } from '../../engine/activation/activation-plan.ts';
 import type { LegSyncState, MirrorChange } from '../../engine/changes/change-rules.ts';
 import { clearedPlace, findLegIndex, previousLegs } from '../../engine/changes/change-rules.ts';
-import { hintedRanges } from '../../engine/checksums/resume-sums.ts';
 import { type FoundLeg, isProved, UNRECOGNIZABLE } from '../../engine/identity/judge-leg.ts';
 import type { RecognizedLegs } from '../../engine/identity/recognize-legs.ts';
 import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
@@ -49,16 +43,15 @@ import { readDisputed } from '../../state-dir/check-file.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
-import { readSettings } from '../../state-dir/settings-file.ts';
 import { matchLegs, readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { growFiles, growLogImage } from '../grow-devices.ts';
 import type { PreparedChange } from '../mirror-store.ts';
 import type { ChangeableMirror, CopyEstimate, NextMirror, PlannedChange } from '../plan-change.ts';
 import { planChange } from '../plan-change.ts';
 import { commitChange, removedLegs } from './commit-change.ts';
+import { findHinted } from './find-hinted.ts';
 import { labelInactive } from './label-inactive.ts';
 import { isAbsence } from './leave-out-legs.ts';
-import { readLog } from './read-facts.ts';
 import { readLogArea } from './read-log-device.ts';
 import { removeSideFile } from './side-file.ts';
 import { shrinkSums } from './sums-file.ts';
@@ -152,19 +145,6 @@ async function readMirror(
     },
     estimateCopy: (next) => estimateCopy(next, definition.sizeBytes, isMove, newFile),
   };
-}
-
-function findHinted(
-  paths: StatePaths,
-  definition: MirrorDefinition,
-  stateFile: StateFile | null,
-): ByteRanges {
-  const settings = attempt(() => readSettings(paths, definition));
-  if (settings.ok && !settings.value.checksums) return NO_BYTES;
-  const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
-  const log = attempt(() => (stateFile?.open ? readLog(definition) : null));
-  const area = log.ok ? log.value && logAreaOf(definition, stateFile, log.value, null) : null;
-  return hintedRanges({ geometry, area, stateFile, syncIntent: null });
 }
 
 function withReleasedLeg(stateFile: StateFile, change: MirrorChange): StateFile {
