@@ -97,17 +97,18 @@ export interface ContentLoss {
   readonly text: string;
 }
 
-/** The content that an activation with this plan overwrites. */
+/** The content that an activation with this plan overwrites. `howToRead` makes the command that shows a leg. */
 export function findPlannedLosses(
   definition: MirrorDefinition,
   { overwritten, verdicts, primary }: Pick<ActivationPlan, 'overwritten' | 'verdicts' | 'primary'>,
   found: readonly (FoundLeg | null)[],
+  howToRead: (place: LegDefinition, leg: number) => string = (_, leg) =>
+    `mirrorctl activate ${definition.name} --read-only --source ${leg} --detach`,
 ): Promise<ContentLoss[]> {
-  const explanations = definition.legs.map((_, leg) => {
+  const explanations = definition.legs.map((place, leg) => {
     const verdict = verdicts[leg];
     if (verdict?.kind !== 'diverged') return explainNewerLabel(definition, found, primary, leg);
-    const command = `mirrorctl activate ${definition.name} --read-only --source ${leg} --detach`;
-    return explainDivergence(verdict, command);
+    return explainDivergence(verdict, howToRead(place, leg));
   });
   return findLosses(definition, overwritten, found, explanations);
 }

@@ -39,6 +39,7 @@ import {
   joinLosses,
 } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse, usedRanges } from '../../legs/identity/legs-in-use.ts';
+import { commandToRead } from '../../legs/leg-address.ts';
 import { heldLeg, openLeg } from '../../legs/local-or-remote.ts';
 import { openLegs } from '../../legs/open-legs.ts';
 import type {
@@ -146,7 +147,7 @@ export async function planMirror(paths: StatePaths, options: CreateOptions): Pro
   const firstActivation = planActivation(input);
   const losses = options.readOnly
     ? []
-    : await findPlannedLosses(definition, firstActivation, found);
+    : await findPlannedLosses(definition, firstActivation, found, commandToRead);
   const findings = await findSurprises(options, definition, missing);
   const members = losses
     .filter(({ content }) => content.startsWith(MD_MEMBER))
