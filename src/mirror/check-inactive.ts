@@ -34,7 +34,7 @@ import { EventLog } from '../daemon/events/event-log.ts';
 import { notice } from '../daemon/events/event-text.ts';
 import { Incidents } from '../daemon/events/incidents.ts';
 import { LiveSettings } from '../daemon/live-settings.ts';
-import { findIntactLegs } from '../engine/activation/activation-plan.ts';
+import { describePlan, findIntactLegs } from '../engine/activation/activation-plan.ts';
 import type { SumDirectory } from '../engine/checksums/sum-directory.ts';
 import { closeDevices } from '../io/open/open-device.ts';
 import { causeIn, findOnlineLegs } from '../legs/examine-legs.ts';
@@ -157,11 +157,24 @@ export async function planRepair(
   mirror: MirrorAccess,
   check: CheckOptions,
 ): Promise<Pick<PreparedActivation, 'notes' | 'loss'>> {
-  const { prepared } = await prepareRepair(mirror, check, true);
-  const { log } = await mirror.definition();
+  const { prepared, facts } = await prepareRepair(mirror, check, true);
   prepared.close();
-  // An activation with a core log copies everything, but the repair does not.
-  return { notes: log.type === 'core' ? [] : prepared.notes, loss: prepared.loss };
+  return { notes: describeRepair(facts, check, prepared.notes), loss: prepared.loss };
+}
+
+/** `notes`: those of an activation, from which the repair differs as `planStart` says. */
+function describeRepair(
+  facts: MirrorFacts,
+  { repairFrom }: CheckOptions,
+  notes: readonly string[],
+): readonly string[] {
+  const { definition, plan } = facts;
+  if (definition.log.type === 'core') return [];
+  const sourcePath = definition.legs[repairFrom ?? -1]?.path;
+  if (!plan.ok || sourcePath === undefined) return notes;
+  const ofActivation = describePlan(facts, plan.value);
+  const ofRepair = describePlan(facts, { ...plan.value, sourcePath });
+  return notes.map((note) => (note === ofActivation ? ofRepair : note));
 }
 
 /** The caller has accepted the `loss` of `planRepair`. */
@@ -190,7 +203,11 @@ async function prepareRepair(
   mirror: MirrorAccess,
   check: CheckOptions,
   dryRun: boolean,
-): Promise<{ readonly request: ActivationRequest; readonly prepared: PreparedActivation }> {
+): Promise<{
+  readonly facts: MirrorFacts;
+  readonly request: ActivationRequest;
+  readonly prepared: PreparedActivation;
+}> {
   const { paths, name } = mirror;
   const facts = await (await mirror.store()).read();
   refuseRepair(facts, check);
@@ -203,7 +220,7 @@ async function prepareRepair(
   const stored = requestFromSettings(paths, name, settings, () => null);
   const request = { ...stored, source, dryRun, trustsSums: true };
   const prepared = await mirror.prepareActivation(request, lockMirror(paths, name, 'change'));
-  return { request, prepared };
+  return { facts, request, prepared };
 }
 
 function isWhole({ definition }: MirrorFacts, { first, end }: CheckOptions): boolean {

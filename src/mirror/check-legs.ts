@@ -13,7 +13,7 @@ import type { CheckRequest } from '../daemon/control/protocol/messages.ts';
 import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import type { CheckReport, CheckStatus } from '../schema/check-report.ts';
 import { isSameLeg, type MirrorDefinition } from '../schema/definition.ts';
-import type { LegStatus } from '../schema/status/mirror-status.ts';
+import { isOnline, type LegStatus } from '../schema/status/mirror-status.ts';
 import { readCheckFile } from '../state-dir/check-file.ts';
 import type { PreparedActivation } from '../store/mirror-store.ts';
 import { wantsChecksums } from './inactive-sums.ts';
@@ -105,6 +105,8 @@ export class MirrorCheck {
 
   /** What a repair of an inactive mirror copies or overwrites besides its findings. Throws if it is refused. */
   async plan(request: StartCheck): Promise<Pick<PreparedActivation, 'notes' | 'loss'>> {
+    if (this.isActive && request.repairFrom !== null)
+      await this.#refuseStaleLeg(request.repairFrom);
     if (this.isActive || !isRepair(request)) return { notes: [], loss: null };
     return await (await import('./check-inactive.ts')).planRepair(this.#mirror, request);
   }
@@ -139,6 +141,20 @@ export class MirrorCheck {
       await this.control({ ask: 'pauseCheck' });
       throw withPause(interruption.reason, name, `to resume it: mirrorctl check ${name} --resume`);
     }
+  }
+
+  /** The daemon would refuse it only after the question. */
+  async #refuseStaleLeg(leg: number): Promise<void> {
+    const { name, legs, problems } = await this.#mirror.activeStatus();
+    const source = legs[leg];
+    if (source === undefined || source.primary) return;
+    if (isOnline(source) && !source.outOfSyncRegions) return;
+    const { path } = source;
+    const message = `leg ${path} is ${isOnline(source) ? 'out of sync' : 'offline'}, so nothing can be repaired from it`;
+    const keep =
+      'to keep its version of the bytes that status names, read them from the leg, and write them to the mirror; ';
+    const hint = `${problems.includes('leg-held') ? keep : ''}to see what the legs need: mirrorctl status ${name}`;
+    throw new MirrorError('LEG_NEEDED', message, { leg, path }, hint);
   }
 
   /** While a question was open, the index may have come to mean another leg. */

@@ -86,7 +86,8 @@ function summaryOf(report: CheckReport): string {
  */
 function resultOf(report: CheckReport): string {
   const { tally, damage } = report;
-  if (damage !== undefined) return formatResult(tally, countMismatches(report), '');
+  if (damage !== undefined || tally.different === 0)
+    return formatResult(tally, countMismatches(report), '');
   return formatResult(tally, tally.different - tally.repaired, ', and are repaired');
 }
 
@@ -102,7 +103,7 @@ function formatResult(
 }
 
 function formatDifferences(found: number, left: number, since: string): string {
-  if (found === 0) return 'no differences';
+  if (found === 0) return left === 0 ? 'no differences' : 'no new differences';
   if (left >= found) return `the legs differ in ${formatRegions(found)}`;
   if (left === 0) return `the legs differed in ${formatRegions(found)}${since}`;
   return `the legs differ in ${formatRegions(left)}, and differed in ${formatCount(found - left)} more`;
@@ -154,10 +155,12 @@ function remarkLines(name: string, report: CheckReport): string[] {
       ? [`mismatches of earlier checks, not listed: ${formatRegions(unlisted)}`]
       : []),
     ...ofDamage,
-    ...(mismatches > 0 && left.length === 0
-      ? [
-          `it is not known which leg is right; choose one, and repair from it: mirrorctl check ${name} --repair --from LEG`,
-        ]
-      : []),
+    ...(mismatches > 0 && left.length === 0 ? [adviseOnMismatches(name, report)] : []),
   ];
+}
+
+function adviseOnMismatches(name: string, { repairFrom, tally }: CheckReport): string {
+  return repairFrom !== null && tally.skipped > 0
+    ? 'regions were left out; when they are in sync and no other machine writes them, repeat the repair'
+    : `it is not known which leg is right; choose one, and repair from it: mirrorctl check ${name} --repair --from LEG`;
 }

@@ -103,6 +103,17 @@ describe('of an active mirror', () => {
     expect((await (await benchWithEngine(unread)).bench.run('check', 'm0')).code).toBe(1);
   });
 
+  test('a repair that has skipped a known mismatch says so, and when to repeat it', async () => {
+    const tally = { ...EMPTY_TALLY, compared: 9, skipped: 1 };
+    const skipped = { ...FINISHED, tally, repairFrom: 0, differing: [3, 1] };
+    const { out } = await (await benchWithEngine(skipped)).bench.run('check', 'm0', '--list');
+    expect(out).toMatch(/^m0: 9 of 10 regions .*: no new differences\n/);
+    expect(out).toContain(
+      'when they are in sync and no other machine writes them, repeat the repair',
+    );
+    expect(out).not.toContain('it is not known');
+  });
+
   test('check joins a running check and changes its limit', async () => {
     const { bench, asked } = await benchWithEngine(REPORT, FINISHED);
     const { document } = await bench.json('check', 'm0', '--throttle', '5%');
