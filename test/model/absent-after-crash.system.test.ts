@@ -35,6 +35,13 @@ async function run(history: string, on = machine): Promise<string> {
   return transcript.at(-1);
 }
 
+/** Returns what the last step has asked and printed. */
+async function dialogueOf(history: string): Promise<string> {
+  const [steps, transcript] = [history.split('; '), []];
+  expect((await replay(machine, steps, transcript)).violation).toBeNull();
+  return transcript.slice(transcript.lastIndexOf(steps.at(-1))).join('\n');
+}
+
 const contentOf = (leg, kib, on = machine) =>
   valueAt(on.kernel.files.get(`/mnt/${leg}`), kib * 1024);
 
@@ -137,11 +144,9 @@ test.each([
   ['leg remove in a paused recovery', `${SLOWLY}; recovery pause m; leg remove m b`],
   ['leg replace by a copy', `copy b c; ${ALONE}; leg replace m b c`],
 ])('%s names the bytes that only that leg may have', async (_, steps) => {
-  const transcript = [];
-  const history = `${LARGE}; ${ROT}; ${steps}`.split('; ');
-  expect((await replay(machine, history, transcript)).violation).toBeNull();
-  const asked = transcript.slice(transcript.lastIndexOf(steps.split('; ').at(-1)));
-  expect(asked.join()).toMatch(/only \S+b may have the right data/);
+  expect(await dialogueOf(`${LARGE}; ${ROT}; ${steps}`)).toMatch(
+    /only \S+b may have the right data/,
+  );
 });
 
 test.each(['leave b', `${ALONE}; deactivate m`])(
@@ -226,4 +231,55 @@ test('no advice forces a leg that was never complete', async () => {
   const dead = `create m a --size 48k --region-size 16k; ${SLOWLY}; leg add m b; leave a; write 0+4k`;
   for (const asked of ['status m', 'deactivate m; status m', `deactivate m; ${ACTIVATE}`])
     expect(await run(`${dead}; ${asked}`)).not.toContain('--yes');
+});
+
+test.each([
+  ['was away', `${ROTTEN}; ${ALONE}; deactivate m; return b`],
+  ['was away until another crash', `${ROTTEN}; ${ALONE}; crash; return b`],
+  ['has failed in the recovery', `${ROTTEN}; ${SLOWLY}; leg fail m b; write 0+4k`],
+  ['has missed a write in a paused recovery', `${LARGE}; ${DIFFERENT}; sleep 70`],
+])('import asks before it overwrites a leg that %s', async (_, history) => {
+  const answer = await dialogueOf(`${history}; lose-state; import m a b`);
+  expect(answer).toMatch(/\S+b has missed writes and will be overwritten, but may have/);
+  expect(answer).not.toMatch(/had damaged or lost bytes|do not say which settings/);
+});
+
+test('import does not ask for a stale leg after the recovery of a crash has ended', async () => {
+  const stale = `${ROTTEN}; ${AGAIN}; leg fail m b; write 0+4k`;
+  expect(await dialogueOf(`${stale}; lose-state; import m a b`)).not.toContain('may have');
+});
+
+test.each([
+  ['before the activation', ROTTEN],
+  ['in a paused recovery', `${ROTTEN}; ${SLOWLY}; recovery pause m`],
+  ['after a paused recovery', `${ROTTEN}; ${SLOWLY}; recovery pause m; deactivate m`],
+  ['while the other leg is away', `${ROTTEN}; ${ALONE}; sleep 6`],
+])('checksums=off asks %s, because the hints choose the leg', async (_, history) => {
+  expect(await dialogueOf(`${history}; set m checksums=off`)).toMatch(
+    /only \S+b may have the right data of .*-32767, and only the checksums can prove it/,
+  );
+});
+
+test('checksums=off does not ask after the recovery', async () => {
+  expect(await dialogueOf(`${ROTTEN}; ${AGAIN}; set m checksums=off`)).not.toContain('may have');
+});
+
+test('a repair from a held leg is refused without a question, and says how to keep its data', async () => {
+  const answer = await dialogueOf(`${ROTTEN}; ${ALONE}; ${BACK}; check m --repair --from b`);
+  expect(answer).toMatch(/LEG_NEEDED.*write them to the mirror.*mirrorctl status m/s);
+  expect(answer).not.toMatch(/which is lost|mirrorctl wait/);
+});
+
+test('a repair after a crash names the leg from which it copies', async () => {
+  const crashed = `${KEPT.replace(' --checksums', '')}; power-cut`;
+  const answer = await run(`${crashed}; check m --repair --from b --dry-run`);
+  expect(answer).toMatch(/will be copied from \S+b:/);
+});
+
+test('import says how to look at a leg that has diverged, without a mirror', async () => {
+  const first = `create m a b --size 48k --region-size 16k; ${ACTIVATE}; leg fail m a; write 0+4k`;
+  const second = `lose-state; import m a | yes; ${ACTIVATE}; write 4k+4k; deactivate m`;
+  expect(await dialogueOf(`${first}; ${second}; lose-state; import m a b`)).toMatch(
+    /to look at it first: losetup --find --show --read-only \S+b/,
+  );
 });
