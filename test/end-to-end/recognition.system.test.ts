@@ -234,7 +234,9 @@ test('a half that has run alone can be looked at, and is overwritten only after 
   expect(await firstByte(mirror)).toBe(NEW);
   await mirror.do('deactivate', 'm', '--yes');
   rmSync(mirror.stateDir, { recursive: true });
-  expect((await mirror.run('import', 'm', first, second)).stderr).toMatch(question);
+  expect((await mirror.run('import', 'm', first, second)).stderr).toMatch(
+    /used apart from the other legs.*losetup --find --show --read-only \S+1\.img \[CONFIRMATION_NEEDED/,
+  );
   await mirror.do('import', 'm', first, second, '--yes');
   await mirror.activate();
   await mirror.inSync();
