@@ -13,7 +13,7 @@ import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
 import type { LegSyncState } from '../engine/changes/change-rules.ts';
 import type { MirrorEvent, PersistentState } from '../engine/effect.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
-import type { LegPlace } from '../schema/definition.ts';
+import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { OtherUse } from '../schema/recorded-state.ts';
 import type { MirrorLock } from '../state-dir/mirror-lock.ts';
@@ -66,6 +66,8 @@ export interface ActiveStore {
   recorded(event: EngineEvent): void;
   /** Resolves within seconds, also if the store does not answer. */
   readStatus(): Promise<StoreStatus>;
+  /** The definition of a table that the store still waits to load; null: there is none, or it is unknown. */
+  readNextDefinition?(): Promise<MirrorDefinition | null>;
   /** Adds what other machines do in the region. */
   explainRegion(facts: RegionFacts, region: number): Promise<RegionFacts>;
 

@@ -86,7 +86,9 @@ export async function answerSettings(
     await activeStore.readStatus();
     await settings.reload(changed);
   }
-  const policies = pairsOfPolicies({ ...activeStore.table.definition, readOnly: isReadOnly });
+  // While the next table waits for a leg, no request is served with the policies of the previous one.
+  const definition = (await activeStore.readNextDefinition?.()) ?? activeStore.table.definition;
+  const policies = pairsOfPolicies({ ...definition, readOnly: isReadOnly });
   const values = new Map<string, string>();
   // Flags may give several hooks for one event.
   for (const [key, text] of overlay(settings.pairs, policies)) {

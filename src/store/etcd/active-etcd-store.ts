@@ -7,7 +7,7 @@
  */
 
 import type { EndReason } from '../../cluster/rules/node-session.ts';
-import { MirrorError } from '../../core/errors.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
 import { InvariantBroken } from '../../core/invariant.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
@@ -23,6 +23,7 @@ import type { ActivationPlan } from '../../engine/activation/activation-plan.ts'
 import { closeDevices } from '../../io/open/open-device.ts';
 import { within } from '../../io/timers.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
+import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import { writeDefinition } from '../../state-dir/definition-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
@@ -125,6 +126,13 @@ export class ActiveEtcdStore implements ActiveStore {
       standbys: reportStandbys(nodes.length === 0 ? [] : others.standbys, others.node),
       ...reportMarks(nodes),
     };
+  }
+
+  async readNextDefinition(): Promise<MirrorDefinition | null> {
+    if (this.#rejoining === null) return null;
+    const read = () => this.#session.stored.read().catch(expected);
+    const found = await within(STATUS_WAIT_MS, read, { ref: false });
+    return found == null || found instanceof MirrorError ? null : found.definition;
   }
 
   #findObstacle(): Obstacle | null {
