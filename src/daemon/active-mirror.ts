@@ -379,6 +379,7 @@ function engineStart(
     io,
     throttle,
     keptBytesMax,
+    waitForLastLeg: request.settings.current['wait-for-last-leg'],
   };
 }
 

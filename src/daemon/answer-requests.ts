@@ -1,7 +1,7 @@
 /** Answers the requests of the control socket, and those of other machines, for an active mirror. */
 
 import type { ByteRanges } from '../core/byte-ranges.ts';
-import { attempt, MirrorError } from '../core/errors.ts';
+import { attempt, expected, MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import { stateRuns } from '../engine/region/region-transitions.ts';
 import { pollUntil } from '../io/timers.ts';
@@ -14,7 +14,7 @@ import { formatDisconnection } from '../status/format-peers.ts';
 import { areAllDeleted } from '../status/leg-problem.ts';
 import type { ActiveStore } from './active-store.ts';
 import { answerSettings } from './apply-settings.ts';
-import type { ChangeRequest } from './control/protocol/change-plan.ts';
+import type { ChangePlan, ChangeRequest } from './control/protocol/change-plan.ts';
 import type { CheckRequest, ControlAnswer, ControlRequest } from './control/protocol/messages.ts';
 import { FIRST_EVENT_NAMES } from './control/protocol/messages.ts';
 import type { RegionFacts } from './control/protocol/region-facts.ts';
@@ -167,9 +167,26 @@ export class RequestHandler {
     const { change, growLegs, acceptedLoss } = request;
     if (change.change !== 'setPolicies') this.#refuseIfReadOnly();
     const newFile = dryRun ? request.newFile : undefined;
-    return {
-      plan: await this.#activeStore.change({ change, growLegs, newFile, acceptedLoss }, dryRun),
-    };
+    const apply = (): Promise<ChangePlan> =>
+      this.#activeStore.change({ change, growLegs, newFile, acceptedLoss }, dryRun);
+    const endsHold = change.change === 'setPolicies' && change.policies.holdOnFailure === false;
+    return { plan: await (endsHold && !dryRun ? this.#withoutHold(apply) : apply()) };
+  }
+
+  /**
+   * A change takes effect after the requests in flight have ended. If they wait for the last leg
+   * because of `hold-on-failure`, the change that switches it off must end that wait first.
+   */
+  async #withoutHold(apply: () => Promise<ChangePlan>): Promise<ChangePlan> {
+    const { settings } = this.#activeStore.request;
+    if (settings.current['wait-for-last-leg'] !== 'auto') return await apply();
+    await this.#worker.run({ command: 'waitForLastLeg', mode: 'off' });
+    try {
+      return await apply();
+    } finally {
+      const mode = settings.current['wait-for-last-leg'];
+      await this.#worker.run({ command: 'waitForLastLeg', mode }).catch(expected);
+    }
   }
 
   async #acceptLoss(ranges: ByteRanges): Promise<ControlAnswer> {

@@ -26,6 +26,9 @@ export function followEngineSettings(
   settings.onChange(async ({ 'keep-marked': bytes }, before) => {
     if (bytes !== before['keep-marked']) await worker.run({ command: 'keepMarked', bytes });
   });
+  settings.onChange(async ({ 'wait-for-last-leg': mode }, before) => {
+    if (mode !== before['wait-for-last-leg']) await worker.run({ command: 'waitForLastLeg', mode });
+  });
   settings.onChange(async ({ 'backup-scratch': scratch }, before) => {
     if (scratch === before['backup-scratch']) return;
     await worker.run({ command: 'setScratch', directory: scratch ?? paths.stateDir });

@@ -251,7 +251,7 @@ async function planSettings(
     ? textOf(local, 'checksums') === 'on'
     : existsSync(filePath(mirror.paths, mirror.name, 'sums'));
   // Without the setting, the sums would be deleted.
-  const initial = overlay(initialSettings(), hasSums ? [['checksums', 'on']] : []);
+  const initial = overlay(initialSettings(definition), hasSums ? [['checksums', 'on']] : []);
   const base = resets ? withPolicies(initial, definition) : before;
   const isKept = ([key, text]: SettingPair): boolean =>
     text !== '' && !(isPolicy(key) && text === textOf([], key));

@@ -107,6 +107,26 @@ export const STALLED: LegProblem = {
   ],
 };
 
+/** For a leg that requests wait for beyond the time limit. */
+export function stalledProblem({ mirror }: LegPlace, { connection }: LegState): LegProblem {
+  if (connection === null) return STALLED;
+  const problem = connection.problem === null ? '' : `: ${connection.problem}`;
+  return {
+    ...STALLED,
+    cause: `does not respond${problem}; requests wait for it`,
+    action: [
+      step(
+        connection.lacksEtcd ? 'let its server use etcd again' : 'check its server and the network',
+      ),
+      step('when a complete leg responds, the mirror continues by itself'),
+      step(
+        'to let requests fail instead, on the machine where it is active: ',
+        command`mirrorctl set ${mirror} wait-for-last-leg=off`,
+      ),
+    ],
+  };
+}
+
 export const actionIfMoved = (mirror: string): Advice => [
   step('if it has another name or address: ', command`mirrorctl leg clear ${mirror} PLACE`),
 ];

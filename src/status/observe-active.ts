@@ -9,7 +9,7 @@ import { counterOf, type EngineView } from '../schema/status/engine-counters.ts'
 import { type Activity, type MirrorStatus, NO_READINGS } from '../schema/status/mirror-status.ts';
 import { type DamagedMirror, resumeIfPaused } from './damage-advice.ts';
 import { noSumsAttention, sumsFailedAttention } from './damage-problem.ts';
-import { findLegProblem, placeOf, STALLED } from './leg-problem.ts';
+import { findLegProblem, placeOf, stalledProblem } from './leg-problem.ts';
 import type {
   ActiveObservation,
   DaemonFacts,
@@ -97,9 +97,8 @@ function findLegProblems(
     const [loop, isPrimary] = [loops[index] ?? null, index === snapshot.primary];
     const isShortened = shortened[index] === true;
     const facts = { missing: error, target, loop, isShortened, isPrimary, leg };
-    return (
-      findLegProblem(place, facts) ?? (snapshot.stalled.includes(legIndex(index)) ? STALLED : null)
-    );
+    const isStalled = snapshot.stalled.includes(legIndex(index));
+    return findLegProblem(place, facts) ?? (isStalled ? stalledProblem(place, leg) : null);
   });
 }
 

@@ -20,11 +20,18 @@ import { findIntactLegs, findSurvivors } from '../engine/activation/activation-p
 import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { countUncompared } from '../schema/check-report.ts';
-import type { LegDefinition, MirrorDefinition } from '../schema/definition.ts';
+import { type LegDefinition, logPlaceOf, type MirrorDefinition } from '../schema/definition.ts';
 import { actionForUnreadable, formatByteRanges, formatUnreadable } from './bytes-problem.ts';
 import { adviseOnDamage, whileReadOnly } from './damage-advice.ts';
 import { healingStoppedAttention } from './damage-problem.ts';
-import { actionIfMoved, actionWithoutPrimary, orReplace, placeOf } from './leg-problem.ts';
+import {
+  actionIfMoved,
+  actionWithoutPrimary,
+  orReplace,
+  placeOf,
+  STALLED,
+  stalledProblem,
+} from './leg-problem.ts';
 import type {
   ActiveObservation,
   InactiveObservation,
@@ -42,6 +49,26 @@ function formatAmount(regions: number, regionBytes: number): string {
 function formatOutOfSync({ definition, regionCount, engine }: ActiveObservation): string {
   const regions = regionCount - engine.inSyncRegions;
   return `${formatAmount(regions, definition.regionSizeBytes)} out of sync`;
+}
+
+/** Null: no request waits beyond the time limit. */
+export function stalledAttention({ definition, engine }: ActiveObservation): Attention | null {
+  const { legs, log } = definition;
+  // No setting ends the wait for a local device, so its advice comes first.
+  const local = engine.stalled.find((place) => place === 'log' || !engine.legs[place]?.connection);
+  if (local !== undefined) {
+    const what = local === 'log' ? `the dirty log ${logPlaceOf(log)}` : `leg ${legs[local]?.path}`;
+    return { status: `${what} ${STALLED.cause}`, action: STALLED.action };
+  }
+  const remote = engine.legs.flatMap((leg, index): Attention[] => {
+    if (!engine.stalled.some((place) => place === index)) return [];
+    const place = placeOf(definition, index, engine);
+    const { cause, action } = stalledProblem(place, leg);
+    return [{ status: `leg ${place.path} ${cause}`, action }];
+  });
+  const [first] = remote;
+  if (first === undefined) return null;
+  return { status: remote.map(({ status }) => status).join('; '), action: first.action };
 }
 
 export function blockedWritesAttention(seen: ActiveObservation): Attention {

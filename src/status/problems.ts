@@ -19,7 +19,7 @@ import { lostAttention } from './bytes-problem.ts';
 import { actionForSilentDaemon } from './daemon-problem.ts';
 import { adviseOnHeldLeg, whileLegIsAway, withHeldLegs } from './damage-advice.ts';
 import { noSumsAttention, sumsFailedAttention } from './damage-problem.ts';
-import { areAllDeleted, fullLegsAttention, STALLED } from './leg-problem.ts';
+import { areAllDeleted, fullLegsAttention } from './leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
 import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
 import {
@@ -34,6 +34,7 @@ import {
   plannedCopyAttention,
   recoveryAttention,
   slowLegAttention,
+  stalledAttention,
   uncomparedAttention,
   unreadableAttention,
   unusableLegAttention,
@@ -142,13 +143,7 @@ export const PROBLEMS: readonly Problem[] = [
     meaning: 'A leg or the log does not respond, and requests wait because nothing can replace it.',
     source: 'daemon',
     health: 'failed',
-    find({ definition: { legs, log }, engine }) {
-      const [stalled] = engine.stalled;
-      if (stalled === undefined) return null;
-      const what =
-        stalled === 'log' ? `the dirty log ${logPlaceOf(log)}` : `leg ${legs[stalled]?.path}`;
-      return { status: `${what} ${STALLED.cause}`, action: STALLED.action };
-    },
+    find: stalledAttention,
   },
   {
     id: 'log-failed',

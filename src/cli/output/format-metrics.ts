@@ -49,6 +49,10 @@ export function formatMetrics(listed: readonly Listed[]): string {
   return [...metrics.flatMap(metricLines), '# EOF', ''].join('\n');
 }
 
+function haveToWait({ problems }: ObservedStatus): boolean {
+  return problems.some((id) => ['requests-wait', 'device-stalled', 'writes-blocked'].includes(id));
+}
+
 function mirrorMetrics(mirrors: readonly ObservedStatus[]): Metric[] {
   const metric = (name: string, help: string, read: (status: ObservedStatus) => Sample[1]) => ({
     ...{ name, help },
@@ -61,6 +65,7 @@ function mirrorMetrics(mirrors: readonly ObservedStatus[]): Metric[] {
       '1 from an activation on this machine until a deactivation',
       (status) => status.shouldBeActive,
     ),
+    metric('requests_waiting', '1 if requests wait without a time limit', haveToWait),
     metric('size_bytes', 'Size of the mirror', ({ sizeBytes }) => sizeBytes),
     metric('regions', 'Regions of the mirror', ({ regionCount }) => regionCount),
     metric('in_sync_regions', 'Regions in sync', ({ inSyncRegions }) => inSyncRegions),
@@ -147,6 +152,11 @@ function legMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
       name: 'leg_alive',
       help: '1 if the leg is in use and has not failed',
       samples: samples(({ letter }) => [[{}, letter === 'A']]),
+    },
+    {
+      name: 'leg_connected',
+      help: '1 if the server of a remote leg is connected and answers',
+      samples: samples(({ connection }) => [[{}, connection?.connected ?? null]]),
     },
     {
       name: 'leg_slow',

@@ -103,6 +103,7 @@ class EngineWorker {
     };
     this.#table = this.#openFirstTable();
     this.#legs.setMissing(start.missing);
+    this.#legs.waitForLastLeg = start.waitForLastLeg ?? 'auto';
     const { throttle, keptBytesMax = 0 } = start;
     this.#table.engine.state.kept.limitBytes = keptBytesMax;
     if (throttle !== null) this.#table.runner.feed({ kind: 'throttleRecovery', throttle });
@@ -214,7 +215,8 @@ class EngineWorker {
         break;
       case 'suspend':
         this.#drainId = message.id;
-        this.#carryOut(this.#lifecycle.drain(engine, this.#clock.now));
+        if (this.#legs.awaitsRemoteLeg) this.#actions.refuseDrain();
+        else this.#carryOut(this.#lifecycle.drain(engine, this.#clock.now));
         break;
       case 'load':
         this.#failOn(this.#load(message.table));
@@ -223,6 +225,7 @@ class EngineWorker {
         this.#carryOut(this.#lifecycle.report('serve'));
         break;
       case 'stop':
+        this.#legs.isDeactivating = true;
         this.#carryOut(this.#lifecycle.stop());
         break;
     }
@@ -231,6 +234,8 @@ class EngineWorker {
   /** The check of an abandoned engine is continued by the main thread. */
   #mustWait({ command }: EngineCommand): boolean {
     if (this.#lifecycle.phase === 'serving' || command === 'snapshot') return false;
+    // The wait for a leg may be what keeps the mirror from serving.
+    if (command === 'waitForLastLeg') return false;
     return !(this.#table.keeper.abandonsEngines && command.endsWith('Check'));
   }
 
@@ -255,6 +260,9 @@ class EngineWorker {
         break;
       case 'keepMarked':
         runner.feed({ kind: 'keepMarked', bytes: command.bytes });
+        break;
+      case 'waitForLastLeg':
+        this.#legs.waitForLastLeg = command.mode;
         break;
       case 'setScratch':
         this.#views.scratch = command.directory;

@@ -3,6 +3,8 @@
  * cache, are shortened or written by others, and return. That state outlives the tables.
  *
  * A local leg or the log is given up only if the mirror can then continue. Otherwise requests wait.
+ * The same holds for a remote leg if the setting `wait-for-last-leg` says so, and the leg is not
+ * known to be lost.
  */
 
 import { type LegIndex, legIndex } from '../../core/units.ts';
@@ -16,6 +18,7 @@ import { ioError } from '../../io/syscalls/io-error.ts';
 import { type LegOrLog, TimedBackend } from '../../io/timed-backend.ts';
 import type { DataPath, IoOptions } from '../../legs/data-path.ts';
 import { RemoteLegs } from '../../legs/remote/lost-connections.ts';
+import type { Settings } from '../../schema/settings/setting-table.ts';
 import { FailureCauses } from './failure-causes.ts';
 import type { LiveTable } from './live-table.ts';
 import type { FromWorker } from './worker-messages.ts';
@@ -34,6 +37,9 @@ export class LegAvailability {
   readonly failures = new FailureCauses();
   /** For each leg what else has written to it; such a leg stays offline. */
   writers: (string | null)[] = [];
+  waitForLastLeg: Settings['wait-for-last-leg'] = 'auto';
+  /** The deactivation was requested, although the lifecycle may still finish a change. */
+  isDeactivating = false;
   readonly #host: LegsHost;
   readonly #isTimeoutGiven: boolean;
   readonly #hasFaults: boolean;
@@ -72,16 +78,58 @@ export class LegAvailability {
       isPatient: this.#isTimeoutGiven || definition.holdOnFailure,
     });
     this.remoteLegs.tick(this.timed.elapsed);
+    this.#endWaits();
+  }
+
+  /** Gives up stalled remote legs at once when the wait for them is ended: their time is over. */
+  #endWaits(): void {
+    const { engine, keeper } = this.#host.table();
+    const { primary } = engine.state.legs;
+    // The primary comes last, so that it is not replaced by a leg that is given up, too.
+    for (const leg of [...this.#legs.filter((other) => other !== primary), primary]) {
+      if (!this.#isRemote(leg) || !this.isStalled(leg)) continue;
+      // Other machines may still reach the legs, and must not wait for the regions of this one. So
+      // the failure of the primary ends the session, and the requests wait for the next one.
+      const endsSession = keeper.isUsedByOthers && leg === primary;
+      if (endsSession || !this.#mayWaitFor(leg)) this.remoteLegs.giveUp(leg);
+    }
+  }
+
+  #isRemote(leg: LegIndex): boolean {
+    return this.#host.table().legs[leg]?.kind === 'remote';
+  }
+
+  /** True if requests may wait for `place` without a limit when nothing can replace it. */
+  #mayWaitFor(place: LegOrLog): boolean {
+    const { phase } = this.#host.lifecycle;
+    // An activation or deactivation has to end, and no client is connected in these phases.
+    if (phase === 'starting' || phase === 'stopping') return false;
+    // A deactivation begins only after the change, whose flush would wait for ever.
+    if (phase === 'flushing' && this.isDeactivating) return false;
+    if (place === 'log' || !this.#isRemote(place)) return true;
+    const { engine, definition } = this.#host.table();
+    const mode = this.waitForLastLeg;
+    const isWanted = mode === 'auto' ? definition.holdOnFailure : mode === 'on';
+    return isWanted && findCompleteLegs(engine).includes(place) && !this.remoteLegs.isLost(place);
+  }
+
+  #answers(leg: LegIndex): boolean {
+    const isConnected = this.remoteLegs.statusOf(leg)?.connected !== false;
+    return isConnected && !this.timed.isWaiting(leg) && !this.isStalled(leg);
+  }
+
+  /** True if a flush would wait without a limit for a remote leg that is known not to answer. */
+  get awaitsRemoteLeg(): boolean {
+    return this.#legs.some((leg) => {
+      const isAway = this.isStalled(leg) || this.remoteLegs.statusOf(leg)?.problem != null;
+      return this.#isRemote(leg) && isAway && this.#isNeeded(leg);
+    });
   }
 
   #isNeeded(place: LegOrLog): boolean {
-    // An activation or deactivation has to end, and no client is connected in these phases.
-    if (['starting', 'stopping'].includes(this.#host.lifecycle.phase)) return false;
+    if (!this.#mayWaitFor(place)) return false;
     const { engine, legs, log } = this.#host.table();
-    if (place !== 'log' && legs[place]?.kind === 'remote') return false;
-    const answering = findCompleteLegs(engine).filter((leg) => {
-      return leg !== place && !this.timed.isWaiting(leg) && !this.isStalled(leg);
-    });
+    const answering = findCompleteLegs(engine).filter((leg) => leg !== place && this.#answers(leg));
     // An injected fault does not reach the file system.
     const shared = place === 'log' && log && !this.#hasFaults && fileSystemBelow(log.identity);
     if (!shared) return answering.length === 0;
@@ -91,10 +139,11 @@ export class LegAvailability {
     return shared === this.#host.stateFileSystem || answering.every(isAffected);
   }
 
-  /** True if a request or a copy has waited for this leg or log longer than the time limit. */
+  /** True if a request, a copy or a connection has waited for this leg or log longer than the time limit. */
   isStalled(place: LegOrLog): boolean {
-    const isCopyStalled = place !== 'log' && this.#host.table().isCopyStalled(place);
-    return isCopyStalled || this.timed.isStalled(place);
+    if (this.timed.isStalled(place)) return true;
+    if (place === 'log') return false;
+    return this.#host.table().isCopyStalled(place) || this.remoteLegs.isStalled(place);
   }
 
   /** Takes the `missing` legs offline, and the others online unless something else has written to them. */

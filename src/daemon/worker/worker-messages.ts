@@ -40,6 +40,7 @@ import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
+import type { Settings } from '../../schema/settings/setting-table.ts';
 import type { LegConnection } from '../../schema/status/mirror-status.ts';
 import type { Throttle } from '../../schema/throttle.ts';
 import type { EngineSnapshot } from '../../status/observation.ts';
@@ -92,6 +93,8 @@ export interface EngineStart extends ActivationStart {
   readonly throttle: Throttle;
   /** The setting `keep-marked`. Absent: 0. */
   readonly keptBytesMax?: number;
+  /** Absent: `auto`. */
+  readonly waitForLastLeg?: Settings['wait-for-last-leg'];
   /** The layout is defined in schema/status/engine-counters.ts. */
   readonly view: SharedArrayBuffer;
 }
@@ -144,6 +147,7 @@ export type EngineCommand =
   | { readonly command: 'reattachLog' }
   | { readonly command: 'throttleRecovery'; readonly throttle: Throttle }
   | { readonly command: 'keepMarked'; readonly bytes: number }
+  | { readonly command: 'waitForLastLeg'; readonly mode: Settings['wait-for-last-leg'] }
   | { readonly command: 'acceptLoss'; readonly ranges: ByteRanges }
   | { readonly command: 'startCheck'; readonly check: CheckRequest }
   | { readonly command: 'throttleCheck'; readonly throttle: Throttle }

@@ -85,6 +85,7 @@ interface Pending {
   readonly done: Done;
 }
 
+export const HAS_BECOME_SHORTER = 'the leg has become shorter';
 const NO_ANSWER = 'the server does not answer';
 const QUICK_ZEROES = TRANSMISSION_FLAG.SEND_TRIM | TRANSMISSION_FLAG.SEND_WRITE_ZEROES;
 
@@ -353,7 +354,7 @@ interface LegContent extends Pick<LegReport, 'hasDigests' | 'space'> {
 
 /** Throws if the export cannot be a leg. */
 function checkExport({ sizeBytes, flags }: OpenExport, device: OpenDevice): void {
-  if (sizeBytes < device.sizeBytes) throw clientFailed('the leg has become shorter');
+  if (sizeBytes < device.sizeBytes) throw clientFailed(HAS_BECOME_SHORTER);
   if ((flags & TRANSMISSION_FLAG.SEND_FLUSH) === 0) throw clientFailed('the server cannot flush');
 }
 

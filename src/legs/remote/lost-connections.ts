@@ -3,6 +3,7 @@
  * leg may have lost writes, and when it cannot be reached for longer than the time limit:
  *
  *   attached ─▶ detached: requests wait ──time limit──▶ fenced: the other legs continue ─▶ attached
+ *                                          └─ the leg is needed ─▶ stalled: requests go on waiting
  *
  * Requests that wait have the same time limit (timed-backend.ts); this one is for a mirror that is
  * not used meanwhile. A leg whose server is silent (silence-rules.ts) is fenced sooner, if another
@@ -14,7 +15,12 @@ import type { LegIndex } from '../../core/units.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { TimedBackend } from '../../io/timed-backend.ts';
 import { CHANGED_BY_OTHERS } from './ask-server.ts';
-import { LegConnections, type RemoteIo, type RemoteLegStatus } from './leg-connections.ts';
+import {
+  HAS_BECOME_SHORTER,
+  LegConnections,
+  type RemoteIo,
+  type RemoteLegStatus,
+} from './leg-connections.ts';
 
 interface Entry {
   readonly leg: LegConnections;
@@ -23,6 +29,8 @@ interface Entry {
   detachedSince: number | null;
   /** How long it has been silent while another leg was complete and answered. */
   dispensableMs: number;
+  /** When it was last found to be needed beyond the time limit; null: not in this interruption. */
+  neededAt: number | null;
   unfence: (() => void) | null;
 }
 
@@ -93,6 +101,7 @@ export class RemoteLegs {
       const { index, leg } = entry;
       if (!leg.isAttached) this.#continueInterruption(entry, elapsed);
       else if (!leg.silence.isSilent || index === null) this.#endInterruption(entry, elapsed);
+      else if (leg.silence.silentMs >= this.#timed.limitMs) this.#noteNeed(entry, elapsed);
     }
   }
 
@@ -100,8 +109,39 @@ export class RemoteLegs {
     entry.detachedSince ??= elapsed;
     // Waiting would not help.
     const isChanged = entry.leg.status.problem?.includes(CHANGED_BY_OTHERS);
-    const isLate = isChanged || elapsed - entry.detachedSince >= this.#timed.limitMs;
-    if (isLate && entry.index !== null) entry.unfence ??= this.#timed.fence(entry.index);
+    const { limitMs } = this.#timed;
+    const isLate = elapsed - entry.detachedSince >= limitMs;
+    if (isLate) this.#noteNeed(entry, elapsed);
+    // Legs that went away together do not return in the same instant. So, like its operations, the leg
+    // gets half a limit after it is no longer needed.
+    const isSpared = entry.neededAt !== null && elapsed - entry.neededAt < limitMs / 2;
+    if (isChanged || (isLate && !isSpared)) this.#fence(entry);
+  }
+
+  #noteNeed(entry: Entry, elapsed: number): void {
+    if (entry.index !== null && this.#timed.isNeeded(entry.index)) entry.neededAt = elapsed;
+  }
+
+  #fence(entry: Entry): void {
+    if (entry.index !== null) entry.unfence ??= this.#timed.fence(entry.index);
+  }
+
+  /** True if the leg has been unreachable for longer than the time limit, but was needed. */
+  isStalled(leg: LegIndex): boolean {
+    const entry = this.#entryOf(leg);
+    return entry !== undefined && entry.neededAt !== null && entry.unfence === null;
+  }
+
+  /** True if the server answers, but no longer has the data of the leg. */
+  isLost(leg: LegIndex): boolean {
+    const problem = this.statusOf(leg)?.problem ?? '';
+    return problem.includes(CHANGED_BY_OTHERS) || problem.includes(HAS_BECOME_SHORTER);
+  }
+
+  /** Fences the leg until its server answers again. */
+  giveUp(leg: LegIndex): void {
+    const entry = this.#entryOf(leg);
+    if (entry !== undefined) this.#fence(entry);
   }
 
   /** Asks the servers whether they are there, and fences the legs of silent ones. */
@@ -118,13 +158,14 @@ export class RemoteLegs {
         ? Math.min(dispensableMs + stepMs, leg.silence.silentMs)
         : 0;
       if (index === null || entry.dispensableMs < limitMs) continue;
-      if (!isPatient || leg.status.unanswered === 0) entry.unfence ??= this.#timed.fence(index);
+      if (!isPatient || leg.status.unanswered === 0) this.#fence(entry);
     }
   }
 
   #endInterruption(entry: Entry, elapsed: number): void {
     const { index, detachedSince, unfence } = entry;
     entry.detachedSince = null;
+    entry.neededAt = null;
     entry.unfence = null;
     const afterMs = elapsed - (detachedSince ?? elapsed);
     const isReported = afterMs >= REPORTED_MS_MIN && entry.leg.status.reconnects > 0;
@@ -181,7 +222,14 @@ export class RemoteLegs {
         if (entry.index !== null) this.#host.cacheLost(entry.index, isCertain);
       },
     });
-    const entry: Entry = { leg, index: null, detachedSince: null, dispensableMs: 0, unfence: null };
+    const entry: Entry = {
+      leg,
+      index: null,
+      detachedSince: null,
+      dispensableMs: 0,
+      neededAt: null,
+      unfence: null,
+    };
     this.#entries.set(device.fd, entry);
     return entry;
   }

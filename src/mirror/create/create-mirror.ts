@@ -97,7 +97,7 @@ export function writeNewMirror(
   definition: MirrorDefinition,
   settings: readonly SettingPair[] = [],
 ): void {
-  writeSettings(paths, definition, overlay(initialSettings(), settings));
+  writeSettings(paths, definition, overlay(initialSettings(definition), settings));
   try {
     writeDefinition(paths, definition);
   } catch (error) {

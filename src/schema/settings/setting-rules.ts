@@ -115,10 +115,12 @@ export function mailSettingOf(command: string): string | null {
 }
 
 /** What is stored for a new mirror. */
-export function initialSettings(): SettingPair[] {
-  return LOCAL_ROWS.flatMap(([key, setting]): SettingPair[] =>
-    setting.initial === undefined ? [] : [[key, setting.format(setting.initial)]],
-  );
+export function initialSettings({ log }: SettingContext): SettingPair[] {
+  return LOCAL_ROWS.flatMap(([key, setting]): SettingPair[] => {
+    const { initial, initialWithEtcd = initial } = setting;
+    const value = log.type === 'etcd' ? initialWithEtcd : initial;
+    return value === undefined ? [] : [[key, setting.format(value)]];
+  });
 }
 
 const POLICY_ROWS: readonly (readonly [string, Policy])[] = Object.entries(POLICIES);

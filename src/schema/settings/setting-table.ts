@@ -39,6 +39,8 @@ export interface Setting<Value = unknown> extends Kind<Value> {
   readonly default: Value;
   /** Stored by `create` and `import`, so that mirrors that exist already keep the default. */
   readonly initial?: Value;
+  /** Replaces `initial` for a mirror with a log in etcd. */
+  readonly initialWithEtcd?: Value;
   /** Starts in lower case, no full stop. */
   readonly help: string;
   /** An active mirror keeps the value with which it was activated. */
@@ -235,6 +237,11 @@ export const SETTINGS = {
     default: null,
     help: 'treat a leg or log as failed if a request takes longer than SECS seconds; default 30, but 5 for a remote leg that is silent while another leg is complete',
   }),
+  'wait-for-last-leg': row(choice('MODE', ['auto', 'on', 'off']), {
+    default: 'auto',
+    initialWithEtcd: 'on',
+    help: 'while the last complete leg is remote and cannot be reached, let requests wait beyond io-timeout instead of failing: on, as in a new mirror with a log in etcd; off; or auto (default), only with hold-on-failure',
+  }),
   join: row(choice('MODE', ['exclusive', 'standby', 'shared']), {
     ...AT_ACTIVATION,
     default: 'exclusive',
@@ -282,7 +289,7 @@ export const POLICIES = {
   }),
   'hold-on-failure': policy('holdOnFailure', onOrOff, {
     default: false,
-    help: 'if a write fails on a leg, block it until you run `leg clear`, `leg fail`, `leg replace` or `leg remove`',
+    help: 'if a write fails on a leg, block it until you run `leg clear`, `leg fail`, `leg replace` or `leg remove`; see also wait-for-last-leg',
   }),
   'handle-errors': policy('handleErrors', onOrOff, {
     default: true,

@@ -39,7 +39,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   },
   'device-stalled': {
     remedy:
-      'Check its disk, and whether its file system is frozen. The mirror then continues by itself.',
+      'Check its disk and whether its file system is frozen, or its server and the network. The mirror then continues by itself. For a remote leg, `mirrorctl set m0 wait-for-last-leg=off` lets [requests fail instead](remote-legs.md#the-last-complete-leg).',
   },
   'log-failed': {
     says: 'the dirty log cannot be written:',
