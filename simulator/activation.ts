@@ -50,7 +50,8 @@ export function activate(
   const found = findLegs(storage, missingLegs);
   const { definition, stateFile } = storage.lastRecords;
   const log = storage.logImage();
-  let input: PlanInput = { definition, stateFile, log, found, source: null, confirmed: false };
+  const facts = { definition, stateFile, log, found, hasNoClients: storage.hasLostClients };
+  let input: PlanInput = { ...facts, source: null, confirmed: false };
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const plan = tryPlan(input);
     if (plan instanceof MirrorError) {

@@ -135,7 +135,7 @@ export class BackupClients {
 
   #takeMoment(): Moment {
     const [oracle, contents] = [this.#host.clients.oracle.clone(), this.#contents];
-    // A reserve may later supply another of the writes that a crash has interrupted.
+    // An unconfirmed leg may later supply another of the writes that a crash has interrupted.
     for (const sector of contents.keys()) oracle.leaveUndecided(sector);
     return { oracle, contents, undisturbed: this.#undisturbed };
   }

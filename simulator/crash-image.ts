@@ -51,6 +51,7 @@ export function createCrashImage(crashed: CrashedMirror, luck: CrashLuck): Crash
   }
   const { records } = storage;
   storage.records = records.slice(luck.memory % records.length).slice(0, 1);
+  storage.hasLostClients = luck.power;
   if (luck.power) {
     const survives = survivesPowerFailure(luck, random);
     for (const leg of storage.legs) leg.cutPower(survives);
@@ -74,7 +75,7 @@ export function createCrashImage(crashed: CrashedMirror, luck: CrashLuck): Crash
   storage.wasEverChanged ||= storage.isChanged;
   storage.past = [...storage.past, present].slice(-PAST_MAX);
   const unfinishedOperations = crashed.unfinishedOperations.filter((one) => !hasEnded(one));
-  const key = `${storage.key} ${oracle.key} ${missingLegs}`;
+  const key = `${storage.key} ${oracle.key} ${missingLegs} ${missingLegs !== NO_LEGS && luck.power}`;
   return { storage, oracle, missingLegs, unfinishedOperations, offlineFault, key };
 }
 

@@ -5,7 +5,7 @@
 
 import type { LegIndex, RegionIndex } from '../src/core/units.ts';
 import type { Engine } from '../src/engine/engine.ts';
-import { has } from '../src/engine/leg-mask.ts';
+import { has, maskOf } from '../src/engine/leg-mask.ts';
 import { REGION_STATES } from '../src/engine/region/region-transitions.ts';
 import type { Scenario } from './scenario.ts';
 import { violate } from './violation.ts';
@@ -26,6 +26,8 @@ export function checkEngineState(engine: Engine, scenario: Scenario): void {
       has(syncMap.incompleteLegs, leg),
       missed > 0,
     );
+    const isBehind = regions.some((region) => syncMap.standingOf(region, leg) === 'behind');
+    expectEqual(`leg ${leg} is behind somewhere`, has(syncMap.legsBehind, leg), isBehind);
   }
   const states = regions.map((region) => regionHash.stateOf(region));
   for (const state of REGION_STATES) {
@@ -41,11 +43,7 @@ export function checkEngineState(engine: Engine, scenario: Scenario): void {
   const keptBytes = regions.filter((region) => kept.has(region)).length * geometry.regionBytes;
   if (keptBytes > (scenario.keeps?.limitBytes ?? 0)) violate('too many regions are kept marked');
   if (has(syncMap.incompleteLegs, legs.primary)) violate('the primary is out of sync in a region');
-  // With checksums, a write after a crash has its region recovered first.
-  const awaited = regions.filter(
-    (region) => engine.state.sums && regionHash.hasDelayedWrites(region),
-  );
-  if (engine.recovery.claimedCount - awaited.length > scenario.recoveriesMax) {
+  if (engine.recovery.claimedCount > scenario.recoveriesMax) {
     violate('recovery has claimed too many regions');
   }
 }
@@ -55,7 +53,9 @@ function expectEqual<Value>(what: string, counted: Value, found: Value): void {
 }
 
 function checkRegion({ state }: Engine, region: RegionIndex): void {
-  const { syncMap, regionHash, log } = state;
+  const { syncMap, regionHash, log, trust } = state;
+  if (trust.unsettled.has(region) && syncMap.inSyncLegs(region) !== maskOf(state.legs.primary))
+    violate(`region ${region} is unsettled, but not in sync on the primary alone`);
   const name = regionHash.stateOf(region);
   const isInSync = syncMap.isInSync(region);
   if (isInSync !== (name === 'clean' || name === 'dirty')) {

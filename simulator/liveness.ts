@@ -22,7 +22,7 @@ export function recoverFully(mirror: SimulatedMirror): SimulatedMirror {
     const isWhole = current.fence.absentLegs === NO_LEGS;
     runUntil(current, isWhole ? isRecovered : ({ phase }) => phase === 'serving');
     const { logHasFailed, state } = current.engine;
-    if (isWhole && isServing(current) && !logHasFailed && !state.hasLostPrimary) break;
+    if (isWhole && isServing(current) && !logHasFailed && !state.members.hasLostPrimary) break;
     current = stopMirror(current).restart();
   }
   if (!isRecovered(current)) violate(`recovery does not end: ${describe(current)}`);
@@ -95,7 +95,7 @@ function checkStopReport(mirror: SimulatedMirror): void {
   const { stopReport, storage, engine } = mirror;
   if (!mirror.isIdle) violate(`stopped with operations in flight: ${describe(mirror)}`);
   // After a loss of the primary's data, the next activation copies everything.
-  const hasLost = storage.absentLegs !== NO_LEGS || engine.state.hasLostPrimary;
+  const hasLost = storage.absentLegs !== NO_LEGS || engine.state.members.hasLostPrimary;
   if (!stopReport?.logClean || storage.log === null || hasLost) return;
   const next = mirror.crash({ ...NOTHING_LOST, power: true, cached: 'lost' });
   const { syncMap } = engine.state;

@@ -21,6 +21,7 @@ import type { Clients } from './clients.ts';
 import { checkEngineState } from './engine-invariants.ts';
 import { LogOperation, type Operation, WriteOperation } from './operations.ts';
 import type { Oracle } from './oracle.ts';
+import { RedundancyChecker } from './redundancy-checker.ts';
 import { SectorChecker } from './sector-checker.ts';
 import { cleanBitOf, type SimulatedStorage } from './simulated-storage.ts';
 import type { SimulationEvent } from './simulation-event.ts';
@@ -40,6 +41,7 @@ interface SectorRange {
 export class MirrorChecker {
   readonly mismatches: MismatchChecker;
   readonly sectors: SectorChecker;
+  readonly redundancy: RedundancyChecker;
   /** Null: the mirror has no checksums. */
   readonly checksums: ChecksumChecker | null;
   readonly #storage: SimulatedStorage;
@@ -69,7 +71,8 @@ export class MirrorChecker {
   ) {
     this.#storage = storage;
     this.mismatches = new MismatchChecker(storage, engine);
-    this.sectors = new SectorChecker(storage, engine, oracle);
+    this.redundancy = new RedundancyChecker(storage, engine, oracle);
+    this.sectors = new SectorChecker(storage, engine, oracle, this.redundancy);
     this.checksums = storage.sums && new ChecksumChecker(storage, storage.sums, engine, oracle);
     this.#engine = engine;
     this.#oracle = oracle;
@@ -85,6 +88,8 @@ export class MirrorChecker {
       if (!syncMap.isInSync(region as RegionIndex) || this.#storage.isRegionEqual(region)) continue;
       violate(`region ${region} is clean after activation, but its legs differ`);
     }
+    if (legs.primary !== this.#storage.lastRecords.stateFile?.primary)
+      this.#allowInterruptedWrites();
     this.#checkContents(
       legs.primary,
       0,
@@ -163,9 +168,21 @@ export class MirrorChecker {
       const { primary } = stateFile;
       this.#checkContents(primary, first, count, `primary after a crash following a ${event.kind}`);
       for (const leg of this.#legsInSync(stateFile)) {
-        if (this.#findWrongSector(leg, first, count) === null) continue;
+        if (this.#findWrongSector(leg, first, count, 'mayBeUnconfirmed') === null) continue;
         violate(`a ${event.kind} succeeded that leg ${leg} lacks, and the state file omits that`);
       }
+    }
+  }
+
+  /**
+   * A write that a crash has interrupted may be on the former primary alone, and clients may have read
+   * it there. Only then may a sector change back when another leg takes over.
+   */
+  #allowInterruptedWrites(): void {
+    const device = this.#storage.legs[this.#primary];
+    for (let sector = 0; device && sector < device.sectorCount; sector += 1) {
+      const isUndone = (value: number): boolean => this.#oracle.wasOnlyOutread(sector, value);
+      if (device.possibleContents(sector).some(isUndone)) this.#oracle.leaveUndecided(sector);
     }
   }
 
@@ -191,6 +208,7 @@ export class MirrorChecker {
 
   /** `leg` failed a write or flush, or exceeded a time limit. */
   legFailed(leg: LegIndex): void {
+    this.redundancy.legsFailed([leg]);
     if (has(this.#engine.state.syncMap.onlineLegs, leg)) this.#unacceptedFailures.add(leg);
   }
 
@@ -207,6 +225,7 @@ export class MirrorChecker {
     this.#checkOfflineLegs();
     checkEngineState(this.#engine, this.#storage.scenario);
     this.mismatches.afterStep();
+    this.redundancy.afterStep();
     if (state.requestsInFlight !== clients.waitingCount) {
       violate(
         `${clients.waitingCount} requests in flight, the engine counts ${state.requestsInFlight}`,
@@ -214,6 +233,7 @@ export class MirrorChecker {
     }
     if (state.legs.primary !== this.#primary) {
       this.#primary = state.legs.primary;
+      this.#allowInterruptedWrites();
       this.#checkContents(this.#primary, 0, this.#storage.scenario.sectorCount, 'new primary');
     }
     if (state.syncMap.inSyncCount < state.syncMap.regionCount) this.#isInSyncReported = false;
@@ -226,8 +246,8 @@ export class MirrorChecker {
   }
 
   #checkRegionsInSync(clients: Clients): void {
-    const { syncMap, hasLostPrimary } = this.#engine.state;
-    if (hasLostPrimary) return;
+    const { syncMap, members } = this.#engine.state;
+    if (members.hasLostPrimary) return;
     const written = this.#regionsOf(clients.writes());
     for (let region = 0; region < syncMap.regionCount; region += 1) {
       if (written.has(region) || !syncMap.isInSync(region as RegionIndex)) continue;
@@ -342,7 +362,7 @@ export class MirrorChecker {
 
   /** The next activation recognizes legs that are too short, whatever the log says. */
   #checkClean(region: number, state: string): void {
-    if (!this.#storage.isRegionEqual(region, this.#engine.state.lostLegs)) {
+    if (!this.#storage.isRegionEqual(region, this.#engine.state.members.lostLegs)) {
       violate(`region ${region} is ${state}, but its legs differ`);
     }
     // What a cache loses makes legs differ only if there are several.
@@ -386,9 +406,15 @@ export class MirrorChecker {
   }
 
   /** Returns the first sector whose content on `leg` no client may read, or null. */
-  #findWrongSector(leg: LegIndex, first: number, count: number): number | null {
+  #findWrongSector(
+    leg: LegIndex,
+    first: number,
+    count: number,
+    excuse?: 'mayBeUnconfirmed',
+  ): number | null {
     for (let sector = first; sector < first + count; sector += 1) {
       const value = this.#storage.legs[leg]?.read(sector) ?? 0;
+      if (excuse && this.#oracle.wasOnlyOutread(sector, value)) continue;
       if (!this.#oracle.allows(sector, value)) return sector;
     }
     return null;
@@ -492,7 +518,7 @@ class MismatchChecker {
   }
 
   afterStep(): void {
-    const { syncMap, differing, regionHash } = this.#engine.state;
+    const { syncMap, trust, regionHash } = this.#engine.state;
     for (const index of this.#repairs.keys()) {
       const region = index as RegionIndex;
       if (syncMap.isInSync(region) && !regionHash.isLocked(region)) this.#repairs.delete(region);
@@ -501,14 +527,14 @@ class MismatchChecker {
       const region = index as RegionIndex;
       const legs = legsOf(syncMap.inSyncLegs(region));
       if (this.#storage.areLegsEqual(region, legs)) this.#mismatches.delete(region);
-      else if (!differing.has(region)) {
+      else if (!trust.mismatches.has(region)) {
         violate(`the mismatch in region ${region} is no longer recorded, but the legs differ`);
       }
     }
   }
 }
 
-function legsUsedBy(effect: Effect): readonly LegIndex[] {
+export function legsUsedBy(effect: Effect): readonly LegIndex[] {
   switch (effect.kind) {
     case 'readLeg':
     case 'mapLeg':

@@ -18,6 +18,8 @@
  *   obsolete that it hides.
  * - A power failure makes hidden candidates visible again. The end of the process does so only with
  *   those that a read had hidden.
+ * - What only a read has hidden stays hidden after a flush, but is not obsolete: a leg that has missed
+ *   no write may still have it (`leaveUndecided`).
  */
 import { violate } from './violation.ts';
 
@@ -31,8 +33,12 @@ interface Candidate {
   obsolete: boolean;
   /** A failed flush may have lost it; the next flush of a client must fail. */
   lost: boolean;
-  /** Hidden by a read, not by a write. */
-  hiddenByRead: boolean;
+  /** When a write has hidden it. */
+  overwrittenAt: number;
+  /** A read has hidden it, and a flush has followed. */
+  isOutread: boolean;
+  /** A crash has left it visible beside another one. */
+  isTorn: boolean;
   uncertainSince: number;
   /** Silent corruption: visible at any time, like a write that never ends. */
   readonly isCorruption: boolean;
@@ -70,7 +76,7 @@ export class Oracle {
       for (const candidate of candidates) {
         if (candidate.end >= written.begin) continue;
         candidate.hiddenAt = Math.min(candidate.hiddenAt, now);
-        candidate.hiddenByRead = false;
+        candidate.overwrittenAt = Math.min(candidate.overwrittenAt, now);
         candidate.obsolete ||= outcome === 'fua';
       }
       this.#prune(sector);
@@ -106,7 +112,8 @@ export class Oracle {
           violate(`a flush succeeded, but write ${candidate.value} may be lost`);
         }
         candidate.lost &&= isOk || candidate.end === NEVER;
-        candidate.obsolete ||= isOk && candidate.hiddenAt < begin;
+        candidate.obsolete ||= isOk && candidate.overwrittenAt < begin;
+        candidate.isOutread ||= isOk && candidate.hiddenAt < begin;
       }
       this.#prune(sector);
     }
@@ -119,8 +126,10 @@ export class Oracle {
       for (const candidate of this.#sectors[sector] ?? []) {
         if (!candidate.isCorruption) candidate.end = Math.min(candidate.end, now);
         candidate.lost = false;
-        if ((power || candidate.hiddenByRead) && !candidate.obsolete) candidate.hiddenAt = NEVER;
+        if (power || isHiddenByRead(candidate)) loseOverwrite(candidate);
       }
+      const visible = (this.#sectors[sector] ?? []).filter(isVisible);
+      if (visible.length > 1) for (const candidate of visible) candidate.isTorn = true;
       this.#prune(sector);
     }
   }
@@ -145,16 +154,24 @@ export class Oracle {
     const now = this.#tick();
     for (const candidate of this.#sectors[sector] ?? []) {
       candidate.uncertainSince = now;
-      if (!candidate.obsolete) candidate.hiddenAt = NEVER;
+      loseOverwrite(candidate);
     }
   }
 
   /** No read decides between the writes to `sector` that were interrupted, until the next write. */
   leaveUndecided(sector: number): void {
     for (const candidate of this.#sectors[sector] ?? []) {
-      if (candidate.hiddenByRead && !candidate.obsolete) candidate.hiddenAt = NEVER;
+      if (isHiddenByRead(candidate))
+        Object.assign(candidate, { hiddenAt: NEVER, isOutread: false });
       if (isVisible(candidate)) candidate.uncertainSince = NEVER;
     }
+  }
+
+  /** True if a crash has left `value` possible in `sector`, and only a read has decided against it. */
+  wasOnlyOutread(sector: number, value: number): boolean {
+    return (this.#sectors[sector] ?? []).some(
+      (one) => one.value === value && one.isTorn && isHiddenByRead(one),
+    );
   }
 
   /** True if a read of `sector` may return `value` now. */
@@ -194,7 +211,6 @@ export class Oracle {
     for (const candidate of candidates) {
       if (candidate === read || !isVisible(candidate)) continue;
       candidate.hiddenAt = now;
-      candidate.hiddenByRead = true;
     }
   }
 
@@ -219,20 +235,32 @@ function isVisible({ hiddenAt }: Candidate): boolean {
   return hiddenAt === NEVER;
 }
 
+function isHiddenByRead({ hiddenAt, overwrittenAt }: Candidate): boolean {
+  return hiddenAt !== NEVER && overwrittenAt === NEVER;
+}
+
+/** The writes that have hidden `candidate` are lost, unless they were flushed. */
+function loseOverwrite(candidate: Candidate): void {
+  if (candidate.obsolete) return;
+  candidate.overwrittenAt = NEVER;
+  if (!candidate.isOutread) candidate.hiddenAt = NEVER;
+}
+
 function candidateFor(value: number, begin: number, end: number): Candidate {
   const flags = {
     obsolete: false,
     lost: false,
-    hiddenByRead: false,
+    isOutread: false,
+    isTorn: false,
     uncertainSince: 0,
     isCorruption: false,
   };
-  return { value, begin, end, hiddenAt: NEVER, ...flags };
+  return { value, begin, end, hiddenAt: NEVER, overwrittenAt: NEVER, ...flags };
 }
 
 /** Formats what matters of a candidate while no request is in flight. */
 function keyOf(candidate: Candidate): string {
-  const { value, obsolete, hiddenByRead, lost } = candidate;
-  const flags = isVisible(candidate) ? '' : obsolete ? '-' : hiddenByRead ? '?' : '~';
-  return `${flags}${value}${lost ? '!' : ''}`;
+  const { value, obsolete, isOutread, lost } = candidate;
+  const flags = isVisible(candidate) ? '' : obsolete ? '-' : isHiddenByRead(candidate) ? '?' : '~';
+  return `${isOutread && !obsolete ? '/' : ''}${flags}${value}${lost ? '!' : ''}`;
 }

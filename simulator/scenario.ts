@@ -251,7 +251,7 @@ export function keptScenario(seed: number): Partial<Scenario> {
   const extentRegions = random.pick([2, 3, 4]);
   const keeps = {
     extentRegions,
-    mirrorWrites: 1,
+    waitMs: 0,
     extentWrites: 1,
     keepMs: random.pick([2_000, 10_000, 60_000]),
     limitBytes: random.pick([1, 2, 9]) * extentRegions * sectorsPerRegion * sectorBytes,

@@ -13,6 +13,7 @@ import type { SectorRead } from '../src/engine/input.ts';
 import type { LegMask } from '../src/engine/leg-mask.ts';
 import { has, legsOf, maskOf, NO_LEGS, union, without } from '../src/engine/leg-mask.ts';
 import type { Oracle } from './oracle.ts';
+import type { RedundancyChecker } from './redundancy-checker.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
 import { LOST_CONTENT, type TransferOperation } from './transfer-operation.ts';
 import { violate } from './violation.ts';
@@ -25,12 +26,19 @@ export class SectorChecker {
   readonly #storage: SimulatedStorage;
   readonly #engine: Engine;
   readonly #oracle: Oracle;
+  readonly #redundancy: RedundancyChecker;
   readonly #failuresOfReads = new Map<number, Failures>();
   readonly #failuresOfTransfers: Failures = new Map();
   /** The sectors that the administrator has given up. */
   readonly #accepted = new Set<number>();
 
-  constructor(storage: SimulatedStorage, engine: Engine, oracle: Oracle) {
+  constructor(
+    storage: SimulatedStorage,
+    engine: Engine,
+    oracle: Oracle,
+    redundancy: RedundancyChecker,
+  ) {
+    this.#redundancy = redundancy;
     this.#storage = storage;
     this.#engine = engine;
     this.#oracle = oracle;
@@ -48,10 +56,10 @@ export class SectorChecker {
 
   beforeEffect(effect: Effect): void {
     if (effect.kind === 'event') this.#checkEvent(effect.event);
-    if (effect.kind === 'readLeg') this.#allowReserve(effect.leg, effect);
+    if (effect.kind === 'readLeg') this.#allowUnconfirmed(effect.leg, effect);
     if (effect.kind !== 'transferSectors') return;
     if (effect.source === null) this.#beforeZeroes(effect);
-    else this.#allowReserve(effect.source, effect);
+    else this.#allowUnconfirmed(effect.source, effect);
   }
 
   accept(ranges: readonly ByteRange[]): void {
@@ -116,11 +124,16 @@ export class SectorChecker {
     }
   }
 
-  /** A leg that is out of sync may have another of the writes that a crash has interrupted. */
-  #allowReserve(leg: LegIndex, range: ByteRange): void {
+  /**
+   * An unconfirmed leg may have another of the writes that a crash has interrupted. That excuses no vote
+   * against a primary that works.
+   */
+  #allowUnconfirmed(leg: LegIndex, range: ByteRange): void {
+    const { sums, legs } = this.#engine.state;
+    if (sums === null && this.#redundancy.isSound(legs.primary)) return;
     for (const sector of this.#storage.sectorsIn(range)) {
       const region = this.#storage.regionOf(sector) as RegionIndex;
-      if (has(this.#engine.state.reserveLegs(region), leg)) this.#oracle.leaveUndecided(sector);
+      if (has(this.#engine.state.trust.suppliers(region), leg)) this.#oracle.leaveUndecided(sector);
     }
   }
 
@@ -128,7 +141,7 @@ export class SectorChecker {
   #otherLegs(sector: number, legs: LegMask): LegMask {
     const { state } = this.#engine;
     const region = this.#storage.regionOf(sector) as RegionIndex;
-    const sources = union(state.syncMap.usableLegs(region), state.reserveLegs(region));
+    const sources = union(state.syncMap.usableLegs(region), state.trust.suppliers(region));
     return without(sources, union(legs, this.#knownWrong(sector)));
   }
 

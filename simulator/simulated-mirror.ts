@@ -23,7 +23,7 @@ import { Clients } from './clients.ts';
 import { type CrashImage, createCrashImage } from './crash-image.ts';
 import { createOperation } from './create-operation.ts';
 import { Fence } from './fence.ts';
-import { MirrorChecker } from './mirror-checker.ts';
+import { legsUsedBy, MirrorChecker } from './mirror-checker.ts';
 import type { Operation, RemoteOperation, TimedOperation } from './operations.ts';
 import {
   CopyOperation,
@@ -297,8 +297,10 @@ export class SimulatedMirror {
     this.#backups?.stop();
     this.phase = 'stopping';
     // A stop fails the blocked writes.
-    this.#canAnyRequestFail ||=
-      this.storage.scenario.holdOnFailure || this.engine.blockedWrites > 0;
+    if (this.storage.scenario.holdOnFailure || this.engine.blockedWrites > 0) {
+      this.#canAnyRequestFail = true;
+      this.#checker.redundancy.otherFailure();
+    }
     this.#step({ kind: 'stop' });
     return true;
   }
@@ -309,6 +311,10 @@ export class SimulatedMirror {
       if (this.engine.check.phase !== 'none') return false;
       this.#checker.mismatches.startCheck(event.repairFrom);
       this.#checker.checksums?.startCheck(event.repairFrom);
+      if (event.repairFrom !== null) {
+        const others = without(this.engine.state.syncMap.allLegs, maskOf(event.repairFrom));
+        this.#checker.redundancy.legsFailed(legsOf(others));
+      }
     }
     this.#step(inputForAdmin(event, this.storage.geometry.regionCount));
     return true;
@@ -471,8 +477,10 @@ export class SimulatedMirror {
 
   /** Disconnects a leg only if another one could replace it as the primary, as `leg fail` does. */
   #disconnect(leg: LegIndex): boolean {
-    if (this.engine.state.failoverTarget(maskOf(leg)) === null) return false;
+    const { syncMap, trust } = this.engine.state;
+    if (without(syncMap.onlineLegs, union(trust.staleLegs, maskOf(leg))) === NO_LEGS) return false;
     if (!this.fence.disconnect(leg)) return false;
+    this.#checker.redundancy.legsFailed([leg]);
     this.#canAnyRequestFail = true;
     this.#step({ kind: 'legOffline', leg });
     return this.#acceptFailure(leg);
@@ -533,6 +541,9 @@ export class SimulatedMirror {
   }
 
   #recordFailure(operation: Operation): void {
+    const legs = legsOfOperation(operation);
+    this.#checker.redundancy.legsFailed(legs);
+    if (legs.length === 0) this.#checker.redundancy.otherFailure();
     const isWrite = operation instanceof WriteOperation || operation instanceof FlushOperation;
     if (isWrite) this.#checker.legFailed(operation.target);
     if (operation instanceof WriteOperation) this.#checker.checksums?.writeFailed(operation.effect);
@@ -546,11 +557,12 @@ export class SimulatedMirror {
 
   /** Acknowledged writes may be lost only if the primary loses them and cannot be replaced. */
   #loseCache(leg: LegIndex, lost: readonly CachedSector<number>[], input: Input): void {
-    const { legs, syncMap } = this.engine.state;
+    const { legs, syncMap, trust } = this.engine.state;
+    this.#checker.redundancy.legsFailed([leg]);
     for (const { sector } of lost) this.#lostInFlush.add(sector);
     this.#checker.checksums?.unguardAll();
     const [wasPrimary, device] = [legs.primary === leg, this.storage.legs[leg]];
-    const unfit = union(legs.unflushedLegs, union(syncMap.incompleteLegs, maskOf(leg)));
+    const unfit = union(trust.staleLegs, maskOf(leg));
     const failoverTargets = without(syncMap.onlineLegs, unfit);
     const mayLose =
       wasPrimary && (failoverTargets === NO_LEGS || !this.storage.scenario.handleErrors);
@@ -690,9 +702,17 @@ export class SimulatedMirror {
     }
     this.#backups?.reply(request, outcome === 'ok' ? this.clients.bufferOf(request) : null);
     this.clients.reply(effect, this.#canAnyRequestFail);
+    this.#checker.redundancy.afterReply(event, outcome === 'ok');
     if (effect.outcome === 'ok') this.#checker.afterSuccess(event);
     if (event.kind === 'flush' && effect.outcome === 'ok') this.#lostInFlush.clear();
   }
+}
+
+/** None for the log, the state file and the other files. */
+function legsOfOperation(operation: Operation): readonly LegIndex[] {
+  if (operation instanceof FlushOperation || operation instanceof RestoreOperation)
+    return [operation.leg];
+  return 'effect' in operation ? legsUsedBy(operation.effect as Effect) : [];
 }
 
 function mustFail(operation: Operation): boolean {

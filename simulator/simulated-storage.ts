@@ -78,6 +78,8 @@ export class SimulatedStorage {
   isChanged: boolean;
   /** Something was changed at any time, so the record of lost bytes may be gone. */
   wasEverChanged = false;
+  /** The power has failed, so no client waits for the next process. */
+  hasLostClients = false;
   /** The last ones, in their order; at least one. */
   past: readonly PastSession[] = [];
   /** Null for a core log. */

@@ -9,6 +9,7 @@
  * 2^32-1 regions. New mirrors and imported tables have lower limits.
  */
 
+import type { ByteRange } from './byte-ranges.ts';
 import { MirrorError } from './errors.ts';
 import { failInvariant, invariant } from './invariant.ts';
 import { formatBytes, formatCount } from './sizes.ts';
@@ -69,6 +70,10 @@ export class RegionGeometry {
   /** The length of `region` in bytes. */
   lengthOf(region: RegionIndex): ByteCount {
     return byteCount(Math.min(this.regionBytes, this.sizeBytes - region * this.regionBytes));
+  }
+
+  rangeOf(region: RegionIndex): ByteRange {
+    return { offset: this.startOf(region), length: this.lengthOf(region) };
   }
 
   contains(region: number): region is RegionIndex {

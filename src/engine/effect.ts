@@ -25,7 +25,7 @@ export type ReplyOutcome = 'ok' | 'ioError' | 'noSpace' | 'retry';
 /** The engine's part of the state file (schema/recorded-state.ts). */
 export interface PersistentState {
   readonly primary: LegIndex;
-  /** Legs that are out of sync in at least one region, or would be after a power failure. */
+  /** The legs that cannot take over (`Trust.staleLegs`). */
   readonly missing: LegMask;
   /** The primary has lost data, and no other leg is complete. */
   readonly hasLostPrimary: boolean;
@@ -34,9 +34,9 @@ export interface PersistentState {
   readonly lost: ByteRanges;
   /** For each leg. */
   readonly damage: readonly LegDamage[];
-  /** For each leg, see reserve-legs.ts; empty with a shared log. */
+  /** For each leg, see intact-ranges.ts; empty with a shared log. */
   readonly intact: readonly ByteRanges[];
-  /** See hinted-regions.ts. */
+  /** See unsettled-regions.ts. */
   readonly hints: ByteRanges;
 }
 
@@ -50,7 +50,8 @@ export type CheckEvent =
 export type MirrorEvent =
   | { readonly event: 'inSync' }
   | { readonly event: 'legFailed'; readonly leg: LegIndex; readonly fault: LegFault }
-  | { readonly event: 'primaryMoved'; readonly leg: LegIndex }
+  /** `regions`: those in which the leg was unconfirmed, if there are any. */
+  | { readonly event: 'primaryMoved'; readonly leg: LegIndex; readonly regions?: number }
   | { readonly event: 'legOffline'; readonly leg: LegIndex; readonly isLate: boolean }
   | { readonly event: 'legOnline'; readonly leg: LegIndex }
   | { readonly event: 'legLostData'; readonly leg: LegIndex }
@@ -133,6 +134,8 @@ export type Effect =
       readonly length: ByteCount;
       /** Data that fails them is not written. Absent: any data, and no sums are computed. */
       readonly sums?: Sums;
+      /** The targets are probably equal, so they are read, and get only the blocks that differ. */
+      readonly compares?: true;
     }
   /**
    * Reads a part of a region past the page cache, and writes it unless that fails. At most one in

@@ -33,7 +33,6 @@ import { type EngineOptions, MirrorState } from './mirror-state.ts';
 import { BlockStatus } from './read/block-status.ts';
 import { ReadBalancer } from './read/read-balancer.ts';
 import { type LegRead, ReadPath } from './read/read-path.ts';
-import { AbsentLegs } from './recovery/absent-legs.ts';
 import { LogClaims } from './recovery/log-claims.ts';
 import { RecoveryMonitor, RecoveryPath } from './recovery/recovery-path.ts';
 import { RecoveryScheduler } from './recovery/recovery-scheduler.ts';
@@ -91,7 +90,7 @@ export class Engine {
     const settle = new SettlePath(state, surveys, salvage);
     const verify = new VerifyPath(state, surveys, settle, salvage);
     const holes = new SharedHoles(state, options.holeRegionsMax);
-    const workers = { settle, verify, salvage, absent: new AbsentLegs(state, surveys) };
+    const workers = { settle, verify, salvage };
     const repair = new RepairQueue(state, log, workers);
     const scheduler = new RecoveryScheduler();
     const claims = new LogClaims(state, flushes);
@@ -119,9 +118,13 @@ export class Engine {
     this.#holes = holes;
     this.#sweep = new SweepPath(state, flushes, writer, log, sums);
     this.#recoveryMonitor = new RecoveryMonitor(state, recovery);
-    const parts = { log, stateWriter: writer, flushes, scheduler, recovery, repair, sums };
-    this.#writes = new WritePath(state, parts, add);
-    this.#lostData = new LostDataPath(state, writer, salvage);
+    const parts = { log, stateWriter: writer, flushes, scheduler, repair, sums };
+    this.#writes = new WritePath(state, parts, add, remoteLegs);
+    this.#lostData = new LostDataPath(
+      state,
+      writer,
+      (leg) => !salvage.isIdle || recovery.isCopyingFrom(leg),
+    );
     this.#reads = new ReadPath(state, balancer, repair, writer, this.#operations);
     this.#blockStatus = new BlockStatus(state, remoteLegs);
   }
@@ -239,7 +242,7 @@ export class Engine {
     if (input.kind === 'copyEnded') this.recovery.copyEnded(input);
     else this.#salvage.transferEnded(input.region, input.read, input.failedTargets);
     // Other nodes may make the target the primary once it has been flushed, not before.
-    if (this.state.log.type === 'shared') this.#stateWriter.writeSoon();
+    if (this.state.log.traits.hasOtherWriters) this.#stateWriter.writeSoon();
     this.#writes.answerUnblocked();
   }
 
@@ -259,6 +262,7 @@ export class Engine {
   }
 
   #applyToRecords(input: RecordInput): void {
+    if (input.kind === 'logWriteEnded' && input.tookMs) this.state.kept.noteMarkTime(input.tookMs);
     if (input.kind === 'stateWritten') this.#stateWriter.writeEnded(input.outcome === 'ok');
     else if (input.kind === 'erasWritten') this.state.eras?.writeEnded(input.outcome === 'ok');
     else if (input.kind === 'logWriteEnded') this.#log.writeEnded(input.outcome);
@@ -269,23 +273,23 @@ export class Engine {
 
   #learn(news: readonly RegionNews[]): void {
     const { syncMap } = this.state;
-    const before = syncMap.incompleteLegs;
-    this.state.learn(news);
+    const [incomplete, behind] = [syncMap.incompleteLegs, syncMap.legsBehind];
+    for (const one of news) this.state.learn(one);
     this.#log.continueWrites();
     for (const { region } of news) this.recovery.learn(region);
-    if (without(before, syncMap.incompleteLegs) === NO_LEGS) return;
-    this.#stateWriter.writeSoon();
-    this.state.reportIfInSync();
+    if (without(behind, syncMap.legsBehind) !== NO_LEGS) this.#stateWriter.writeSoon();
+    if (without(incomplete, syncMap.incompleteLegs) !== NO_LEGS)
+      this.state.members.reportIfInSync();
   }
 
   #legChanged(change: LegChange): void {
     const { leg } = change;
     switch (change.kind) {
       case 'legOffline':
-        this.state.setLegOffline(leg, change.isLate === true);
+        this.state.members.setOffline(leg, change.isLate === true);
         break;
       case 'legOnline':
-        this.state.setLegOnline(leg);
+        this.state.members.setOnline(leg);
         this.recovery.retryFailed();
         this.repair.legOnline(leg);
         break;
@@ -311,7 +315,7 @@ export class Engine {
   #applyAdminRequest(request: AdminRequest): void {
     switch (request.kind) {
       case 'acceptLegFailure':
-        this.state.acceptLegFailure(request.leg, request.staysHeld);
+        this.state.members.acceptFailure(request.leg, request.staysHeld);
         this.#writes.answerUnblocked();
         break;
       case 'returnBlockedWrites':
@@ -393,7 +397,7 @@ export class Engine {
     this.state.requestsInFlight += 1;
     const reply = (isRecorded: boolean) => {
       this.state.requestsInFlight -= 1;
-      const isDurable = isRecorded && !this.state.hasLostPrimary;
+      const isDurable = isRecorded && !this.state.members.hasLostPrimary;
       this.state.emit({ kind: 'reply', request, outcome: isDurable ? 'ok' : 'ioError' });
     };
     this.#flushes.flushForClient((outcome) => {
@@ -404,7 +408,7 @@ export class Engine {
 
   #processQueues(): void {
     const { state } = this;
-    state.replaceOfflinePrimary();
+    state.members.replaceOfflinePrimary();
     this.#lostData.advance();
     this.#advanceLocks();
     do {
@@ -443,7 +447,7 @@ export class Engine {
       this.#stopPhase = 'sweeping';
       this.#sweep.sweepAll(() => {
         this.#stopPhase = 'swept';
-        this.state.hints.relist();
+        this.state.trust.relistUnsettled();
         this.#stateWriter.writeSoon();
       });
     }

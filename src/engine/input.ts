@@ -84,7 +84,8 @@ export type Input =
       readonly sums?: Sums | undefined;
     }
   | { readonly kind: 'legFlushEnded'; readonly leg: LegIndex; readonly outcome: IoOutcome }
-  | { readonly kind: 'logWriteEnded'; readonly outcome: IoOutcome }
+  /** `tookMs`: how long a write with marks took, if that was measured. */
+  | { readonly kind: 'logWriteEnded'; readonly outcome: IoOutcome; readonly tookMs?: number }
   /** Before `logWriteEnded` of a slow log: its next write may wait for marks until `endGathering`. */
   | { readonly kind: 'gatherMarks' }
   | { readonly kind: 'endGathering' }

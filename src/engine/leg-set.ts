@@ -2,7 +2,7 @@
  * The state of the legs: the primary, error counts, and which legs may have lost cached writes.
  *
  * The primary is in sync in every region. It moves only to another leg that is, and never back by
- * itself (`movePrimary` in mirror-state.ts).
+ * itself (members.ts).
  *
  * Each leg has a status letter, worst first: F flush failed, D write failed, S recovery failed, R
  * read failed, A alive (Linux 6.12 drivers/md/dm-raid1.c, `device_status_char`). As in Linux, the
@@ -35,10 +35,6 @@ export class LegSet {
   #cacheLosses = 0;
   /** Legs whose failed flush is forgotten as soon as a flush succeeds. */
   #awaitingFlush = NO_LEGS;
-  /** Targets of recovery copies that ended before the flush in flight began. */
-  #copiedBeforeFlush = NO_LEGS;
-  /** Targets of recovery copies that ended after the latest flush began. */
-  #copiedSinceFlush = NO_LEGS;
 
   constructor(legCount: number, primary: LegIndex) {
     this.legCount = legCount;
@@ -62,8 +58,6 @@ export class LegSet {
       }, NO_LEGS);
     for (const fault of WORST_FIRST) this.#faulty[fault] = moved(before.#faulty[fault]);
     this.#awaitingFlush = moved(before.#awaitingFlush);
-    this.#copiedBeforeFlush = moved(before.#copiedBeforeFlush);
-    this.#copiedSinceFlush = moved(before.#copiedSinceFlush);
     this.continueCounts(before, known);
   }
 
@@ -88,28 +82,10 @@ export class LegSet {
     return before !== this.#faulty[fault];
   }
 
-  /** Records that recovery copied a region to `legs`. */
-  copied(legs: LegMask): void {
-    this.#copiedSinceFlush = union(this.#copiedSinceFlush, legs);
-  }
-
-  beginFlush(): void {
-    this.#copiedBeforeFlush = union(this.#copiedBeforeFlush, this.#copiedSinceFlush);
-    this.#copiedSinceFlush = NO_LEGS;
-  }
-
   flushed(leg: LegIndex): void {
-    this.#copiedBeforeFlush = without(this.#copiedBeforeFlush, maskOf(leg));
     if (!has(this.#awaitingFlush, leg)) return;
     this.#awaitingFlush = without(this.#awaitingFlush, maskOf(leg));
     this.#faulty.flush = without(this.#faulty.flush, maskOf(leg));
-  }
-
-  /**
-   * Targets of recovery that would be out of sync again after a power failure or a failed flush.
-   */
-  get unflushedLegs(): LegMask {
-    return union(this.#copiedBeforeFlush, this.#copiedSinceFlush);
   }
 
   /** `leg` may have lost the writes in its cache: a flush failed, or the leg went offline. */

@@ -17,7 +17,7 @@
  *   engine repeats the requests that were not answered.
  */
 import type { Engine } from './engine.ts';
-import { RESUMED_EPOCH } from './mirror-state.ts';
+import { RESUMED_EPOCH } from './log/marks.ts';
 
 type Phase =
   | 'starting'

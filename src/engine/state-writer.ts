@@ -1,5 +1,5 @@
 /**
- * Writes the engine's part of the state file: the primary, the legs that are out of sync, whether
+ * Writes the engine's part of the state file: the primary, the legs that have missed writes, whether
  * the log can be trusted, lost bytes, and the records of damage. Calls back operations that must wait
  * until it is durable.
  *
@@ -16,7 +16,8 @@ import type { LegIndex } from '../core/units.ts';
 import { type LegDamage, withUnheard } from '../schema/damage-record.ts';
 import type { PersistentState } from './effect.ts';
 import { has, type LegMask, NO_LEGS } from './leg-mask.ts';
-import { type MirrorState, RESUMED_EPOCH } from './mirror-state.ts';
+import { RESUMED_EPOCH } from './log/marks.ts';
+import type { MirrorState } from './mirror-state.ts';
 
 /** `isDurable` is false if the state file could not be written. */
 export type StateCallback = (isDurable: boolean) => void;
@@ -55,17 +56,14 @@ export class StateWriter {
     const state = this.#state;
     return {
       primary: state.legs.primary,
-      missing: state.staleLegs,
-      hasLostPrimary: state.hasLostPrimary,
+      hasLostPrimary: state.members.hasLostPrimary,
       logTrusted: this.#logTrusted,
       lost: state.badBytes.lost,
-      damage: state.damage.records,
-      intact: state.reserves.intact,
-      hints: state.hints.ranges,
+      ...state.trust.stored,
     };
   }
 
-  /** The legs that the state file names as out of sync. */
+  /** The legs that the state file names as stale. */
   get recordedMissing(): LegMask {
     return this.#written?.missing ?? NO_LEGS;
   }
@@ -140,15 +138,16 @@ export class StateWriter {
   }
 
   /**
-   * After a crash, a leg that has lost whole zones is no reserve in kept extents, so it is unheard
-   * there. Only the file says so: without a crash the sums stay certain, and no question is needed.
+   * A leg that misses a write loses a whole zone of its intact ranges. After a crash it would count as
+   * behind in kept extents there, which it has not missed, so it is unheard in them. Only the file says
+   * so: without a crash the sums stay certain, and no question is needed.
    */
   #withKeptExtents(next: PersistentState): PersistentState {
-    const { kept, reserves } = this.#state;
-    this.#namesKept = next.logTrusted && kept.leavesHints && reserves.coarseLegs !== NO_LEGS;
+    const { kept } = this.#state;
+    this.#namesKept = next.logTrusted && kept.leavesHints && next.missing !== NO_LEGS;
     if (!this.#namesKept) return next;
     const damage = next.damage.map((record, leg) =>
-      has(reserves.coarseLegs, leg as LegIndex) ? withUnheard(record, kept.markedRanges) : record,
+      has(next.missing, leg as LegIndex) ? withUnheard(record, kept.markedRanges) : record,
     );
     return { ...next, damage };
   }

@@ -307,5 +307,7 @@ function planStart(
   const intact = findIntactLegs(plan).filter((leg) => !table.missing.has(leg));
   const primary = intact.find((leg) => leg === repairFrom) ?? plan.primary;
   const areEqual = table.definition.log.type === 'core' && !hasHints;
-  return { ...plan, primary, equalLegs: areEqual ? intact : [] };
+  // No majority overrules the leg that was named.
+  const crash = repairFrom === null ? plan.crash : plan.crash && { ...plan.crash, ranges: [] };
+  return { ...plan, primary, crash, equalLegs: areEqual ? intact : [] };
 }

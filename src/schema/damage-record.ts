@@ -25,15 +25,9 @@ export interface LegDamage {
   readonly unreadable: ByteRanges;
   /** Blocks that have failed their checksums since a complete check has left no damage. */
   readonly failedBlocks: number;
-  /**
-   * Regions that went out of sync on the leg while the legs differed there, or were uncompared. It may
-   * have the only right version of their other blocks, so recovery leaves it alone until `leg clear`.
-   */
+  /** Where the leg is held (engine/trust/trust.ts): recovery leaves it alone until `leg clear`. */
   readonly disputed?: ByteRanges | undefined;
-  /**
-   * Where the leg was in sync at a crash, and away before the hints were settled. Until it is recovered,
-   * only writes give a block there a new checksum (engine/recovery/absent-legs.ts).
-   */
+  /** Where the leg is unheard (engine/trust/trust.ts): only writes give a block there a new checksum. */
   readonly unheard?: ByteRanges | undefined;
 }
 
@@ -98,12 +92,12 @@ export function withUnreadable(damage: LegDamage, ranges: ByteRanges): LegDamage
   return unreadable === damage.unreadable ? damage : { ...damage, unreadable };
 }
 
-export function withDisputed(damage: LegDamage, range: ByteRange): LegDamage {
+export function withHeld(damage: LegDamage, range: ByteRange): LegDamage {
   const disputed = coarser(added(damage.disputed ?? NO_BYTES, [range]));
   return disputed === damage.disputed ? damage : { ...damage, disputed };
 }
 
-export function withoutDisputed(damage: LegDamage): LegDamage {
+export function withoutHeld(damage: LegDamage): LegDamage {
   const { disputed, unheard } = damage;
   if (disputed === undefined) return damage;
   return { ...damage, disputed: undefined, unheard: unheard && withoutBytes(unheard, disputed) };
@@ -140,7 +134,15 @@ export function damageWithin(damage: LegDamage, sizeBytes: number): LegDamage {
   const cut = (ranges: ByteRanges): ByteRanges =>
     commonBytes(ranges, [{ offset: 0, length: sizeBytes }]);
   const { wrong, suspect, unreadable } = damage;
-  return { ...damage, wrong: cut(wrong), suspect: cut(suspect), unreadable: cut(unreadable) };
+  const held = cut(damage.disputed ?? NO_BYTES);
+  return {
+    ...damage,
+    wrong: cut(wrong),
+    suspect: cut(suspect),
+    unreadable: cut(unreadable),
+    disputed: held.length > 0 ? held : undefined,
+    unheard: damage.unheard && cut(damage.unheard),
+  };
 }
 
 /** Wrong bytes become suspect ones, for a leg that another program may have written since. */

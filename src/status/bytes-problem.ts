@@ -4,7 +4,7 @@ import { type Advice, type Attention, command, prefixed, type Step, step } from 
 import { type ByteRanges, bytesIn, endOf } from '../core/byte-ranges.ts';
 import { MirrorError } from '../core/errors.ts';
 import { formatBytes, formatCount } from '../core/sizes.ts';
-import { LOST_RANGES_MAX } from '../engine/repair/bad-bytes.ts';
+import { LOST_RANGES_MAX } from '../engine/trust/bad-bytes.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 
 interface NamedMirror {

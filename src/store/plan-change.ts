@@ -173,11 +173,10 @@ function copyOn(mirror: ChangeableMirror, leg: LegIndex): LegCopy {
   const { definition, stateFile, syncState, outOfSync, hinted = NO_BYTES } = mirror;
   const record = stateFile?.legs[leg];
   const isJoining = definition.legs[leg]?.stage === 'joining';
+  const isCurrent = syncState.inSync.includes(leg) || syncState.current?.includes(leg);
   const inSync = outOfSync === null || isJoining ? [] : rangesInSync(definition, outOfSync, leg);
   return {
-    current: syncState.inSync.includes(leg)
-      ? wholeOf(definition)
-      : joinRanges([...inSync, ...(record?.intact ?? [])]),
+    current: isCurrent ? wholeOf(definition) : joinRanges([...inSync, ...(record?.intact ?? [])]),
     damage: mirror.damage[leg] ?? NO_DAMAGE,
     isNew: isJoining || (outOfSync !== null && record?.missesSince === NEVER_IN_SYNC),
     isOnline: syncState.online.includes(leg),

@@ -16,7 +16,7 @@ import type { Effect } from '../../src/engine/effect.ts';
 import { Engine } from '../../src/engine/engine.ts';
 import { maskOf } from '../../src/engine/leg-mask.ts';
 import { DiskLog } from '../../src/engine/log/disk-log.ts';
-import { SyncMap } from '../../src/engine/region/sync-map.ts';
+import { SyncMap } from '../../src/engine/trust/sync-map.ts';
 
 const KiB = 1024;
 const TiB = 1024 ** 4;
@@ -40,7 +40,7 @@ function newEngine(sizeBytes: number, isInSync: boolean): Engine {
   const { log } = resumed.value;
   for (let region = 0; region < REGIONS; region += 1) {
     const isClean = log.isClean(region as RegionIndex);
-    if (!isClean) syncMap.setOutOfSync(region as RegionIndex, maskOf(legIndex(1)));
+    if (!isClean) syncMap.set(region as RegionIndex, maskOf(legIndex(1)));
   }
   return new Engine({
     geometry,

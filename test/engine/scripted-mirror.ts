@@ -18,15 +18,17 @@ import { legsOf, maskOf, maskOfLegs, without } from '../../src/engine/leg-mask.t
 import { CoreLog } from '../../src/engine/log/core-log.ts';
 import { DiskLog } from '../../src/engine/log/disk-log.ts';
 import type { EngineOptions } from '../../src/engine/mirror-state.ts';
-import { SyncMap } from '../../src/engine/region/sync-map.ts';
+import { SyncMap } from '../../src/engine/trust/sync-map.ts';
 
 export const REGION_BYTES = 1024;
 
 export interface MirrorSetup {
   readonly legs: number;
   readonly regions: number;
-  /** `[region, leg]` pairs; all others are in sync. */
+  /** `[region, leg]` pairs in which the leg is behind. */
   readonly outOfSync: readonly (readonly [number, number])[];
+  /** The regions in which all legs but leg 0 are unconfirmed. */
+  readonly unconfirmed: readonly number[];
   readonly log: 'disk' | 'core';
   readonly offline: readonly number[];
   /** False: recovery is paused from the start. */
@@ -38,6 +40,7 @@ const PLAIN: MirrorSetup = {
   legs: 2,
   regions: 4,
   outOfSync: [],
+  unconfirmed: [],
   log: 'core',
   offline: [],
   recovers: false,
@@ -57,13 +60,18 @@ export class ScriptedMirror {
   #now = 0;
 
   constructor(setting: Partial<MirrorSetup> = {}) {
-    const { legs, regions, outOfSync, log, offline, recovers, options } = { ...PLAIN, ...setting };
+    const { legs, regions, outOfSync, unconfirmed, log, offline, recovers, options } = {
+      ...PLAIN,
+      ...setting,
+    };
     const geometry = RegionGeometry.of(byteCount(regions * REGION_BYTES), byteCount(REGION_BYTES));
     const syncMap = new SyncMap(geometry.regionCount, legs);
     for (const [region, leg] of outOfSync)
-      syncMap.setOutOfSync(regionIndex(region), maskOf(legIndex(leg)));
+      syncMap.setStanding(regionIndex(region), legIndex(leg), 'behind');
+    const others = without(syncMap.allLegs, maskOf(legIndex(0)));
+    for (const region of unconfirmed) syncMap.set(regionIndex(region), others, others);
     syncMap.setOnline(without(syncMap.allLegs, maskOfLegs(offline.map(legIndex))));
-    const dirtyRegions = outOfSync.map(([region]) => region);
+    const dirtyRegions = [...outOfSync.map(([region]) => region), ...unconfirmed];
     this.engine = new Engine({
       geometry,
       log: log === 'core' ? coreLog(geometry, dirtyRegions) : diskLog(geometry, dirtyRegions),

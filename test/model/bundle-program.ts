@@ -21,7 +21,7 @@ const SMALL_LIMITS: readonly Patch[] = [
 /** With it, one write keeps two regions marked. */
 export const KEEP_EAGERLY: Patch = {
   text: /(?<=const POLICY = )\{ extentRegions[^;]+/,
-  by: '{ extentRegions: 2, mirrorWrites: 1, extentWrites: 1, keepMs: 600_000 }',
+  by: '{ extentRegions: 2, waitMs: 0, extentWrites: 1, keepMs: 600_000 }',
 };
 
 /** They save time, and change no decision: smaller buffers, and a memory for two pure parsers. */

@@ -11,8 +11,8 @@ interface PlantedBug {
 
 const HINTS_IGNORED: Patch = { text: 'possible.find(({ sum }) => sum === hint)', by: 'undefined' };
 const MISMATCHES_IGNORED: Patch = {
-  text: 'const kept = view.differing[region]',
-  by: 'const kept = false',
+  text: 'const isKept = view.differing[region]',
+  by: 'const isKept = false',
 };
 const NO_LEG_HELD: Patch = { text: 'disputed === damage.disputed', by: 'true' };
 const RECORD_NOT_STORED: Patch = {
@@ -35,7 +35,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     patches: [
       {
         text: 'old === null ? NO_DAMAGE :',
-        by: 'old === null ? { ...NO_DAMAGE, failedBlocks: before.of(0).failedBlocks } :',
+        by: 'old === null ? { ...NO_DAMAGE, failedBlocks: trust.damage.of(0).failedBlocks } :',
       },
     ],
     history: 'healing continues when the failing leg is replaced',
@@ -49,7 +49,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   'a write of a sector ends the damage of its block': {
     patches: [
       {
-        text: 'damage.remove(part, syncMap.inSyncLegs(region));',
+        text: 'damage.remove(part, syncMap.currentLegs(region));',
         by: 'damage.remove({ offset: part.offset & ~4095, length: 4096 }, syncMap.allLegs);',
       },
     ],

@@ -162,7 +162,12 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
     isRare: true,
     isShared: false,
     ...changedState((state) => {
-      state.clearInLog = (region) => state.log.clear(region, state.syncMap.outOfSyncLegs(region));
+      state.marks.clear = (region) =>
+        state.log.clear(
+          region,
+          state.syncMap.outOfSyncLegs(region),
+          state.syncMap.unconfirmedLegs(region),
+        );
     }),
   },
   {

@@ -56,7 +56,7 @@ test.each([
 
 /** One extent of four regions, which one write makes busy. */
 function keeping(scenario: object = {}) {
-  const policy = { extentRegions: 4, mirrorWrites: 1, extentWrites: 1, keepMs: 60_000 };
+  const policy = { extentRegions: 4, waitMs: 0, extentWrites: 1, keepMs: 60_000 };
   const keeps = { ...policy, limitBytes: 4096 };
   const m = new DrivenMirror({ checksums: CHECKSUMS, keeps, ...scenario });
   const right = m.write(0);

@@ -45,7 +45,7 @@ function repairFromAnotherLeg(engine: Engine): void {
 }
 
 function forgetMismatches({ state }: Engine): void {
-  state.differing.add = () => {};
+  state.trust.mismatches.add = () => {};
 }
 
 function reportMismatchOfEqualLegs(engine: Engine): void {

@@ -39,6 +39,7 @@ import { ACTIVATION_BUGS } from './activation-bugs.ts';
 import { BACKUP_BUGS } from './backup-bugs.ts';
 import { CHECKSUM_BUGS } from './checksum-bugs.ts';
 import { SECTOR_BUGS } from './sector-bugs.ts';
+import { TRUST_BUGS } from './trust-bugs.ts';
 import type { ExpectsViolation } from './violations.ts';
 
 /** The number of seeds for which `PlantedBug.seedsMin` is specified. */
@@ -223,17 +224,18 @@ function writeOfflineLegs({ syncMap }: State): void {
 }
 
 function countErrorsOfOfflineLegs(state: State): void {
-  state.recordLegError = (leg, fault) => void state.legs.recordError(leg, fault);
+  state.members.recordError = (leg, fault) => void state.legs.recordError(leg, fault);
 }
 
 function keepOfflineLegsInSync(state: State): void {
-  const desync = state.desync.bind(state);
-  state.desync = (region, legs) => desync(region, intersection(legs, state.syncMap.onlineLegs));
+  const missWrite = state.missWrite.bind(state);
+  state.missWrite = (region, legs) =>
+    missWrite(region, intersection(legs, state.syncMap.onlineLegs));
 }
 
 function keepLostLegsInSync(state: State): void {
-  const desync = state.desync.bind(state);
-  state.desync = (region, legs) => desync(region, without(legs, state.lostLegs));
+  const missWrite = state.missWrite.bind(state);
+  state.missWrite = (region, legs) => missWrite(region, without(legs, state.members.lostLegs));
 }
 
 /** Sends discards to all legs, as Linux does: without marks, order or waiting for copies. */
@@ -766,8 +768,8 @@ const FLUSH_BUGS: readonly PlantedBug[] = [
     violations: ['wrong primary at activation'],
     seedsMin: 0,
     run: FAILOVER_WITHOUT_FLUSH,
-    createEngine: changedState(({ legs }) => {
-      Object.defineProperty(legs, 'unflushedLegs', { get: () => NO_LEGS });
+    createEngine: changedState(({ trust }) => {
+      Object.defineProperty(trust, 'unflushedLegs', { get: () => NO_LEGS });
     }),
   },
 ];
@@ -804,7 +806,7 @@ const RECOVERY_BUGS: readonly PlantedBug[] = [
     seedsMin: 2,
     overrides: { log: 'disk', legErrors: 0.2, legsEqual: true, requestsMax: 12 },
     createEngine: changedState((state) => {
-      state.hasSafeMark = () => true;
+      state.marks.hasSafeMark = () => true;
     }),
   },
   {
@@ -898,6 +900,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...FLUSH_BUGS,
   ...RECOVERY_BUGS,
   ...LEG_BUGS,
+  ...TRUST_BUGS,
   ...SECTOR_BUGS,
   ...CHECKSUM_BUGS,
   ...BACKUP_BUGS,

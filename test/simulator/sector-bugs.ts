@@ -99,7 +99,7 @@ const BUGS: readonly Omit<PlantedBug, 'overrides'>[] = [
     violations: ['wrong source of a copy', 'wrong source of a read'],
     seedsMin: 2,
     createEngine: changed(({ state }) => {
-      state.reserveLegs = (region) => {
+      state.trust.suppliers = (region) => {
         const { onlineLegs } = state.syncMap;
         const others = without(onlineLegs, state.syncMap.inSyncLegs(region));
         return without(others, maskOf(state.legs.primary));

@@ -51,6 +51,10 @@ const MESSAGES = {
   'damage copied': /^the damage in sector \d+ was copied/,
   'false alarm': /^damage is reported in sector \d+, which no fault has changed$/,
   'healed with older data': /^sector \d+ was healed with the older data/,
+  'working leg misses a write': /^leg \d+ has missed write \d+, although it works$/,
+  'working leg does not take over':
+    /^(the primary is offline|request \d+ failed), although leg \d+ has every write and works$/,
+  'wrong new primary': /^leg \d+, new primary, has the wrong content/,
   'inSync twice': /^inSync was reported twice$/,
   'recovery does not end': /^recovery does not end/,
   'mirror does not stop': /^the mirror does not stop/,

@@ -21,7 +21,7 @@ import type { Engine } from '../../engine/engine.ts';
 import type { Input } from '../../engine/input.ts';
 import { has, type LegMask, NO_LEGS } from '../../engine/leg-mask.ts';
 import type { LogWrite, RegionNews } from '../../engine/log/dirty-log.ts';
-import { SyncMap } from '../../engine/region/sync-map.ts';
+import { SyncMap } from '../../engine/trust/sync-map.ts';
 import { recordAddedRegions } from './create-and-change.ts';
 import { DeadNodes } from './dead-nodes.ts';
 import { chunkOf } from './keys-and-chunks.ts';
@@ -49,8 +49,6 @@ export interface LogContents {
   readonly gap: Gap;
   readonly log: SharedLog;
   readonly damage: SharedDamage;
-  /** See `RegionNews.reserves`; only the regions that have some. */
-  readonly reserves: ReadonlyMap<RegionIndex, number>;
   /** `memory`: as for `SyncMap`. */
   readonly createSyncMap: (memory?: Uint16Array) => SyncMap;
 }
@@ -155,8 +153,7 @@ export class LogClient {
 
   /** The watch may report a move of this node before the transaction is answered. */
   get #isMovingPrimary(): boolean {
-    const primary = this.#engine?.persistentState.primary ?? this.#session.primary;
-    return this.#stateWrite !== null || primary !== this.#session.primary;
+    return this.#stateWrite !== null || this.#primary !== this.#session.primary;
   }
 
   /** The caller has noticed that the session cannot continue. */
@@ -278,7 +275,7 @@ export class LogClient {
     session.continueFrom(snapshot);
     const { legs, regionCount } = session.view.table;
     const outOfSync = new Uint16Array(regionCount);
-    const reserves = new Map<RegionIndex, number>();
+    const unconfirmed = new Uint16Array(regionCount);
     for (
       let region = 0 as RegionIndex;
       region < regionCount;
@@ -287,17 +284,17 @@ export class LogClient {
       if (!session.view.hasChunk(chunkOf(region))) continue;
       const fact = this.#factOf(region);
       outOfSync[region] = fact.outOfSync;
-      if (fact.reserves !== undefined) reserves.set(region, fact.reserves);
+      unconfirmed[region] = fact.unconfirmed ?? 0;
     }
     const { primary, hasLostPrimary } = session;
     this.#contents = {
-      ...{ snapshot, primary, hasLostPrimary, reserves },
+      ...{ snapshot, primary, hasLostPrimary },
       isShared: session.mode === 'shared',
       damage: new SharedDamage(snapshot, legs),
       lossRevision: find(snapshot, 'loss')?.modRevision ?? 0,
       gap: judgeGap(snapshot, session.node, session.view.table),
       log: new SharedLog(outOfSync.slice()),
-      createSyncMap: (memory) => createSyncMap(outOfSync, legs.length, memory),
+      createSyncMap: (memory) => createSyncMap(outOfSync, unconfirmed, legs.length, memory),
     };
   }
 
@@ -342,26 +339,37 @@ export class LogClient {
     if (news.length > 0) this.#inputs.push({ kind: 'logNews', news });
   }
 
-  #factOf(region: RegionIndex): RegionFact {
-    const { view, primary, owner } = this.#session;
+  /** The engine may have moved the primary before the log knows. A torn region is in sync on the new one. */
+  get #primary(): LegIndex {
+    return this.#engine?.persistentState.primary ?? this.#session.primary;
+  }
+
+  #factOf(region: RegionIndex, primary = this.#primary): RegionFact {
+    const { view, owner } = this.#session;
     return view.factOf(region, primary, owner);
   }
 
   /** The facts about `regions` and about those that others have changed. */
   #takeFacts(regions: readonly RegionIndex[]): RegionFact[] {
     const changed = new Set([...regions, ...this.#session.view.takeChanged()]);
-    const facts = [...changed].map((region) => this.#factOf(region));
-    const primary = this.#engine?.persistentState.primary ?? this.#session.primary;
+    const primary = this.#primary;
+    const facts = [...changed].map((region) => this.#factOf(region, primary));
     const isRejected = facts.some(({ outOfSync }) => has(outOfSync as LegMask, primary));
     if (isRejected) this.#session.end('primaryMoved');
     return facts;
   }
 }
 
-function createSyncMap(outOfSync: Uint16Array, legs: number, memory?: Uint16Array): SyncMap {
+function createSyncMap(
+  outOfSync: Uint16Array,
+  unconfirmed: Uint16Array,
+  legs: number,
+  memory?: Uint16Array,
+): SyncMap {
   const syncMap = new SyncMap(outOfSync.length as RegionCount, legs, memory);
   for (const [region, mask] of outOfSync.entries()) {
-    if (mask !== 0) syncMap.setOutOfSync(region as RegionIndex, mask as LegMask);
+    if (mask !== 0)
+      syncMap.set(region as RegionIndex, mask as LegMask, unconfirmed[region] as LegMask);
   }
   return syncMap;
 }

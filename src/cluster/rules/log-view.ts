@@ -110,8 +110,8 @@ export class LogView {
     const outOfSync = chunk.outOfSync(region, others) as LegMask;
     const claimer = chunk.claims.get(region);
     const fact = { region, outOfSync, isClaimed: claimer !== undefined && claimer !== owner };
-    const reserves = outOfSync & ~chunk.missing(region);
-    return reserves === 0 ? fact : { ...fact, reserves };
+    const unconfirmed = outOfSync & ~chunk.missing(region);
+    return unconfirmed === 0 ? fact : { ...fact, unconfirmed };
   }
 
   /** Writes a chunk, unless it has not changed. Fails if another node was faster. */

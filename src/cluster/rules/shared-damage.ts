@@ -10,7 +10,7 @@
  */
 import { type ByteRanges, withoutBytes } from '../../core/byte-ranges.ts';
 import { readJson } from '../../core/json-reader.ts';
-import type { KnownDamage } from '../../engine/checksums/known-damage.ts';
+import type { Trust } from '../../engine/trust/trust.ts';
 import {
   asSuspicion,
   type LegDamage,
@@ -83,7 +83,7 @@ export function mergeDamage(base: LegDamage, mine: LegDamage, theirs: LegDamage)
   }, NO_DAMAGE);
 }
 
-type Records = Pick<KnownDamage, 'records' | 'replace'>;
+type Records = Pick<Trust, 'damage' | 'learnDamage'>;
 
 export class SharedDamage {
   /** For each leg: what the log has, as far as the engine knows. */
@@ -136,7 +136,7 @@ export class SharedDamage {
       this.learn(snapshot);
       this.#doubtOutdated(snapshot);
       const leg = this.#firstOwed(done);
-      const [id, damage] = [this.#legs[leg], this.#engine?.records[leg]];
+      const [id, damage] = [this.#legs[leg], this.#engine?.damage.records[leg]];
       if (id === undefined || damage === undefined) return;
       this.#sent = { leg, damage };
       const answer = yield* commit({ ...storeDamage(snapshot, id, damage), reads: [RECORDS] });
@@ -154,7 +154,7 @@ export class SharedDamage {
   }
 
   #firstOwed(done?: ReadonlySet<number>): number {
-    return (this.#engine?.records ?? []).findIndex(
+    return (this.#engine?.damage.records ?? []).findIndex(
       (damage, leg) => !done?.has(leg) && !isSame(damage, this.stored[leg]),
     );
   }
@@ -174,7 +174,7 @@ export class SharedDamage {
 
   /** The engine gets the difference between `stored` and `damage`. */
   #apply(leg: number, damage: LegDamage): void {
-    const [base, mine] = [this.stored[leg], this.#engine?.records[leg]];
-    if (base && mine) this.#engine?.replace(leg, mergeDamage(base, mine, damage));
+    const [base, mine] = [this.stored[leg], this.#engine?.damage.records[leg]];
+    if (base && mine) this.#engine?.learnDamage(leg, mergeDamage(base, mine, damage));
   }
 }

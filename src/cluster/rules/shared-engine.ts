@@ -4,12 +4,13 @@
  */
 
 import { RegionGeometry } from '../../core/region-geometry.ts';
-import type { ByteCount, LegIndex } from '../../core/units.ts';
+import type { ByteCount, LegIndex, RegionIndex } from '../../core/units.ts';
 import type { Policies, RegionView } from '../../engine/activation/engine-options.ts';
 import { engineOptions } from '../../engine/activation/engine-options.ts';
+import { VOTERS_MIN } from '../../engine/checksums/judge-blocks.ts';
 import { Engine } from '../../engine/engine.ts';
-import { type LegMask, maskOfLegs, without } from '../../engine/leg-mask.ts';
-import { ReserveLegs } from '../../engine/repair/reserve-legs.ts';
+import { hasSeveral, maskOfLegs, without } from '../../engine/leg-mask.ts';
+import { UnsettledRegions } from '../../engine/trust/unsettled-regions.ts';
 import { damageWithin, NO_DAMAGE } from '../../schema/damage-record.ts';
 import type { LogContents } from './log-client.ts';
 import { mergeDamage } from './shared-damage.ts';
@@ -41,13 +42,18 @@ export function createSharedEngine(
   const syncMap = createSyncMap(view.missing);
   syncMap.setOnline(without(syncMap.allLegs, maskOfLegs(missing)));
   const policies = { ...definition, readPolicy: 'primary' } as const;
-  const reserves = new ReserveLegs(geometry);
-  for (const [region, legs] of contents.reserves) reserves.set(region, legs as LegMask);
+  const unsettled = new UnsettledRegions(geometry);
+  // A vote must precede the first read of its region, and other nodes may have read it already.
+  if (!contents.isShared && definition.legs.length >= VOTERS_MIN) {
+    for (let region = 0 as RegionIndex; region < geometry.regionCount; region++)
+      if (hasSeveral(syncMap.unconfirmedLegs(region))) unsettled.add(region);
+  }
   const damage = contents.damage.loaded.map((one) => damageWithin(one, geometry.sizeBytes));
-  const options = engineOptions(policies, { geometry, log, syncMap, primary, reserves }, view);
-  const engine = new Engine({ ...options, damage });
+  const oldCaches = syncMap.allLegs;
+  const state = { geometry, log, syncMap, primary, damage, unsettled, oldCaches };
+  const engine = new Engine(engineOptions(policies, state, view));
   engine.state.damage.isAvoided = !contents.isShared;
-  contents.damage.attach(engine.state.damage);
+  contents.damage.attach(engine.state.trust);
   return engine;
 }
 
@@ -68,13 +74,15 @@ export class Handover<Request extends object> {
   ): Unanswered<Request>[] {
     const [previous, { state }] = [before.engine.state, next.engine];
     const hasLoss = next.contents.lossRevision !== before.contents.lossRevision;
-    state.hasUnreportedLoss = previous.hasUnreportedLoss || hasLoss;
+    state.members.hasUnreportedLoss = previous.members.hasUnreportedLoss || hasLoss;
     state.legs.continueCounts(previous.legs, known);
-    const loaded = state.damage.records;
-    state.damage.continueFrom(previous.damage, known, state.geometry.sizeBytes);
-    for (const [leg, damage] of loaded.entries()) {
-      const base = before.contents.damage.stored[known[leg] ?? -1] ?? NO_DAMAGE;
-      state.damage.replace(leg, mergeDamage(base, state.damage.of(leg as LegIndex), damage));
+    state.damage.continueCounts(previous.damage, known);
+    for (const [leg, loaded] of state.damage.records.entries()) {
+      const old = known[leg] ?? null;
+      if (old === null) continue;
+      const base = before.contents.damage.stored[old] ?? NO_DAMAGE;
+      const own = damageWithin(previous.damage.of(old), state.geometry.sizeBytes);
+      state.trust.learnDamage(leg, mergeDamage(base, own, loaded));
     }
     const isSamePrimary = known[state.legs.primary] === previous.legs.primary;
     return unanswered.map(({ request, failure }) => {

@@ -49,7 +49,7 @@ export interface RegionFact extends Omit<RegionNews, 'isComplete'> {
 const CLEARED_CHUNKS = { marks: 2, clears: 48 } as const;
 
 export class SharedLog implements DirtyLog {
-  readonly type = 'shared';
+  readonly traits = { hasOtherWriters: true, knowsMissedWrites: true, keepsMarks: false };
   readonly regionCount: RegionCount;
   durableEpoch: LogEpoch = 0;
   /** For each region: the legs that are out of sync according to the log. */
@@ -99,12 +99,14 @@ export class SharedLog implements DirtyLog {
     return epoch;
   }
 
-  clear(region: RegionIndex, outOfSync: number): void {
+  /** The log knows the `unconfirmed` legs already, because the region is torn. */
+  clear(region: RegionIndex, outOfSync: number, unconfirmed = 0): void {
     const epoch = this.#marks.get(region);
     if (epoch === undefined) return;
     this.#marks.delete(region);
     this.#outOfSync[region] = (this.#outOfSync[region] ?? 0) | outOfSync;
-    if (!this.#newMarks.delete(region)) this.#clears.add({ region, outOfSync, epoch });
+    if (!this.#newMarks.delete(region))
+      this.#clears.add({ region, outOfSync: outOfSync & ~unconfirmed, epoch });
   }
 
   admits(region: RegionIndex): boolean {

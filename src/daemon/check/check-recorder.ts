@@ -7,7 +7,7 @@
  */
 import { type ByteRanges, endOf, joinRanges, overlaps } from '../../core/byte-ranges.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
-import { UNCOMPARED } from '../../engine/region/sync-map.ts';
+import { UNCOMPARED } from '../../engine/trust/sync-map.ts';
 import type { CheckFinding, CheckReport, Damage } from '../../schema/check-report.ts';
 import {
   CHECK_SCHEMA,

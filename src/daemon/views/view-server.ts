@@ -133,7 +133,7 @@ export class ViewServer implements ExportSet {
       });
     }
     const [checkpoint, lastEnd] = [view?.checkpoint ?? null, this.#lastEnd];
-    const [differing] = engine.state.differing;
+    const [differing] = engine.state.trust.mismatches;
     const { damage, badBytes } = engine.state;
     const hasBadBytes = !damage.isEmpty || badBytes.unreadable.length + badBytes.lost.length > 0;
     const [isIncremental, legsDiffer] = [era > 0, differing !== undefined || hasBadBytes];

@@ -239,8 +239,9 @@ export class EffectRunner implements NbdExport {
 
   feed(input: Input): void {
     if (this.#stage !== 'running') return;
-    if (input.kind === 'logWriteEnded' && input.outcome === 'ok') this.#gathering.logWriteEnds();
-    this.#inputs.push(input);
+    const isLogWritten = input.kind === 'logWriteEnded' && input.outcome === 'ok';
+    const tookMs = isLogWritten ? this.#gathering.logWriteEnds() : 0;
+    this.#inputs.push(isLogWritten && tookMs > 0 ? { ...input, tookMs } : input);
     // A read that waited would count as load of its leg, and the next would use another leg's cache.
     if (!this.#isInBatch || input.kind !== 'write') this.#run();
   }
@@ -296,7 +297,7 @@ export class EffectRunner implements NbdExport {
         break;
       case 'writeLog':
       case 'writeState':
-        if (effect.kind === 'writeLog') this.#gathering.logWriteBegins();
+        if (effect.kind === 'writeLog') this.#gathering.logWriteBegins(effect.write.durable);
         this.#options.keeper.write(effect, (input) => this.feed(input));
         break;
       case 'copyRegion':
@@ -503,7 +504,7 @@ export class EffectRunner implements NbdExport {
     this.handleLegFailure(leg);
     if (this.#stage !== 'ending' || (isUnavailable(error) && !isFirstTimeout)) return;
     failures.outcomeOf(leg, error);
-    engine.state.recordLegError(leg, fault);
+    engine.state.members.recordError(leg, fault);
     for (const event of engine.stepAll([])) this.#carryOut(event);
     if (leg !== engine.state.legs.primary || isFirstTimeout) return;
     for (const request of requests) {
@@ -525,9 +526,9 @@ export class EffectRunner implements NbdExport {
   }
 
   #copyRegion(effect: Extract<Effect, { kind: 'copyRegion' }>): void {
-    const { region, source, targets, offset, length, sums } = effect;
+    const { region, source, targets, offset, length, sums, compares } = effect;
     const isUnflushed = this.#options.engine.state.regionHash.writtenAt(region) !== null;
-    const job = { source, targets, offset, length, isUnflushed, sums };
+    const job = { source, targets, offset, length, isUnflushed, sums, compares };
     const done = (outcome: CopyOutcome): void => {
       const isDamaged = outcome.readError?.code === FAILS_SUMS;
       if (isUnavailable(outcome.readError)) this.handleLegFailure(source);

@@ -58,7 +58,7 @@ export function describeEngine(
       bytesPerSecond: check.progress.bytesPerSecond(state.now),
       etaSeconds: check.progress.etaSeconds(state.now, bytesToCheck),
     },
-    differingRegions: state.differing.count,
+    differingRegions: state.trust.mismatches.count,
     sums: sums && {
       coveredBytes: sums.cache.directory.coveredBytes,
       failure: engine.hasUnstoredSums ? (sumsFailure ?? 'EIO') : null,
@@ -111,5 +111,6 @@ export function findSyncState({ state }: Engine, unflushedLegs: LegMask = NO_LEG
     primary: legs.primary,
     online: legsOf(syncMap.onlineLegs),
     inSync: legsOf(without(syncMap.onlineLegs, incomplete)),
+    current: legsOf(without(syncMap.onlineLegs, state.trust.staleLegs)),
   };
 }

@@ -329,7 +329,7 @@ class EngineWorker {
     refuseDrain: () => this.#post({ kind: 'suspended', id: this.#drainId, state: null }),
     reportDrained: () => {
       const { engine } = this.#table;
-      const state = findSyncState(engine, engine.state.legs.unflushedLegs);
+      const state = findSyncState(engine, engine.state.trust.unflushedLegs);
       this.#post({ kind: 'suspended', id: this.#drainId, state });
     },
     abandonEngine: () => this.#failOn(this.#abandon()),

@@ -15,6 +15,7 @@ export class GatheringTimer {
   readonly #feed: (input: Input) => void;
   readonly #wakeWithin: (delayMs: number) => void;
   #startedAt = 0;
+  #hasMarks = false;
   #timer: NodeJS.Timeout | undefined;
 
   /** `wakeWithin` makes a thread that waits in the ring return to Node's event loop in time. */
@@ -23,18 +24,24 @@ export class GatheringTimer {
     this.#wakeWithin = wakeWithin;
   }
 
-  logWriteBegins(): void {
+  logWriteBegins(hasMarks: boolean): void {
+    this.#hasMarks = hasMarks;
     clearTimeout(this.#timer);
     this.#startedAt = performance.now();
   }
 
-  /** Must be called before the engine learns that the write of the log has ended. */
-  logWriteEnds(): void {
+  /**
+   * Must be called before the engine learns that the write of the log has ended. Returns how long it
+   * took; 0 if no request had to wait for it.
+   */
+  logWriteEnds(): number {
     const tookMs = performance.now() - this.#startedAt;
     const delayMs = Math.min(Math.floor(tookMs * GATHER_SHARE), GATHER_MS_MAX);
-    if (delayMs < GATHER_MS_MIN) return;
-    this.#timer = setTimeout(() => this.#feed({ kind: 'endGathering' }), delayMs);
-    this.#wakeWithin(delayMs);
-    this.#feed({ kind: 'gatherMarks' });
+    if (delayMs >= GATHER_MS_MIN) {
+      this.#timer = setTimeout(() => this.#feed({ kind: 'endGathering' }), delayMs);
+      this.#wakeWithin(delayMs);
+      this.#feed({ kind: 'gatherMarks' });
+    }
+    return this.#hasMarks ? tookMs : 0;
   }
 }

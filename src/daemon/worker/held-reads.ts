@@ -31,7 +31,7 @@ export class HeldReads {
 
   /** Calls `release` when the range was repaired on `leg`, or that has not been possible. */
   repair(leg: LegIndex, range: ByteRange, release: () => void): void {
-    this.#engine.state.recordLegError(leg, 'read');
+    this.#engine.state.members.recordError(leg, 'read');
     this.#engine.repair.rewrite(range, maskOf(leg));
     this.hold(release);
   }

@@ -182,7 +182,7 @@ export class LegAvailability {
     if (this.timed.refusal(leg) !== null) return;
     if (['starting', 'failed', 'suspended', 'loading'].includes(this.#host.lifecycle.phase)) return;
     const { engine, runner } = this.#host.table();
-    if (has(engine.state.lostLegs, leg)) return;
+    if (has(engine.state.members.lostLegs, leg)) return;
     this.failures.outcomeOf(leg, ioError(END_OF_DEVICE, 'the leg is shorter than the mirror'));
     runner.feed({ kind: 'legLostData', leg });
     this.timed.setOffline(leg);
@@ -251,7 +251,8 @@ export class LegAvailability {
 
 /** The online legs with which the mirror could continue alone. */
 function findCompleteLegs({ state }: Engine): LegIndex[] {
-  const replaces = (leg: LegIndex): boolean => state.handleErrors && !has(state.staleLegs, leg);
-  const online = legsOf(state.syncMap.onlineLegs);
-  return online.filter((leg) => leg === state.legs.primary || replaces(leg));
+  const { syncMap, legs, members } = state;
+  return legsOf(syncMap.onlineLegs).filter(
+    (leg) => leg === legs.primary || has(members.successors, leg),
+  );
 }

@@ -6,10 +6,11 @@ import { RegionGeometry } from '../../core/region-geometry.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import { engineOptions } from '../../engine/activation/engine-options.ts';
 import type { EraTable } from '../../engine/backup/era-table.ts';
+import { VOTERS_MIN } from '../../engine/checksums/judge-blocks.ts';
 import type { SumTable } from '../../engine/checksums/sum-table.ts';
 import { Engine } from '../../engine/engine.ts';
 import {
-  intersection,
+  has,
   type LegMask,
   legsOf,
   maskOf,
@@ -22,16 +23,16 @@ import { CoreLog } from '../../engine/log/core-log.ts';
 import type { DirtyLog } from '../../engine/log/dirty-log.ts';
 import { logImageBytes } from '../../engine/log/disk-format.ts';
 import { DiskLog } from '../../engine/log/disk-log.ts';
-import { SyncMap } from '../../engine/region/sync-map.ts';
-import { ReserveLegs } from '../../engine/repair/reserve-legs.ts';
+import { SyncMap } from '../../engine/trust/sync-map.ts';
+import { UnsettledRegions } from '../../engine/trust/unsettled-regions.ts';
+import { damageWithin, NO_DAMAGE } from '../../schema/damage-record.ts';
 import type { EngineView } from '../../schema/status/engine-counters.ts';
 import type { TableLoad } from './worker-messages.ts';
 
 /**
  * Continues from `before`, which has stopped: no requests are in flight, and the legs are flushed
- * where that was possible. The next engine takes over which leg is out of sync where, and writes
- * the whole log from that, so the previous content of the log does not matter. An added leg is out
- * of sync everywhere; in added and extended regions only the primary is in sync.
+ * where that was possible. The next engine takes over what each leg is worth, and writes the whole
+ * log from that, so the previous content of the log does not matter.
  */
 export function createNextEngine(
   before: Engine,
@@ -42,40 +43,65 @@ export function createNextEngine(
 ): Engine {
   const { definition, known, missing } = load;
   const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
-  const { syncMap: previous, geometry: previousGeometry } = before.state;
-  const syncMap = new SyncMap(geometry.regionCount, definition.legs.length, view.missing);
+  const { trust, syncMap: previous, badBytes } = before.state;
   const primary = definition.source;
-  const log = newLog(load, before.state.log, geometry);
+  const successor = known[primary] as LegIndex;
+  if (has(previous.incompleteLegs, successor)) trust.takeOver(successor);
   const translate = maskTranslation(known, previous.allLegs);
-  const addedLegs = maskOfLegs(
-    known.flatMap((old, leg) => (old === null ? [leg as LegIndex] : [])),
+  const syncMap = nextSyncMap(before.state, geometry, load, view, translate);
+  const offline = translate(without(previous.allLegs, previous.onlineLegs));
+  syncMap.setOnline(without(syncMap.allLegs, union(offline, maskOfLegs(missing))));
+  const log = newLog(load, before.state.log, geometry);
+  const unsettled = new UnsettledRegions(geometry);
+  const canChoose = sums !== null || known.length >= VOTERS_MIN;
+  for (let region = 0 as RegionIndex; region < geometry.regionCount; region++) {
+    if (!syncMap.isInSync(region)) log.mark(region);
+    if (canChoose && trust.unsettled.has(region)) unsettled.add(region);
+  }
+  const damage = known.map((old) =>
+    old === null ? NO_DAMAGE : damageWithin(trust.damage.of(old), geometry.sizeBytes),
   );
-  const others = without(syncMap.allLegs, maskOf(primary));
-  const reserves = new ReserveLegs(geometry);
-  for (let number = 0; number < geometry.regionCount; number += 1) {
-    const region = number as RegionIndex;
+  const state = {
+    geometry,
+    log,
+    syncMap,
+    primary,
+    sums,
+    damage,
+    unsettled,
+    lost: commonBytes(badBytes.lost, [{ offset: 0, length: geometry.sizeBytes }]),
+    absentLegs: translate(trust.absentLegs),
+  };
+  const engine = new Engine({ ...engineOptions(definition, state, view), eras });
+  engine.continueFrom(before, known);
+  return engine;
+}
+
+/**
+ * An added leg is behind everywhere. In added and extended regions only the primary is in sync, but the
+ * other legs have missed no write to the new bytes.
+ */
+function nextSyncMap(
+  { syncMap: previous, geometry: previousGeometry }: Engine['state'],
+  geometry: RegionGeometry,
+  { definition, known }: TableLoad,
+  view: EngineView,
+  translate: (mask: LegMask) => LegMask,
+): SyncMap {
+  const syncMap = new SyncMap(geometry.regionCount, known.length, view.missing);
+  const others = without(syncMap.allLegs, maskOf(definition.source));
+  const added = without(syncMap.allLegs, translate(previous.allLegs));
+  for (let region = 0 as RegionIndex; region < geometry.regionCount; region++) {
     const hasSameLength =
       previousGeometry.contains(region) &&
       previousGeometry.lengthOf(region) === geometry.lengthOf(region);
     const outOfSync = hasSameLength
-      ? union(translate(previous.outOfSyncLegs(region)), addedLegs)
+      ? union(translate(previous.outOfSyncLegs(region)), added)
       : others;
-    if (outOfSync === NO_LEGS) continue;
-    syncMap.setOutOfSync(region, outOfSync);
-    log.mark(region);
-    if (!previousGeometry.contains(region)) continue;
-    // Also those that are offline, and so cannot be used now.
-    const current = union(previous.inSyncLegs(region), before.state.reserves.of(region));
-    reserves.set(region, intersection(translate(current), outOfSync));
+    if (outOfSync !== NO_LEGS)
+      syncMap.set(region, outOfSync, translate(previous.currentLegs(region)));
   }
-  const wasOffline = translate(without(previous.allLegs, previous.onlineLegs));
-  const offline = union(wasOffline, maskOfLegs(missing));
-  syncMap.setOnline(without(syncMap.allLegs, offline));
-  const lost = commonBytes(before.state.badBytes.lost, [{ offset: 0, length: geometry.sizeBytes }]);
-  const state = { geometry, log, syncMap, primary, reserves, lost, sums };
-  const engine = new Engine({ ...engineOptions(definition, state, view), eras });
-  engine.continueFrom(before, known);
-  return engine;
+  return syncMap;
 }
 
 /** Translates masks of legs from the previous table to the next one. */

@@ -66,8 +66,10 @@ export interface ActivationPlan {
   readonly blank: readonly LegIndex[];
   /** Legs that lose their present content, because it is not the mirror's or another was named. */
   readonly overwritten: readonly LegIndex[];
-  /** For each leg: where it has missed no write, whatever the log says (reserve-legs.ts). */
+  /** For each leg: where it has missed no write, whatever the log says (trust/intact-ranges.ts). */
   readonly intact: readonly ByteRanges[];
+  /** Where marked regions are from a crash, and were not compared since. `isLast`: it has ended the last session. */
+  readonly crash?: { readonly ranges: ByteRanges; readonly isLast: boolean } | undefined;
   /** The legs that were in sync, or copies of them, but may not be `intact` in all regions with hints. */
   readonly absent?: readonly LegIndex[] | undefined;
   /** The record of damage of each leg. */
@@ -91,6 +93,8 @@ export interface PlanInput {
   readonly offline?: readonly (FoundLeg | null)[];
   /** `--yes`: also copy from a leg that is out of sync. */
   readonly confirmed: boolean;
+  /** No client has outlived the last session, so only its flushed writes are promised. */
+  readonly hasNoClients?: boolean | undefined;
 }
 
 /** Throws LEG_CHANGED, CONFIRMATION_NEEDED, REGISTRY_INVALID or the errors of `DiskLog.resume`. */
@@ -136,6 +140,7 @@ export function planActivation(input: PlanInput): ActivationPlan {
       (leg) => leg !== primary,
     ),
     intact: findIntact(input, legs),
+    crash: findCrash(definition, stateFile),
     absent: findAbsent(input, legs),
     damage: findDamage(input, legs),
     lost: findLost(definition, legs, primary),
@@ -166,6 +171,14 @@ function findAbsent(input: PlanInput, { stateFile, blank, verdicts }: Recognized
   });
 }
 
+function findCrash(
+  { sizeBytes }: MirrorDefinition,
+  stateFile: StateFile | null,
+): ActivationPlan['crash'] {
+  if (stateFile?.open) return { ranges: [{ offset: 0, length: sizeBytes }], isLast: true };
+  return stateFile?.hints && { ranges: stateFile.hints, isLast: false };
+}
+
 /** False if others may have written the legs since the state file was. */
 function isRecordCurrent(input: PlanInput, { stateFile }: RecognizedLegs): boolean {
   if (input.definition.logIntent === 'accept') return false;
@@ -186,8 +199,8 @@ function findIntact(input: PlanInput, legs: RecognizedLegs): ByteRanges[] {
     const record = stateFile?.legs[leg];
     if (!isKnown || record === undefined || blank.includes(legIndex(leg))) return NO_BYTES;
     if (record.missesSince !== null) return record.intact ?? NO_BYTES;
-    // The next flush does not reach what the crash has left in its cache.
-    const mayLoseWrites = stateFile?.open === true && isMissing(found[leg]);
+    // The next flush of a client that has waited does not reach what the crash has left in its cache.
+    const mayLoseWrites = stateFile?.open && isMissing(found[leg]) && !input.hasNoClients;
     return mayLoseWrites ? NO_BYTES : [{ offset: 0, length: definition.sizeBytes }];
   });
 }

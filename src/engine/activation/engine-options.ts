@@ -1,7 +1,14 @@
 /** Creates the options of an engine; at an activation, from its plan. */
 
 import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
-import { between, joinRanges, NO_BYTES, overlaps, withoutBytes } from '../../core/byte-ranges.ts';
+import {
+  between,
+  endOf,
+  joinRanges,
+  NO_BYTES,
+  overlaps,
+  withoutBytes,
+} from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { type LegIndex, legIndex, type RegionIndex } from '../../core/units.ts';
@@ -9,12 +16,12 @@ import {
   doubtedBytes,
   type LegDamage,
   NO_DAMAGE,
-  withDisputed,
+  withHeld,
   withUnheard,
 } from '../../schema/damage-record.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
-import { HintedRegions } from '../checksums/hinted-regions.ts';
+import { VOTERS_MIN } from '../checksums/judge-blocks.ts';
 import {
   allLegs,
   type LegMask,
@@ -22,14 +29,16 @@ import {
   maskOf,
   maskOfLegs,
   NO_LEGS,
+  union,
   without,
 } from '../leg-mask.ts';
 import { CoreLog } from '../log/core-log.ts';
 import type { DirtyLog } from '../log/dirty-log.ts';
 import { DiskLog } from '../log/disk-log.ts';
 import type { EngineOptions } from '../mirror-state.ts';
-import { SyncMap } from '../region/sync-map.ts';
-import { reservesOfActivation } from '../repair/reserve-legs.ts';
+import { SyncMap } from '../trust/sync-map.ts';
+import type { TrustStart } from '../trust/trust.ts';
+import { UnsettledRegions } from '../trust/unsettled-regions.ts';
 import type { ActivationPlan } from './activation-plan.ts';
 
 /** Regions that are recovered at the same time: about `RECOVERY_BYTES`, within these limits. */
@@ -53,13 +62,13 @@ export type Policies = Pick<
 /** The part of a plan that the engine needs. */
 export type PlannedStart = Pick<
   ActivationPlan,
-  'area' | 'syncIntent' | 'primary' | 'blank' | 'intact' | 'absent' | 'damage' | 'lost'
+  'area' | 'syncIntent' | 'primary' | 'blank' | 'intact' | 'absent' | 'damage' | 'lost' | 'crash'
 > & { readonly isNamed?: boolean | undefined };
 
 /** Copies the engine's fields of a plan, so that the others are not sent to its thread. */
 export function plannedStartOf(plan: PlannedStart): PlannedStart {
-  const { area, syncIntent, primary, blank, intact, absent, damage, lost, isNamed } = plan;
-  return { area, syncIntent, primary, blank, intact, absent, damage, lost, isNamed };
+  const { area, syncIntent, primary, blank, intact, absent, damage, lost, isNamed, crash } = plan;
+  return { area, syncIntent, primary, blank, intact, absent, damage, lost, isNamed, crash };
 }
 
 export interface ActivationStart extends PlannedStart {
@@ -74,57 +83,76 @@ export interface ActivationStart extends PlannedStart {
   readonly equalLegs?: readonly LegIndex[] | undefined;
 }
 
-/** Regions that are not clean in the log are in sync only on the primary. `hinted`: see `ResumedSums`. */
+/**
+ * Regions that are not clean in the log are in sync only on the primary. The other legs are unconfirmed
+ * there, unless they have missed a write. `hinted`: see `ResumedSums`.
+ */
 export function optionsOfActivation(
   start: ActivationStart,
   view: RegionView,
   sums: EngineOptions['sums'] = null,
   hinted: ByteRanges = NO_BYTES,
 ): EngineOptions {
-  const { definition, primary, blank, missing, lost, intact } = start;
+  const { definition, primary, blank, missing, lost, crash } = start;
   const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
   const syncMap = new SyncMap(geometry.regionCount, definition.legs.length, view.missing);
   const others = without(syncMap.allLegs, maskOfLegs([primary, ...(start.equalLegs ?? [])]));
   const log = openLog(others === NO_LEGS ? { ...start, syncIntent: 'nosync' } : start, geometry);
-  const hints = new HintedRegions(geometry);
-  for (let region = 0; others !== NO_LEGS && region < geometry.regionCount; region += 1) {
-    if (log.isClean(region as RegionIndex)) continue;
-    const range = {
-      offset: region * geometry.regionBytes,
-      length: geometry.lengthOf(region as RegionIndex),
-    };
-    const isHinted = overlaps(hinted, range);
-    const kept = view.differing[region] ? findUndecided(start, range, isHinted) : NO_LEGS;
-    syncMap.setOutOfSync(region as RegionIndex, without(others, kept));
-    if (isHinted) hints.add(region as RegionIndex);
-  }
   const copied = without(maskOfLegs(blank), maskOf(primary));
-  if (copied !== NO_LEGS) setBlank(copied, syncMap, log);
+  const unsettled = new UnsettledRegions(geometry);
+  const open = findUnsettled(start, sums !== null, hinted);
+  const startMarked = (region: RegionIndex, range: ByteRange): void => {
+    const current = findCurrent(start, range);
+    const isKept = view.differing[region] && isUndecided(start, range, overlaps(hinted, range));
+    syncMap.set(region, union(without(others, isKept ? current : NO_LEGS), copied), current);
+    if (overlaps(open, range)) unsettled.add(region);
+  };
+  for (let region = 0 as RegionIndex; region < geometry.regionCount; region++) {
+    if (others !== NO_LEGS && !log.isClean(region)) {
+      startMarked(region, geometry.rangeOf(region));
+    } else if (copied !== NO_LEGS) {
+      // The engine writes these marks first.
+      log.mark(region);
+      syncMap.set(region, copied);
+    }
+  }
   syncMap.setOnline(without(syncMap.allLegs, maskOfLegs(missing)));
-  const reserves = reservesOfActivation(geometry, syncMap, intact);
-  const damage = addUnheard(holdDisputed(start, view), start, hints);
-  const state = { geometry, log, syncMap, primary, reserves, lost, sums };
-  return { ...engineOptions(definition, state, view), damage, hints, isReadOnly: start.readOnly };
+  const damage = addUnheard(holdDiffering(start, view), start, sums ? unsettled.ranges : NO_BYTES);
+  const oldCaches = crash?.isLast ? syncMap.onlineLegs : NO_LEGS;
+  const state = { geometry, log, syncMap, primary, lost, sums, damage, unsettled, oldCaches };
+  return { ...engineOptions(definition, state, view), isReadOnly: start.readOnly };
+}
+
+/** The bytes in which checksums or a vote choose between the legs, as far as they are marked. */
+function findUnsettled(start: ActivationStart, hasSums: boolean, hinted: ByteRanges): ByteRanges {
+  const { definition, crash, damage, primary } = start;
+  const voted = definition.legs.length >= VOTERS_MIN ? crash?.ranges : undefined;
+  // The sums may describe another of the interrupted writes than this leg has.
+  const unheard = hasSums ? damage[primary]?.unheard : undefined;
+  return joinRanges([...hinted, ...(voted ?? NO_BYTES), ...(unheard ?? NO_BYTES)]);
+}
+
+/** The legs that have missed no write in `region`. */
+function findCurrent({ intact }: ActivationStart, region: ByteRange): LegMask {
+  const isWithin = (one: ByteRange) => one.offset <= region.offset && endOf(region) <= endOf(one);
+  return intact.reduce(
+    (legs, ranges, leg) => (ranges.some(isWithin) ? union(legs, maskOf(legIndex(leg))) : legs),
+    NO_LEGS,
+  );
 }
 
 /**
- * The legs that stay in sync in a region in which they may differ: if nothing says which one is right, a copy
- * would decide what is left to the administrator.
+ * True if nothing says which leg is right in a region in which they may differ. Those that have missed
+ * no write then stay in sync, because a copy would decide what is left to the administrator.
  */
-function findUndecided(start: ActivationStart, region: ByteRange, isHinted: boolean): LegMask {
-  const { definition, intact, damage } = start;
+function isUndecided(start: ActivationStart, region: ByteRange, isHinted: boolean): boolean {
   // A check after the crash may have found the mismatch without the hints that decide it.
-  if (isHinted && definition.log.type === 'core') return NO_LEGS;
-  const isDecided = damage.some((record) => overlaps(doubtedBytes(record), region));
-  if (isDecided) return NO_LEGS;
-  const current = intact.flatMap((ranges, leg) =>
-    withoutBytes([region], ranges).length === 0 ? [legIndex(leg)] : [],
-  );
-  return maskOfLegs(current);
+  if (isHinted && start.definition.log.type === 'core') return false;
+  return !start.damage.some((record) => overlaps(doubtedBytes(record), region));
 }
 
-/** Intact ranges are coarse, so a leg can go out of sync in a disputed region in which it has missed nothing. */
-function holdDisputed(start: ActivationStart, { differing, missing }: RegionView): LegDamage[] {
+/** Intact ranges are coarse, so a leg can go out of sync in a region that differs, in which it has missed nothing. */
+function holdDiffering(start: ActivationStart, { differing, missing }: RegionView): LegDamage[] {
   const {
     definition: { legs, regionSizeBytes: unit, sizeBytes },
     primary,
@@ -141,7 +169,7 @@ function holdDisputed(start: ActivationStart, { differing, missing }: RegionView
     const range = between(region * unit, Math.min((region + 1) * unit, sizeBytes));
     if (overlaps(decided, range)) continue;
     for (const leg of legsOf(without(others, withoutData)))
-      damage[leg] = withDisputed(damage[leg] ?? NO_DAMAGE, range);
+      damage[leg] = withHeld(damage[leg] ?? NO_DAMAGE, range);
   }
   return damage;
 }
@@ -149,21 +177,18 @@ function holdDisputed(start: ActivationStart, { differing, missing }: RegionView
 function addUnheard(
   damage: readonly LegDamage[],
   { absent = [], intact }: ActivationStart,
-  hints: HintedRegions,
+  hinted: ByteRanges,
 ): LegDamage[] {
   return damage.map((record, leg) =>
     absent.includes(legIndex(leg))
-      ? withUnheard(record, withoutBytes(hints.ranges, intact[leg] ?? NO_BYTES))
+      ? withUnheard(record, withoutBytes(hinted, intact[leg] ?? NO_BYTES))
       : record,
   );
 }
 
 export function engineOptions(
   { legs, readPolicy, handleErrors, holdOnFailure, onLogFailure }: Policies,
-  state: Pick<
-    EngineOptions,
-    'geometry' | 'log' | 'syncMap' | 'primary' | 'reserves' | 'lost' | 'sums'
-  >,
+  state: Omit<TrustStart, 'differing'> & Pick<EngineOptions, 'log' | 'primary' | 'lost' | 'sums'>,
   { states, differing }: RegionView,
 ): EngineOptions {
   const fitting = Math.floor(RECOVERY_BYTES / state.geometry.regionBytes);
@@ -181,17 +206,6 @@ export function engineOptions(
     recoveriesMax,
     holeRegionsMax: HOLE_REGIONS_MAX,
   };
-}
-
-/**
- * Sets `legs` out of sync in all regions, and marks these in the log, which the engine writes
- * first.
- */
-function setBlank(legs: LegMask, syncMap: SyncMap, log: DirtyLog): void {
-  for (let region = 0; region < syncMap.regionCount; region += 1) {
-    if (syncMap.isInSync(region as RegionIndex)) log.mark(region as RegionIndex);
-    syncMap.setOutOfSync(region as RegionIndex, legs);
-  }
 }
 
 function openLog({ area, syncIntent }: ActivationStart, geometry: RegionGeometry): DirtyLog {

@@ -189,6 +189,6 @@ function isAtRest({ writesInFlight, syncMap, legs }: MirrorState): boolean {
 
 /** Where the legs are known to differ, the data depends on the leg that is read. */
 function* disputedRanges(state: MirrorState): Generator<ByteRange> {
-  for (const region of state.differing) yield state.rangeOf(region);
+  for (const region of state.trust.mismatches) yield state.rangeOf(region);
   for (const leg of legsOf(state.syncMap.allLegs)) yield* doubtedBytes(state.damage.of(leg));
 }

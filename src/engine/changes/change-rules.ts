@@ -94,6 +94,8 @@ export interface LegSyncState {
   readonly online: readonly LegIndex[];
   /** The online legs that are in sync in every region. */
   readonly inSync: readonly LegIndex[];
+  /** The online legs that have missed no write, and so may take over. Absent: the same ones. */
+  readonly current?: readonly LegIndex[] | undefined;
 }
 
 /**
@@ -111,6 +113,7 @@ export function changeDefinition(
   }
   if (change.change === 'replaceLeg' && change.isSpare) refuseOutdatedChoice(definition, change);
   const legs = changeLegs(definition, change, syncState.online);
+  if (legs.length > LEG_COUNT_MAX) throw tooManyLegs(definition.name);
   const source = choosePrimary(definition, change, legs, syncState);
   const sizeBytes = change.change === 'resize' ? change.sizeBytes : definition.sizeBytes;
   if (!hasTooManyRegions(definition.sizeBytes, definition.regionSizeBytes)) {
@@ -303,20 +306,21 @@ function choosePrimary(
   definition: MirrorDefinition,
   change: MirrorChange,
   legs: readonly LegDefinition[],
-  { primary, online, inSync }: LegSyncState,
+  { primary, online, inSync, current }: LegSyncState,
 ): LegIndex {
-  const { name, legs: before, handleErrors } = definition;
-  if (legs.length > LEG_COUNT_MAX) throw tooManyLegs(name);
+  const { legs: before, handleErrors } = definition;
   const previous = previousLegs({ legs: before }, { legs });
-  const indexAfter = (leg: LegIndex) => {
-    const index = previous.indexOf(leg);
-    return legs[index]?.offline === undefined ? index : -1;
-  };
-  const remaining = indexAfter(primary);
+  const inUse = (some: readonly LegIndex[] = []) =>
+    some
+      .map((leg) => previous.indexOf(leg))
+      .filter((at) => at >= 0 && legs[at]?.offline === undefined);
+  const [remaining = -1] = inUse([primary]);
   // A leg that returns may be the only one that is in sync.
   if (change.change === 'clearLeg' && remaining >= 0) return legIndex(remaining);
-  const candidates = inSync.map(indexAfter).filter((index) => index >= 0);
-  if (change.change === 'setPrimary') return promoteLeg(definition, change.leg, online, candidates);
+  const complete = [...inUse(inSync), ...inUse(current)];
+  if (change.change === 'setPrimary') return promoteLeg(definition, change.leg, online, complete);
+  // An unconfirmed leg may read differently, so it takes over only if it must.
+  const candidates = remaining < 0 ? complete : inUse(inSync);
   const staying = candidates.find((index) => legs[index]?.stage !== 'leaving');
   if (legs[remaining]?.stage === 'leaving' && staying !== undefined) return legIndex(staying);
   const failoverTarget = staying ?? candidates[0];

@@ -32,7 +32,7 @@ import {
   NO_LEGS,
   without,
 } from '../leg-mask.ts';
-import type { KnownDamage } from './known-damage.ts';
+import type { KnownDamage } from '../trust/known-damage.ts';
 
 /** Fewer legs that differ have no majority. */
 export const VOTERS_MIN = 3;

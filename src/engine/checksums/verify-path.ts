@@ -76,11 +76,14 @@ export class VerifyPath {
   /** The caller keeps writes away from the region until `done`. Nothing is judged by hints. */
   start(request: VerifyRequest): void {
     const { region, ranges, trusted } = request;
-    if (trusted !== null && this.#state.isUnsettled(region)) this.#state.giveUpSettling(region);
+    if (trusted !== null && this.#state.trust.needsSettling(region)) {
+      this.#state.dropHints(region);
+      this.#state.missWrite(region, this.#state.syncMap.outOfSyncLegs(region));
+    }
     this.#settle.start(region, (equal) => {
       const right = equal === null ? NO_LEGS : this.#state.syncMap.usableLegs(region);
       const result = { right, unreadable: NO_LEGS, hasDamage: false, hasHealed: false };
-      const isJudged = equal !== null || !this.#state.hints.has(region);
+      const isJudged = equal !== null || !this.#state.trust.unsettled.has(region);
       const pieces = this.#surveys.piecesOf(isJudged ? ranges : []);
       this.#next({ ...request, pieces, blocks: [], result });
     });
@@ -126,7 +129,10 @@ export class VerifyPath {
     // A leg that cannot be read says nothing about the others.
     const trusted = job.trusted !== null && has(legs, job.trusted) ? job.trusted : null;
     const evidence = { range, blockBytes, expected, survey, legs, inSync, trusted, damage };
-    const judgement = judgeBlocks({ ...evidence, nonVoters: this.#state.nonVoters });
+    const judgement = judgeBlocks({
+      ...evidence,
+      nonVoters: this.#state.trust.mismatches.nonVoters,
+    });
     const heard = trusted === null ? legs : syncMap.allLegs;
     if (judgement.sums !== null) this.#state.adoptSums(range, judgement.sums, heard);
     const { findings, undecided } = judgement;

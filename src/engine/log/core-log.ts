@@ -15,7 +15,7 @@ import { RegionBitset } from './region-bitset.ts';
 const ONLY_EPOCH: LogEpoch = 0;
 
 export class CoreLog implements DirtyLog {
-  readonly type = 'core';
+  readonly traits = { hasOtherWriters: false, knowsMissedWrites: false, keepsMarks: false };
   readonly regionCount: RegionCount;
   readonly durableEpoch = ONLY_EPOCH;
   readonly #cleanBits: RegionBitset;

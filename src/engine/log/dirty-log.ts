@@ -19,7 +19,7 @@
  *   complete ─▶ the region was copied; always before `clear`
  *
  * Source: Linux 6.12 include/linux/dm-dirty-log.h. There the log also tracks which regions are in
- * sync; here the engine does (engine/region/sync-map.ts).
+ * sync; here the engine does (engine/trust/sync-map.ts).
  */
 import type { RegionCount, RegionIndex } from '../../core/units.ts';
 
@@ -37,7 +37,7 @@ export interface RegionNews extends RegionLegs {
   /** False: legs that are out of sync only here are missing in `outOfSync`. */
   readonly isComplete: boolean;
   /** Those of `outOfSync` that have missed no write, except of nodes that still mark the region. */
-  readonly reserves?: number;
+  readonly unconfirmed?: number;
 }
 
 /**
@@ -69,8 +69,18 @@ export interface LogWrite {
   readonly changes?: SharedChanges;
 }
 
+/** What a kind of log can do. */
+export interface LogTraits {
+  /** Other nodes may write to the legs, and recover regions. */
+  readonly hasOtherWriters: boolean;
+  /** It records which leg is behind in which region, instead of one bit for all legs. */
+  readonly knowsMissedWrites: boolean;
+  /** A mark that stays saves time, and holds up no other node (kept-extents.ts). */
+  readonly keepsMarks: boolean;
+}
+
 export interface DirtyLog {
-  readonly type: 'core' | 'disk' | 'shared';
+  readonly traits: LogTraits;
   readonly regionCount: RegionCount;
   /** Marks up to this epoch are durable. */
   readonly durableEpoch: LogEpoch;
@@ -80,8 +90,8 @@ export interface DirtyLog {
    * Returns the epoch with which the mark becomes durable. It has passed if the bit was 0 on disk.
    */
   mark(region: RegionIndex): LogEpoch;
-  /** `outOfSync`: the legs that are out of sync in the region; 0 if there are none. */
-  clear(region: RegionIndex, outOfSync: number): void;
+  /** `outOfSync`: the legs that are out of sync in the region, of which the `unconfirmed` have missed no write. */
+  clear(region: RegionIndex, outOfSync: number, unconfirmed?: number): void;
   /** Kind of the unwritten changes: with marks, or clears only. */
   owes(): 'nothing' | 'clears' | 'marks';
   /**

@@ -64,7 +64,7 @@ interface WriteInFlight {
 }
 
 export class DiskLog implements DirtyLog {
-  readonly type = 'disk';
+  readonly traits = { hasOtherWriters: false, knowsMissedWrites: false, keepsMarks: true };
   readonly regionCount: RegionCount;
   readonly #blockBytes: ByteCount;
   readonly #image: Uint8Array;

@@ -6,48 +6,34 @@
  * Only the bits of the log differ. The sweep still flushes the legs, stores sums and eras, and makes
  * the regions `clean`. So a failed leg misses only what was written, and a release flushes no leg.
  *
- * After a crash, marked regions are copied and their sums are only hints. So a mirror keeps nothing
- * while that would cost more than time (`#isHealthy`). With checksums, the log is flushed after a
- * release, because the state file must allow for these marks until then (state-writer.ts).
+ * After a crash, marked regions are compared and their sums are only hints. So a mirror keeps nothing
+ * unless waiting for marks costs its clients noticeable time, nor while a crash would cost more than
+ * time (`#isHealthy`). With checksums, the log is flushed after a release, because the state file must
+ * allow for these marks until then (state-writer.ts).
  */
 import { type ByteRanges, between, joinRanges } from '../../core/byte-ranges.ts';
-import type { RegionGeometry } from '../../core/region-geometry.ts';
 import type { RegionIndex } from '../../core/units.ts';
-import type { KnownDamage } from '../checksums/known-damage.ts';
-import type { SumTable } from '../checksums/sum-table.ts';
-import { hasSeveral, type LegMask, NO_LEGS } from '../leg-mask.ts';
-import type { RegionHash } from '../region/region-hash.ts';
-import type { DifferingRegions, SyncMap } from '../region/sync-map.ts';
-import type { DirtyLog } from './dirty-log.ts';
-
-/** The part of `MirrorState` that is used here. */
-interface Mirror {
-  readonly geometry: RegionGeometry;
-  readonly log: DirtyLog;
-  readonly regionHash: RegionHash<unknown>;
-  readonly syncMap: SyncMap;
-  readonly staleLegs: LegMask;
-  readonly differing: DifferingRegions;
-  readonly damage: KnownDamage;
-  readonly sums: SumTable | null;
-  readonly now: number;
-  clearInLog(region: RegionIndex): void;
-}
+import { hasSeveral, NO_LEGS, union } from '../leg-mask.ts';
+import type { MirrorState } from '../mirror-state.ts';
 
 export interface KeepPolicy {
   readonly extentRegions: number;
-  /** An extent is busy when the mirror and the extent have had so many writes in one window. */
-  readonly mirrorWrites: number;
+  /** An extent is busy when it has had so many writes in a window in which marks are costly. */
   readonly extentWrites: number;
+  /** They are once the writes of one second would wait so long for them, added up. */
+  readonly waitMs: number;
   readonly keepMs: number;
 }
 
-const POLICY = { extentRegions: 256, mirrorWrites: 100, extentWrites: 8, keepMs: 60_000 };
+const POLICY = { extentRegions: 256, extentWrites: 8, waitMs: 100, keepMs: 60_000 };
 const EXTENT_BYTES_MAX = 128 * 1024 * 1024;
 const WINDOW_MS = 10_000;
+const WAIT_WINDOW_MS = 1_000;
+/** The weight of the latest write of the log in the average of their durations. */
+const LATEST_SHARE = 1 / 8;
 
 export class KeptExtents {
-  readonly #state: Mirror;
+  readonly #state: MirrorState;
   readonly #policy: KeepPolicy;
   /** For each kept extent: when it was last busy. */
   readonly #busyAt = new Map<number, number>();
@@ -58,18 +44,26 @@ export class KeptExtents {
   /** For each released extent whose marks may still be on disk: the number of its release. */
   readonly #unflushed = new Map<number, number>();
   #releases = 0;
-  #mirrorWrites = 0;
+  #markMs = 0;
+  #waitedMs = 0;
+  #waitsBeganAt = 0;
+  #areMarksCostly = false;
   #windowBeganAt = 0;
   /** The most that is kept. A lower limit releases extents at the next tick. */
   limitBytes: number;
 
-  constructor(state: Mirror, limitBytes = 0, policy?: KeepPolicy) {
+  constructor(state: MirrorState, limitBytes = 0, policy?: KeepPolicy) {
     const { regionBytes, regionCount } = state.geometry;
     const fitting = Math.ceil(EXTENT_BYTES_MAX / regionBytes);
     const extentRegions = Math.min(POLICY.extentRegions, fitting, regionCount);
     this.#state = state;
     this.#policy = policy ?? { ...POLICY, extentRegions };
     this.limitBytes = limitBytes;
+  }
+
+  /** A write of the log with marks has taken so long. */
+  noteMarkTime(tookMs: number): void {
+    this.#markMs += (tookMs - this.#markMs) * LATEST_SHARE;
   }
 
   get isEmpty(): boolean {
@@ -115,14 +109,13 @@ export class KeptExtents {
   /** Before a write that continues no stream. It counts if it needs a new mark, or would without this class. */
   noteWrite(region: RegionIndex): void {
     const { log, regionHash, now } = this.#state;
-    // Marks in a core log cost nothing, and those in a shared one hold up the recovery of other nodes.
-    if (log.type !== 'disk' || regionHash.stateOf(region) !== 'clean') return;
+    if (!log.traits.keepsMarks || regionHash.stateOf(region) !== 'clean') return;
     const extent = this.#extentOf(region);
     const writes = (this.#writes.get(extent) ?? 0) + 1;
     this.#writes.set(extent, writes);
-    this.#mirrorWrites += 1;
-    const { extentWrites, mirrorWrites } = this.#policy;
-    if (writes < extentWrites || this.#mirrorWrites < mirrorWrites) return;
+    this.#waitedMs += this.#markMs;
+    this.#areMarksCostly ||= this.#waitedMs >= this.#policy.waitMs;
+    if (writes < this.#policy.extentWrites || !this.#areMarksCostly) return;
     if (this.#busyAt.has(extent) || this.#mark(extent)) this.#busyAt.set(extent, now);
   }
 
@@ -130,8 +123,12 @@ export class KeptExtents {
     const { now } = this.#state;
     if (Math.abs(now - this.#windowBeganAt) >= WINDOW_MS) {
       this.#windowBeganAt = now;
-      this.#mirrorWrites = 0;
+      this.#areMarksCostly = false;
       this.#writes.clear();
+    }
+    if (Math.abs(now - this.#waitsBeganAt) >= WAIT_WINDOW_MS) {
+      this.#waitsBeganAt = now;
+      this.#waitedMs = 0;
     }
     this.releaseBeyond(this.#extentsMax());
   }
@@ -151,17 +148,17 @@ export class KeptExtents {
       if (state.regionHash.stateOf(region) !== 'clean') continue;
       // A repair may rely on the mark.
       if (state.regionHash.isLocked(region)) this.#released.push(region);
-      else state.clearInLog(region);
+      else state.marks.clear(region);
     }
   }
 
   /** Returns false if the extent cannot be kept. */
   #mark(extent: number): boolean {
-    const { log, differing } = this.#state;
+    const { log, trust } = this.#state;
     if (this.#busyAt.size >= this.#extentsMax()) return false;
     const regions = this.#regionsOf(extent);
     // Legs that were not compared since their import may differ, too.
-    if (regions.some((region) => differing.has(region))) return false;
+    if (regions.some((region) => trust.mismatches.has(region))) return false;
     for (const region of regions) log.mark(region);
     return true;
   }
@@ -173,10 +170,10 @@ export class KeptExtents {
 
   /** Hints find damage only beside a second leg that is right, and a leg that is out would receive all that is marked. */
   #isHealthy(): boolean {
-    const { syncMap, staleLegs, differing, damage, sums } = this.#state;
+    const { syncMap, trust, damage, sums } = this.#state;
     if (sums !== null && (!hasSeveral(syncMap.allLegs) || sums.cache.hasFailed)) return false;
-    const isComplete = staleLegs === NO_LEGS && syncMap.onlineLegs === syncMap.allLegs;
-    return isComplete && differing.count === 0 && damage.isEmpty;
+    if (union(trust.staleLegs, syncMap.incompleteLegs) !== NO_LEGS) return false;
+    return syncMap.onlineLegs === syncMap.allLegs && trust.mismatches.count === 0 && damage.isEmpty;
   }
 
   #extentOf(region: RegionIndex): number {

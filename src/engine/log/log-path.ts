@@ -30,10 +30,11 @@ import { invariant } from '../../core/invariant.ts';
 import type { RegionIndex } from '../../core/units.ts';
 import type { LogFailurePolicy } from '../../schema/definition.ts';
 import type { IoOutcome } from '../input.ts';
-import { type MirrorState, RESUMED_EPOCH } from '../mirror-state.ts';
+import type { MirrorState } from '../mirror-state.ts';
 import type { StateWriter } from '../state-writer.ts';
 import type { WritePiece } from '../write/write-request.ts';
 import type { LogWrite } from './dirty-log.ts';
+import { RESUMED_EPOCH } from './marks.ts';
 
 /** `failing`: the state file is being written before the policy applies. */
 type Health = 'ok' | 'failing' | 'bypassed' | 'readonly' | 'blocking' | 'rewriting';
@@ -237,14 +238,14 @@ export class LogPath {
     this.#health = 'failing';
     this.#stateWriter.setLogTrusted(false);
     this.#stateWriter.whenWritten((isDurable) => {
-      if (isDurable) this.#state.isLogTrusted = false;
+      if (isDurable) this.#state.marks.isLogTrusted = false;
       callback(isDurable);
     });
   }
 
   #reattached(): void {
     this.#health = 'ok';
-    this.#state.isLogTrusted = true;
+    this.#state.marks.isLogTrusted = true;
     this.#stateWriter.setLogTrusted(true);
     this.#stateWriter.writeSoon();
     this.#state.emit({ kind: 'event', event: { event: 'logReattached' } });

@@ -26,6 +26,7 @@ import type { MirrorState } from '../mirror-state.ts';
 import type { StateWriter } from '../state-writer.ts';
 import type { FlushPath } from '../write/flush-path.ts';
 import type { LogPath } from './log-path.ts';
+import { RESUMED_EPOCH } from './marks.ts';
 
 const IDLE_MS = 3_000;
 const INTERVAL_MS = 1_000;
@@ -77,8 +78,11 @@ export class SweepPath {
   }
 
   tick(): void {
-    const { now, regionHash, eras } = this.#state;
+    const { now, regionHash, eras, trust, syncMap } = this.#state;
     if (eras?.isAwaited) this.#storeCheckpoint(eras);
+    // Until then an unconfirmed leg falls behind if it goes away for a moment.
+    if ((trust.oldCaches & syncMap.incompleteLegs & syncMap.onlineLegs) !== NO_LEGS)
+      this.#flushFirst();
     this.#storeChangedSums();
     if (!this.#log.rejectsMarks) this.#state.kept.tick();
     if (this.#isSweeping || now < this.#nextAt || this.#log.rejectsMarks) return;
@@ -96,8 +100,8 @@ export class SweepPath {
 
   /** Runs at the end of each step, because `status` shows a completed leg as in sync from then on. */
   flushCompletedLegs(): void {
-    const { syncMap, legs, regionHash, now } = this.#state;
-    const unflushed = without(legs.unflushedLegs, union(syncMap.incompleteLegs, this.#hurriedLegs));
+    const { syncMap, trust, regionHash, now } = this.#state;
+    const unflushed = without(trust.unflushedLegs, union(syncMap.legsBehind, this.#hurriedLegs));
     if ((unflushed & syncMap.onlineLegs) === NO_LEGS) return;
     if (this.#isSweeping || this.#log.rejectsMarks) return;
     this.#hurriedLegs = union(this.#hurriedLegs, unflushed);
@@ -132,21 +136,25 @@ export class SweepPath {
 
   /** No mark covers what the caches hold from before the activation, and a backup must not outlast it. */
   #storeCheckpoint(eras: EraTable): void {
-    if (this.#firstFlush === 'done' || this.#state.isReadOnly) {
-      eras.startWrite();
-    } else if (this.#firstFlush === 'due') {
-      this.#firstFlush = 'running';
-      this.#flushes.flush((outcome) => {
-        this.#firstFlush = outcome === 'failed' ? 'due' : 'done';
-        eras.startWrite();
-      });
-    }
+    if (this.#firstFlush === 'done' || this.#state.isReadOnly) eras.startWrite();
+    else this.#flushFirst();
+  }
+
+  #flushFirst(): void {
+    const { isReadOnly, eras, marks } = this.#state;
+    if (this.#firstFlush !== 'due' || isReadOnly || !marks.isSafe(RESUMED_EPOCH)) return;
+    this.#firstFlush = 'running';
+    this.#flushes.flush((outcome) => {
+      this.#firstFlush = outcome === 'failed' ? 'due' : 'done';
+      if (eras?.isAwaited) eras.startWrite();
+    });
   }
 
   get #hasCompletedLeg(): boolean {
-    const { syncMap, legs } = this.#state;
-    const stale = union(legs.unflushedLegs, this.#stateWriter.recordedMissing);
-    return (stale & without(syncMap.onlineLegs, syncMap.incompleteLegs)) !== NO_LEGS;
+    const { syncMap, trust } = this.#state;
+    const improved = without(this.#stateWriter.recordedMissing, trust.staleLegs);
+    const stale = union(trust.unflushedLegs, improved);
+    return (stale & without(syncMap.onlineLegs, syncMap.legsBehind)) !== NO_LEGS;
   }
 
   /** Sweeps all regions without writes in flight. Flushes the legs even if there are none. */
@@ -164,7 +172,7 @@ export class SweepPath {
       this.#isSweeping = false;
       this.#nextAt = now + INTERVAL_MS;
       this.#pauseEndsAt = now + this.#pauseAfter(now - began);
-      if (isDurable && !this.#state.hasLostPrimary) this.#clear(regions);
+      if (isDurable && !this.#state.members.hasLostPrimary) this.#clear(regions);
       ended();
     };
     this.#flushes.flush((outcome) =>
@@ -206,14 +214,13 @@ export class SweepPath {
   }
 
   #clear(regions: readonly RegionIndex[]): void {
-    const { regionHash, reserves, syncMap } = this.#state;
+    const { regionHash, trust } = this.#state;
     for (const region of this.#log.rejectsMarks ? [] : regions) {
       if (!regionHash.endSweep(region)) continue;
-      this.#state.clearInLog(region);
+      this.#state.marks.clear(region);
       this.#writeSums?.regionSwept(region);
     }
-    reserves.renew(without(syncMap.allLegs, this.#state.staleLegs));
-    this.#state.damage.removeUnheard(without(syncMap.allLegs, this.#state.staleLegs));
+    trust.sweep();
     this.#stateWriter.writeSoon();
   }
 }

@@ -13,7 +13,7 @@ import { invariant } from '../../core/invariant.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { LegMask } from '../leg-mask.ts';
 import { has, intersection, legsOf, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
-import type { SyncMap } from '../region/sync-map.ts';
+import type { SyncView } from '../trust/sync-map.ts';
 
 /** Longer than a seek, so that an uncached leg is not late. */
 const LATE_MS = 20;
@@ -98,7 +98,7 @@ export class LegSpeeds {
   }
 
   /** A leg is slow only in comparison with a complete leg of `syncMap`. */
-  record(read: TimedRead, syncMap: SyncMap, now: number): SpeedEvent | null {
+  record(read: TimedRead, syncMap: SyncView, now: number): SpeedEvent | null {
     const { leg, length, tookMs, wasAlone } = read;
     const speed = this.#of(leg);
     const readMs = tookMs / Math.max(1, length / READ_BYTES);

@@ -131,11 +131,20 @@ export class ReadPath {
       mismatch: null,
       restBytes: null,
     };
+    // A vote must not undo what a client has read.
+    if (this.#state.trust.unsettled.isEmpty) this.#readWhole(whole);
+    else
+      this.#repair.whenSettled(this.#state.regionsAwaitingVote(whole), () =>
+        this.#readWhole(whole),
+      );
+    // While the leg is read.
+    this.#state.sums?.load(request, ignore);
+  }
+
+  #readWhole(whole: ReadRange): void {
     const { damage, legs } = this.#state;
     if (damage.isAvoided || !has(damage.wrongIn(whole), legs.primary)) this.#read(whole);
     else this.#stateWriter.whenDamageWritten(() => this.#read(whole));
-    // While the leg is read.
-    this.#state.sums?.load(request, ignore);
   }
 
   /** Called before `legReadEnded` for a read that succeeded. */
@@ -152,7 +161,7 @@ export class ReadPath {
     const table = this.#state.sums;
     this.#balancer.endRead(leg);
     if (outcome !== 'ok') {
-      this.#state.recordLegError(leg, 'read');
+      this.#state.members.recordError(leg, 'read');
       this.#readAgain({ ...operation, failedLegs: union(failedLegs, maskOf(leg)) });
     } else if (table === null || table.isLoaded(operation)) {
       this.#judgeData(operation, sums);
@@ -209,10 +218,10 @@ export class ReadPath {
   /** Another leg has read what `failedLegs` could not. */
   #replaceFailedLegs(range: ReadRange): void {
     const { failedLegs } = range;
-    const { legs, differing } = this.#state;
-    // Another primary would change the data wherever the legs differ.
-    const areEqual = differing.count === 0 && !differing.hasUncompared;
-    if (areEqual && has(failedLegs, legs.primary) && this.#state.movePrimary(failedLegs)) {
+    const { legs, trust, members, syncMap } = this.#state;
+    // Another primary would change the data wherever the legs differ, or may.
+    const mayMove = trust.mismatches.isEmpty && has(failedLegs, legs.primary);
+    if (mayMove && members.movePrimary(union(failedLegs, syncMap.incompleteLegs))) {
       this.#stateWriter.writeSoon();
     }
     this.#repair.rewrite(range, failedLegs);
@@ -349,11 +358,11 @@ export class ReadPath {
   }
 
   #readLeg(range: ReadRange, wanted: LegMask, isAtRest: boolean): void {
-    const { legs, differing } = this.#state;
+    const { legs, trust } = this.#state;
     const alive = legs.withoutErrors(wanted);
     // An error elsewhere must not change which version clients get.
     const mayDiffer =
-      alive !== wanted && this.#state.regionsOf(range).some((one) => differing.has(one));
+      alive !== wanted && this.#state.regionsOf(range).some((one) => trust.mismatches.has(one));
     const candidates = alive === NO_LEGS || mayDiffer ? wanted : alive;
     const leg = this.#balancer.choose(candidates, legs.primary, isAtRest, this.#state.now);
     this.#balancer.beginRead(leg);
@@ -383,7 +392,7 @@ export class ReadPath {
 
   #readableLegs(region: RegionIndex, failedLegs: LegMask): LegMask {
     const legs = without(this.#state.syncMap.usableLegs(region), failedLegs);
-    return legs === NO_LEGS ? without(this.#state.reserveLegs(region), failedLegs) : legs;
+    return legs === NO_LEGS ? without(this.#state.trust.suppliers(region), failedLegs) : legs;
   }
 
   /**
@@ -391,10 +400,10 @@ export class ReadPath {
    * flight, and no mismatch is known.
    */
   #isAtRest(first: RegionIndex, last: RegionIndex): boolean {
-    const { syncMap, regionHash, differing } = this.#state;
+    const { syncMap, regionHash, trust } = this.#state;
     for (let region = first; region <= last; region = (region + 1) as RegionIndex) {
       if (syncMap.isRecoverable(region) || regionHash.writesInFlightTo(region) > 0) return false;
-      if (differing.has(region)) return false;
+      if (trust.mismatches.has(region)) return false;
     }
     return true;
   }

@@ -59,7 +59,7 @@ export class LogClaims {
     this.#flushes.flush((outcome) => {
       // Otherwise the region may have been written again.
       if (this.#refusals.get(region) !== refusal) return;
-      if (outcome !== 'failed' && !state.hasLostPrimary) state.clearInLog(region);
+      if (outcome !== 'failed' && !state.members.hasLostPrimary) state.marks.clear(region);
       refusal.repeatAfter = state.now;
     });
   }

@@ -17,8 +17,9 @@
  * How many regions are copied at the same time, and how fast, depends on clients (recovery-speed.ts).
  */
 
-import { type ByteRange, unitsOf } from '../../core/byte-ranges.ts';
+import { type ByteRange, joinRanges, unitsOf } from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
+import { UNKNOWN_SUM } from '../../core/sums.ts';
 import { RECOVERY_STALLED_MS } from '../../core/time-limits.ts';
 import { byteCount, byteOffset, type LegIndex, type RegionIndex } from '../../core/units.ts';
 import type { Throttle } from '../../schema/throttle.ts';
@@ -26,12 +27,12 @@ import type { VerifyPath } from '../checksums/verify-path.ts';
 import type { Input } from '../input.ts';
 import type { LegMask } from '../leg-mask.ts';
 import { has, intersection, legsOf, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
+import { RESUMED_EPOCH } from '../log/marks.ts';
 import { TRACKED_MAX } from '../log/sweep-path.ts';
-import { type MirrorState, RESUMED_EPOCH } from '../mirror-state.ts';
+import type { MirrorState } from '../mirror-state.ts';
 import type { SalvageOutcome, SalvagePath } from '../repair/salvage-path.ts';
 import type { SettlePath } from '../repair/settle-path.ts';
 import type { FlushPath } from '../write/flush-path.ts';
-import type { AbsentLegs } from './absent-legs.ts';
 import type { LogClaims } from './log-claims.ts';
 import type { RecoveryScheduler } from './recovery-scheduler.ts';
 import { RecoverySpeed } from './recovery-speed.ts';
@@ -43,6 +44,7 @@ interface RegionCopy {
   targets: LegMask;
   /** `LegSet.cacheLosses` when the copy started. */
   readonly cacheLossesAtStart: number;
+  readonly takeoversAtStart: number;
   /** The targets that have neither failed nor been found equal. */
   lacking: LegMask;
   failedTargets: LegMask;
@@ -54,7 +56,6 @@ interface RegionCopy {
 /** The parts of the engine that work on the legs of a claimed region. */
 interface RecoveryParts {
   readonly settle: SettlePath;
-  readonly absent: AbsentLegs;
   readonly verify: VerifyPath;
   readonly salvage: SalvagePath;
   readonly flushes: FlushPath;
@@ -70,13 +71,14 @@ export class RecoveryPath {
   readonly #salvage: SalvagePath;
   readonly #verify: VerifyPath;
   readonly #settle: SettlePath;
-  readonly #absent: AbsentLegs;
   readonly #flushes: FlushPath;
   readonly #holes: SharedHoles;
   readonly #walk: RegionWalk;
   readonly #copies = new Map<RegionIndex, RegionCopy>();
   /** Regions without writes in flight that the log has not granted yet. */
   readonly #ungranted = new Set<RegionIndex>();
+  /** Recovered regions with an unheard leg, in which no block lacks a checksum. */
+  readonly #proved: ByteRange[] = [];
   #isPaused = false;
   /** Regions may have become recoverable since the last search. */
   #isSearchDue = true;
@@ -85,7 +87,7 @@ export class RecoveryPath {
     state: MirrorState,
     scheduler: RecoveryScheduler,
     claims: LogClaims,
-    { settle, absent, verify, salvage, flushes, holes }: RecoveryParts,
+    { settle, verify, salvage, flushes, holes }: RecoveryParts,
     recoveriesMax: number,
   ) {
     this.#state = state;
@@ -95,7 +97,6 @@ export class RecoveryPath {
     this.#salvage = salvage;
     this.#verify = verify;
     this.#settle = settle;
-    this.#absent = absent;
     this.#flushes = flushes;
     this.#holes = holes;
     this.#walk = {
@@ -104,7 +105,7 @@ export class RecoveryPath {
         const hasRoom = state.regionHash.trackedCount < TRACKED_MAX;
         return hasRoom && !this.#isPaused ? state.syncMap.nextRecoverable(scheduler.cursor) : null;
       },
-      mayPass: (region) => state.syncMap.isRecoverable(region) && state.hasSafeMark(region),
+      mayPass: (region) => state.syncMap.isRecoverable(region) && state.marks.hasSafeMark(region),
       pass: (first, end) => this.#passHole(first, end),
       resume: () => {
         this.#isSearchDue = true;
@@ -139,6 +140,10 @@ export class RecoveryPath {
     const isWaiting = (one: RegionIndex) =>
       syncMap.isRecoverable(one) && !regionHash.delaysWrites(one);
     return this.claimedCount + this.#scheduler.countBefore(region, syncMap.regionCount, isWaiting);
+  }
+
+  isCopyingFrom(leg: LegIndex): boolean {
+    return [...this.#copies.values()].some(({ pass }) => pass?.source === leg);
   }
 
   /** Ticks until a region whose copy failed is tried again; null if none failed. */
@@ -178,23 +183,6 @@ export class RecoveryPath {
     if (regionHash.claim(region)) this.#ungranted.add(region);
   }
 
-  /**
-   * Recovers a region with hints before its first write, which must wait for a comparison anyway. So no
-   * reserve misses the write (reserve-legs.ts). During a pause, only legs that are equal are recovered.
-   * Returns false if the region cannot be recovered now.
-   */
-  claimForWrite(region: RegionIndex): boolean {
-    const state = this.#state;
-    const reserves = intersection(state.reserveLegs(region), state.syncMap.targetLegs);
-    if (!state.hints.has(region) || reserves === NO_LEGS) return false;
-    const hasFailed =
-      this.#scheduler.retryAt(region) !== null ||
-      this.#scheduler.waitingLegs(state.now) !== NO_LEGS;
-    if (hasFailed || !this.#isFree(region) || !state.isMarkSafe(RESUMED_EPOCH)) return false;
-    if (state.regionHash.claim(region)) this.#ungranted.add(region);
-    return true;
-  }
-
   setThrottle(throttle: Throttle): void {
     this.#speed.setLimit(throttle, this.#state.now);
     this.#isSearchDue = true;
@@ -212,7 +200,7 @@ export class RecoveryPath {
     while (drainedRegions.length > 0) this.#ungranted.add(drainedRegions.shift() as RegionIndex);
     if (this.#ungranted.size > 0) for (const region of this.#ungranted) this.#claimInLog(region);
     const { regionHash, now, syncMap } = this.#state;
-    if (!this.#isSearchDue || this.#isPaused || !this.#state.isMarkSafe(RESUMED_EPOCH)) return;
+    if (!this.#isSearchDue || this.#isPaused || !this.#state.marks.isSafe(RESUMED_EPOCH)) return;
     this.#isSearchDue = false;
     while (
       !this.#holes.isPassing &&
@@ -234,7 +222,6 @@ export class RecoveryPath {
     for (let region = first; region < end; region = (region + 1) as RegionIndex) {
       const lacking = without(syncMap.targetLegs, syncMap.inSyncLegs(region));
       regionHash.claim(region);
-      this.#state.confirmHints(region);
       this.#complete(region, lacking, lacking);
     }
   }
@@ -264,8 +251,8 @@ export class RecoveryPath {
     invariant(copy?.pass != null, `region ${region} is not being copied`);
     const { source, piece, rest } = copy.pass;
     copy.pass = null;
-    if (readFailed) this.#state.recordLegError(source, 'sync');
-    for (const leg of legsOf(failedTargets)) this.#state.recordLegError(leg, 'sync');
+    if (readFailed) this.#state.members.recordError(source, 'sync');
+    for (const leg of legsOf(failedTargets)) this.#state.members.recordError(leg, 'sync');
     copy.failedTargets = union(copy.failedTargets, failedTargets);
     copy.lacking = without(copy.lacking, failedTargets);
     const isInSync = has(this.#state.syncMap.inSyncLegs(region), source);
@@ -284,8 +271,8 @@ export class RecoveryPath {
 
   /** The only leg in sync has the mirror's data by definition; of several, a check must find that out. */
   #definesData({ region, targets, cacheLossesAtStart }: RegionCopy, source: LegIndex): boolean {
-    if (without(this.#state.unheardLegs(region), targets) !== NO_LEGS) return false;
-    const { syncMap, legs, damage } = this.#state;
+    const { syncMap, legs, damage, trust } = this.#state;
+    if (without(trust.witnesses(region), targets) !== maskOf(source)) return false;
     const doubted = damage.doubtedIn(this.#state.rangeOf(region));
     const unsure = union(legs.legsWithCacheLossSince(cacheLossesAtStart), doubted);
     return syncMap.inSyncLegs(region) === maskOf(source) && !has(unsure, source);
@@ -293,6 +280,10 @@ export class RecoveryPath {
 
   #salvageCopy(copy: RegionCopy, suspect: LegIndex | null): void {
     const { region, lacking: targets } = copy;
+    if (this.#isOutdated(copy)) {
+      this.#endCopy(copy, false);
+      return;
+    }
     const done = ({ isComplete, suppliers, failedTargets }: SalvageOutcome): void => {
       copy.failedTargets = union(copy.failedTargets, intersection(failedTargets, targets));
       this.#endCopy(copy, isComplete, suppliers);
@@ -310,6 +301,11 @@ export class RecoveryPath {
     }
   }
 
+  /** An unconfirmed leg has taken over, so the copy may have the data of the former primary. */
+  #isOutdated(copy: RegionCopy): boolean {
+    return this.#state.trust.takeovers !== copy.takeoversAtStart;
+  }
+
   /** The copy counts for a target unless that, or a supplier, may have lost cached writes meanwhile. */
   #countCopy(copy: RegionCopy, isComplete: boolean, suppliers: LegMask): void {
     const { region, targets, failedTargets } = copy;
@@ -319,7 +315,8 @@ export class RecoveryPath {
     if (this.#copies.size === 0) this.#speed.recordIdle(now);
     if (failedTargets !== NO_LEGS) this.#keepMarked(region, failedTargets);
     const lossy = legs.legsWithCacheLossSince(copy.cacheLossesAtStart);
-    const isValid = isComplete && intersection(lossy, suppliers) === NO_LEGS;
+    const isValid =
+      isComplete && !this.#isOutdated(copy) && intersection(lossy, suppliers) === NO_LEGS;
     const recovered = without(targets, union(failedTargets, lossy));
     this.#complete(region, targets, isValid ? recovered : NO_LEGS);
   }
@@ -327,18 +324,17 @@ export class RecoveryPath {
   /** Keeps other nodes from copying the region while the failed copy may still take effect. */
   #keepMarked(region: RegionIndex, failedTargets: LegMask): void {
     const { log, regionHash } = this.#state;
-    this.#state.recordFailedWrite(region, failedTargets);
+    this.#state.marks.recordFailedWrite(region, failedTargets);
     regionHash.recordMark(region, log.mark(region));
   }
 
   /** Ends the recovery of a region; of `targets`, the legs `recovered` are in sync now. */
   #complete(region: RegionIndex, targets: LegMask, recovered: LegMask): void {
-    const { syncMap, regionHash, now, geometry, legs, damage } = this.#state;
-    syncMap.setInSync(region, recovered);
+    const { syncMap, regionHash, now, geometry, trust } = this.#state;
+    trust.recover(region, recovered);
+    if (recovered !== NO_LEGS) this.#state.settle(region, NO_LEGS);
     this.#state.log.complete(region, syncMap.outOfSyncLegs(region));
-    legs.copied(recovered);
     const isInSync = syncMap.isInSync(region);
-    damage.remove(this.#state.rangeOf(region), recovered);
     if (recovered !== targets) {
       this.#scheduler.recordFailure(region, now, without(targets, recovered));
     } else if (recovered !== NO_LEGS) {
@@ -348,13 +344,24 @@ export class RecoveryPath {
     const released = regionHash.endCopy(region, isInSync ? 'copySucceeds' : 'copyFails');
     this.#state.release(released);
     if (recovered === NO_LEGS) return;
-    this.#absent.noteRecovered(region);
-    this.#state.reportIfInSync();
+    this.#noteProved(region);
+    this.#state.members.reportIfInSync();
+  }
+
+  /** The records change only at the end of the recovery, because a change voids a question that is open. */
+  #noteProved(region: RegionIndex): void {
+    const { sums, trust, syncMap } = this.#state;
+    if (trust.unheardLegs(region) !== NO_LEGS) {
+      const range = this.#state.rangeOf(region);
+      if (sums?.isLoaded(range) && !sums.get(range).includes(UNKNOWN_SUM)) this.#proved.push(range);
+    }
+    if (this.#proved.length > 0 && syncMap.recoverableCount === 0)
+      trust.prove(joinRanges(this.#proved.splice(0)));
   }
 
   /** Starts a copy. Completes without one if legs went offline since the region was claimed. */
   #copy(region: RegionIndex): void {
-    const { syncMap, legs, geometry, now } = this.#state;
+    const { syncMap, legs, geometry, now, trust, regionHash } = this.#state;
     const targets = intersection(syncMap.outOfSyncLegs(region), syncMap.targetLegs);
     if (syncMap.usableLegs(region) === NO_LEGS || targets === NO_LEGS) {
       this.#complete(region, NO_LEGS, NO_LEGS);
@@ -362,37 +369,47 @@ export class RecoveryPath {
     }
     this.#speed.recordStart(geometry.lengthOf(region), now);
     const copy: RegionCopy = {
-      ...{ region, targets, cacheLossesAtStart: legs.cacheLosses },
-      ...{ lacking: targets, failedTargets: NO_LEGS, isVerified: false, pass: null },
+      region,
+      targets,
+      cacheLossesAtStart: legs.cacheLosses,
+      takeoversAtStart: trust.takeovers,
+      lacking: targets,
+      failedTargets: NO_LEGS,
+      isVerified: false,
+      pass: null,
     };
     this.#copies.set(region, copy);
-    const onlyCompares = this.#isPaused && this.#state.hints.has(region);
-    this.#settle.start(region, (equal) => {
-      if (onlyCompares && equal !== null) copy.targets = intersection(targets, equal);
-      copy.lacking = without(copy.targets, equal ?? NO_LEGS);
-      if (equal === null) this.#endCopy(copy, false);
-      else this.#copyUndisputed(copy);
-    });
+    const mayLoseWrites =
+      regionHash.writtenAt(region) !== null ||
+      intersection(trust.oldCaches, syncMap.usableLegs(region)) !== NO_LEGS;
+    if (!mayLoseWrites || intersection(targets, syncMap.unconfirmedLegs(region)) === NO_LEGS) {
+      this.#settleCopy(copy);
+      return;
+    }
+    // An unconfirmed target may take over at any moment. If the source lost its cache during the copy,
+    // the target would get older data over a write that was acknowledged.
+    this.#flushes.flush((outcome) =>
+      outcome === 'ok' ? this.#settleCopy(copy) : this.#endCopy(copy, false),
+    );
   }
 
-  #copyUndisputed(copy: RegionCopy): void {
+  #settleCopy(copy: RegionCopy): void {
     const { region } = copy;
-    this.#absent.compare(region, copy.lacking, (isCompared) => {
-      const held = this.#state.damage.disputedIn(this.#state.rangeOf(region));
-      if (held !== NO_LEGS) this.#state.syncMap.holdIn(region, held);
-      copy.targets = without(copy.targets, held);
-      copy.lacking = without(copy.lacking, held);
+    const copyRest = (equal: LegMask | null): void => {
+      copy.targets = without(copy.targets, this.#state.trust.spareHeld(region, copy.targets));
+      copy.lacking = without(copy.targets, equal ?? NO_LEGS);
       if (copy.targets === NO_LEGS) this.#scheduler.recordSuccess(region);
-      if (isCompared && copy.targets !== NO_LEGS) this.#copyFromBest(copy);
+      if (equal !== null && copy.targets !== NO_LEGS) this.#copyFromBest(copy);
       else this.#endCopy(copy, false);
-    });
+    };
+    this.#settle.start(region, copyRest, copy.targets);
   }
 
   #copyFromBest(copy: RegionCopy): void {
     const { sums, damage } = this.#state;
     const range = this.#state.rangeOf(copy.region);
     const [source] = this.#state.sourcesOf(copy.region);
-    if (source === undefined) this.#endCopy(copy, false);
+    if (source === undefined || this.#isOutdated(copy)) this.#endCopy(copy, false);
     else if (has(damage.wrongIn(range), source)) this.#passOverDamage(copy);
     else if (copy.lacking === NO_LEGS) this.#copyNext(copy, source, [].values());
     else if (sums === null) this.#copyNext(copy, source, [range].values());
@@ -423,7 +440,8 @@ export class RecoveryPath {
     }
     const piece = next.value;
     const emit = (): void => {
-      if (without(union(copy.lacking, maskOf(source)), state.syncMap.onlineLegs) !== NO_LEGS) {
+      const isAway = without(copy.lacking, state.syncMap.onlineLegs) !== NO_LEGS;
+      if (isAway || !has(state.syncMap.usableLegs(region), source)) {
         this.#endCopy(copy, false);
         return;
       }
@@ -431,7 +449,9 @@ export class RecoveryPath {
       const range = { offset: byteOffset(piece.offset), length: byteCount(piece.length) };
       const sums = state.expectedSums(piece);
       const targets = legsOf(copy.lacking);
-      state.emit({ kind: 'copyRegion', region, source, targets, ...range, ...(sums && { sums }) });
+      const compares = without(copy.lacking, state.syncMap.unconfirmedLegs(region)) === NO_LEGS;
+      const options = { ...(sums && { sums }), ...(compares && { compares }) };
+      state.emit({ kind: 'copyRegion', region, source, targets, ...range, ...options });
     };
     if (state.sums === null) emit();
     else state.sums.load(piece, emit);
@@ -443,7 +463,7 @@ export class RecoveryPath {
   }
 
   #isFree(region: RegionIndex): boolean {
-    return !this.#state.regionHash.delaysWrites(region) && this.#state.hasSafeMark(region);
+    return !this.#state.regionHash.delaysWrites(region) && this.#state.marks.hasSafeMark(region);
   }
 
   #nextRegion(): RegionIndex | null {

@@ -13,7 +13,7 @@
 import { type ByteRange, between, commonBytes, endOf } from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
 import { byteCount, byteOffset, type RegionIndex } from '../../core/units.ts';
-import { type LegMask, legsOf, NO_LEGS, without } from '../leg-mask.ts';
+import { legsOf, NO_LEGS, without } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
 import type { RecoverySpeed } from './recovery-speed.ts';
 
@@ -38,7 +38,7 @@ export class SharedHoles {
 
   constructor(state: MirrorState, regionsMax = 0) {
     this.#state = state;
-    this.#regionsMax = state.log.type === 'shared' ? 0 : regionsMax;
+    this.#regionsMax = state.log.traits.hasOtherWriters ? 0 : regionsMax;
   }
 
   get isIdle(): boolean {
@@ -93,16 +93,15 @@ export class SharedHoles {
     const stop = this.#endOfZeroes(between(start, endOf(hole)));
     const limit =
       stop === geometry.sizeBytes ? geometry.regionCount : geometry.regionOf(byteOffset(stop));
-    const inSync = syncMap.inSyncLegs(first);
     let end = first;
-    while (end < limit && this.#mayPass(end, inSync) && walk.mayPass(end))
+    while (end < limit && this.#mayPass(end, first) && walk.mayPass(end))
       end = (end + 1) as RegionIndex;
     if (end === first) return null;
     const range = this.#rangeOf(first, end);
-    // An offline leg that is in sync may have data, which sums of zeroes would call wrong.
-    if (inSync === syncMap.usableLegs(first)) {
+    // An offline leg that has missed no write may have data, which sums of zeroes would call wrong.
+    if (without(syncMap.currentLegs(first), syncMap.onlineLegs) === NO_LEGS) {
       sums?.learnZeroes(range);
-      for (let region = first; region < end; region++) this.#state.differing.remove(region);
+      for (let region = first; region < end; region++) this.#state.trust.mismatches.remove(region);
     }
     walk.pass(first, end, range.length);
     return endOf(range);
@@ -120,11 +119,14 @@ export class SharedHoles {
     );
   }
 
-  #mayPass(region: RegionIndex, inSync: LegMask): boolean {
-    const { regionHash, differing, syncMap } = this.#state;
-    const isAlike = syncMap.inSyncLegs(region) === inSync;
-    if (without(this.#state.unheardLegs(region), syncMap.onlineLegs) !== NO_LEGS) return false;
-    return isAlike && regionHash.wasUnused(region) && !differing.isKnown(region);
+  #mayPass(region: RegionIndex, first: RegionIndex): boolean {
+    const { regionHash, trust, syncMap } = this.#state;
+    const isAlike =
+      syncMap.inSyncLegs(region) === syncMap.inSyncLegs(first) &&
+      syncMap.currentLegs(region) === syncMap.currentLegs(first);
+    if (without(this.#state.trust.unheardLegs(region), syncMap.onlineLegs) !== NO_LEGS)
+      return false;
+    return isAlike && regionHash.wasUnused(region) && !trust.mismatches.isKnown(region);
   }
 
   #rangeOf(first: number, end: number): ByteRange {

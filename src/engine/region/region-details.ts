@@ -4,7 +4,7 @@ import type { Engine } from '../engine.ts';
 import { legsOf, without } from '../leg-mask.ts';
 
 export function describeRegion({ state, recovery }: Engine, region: RegionIndex) {
-  const { syncMap, regionHash, log, desyncHistory, differing } = state;
+  const { syncMap, regionHash, log, desyncHistory, trust } = state;
   const isWork = syncMap.isRecoverable(region);
   const desync = desyncHistory.latest(region);
   return {
@@ -18,9 +18,9 @@ export function describeRegion({ state, recovery }: Engine, region: RegionIndex)
     lost: desync === null ? null : { at: desync.at, legs: legsOf(desync.legs) },
     logClean: log.isClean(region),
     isKept: state.kept.has(region),
-    markDurable: state.hasSafeMark(region),
+    markDurable: state.marks.hasSafeMark(region),
     beingCompared: regionHash.isLocked(region),
-    differs: differing.isKnown(region),
+    differs: trust.mismatches.isKnown(region),
     isWork,
     workBefore: isWork ? recovery.countBefore(region) : null,
     retryIn: isWork ? recovery.retryIn(region) : null,

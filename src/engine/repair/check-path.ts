@@ -130,7 +130,7 @@ export class CheckPath {
       speed: this.#speed,
       next: () => (this.#phase === 'running' ? (this.#cursor as RegionIndex) : null),
       mayPass: (region) =>
-        region < this.#end && this.#canExamine(region) && !state.hints.has(region),
+        region < this.#end && this.#canExamine(region) && !state.trust.unsettled.has(region),
       pass: (first, end, bytes) => {
         this.#cursor = end;
         this.#countCompared(state.syncMap.usableLegs(first), end - first);
@@ -177,8 +177,8 @@ export class CheckPath {
     invariant(this.#phase === 'none', 'a check is already in progress');
     const { repairFrom, before } = request;
     this.#request = request;
-    this.#state.nonVoters = maskOfLegs(request.nonVoters ?? []);
-    this.#hadUncompared = this.#state.differing.hasUncompared;
+    this.#state.trust.mismatches.nonVoters = maskOfLegs(request.nonVoters ?? []);
+    this.#hadUncompared = this.#state.trust.mismatches.hasUncompared;
     this.#cursor = request.next;
     this.#begunEnd = request.next;
     this.#tally = before;
@@ -238,7 +238,7 @@ export class CheckPath {
     invariant(compared !== undefined, `region ${region} is not being compared`);
     this.#comparing.delete(region);
     this.#isLockingDue = true;
-    for (const leg of legsOf(unreadable)) this.#state.recordLegError(leg, 'read');
+    for (const leg of legsOf(unreadable)) this.#state.members.recordError(leg, 'read');
     // A comparison ends when one leg is left, so the next one may find bad sectors on that leg.
     const rewritten = this.#rewritten.get(region) ?? NO_LEGS;
     const untried = without(unreadable, rewritten);
@@ -263,7 +263,7 @@ export class CheckPath {
       this.#state.badBytes.forgetUnreadable(range);
     }
     const isRepaired = this.#evaluate(region, compared, unreadable, difference);
-    if (isRepaired) this.#repairing.add(region);
+    if (isRepaired) this.#markForRepair(region);
     else this.#unlock(region);
   }
 
@@ -288,7 +288,7 @@ export class CheckPath {
     const { log, now } = this.#state;
     this.#phase = 'running';
     this.#isLockingDue = true;
-    if (log.type === 'shared') this.#goesBackUntil = now + CHECK_AWAITS_MARKS_MS;
+    if (log.traits.hasOtherWriters) this.#goesBackUntil = now + CHECK_AWAITS_MARKS_MS;
     this.#emit('checkStarted');
   }
 
@@ -300,7 +300,8 @@ export class CheckPath {
     const trusted = this.#request?.repairFrom ?? null;
     if (event === 'checkFinished' && trusted !== null) this.#state.damage.acceptErrors(trusted);
     this.#emit(event);
-    if (this.#hadUncompared && !this.#state.differing.hasUncompared) this.#state.reportIfInSync();
+    if (this.#hadUncompared && !this.#state.trust.mismatches.hasUncompared)
+      this.#state.members.reportIfInSync();
   }
 
   #emit(event: CheckEvent): void {
@@ -337,14 +338,13 @@ export class CheckPath {
     }
   }
 
-  /**
-   * Returns false if `leg` is not in sync in every region, or would not be after a power failure.
-   */
+  /** Returns false if `leg` is not in sync in every region, or would not be after a power failure. */
   #makePrimary(leg: LegIndex): boolean {
-    const { legs, syncMap, staleLegs } = this.#state;
+    const { legs, syncMap, trust } = this.#state;
     if (leg === legs.primary) return true;
-    if (!has(without(syncMap.onlineLegs, staleLegs), leg)) return false;
-    this.#state.setPrimary(leg);
+    if (!has(without(syncMap.onlineLegs, union(trust.staleLegs, syncMap.incompleteLegs)), leg))
+      return false;
+    this.#state.members.setPrimary(leg);
     return true;
   }
 
@@ -422,7 +422,7 @@ export class CheckPath {
   }
 
   #verifyEnded(region: RegionIndex, result: Verification): void {
-    const { syncMap, differing } = this.#state;
+    const { syncMap, trust } = this.#state;
     const { right, hasDamage } = result;
     const hasHealed = result.hasHealed || this.#verified.get(region)?.hasHealed === true;
     const usable = syncMap.usableLegs(region);
@@ -436,7 +436,7 @@ export class CheckPath {
     this.#recordProgress(region);
     if (!isGood) this.#countOnlyLeg(region, result);
     else this.#countCompared(usable);
-    if (isGood && usable === syncMap.inSyncLegs(region)) differing.remove(region);
+    if (isGood && usable === syncMap.inSyncLegs(region)) trust.mismatches.remove(region);
     if (isGood && hasHealed) {
       this.#count('different');
       this.#count('repaired');
@@ -446,7 +446,7 @@ export class CheckPath {
 
   /** The region cannot be compared, and its only usable leg is not right. */
   #countOnlyLeg(region: RegionIndex, { unreadable, hasDamage }: Verification): void {
-    for (const leg of legsOf(unreadable)) this.#state.recordLegError(leg, 'read');
+    for (const leg of legsOf(unreadable)) this.#state.members.recordError(leg, 'read');
     this.#queue.rewrite(this.#state.rangeOf(region), unreadable);
     if (hasDamage || unreadable !== NO_LEGS) this.#count('unreadable');
     this.#count(hasDamage ? 'compared' : 'skipped');
@@ -481,8 +481,8 @@ export class CheckPath {
     unreadable: LegMask,
     difference: RegionDifference | null,
   ): boolean {
-    const { syncMap, differing, lostLegs } = this.#state;
-    const inSync = without(syncMap.inSyncLegs(region), lostLegs);
+    const { syncMap, trust, members } = this.#state;
+    const inSync = without(syncMap.inSyncLegs(region), members.lostLegs);
     const readable = intersection(without(compared, unreadable), inSync);
     if (unreadable !== NO_LEGS) {
       this.#count('unreadable');
@@ -501,16 +501,15 @@ export class CheckPath {
     this.#countCompared(union(comparable, unreadable));
     const mismatch = difference === null ? null : differenceAmong(difference, comparable);
     if (mismatch === null) {
-      if (readable === inSync) differing.remove(region);
+      if (readable === inSync) trust.mismatches.remove(region);
       return false;
     }
     this.#count('different');
-    differing.add(region);
+    trust.mismatches.add(region);
     this.#state.eras?.noteRepair(mismatch);
     const repairs = this.#canRepair(readable);
     const event = { event: 'mismatch', region, difference: mismatch, repairs } as const;
     this.#state.emit({ kind: 'event', event });
-    if (repairs) this.#state.log.mark(region);
     return repairs;
   }
 
@@ -520,30 +519,37 @@ export class CheckPath {
     return source === this.#state.legs.primary && has(readable, source);
   }
 
+  #markForRepair(region: RegionIndex): void {
+    const { trust, syncMap, legs } = this.#state;
+    trust.expectMiss(region, without(syncMap.allLegs, maskOf(legs.primary)));
+    this.#stateWriter.whenWritten((isDurable) => {
+      if (isDurable) this.#repairing.add(region);
+      else this.#unlock(region);
+    });
+  }
+
   /** Regions whose mark is durable go out of sync on all legs but the primary. */
   #repairMarked(): void {
     const { log, syncMap, legs, regionHash } = this.#state;
     for (const region of this.#repairing) {
-      const isSafe = this.#state.isMarkSafe(log.mark(region));
+      const isSafe = this.#state.marks.isSafe(log.mark(region));
       if (!isSafe && !this.#log.rejectsMarks) continue;
       this.#repairing.delete(region);
       this.#isLockingDue = true;
       if (isSafe && legs.primary === this.#request?.repairFrom) {
         this.#count('repaired');
-        const others = without(syncMap.inSyncLegs(region), maskOf(legs.primary));
-        this.#state.differing.remove(region);
-        this.#state.desync(region, others);
-        // Other nodes would write the region without ending that.
-        if (log.type !== 'shared') this.#state.reserves.set(region, others);
+        this.#state.trust.mismatches.remove(region);
+        this.#state.missWrite(region, without(syncMap.allLegs, maskOf(legs.primary)));
       } else if (regionHash.stateOf(region) === 'clean') {
         // Otherwise the next activation would copy the region from any primary.
-        log.clear(region, syncMap.outOfSyncLegs(region));
+        log.clear(region, NO_LEGS);
       }
       this.#unlock(region);
     }
   }
 
   #unlock(region: RegionIndex): void {
+    this.#state.trust.expectMiss(region, NO_LEGS);
     this.#rewritten.delete(region);
     this.#verified.delete(region);
     this.#locked.delete(region);

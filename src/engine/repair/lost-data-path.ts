@@ -14,7 +14,6 @@ import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import { legsOf, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
 import type { StateWriter } from '../state-writer.ts';
-import type { SalvagePath } from './salvage-path.ts';
 
 /** The pause after the state file could not be written. */
 const RETRY_AFTER_MS = 1_000;
@@ -28,28 +27,29 @@ interface Loss {
 export class LostDataPath {
   readonly #state: MirrorState;
   readonly #stateWriter: StateWriter;
-  readonly #salvage: SalvagePath;
+  readonly #isCopied: (leg: LegIndex) => boolean;
   /** The losses whose legs have been set out of sync in all regions. */
   readonly #losses = new Map<LegIndex, Loss>();
   #retryAt = 0;
   #isStopping = false;
 
-  constructor(state: MirrorState, stateWriter: StateWriter, salvage: SalvagePath) {
+  /** `isCopied`: a copy or a salvage may still read the leg. */
+  constructor(state: MirrorState, stateWriter: StateWriter, isCopied: (leg: LegIndex) => boolean) {
     this.#state = state;
-    this.#salvage = salvage;
+    this.#isCopied = isCopied;
     this.#stateWriter = stateWriter;
   }
 
   legLostData(leg: LegIndex): void {
     const state = this.#state;
     state.emit({ kind: 'event', event: { event: 'legLostData', leg } });
-    state.lostLegs = union(state.lostLegs, maskOf(leg));
+    state.members.lostLegs = union(state.members.lostLegs, maskOf(leg));
     // `status` shows it until the mirror is in sync.
     state.legs.recordError(leg, 'read');
     // Repeats reads in flight, which may return zeroes, and invalidates copies.
-    state.recordCacheLoss(leg);
-    state.reserves.loseData(leg);
-    state.takeOffline(leg);
+    state.legs.recordCacheLoss(leg);
+    state.eras?.forgetCheckpoints();
+    state.members.takeOffline(leg);
     this.#losses.delete(leg);
     this.#stateWriter.writeSoon();
   }
@@ -61,13 +61,14 @@ export class LostDataPath {
 
   /** Runs in each step, after the primary may have moved. */
   advance(): void {
-    const { lostLegs, legs, now } = this.#state;
+    const { members, legs, now } = this.#state;
+    const { lostLegs } = members;
     if (lostLegs === NO_LEGS) return;
     for (const leg of legsOf(without(lostLegs, maskOf(legs.primary)))) {
       const loss = this.#losses.get(leg) ?? this.#desync(leg);
       const isDue = !loss.isBeingRecorded && !this.#isStopping && now >= this.#retryAt;
-      // A salvage that still reads the leg would take its hole for data.
-      if (isDue && this.#salvage.isIdle && this.#state.isMarkSafe(loss.epoch))
+      // A copy would take the hole of the restored leg for data, and write it to a leg that may take over.
+      if (isDue && !this.#isCopied(leg) && this.#state.marks.isSafe(loss.epoch))
         this.#record(leg, loss);
     }
   }
@@ -76,7 +77,7 @@ export class LostDataPath {
     const state = this.#state;
     let epoch = 0;
     for (let region = 0; region < state.syncMap.regionCount; region += 1) {
-      state.desync(region as RegionIndex, maskOf(leg));
+      state.missWrite(region as RegionIndex, maskOf(leg));
       epoch = Math.max(epoch, state.log.mark(region as RegionIndex));
     }
     const loss = { epoch, isBeingRecorded: false };
@@ -93,7 +94,7 @@ export class LostDataPath {
       // The leg may have lost data again, and the engine may stop.
       if (!isDurable || this.#isStopping || this.#losses.get(leg) !== loss) return;
       this.#losses.delete(leg);
-      state.lostLegs = without(state.lostLegs, maskOf(leg));
+      state.members.lostLegs = without(state.members.lostLegs, maskOf(leg));
       state.emit({ kind: 'restoreLeg', leg });
     });
   }

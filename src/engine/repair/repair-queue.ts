@@ -3,8 +3,8 @@
  *
  *   work                                        because                               waits while
  *   ─────────────────────────────────────────── ───────────────────────────────────── ─────────────────────
- *   settle (settle-path.ts)                     a write would outdate the reserves    never
- *   verify (verify-path.ts), and read again     no leg has matched the sum of a read  LOCKED_MAX are locked
+ *   settle (settle-path.ts)                     a request needs the choice of a leg   LOCKED_MAX are locked
+ *   verify (verify-path.ts), and read again     no leg has matched the sum of a read  the same
  *   verify                                      a leg has not; a block lacks its sum  the same
  *   rewrite bad sectors (salvage-path.ts)       a leg has failed a read               one is; recovery is paused
  *   check (check-path.ts)                       the administrator asks                anything else is locked
@@ -17,7 +17,7 @@
  * record of damage, and is tried again when the leg comes back online or recovery is resumed.
  */
 import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
-import { commonBytes, joinRanges, NO_BYTES, overlaps } from '../../core/byte-ranges.ts';
+import { commonBytes, joinRanges, NO_BYTES, overlaps, unitsOf } from '../../core/byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import type { VerifyPath } from '../checksums/verify-path.ts';
 import type { LegMask } from '../leg-mask.ts';
@@ -110,16 +110,17 @@ export class RepairQueue {
     this.#locks.unlock(region);
   }
 
-  /** Delays the writes to a region until it is settled, or until that has failed. */
-  settleForWrite(region: RegionIndex): void {
-    const end = (): void => {
-      this.#state.giveUpSettling(region);
-      this.#release(region);
+  /** Calls `done` when `regions` were settled, or that has failed. */
+  whenSettled(regions: readonly RegionIndex[], done: () => void): void {
+    let left = regions.length;
+    if (left === 0) done();
+    const reader: Reader = (unlock) => {
+      unlock();
+      left -= 1;
+      if (left === 0) done();
     };
-    this.#take(region, {
-      granted: () => this.#workers.settle.startForWrite(region, end),
-      refused: end,
-    });
+    // A verification settles its region first.
+    for (const region of regions) this.verifyBlocks(region, NO_BYTES, [reader]);
   }
 
   /** `range`: whole blocks. `reader` is for its first region. */
@@ -166,7 +167,7 @@ export class RepairQueue {
     const state = this.#state;
     const { damage, syncMap, legs } = state;
     for (const leg of legsOf(syncMap.onlineLegs)) this.#rewriteRecorded(leg);
-    for (const region of state.firstRegionsOf(damage.of(legs.primary).wrong, UNVERIFIED_MAX)) {
+    for (const region of this.#firstRegionsOf(damage.of(legs.primary).wrong, UNVERIFIED_MAX)) {
       const everywhere = legsOf(syncMap.usableLegs(region)).reduce<ByteRanges>(
         (ranges, leg) => commonBytes(damage.of(leg).wrong, ranges),
         [state.rangeOf(region)],
@@ -174,7 +175,7 @@ export class RepairQueue {
       if (everywhere.length > 0) this.verifyBlocks(region, state.blocksOf(everywhere));
     }
     // A leg that has failed but stayed in sync has no recovery whose end would clear its letter.
-    if (this.#unread.size === 0 && state.isInSyncDue) state.reportIfInSync();
+    if (this.#unread.size === 0 && state.members.isInSyncDue) state.members.reportIfInSync();
   }
 
   legOnline(leg: LegIndex): void {
@@ -238,6 +239,19 @@ export class RepairQueue {
     });
   }
 
+  /** The first `limit` regions that have a byte of `ranges`. */
+  #firstRegionsOf(ranges: ByteRanges, limit: number): Set<RegionIndex> {
+    const { regionBytes } = this.#state.geometry;
+    const regions = new Set<RegionIndex>();
+    for (const range of ranges) {
+      for (const { offset } of unitsOf(range, regionBytes)) {
+        if (regions.size === limit) return regions;
+        regions.add(Math.floor(offset / regionBytes) as RegionIndex);
+      }
+    }
+    return regions;
+  }
+
   #take(region: RegionIndex, holder: LockHolder): void {
     this.#lockedCount += 1;
     this.#locks.lock(region, holder);
@@ -281,7 +295,7 @@ export class RepairQueue {
 
   #rewriteRecorded(leg: LegIndex): void {
     const { damage, syncMap } = this.#state;
-    for (const region of this.#state.firstRegionsOf(damage.of(leg).unreadable, REGIONS_MAX)) {
+    for (const region of this.#firstRegionsOf(damage.of(leg).unreadable, REGIONS_MAX)) {
       // Recovery reads its source itself.
       const isDue = intersection(syncMap.usableLegs(region), maskOf(leg)) !== NO_LEGS;
       if (isDue && !syncMap.isRecoverable(region)) this.#requestRewrite(region, leg);
@@ -359,7 +373,7 @@ export class RepairQueue {
     const letters = legsOf(syncMap.allLegs).map((leg) => legs.letter(leg));
     const isLeft = this.#unrepaired !== NO_LEGS || !this.#workers.salvage.isIdle;
     if (isLeft || !letters.includes('R')) return;
-    if (this.#state.isInSyncDue) this.#state.reportIfInSync();
+    if (this.#state.members.isInSyncDue) this.#state.members.reportIfInSync();
     else if (syncMap.incompleteLegs === NO_LEGS) legs.resetErrors();
   }
 }

@@ -184,7 +184,7 @@ export class SalvagePath {
   transferEnded(region: RegionIndex, read: SectorRead, failedTargets: LegMask): void {
     const job = this.#jobs.get(region);
     invariant(job?.resume != null, `no transfer is in flight for region ${region}`);
-    for (const leg of legsOf(failedTargets)) this.#state.recordLegError(leg, 'sync');
+    for (const leg of legsOf(failedTargets)) this.#state.members.recordError(leg, 'sync');
     job.failedTargets = union(job.failedTargets, failedTargets);
     const { resume } = job;
     job.resume = null;
@@ -192,8 +192,8 @@ export class SalvagePath {
   }
 
   #sourcesOf(region: RegionIndex): LegIndex[] {
-    const reserves = legsOf(this.#state.reserveLegs(region));
-    return [...this.#state.sourcesOf(region), ...reserves, ...legsOf(this.#staleSources(region))];
+    const suppliers = legsOf(this.#state.trust.suppliers(region));
+    return [...this.#state.sourcesOf(region), ...suppliers, ...legsOf(this.#staleSources(region))];
   }
 
   /** The legs of which only blocks with a known checksum can be used. */
@@ -201,7 +201,7 @@ export class SalvagePath {
     const { sums, syncMap } = this.#state;
     if (sums === null || syncMap.usableLegs(region) === NO_LEGS) return NO_LEGS;
     const stale = intersection(syncMap.outOfSyncLegs(region), syncMap.onlineLegs);
-    return without(stale, this.#state.reserveLegs(region));
+    return without(stale, this.#state.trust.suppliers(region));
   }
 
   #sumsFor(region: RegionIndex, { source, ...range }: Transfer): Int32Array | null {
@@ -279,11 +279,11 @@ export class SalvagePath {
   }
 
   #announce(job: Job, legs: LegMask): void {
-    const { differing, nonVoters } = this.#state;
+    const { mismatches } = this.#state.trust;
     // What these legs get only repeats one of the versions.
-    if (differing.has(job.region)) this.#state.nonVoters = union(nonVoters, legs);
+    if (mismatches.has(job.region)) mismatches.nonVoters = union(mismatches.nonVoters, legs);
     for (const leg of legsOf(without(legs, job.announced))) {
-      this.#state.isInSyncDue = true;
+      this.#state.members.isInSyncDue = true;
       this.#state.emit({ kind: 'event', event: { event: 'repair', leg, region: job.region } });
     }
     job.announced = union(job.announced, legs);
@@ -294,7 +294,7 @@ export class SalvagePath {
       job.suppliers = union(job.suppliers, maskOf(source));
     } else if (read !== 'damaged' && !has(job.failedSources, source)) {
       job.failedSources = union(job.failedSources, maskOf(source));
-      this.#state.recordLegError(source, 'read');
+      this.#state.members.recordError(source, 'read');
     }
   }
 
@@ -310,7 +310,8 @@ export class SalvagePath {
     } else if (isInOneUnit(range, sectorBytes)) {
       const inSync = intersection(from, syncMap.inSyncLegs(region));
       if (read === 'unreadable') damage.addUnreadable(range, inSync);
-      if (read === 'damaged' && !this.#state.hints.has(region)) damage.addWrong([range], inSync);
+      if (read === 'damaged' && !this.#state.trust.unsettled.has(region))
+        damage.addWrong([range], inSync);
     }
   }
 
@@ -359,12 +360,12 @@ export class SalvagePath {
     const { syncMap, log, legs } = this.#state;
     const inSync = syncMap.inSyncLegs(region);
     const unhealed = intersection(failedTargets, inSync);
-    // A reserve may have another unacknowledged write than the leg that could not be rewritten.
+    // An unconfirmed leg may have another unacknowledged write than the leg that could not be rewritten.
     const mayDiffer = unhealed !== NO_LEGS && without(suppliers, inSync) !== NO_LEGS;
-    if (log.type === 'shared' && without(unhealed, maskOf(legs.primary)) !== NO_LEGS) {
+    if (log.traits.hasOtherWriters && without(unhealed, maskOf(legs.primary)) !== NO_LEGS) {
       // The write may still take effect, and undo that of another node.
-      this.#state.recordFailedWrite(region, unhealed);
-      this.#state.desync(region, without(unhealed, maskOf(legs.primary)));
+      this.#state.marks.recordFailedWrite(region, unhealed);
+      this.#state.missWrite(region, without(unhealed, maskOf(legs.primary)));
     }
     done({ isComplete: isComplete && !mayDiffer, suppliers, failedTargets });
   }

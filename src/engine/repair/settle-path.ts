@@ -1,23 +1,26 @@
 /**
- * Settles a region that is in sync on the primary alone, while a reserve may have the only right copy
- * of a block: its sums are hints after a crash, or the record of damage names the primary there.
+ * Settles a region in which another leg than the primary may have the only right copy of a block: after
+ * a crash, or where the record of damage names the primary.
  *
- *   for each piece:  survey primary and reserves ─▶ `settleBlocks` ─▶ the primary gets what it lacks
+ *   for each piece:  survey the legs ─▶ `settleBlocks` ─▶ the primary gets what it lacks
+ *                                            └ an unheard leg has another version ─▶ it is held
  *
- * That happens before the region is copied, verified or written, because a copy overwrites the
- * reserves and a write outdates them. The caller keeps writes away from the region.
+ * That happens before the region is copied or verified. The caller keeps writes away from it.
+ *
+ * A block that fails its hint on the legs that are there has either rotted, or was written just before
+ * the crash. So it is served, but has no checksum while a leg is unheard. The version of that leg is
+ * then never taken unasked, because clients may have read the other one since.
  */
 import {
   type ByteRange,
-  commonBytes,
   isInOneUnit,
   joinRanges,
+  overlaps,
   unitsOf,
   withoutBytes,
 } from '../../core/byte-ranges.ts';
 import { matchSums, type Sum, UNKNOWN_SUM } from '../../core/sums.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
-import { doubtedBytes } from '../../schema/damage-record.ts';
 import {
   appendFinding,
   type Evidence,
@@ -32,6 +35,7 @@ import {
   type LegMask,
   legsOf,
   maskOf,
+  maskOfLegs,
   NO_LEGS,
   union,
   without,
@@ -45,7 +49,10 @@ interface Job {
   readonly pieces: Iterator<ByteRange>;
   /** The blocks of a piece that a leg could not read as a whole. */
   readonly blocks: ByteRange[];
-  /** The reserves that have the data of the primary so far. */
+  /** The unheard legs that the caller wants to overwrite. */
+  readonly returned: LegMask;
+  readonly takeovers: number;
+  /** The unconfirmed legs that have the data of the primary so far. */
   equal: LegMask;
   isSettled: boolean;
   readonly done: (equal: LegMask | null) => void;
@@ -63,63 +70,49 @@ export class SettlePath {
   }
 
   /**
-   * `done` gets the reserves that need no copy; null if the primary could not get a block. It is called
-   * immediately for a region that is settled.
+   * `done` gets the unconfirmed legs that need no copy; null if the primary could not get a block, or
+   * one of the `targets` of a copy could not be compared. It is called immediately if there is no choice.
    */
-  start(region: RegionIndex, done: Job['done']): void {
-    const state = this.#state;
-    if (!state.isUnsettled(region)) {
+  start(region: RegionIndex, done: Job['done'], targets: LegMask = NO_LEGS): void {
+    const { trust } = this.#state;
+    const returned = intersection(trust.unheardLegs(region), targets);
+    if (!trust.needsSettling(region) && returned === NO_LEGS) {
       done(NO_LEGS);
       return;
     }
-    const pieces = this.#surveys.piecesOf([state.rangeOf(region)]);
-    const equal = state.reserveLegs(region);
-    this.#next({ region, pieces, blocks: [], equal, isSettled: true, done });
-  }
-
-  /**
-   * Before a write. After it only a checksum could prove a block of a reserve, and the write may cost
-   * that. So the primary also gets all else that its record names, even if healing has stopped.
-   */
-  startForWrite(region: RegionIndex, done: () => void): void {
-    const state = this.#state;
-    this.start(region, (equal) => {
-      if (equal === null || !state.needsReserves(region)) return done();
-      const { primary } = state.legs;
-      const damage = state.damage.of(primary);
-      const named = [doubtedBytes(damage), damage.unreadable].flatMap((ranges) =>
-        commonBytes(ranges, [state.rangeOf(region)]),
-      );
-      const verdict = { basis: 'checksum', wrong: maskOf(primary), right: NO_LEGS } as const;
-      const findings = state.blocksOf(named).map((range) => ({ ...range, ...verdict }));
-      this.#salvage.mend(region, findings, done);
-    });
+    const pieces = this.#surveys.piecesOf([this.#state.rangeOf(region)]);
+    const [equal, { takeovers }] = [trust.suppliers(region), trust];
+    this.#next({ region, pieces, blocks: [], returned, takeovers, equal, isSettled: true, done });
   }
 
   #next(job: Job): void {
-    const { region } = job;
-    const { legs, syncMap, damage, sectorBytes } = this.#state;
-    job.isSettled &&= has(syncMap.onlineLegs, legs.primary);
+    const { region, returned } = job;
+    const { legs, syncMap, damage, sectorBytes, trust } = this.#state;
+    const { primary } = legs;
+    const isCutOff = without(union(maskOf(primary), returned), syncMap.onlineLegs) !== NO_LEGS;
     const piece = job.blocks.shift() ?? (job.pieces.next().value as ByteRange | undefined);
-    if (piece === undefined || !has(syncMap.onlineLegs, legs.primary)) {
+    if (isCutOff || trust.takeovers !== job.takeovers) {
+      job.done(null);
+    } else if (piece === undefined) {
       this.#end(job);
-      return;
+    } else {
+      const surveyed = [primary, ...legsOf(union(trust.suppliers(region), returned))];
+      // A leg that is equal is not written, so its cache must not hide what its disk lacks.
+      this.#surveys.start({ region, piece, legs: surveyed, uncached: true }, (survey, read) => {
+        if (survey.unreadable.includes(primary) && isInOneUnit(piece, sectorBytes))
+          damage.addUnreadable(piece, maskOf(primary));
+        const isUnanswered = without(returned, union(read, maskOfLegs(survey.unreadable)));
+        if (isUnanswered !== NO_LEGS || legs.primary !== primary) job.done(null);
+        else this.#decide(job, piece, survey, read);
+      });
     }
-    const surveyed = [legs.primary, ...legsOf(this.#state.reserveLegs(region))];
-    // A leg that is equal is not written, so its cache must not hide what its disk lacks.
-    this.#surveys.start({ region, piece, legs: surveyed, uncached: true }, (survey, read) => {
-      if (survey.unreadable.includes(legs.primary) && isInOneUnit(piece, sectorBytes)) {
-        damage.addUnreadable(piece, maskOf(legs.primary));
-      }
-      const candidates = union(maskOf(legs.primary), this.#state.reserveLegs(region));
-      this.#decide(job, piece, survey, intersection(read, candidates));
-    });
   }
 
-  #decide(job: Job, range: ByteRange, survey: LegSurvey, legs: LegMask): void {
+  #decide(job: Job, range: ByteRange, survey: LegSurvey, read: LegMask): void {
     const state = this.#state;
-    const { sums, damage, sectorBytes: blockBytes } = state;
-    const { primary } = state.legs;
+    const { sums, damage, trust, sectorBytes: blockBytes } = state;
+    const [{ primary }, { region }] = [state.legs, job];
+    const legs = intersection(read, union(maskOf(primary), trust.suppliers(region)));
     job.equal = intersection(job.equal, has(legs, primary) ? legs : NO_LEGS);
     if (this.#surveys.isNewHole(range, survey)) {
       if (has(legs, primary)) sums?.put(range, null);
@@ -129,21 +122,30 @@ export class SettlePath {
     }
     const expected = state.expectedSums(range);
     const isRight =
-      has(legs, primary) &&
+      without(union(maskOf(primary), job.returned), read) === NO_LEGS &&
       !has(damage.doubtedIn(range), primary) &&
-      matchSums(expected ?? [], expected === null ? [] : (survey.sums ?? zeroesLike(expected)));
+      isMatching(expected, survey);
     if (survey.unreadable.length > 0 && !isRight && !isInOneUnit(range, blockBytes)) {
       job.blocks.push(...unitsOf(range, blockBytes));
       this.#next(job);
       return;
     }
-    const areHints = state.hints.has(job.region);
+    const [areHints, voters] = [trust.unsettled.has(region), trust.voters(region)];
     const evidence = { range, blockBytes, expected, survey, legs, damage };
-    const settlement = settleBlocks({ ...evidence, primary, areHints });
-    state.adoptSums(range, settlement.sums, legs);
+    const settlement = settleBlocks({ ...evidence, primary, areHints, voters });
+    for (const place of settlement.unproved) this.#holdUnheard(place, without(read, place.legs));
+    const unheard = without(trust.unheardLegs(region), without(read, damage.heldIn(range)));
+    const unread = without(state.syncMap.inSyncLegs(region), maskOf(primary));
+    state.adoptSums(range, settlement.sums, without(state.syncMap.allLegs, union(unheard, unread)));
     for (const place of settlement.cleared) damage.remove(place, place.legs);
     job.equal = intersection(job.equal, settlement.agreeing);
     this.#take(job, settlement.takes);
+  }
+
+  #holdUnheard(place: ByteRange, differing: LegMask): void {
+    const { badBytes, damage, legs, trust } = this.#state;
+    const unheard = intersection(differing, damage.unheardIn(place));
+    if (!overlaps(badBytes.lost, place)) trust.hold(place, without(unheard, maskOf(legs.primary)));
   }
 
   /** Where healing has stopped or the write fails, the new sums and the record pass over the primary. */
@@ -170,39 +172,50 @@ export class SettlePath {
   }
 
   #end({ region, equal, isSettled, done }: Job): void {
-    if (isSettled) this.#state.confirmHints(region);
-    done(isSettled ? intersection(equal, this.#state.reserveLegs(region)) : null);
+    const { trust, regionHash } = this.#state;
+    // Recovery does that when the other legs have their copy, so that none is unheard meanwhile.
+    if (isSettled && regionHash.stateOf(region) !== 'recovering') this.#state.settle(region, equal);
+    done(isSettled ? intersection(equal, trust.suppliers(region)) : null);
   }
 }
 
-const zeroesLike = (sums: Int32Array): Int32Array => new Int32Array(sums.length);
+const isMatching = (expected: Int32Array | null, { sums }: LegSurvey): boolean =>
+  expected === null || matchSums(expected, sums ?? new Int32Array(expected.length));
 
 interface Candidates extends Omit<Evidence, 'inSync' | 'trusted'> {
   readonly primary: LegIndex;
   /** False: the sums that are known are certain, and verify-path.ts judges their blocks. */
   readonly areHints: boolean;
+  readonly voters?: LegMask;
+}
+
+interface Place extends ByteRange {
+  readonly legs: LegMask;
 }
 
 interface Settlement {
   /** One for each block. They are certain once `takes` are carried out. */
   readonly sums: Int32Array;
-  /** The blocks that the primary gets from a reserve. */
+  /** The blocks that the primary gets from another leg. */
   readonly takes: readonly Finding[];
   /** Blocks that the record names on legs which have the data that is taken. */
-  readonly cleared: readonly (ByteRange & { readonly legs: LegMask })[];
+  readonly cleared: readonly Place[];
+  /** Blocks in which the legs differ, and neither a sum nor the record shows that these legs are right. */
+  readonly unproved: readonly Place[];
   /** The legs that have the data that is taken, in all blocks. */
   readonly agreeing: LegMask;
 }
 
 /**
- * Decides, block by block, between the primary and the reserves of a region (reserve-legs.ts), where
- * no checksum is certain. All of them have every write that was acknowledged, so any may be taken.
+ * Decides, block by block, between the primary and the unconfirmed legs of a region, where no
+ * checksum is certain. All of them have every write that was promised, so any may be taken.
  *
  *   the legs    the stored sum                  takes
  *   ─────────── ─────────────────────────────── ─────────────────────────────────────────────────────
  *   are equal   any                             their data, unless the record calls all of them wrong
  *   differ      matches one                     that one: the other is damaged, or has an unflushed write
- *   differ      matches none, or is unknown     a leg that the record does not name; the primary first
+ *   differ      matches none, or is unknown     a leg that the record does not name: the majority, else
+ *                                               the primary
  *
  * The record counts more than a hint, because a leg that has lost a write matches the older sum. A
  * block without a right leg keeps its sum, so that a leg which is out of sync can still supply it.
@@ -213,10 +226,15 @@ export function settleBlocks(candidates: Candidates): Settlement {
   sums.set(survey.sums ?? []);
   const isPlain = survey.differences.length === 0 && damage.doubtedIn(range) === NO_LEGS;
   if (areHints && isPlain && has(legs, primary)) {
-    return { sums, takes: [], cleared: [], agreeing: legs };
+    return { sums, takes: [], cleared: [], unproved: [], agreeing: legs };
   }
   const differences = new Map(survey.differences.map(({ block, versions }) => [block, versions]));
-  const [takes, cleared]: [Finding[], Settlement['cleared'][number][]] = [[], []];
+  const [takes, cleared, unproved]: [Finding[], Place[], Place[]] = [[], [], []];
+  const isBacked = (block: number, sum: Sum, place: ByteRange): boolean =>
+    sum === candidates.expected?.[block] || damage.wrongIn(place) !== NO_LEGS;
+  const wrong = maskOf(primary);
+  const isOutdone = (right: LegMask): boolean =>
+    right !== NO_LEGS && has(without(legs, right), primary);
   let agreeing = legs;
   for (const [block, place] of [...unitsOf(range, blockBytes)].entries()) {
     const equal = [{ legs: legsOf(legs), sum: sums[block] as Sum }];
@@ -225,11 +243,22 @@ export function settleBlocks(candidates: Candidates): Settlement {
     sums[block] = sum;
     agreeing = intersection(agreeing, right);
     if (isProved) cleared.push({ ...place, legs: right });
-    if (right === NO_LEGS || has(right, primary) || !has(legs, primary)) continue;
-    appendFinding(takes, { ...place, basis: 'checksum', wrong: maskOf(primary), right });
+    if (!isBacked(block, sum, place))
+      unproved.push(...takenAt(place, right, differences.get(block)));
+    if (isOutdone(right)) appendFinding(takes, { ...place, basis: 'checksum', wrong, right });
   }
-  return { sums, takes, cleared, agreeing };
+  return { sums, takes, cleared, unproved, agreeing };
 }
+
+/** With all legs that have the version of `right`, also those that could not be taken. */
+const takenAt = (
+  place: ByteRange,
+  right: LegMask,
+  read: LegSurvey['differences'][number]['versions'] = [],
+): Place[] =>
+  read
+    .map((version) => ({ ...place, legs: maskOfLegs(version.legs) }))
+    .filter(({ legs }) => intersection(legs, right) !== NO_LEGS);
 
 /** `right`: the legs whose data is taken. `isProved`: the record is wrong to name one of them. */
 function settleBlock(
@@ -256,7 +285,7 @@ function choose(
   versions: readonly Version[],
   hint: Sum,
   place: ByteRange,
-  { damage, primary, legs }: Candidates,
+  { damage, primary, legs, voters = NO_LEGS }: Candidates,
 ): Version | null {
   const outside = (named: LegMask): Version[] =>
     versions.filter((version) => without(version.legs, named) !== NO_LEGS);
@@ -266,5 +295,7 @@ function choose(
   if (matching !== undefined || !has(legs, primary)) return matching ?? null;
   const undoubted = outside(damage.doubtedIn(place));
   const best = undoubted.length > 0 ? undoubted : possible;
-  return best.find((version) => has(version.legs, primary)) ?? best[0] ?? null;
+  const countOf = (some: LegMask): number => legsOf(intersection(some, voters)).length;
+  const majority = best.find((version) => countOf(version.legs) > countOf(voters) / 2);
+  return majority ?? best.find((version) => has(version.legs, primary)) ?? best[0] ?? null;
 }

@@ -57,12 +57,13 @@ export class BlockedWrites {
     return this.takeAll();
   }
 
-  /** True if a region of the write is out of sync on a leg whose failure is not accepted. */
+  /** True if a leg whose failure is not accepted is behind in a region of the write. */
   #awaitsDecision({ first, last }: WriteRequest): boolean {
-    const { syncMap, undecidedLegs } = this.#state;
+    const { syncMap, members } = this.#state;
+    const { undecidedLegs } = members;
     if (undecidedLegs === NO_LEGS) return false;
     for (let region = first; region <= last; region = (region + 1) as RegionIndex) {
-      if (intersection(syncMap.outOfSyncLegs(region), undecidedLegs) !== NO_LEGS) return true;
+      if (intersection(syncMap.behindLegs(region), undecidedLegs) !== NO_LEGS) return true;
     }
     return false;
   }

@@ -9,8 +9,8 @@
  * multi-conn).
  *
  * A leg whose flush fails may have lost all writes since its last successful flush. The region hash
- * tracks a superset of those regions until a flush succeeds, so they go out of sync on the leg. If
- * the leg is the primary and there is no failover target, they go out of sync on the other legs
+ * tracks a superset of those regions until a flush succeeds, so the leg falls behind there. If
+ * the leg is the primary and no other can take over, the other legs fall behind
  * instead, and a client receives an error: this one, or the next that flushes. Linux clears no bits
  * and keeps the regions in sync, so that later writes go to one leg while the status says that all
  * is well.
@@ -63,10 +63,10 @@ export class FlushPath {
     this.#legsLeft = without(this.#legsLeft, maskOf(leg));
     if (outcome === 'ok') {
       this.#state.legs.flushed(leg);
-      this.#state.reserves.flushed(leg);
+      this.#state.trust.flushed(leg);
     } else if (!this.#survivesFailure(leg)) {
       this.#outcome = 'failed';
-      this.#state.hasUnreportedLoss = true;
+      this.#state.members.hasUnreportedLoss = true;
     } else if (this.#outcome === 'ok') {
       this.#outcome = 'degraded';
     }
@@ -75,15 +75,9 @@ export class FlushPath {
 
   /** Treats the loss like a failed flush. A client receives an error only if it is certain. */
   legLostCache(leg: LegIndex, isCertain: boolean): void {
-    const { legs, syncMap } = this.#state;
     this.#state.emit({ kind: 'event', event: { event: 'legLostCache', leg, isCertain } });
-    if (!isCertain && leg === legs.primary && !this.#state.movePrimary(maskOf(leg))) {
-      legs.recordCacheLoss(leg, false);
-      this.#state.desyncUnflushed(without(syncMap.allLegs, maskOf(leg)));
-      this.#loseWrites();
-    } else if (!this.#survivesLoss(leg)) {
-      this.#state.hasUnreportedLoss = true;
-    }
+    if (!this.#survivesLoss(leg, isCertain) && isCertain)
+      this.#state.members.hasUnreportedLoss = true;
   }
 
   #add(request: FlushRequest): void {
@@ -98,7 +92,7 @@ export class FlushPath {
     const { legs, syncMap } = this.#state;
     this.#legsLeft = syncMap.onlineLegs;
     if (!has(this.#legsLeft, legs.primary)) this.#outcome = 'failed';
-    legs.beginFlush();
+    this.#state.trust.beginFlush();
     if (this.#legsLeft === NO_LEGS) this.#endRound();
     else for (const leg of legsOf(this.#legsLeft)) this.#state.emit({ kind: 'flushLeg', leg });
   }
@@ -108,8 +102,9 @@ export class FlushPath {
     const outcome = this.#outcome;
     this.#round = null;
     if (this.#nextRound.length > 0) this.#beginRound();
-    const failsClients = this.#state.hasUnreportedLoss;
-    if (requests.some(({ isForClient }) => isForClient)) this.#state.hasUnreportedLoss = false;
+    const failsClients = this.#state.members.hasUnreportedLoss;
+    if (requests.some(({ isForClient }) => isForClient))
+      this.#state.members.hasUnreportedLoss = false;
     for (const { isForClient, ended } of requests) {
       ended(isForClient && failsClients ? 'failed' : outcome);
     }
@@ -117,21 +112,24 @@ export class FlushPath {
 
   /** Handles a failed flush of `leg`. Returns true if no acknowledged write is lost. */
   #survivesFailure(leg: LegIndex): boolean {
-    this.#state.recordLegError(leg, 'flush');
+    this.#state.members.recordError(leg, 'flush');
     return this.#survivesLoss(leg);
   }
 
-  #survivesLoss(leg: LegIndex): boolean {
-    const { legs, syncMap } = this.#state;
-    this.#state.recordCacheLoss(leg);
-    const survives = leg !== legs.primary || this.#state.movePrimary(maskOf(leg));
-    this.#state.desyncUnflushed(survives ? maskOf(leg) : without(syncMap.allLegs, maskOf(leg)));
+  #survivesLoss(leg: LegIndex, isCertain = true): boolean {
+    const { legs, members } = this.#state;
+    const survives = leg !== legs.primary || members.movePrimary(maskOf(leg));
+    members.loseCache(leg, isCertain || survives);
     if (!survives) this.#loseWrites();
     return survives;
   }
 
+  /** The primary may have lost the writes since the last flush. Their sums may be wrong, and a backup may have them. */
   #loseWrites(): void {
-    this.#state.forgetUnflushedSums();
-    this.#state.noteLostWrites();
+    const { sums, eras, marks, regionHash, geometry } = this.#state;
+    for (const region of marks.unflushedRegions()) sums?.forget(geometry.rangeOf(region));
+    if (eras === null || regionHash.trackedCount === 0) return;
+    eras.cacheLosses += 1;
+    for (const region of regionHash.trackedRegions()) eras.noteWrite(geometry.rangeOf(region));
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Carries out writes.
  *
- *   begin ─▶ region being recovered, checked or settled? ──yes──▶ delayed until that ends ──▶ begin
+ *   begin ─▶ region being recovered or checked? ──yes──▶ delayed until that ends ──▶ begin
  *              │ no
  *            admit: count the write in its regions, mark them in the log
  *              │
@@ -9,24 +9,32 @@
  *              │ no
  *            mark durable? ──no──▶ waits for the log write
  *              │ yes
- *            issue: write all online legs that are in sync ──▶ resolve failures ──▶ reply
+ *            issue: write all online legs that are not behind ──▶ resolve failures ──▶ reply
  *
- * While a leg is offline, the written regions go out of sync on it. If the primary is offline,
+ * While a leg is offline, it falls behind in the written regions. If the primary is offline,
  * writes fail.
  *
  * The legs to write are determined at `issue`, because they may change while the write waits. After
  * that they change only by a failure, because no region with a write in flight is copied.
  */
 
-import { commonBytes, overlaps } from '../../core/byte-ranges.ts';
+import { commonBytes, overlaps, withoutBytes } from '../../core/byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import { BLOCK_BYTES_MAX, byteCount, byteOffset } from '../../core/units.ts';
 import type { WriteSums } from '../checksums/write-sums.ts';
 import type { IoOutcome, OperationId, WriteInput } from '../input.ts';
-import { has, intersection, type LegMask, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
+import {
+  has,
+  intersection,
+  type LegMask,
+  legsOf,
+  maskOf,
+  NO_LEGS,
+  union,
+  without,
+} from '../leg-mask.ts';
 import type { LogPath } from '../log/log-path.ts';
 import type { MirrorState } from '../mirror-state.ts';
-import type { RecoveryPath } from '../recovery/recovery-path.ts';
 import type { RecoveryScheduler } from '../recovery/recovery-scheduler.ts';
 import type { RepairQueue } from '../repair/repair-queue.ts';
 import type { StateWriter } from '../state-writer.ts';
@@ -41,7 +49,6 @@ interface WriteParts {
   readonly stateWriter: StateWriter;
   readonly flushes: FlushPath;
   readonly scheduler: RecoveryScheduler;
-  readonly recovery: RecoveryPath;
   readonly repair: RepairQueue;
   /** Null: the mirror has no checksums. */
   readonly sums: WriteSums | null;
@@ -53,22 +60,24 @@ export class WritePath {
   readonly #stateWriter: StateWriter;
   readonly #flushes: FlushPath;
   readonly #scheduler: RecoveryScheduler;
-  readonly #recovery: RecoveryPath;
   readonly #repair: RepairQueue;
   readonly #addOperation: (operation: LegWrite) => OperationId;
   readonly #sums: WriteSums | null;
   readonly #blocked: BlockedWrites;
   readonly #order: WriteOrder<WritePiece>;
+  /** Remote legs first, so that their servers work while the local legs are written. */
+  readonly #legOrder: readonly LegIndex[];
   readonly #streams = new WriteStreams();
   /** The pieces that `#startFollowers` has yet to start; null while it does not run. */
   #toStart: WritePiece[] | null = null;
 
   constructor(
     state: MirrorState,
-    { log, stateWriter, flushes, scheduler, recovery, repair, sums }: WriteParts,
+    { log, stateWriter, flushes, scheduler, repair, sums }: WriteParts,
     addOperation: (operation: LegWrite) => OperationId,
+    remoteLegs: LegMask = NO_LEGS,
   ) {
-    this.#recovery = recovery;
+    this.#legOrder = [...legsOf(remoteLegs), ...legsOf(without(state.syncMap.allLegs, remoteLegs))];
     this.#repair = repair;
     this.#state = state;
     this.#sums = sums;
@@ -83,12 +92,31 @@ export class WritePath {
   }
 
   begin(input: WriteInput): void {
-    const { geometry, log } = this.#state;
+    const { geometry, trust, sums } = this.#state;
     const { offset, length } = input;
     const first = geometry.regionOf(offset);
     const request = new WriteRequest(input, first, geometry.lastRegionOf(offset, length));
     this.#state.requestsInFlight += 1;
     this.#state.writesInFlight += 1;
+    if (sums === null || trust.unsettled.isEmpty) this.#beginRequest(request);
+    else this.#repair.whenSettled(this.#findHinted(request), () => this.#beginRequest(request));
+  }
+
+  /**
+   * The sums of new data must be certain, so a region with hints is settled before it is written. If the
+   * write replaces all of it, or settling fails, its hints are dropped instead (`#admit`).
+   */
+  #findHinted({ input, first, last }: WriteRequest): RegionIndex[] {
+    const { trust, geometry } = this.#state;
+    const isCutIn = (region: RegionIndex): boolean =>
+      withoutBytes([geometry.rangeOf(region)], [input]).length > 0;
+    return [...new Set([first, last])].filter((one) => trust.unsettled.has(one) && isCutIn(one));
+  }
+
+  #beginRequest(request: WriteRequest): void {
+    const { log } = this.#state;
+    const { first, input } = request;
+    const { offset, length } = input;
     const pieces = this.#split(request);
     request.piecesLeft = pieces.length;
     const isSequential = this.#streams.isSequential(offset, length);
@@ -100,21 +128,12 @@ export class WritePath {
 
   /** Begins a new piece, or one that was delayed. */
   beginPiece(piece: WritePiece): void {
-    if (this.#state.needsReserves(piece.first)) this.#settle(piece);
     if (this.#state.regionHash.delaysWrites(piece.first)) {
       this.#state.regionHash.delayWrite(piece.first, piece);
       return;
     }
     this.#admit(piece);
     if (this.#order.enter(piece)) this.#afterOrder(piece);
-  }
-
-  /** A piece in an unsettled region has no other one. If it replaces all of it, nothing is to be saved. */
-  #settle({ first, length }: WritePiece): void {
-    const state = this.#state;
-    if (state.regionHash.delaysWrites(first) || this.#recovery.claimForWrite(first)) return;
-    if (length === state.geometry.lengthOf(first)) state.giveUpSettling(first);
-    else this.#repair.settleForWrite(first);
   }
 
   /** Continues pieces that waited for the log. */
@@ -147,7 +166,7 @@ export class WritePath {
   legWriteEnded(operation: LegWrite, outcome: IoOutcome): void {
     const { piece, leg } = operation;
     if (outcome !== 'ok') {
-      this.#state.recordLegError(leg, 'write');
+      this.#state.members.recordError(leg, 'write');
       operation.outcome = outcome;
       piece.failedOperations ??= [];
       piece.failedOperations.push(operation);
@@ -176,7 +195,7 @@ export class WritePath {
     if (damage.wrongIn(piece) === NO_LEGS) return false;
     return this.#state.regionsOf(piece).some((region) => {
       const [part = piece] = commonBytes([piece], [this.#state.rangeOf(region)]);
-      return intersection(damage.wrongIn(part), syncMap.inSyncLegs(region)) !== NO_LEGS;
+      return intersection(damage.wrongIn(part), syncMap.currentLegs(region)) !== NO_LEGS;
     });
   }
 
@@ -186,7 +205,7 @@ export class WritePath {
     if (union(damage.doubtedIn(piece), damage.unreadableIn(piece)) === NO_LEGS) return;
     for (const region of state.regionsOf(piece)) {
       const [part = piece] = commonBytes([piece], [state.rangeOf(region)]);
-      damage.remove(part, syncMap.inSyncLegs(region));
+      damage.remove(part, syncMap.currentLegs(region));
     }
   }
 
@@ -211,8 +230,7 @@ export class WritePath {
    */
   #split(request: WriteRequest): WritePiece[] {
     const { geometry, regionHash } = this.#state;
-    const waits = (region: RegionIndex): boolean =>
-      regionHash.delaysWrites(region) || this.#state.needsReserves(region);
+    const waits = (region: RegionIndex): boolean => regionHash.delaysWrites(region);
     const { offset, length } = request.input;
     if (request.first === request.last) {
       return [new WritePiece(request, request.first, request.last, offset, length)];
@@ -235,15 +253,14 @@ export class WritePath {
   }
 
   #admit(piece: WritePiece): void {
-    const { regionHash, log, syncMap, eras } = this.#state;
+    const { regionHash, log, syncMap, eras, sums } = this.#state;
     eras?.noteWrite(piece);
     for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
+      if (sums !== null) this.#state.dropHints(region);
       const epoch =
         regionHash.beginWrite(region) ?? regionHash.recordMark(region, log.mark(region));
       piece.epoch = Math.max(piece.epoch, epoch);
-      if (syncMap.isInSync(region)) continue;
-      this.#state.missWrite(region, syncMap.outOfSyncLegs(region));
-      this.#scheduler.prioritize(region);
+      if (syncMap.behindLegs(region) !== NO_LEGS) this.#scheduler.prioritize(region);
     }
   }
 
@@ -259,7 +276,7 @@ export class WritePath {
     const end = Math.min(first + ahead, syncMap.regionCount);
     for (let region = first as RegionIndex; region < end; region = (region + 1) as RegionIndex) {
       if (!log.isClean(region) || regionHash.delaysWrites(region)) return;
-      this.#state.countAsWritten(region);
+      this.#state.marks.countAsWritten(region);
     }
   }
 
@@ -275,7 +292,7 @@ export class WritePath {
   }
 
   readonly #issuePrepared = (piece: WritePiece): void => {
-    if (this.#desyncOfflineLegs(piece)) this.#writeLegs(piece);
+    if (this.#passOfflineLegs(piece)) this.#writeLegs(piece);
     else this.#end(piece, 'failed');
   };
 
@@ -284,12 +301,12 @@ export class WritePath {
     const { syncMap, legs } = this.#state;
     const { request } = piece;
     if (request.cacheLossesAtStart < 0) request.cacheLossesAtStart = legs.cacheLosses;
-    for (const leg of this.#state.legsInWriteOrder) {
+    for (const leg of this.#legOrder) {
       let region = piece.first;
       while (region <= piece.last) {
         const first = region;
-        const isWritten = has(syncMap.usableLegs(region), leg);
-        while (region <= piece.last && has(syncMap.usableLegs(region), leg) === isWritten) {
+        const isWritten = has(syncMap.currentLegs(region), leg);
+        while (region <= piece.last && has(syncMap.currentLegs(region), leg) === isWritten) {
           region = (region + 1) as RegionIndex;
         }
         if (isWritten) this.#writeLeg(piece, leg, first, (region - 1) as RegionIndex);
@@ -298,15 +315,15 @@ export class WritePath {
   }
 
   /**
-   * The regions of `piece` go out of sync on offline legs. Returns false if the primary is offline.
+   * Offline legs fall behind in the regions of `piece`. Returns false if the primary is offline.
    */
-  #desyncOfflineLegs({ first, last }: WritePiece): boolean {
+  #passOfflineLegs({ first, last }: WritePiece): boolean {
     const { syncMap, legs } = this.#state;
     if (syncMap.onlineLegs === syncMap.allLegs) return true;
     if (!has(syncMap.onlineLegs, legs.primary)) return false;
     for (let region = first; region <= last; region = (region + 1) as RegionIndex) {
-      const offline = without(syncMap.inSyncLegs(region), syncMap.onlineLegs);
-      if (offline !== NO_LEGS) this.#state.desync(region, offline);
+      const offline = without(syncMap.currentLegs(region), syncMap.onlineLegs);
+      if (offline !== NO_LEGS) this.#state.missWrite(region, offline);
     }
     return true;
   }
@@ -336,7 +353,7 @@ export class WritePath {
     const failures = piece.failedOperations ?? [];
     const allFailed = legsOfOperations(failures);
     // First, so that all regions are resolved with the same primary.
-    if (has(allFailed, this.#state.legs.primary)) this.#state.movePrimary(allFailed);
+    if (has(allFailed, this.#state.legs.primary)) this.#state.members.movePrimary(allFailed);
     let outcome: IoOutcome = 'ok';
     for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
       const here = failures.filter(({ first, last }) => first <= region && region <= last);
@@ -347,21 +364,17 @@ export class WritePath {
   }
 
   /**
-   * Handles a write to `region` that failed on the legs `failed`. If the primary was written, the
-   * region goes out of sync on `failed`, and the write succeeds. Otherwise the write fails, and the
-   * region goes out of sync on all legs but the primary, so that all reads return the same data.
+   * Handles a write to `region` that failed on the legs `failed`. If the primary was written, these
+   * fall behind, and the write succeeds. Otherwise the write fails, and all legs but the primary fall
+   * behind, so that all reads return the same data.
    */
   #resolveFailure(region: RegionIndex, failed: LegMask): boolean {
-    const { syncMap, legs } = this.#state;
-    this.#state.recordFailedWrite(region, failed);
-    const inSync = syncMap.inSyncLegs(region);
-    const written = without(inSync, failed);
-    if (written !== NO_LEGS && !has(failed, legs.primary)) {
-      this.#state.desync(region, without(inSync, written));
-      return true;
-    }
-    this.#state.desync(region, without(inSync, maskOf(legs.primary)));
-    return false;
+    const { syncMap, legs, marks } = this.#state;
+    marks.recordFailedWrite(region, failed);
+    const isWritten = !has(failed, legs.primary);
+    const falling = isWritten ? failed : without(syncMap.allLegs, maskOf(legs.primary));
+    this.#state.missWrite(region, falling);
+    return isWritten;
   }
 
   #end(piece: WritePiece, outcome: WriteOutcome): void {
@@ -373,7 +386,7 @@ export class WritePath {
     if (outcome !== 'ok' && request.outcome !== 'failed') request.outcome = outcome;
     request.piecesLeft -= 1;
     if (request.piecesLeft === 0) this.#answer(request);
-    else request.isDegraded ||= this.#isOutOfSync(piece);
+    else request.isDegraded ||= this.#hasLegBehind(piece);
     const followers = this.#order.leave(piece);
     if (followers.length > 0) this.#startFollowers(followers);
   }
@@ -389,12 +402,9 @@ export class WritePath {
     this.#toStart = null;
   }
 
-  /**
-   * Before a degraded write is acknowledged, the state file must name the legs that are out of
-   * sync.
-   */
+  /** Before a degraded write is acknowledged, the state file must name the legs that are behind. */
   #answer(request: WriteRequest): void {
-    request.isDegraded ||= this.#isOutOfSync(request);
+    request.isDegraded ||= this.#hasLegBehind(request);
     if (request.outcome !== 'ok' || !request.isDegraded) {
       this.#reply(request, request.outcome);
       return;
@@ -413,10 +423,10 @@ export class WritePath {
     });
   }
 
-  #isOutOfSync({ first, last }: WritePiece | WriteRequest): boolean {
+  #hasLegBehind({ first, last }: WritePiece | WriteRequest): boolean {
     const { syncMap } = this.#state;
     for (let region = first; region <= last; region = (region + 1) as RegionIndex) {
-      if (!syncMap.isInSync(region)) return true;
+      if (syncMap.behindLegs(region) !== NO_LEGS) return true;
     }
     return false;
   }

@@ -5,7 +5,7 @@
  *   regions          │ dirty │ clean │ recovering │ nosync │ …
  *   pieces           ├───────────────┤├──────────┤├─────────────┤
  *                       continues       delayed       continues
- *   leg operations   each piece: one for each run of regions in which the leg is in sync
+ *   leg operations   each piece: one for each run of regions in which the leg is not behind
  *
  * A region that is being recovered or checked delays only its own piece. The request is answered
  * when all pieces have ended. `zero` and `discard` are writes in every respect.
@@ -24,7 +24,7 @@ export class WriteRequest {
   piecesLeft = 0;
   outcome: WriteOutcome = 'ok';
   /**
-   * A leg was out of sync in a region of this request when its piece ended; recovery may have
+   * A leg was behind in a region of this request when its piece ended; recovery may have
    * copied it since. Or it has replaced lost bytes.
    */
   isDegraded = false;

@@ -63,6 +63,8 @@ export interface CopyJob {
   readonly isUnflushed?: boolean;
   /** The checksums of the range, which has whole blocks. The copy ends before a piece that fails them. */
   readonly sums?: Sums | undefined;
+  /** As `CopyOptions.compares`, for this job. */
+  readonly compares?: boolean | undefined;
 }
 
 /** The code of a `readError`: the data has failed `CopyJob.sums`. */
@@ -264,7 +266,7 @@ class PieceCopier {
     verify(errors, hole);
     if (errors.readError !== null) return;
     const legs = writable(errors);
-    const ranges = yield* together(legs.map((leg) => this.#findData(leg, hole)));
+    const ranges = yield* together(legs.map((leg) => this.#findData(errors.job, leg, hole)));
     const zeroes = legs.flatMap((leg, place) =>
       (ranges[place] as ByteRanges).map((range) => this.#zeroOperation(leg, range)),
     );
@@ -290,7 +292,7 @@ class PieceCopier {
     if (errors.readError === null) {
       const filled = wanted.filter((from, to) => !areZeroes(data, from, to));
       verify(errors, piece, { data, filled });
-      const writes = targets.map((target) => this.#listWrites(target, data, filled));
+      const writes = targets.map((target) => this.#listWrites(errors.job, target, data, filled));
       const operations = (yield* together(writes)).flat();
       const last = holes.at(-1);
       if (last !== undefined && endOf(last) === endOf(piece)) {
@@ -301,14 +303,19 @@ class PieceCopier {
     release(buffer, results);
   }
 
-  *#plan({ source, isUnflushed }: CopyJob, leg: LegIndex, piece: ByteRange): Steps<Target> {
+  #comparesIn(job: CopyJob): boolean {
+    return this.#compares || job.compares === true;
+  }
+
+  *#plan(job: CopyJob, leg: LegIndex, piece: ByteRange): Steps<Target> {
+    const { source, isUnflushed } = job;
     const whole = { leg, blocks: new BlockSet(piece), isCompared: false };
     const traits = [source, leg].map((one) => this.#access.traitsOf(one));
     if (isUnflushed === true || !traits.some(({ isRemote }) => isRemote)) return whole;
     if (!traits.every(({ hasDigests }) => hasDigests)) return whole;
     const misses = this.#misses.get(leg) ?? { count: 0, skips: 0 };
     this.#misses.set(leg, misses);
-    if (misses.skips > 0 && !this.#compares) {
+    if (misses.skips > 0 && !this.#comparesIn(job)) {
       misses.skips -= 1;
       return whole;
     }
@@ -320,10 +327,15 @@ class PieceCopier {
   }
 
   /** `filled`: the blocks of `data` that were read and are not zeroes. */
-  *#listWrites(target: Target, data: Uint8Array, filled: BlockSet): Steps<CopyOperation[]> {
+  *#listWrites(
+    job: CopyJob,
+    target: Target,
+    data: Uint8Array,
+    filled: BlockSet,
+  ): Steps<CopyOperation[]> {
     const { leg } = target;
     const { piece } = filled;
-    const compares = this.#compares && !target.isCompared;
+    const compares = this.#comparesIn(job) && !target.isCompared;
     let zeroes = target.blocks.filter((from) => !filled.has(from));
     let written = target.blocks.filter((from) => filled.has(from));
     const holes = compares || !zeroes.isEmpty ? (yield* this.#holes.within(leg, piece)).holes : [];
@@ -365,10 +377,10 @@ class PieceCopier {
   }
 
   /** The parts of `range` that are not known to read as zeroes. */
-  *#findData(leg: LegIndex, range: ByteRange): Steps<ByteRanges> {
+  *#findData(job: CopyJob, leg: LegIndex, range: ByteRange): Steps<ByteRanges> {
     const ranges = withoutBytes([range], (yield* this.#holes.within(leg, range)).holes);
     const { space } = this.#access.traitsOf(leg);
-    if (space === undefined || (space === 'preallocated' && !this.#compares)) return ranges;
+    if (space === undefined || (space === 'preallocated' && !this.#comparesIn(job))) return ranges;
     const rest: ByteRange[] = [];
     for (const piece of ranges.flatMap((part) => partsOf(part, PIECE_BYTES))) {
       rest.push(...withoutBytes([piece], yield* findZeroes(leg, piece)));

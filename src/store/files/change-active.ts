@@ -332,10 +332,11 @@ export class ActiveChanges {
     changeDefinition(definition, change, snapshot);
     const failed = findLegIndex(definition, change.leg);
     await this.#host.acceptFailure(failed, true);
-    return ({ primary, online, inSync }) => ({
+    return ({ primary, online, inSync, current }) => ({
       primary,
       online: online.filter((leg) => leg !== failed),
       inSync: inSync.filter((leg) => leg !== failed),
+      current: current?.filter((leg) => leg !== failed),
     });
   }
 }

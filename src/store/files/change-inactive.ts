@@ -36,7 +36,7 @@ import {
 } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/identity/legs-in-use.ts';
 import { deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
-import { withoutDisputed } from '../../schema/damage-record.ts';
+import { withoutHeld } from '../../schema/damage-record.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
 import { readDisputed } from '../../state-dir/check-file.ts';
@@ -150,7 +150,7 @@ async function readMirror(
 function withReleasedLeg(stateFile: StateFile, change: MirrorChange): StateFile {
   const legs = stateFile.legs.map((record) =>
     change.change === 'clearLeg' && isSameLeg(record, change.leg) && record.damage
-      ? { ...record, damage: withoutDisputed(record.damage) }
+      ? { ...record, damage: withoutHeld(record.damage) }
       : record,
   );
   return { ...stateFile, legs };

@@ -38,6 +38,7 @@ import type { OpenedDevices } from '../../legs/open-legs.ts';
 import { closeLeg, deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { nameActivation } from '../../schema/lineage.ts';
+import { readClients } from '../../state-dir/clients-file.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { isOfLaterVersion } from '../../state-dir/json-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
@@ -257,7 +258,9 @@ async function completeInput(
   if (degraded === 'no' && missingLeg !== undefined) throw missingLeg;
   const logDevice = available.devices[definition.legs.length];
   const log = logDevice === undefined ? null : readLogArea(definition, logDevice);
-  return { ...stored, stateFile, log, found, confirmed: confirmed || readOnly === true };
+  const hasNoClients = readClients(paths, name) === null;
+  const isConfirmed = confirmed || readOnly === true;
+  return { ...stored, stateFile, log, found, confirmed: isConfirmed, hasNoClients };
 }
 
 function recognizeOpenLegs(

@@ -7,7 +7,7 @@ import { createNextEngine } from '../../../src/daemon/worker/next-engine.ts';
 import { Engine } from '../../../src/engine/engine.ts';
 import { legsOf, maskOfLegs, without } from '../../../src/engine/leg-mask.ts';
 import { CoreLog } from '../../../src/engine/log/core-log.ts';
-import { SyncMap } from '../../../src/engine/region/sync-map.ts';
+import { SyncMap } from '../../../src/engine/trust/sync-map.ts';
 import type { MirrorDefinition } from '../../../src/schema/definition.ts';
 import { viewBytes, viewOf } from '../../../src/schema/status/engine-counters.ts';
 import { HOME } from '../../state-dir/example-definition.ts';
@@ -26,7 +26,7 @@ function engineOf(
   const log = new CoreLog(geometry.regionCount, 'nosync');
   for (const [region, legs] of outOfSync.entries()) {
     if (legs.length === 0) continue;
-    syncMap.setOutOfSync(region as RegionIndex, maskOfLegs(legs.map(legIndex)));
+    syncMap.set(region as RegionIndex, maskOfLegs(legs.map(legIndex)));
     log.mark(region as RegionIndex);
   }
   const { regionCount } = geometry;
@@ -98,7 +98,7 @@ test('a region is no longer mismatched if one in-sync leg remains', () => {
     view,
   );
   expect([...view.differing]).toEqual([1, 0, 0]);
-  expect(engine.state.differing.count).toBe(1);
+  expect(engine.state.trust.mismatches.count).toBe(1);
 });
 
 describe('legs', () => {

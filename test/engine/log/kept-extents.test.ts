@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { SumDirectory } from '../../../src/engine/checksums/sum-directory.ts';
 import { SumTable } from '../../../src/engine/checksums/sum-table.ts';
-import { UNCOMPARED } from '../../../src/engine/region/sync-map.ts';
+import { UNCOMPARED } from '../../../src/engine/trust/sync-map.ts';
 import { REGION_BYTES, ScriptedMirror } from '../scripted-mirror.ts';
 
 const [EXTENT, REGIONS] = [256, 1000];
@@ -46,7 +46,7 @@ function failAfterRelease() {
   const mirror = create(1, { regions: 2048, options: { sums, onLogFailure: 'readonly' } });
   const { state } = mirror.engine;
   for (let write = 0; write < 100; write += 1) state.kept.noteWrite(0);
-  for (let region = 300; region < 1400; region += 1) state.countAsWritten(region);
+  for (let region = 300; region < 1400; region += 1) state.marks.countAsWritten(region);
   limit(wait(mirror, 1), 0).tick(1).end('log');
   const emit = vi.spyOn(state, 'emit');
   mirror.feed({ kind: 'legOffline', leg: 1 }).flush(1).end('flush').end('state');

@@ -266,7 +266,7 @@ describe('a mismatch', () => {
       'event mismatch 0 of 0,1',
       'event checkFinished at 2: 2 compared, 1 different',
     ]);
-    expect(mirror.engine.state.differing.has(regionIndex(0))).toBe(true);
+    expect(mirror.engine.state.trust.mismatches.has(regionIndex(0))).toBe(true);
     expect(mirror.stateOf(0)).toBe('clean');
   });
 
@@ -274,7 +274,7 @@ describe('a mismatch', () => {
     const mirror = checked({ end: 1 }).endCompare(0, 'ab');
     const check = requestOf({ end: 1 });
     mirror.feed({ kind: 'startCheck', check }).endCompare(0, 'aa');
-    expect(mirror.engine.state.differing.count).toBe(0);
+    expect(mirror.engine.state.trust.mismatches.count).toBe(0);
   });
 
   test('makes reads use the primary', () => {
@@ -291,20 +291,20 @@ describe('a mismatch', () => {
     mirror.end('flush leg 2', 'failed').effects();
     mirror.endCompare(0, 'aab');
     expect(mirror.effects()).toContain('event checkFinished at 1: 1 compared, 1 partial');
-    expect(mirror.engine.state.differing.count).toBe(0);
+    expect(mirror.engine.state.trust.mismatches.count).toBe(0);
   });
 
   test('is removed when the region is in sync on one leg only', () => {
     const mirror = checked({ end: 1 }).endCompare(0, 'ab').write(1, 0, 512);
     mirror.end('write 1 leg 1', 'failed').end('write 1 leg 0');
-    expect(mirror.engine.state.differing.count).toBe(0);
+    expect(mirror.engine.state.trust.mismatches.count).toBe(0);
   });
 
   test('stays recorded while the region is in sync on several legs', () => {
     const mirror = checked({ end: 1 }, { legs: 3 }).endCompare(0, 'abc');
     mirror.endSurvey(0, 'abc').endCompare(0, 'abc').write(1, 0, 512);
     mirror.end('write 1 leg 2', 'failed').end('write 1');
-    expect(mirror.engine.state.differing.count).toBe(1);
+    expect(mirror.engine.state.trust.mismatches.count).toBe(1);
   });
 });
 
@@ -352,7 +352,7 @@ describe('a repair', () => {
       'copy 0: 0 to 1',
     ]);
     mirror.end('copy 0');
-    expect([mirror.stateOf(0), mirror.engine.state.differing.count]).toEqual(['dirty', 0]);
+    expect([mirror.stateOf(0), mirror.engine.state.trust.mismatches.count]).toEqual(['dirty', 0]);
   });
 
   test('makes the named leg the primary, durably, before the first comparison', () => {
@@ -403,7 +403,7 @@ describe('a repair that cannot be made', () => {
       'event mismatch 0 of 0,1',
       'event checkFinished at 1: 1 compared, 1 different',
     ]);
-    expect(mirror.engine.state.differing.count).toBe(1);
+    expect(mirror.engine.state.trust.mismatches.count).toBe(1);
   });
 
   test('clears the mark if the primary moves before the mark is durable', () => {

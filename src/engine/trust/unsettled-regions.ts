@@ -1,11 +1,14 @@
-/** The regions whose checksums are hints (sum-table.ts). They are in sync on the primary alone. */
+/**
+ * The regions that a crash has left marked, and whose legs were not compared since. They are in sync
+ * on the primary alone, and their checksums are only hints (checksums/sum-table.ts).
+ */
 import { type ByteRange, type ByteRanges, endOf, NO_BYTES } from '../../core/byte-ranges.ts';
 import type { RegionGeometry } from '../../core/region-geometry.ts';
 import type { RegionIndex } from '../../core/units.ts';
 import { coarser } from '../../schema/damage-record.ts';
 import { RegionBitset } from '../log/region-bitset.ts';
 
-export class HintedRegions {
+export class UnsettledRegions {
   readonly #geometry: RegionGeometry;
   /** One bit for each region; null while no region has hints. */
   #bits: RegionBitset | null = null;
@@ -17,7 +20,7 @@ export class HintedRegions {
   }
 
   /**
-   * The hinted regions as bytes, for the state file. They include those that were deleted since
+   * The regions as bytes, for the state file. They include those that were deleted since
    * `relist`.
    */
   get ranges(): ByteRanges {

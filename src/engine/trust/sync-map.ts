@@ -1,17 +1,15 @@
 /**
- * Records which legs are in sync in which regions. A region is in sync when all legs are.
+ * Stores the standing of each leg in each region (standing-transitions.ts). A leg that is unconfirmed
+ * or behind is *out of sync*; a region is in sync when all legs are.
  *
  *   region                0     1     2     3
  *   out of sync on legs   –     1     2     0,2
  *   recoverable           no    yes   no    yes      leg 2 is offline
  *
- * One rule covers every case, for any number of legs: a write goes to all online legs that are in
- * sync in the region, a read comes from one of them, and recovery copies from one of them to the
- * online legs that are not. Linux has one in-sync bit for each region, so with three legs it can
- * read from a leg that missed a write.
- *
- * An offline leg stays in sync in a region until the region is written. A region is recoverable if
- * it is in sync on one online leg and out of sync on another.
+ * One rule covers every case, for any number of legs: a write goes to all online legs that are not
+ * behind in the region, a read comes from one that is in sync, and recovery copies from one of these
+ * to the online legs that are not. Linux has one in-sync bit for each region, so with three legs it
+ * can read from a leg that missed a write.
  *
  * Invariant: every region is in sync on at least one leg.
  */
@@ -30,14 +28,19 @@ import {
   union,
   without,
 } from '../leg-mask.ts';
+import type { Standing } from './standing-transitions.ts';
+
+/** What the parts of the engine other than `Trust` see of the map. */
+export type SyncView = Omit<SyncMap, `set${string}` | 'holdIn'>;
 
 export class SyncMap {
   readonly allLegs: LegMask;
   /** For each region: the legs that are out of sync. */
   readonly #outOfSync: Uint16Array;
-  /** For each leg: the number of regions in which it is out of sync. */
-  readonly #outOfSyncCounts: number[];
-  #incompleteLegs = NO_LEGS;
+  /** Those of them that are unconfirmed; allocated with the first one. */
+  #unconfirmed: Uint16Array | null = null;
+  readonly #outOfSyncCounts = new RegionCounts();
+  readonly #behindCounts = new RegionCounts();
   #outOfSyncRegions = 0;
   #onlineLegs: LegMask;
   #heldLegs = NO_LEGS;
@@ -53,7 +56,6 @@ export class SyncMap {
     this.allLegs = allLegs(legCount);
     this.#onlineLegs = this.allLegs;
     this.#outOfSync = outOfSync;
-    this.#outOfSyncCounts = Array.from({ length: legCount }, () => 0);
   }
 
   get regionCount(): RegionCount {
@@ -76,6 +78,29 @@ export class SyncMap {
     return without(this.allLegs, this.outOfSyncLegs(region));
   }
 
+  unconfirmedLegs(region: RegionIndex): LegMask {
+    return (this.#unconfirmed?.[region] ?? NO_LEGS) as LegMask;
+  }
+
+  behindLegs(region: RegionIndex): LegMask {
+    return without(this.outOfSyncLegs(region), this.unconfirmedLegs(region));
+  }
+
+  /** The legs that have missed no write in `region`, and so get the next one. */
+  currentLegs(region: RegionIndex): LegMask {
+    return without(this.allLegs, this.behindLegs(region));
+  }
+
+  standingOf(region: RegionIndex, leg: LegIndex): Standing {
+    if (!has(this.outOfSyncLegs(region), leg)) return 'inSync';
+    return has(this.unconfirmedLegs(region), leg) ? 'unconfirmed' : 'behind';
+  }
+
+  *unconfirmedRegions(leg: LegIndex): Generator<RegionIndex> {
+    for (let region = 0 as RegionIndex; region < (this.#unconfirmed?.length ?? 0); region++)
+      if (has(this.unconfirmedLegs(region), leg)) yield region;
+  }
+
   /** The online legs that are in sync in `region`. */
   usableLegs(region: RegionIndex): LegMask {
     return without(this.#onlineLegs, this.outOfSyncLegs(region));
@@ -96,7 +121,12 @@ export class SyncMap {
     }
   }
 
-  /** Recovery copies nothing to these legs. Ends the holds of single regions. */
+  /** Recovery copies nothing to these legs. */
+  get heldLegs(): LegMask {
+    return this.#heldLegs;
+  }
+
+  /** Also ends the holds of single regions. */
   setHeld(legs: LegMask): void {
     if (legs === this.#heldLegs && this.#heldIn.size === 0) return;
     this.#heldIn.clear();
@@ -118,20 +148,24 @@ export class SyncMap {
 
   /** The number of regions in which `leg` is out of sync. */
   outOfSyncCount(leg: LegIndex): number {
-    return this.#outOfSyncCounts[leg] ?? 0;
+    return this.#outOfSyncCounts.of(leg);
   }
 
   /** The legs that are out of sync in at least one region. */
   get incompleteLegs(): LegMask {
-    return this.#incompleteLegs;
+    return this.#outOfSyncCounts.legs;
   }
 
-  setOutOfSync(region: RegionIndex, legs: LegMask): void {
-    this.#set(region, union(this.outOfSyncLegs(region), legs));
+  /** The legs that are behind in at least one region. */
+  get legsBehind(): LegMask {
+    return this.#behindCounts.legs;
   }
 
-  setInSync(region: RegionIndex, legs: LegMask): void {
-    this.#set(region, without(this.outOfSyncLegs(region), legs));
+  setStanding(region: RegionIndex, leg: LegIndex, standing: Standing): void {
+    const mask = maskOf(leg);
+    const outOfSync = (standing === 'inSync' ? without : union)(this.outOfSyncLegs(region), mask);
+    const put = standing === 'unconfirmed' ? union : without;
+    this.set(region, outOfSync, put(this.unconfirmedLegs(region), mask));
   }
 
   get recoverableCount(): number {
@@ -162,20 +196,37 @@ export class SyncMap {
     return without(targets, held) !== NO_LEGS && targets !== this.#onlineLegs;
   }
 
-  #set(region: RegionIndex, outOfSync: LegMask): void {
+  /** Of the legs that are `outOfSync`, those that are not `unconfirmed` are behind. */
+  set(region: RegionIndex, outOfSync: LegMask, unconfirmed: LegMask = NO_LEGS): void {
     const before = this.outOfSyncLegs(region);
-    if (before === outOfSync) return;
     if (outOfSync === this.allLegs) failInvariant(`no leg would be in sync in region ${region}`);
+    this.#outOfSyncCounts.change(before, outOfSync);
+    this.#behindCounts.change(this.behindLegs(region), without(outOfSync, unconfirmed));
+    this.#outOfSyncRegions += Number(before === NO_LEGS) - Number(outOfSync === NO_LEGS);
+    this.#recoverableCount -= Number(this.#canRecover(region, before));
+    this.#recoverableCount += Number(this.#canRecover(region, outOfSync));
     this.#outOfSync[region] = outOfSync;
-    if (before === 0) this.#outOfSyncRegions += 1;
-    if (outOfSync === 0) this.#outOfSyncRegions -= 1;
-    if (this.#canRecover(region, before)) this.#recoverableCount -= 1;
-    if (this.#canRecover(region, outOfSync)) this.#recoverableCount += 1;
-    for (const leg of legsOf((before ^ outOfSync) as LegMask)) {
-      const count = this.outOfSyncCount(leg) + (has(outOfSync, leg) ? 1 : -1);
-      this.#outOfSyncCounts[leg] = count;
-      const others = without(this.#incompleteLegs, maskOf(leg));
-      this.#incompleteLegs = count === 0 ? others : union(others, maskOf(leg));
+    if (intersection(unconfirmed, outOfSync) !== NO_LEGS)
+      this.#unconfirmed ??= new Uint16Array(this.#outOfSync.length);
+    if (this.#unconfirmed !== null)
+      this.#unconfirmed[region] = intersection(unconfirmed, outOfSync);
+  }
+}
+
+/** Counts for each leg the regions whose mask has it. */
+class RegionCounts {
+  /** Those with at least one region. */
+  legs = NO_LEGS;
+  readonly #counts: number[] = [];
+
+  of(leg: LegIndex): number {
+    return this.#counts[leg] ?? 0;
+  }
+
+  change(before: LegMask, after: LegMask): void {
+    for (const leg of legsOf((before ^ after) as LegMask)) {
+      this.#counts[leg] = this.of(leg) + (has(after, leg) ? 1 : -1);
+      this.legs = (this.of(leg) === 0 ? without : union)(this.legs, maskOf(leg));
     }
   }
 }
@@ -225,16 +276,25 @@ export const UNCOMPARED = 2;
  * wrong leg.
  *
  * A region is removed when a later check finds its legs equal, or when it is in sync on one leg
- * only. The records of the others then name it (`LegDamage.disputed`).
+ * only. The others are then held there (trust.ts).
  */
-export class DifferingRegions {
+export class Mismatches {
+  /** Legs that may have got their data from one of several that differ, and so make no majority. */
+  nonVoters = NO_LEGS;
   readonly #flags: Uint8Array;
+  readonly #map: SyncView;
   #count: number;
 
   /** `flags`: one byte for each region, 1 for a known mismatch, or `UNCOMPARED`; other threads may read it. */
-  constructor(flags: Uint8Array) {
+  constructor(flags: Uint8Array, map: SyncView) {
     this.#flags = flags;
+    this.#map = map;
     this.#count = flags.reduce((sum, flag) => sum + Number(flag === 1), 0);
+    for (let region = 0 as RegionIndex; region < flags.length; region++) this.follow(region);
+  }
+
+  get isEmpty(): boolean {
+    return this.#count === 0 && !this.hasUncompared;
   }
 
   get count(): number {
@@ -273,7 +333,8 @@ export class DifferingRegions {
   }
 
   /** Updates the set after `region` went out of sync on some leg. */
-  setInSyncLegs(region: RegionIndex, inSync: LegMask): void {
-    if (!hasSeveral(inSync)) this.remove(region);
+  follow(region: RegionIndex): void {
+    if (!this.has(region) || this.#map.isInSync(region)) return;
+    if (!hasSeveral(this.#map.inSyncLegs(region))) this.remove(region);
   }
 }

@@ -6,7 +6,6 @@ import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
 import { bytesIn, NO_BYTES, overlaps, withoutBytes } from '../../core/byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import {
-  damageWithin,
   type LegDamage,
   NO_DAMAGE,
   namesBytes,
@@ -16,7 +15,16 @@ import {
   withUnreadable,
   withWrong,
 } from '../../schema/damage-record.ts';
-import { allLegs, has, type LegMask, maskOf, NO_LEGS, union } from '../leg-mask.ts';
+import {
+  allLegs,
+  has,
+  type LegMask,
+  legsOf,
+  maskOf,
+  maskOfLegs,
+  NO_LEGS,
+  union,
+} from '../leg-mask.ts';
 
 const HEALED_REGIONS_MAX = 4096;
 
@@ -27,6 +35,9 @@ interface ErrorCounts {
   accepted: number;
 }
 
+/** Only `Trust` replaces whole records, because they also say where a leg is held. */
+export type DamageView = Omit<KnownDamage, 'change'>;
+
 export class KnownDamage {
   /** False while other machines write: another leg is read only where the primary is wrong. */
   isAvoided = true;
@@ -34,36 +45,30 @@ export class KnownDamage {
   healedBlocks = 0;
   /** Blocks whose sum was given up, because legs agreed against it. */
   outdatedBlocks = 0;
-  #records: readonly LegDamage[];
-  #counts: readonly ErrorCounts[];
+  #records: readonly LegDamage[] = [];
+  #counts: readonly ErrorCounts[] = [];
   readonly #blockBytes: number;
   /** The regions in which blocks were healed most recently, the oldest first. */
   #healedRegions = new Set<RegionIndex>();
-  #isEmpty: boolean;
+  #isEmpty = true;
+  #heldLegs = NO_LEGS;
 
-  /** `records`: one for each leg. */
-  constructor(records: readonly LegDamage[], blockBytes: number) {
-    this.#records = records;
-    this.#isEmpty = !records.some(namesBytes);
-    this.#counts = records.map(() => ({ errors: 0, accepted: 0 }));
+  /** `records`: one for each of `legs`; absent if nothing is known. */
+  constructor(legs: LegMask, records: readonly LegDamage[] = [], blockBytes: number) {
+    this.#set(legsOf(legs).map((leg) => records[leg] ?? NO_DAMAGE));
+    this.resetErrors();
     this.#blockBytes = blockBytes;
   }
 
   /** Leg i was leg `known[i]` in the previous table; null if it is new. */
-  continueFrom(before: KnownDamage, known: readonly (LegIndex | null)[], sizeBytes: number): void {
-    this.#set(
-      known.map((old) => (old === null ? NO_DAMAGE : damageWithin(before.of(old), sizeBytes))),
-    );
+  continueCounts(view: DamageView, known: readonly (LegIndex | null)[]): void {
+    const before = view as KnownDamage;
     this.#counts = known.map((old, leg) => ({
       ...(old === null ? this.#countsOf(leg as LegIndex) : before.#countsOf(old)),
     }));
     this.healedBlocks = before.healedBlocks;
     this.outdatedBlocks = before.outdatedBlocks;
     this.#healedRegions = before.#healedRegions;
-  }
-
-  replace(leg: number, damage: LegDamage): void {
-    this.#change(maskOf(leg as LegIndex), () => damage);
   }
 
   /** The record of each leg. A change replaces the list, so callers can compare it by identity. */
@@ -99,7 +104,7 @@ export class KnownDamage {
 
   /** The administrator has seen the counts. */
   resetErrors(): void {
-    this.#counts = this.#counts.map(() => ({ errors: 0, accepted: 0 }));
+    this.#counts = this.#records.map(() => ({ errors: 0, accepted: 0 }));
   }
 
   acceptErrors(leg: LegIndex): void {
@@ -120,7 +125,11 @@ export class KnownDamage {
     return this.#legsIn('unreadable', range);
   }
 
-  disputedIn(range: ByteRange): LegMask {
+  get heldLegs(): LegMask {
+    return this.#heldLegs;
+  }
+
+  heldIn(range: ByteRange): LegMask {
     return this.#search('disputed', range);
   }
 
@@ -128,15 +137,10 @@ export class KnownDamage {
     return this.#search('unheard', range);
   }
 
-  /** These legs are in sync in every region. */
-  removeUnheard(legs: LegMask): void {
-    this.#change(legs, (damage) => (damage.unheard ? { ...damage, unheard: undefined } : damage));
-  }
-
   /** Counts the blocks that are not recorded yet. Returns true if there are any. */
   countErrors(range: ByteRange, legs: LegMask): boolean {
     const before = this.#records;
-    this.#change(legs, (damage, leg) => {
+    this.change(legs, (damage, leg) => {
       const blocks = Math.ceil(bytesIn(withoutBytes([range], damage.wrong)) / this.#blockBytes);
       this.#countsOf(leg).errors += blocks;
       return blocks === 0 ? damage : { ...damage, failedBlocks: damage.failedBlocks + blocks };
@@ -145,22 +149,22 @@ export class KnownDamage {
   }
 
   addWrong(ranges: ByteRanges, legs: LegMask): void {
-    this.#change(legs, (damage) => withWrong(damage, ranges));
+    this.change(legs, (damage) => withWrong(damage, ranges));
   }
 
   addUnreadable({ offset, length }: ByteRange, legs: LegMask): void {
-    this.#change(legs, (damage) => withUnreadable(damage, [{ offset, length }]));
+    this.change(legs, (damage) => withUnreadable(damage, [{ offset, length }]));
   }
 
   /** These legs have read `range`. */
   removeUnreadable(range: ByteRange, legs: LegMask): void {
-    if (!this.#isEmpty) this.#change(legs, (damage) => withoutUnreadable(damage, range));
+    if (!this.#isEmpty) this.change(legs, (damage) => withoutUnreadable(damage, range));
   }
 
   /** `range` is right on these legs. */
   remove(range: ByteRange, legs: LegMask): void {
     if (this.#isEmpty || range.length === 0) return;
-    this.#change(legs, (damage) => withoutDamage(damage, range));
+    this.change(legs, (damage) => withoutDamage(damage, range));
   }
 
   recordHealed(region: RegionIndex, range: ByteRange, legCount: number): void {
@@ -173,7 +177,7 @@ export class KnownDamage {
 
   /** A check of all regions has finished. Legs without wrong data may be healed again. */
   restartCounts(): void {
-    this.#change(allLegs(this.#records.length), (damage) => {
+    this.change(allLegs(this.#records.length), (damage) => {
       const isLeft = damage.wrong.length + damage.suspect.length > 0;
       return isLeft || damage.failedBlocks === 0 ? damage : { ...damage, failedBlocks: 0 };
     });
@@ -191,7 +195,7 @@ export class KnownDamage {
     );
   }
 
-  #change(legs: LegMask, change: (damage: LegDamage, leg: LegIndex) => LegDamage): void {
+  change(legs: LegMask, change: (damage: LegDamage, leg: LegIndex) => LegDamage): void {
     const next = this.#records.map((damage, leg) =>
       has(legs, leg as LegIndex) ? change(damage, leg as LegIndex) : damage,
     );
@@ -201,6 +205,9 @@ export class KnownDamage {
   #set(records: readonly LegDamage[]): void {
     this.#records = records;
     this.#isEmpty = !records.some(namesBytes);
+    this.#heldLegs = maskOfLegs(
+      records.flatMap((one, leg) => (one.disputed ? [leg as LegIndex] : [])),
+    );
   }
 
   #countsOf(leg: LegIndex): ErrorCounts {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { BadBytes } from '../../../src/engine/repair/bad-bytes.ts';
+import { BadBytes } from '../../../src/engine/trust/bad-bytes.ts';
 import { REGION_BYTES, ScriptedMirror } from '../scripted-mirror.ts';
 
 describe('a second write of lost bytes is not acknowledged while the state file lists them', () => {

@@ -5,8 +5,8 @@ import { InvariantBroken } from '../../../src/core/invariant.ts';
 import type { RegionIndex } from '../../../src/core/units.ts';
 import { legIndex, regionCount, regionIndex } from '../../../src/core/units.ts';
 import type { LegMask } from '../../../src/engine/leg-mask.ts';
-import { allLegs, legsOf, maskOf } from '../../../src/engine/leg-mask.ts';
-import { DesyncHistory, SyncMap } from '../../../src/engine/region/sync-map.ts';
+import { allLegs, legsOf, maskOf, maskOfLegs } from '../../../src/engine/leg-mask.ts';
+import { DesyncHistory, SyncMap } from '../../../src/engine/trust/sync-map.ts';
 
 const LEGS = 3;
 const REGIONS = 5;
@@ -78,7 +78,7 @@ describe('SyncMap', () => {
           if (missing.size === LEGS) continue;
           model[region] = missing;
           if (change.change === 'setOnline') syncMap.setOnline(legs);
-          else syncMap[change.change](region, legs);
+          else syncMap.set(region, maskOfLegs([...missing]));
           compare(syncMap, model);
         }
       }),
@@ -87,8 +87,8 @@ describe('SyncMap', () => {
 
   test('a region that would be out of sync on all legs breaks an invariant', () => {
     const syncMap = new SyncMap(regionCount(1), 2);
-    syncMap.setOutOfSync(regionIndex(0), maskOf(legIndex(0)));
-    expect(() => syncMap.setOutOfSync(regionIndex(0), maskOf(legIndex(1)))).toThrow(
+    syncMap.set(regionIndex(0), maskOf(legIndex(0)));
+    expect(() => syncMap.setStanding(regionIndex(0), legIndex(1), 'behind')).toThrow(
       InvariantBroken,
     );
     expect(syncMap.outOfSyncLegs(regionIndex(0))).toBe(0b01);
@@ -96,7 +96,7 @@ describe('SyncMap', () => {
 
   test('supports nine legs', () => {
     const syncMap = new SyncMap(regionCount(1), 9);
-    syncMap.setOutOfSync(regionIndex(0), 0b1_1111_1110 as LegMask);
+    syncMap.set(regionIndex(0), 0b1_1111_1110 as LegMask);
     expect(syncMap.allLegs).toBe(allLegs(9));
     expect(legsOf(syncMap.inSyncLegs(regionIndex(0)))).toEqual([0]);
     expect(syncMap.outOfSyncCount(legIndex(8))).toBe(1);
@@ -104,21 +104,21 @@ describe('SyncMap', () => {
 
   test('nextRecoverable searches to the last region and does not wrap', () => {
     const syncMap = new SyncMap(regionCount(4), 2);
-    syncMap.setOutOfSync(regionIndex(1), maskOf(legIndex(1)));
+    syncMap.set(regionIndex(1), maskOf(legIndex(1)));
     expect(syncMap.nextRecoverable(0)).toBe(1);
     expect(syncMap.nextRecoverable(2)).toBe(null);
   });
 
   test('a region that is out of sync on offline legs only is not recoverable', () => {
     const syncMap = new SyncMap(regionCount(3), 3);
-    syncMap.setOutOfSync(regionIndex(1), maskOf(legIndex(2)));
+    syncMap.set(regionIndex(1), maskOf(legIndex(2)));
     syncMap.setOnline(0b011 as LegMask);
     expect([syncMap.recoverableCount, syncMap.nextRecoverable(0), syncMap.inSyncCount]).toEqual([
       0,
       null,
       2,
     ]);
-    syncMap.setOutOfSync(regionIndex(2), 0b110 as LegMask);
+    syncMap.set(regionIndex(2), 0b110 as LegMask);
     expect([syncMap.recoverableCount, syncMap.nextRecoverable(0)]).toEqual([1, 2]);
     syncMap.setOnline(syncMap.allLegs);
     expect([syncMap.recoverableCount, syncMap.nextRecoverable(0)]).toEqual([2, 1]);
@@ -126,7 +126,7 @@ describe('SyncMap', () => {
 
   test('a region that is in sync on offline legs only is not recoverable', () => {
     const syncMap = new SyncMap(regionCount(1), 3);
-    syncMap.setOutOfSync(regionIndex(0), 0b110 as LegMask);
+    syncMap.set(regionIndex(0), 0b110 as LegMask);
     syncMap.setOnline(0b110 as LegMask);
     expect([syncMap.isRecoverable(regionIndex(0)), syncMap.usableLegs(regionIndex(0))]).toEqual([
       false,

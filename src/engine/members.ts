@@ -1,0 +1,171 @@
+/**
+ * Decides which legs are online, and which of them is the primary.
+ *
+ * Invariant: the primary is in sync in every region. Before it would miss a write, a leg that has
+ * missed none takes over. If there is no such leg, the others fall behind instead.
+ *
+ * An offline leg receives no operations, not even a flush. So it falls behind in the regions that it
+ * has not flushed, and in every region that is written while it is offline; recovery copies exactly
+ * those when it is online again. A primary without a successor stays in sync while it is offline:
+ * nothing is written or cleared until it is back or another leg can replace it.
+ */
+import type { LegIndex } from '../core/units.ts';
+import type { LegMask } from './leg-mask.ts';
+import { has, legsOf, maskOf, maskOfLegs, NO_LEGS, union, without } from './leg-mask.ts';
+import type { LegFault } from './leg-set.ts';
+import type { EngineOptions, MirrorState } from './mirror-state.ts';
+
+export class Members {
+  /** Legs that have lost data and stay offline until they are restored (lost-data-path.ts). */
+  lostLegs = NO_LEGS;
+  /** A failure or a rewrite was reported since the last event `inSync`. */
+  isInSyncDue = false;
+  /** Acknowledged writes may be lost, and no client has received an error yet. */
+  hasUnreportedLoss = false;
+  readonly #state: MirrorState;
+  readonly #options: EngineOptions;
+  #undecidedLegs = NO_LEGS;
+
+  constructor(state: MirrorState, options: EngineOptions) {
+    this.#state = state;
+    this.#options = options;
+    this.#noteReaders();
+  }
+
+  /** Leg i was leg `known[i]` in the previous table; null if it is new. */
+  continueFrom(before: Members, known: readonly (LegIndex | null)[]): void {
+    const moved = (mask: LegMask): LegIndex[] =>
+      known.flatMap((old, leg) => (old !== null && has(mask, old) ? [leg as LegIndex] : []));
+    this.hasUnreportedLoss = before.hasUnreportedLoss;
+    this.isInSyncDue = before.isInSyncDue;
+    this.lostLegs = maskOfLegs(moved(before.lostLegs));
+    for (const leg of moved(before.#undecidedLegs)) this.#awaitDecision(leg);
+  }
+
+  /** Legs that failed or went offline, and whose failure the administrator has not accepted. */
+  get undecidedLegs(): LegMask {
+    return this.#undecidedLegs;
+  }
+
+  get leavingLegs(): LegMask {
+    return this.#options.leavingLegs ?? NO_LEGS;
+  }
+
+  /** No other leg is complete, so acknowledged writes are lost. */
+  get hasLostPrimary(): boolean {
+    return has(this.lostLegs, this.#state.legs.primary);
+  }
+
+  /** The online legs that may take over by themselves. Without `handleErrors` the primary never moves. */
+  get successors(): LegMask {
+    const { syncMap, trust } = this.#state;
+    return this.#options.handleErrors ? without(syncMap.onlineLegs, trust.staleLegs) : NO_LEGS;
+  }
+
+  /** Errors of an offline leg are ignored: its operations in flight are expected to fail. */
+  recordError(leg: LegIndex, fault: LegFault): void {
+    const state = this.#state;
+    if (!has(state.syncMap.onlineLegs, leg)) return;
+    if (fault !== 'read') this.#awaitDecision(leg);
+    if (!state.legs.recordError(leg, fault)) return;
+    // Reads avoid the leg from now on.
+    state.eras?.forgetCheckpoints();
+    if (!this.#options.handleErrors) return;
+    this.isInSyncDue = true;
+    state.emit({ kind: 'event', event: { event: 'legFailed', leg, fault } });
+  }
+
+  /** Called when regions have been recovered. */
+  reportIfInSync(): void {
+    const { syncMap, legs } = this.#state;
+    if (syncMap.inSyncCount !== syncMap.regionCount) return;
+    legs.resetErrors();
+    this.isInSyncDue = false;
+    this.#state.emit({ kind: 'event', event: { event: 'inSync' } });
+  }
+
+  setOffline(leg: LegIndex, isLate: boolean): void {
+    if (!has(this.#state.syncMap.onlineLegs, leg)) return;
+    this.#state.emit({ kind: 'event', event: { event: 'legOffline', leg, isLate } });
+    this.takeOffline(leg);
+  }
+
+  takeOffline(leg: LegIndex): void {
+    const { syncMap, trust, legs } = this.#state;
+    trust.setOnline(without(syncMap.onlineLegs, maskOf(leg)));
+    this.#noteReaders();
+    this.#awaitDecision(leg);
+    if (leg !== legs.primary) this.loseCache(leg);
+    else this.movePrimary(maskOf(leg));
+  }
+
+  setOnline(leg: LegIndex): void {
+    const { syncMap, trust, marks } = this.#state;
+    if (has(union(syncMap.onlineLegs, this.lostLegs), leg)) return;
+    trust.setOnline(union(syncMap.onlineLegs, maskOf(leg)));
+    this.#noteReaders();
+    marks.legOnline(leg);
+    this.#state.emit({ kind: 'event', event: { event: 'legOnline', leg } });
+  }
+
+  /** The administrator knows that `leg` failed. If it is online, recovery may overwrite it, unless `staysHeld`. */
+  acceptFailure(leg: LegIndex, staysHeld = false): void {
+    this.#undecidedLegs = without(this.#undecidedLegs, maskOf(leg));
+    if (!staysHeld && has(this.#state.syncMap.onlineLegs, leg)) this.#state.trust.release(leg);
+  }
+
+  /** `leg` may have lost the writes in its cache. If it is the primary, all others fall behind instead. */
+  loseCache(leg: LegIndex, isCertain = true): void {
+    const state = this.#state;
+    state.legs.recordCacheLoss(leg, isCertain);
+    state.trust.loseCache(leg);
+    if (isCertain) state.eras?.forgetCheckpoints();
+    const own = maskOf(leg);
+    const falling = leg === state.legs.primary ? without(state.syncMap.allLegs, own) : own;
+    for (const region of state.marks.unflushedRegions()) state.missWrite(region, falling);
+  }
+
+  /** Runs at the end of each step: fails over from an offline primary as soon as possible. */
+  replaceOfflinePrimary(): void {
+    const { legs, syncMap } = this.#state;
+    if (!has(syncMap.onlineLegs, legs.primary)) this.movePrimary(maskOf(legs.primary));
+  }
+
+  /**
+   * Lets a successor outside `failed` take over: preferably one without errors, then one that is in sync.
+   * Returns false if there is none: the primary stays, and requests fail rather than return stale data.
+   */
+  movePrimary(failed: LegMask): boolean {
+    const { syncMap, legs } = this.#state;
+    const alive = legs.withoutErrors(syncMap.allLegs);
+    const rank = (leg: LegIndex): number =>
+      2 * Number(!has(alive, leg)) + Number(has(syncMap.incompleteLegs, leg));
+    const [best] = legsOf(without(this.successors, failed)).sort((a, b) => rank(a) - rank(b));
+    if (best !== undefined) this.setPrimary(best);
+    return best !== undefined;
+  }
+
+  /** An offline predecessor loses what it has not flushed. */
+  setPrimary(leg: LegIndex): void {
+    const { legs, syncMap, trust } = this.#state;
+    const [previous, regions] = [legs.primary, syncMap.outOfSyncCount(leg)];
+    trust.takeOver(leg);
+    legs.primary = leg;
+    this.#noteReaders();
+    const event = { event: 'primaryMoved', leg, ...(regions > 0 && { regions }) } as const;
+    this.#state.emit({ kind: 'event', event });
+    if (!has(syncMap.onlineLegs, previous)) this.loseCache(previous);
+  }
+
+  /** With `--hold-on-failure`, the administrator must decide about a failed leg, unless it is being replaced anyway. */
+  #awaitDecision(leg: LegIndex): void {
+    if (!this.#options.holdOnFailure || has(this.leavingLegs, leg)) return;
+    this.#undecidedLegs = union(this.#undecidedLegs, maskOf(leg));
+  }
+
+  #noteReaders(): void {
+    const { syncMap, legs, eras } = this.#state;
+    const { allLegs, onlineLegs } = syncMap;
+    eras?.setReaders(`${allLegs} ${onlineLegs} ${legs.primary} ${this.#options.readPolicy}`);
+  }
+}

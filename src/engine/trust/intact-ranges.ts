@@ -1,0 +1,73 @@
+/**
+ * Lists for the state file where a leg that is behind has missed no write. The log has one bit for
+ * all legs, so without this list the next activation would take the leg for behind in every marked
+ * region, and could get no block from it there.
+ *
+ * The list is durable before a write that the leg misses is acknowledged. To limit these writes of the
+ * state file, a leg loses one of at most `ZONES_MAX` zones at a time.
+ */
+import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
+import { between, endOf, overlaps, withoutBytes } from '../../core/byte-ranges.ts';
+import type { RegionGeometry } from '../../core/region-geometry.ts';
+import type { LegIndex, RegionIndex } from '../../core/units.ts';
+import { has, type LegMask, legsOf } from '../leg-mask.ts';
+import type { SyncMap } from './sync-map.ts';
+
+const ZONES_MAX = 256;
+
+export class IntactRanges {
+  readonly #regionBytes: number;
+  readonly #zoneRegions: number;
+  readonly #whole: ByteRanges;
+  readonly #map: SyncMap;
+  #ranges: readonly ByteRanges[];
+
+  constructor(geometry: RegionGeometry, map: SyncMap) {
+    this.#regionBytes = geometry.regionBytes;
+    this.#zoneRegions = Math.ceil(geometry.regionCount / ZONES_MAX);
+    this.#whole = [{ offset: 0, length: geometry.sizeBytes }];
+    this.#map = map;
+    this.#ranges = legsOf(map.allLegs).map(() => this.#whole);
+    for (const leg of legsOf(map.legsBehind)) this.followMap(leg);
+  }
+
+  /** For each leg. A change replaces the list, so callers can compare it by identity. */
+  get ranges(): readonly ByteRanges[] {
+    return this.#ranges;
+  }
+
+  miss(region: RegionIndex, legs: LegMask): void {
+    for (const leg of legsOf(legs)) this.#shrink(leg, [this.#zoneOf(region)]);
+  }
+
+  /** `leg` loses all zones with a region in which it is behind. */
+  followMap(leg: LegIndex): void {
+    const zones: ByteRange[] = [];
+    for (let region = 0; region < this.#map.regionCount; region += 1) {
+      if (!has(this.#map.behindLegs(region as RegionIndex), leg)) continue;
+      const [zone, last] = [this.#zoneOf(region), zones.at(-1)];
+      if (last === undefined || endOf(last) < zone.offset) zones.push(zone);
+      else zones[zones.length - 1] = between(last.offset, endOf(zone));
+      region += this.#zoneRegions - 1 - (region % this.#zoneRegions);
+    }
+    this.#shrink(leg, zones);
+  }
+
+  /** `legs` have every write again, and are flushed. */
+  renew(legs: LegMask): void {
+    for (const leg of legsOf(legs)) {
+      if (this.#ranges[leg] !== this.#whole) this.#ranges = this.#ranges.with(leg, this.#whole);
+    }
+  }
+
+  #shrink(leg: LegIndex, zones: ByteRanges): void {
+    const ranges = this.#ranges[leg] as ByteRanges;
+    if (!zones.some((zone) => overlaps(ranges, zone))) return;
+    this.#ranges = this.#ranges.with(leg, withoutBytes(ranges, zones));
+  }
+
+  #zoneOf(region: number): ByteRange {
+    const first = region - (region % this.#zoneRegions);
+    return { offset: first * this.#regionBytes, length: this.#zoneRegions * this.#regionBytes };
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * The *standing* of a leg in a region, and its transitions, as a table. An empty cell is a bug in the
+ * caller and breaks an invariant. A test compares the table in this comment with `STANDING_TRANSITIONS`.
+ *
+ *               missesWrite losesOldCache recovers takesOver isTakenOver
+ *   inSync      behind      inSync        ·        inSync    unconfirmed
+ *   unconfirmed behind      behind        inSync   inSync    unconfirmed
+ *   behind      behind      behind        inSync   ·         behind
+ *
+ * A leg that is *in sync* equals the primary. An *unconfirmed* one has every write that was promised
+ * to a client, but may differ in writes that a crash has interrupted. Both get all writes, so only
+ * a fault makes a leg fall *behind*. A leg may take over unless it is behind in some region.
+ *
+ * No event leads to `unconfirmed` by itself: an engine starts with it, in the regions that a crash, a
+ * core log, a resize or the death of another node has left marked. The region is out of sync then,
+ * so the region rules keep it marked until recovery has made the legs equal.
+ */
+import { failInvariant } from '../../core/invariant.ts';
+
+export type Standing = 'inSync' | 'unconfirmed' | 'behind';
+
+export type StandingEvent =
+  /** A write fails on the leg, happens while it is offline, or may be lost with its cache. */
+  | 'missesWrite'
+  /** It may have lost its cache before its first flush, with writes that an earlier process acknowledged. */
+  | 'losesOldCache'
+  /** Recovery has made it equal to the primary. */
+  | 'recovers'
+  /** It becomes the primary. */
+  | 'takesOver'
+  /** Another leg, which was unconfirmed in the region, becomes the primary. */
+  | 'isTakenOver';
+
+export const STANDING_TRANSITIONS: Record<Standing, Partial<Record<StandingEvent, Standing>>> = {
+  inSync: {
+    missesWrite: 'behind',
+    losesOldCache: 'inSync',
+    takesOver: 'inSync',
+    isTakenOver: 'unconfirmed',
+  },
+  unconfirmed: {
+    missesWrite: 'behind',
+    losesOldCache: 'behind',
+    recovers: 'inSync',
+    takesOver: 'inSync',
+    isTakenOver: 'unconfirmed',
+  },
+  behind: {
+    missesWrite: 'behind',
+    losesOldCache: 'behind',
+    recovers: 'inSync',
+    isTakenOver: 'behind',
+  },
+};
+
+export function standingAfter(standing: Standing, event: StandingEvent): Standing {
+  return (
+    STANDING_TRANSITIONS[standing][event] ??
+    failInvariant(`a leg is ${standing}: ${event} cannot happen`)
+  );
+}

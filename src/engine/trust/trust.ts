@@ -1,0 +1,372 @@
+/**
+ * Owns what each leg is worth in each region: its standing (standing-transitions.ts), and whether it
+ * may have a version of a block that nothing must overwrite. The other parts report events and ask
+ * questions; they cannot change this state.
+ *
+ * Two records protect a version. Both are stored with the damage of the leg:
+ *
+ *   held      The leg differs from the primary, and nothing says which is right. Recovery leaves it
+ *             alone, and it cannot take over, until the administrator clears it.
+ *   unheard   The checksums of a crash may be settled without the leg. So it is compared before it is
+ *             overwritten (repair/settle-path.ts), and held if it has another version of a block that
+ *             has failed its checksum.
+ */
+import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
+import { invariant } from '../../core/invariant.ts';
+import type { RegionGeometry } from '../../core/region-geometry.ts';
+import type { LegIndex, RegionIndex } from '../../core/units.ts';
+import type { LegDamage } from '../../schema/damage-record.ts';
+import { withHeld, withoutHeld, withoutUnheard, withUnheard } from '../../schema/damage-record.ts';
+import { VOTERS_MIN } from '../checksums/judge-blocks.ts';
+import type { PersistentState } from '../effect.ts';
+import type { LegMask } from '../leg-mask.ts';
+import {
+  has,
+  hasSeveral,
+  intersection,
+  legsOf,
+  maskOf,
+  maskOfLegs,
+  NO_LEGS,
+  union,
+  without,
+} from '../leg-mask.ts';
+import type { LogTraits, RegionNews } from '../log/dirty-log.ts';
+import { IntactRanges } from './intact-ranges.ts';
+import { type DamageView, KnownDamage } from './known-damage.ts';
+import { type StandingEvent, standingAfter } from './standing-transitions.ts';
+import { Mismatches, type SyncMap, type SyncView } from './sync-map.ts';
+import { UnsettledRegions } from './unsettled-regions.ts';
+
+/** What an engine starts from: after an activation, a change of the table, or joining a shared log. */
+export interface TrustStart {
+  readonly geometry: RegionGeometry;
+  readonly syncMap: SyncMap;
+  /** One byte for each region, 1 for a known mismatch. The engine updates it. */
+  readonly differing: Uint8Array;
+  /** The record of damage of each leg. */
+  readonly damage?: readonly LegDamage[] | undefined;
+  readonly unsettled?: UnsettledRegions | undefined;
+  /** The legs whose caches may have writes that an earlier process has acknowledged. */
+  readonly oldCaches?: LegMask | undefined;
+  readonly absentLegs?: LegMask | undefined;
+}
+
+interface Conditions extends LogTraits {
+  readonly hasSums: boolean;
+  readonly blockBytes: number;
+}
+
+export class Trust {
+  readonly #geometry: RegionGeometry;
+  readonly #conditions: Conditions;
+  readonly #map: SyncMap;
+  readonly #damage: KnownDamage;
+  readonly #mismatches: Mismatches;
+  readonly #unsettled: UnsettledRegions;
+  /** Null: the log knows which leg is behind where. */
+  readonly #intact: IntactRanges | null;
+  /** See `expectMiss`. */
+  readonly #expectedMisses = new Map<RegionIndex, LegMask>();
+  #oldCaches: LegMask;
+  /** Legs that were behind until a copy which ended before the flush in flight began, or after that. */
+  #copiedBeforeFlush = NO_LEGS;
+  #copiedSinceFlush = NO_LEGS;
+  /** Legs that have been away or have missed a write while regions were unsettled. */
+  #absentLegs: LegMask;
+  #takeovers = 0;
+
+  constructor(start: TrustStart, conditions: Conditions) {
+    const { geometry, syncMap } = start;
+    this.#geometry = geometry;
+    this.#conditions = conditions;
+    this.#map = syncMap;
+    this.#damage = new KnownDamage(syncMap.allLegs, start.damage, conditions.blockBytes);
+    this.#mismatches = new Mismatches(start.differing, syncMap);
+    this.#unsettled = start.unsettled ?? new UnsettledRegions(geometry);
+    this.#intact = conditions.knowsMissedWrites ? null : new IntactRanges(geometry, syncMap);
+    this.#oldCaches = start.oldCaches ?? NO_LEGS;
+    this.#absentLegs = start.absentLegs ?? NO_LEGS;
+    this.#noteAbsent(without(syncMap.allLegs, syncMap.onlineLegs));
+    this.#map.setHeld(this.#wholeHolds());
+  }
+
+  get syncMap(): SyncView {
+    return this.#map;
+  }
+
+  /** What is wrong or unreadable describes bytes, not the history of a leg, so any part may report it. */
+  get damage(): DamageView {
+    return this.#damage;
+  }
+
+  get mismatches(): Mismatches {
+    return this.#mismatches;
+  }
+
+  get unsettled(): Pick<UnsettledRegions, 'has' | 'isEmpty' | typeof Symbol.iterator> {
+    return this.#unsettled;
+  }
+
+  get oldCaches(): LegMask {
+    return this.#oldCaches;
+  }
+
+  get absentLegs(): LegMask {
+    return this.#absentLegs;
+  }
+
+  /** Counts the unconfirmed legs that have taken over. A copy from before that proves nothing. */
+  get takeovers(): number {
+    return this.#takeovers;
+  }
+
+  /** Legs that recovery has copied to, and that would be behind again after a power failure. */
+  get unflushedLegs(): LegMask {
+    return union(this.#copiedBeforeFlush, this.#copiedSinceFlush);
+  }
+
+  /** The legs that cannot take over: they are behind or held somewhere, or would be after a power failure. */
+  get staleLegs(): LegMask {
+    const held = intersection(this.#damage.heldLegs, this.#map.incompleteLegs);
+    let stale = union(union(this.#map.legsBehind, this.unflushedLegs), held);
+    for (const legs of this.#expectedMisses.values()) stale = union(stale, legs);
+    return stale;
+  }
+
+  /** What the state file or the shared log must say before a write that a leg has missed is acknowledged. */
+  get stored(): Pick<PersistentState, 'missing' | 'damage' | 'intact' | 'hints'> {
+    const intact = this.#intact?.ranges ?? NO_RANGES;
+    const hints = this.#unsettled.ranges;
+    return { missing: this.staleLegs, damage: this.#damage.records, intact, hints };
+  }
+
+  /**
+   * The unconfirmed legs that supply what the primary cannot read, or has wrong. With several legs in
+   * sync there are none, because their data might reach only some of these.
+   */
+  suppliers(region: RegionIndex): LegMask {
+    const map = this.#map;
+    const isNeeded = !hasSeveral(map.inSyncLegs(region)) && map.usableLegs(region) !== NO_LEGS;
+    return isNeeded ? intersection(map.unconfirmedLegs(region), map.onlineLegs) : NO_LEGS;
+  }
+
+  unheardLegs(region: RegionIndex): LegMask {
+    const outOfSync = this.#map.outOfSyncLegs(region);
+    if (!this.#conditions.hasSums || outOfSync === NO_LEGS) return NO_LEGS;
+    return intersection(outOfSync, this.#damage.unheardIn(this.#geometry.rangeOf(region)));
+  }
+
+  /** A block gets a new checksum only if these legs agree, because they may take over or have the right one. */
+  witnesses(region: RegionIndex): LegMask {
+    return union(this.#map.currentLegs(region), this.unheardLegs(region));
+  }
+
+  /** The legs of which a majority chooses each block. A leg that was away has no vote: clients have read since. */
+  voters(region: RegionIndex): LegMask {
+    if (!this.#unsettled.has(region)) return NO_LEGS;
+    const legs = union(this.#map.usableLegs(region), this.suppliers(region));
+    const voters = without(legs, this.#absentLegs);
+    return legsOf(voters).length >= VOTERS_MIN ? voters : NO_LEGS;
+  }
+
+  /** True if another leg may have the right version of a block, and checksums, a vote or a record can show that. */
+  needsSettling(region: RegionIndex): boolean {
+    if (this.#unsettled.has(region) && this.#conditions.hasSums) return true;
+    if (this.voters(region) !== NO_LEGS) return true;
+    if (this.#damage.isEmpty || this.suppliers(region) === NO_LEGS) return false;
+    const doubted = this.#damage.doubtedIn(this.#geometry.rangeOf(region));
+    return intersection(doubted, this.#map.inSyncLegs(region)) !== NO_LEGS;
+  }
+
+  /** Returns those of `legs` that recovery must leave alone in `region`, and takes it out of their work. */
+  spareHeld(region: RegionIndex, legs: LegMask): LegMask {
+    const held = this.#damage.heldIn(this.#geometry.rangeOf(region));
+    if (held !== NO_LEGS) this.#map.holdIn(region, held);
+    return intersection(legs, held);
+  }
+
+  setOnline(legs: LegMask): void {
+    this.#map.setOnline(legs);
+    this.#noteAbsent(without(this.#map.allLegs, legs));
+  }
+
+  /** `lost`: the legs that have lost their data, and so have no version to keep. */
+  missWrite(region: RegionIndex, legs: LegMask, lost: LegMask = NO_LEGS): void {
+    const falling = without(legs, this.#map.behindLegs(region));
+    if (falling === NO_LEGS) return;
+    this.#keepVersions(region, without(falling, lost));
+    this.#noteAbsent(falling);
+    this.#apply(region, falling, 'missesWrite');
+    this.#intact?.miss(region, falling);
+    this.#mismatches.follow(region);
+  }
+
+  /**
+   * The administrator has chosen the primary's data in `region`. `legs` are stored as behind before the
+   * log marks it: after a crash they would otherwise be unconfirmed there, and could outvote that choice.
+   * `NO_LEGS` ends this.
+   */
+  expectMiss(region: RegionIndex, legs: LegMask): void {
+    if (legs === NO_LEGS) this.#expectedMisses.delete(region);
+    else this.#expectedMisses.set(region, legs);
+    this.#intact?.miss(region, legs);
+  }
+
+  /** The caller reports the regions that this process has written since the last flush as missed. */
+  loseCache(leg: LegIndex): void {
+    this.#noteAbsent(maskOf(leg));
+    if (!has(this.#oldCaches, leg)) return;
+    this.#oldCaches = without(this.#oldCaches, maskOf(leg));
+    for (const region of this.#map.unconfirmedRegions(leg))
+      this.#apply(region, maskOf(leg), 'losesOldCache');
+    this.#intact?.followMap(leg);
+  }
+
+  recover(region: RegionIndex, legs: LegMask): void {
+    const wereBehind = intersection(legs, this.#map.behindLegs(region));
+    this.#copiedSinceFlush = union(this.#copiedSinceFlush, wereBehind);
+    this.#apply(region, legs, 'recovers');
+    this.#damage.remove(this.#geometry.rangeOf(region), legs);
+  }
+
+  /**
+   * `leg` becomes the primary, so where it was unconfirmed, its data counts from now on. If checksums
+   * were settled without it, they may describe another of the interrupted writes, so they are hints again.
+   */
+  takeOver(leg: LegIndex): void {
+    invariant(!has(this.staleLegs, leg), `leg ${leg} lacks writes, and cannot take over`);
+    if (!has(this.#map.incompleteLegs, leg)) return;
+    this.#takeovers += 1;
+    const others = without(this.#map.allLegs, maskOf(leg));
+    for (const region of this.#map.unconfirmedRegions(leg)) {
+      if (has(this.unheardLegs(region), leg)) this.#unsettled.add(region);
+      this.#keepVersions(region, others);
+      this.#apply(region, maskOf(leg), 'takesOver');
+      this.#apply(region, others, 'isTakenOver');
+      this.#mismatches.follow(region);
+    }
+    const absent = union(this.#absentLegs, without(others, this.#map.onlineLegs));
+    this.#absentLegs = NO_LEGS;
+    this.#noteAbsent(absent);
+  }
+
+  /**
+   * No vote or hint chooses anything in `region` from now on. Returns false if that was so before. An
+   * unconfirmed leg that is not `equal` may fail the sums if it takes over, so it is unheard.
+   */
+  settle(region: RegionIndex, equal: LegMask): boolean {
+    if (!this.#unsettled.has(region)) return false;
+    this.#unsettled.delete(region);
+    for (const leg of legsOf(without(this.#map.unconfirmedLegs(region), equal)))
+      this.#noteUnheard(leg, [this.#geometry.rangeOf(region)]);
+    return true;
+  }
+
+  /** The blocks of `ranges` all have checksums, so no leg has to be compared there. */
+  prove(ranges: ByteRanges): void {
+    this.#damage.change(this.#map.allLegs, (record) => withoutUnheard(record, ranges));
+  }
+
+  hold(range: ByteRange, legs: LegMask): void {
+    this.#damage.change(legs, (record) => withHeld(record, range));
+    if (this.#wholeHolds() !== this.#map.heldLegs) this.#map.setHeld(this.#wholeHolds());
+  }
+
+  /** The administrator allows recovery to overwrite `leg`. */
+  release(leg: LegIndex): void {
+    this.#damage.change(maskOf(leg), withoutHeld);
+    this.#map.setHeld(this.#wholeHolds());
+  }
+
+  beginFlush(): void {
+    this.#copiedBeforeFlush = this.unflushedLegs;
+    this.#copiedSinceFlush = NO_LEGS;
+  }
+
+  flushed(leg: LegIndex): void {
+    this.#copiedBeforeFlush = without(this.#copiedBeforeFlush, maskOf(leg));
+    this.#oldCaches = without(this.#oldCaches, maskOf(leg));
+  }
+
+  /** Takes the regions that were settled out of what is stored. Their checksums must be durable. */
+  relistUnsettled(): void {
+    this.#unsettled.relist();
+  }
+
+  /** Ends the records of the legs that need them no longer, after a flush. */
+  sweep(): void {
+    const current = without(this.#map.allLegs, this.staleLegs);
+    this.#intact?.renew(current);
+    const equal = without(current, this.#map.incompleteLegs);
+    this.#damage.change(equal, (one) => (one.unheard ? { ...one, unheard: undefined } : one));
+  }
+
+  /**
+   * Applies what other nodes have written to the shared log. That log does not know of the writes that
+   * a leg has missed under a mark of this node, nor whether the legs `lossy` have lost their caches.
+   */
+  learn({ region, isComplete, ...news }: RegionNews, lossy: LegMask): void {
+    const map = this.#map;
+    const logged = news.outOfSync as LegMask;
+    const outOfSync = isComplete ? logged : union(logged, map.outOfSyncLegs(region));
+    const loggedBehind = without(logged, (news.unconfirmed ?? NO_LEGS) as LegMask);
+    const ownBehind = isComplete ? NO_LEGS : map.behindLegs(region);
+    const lost = without(lossy, map.unconfirmedLegs(region));
+    const unconfirmed = without(outOfSync, union(union(loggedBehind, ownBehind), lost));
+    // The node that has died may not have flushed its writes.
+    if (without(unconfirmed, map.unconfirmedLegs(region)) !== NO_LEGS)
+      this.#oldCaches = map.allLegs;
+    map.set(region, outOfSync, unconfirmed);
+    this.#mismatches.follow(region);
+  }
+
+  /** A shared log has another record of damage for `leg`. */
+  learnDamage(leg: number, record: LegDamage): void {
+    const wasHeld = this.#damage.of(leg as LegIndex).disputed;
+    this.#damage.change(maskOf(leg as LegIndex), () => record);
+    if (wasHeld !== record.disputed) this.#map.setHeld(this.#wholeHolds());
+  }
+
+  #apply(region: RegionIndex, legs: LegMask, event: StandingEvent): void {
+    const map = this.#map;
+    for (const leg of legsOf(legs))
+      map.setStanding(region, leg, standingAfter(map.standingOf(region, leg), event));
+  }
+
+  /**
+   * `legs` go out of sync. If the legs differ in the region, they may still have the only right version
+   * of some block, so they are held. Nothing is in doubt if the record of damage names a leg there.
+   */
+  #keepVersions(region: RegionIndex, legs: LegMask): void {
+    if (!this.#mismatches.has(region) || this.#conditions.hasOtherWriters) return;
+    const range = this.#geometry.rangeOf(region);
+    if (this.#damage.doubtedIn(range) === NO_LEGS)
+      this.hold(range, intersection(legs, this.#map.inSyncLegs(region)));
+  }
+
+  /** These legs may be away when their regions are settled. So they are compared, not overwritten, on their return. */
+  #noteAbsent(legs: LegMask): void {
+    if (this.#unsettled.isEmpty) return;
+    for (const leg of legsOf(without(legs, this.#absentLegs))) {
+      const open = new UnsettledRegions(this.#geometry);
+      for (const region of this.#unsettled)
+        if (has(this.#map.unconfirmedLegs(region), leg)) open.add(region);
+      this.#noteUnheard(leg, open.ranges);
+    }
+    this.#absentLegs = union(this.#absentLegs, legs);
+  }
+
+  #noteUnheard(leg: LegIndex, ranges: ByteRanges): void {
+    if (this.#conditions.hasSums)
+      this.#damage.change(maskOf(leg), (record) => withUnheard(record, ranges));
+  }
+
+  /** Only recovery finds all that differs on an unheard leg, so it holds that leg region by region. */
+  #wholeHolds(): LegMask {
+    const isWhole = (leg: LegIndex): boolean => this.#damage.of(leg).unheard === undefined;
+    return maskOfLegs(legsOf(this.#damage.heldLegs).filter(isWhole));
+  }
+}
+
+const NO_RANGES: readonly ByteRanges[] = [];
