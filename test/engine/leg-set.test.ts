@@ -96,27 +96,3 @@ describe('a failed flush', () => {
     expect(legs.letter(L1)).toBe('A');
   });
 });
-
-describe('the target of a recovery copy', () => {
-  test('is unflushed until a flush that began afterwards succeeds', () => {
-    const legs = threeLegs();
-    legs.beginFlush();
-    legs.copied(maskOf(L1));
-    legs.flushed(L1);
-    expect(legs.unflushedLegs).toBe(maskOf(L1));
-    legs.beginFlush();
-    expect(legs.unflushedLegs).toBe(maskOf(L1));
-    legs.flushed(L0);
-    legs.flushed(L1);
-    expect(legs.unflushedLegs).toBe(0);
-  });
-
-  test('stays unflushed after a failed flush', () => {
-    const legs = threeLegs();
-    legs.copied(maskOf(L1));
-    legs.beginFlush();
-    legs.recordError(L1, 'flush');
-    legs.beginFlush();
-    expect(legs.unflushedLegs).toBe(maskOf(L1));
-  });
-});

@@ -326,7 +326,7 @@ function endOf(effect: Effect, outcome: IoOutcome, tookMs?: number): Input {
     case 'flushLeg':
       return { kind: 'legFlushEnded', leg: effect.leg, outcome };
     case 'writeLog':
-      return { kind: 'logWriteEnded', outcome };
+      return { kind: 'logWriteEnded', outcome, tookMs };
     case 'writeState':
       return { kind: 'stateWritten', outcome };
     case 'copyRegion': {

@@ -5,7 +5,7 @@ import { REAL_ENGINE } from '../../simulator/simulation.ts';
 import { EraTable } from '../../src/engine/backup/era-table.ts';
 import { View } from '../../src/engine/backup/view.ts';
 import { ViewGate } from '../../src/engine/backup/view-gate.ts';
-import { MirrorState } from '../../src/engine/mirror-state.ts';
+import { FlushPath } from '../../src/engine/write/flush-path.ts';
 import { replaced } from './checksum-bugs.ts';
 import type { PlantedBug } from './planted-bugs.ts';
 
@@ -124,7 +124,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   ),
   bug('lost cache of the primary sets no eras', 'change not listed', LOST_CACHES, () => {
     const removals = [
-      ignored(MirrorState.prototype, 'noteLostWrites')(),
+      ignored(FlushPath.prototype, 'noteLostWrites')(),
       ignored(EraTable.prototype, 'forgetCheckpoints')(),
     ];
     return () => {
@@ -136,12 +136,12 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
     'view of another moment',
     LOST_CACHES,
     replaced(
-      MirrorState.prototype,
-      'noteLostWrites',
+      EraTable.prototype,
+      'noteWrite',
       (note) =>
-        function () {
-          note.call(this);
-          this.eras.cacheLosses = 0;
+        function (...all) {
+          this.cacheLosses = 0;
+          return note.apply(this, all);
         },
     ),
   ),

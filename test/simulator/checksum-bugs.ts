@@ -10,7 +10,7 @@ import { SumDirectory } from '../../src/engine/checksums/sum-directory.ts';
 import { SumTable } from '../../src/engine/checksums/sum-table.ts';
 import { WriteSums } from '../../src/engine/checksums/write-sums.ts';
 import { Engine } from '../../src/engine/engine.ts';
-import { MirrorState } from '../../src/engine/mirror-state.ts';
+import { FlushPath } from '../../src/engine/write/flush-path.ts';
 import type { PlantedBug } from './planted-bugs.ts';
 
 const summed = (rates: Partial<SimulatedChecksums>, faults: Partial<Scenario> = {}) => ({
@@ -137,7 +137,7 @@ const BUGS: readonly (Omit<PlantedBug, 'createEngine'> & Partial<PlantedBug>)[] 
     violations: ALARMS,
     seedsMin: 11,
     overrides: summed({}, { flushErrors: 0.4 }),
-    plant: replaced(MirrorState.prototype, 'forgetUnflushedSums', () => () => {}),
+    plant: replaced(FlushPath.prototype, 'forgetUnflushedSums', () => () => {}),
   },
   {
     name: 'block without a sum healed from a leg that is out of sync',

@@ -98,6 +98,7 @@ const BUGS: readonly Omit<PlantedBug, 'overrides'>[] = [
     name: 'sector taken from a leg that has missed a write',
     violations: ['wrong source of a copy', 'wrong source of a read'],
     seedsMin: 2,
+    overrides: { departures: 0.05 },
     createEngine: changed(({ state }) => {
       state.trust.suppliers = (region) => {
         const { onlineLegs } = state.syncMap;
@@ -110,5 +111,5 @@ const BUGS: readonly Omit<PlantedBug, 'overrides'>[] = [
 
 export const SECTOR_BUGS: readonly PlantedBug[] = BUGS.map((bug) => ({
   ...bug,
-  overrides: SECTORS_FAIL,
+  overrides: { ...SECTORS_FAIL, ...bug.overrides },
 }));

@@ -10,6 +10,8 @@ import type { PlantedBug } from './planted-bugs.ts';
 const CRASHES: Partial<Scenario> = { ...NO_FAULTS, crashes: 0.05, requestsMax: 12 };
 const LEGS_HANG: Partial<Scenario> = { ...CRASHES, hangs: 0.05 };
 const FLUSHES_FAIL: Partial<Scenario> = { ...CRASHES, flushErrors: 0.3 };
+/** A region must still wait for recovery when its leg is needed. */
+const SLOW_RECOVERY = { sectorCount: 32, recoveriesMax: 1, crashes: 0.02, requestsMax: 3 };
 
 const changed =
   (change: (state: Engine['state']) => void): CreateEngine =>
@@ -41,16 +43,16 @@ export const TRUST_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'leg stays unconfirmed when it loses the cache of the previous process',
-    violations: ['missed write not recorded', 'wrong new primary', 'acknowledged write lost'],
+    violations: ['wrong new primary', 'wrong source of a copy'],
     seedsMin: 1,
-    overrides: FLUSHES_FAIL,
+    overrides: { ...CRASHES, ...SLOW_RECOVERY, flushErrors: 0.4 },
     createEngine: changed(({ trust }) => {
       trust.loseCache = () => {};
     }),
   },
   {
     name: 'copy from the former primary counts after a takeover',
-    violations: ['legs differ in sync'],
+    violations: ['legs differ in sync', 'copy to its source'],
     seedsMin: 1,
     overrides: { ...CRASHES, legCount: 3, legErrors: 0.1 },
     createEngine: changed(({ trust }) => {
@@ -61,7 +63,7 @@ export const TRUST_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'unconfirmed leg gets a copy of writes that the source can still lose',
-    violations: ['missed write not recorded', 'wrong new primary', 'acknowledged write lost'],
+    violations: ['wrong source of a copy', 'wrong source of a read'],
     seedsMin: 1,
     overrides: FLUSHES_FAIL,
     createEngine: changed(({ trust, regionHash }) => {

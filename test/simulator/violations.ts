@@ -33,6 +33,7 @@ const MESSAGES = {
   'write during a comparison':
     /^region \d+ is (written during its compare|compared while it is written)$/,
   'wrong source of a copy': /^leg \d+, source of a copy, has the wrong content/,
+  'copy to its source': /^region \d+ is copied from leg \d+ to itself$/,
   'wrong source of a read': /^leg \d+, source of a read, has the wrong content/,
   'wrong source proposed': /^leg \d+ is proposed as the source, but has wrong contents/,
   'wrong source of a repair': /^region \d+ is repaired from leg \d+ instead of leg \d+$/,

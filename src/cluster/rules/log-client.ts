@@ -282,7 +282,7 @@ export class LogClient {
       region = (region + 1) as RegionIndex
     ) {
       if (!session.view.hasChunk(chunkOf(region))) continue;
-      const fact = this.#factOf(region);
+      const fact = this.#factOf(region, session.primary);
       outOfSync[region] = fact.outOfSync;
       unconfirmed[region] = fact.unconfirmed ?? 0;
     }

@@ -120,14 +120,21 @@ export class FlushPath {
     const { legs, members } = this.#state;
     const survives = leg !== legs.primary || members.movePrimary(maskOf(leg));
     members.loseCache(leg, isCertain || survives);
-    if (!survives) this.#loseWrites();
-    return survives;
+    if (survives) return true;
+    this.forgetUnflushedSums();
+    this.noteLostWrites();
+    return false;
   }
 
-  /** The primary may have lost the writes since the last flush. Their sums may be wrong, and a backup may have them. */
-  #loseWrites(): void {
-    const { sums, eras, marks, regionHash, geometry } = this.#state;
+  /** The primary may have lost the writes since the last flush, so their sums may be wrong. */
+  forgetUnflushedSums(): void {
+    const { sums, marks, geometry } = this.#state;
     for (const region of marks.unflushedRegions()) sums?.forget(geometry.rangeOf(region));
+  }
+
+  /** A backup may have the writes that the primary has lost. */
+  noteLostWrites(): void {
+    const { eras, regionHash, geometry } = this.#state;
     if (eras === null || regionHash.trackedCount === 0) return;
     eras.cacheLosses += 1;
     for (const region of regionHash.trackedRegions()) eras.noteWrite(geometry.rangeOf(region));

@@ -20,8 +20,9 @@ const STORED =
   '{"wrong":[{"offset":4096,"length":4096}],"suspect":[],"unreadable":[],"failedBlocks":0}';
 
 function attach({ client }: LogNode): KnownDamage {
-  const damage = new KnownDamage(client.contents.damage.loaded, 4096);
-  client.contents.damage.attach(damage);
+  const damage = new KnownDamage(A | B, client.contents.damage.loaded, 4096);
+  const learnDamage = (leg, record) => damage.change(1 << leg, () => record);
+  client.contents.damage.attach({ damage, learnDamage });
   return damage;
 }
 
@@ -139,7 +140,7 @@ test('each record has a transaction of its own, into which the longest one fits'
     Array.from({ length: count }, (_, at) => ({ offset: from + at * 2 ** 36, length: 2 ** 35 }));
   const [suspect, unreadable] = [ranges(1024, 2 ** 51), ranges(1024, 2 ** 52)];
   const longest = { wrong: ranges(4096, 2 ** 50), suspect, unreadable, failedBlocks: 0 };
-  for (const leg of [0, 1]) damage.replace(leg, longest);
+  damage.change(A | B, () => longest);
   writeState(node);
   const entries = scene.etcd.entries({ key: 'damage/', isPrefix: true });
   expect(new Set(entries.map(({ modRevision }) => modRevision)).size).toBe(2);
@@ -163,12 +164,13 @@ test('a damaged record is refused', () => {
   expect([STORED, '{"wrong":1}'].map(isValid)).toEqual([true, false]);
 });
 
-test('a leg is a reserve where a dead node had marks, unless it has missed a write there', () => {
+test('a leg is unconfirmed where a dead node had marks, unless it has missed a write there', () => {
   const scene = new LogScene();
   const first = scene.join('host1').mark(1, 2);
   first.log.clear(2 as RegionIndex, B);
   first.write();
   first.mark(2);
   const { contents } = takeOver(scene).client;
-  expect([...contents.reserves]).toEqual([[1, B]]);
+  const syncMap = contents.createSyncMap();
+  expect([1, 2].map((region) => syncMap.standingOf(region, 1))).toEqual(['unconfirmed', 'behind']);
 });

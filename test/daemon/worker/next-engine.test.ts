@@ -20,6 +20,7 @@ function engineOf(
   legCount: number,
   outOfSync: readonly (readonly number[])[],
   bytes: number,
+  { holdOnFailure = false } = {},
 ): Engine {
   const geometry = RegionGeometry.of(byteCount(bytes), byteCount(REGION));
   const syncMap = new SyncMap(geometry.regionCount, legCount);
@@ -32,7 +33,7 @@ function engineOf(
   const { regionCount } = geometry;
   const [states, differing] = [new Uint8Array(regionCount), new Uint8Array(regionCount)];
   const policies = { readPolicy: 'queue', handleErrors: true } as const;
-  const failures = { onLogFailure: 'core', holdOnFailure: false } as const;
+  const failures = { onLogFailure: 'core', holdOnFailure } as const;
   const state = { geometry, syncMap, log, primary: legIndex(0), states, differing };
   return new Engine({ ...state, ...policies, ...failures, recoveriesMax: 4 });
 }
@@ -187,11 +188,11 @@ describe('an unflushed write', () => {
 });
 
 test('undecided legs remain undecided unless they are removed', () => {
-  const before = engineOf(3, [[], []], 2 * REGION);
-  before.state.undecidedLegs = maskOfLegs([1, 2].map(legIndex));
+  const before = engineOf(3, [[], []], 2 * REGION, { holdOnFailure: true });
+  for (const leg of [1, 2]) before.state.members.recordError(legIndex(leg), 'write');
   const after = { known: [2, null, 0], bytes: 2 * REGION, source: 2 };
   const { engine } = reloaded(before, after, { holdOnFailure: true });
-  expect(legsOf(engine.state.undecidedLegs)).toEqual([0]);
+  expect(legsOf(engine.state.members.undecidedLegs)).toEqual([0]);
 });
 
 describe('a new size', () => {

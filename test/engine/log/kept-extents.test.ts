@@ -8,8 +8,12 @@ const [EXTENT, REGIONS] = [256, 1000];
 
 const limit = (mirror, extents) =>
   mirror.feed({ kind: 'keepMarked', bytes: extents * EXTENT * REGION_BYTES });
-const create = (extents = 9, setup = {}) =>
-  limit(new ScriptedMirror({ log: 'disk', regions: REGIONS, ...setup }), extents);
+/** A mark takes `markMs`. */
+function create(extents = 9, { markMs = 8, ...setup } = {}) {
+  const mirror = new ScriptedMirror({ log: 'disk', regions: REGIONS, ...setup });
+  for (let write = 0; write < 50; write += 1) mirror.engine.state.kept.noteMarkTime(markMs);
+  return limit(mirror, extents);
+}
 const marked = (mirror) => REGIONS - mirror.engine.state.log.cleanCount();
 const wait = (mirror, ms) => mirror.tick(ms).endAll();
 
@@ -66,6 +70,16 @@ test.each(['ok', 'failed'])(
     expect(storedUnheard()).toEqual(outcome === 'ok' ? undefined : extent);
   },
 );
+
+test('24 writes a second keep nothing if the log is fast', () => {
+  const keptAt = (markMs) => scatter(create(9, { markMs }), 240, 42).engine.state.kept.isEmpty;
+  expect([0.5, 8].map(keptAt)).toEqual([true, false]);
+});
+
+test('the engine learns how long a mark takes', () => {
+  const mirror = create(9, { markMs: 0 }).write(1, 0, 512).end('log', 'ok', 64).endAll();
+  expect(marked(scatter(mirror))).toBe(REGIONS);
+});
 
 test('a stream keeps nothing', () => {
   const mirror = create();

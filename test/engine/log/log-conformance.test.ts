@@ -42,8 +42,11 @@ function settle(log: DirtyLog): void {
 describe.each(KINDS)('a %s log', (type, newLog) => {
   const at = regionIndex;
 
-  test('knows its kind and its size', () => {
-    expect(newLog(null)).toMatchObject({ type, regionCount: REGIONS });
+  test('knows its size, and whether marks outlast a crash', () => {
+    expect(newLog(null)).toMatchObject({
+      traits: { keepsMarks: type === 'disk' },
+      regionCount: REGIONS,
+    });
   });
 
   test('starts dirty, or clean when the legs are said to be equal', () => {

@@ -115,7 +115,7 @@ test.each([1, 4])('passed regions get the sums of zeroes, with %i in a page', (p
 });
 
 test('no hole is searched with a throttle, or with a shared log', () => {
-  const log = Object.assign(new CoreLog(REGIONS, 'nosync'), { type: 'shared' });
+  const log = Object.assign(new CoreLog(REGIONS, 'nosync'), { traits: { hasOtherWriters: true } });
   expect(checking({ log }).inFlight).toEqual(['compare 0']);
   expect(checking({}, { throttle: { percent: 50 } }).inFlight).toEqual(['compare 0']);
 });

@@ -340,11 +340,15 @@ describe('a leg that the check cannot read', () => {
 });
 
 describe('a repair', () => {
-  test('marks the region in the log before it goes out of sync and is copied', () => {
+  test('stores the other leg as behind, then marks the region, and only then copies it', () => {
     const mirror = checked({ end: 1, ...FROM_0 }, { log: 'disk', recovers: true });
     mirror.effects();
     mirror.endCompare(0, 'ab');
-    expect(mirror.effects()).toEqual(['event mismatch 0 of 0,1, repaired', 'log durable']);
+    expect(mirror.effects()).toEqual([
+      'event mismatch 0 of 0,1, repaired',
+      'state: primary 0, missing 1, log trusted',
+    ]);
+    expect(mirror.end('state').effects()).toEqual(['log durable']);
     expect(mirror.inSyncLegs(0)).toEqual([0, 1]);
     mirror.end('log').tick(100);
     expect(mirror.effects()).toEqual([
@@ -361,7 +365,7 @@ describe('a repair', () => {
       'event primaryMoved 1',
       'state: primary 1, missing none, log trusted',
     ]);
-    mirror.end('state').endCompare(0, 'ab').tick(100);
+    mirror.end('state').endCompare(0, 'ab').end('state').tick(100);
     expect(mirror.effects().at(-1)).toBe('copy 0: 1 to 0');
   });
 
@@ -407,12 +411,13 @@ describe('a repair that cannot be made', () => {
   });
 
   test('clears the mark if the primary moves before the mark is durable', () => {
-    const mirror = checked({ end: 1, ...FROM_0 }, { log: 'disk' });
+    const mirror = checked({ end: 1, ...FROM_0 }, { log: 'disk', legs: 3 });
     mirror
-      .endCompare(0, 'ab')
+      .endCompare(0, 'aba')
+      .end('state')
       .feed({ kind: 'legOffline', leg: legIndex(0) })
       .end('log');
-    expect([mirror.primary, mirror.engine.check.phase]).toEqual([1, 'none']);
+    expect([mirror.primary, mirror.engine.check.phase]).toEqual([2, 'none']);
     const { log } = mirror.engine.state;
     expect([mirror.stateOf(0), log.isClean(regionIndex(0))]).toEqual(['clean', true]);
   });
@@ -422,7 +427,7 @@ describe('a repair that cannot be made', () => {
       { end: 2, ...FROM_0 },
       { log: 'disk', options: { onLogFailure: 'readonly' } },
     );
-    mirror.endCompare(0, 'ab').write(1, 0, 512).end('log', 'failed');
+    mirror.endCompare(0, 'ab').end('state').write(1, 0, 512).end('log', 'failed');
     expect(mirror.inSyncLegs(0)).toEqual([0, 1]);
     mirror.endCompare(1, 'ab').tick(100);
     expect(mirror.engine.check.lockedCount).toBe(0);
@@ -434,7 +439,7 @@ describe('a repair that cannot be made', () => {
 
   test('is made without a durable mark if the log is not trusted', () => {
     const mirror = checked({ end: 1, ...FROM_0 }, { log: 'disk', recovers: true });
-    mirror.endCompare(0, 'ab').end('log', 'failed').effects();
+    mirror.endCompare(0, 'ab').end('state').end('log', 'failed').effects();
     mirror.end('state').tick(100);
     expect(mirror.effects()).toContain('copy 0: 0 to 1');
   });

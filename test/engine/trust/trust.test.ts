@@ -59,8 +59,8 @@ describe('an unconfirmed leg', () => {
     'gives the primary its %s bytes after a write beside them, although healing has stopped',
     (list) => {
       const damage = [{ ...NO_DAMAGE, [list]: FIRST_SECTOR, failedBlocks: HEALED_BLOCKS_MAX + 1 }];
-      const mirror = crashed({ damage }).write(1, 512, 512).endAll();
-      mirror.feed({ kind: 'resumeRecovery' }).end('flush').endSurvey(0, 'ab').endAll();
+      const mirror = crashed({ damage }).write(1, 512, 512).end('write').flush(2).end('flush');
+      mirror.feed({ kind: 'resumeRecovery' }).endSurvey(0, 'ab').endAll();
       expect(dataEffectsOf(mirror)).toContain('transfer 0: 1 to 0 at 0+512');
     },
   );
@@ -84,8 +84,8 @@ describe('an unconfirmed leg', () => {
 
   test('gets no copy of a region whose writes the source could still lose', () => {
     const mirror = crashed().write(1, 0, 512).endAll().feed({ kind: 'resumeRecovery' });
-    expect(mirror.inFlight).toEqual(['flush leg 0', 'flush leg 1', 'copy 1']);
-    expect(mirror.end('flush').inFlight).toEqual(['copy 1', 'copy 0']);
+    expect(mirror.inFlight).toEqual(['flush leg 0', 'flush leg 1']);
+    expect(mirror.end('flush').inFlight).toContain('copy 0');
   });
 
   test('is the source of a new copy if it takes over during one', () => {
@@ -129,5 +129,25 @@ describe('three legs after a crash', () => {
     const mirror = voting().feed({ kind: 'legOffline', leg: 2 }).read(1, 0, 512).endAll();
     mirror.feed({ kind: 'legOnline', leg: 2 }).feed({ kind: 'resumeRecovery' });
     expect(mirror.effects().at(-1)).toBe('copy 0: 0 to 1,2');
+  });
+});
+
+describe('a leg that recovery has brought up to date', () => {
+  const recovered = () =>
+    new ScriptedMirror({ outOfSync: [[0, 1]] })
+      .flush(1)
+      .feed({ kind: 'resumeRecovery' })
+      .end('copy');
+  const staleLegsOf = (mirror) => mirror.engine.state.trust.staleLegs;
+
+  test('cannot take over until a flush that began after the copy succeeds', () => {
+    const mirror = recovered().end('flush');
+    expect(staleLegsOf(mirror)).toBe(0b10);
+    expect(staleLegsOf(mirror.flush(2).endAll())).toBe(0);
+  });
+
+  test('cannot after a failed flush', () => {
+    const mirror = recovered().end('flush').flush(2).end('flush leg 1', 'failed').endAll();
+    expect(staleLegsOf(mirror)).toBe(0b10);
   });
 });
