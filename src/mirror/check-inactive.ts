@@ -172,9 +172,11 @@ function describeRepair(
   if (definition.log.type === 'core') return [];
   const sourcePath = definition.legs[repairFrom ?? -1]?.path;
   if (!plan.ok || sourcePath === undefined) return notes;
-  const ofActivation = describePlan(facts, plan.value);
-  const ofRepair = describePlan(facts, { ...plan.value, sourcePath });
-  return notes.map((note) => (note === ofActivation ? ofRepair : note));
+  const ofActivation = [true, false].map((hasSums) =>
+    describePlan(facts, plan.value, undefined, hasSums),
+  );
+  const ofRepair = describePlan(facts, { ...plan.value, sourcePath, crash: undefined });
+  return notes.map((note) => (ofActivation.includes(note) ? ofRepair : note));
 }
 
 /** The caller has accepted the `loss` of `planRepair`. */

@@ -16,7 +16,7 @@ import {
 import { commonBytes, joinRanges } from '../core/byte-ranges.ts';
 import { quoted } from '../core/printable.ts';
 import { formatBytes, formatCount, formatRegions } from '../core/sizes.ts';
-import { findIntactLegs, findSurvivors } from '../engine/activation/activation-plan.ts';
+import { describeChoice, findSurvivors } from '../engine/activation/activation-plan.ts';
 import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { countUncompared } from '../schema/check-report.ts';
@@ -342,11 +342,10 @@ export function plannedCopyAttention(seen: InactiveObservation): Attention | nul
       ],
     };
   }
-  const areAllIntact = findIntactLegs(plan.value).length === definition.legs.length;
-  const copied =
-    seen.checksums?.hintedBytes && areAllIntact
-      ? `only what differs in ${amount}, and checksums choose the leg`
-      : `${amount} from ${sourcePath}`;
+  const choice = describeChoice(plan.value, Boolean(seen.checksums?.hintedBytes));
+  const copied = choice
+    ? `only what differs in ${amount}, and ${choice}`
+    : `${amount} from ${sourcePath}`;
   return {
     status: `the next activation copies ${copied}: ${reason}`,
     action: [step('', command`mirrorctl activate ${definition.name} --detach`)],

@@ -10,6 +10,7 @@ export function describeActivation(
   plan: ActivationPlan,
   isReadOnly: boolean,
   missing: ReadonlyMap<number, MirrorError>,
+  hasSums = false,
 ): string[] {
   const suffix =
     definition.readOnly && !isReadOnly
@@ -17,7 +18,7 @@ export function describeActivation(
       : '';
   return [
     ...(plan.overruled ?? []).map((text) => `${definition.name}: ${text}`),
-    `${describePlan({ definition }, plan, isReadOnly)}${suffix}`,
+    `${describePlan({ definition }, plan, isReadOnly, hasSums)}${suffix}`,
     ...[...missing.values()].map(({ message }) => `${definition.name}: degraded: ${message}`),
   ];
 }

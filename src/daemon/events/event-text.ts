@@ -42,6 +42,9 @@ export function notice(
 /** For the others see damage-events.ts. */
 type WordedEvent = Exclude<MirrorEvent, { event: 'damage' }>;
 
+const formatTakeover = (regions: number): string =>
+  `now the primary before ${formatRegions(regions)} could be compared; a write that the crash has interrupted may read differently than before`;
+
 const FAULT_TEXT = {
   read: 'read error',
   write: 'write error',
@@ -175,7 +178,13 @@ function formatLegEvent(
       });
     }
     case 'primaryMoved':
-      return notice('primary-moved', 'warning', `${name}: now the primary`, { leg, path });
+      return event.regions === undefined
+        ? notice('primary-moved', 'warning', `${name}: now the primary`, { leg, path })
+        : notice('primary-moved', 'warning', `${name}: ${formatTakeover(event.regions)}`, {
+            leg,
+            path,
+            regions: event.regions,
+          });
     case 'legOffline':
       return event.isLate
         ? notice('leg-timeout', 'bad', `${name}: now offline${cause}`, { leg, path })

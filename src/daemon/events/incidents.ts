@@ -40,8 +40,10 @@ export class Incidents {
     this.#counted = new Map(this.earlierErrors);
   }
 
-  noteEvent({ event, at, text, fields: { path, spare = path } }: EngineEvent): void {
-    const kind = KIND_OF_EVENT[event];
+  noteEvent({ event, at, text, fields }: EngineEvent): void {
+    const { path, spare = path, regions } = fields;
+    const isUnconfirmed = event === 'primary-moved' && regions !== undefined;
+    const kind = isUnconfirmed ? 'leg' : KIND_OF_EVENT[event];
     // A read-only activation cannot record that it has reported a crash. The next other one does.
     if (kind === undefined || (kind === 'crash' && this.#file.isReadOnly)) return;
     this.#add({ kind, path: spare === undefined ? null : String(spare), count: 1, at, text });

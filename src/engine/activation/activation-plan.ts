@@ -22,6 +22,7 @@ import type { LegDamage } from '../../schema/damage-record.ts';
 import { asSuspicion, damageWithin, NO_DAMAGE } from '../../schema/damage-record.ts';
 import { formatPlace, type MirrorDefinition, type SyncIntent } from '../../schema/definition.ts';
 import { type LegRecord, onceCompleteLegs, type StateFile } from '../../schema/recorded-state.ts';
+import { VOTERS_MIN } from '../checksums/judge-blocks.ts';
 import type { FoundLeg, Verdict } from '../identity/judge-leg.ts';
 import { compareStamps, HAS_LOST_DATA, IS_COPY } from '../identity/judge-leg.ts';
 import { isMissing, type RecognizedLegs, recognizeLegs } from '../identity/recognize-legs.ts';
@@ -289,6 +290,7 @@ export function describePlan(
   { definition }: Pick<PlanInput, 'definition'>,
   plan: ActivationPlan,
   readOnly = definition.readOnly,
+  hasSums = false,
 ): string {
   const { regionCount } = plan.geometry;
   const name = readOnly ? `${definition.name}: read-only` : definition.name;
@@ -297,8 +299,19 @@ export function describePlan(
     return `${name}: all ${formatRegions(regionCount)} are in sync (${plan.reason})${nothing}`;
   }
   const amount = `${formatRegions(plan.copyRegions, regionCount)} (${formatBytes(plan.copyBytes)})`;
-  const verb = readOnly ? 'are read' : 'will be copied';
-  return `${name}: ${amount} ${verb} from ${plan.sourcePath}${readOnly ? ' only' : ''}: ${plan.reason}`;
+  if (readOnly) return `${name}: ${amount} are read from ${plan.sourcePath} only: ${plan.reason}`;
+  const choice = describeChoice(plan, hasSums);
+  const work = choice ? `compared, and ${choice}` : `copied from ${plan.sourcePath}`;
+  return `${name}: ${amount} will be ${work}: ${plan.reason}`;
+}
+
+/** What chooses between legs that differ after a crash (repair/settle-path.ts). Null: only the primary. */
+export function describeChoice(plan: ActivationPlan, hasSums: boolean): string | null {
+  const legs = plan.crash ? findIntactLegs(plan).filter((leg) => plan.verdicts[leg] !== null) : [];
+  if (legs.length < 2 || plan.blank.length > 0) return null;
+  const rest = `else ${plan.sourcePath} wins`;
+  if (legs.length < VOTERS_MIN) return hasSums ? `checksums choose the leg, ${rest}` : null;
+  return `${hasSums ? 'checksums or the majority choose' : 'the majority chooses'} the leg, ${rest}`;
 }
 
 /**

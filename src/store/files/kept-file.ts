@@ -82,6 +82,11 @@ export class KeptFile<Start> {
     return this.#isWanted() === (this.#inUse !== null);
   }
 
+  /** Between `plan` and `open`: the stored content is kept. */
+  get isResumed(): boolean {
+    return this.#resumed !== null;
+  }
+
   /** Between `plan` and `open`: the mirror should have stored content, but starts without. */
   get isLost(): boolean {
     return this.#isWanted() && this.#resumed === null;

@@ -94,7 +94,7 @@ export async function prepareActivation(
     return {
       notes: [
         ...notes,
-        ...describeActivation(definition, plan, isReadOnly, missing),
+        ...describeActivation(definition, plan, isReadOnly, missing, sums.isResumed),
         ...(comparison?.notes ?? []),
         ...sums.notes,
         ...clients.notes,

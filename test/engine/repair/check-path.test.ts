@@ -410,16 +410,14 @@ describe('a repair that cannot be made', () => {
     expect(mirror.engine.state.trust.mismatches.count).toBe(1);
   });
 
-  test('clears the mark if the primary moves before the mark is durable', () => {
-    const mirror = checked({ end: 1, ...FROM_0 }, { log: 'disk', legs: 3 });
+  test('is not undone by a takeover before its mark is durable', () => {
+    const mirror = checked({ end: 1, ...FROM_0 }, { log: 'disk' });
     mirror
-      .endCompare(0, 'aba')
+      .endCompare(0, 'ab')
       .end('state')
       .feed({ kind: 'legOffline', leg: legIndex(0) })
       .end('log');
-    expect([mirror.primary, mirror.engine.check.phase]).toEqual([2, 'none']);
-    const { log } = mirror.engine.state;
-    expect([mirror.stateOf(0), log.isClean(regionIndex(0))]).toEqual(['clean', true]);
+    expect([mirror.primary, mirror.engine.state.syncMap.standingOf(0, 1)]).toEqual([0, 'behind']);
   });
 
   test('is skipped if the log rejects marks', () => {

@@ -59,8 +59,10 @@ describe('an unconfirmed leg', () => {
     'gives the primary its %s bytes after a write beside them, although healing has stopped',
     (list) => {
       const damage = [{ ...NO_DAMAGE, [list]: FIRST_SECTOR, failedBlocks: HEALED_BLOCKS_MAX + 1 }];
-      const mirror = crashed({ damage }).write(1, 512, 512).end('write').flush(2).end('flush');
-      mirror.feed({ kind: 'resumeRecovery' }).endSurvey(0, 'ab').endAll();
+      const mirror = crashed({ damage }).write(1, 512, 512).endAll();
+      mirror.feed({ kind: 'resumeRecovery' });
+      while (!mirror.inFlight.includes('survey 0')) mirror.end('flush');
+      mirror.endSurvey(0, 'ab');
       expect(dataEffectsOf(mirror)).toContain('transfer 0: 1 to 0 at 0+512');
     },
   );
