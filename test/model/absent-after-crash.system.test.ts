@@ -19,19 +19,15 @@ const AGAIN = `${ACTIVATE} --throttle off; sleep 6`;
 const BACK = 'return b; sleep 40; status m';
 
 let machine: Machine;
-/** Each missed write costs a zone. */
-let coarse: Machine;
 
 beforeAll(async () => {
   machine = new Machine(await bundleProgram([KEEP_EAGERLY]));
-  const patch = { text: 'EXACT_MISSES_MAX = 1024', by: 'EXACT_MISSES_MAX = 0' };
-  coarse = new Machine(await bundleProgram([KEEP_EAGERLY, patch]));
 });
 
 /** Returns what the last step has printed. */
-async function run(history: string, on = machine): Promise<string> {
+async function run(history: string): Promise<string> {
   const transcript: string[] = [];
-  expect((await replay(on, history.split('; '), transcript)).violation).toBeNull();
+  expect((await replay(machine, history.split('; '), transcript)).violation).toBeNull();
   return transcript.at(-1);
 }
 
@@ -42,8 +38,7 @@ async function dialogueOf(history: string): Promise<string> {
   return transcript.slice(transcript.lastIndexOf(steps.at(-1))).join('\n');
 }
 
-const contentOf = (leg, kib, on = machine) =>
-  valueAt(on.kernel.files.get(`/mnt/${leg}`), kib * 1024);
+const contentOf = (leg, kib) => valueAt(machine.kernel.files.get(`/mnt/${leg}`), kib * 1024);
 
 test.each([
   ['nothing', ALONE],
@@ -74,7 +69,7 @@ const DIFFERENT = `${ROT}; damage b 20k+4k; ${PAUSED}`;
 
 test.each([
   ['in a paused recovery', `${ROT}; ${PAUSED}; power-cut`],
-  ['that the other leg has missed', `${DIFFERENT}; power-cut`],
+  ['where the legs differ', `${DIFFERENT}; power-cut`],
   ['and two crashes', `${DIFFERENT}; crash; ${SLOWLY}; crash`],
   ['and a new engine', `${DIFFERENT}; set m read-policy=primary; crash`],
   ['in a failing recovery', `${ROT}; ${FAILING}; crash; return b`],
@@ -85,16 +80,10 @@ test.each([
   expect(contentOf('a', 24)).toBe(contentOf('b', 24));
 });
 
-test('in a paused recovery a write reaches a leg that is equal, and nothing is copied', async () => {
-  await run(`${LARGE}; ${ROT}; ${PAUSED}`);
-  expect(contentOf('b', 16)).toBe(contentOf('a', 16));
+test('in a paused recovery a write reaches both legs, and nothing is copied', async () => {
   await run(`${LARGE}; ${DIFFERENT}`);
+  expect(contentOf('b', 16)).toBe(contentOf('a', 16));
   expect(contentOf('b', 20)).not.toBe(contentOf('a', 20));
-});
-
-test('a leg that has missed too many writes to list them keeps the only right copy', async () => {
-  const status = await run(`${LARGE}; ${DIFFERENT}; crash; ${AGAIN}; status m`, coarse);
-  expect(status).toMatch(/only right version.* 24576-28671\n/);
 });
 
 const MISSED = 'leave b; write 16k+4k';
@@ -103,8 +92,8 @@ test.each([
   ['before the extents are released', MISSED],
   ['after their release', `${MISSED}; sleep 1`],
 ])('a leg that has lost a zone keeps the only right copy in a crash %s', async (_, failure) => {
-  await run(`${LARGE}; ${failure}; ${ROT}; return b; ${AGAIN}`, coarse);
-  expect(contentOf('b', 24, coarse)).toBeGreaterThan(0);
+  await run(`${LARGE}; ${failure}; ${ROT}; return b; ${AGAIN}`);
+  expect(contentOf('b', 24)).toBeGreaterThan(0);
 });
 
 test.each([
@@ -115,14 +104,14 @@ test.each([
   `${MISSED}; sleep 1; power-cut; ${ACTIVATE}; leg replace m b c`,
   'write 16k+4k; leg fail m b; leg replace m b c',
 ])('a leg that has lost a zone causes no question: %s', async (history) => {
-  expect(await run(`${LARGE}; ${history}; sleep 10; status m`, coarse)).toContain('state: OK');
+  expect(await run(`${LARGE}; ${history}; sleep 10; status m`)).toContain('state: OK');
 });
 
 test('only the state file calls that leg unheard, and only until the release is flushed', async () => {
-  expect(await run(`${LARGE}; ${MISSED}; leg remove m b`, coarse)).not.toContain('right data');
+  expect(await run(`${LARGE}; ${MISSED}; leg remove m b`)).not.toContain('right data');
   const removal = 'power-cut; leg remove m b';
-  expect(await run(`${LARGE}; ${MISSED}; ${removal}`, coarse)).toContain('right data');
-  expect(await run(`${LARGE}; ${MISSED}; sleep 1; ${removal}`, coarse)).not.toContain('right data');
+  expect(await run(`${LARGE}; ${MISSED}; ${removal}`)).toContain('right data');
+  expect(await run(`${LARGE}; ${MISSED}; sleep 1; ${removal}`)).not.toContain('right data');
 });
 
 test.each(['sleep 1', 'deactivate m'])(
@@ -215,17 +204,27 @@ test.each([
   expect(await run(`${history}; read 0+48k; ${BACK}`)).toMatch(/state: OK.*cover 100/s);
 });
 
-test.each(['status m', 'deactivate m; status m', `deactivate m; ${ACTIVATE}`])(
-  'if the primary dies during the recovery, the advice of "%s" leads to the other leg',
-  async (asked) => {
-    const dead = `${KEPT}; power-cut; ${SLOWLY}; leave a; read 0+48k; sleep 10; ${asked}`;
-    const [, way = ''] =
-      /give up what only \S+ has: mirrorctl ([^;\n]+)/.exec(await run(dead)) ?? [];
-    const followed = `${dead}; ${way.split(/(?: &&|, then:?) mirrorctl /).join('; ')}`;
-    expect(await run(followed)).toMatch(/from \/mnt\/b.*serving/s);
-    expect(await run(`${followed}; read 0+48k`)).toBe('read 0+48k');
+test.each(['sleep 10', `deactivate m; ${ACTIVATE}`, `crash; ${ACTIVATE}`])(
+  'if the primary dies during the recovery, the other leg serves without a question: %s',
+  async (then) => {
+    const dead = `${KEPT}; power-cut; ${SLOWLY}; write 32k+4k; flush; leave a; read 0+48k; ${then}`;
+    expect(await run(`${dead}; read 0+48k`)).toBe('read 0+48k');
+    expect(contentOf('b', 32)).toBeGreaterThan(0);
   },
 );
+
+test.each([
+  [KEPT, /will be compared, and checksums choose the leg, else \S+a wins/],
+  [KEPT.replace(' --checksums', ''), /will be copied from \S+a:/],
+  [KEPT.replace('a b', 'a b c').replace(' --checksums', ''), /the majority chooses the leg/],
+])('an activation says what chooses between the legs: %s', async (history, text) => {
+  expect(await run(`${history}; power-cut; ${ACTIVATE}`)).toMatch(text);
+});
+
+test('a takeover before the comparison stays in the status', async () => {
+  const dead = `${KEPT}; power-cut; ${SLOWLY}; leave a; read 0+48k; return a; set m throttle=off`;
+  expect(await run(`${dead}; sleep 60; status m`)).toContain('may read differently');
+});
 
 test('no advice forces a leg that was never complete', async () => {
   const dead = `create m a --size 48k --region-size 16k; ${SLOWLY}; leg add m b; leave a; write 0+4k`;

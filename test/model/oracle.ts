@@ -48,7 +48,7 @@ interface Leg {
   readonly missed: Set<number>;
   /** It has left, filled up or was taken offline, and `status` has not shown it in sync since. */
   isDisturbed: boolean;
-  /** False from a start that compares the legs, until `status` shows it in sync. */
+  /** It has missed no write, and the state file says so. A crash alone does not end that. */
   isComplete: boolean;
   /** When the state file says so at the latest: nothing waits for the record of an improvement. */
   recordedAtMs: number;
@@ -166,7 +166,7 @@ export class Oracle {
       sector.right?.push(value);
       this.#written.add(this.#regionOf(sector));
       for (const leg of this.#legs) {
-        if (!this.#isInSync(leg)) leg.missed.add(this.#regionOf(sector));
+        if (!this.#getsWrites(leg)) leg.missed.add(this.#regionOf(sector));
       }
     }
     for (const sector of this.#sectorsIn(range)) sector.block.sum = 'none';
@@ -604,7 +604,8 @@ export class Oracle {
         : [...this.#written, ...this.#legs.flatMap(({ missed }) => [...missed])];
     for (const leg of this.#legs) {
       const { missed, isDisturbed } = leg;
-      leg.isComplete &&= marked.length === 0 || this.#statusOf(leg).primary;
+      leg.isComplete &&=
+        marked.length === 0 || this.#statusOf(leg).primary || this.#staysComplete(leg);
       if (missed.size > 0 || isDisturbed) for (const region of marked) missed.add(region);
     }
   }
@@ -637,6 +638,15 @@ export class Oracle {
   #isClean(): boolean {
     const { active, dirtyRegions, inSyncRegions, regionCount } = this.status;
     return active && dirtyRegions === 0 && inSyncRegions === regionCount;
+  }
+
+  #getsWrites(leg: Leg): boolean {
+    return this.#isInSync(leg) || (leg.isComplete && this.#staysComplete(leg));
+  }
+
+  /** Also before it is compared. Damage may have made the mirror hold it, or pass over it. */
+  #staysComplete({ isDisturbed, missed }: Leg): boolean {
+    return !isDisturbed && missed.size === 0 && !this.#legs.some(({ hadDamage }) => hadDamage);
   }
 
   #isInSync(leg: Leg): boolean {

@@ -26,6 +26,11 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     history: 'a crash during a copy keeps a failing primary from the right leg',
     check: 'last copy',
   },
+  'a crash leaves the other legs behind': {
+    patches: [{ text: 'const current = findCurrent(start, range);', by: 'const current = 0;' }],
+    history: 'after a crash the other leg takes over with the writes since',
+    check: 'no service',
+  },
   'recovery ignores the stored sums': {
     patches: [HINTS_IGNORED],
     history: 'after a crash the leg that matches the sum is taken',

@@ -60,7 +60,7 @@ test('a sum that is certain is left to the verification', () => {
   expect(settle('a', 'bc', { areHints: false })).toBe('sum a, right none');
 });
 
-test('where the primary cannot be read, only a hint that a reserve matches is kept', () => {
+test('where the primary cannot be read, only a hint that an unconfirmed leg matches is kept', () => {
   expect(settle('a', 'xa', { legs: 0b10 })).toBe('sum a, right 1');
   expect(settle('a', 'xb', { legs: 0b10 })).toBe('no sum, right none');
 });
