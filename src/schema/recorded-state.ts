@@ -62,7 +62,7 @@ export interface LegRecord extends LegPlace {
    * system does not provide one.
    */
   readonly stamp: string | null;
-  /** Where a leg that is out of sync has missed no write (engine/repair/reserve-legs.ts). Absent: nowhere. */
+  /** Where a leg that is out of sync has missed no write (engine/trust/intact-ranges.ts). Absent: nowhere. */
   readonly intact?: ByteRanges | undefined;
   /** The first copy to the leg has not ended. */
   readonly unfilled?: boolean | undefined;

@@ -1,4 +1,4 @@
-/** Words the bytes that no leg can read (engine/repair/bad-bytes.ts), and what to do about them. */
+/** Words the bytes that no leg can read (engine/trust/bad-bytes.ts), and what to do about them. */
 
 import { type Advice, type Attention, command, prefixed, type Step, step } from '../core/advice.ts';
 import { type ByteRanges, bytesIn, endOf } from '../core/byte-ranges.ts';
