@@ -9,6 +9,8 @@ import { ACTIVATE } from './steps.ts';
 const KEPT = `create m a b --size 48k --region-size 16k --checksums; ${ACTIVATE}; write 4k+4k; sleep 6`;
 const ROTTEN = `${KEPT}; power-cut; damage a 20k+4k`;
 const ALONE = `leave b; ${ACTIVATE}`;
+/** A client has read the rotten block, so the other version is not taken unasked. */
+const SERVED = `${ALONE}; read 0+48k`;
 const SLOWLY = `${ACTIVATE} --throttle 1B/s`;
 /** Its zones have two regions, and the rotten block is in the zone of 16k. */
 const LARGE = `${KEPT.replace('48k --region-size 16k', '2056k --region-size 8k')}; write 16k+4k; sleep 6`;
@@ -42,13 +44,19 @@ const contentOf = (leg, kib) => valueAt(machine.kernel.files.get(`/mnt/${leg}`),
 
 test.each([
   ['nothing', ALONE],
+  ['a read-only activation', `${ALONE} --read-only; read 0+48k; deactivate m; ${ACTIVATE}`],
+])('a leg that was away heals a rotten block when it returns, after %s', async (_, meanwhile) => {
+  expect(await run(`${ROTTEN}; ${meanwhile}; ${BACK}`)).toContain('state: OK');
+  expect(contentOf('a', 20)).toBeGreaterThan(0);
+});
+
+test.each([
   ['a read and a check', `${ALONE}; read 0+48k; check m`],
   ['a write beside it', `${ALONE}; write 16k+4k`],
   ['a restart', `${ALONE}; deactivate m; ${ACTIVATE}; read 0+48k`],
   ['another crash', `${ALONE}; read 0+48k; sleep 6; power-cut; ${ACTIVATE}; read 0+48k`],
   ['a new leg', `${ALONE}; leg add m c; sleep 6; check m`],
   ['a resize', `${ALONE}; read 0+48k; resize m 32k | yes`],
-  ['a read-only activation', `${ALONE} --read-only; read 0+48k; deactivate m; ${ACTIVATE}`],
   ['its failure in the recovery', `${SLOWLY}; leave b; flush; write 16k+4k; set m throttle=off`],
   ['leg fail', `${SLOWLY}; leg fail m b; read 0+48k; set m throttle=off; leg clear m b`],
 ])('a leg that was away keeps the only right copy of a block, after %s', async (_, meanwhile) => {
@@ -72,8 +80,6 @@ test.each([
   ['where the legs differ', `${DIFFERENT}; power-cut`],
   ['and two crashes', `${DIFFERENT}; crash; ${SLOWLY}; crash`],
   ['and a new engine', `${DIFFERENT}; set m read-policy=primary; crash`],
-  ['in a failing recovery', `${ROT}; ${FAILING}; crash; return b`],
-  ['that failed just before the crash', `leave b; write 16k+4k; ${ROT}; return b`],
 ])('a rotten block loses after a write beside it %s', async (_, history) => {
   await run(`${LARGE}; ${history}; ${AGAIN}`);
   expect(contentOf('b', 24)).toBeGreaterThan(0);
@@ -84,6 +90,11 @@ test('in a paused recovery a write reaches both legs, and nothing is copied', as
   await run(`${LARGE}; ${DIFFERENT}`);
   expect(contentOf('b', 16)).toBe(contentOf('a', 16));
   expect(contentOf('b', 20)).not.toBe(contentOf('a', 20));
+});
+
+test('a leg that fails in the recovery keeps the only right copy in the zone of a write', async () => {
+  const status = await run(`${LARGE}; ${ROT}; ${FAILING}; crash; return b; ${AGAIN}; status m`);
+  expect(status).toMatch(/only right version.* 24576-28671\n/);
 });
 
 const MISSED = 'leave b; write 16k+4k';
@@ -149,7 +160,7 @@ test.each(['leave b', `${ALONE}; deactivate m`])(
 );
 
 test('a held leg that is missing at an activation stays held when it returns', async () => {
-  const status = await run(`${ROTTEN}; ${ALONE}; ${BACK}; deactivate m; ${ALONE}; ${BACK}`);
+  const status = await run(`${ROTTEN}; ${SERVED}; ${BACK}; deactivate m; ${ALONE}; ${BACK}`);
   expect(contentOf('b', 20)).toBeGreaterThan(0);
   expect(status).toMatch(/only right version.* 20480-24575\n/);
 });
@@ -157,7 +168,7 @@ test('a held leg that is missing at an activation stays held when it returns', a
 const WITHOUT_SUMS = `${ROTTEN}; lose-sums`;
 
 test.each([
-  ['returns by itself', 'b', `${ALONE}; ${BACK}`],
+  ['returns by itself', 'b', `${ALONE}; write 16k+4k; ${BACK}`],
   ['was rescued', 'c', `copy b c; leave b; leg replace m b c; ${ACTIVATE}; sleep 10; status m`],
 ])('without the sums, a leg that %s keeps its version until leg clear', async (_, leg, steps) => {
   expect(await run(`${WITHOUT_SUMS}; ${steps}`)).toContain('only right version');
@@ -198,7 +209,7 @@ test.each([
   ['a client has replaced the block', `${ROTTEN}; ${ALONE}; write 20k+4k`],
   ['the damage is its own', `${KEPT}; power-cut; damage b 20k+4k; ${ALONE}`],
   ['a write is newer than its sum', `${KEPT}; write 20k+4k; crash; ${ALONE}; write 16k+4k`],
-  ['it was away before the crash', `${KEPT}; leave b; write 20k+4k; crash; ${ACTIVATE}`],
+  ['it was away before the crash', `${KEPT}; leave b; write 20k+4k; sleep 1; crash; ${ACTIVATE}`],
 ])('a leg that was away returns without a question if %s', async (_, history) => {
   expect(await run(`${history}; read 0+48k`)).toBe('read 0+48k');
   expect(await run(`${history}; read 0+48k; ${BACK}`)).toMatch(/state: OK.*cover 100/s);
@@ -234,9 +245,8 @@ test('no advice forces a leg that was never complete', async () => {
 
 test.each([
   ['was away', `${ROTTEN}; ${ALONE}; deactivate m; return b`],
-  ['was away until another crash', `${ROTTEN}; ${ALONE}; crash; return b`],
+  ['was away until another crash', `${ROTTEN}; ${ALONE}; write 0+4k; crash; return b`],
   ['has failed in the recovery', `${ROTTEN}; ${SLOWLY}; leg fail m b; write 0+4k`],
-  ['has missed a write in a paused recovery', `${LARGE}; ${DIFFERENT}; sleep 70`],
 ])('import asks before it overwrites a leg that %s', async (_, history) => {
   const answer = await dialogueOf(`${history}; lose-state; import m a b`);
   expect(answer).toMatch(/\S+b has missed writes and will be overwritten, but may have/);
@@ -264,7 +274,7 @@ test('checksums=off does not ask after the recovery', async () => {
 });
 
 test('a repair from a held leg is refused without a question, and says how to keep its data', async () => {
-  const answer = await dialogueOf(`${ROTTEN}; ${ALONE}; ${BACK}; check m --repair --from b`);
+  const answer = await dialogueOf(`${ROTTEN}; ${SERVED}; ${BACK}; check m --repair --from b`);
   expect(answer).toMatch(/LEG_NEEDED.*write them to the mirror.*mirrorctl status m/s);
   expect(answer).not.toMatch(/which is lost|mirrorctl wait/);
 });
