@@ -232,6 +232,13 @@ test.each([
   expect(await run(`${history}; power-cut; ${ACTIVATE}`)).toMatch(text);
 });
 
+test('status tells a leg that waits to be compared from one that lacks writes', async () => {
+  const crashed = `${KEPT}; power-cut; ${SLOWLY}`;
+  expect(await run(`${crashed}; status m`)).toMatch(/b .*has all writes, compared: /);
+  const missed = `${crashed}; leg fail m b; write 0+48k; leg clear m b; status m`;
+  expect(await run(missed)).not.toContain('has all writes');
+});
+
 test('a takeover before the comparison stays in the status', async () => {
   const dead = `${KEPT}; power-cut; ${SLOWLY}; leave a; read 0+48k; return a; set m throttle=off`;
   expect(await run(`${dead}; sleep 60; status m`)).toContain('may read differently');

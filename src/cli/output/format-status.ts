@@ -230,7 +230,8 @@ function formatChecksums(
 function formatRole(leg: LegStatus, { regionCount, activity }: MirrorStatus): string {
   const missing = leg.state === 'alive' ? (leg.outOfSyncRegions ?? 0) : 0;
   const share = formatShare(regionCount - missing, regionCount);
-  const filling = `${activity === 'recovering' ? 'being filled' : 'incomplete'}: ${share}`;
+  const lack = activity === 'recovering' ? 'being filled' : 'incomplete';
+  const filling = `${missing === leg.unconfirmedRegions ? 'has all writes, compared' : lack}: ${share}`;
   const roles = [leg.primary && 'primary', leg.slow && 'slow', missing > 0 && filling];
   return roles.filter(Boolean).join(', ');
 }

@@ -81,6 +81,7 @@ function readLeg({ legs, syncMap, damage, sums }: Engine['state'], leg: LegIndex
     checksumErrors: sums && damage.errorsOf(leg),
     ...damageReadings(damage.of(leg)),
     outOfSyncRegions: syncMap.outOfSyncCount(leg),
+    unconfirmedRegions: syncMap.unconfirmedCount(leg),
     slow: slowReadMs !== null,
     slowReadMs,
   };

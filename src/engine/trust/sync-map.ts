@@ -151,6 +151,10 @@ export class SyncMap {
     return this.#outOfSyncCounts.of(leg);
   }
 
+  unconfirmedCount(leg: LegIndex): number {
+    return this.outOfSyncCount(leg) - this.#behindCounts.of(leg);
+  }
+
   /** The legs that are out of sync in at least one region. */
   get incompleteLegs(): LegMask {
     return this.#outOfSyncCounts.legs;

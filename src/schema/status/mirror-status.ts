@@ -105,6 +105,8 @@ const LEG_READINGS = {
   ),
   /** Regions in which the leg is out of sync. */
   outOfSyncRegions: newCount,
+  /** Those of them in which it has missed no write, and only waits to be compared. */
+  unconfirmedRegions: newCount,
   /** It answers reads much later than another leg. Null: inactive, or an older daemon. */
   slow: withDefault(nullable(flag), null),
   /** How long its reads take while it is slow. */
@@ -124,6 +126,7 @@ export const NO_READINGS: LegReadings = {
   damagedRanges: [],
   damage: { wrong: [], suspect: [], unreadable: [] },
   outOfSyncRegions: null,
+  unconfirmedRegions: null,
   slow: null,
   slowReadMs: null,
 };

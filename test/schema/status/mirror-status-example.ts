@@ -30,6 +30,7 @@ export const RUNNING: MirrorStatus = {
     damagedRanges: [],
     damage: null,
     outOfSyncRegions: 0,
+    unconfirmedRegions: 0,
     slow: false,
     slowReadMs: null,
     usesOld: false,
