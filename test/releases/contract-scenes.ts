@@ -500,6 +500,26 @@ async function backups(session: Session): Promise<void> {
   await session.json('backup verify dir', 'backup restore dir r', 'backup restore dir other');
 }
 
+async function backupUpkeep(session: Session): Promise<void> {
+  await session.prepare(CREATE);
+  await session.activate();
+  session.addresses.set('TO', `backup-to=${session.at('dir')}`);
+  await session.json('set m TO');
+  await session.until('a scheduled backup', async () => {
+    const { backup } = JSON.parse(await session.prepare('status m --json')).mirrors[0];
+    return Boolean(backup.lastSuccess) && !backup.running;
+  });
+  await session.json('status m');
+  await session.metrics();
+  await session.write();
+  await session.json('backup create m dir --quiet', 'backup prune dir --keep 1 -n');
+  await session.json('backup prune dir --keep 1');
+  await session.json('backup rollback m dir -n', 'backup rollback m dir --yes');
+  await session.deactivate();
+  session.corrupt('dir/base.raw');
+  await session.json('backup restore dir r --partial');
+}
+
 /** The exported values and types, the methods of a mirror, and what those return without a daemon. */
 async function library(session: Session): Promise<void> {
   const home = path.resolve(fs.realpathSync(session.build.command), '../..');
@@ -554,6 +574,7 @@ export const SCENES: readonly Scene[] = [
   { name: 'library', since: 'e05e2fd', isQuick: true, play: library },
   { name: 'incidents', since: 'f32511bf', play: incidents },
   { name: 'backups', since: 'f32511bf', play: backups },
+  { name: 'upkeep of backups', since: 'af6a96fa', play: backupUpkeep },
 ];
 
 export function canPlay(release: Release, { since = RELEASES[0] }: Scene): boolean {

@@ -5,9 +5,12 @@ import { readJson } from '../../src/core/json-reader.ts';
 import { viewDescription } from '../../src/schema/backup.ts';
 import { flipByte } from '../backup/backed-up-mirror.ts';
 import { describeUnless } from '../io/scratch-devices.ts';
-import { releasesSince } from './releases.ts';
+import { sampleSince } from './releases.ts';
 import { LAST_WRITE, NEW_DATA, OLD_DATA } from './stored-case.ts';
 import { fileOf, noLabels, openInProcess, parseLines, recover } from './stored-mirror.ts';
+
+/** A backup has a sum for each of these. */
+const CLUSTER_BYTES = 65_536;
 
 async function expectNewestBackup(mirror, data) {
   await mirror.do('backup', 'verify', 'backups');
@@ -38,7 +41,7 @@ async function continueSeries(mirror) {
   return JSON.parse(next.stdout);
 }
 
-for (const release of releasesSince('f32511bf')) {
+for (const release of sampleSince('f32511bf')) {
   describeUnless(noLabels)(`written by release ${release}`, () => {
     test.each(['backups', 'backups-killed'])(
       '%s: the next one has only the last write',
@@ -57,21 +60,47 @@ for (const release of releasesSince('f32511bf')) {
       },
     );
 
-    test('damage does not reach the next backup, and gets no checksums', async () => {
-      const mirror = openInProcess(release, 'backups');
-      restoreTimes(mirror);
-      const { backups } = JSON.parse(await mirror.do('backup', 'list', 'backups', '--json'));
-      flipByte(backups.at(-1).file, 65_536);
-      expect((await continueSeries(mirror)).findings).toEqual([expect.stringContaining('damaged')]);
-      expect((await mirror.run('backup', 'verify', 'backups')).exitCode).toBe(1);
-      await mirror.do('backup', 'prune', 'backups', '--keep=1', '--yes');
-      await expectNewestBackup(mirror, NEW_DATA);
-    });
-
     test('the description of a view is read whole', () => {
       const text = readFileSync(fileOf(openInProcess(release, 'backups'), 'view.json'), 'utf8');
       const { schema: _, ...stored } = JSON.parse(text);
       expect(readJson(text, viewDescription)).toMatchObject(stored);
+    });
+  });
+}
+
+describeUnless(noLabels)('written by release f32511bf, without sums', () => {
+  test('damage does not reach the next backup, and gets no checksums', async () => {
+    const mirror = openInProcess('f32511bf', 'backups');
+    restoreTimes(mirror);
+    const { backups } = JSON.parse(await mirror.do('backup', 'list', 'backups', '--json'));
+    flipByte(backups.at(-1).file, 65_536);
+    expect((await continueSeries(mirror)).findings).toEqual([expect.stringContaining('damaged')]);
+    expect((await mirror.run('backup', 'verify', 'backups')).exitCode).toBe(1);
+    await mirror.do('backup', 'prune', 'backups', '--keep=1', '--yes');
+    await expectNewestBackup(mirror, NEW_DATA);
+  });
+});
+
+for (const release of sampleSince('af6a96fa')) {
+  describeUnless(noLabels)(`written by release ${release}`, () => {
+    test('the sums of a backup locate its damage, and the rest is restored', async () => {
+      const mirror = openInProcess(release, 'backups-scheduled');
+      restoreTimes(mirror);
+      await expectNewestBackup(mirror, NEW_DATA);
+      flipByte(fileOf(mirror, 'backups/base.raw'), CLUSTER_BYTES);
+      const { stdout } = await mirror.run('backup', 'verify', 'backups');
+      expect(stdout).toContain(`bytes ${CLUSTER_BYTES} to ${2 * CLUSTER_BYTES - 1}`);
+      await mirror.run('backup', 'restore', 'backups', 'rest', '--partial');
+      const withoutCluster = (data) => Buffer.from(data).fill(0, CLUSTER_BYTES, 2 * CLUSTER_BYTES);
+      const restored = readFileSync(fileOf(mirror, 'rest'));
+      expect(withoutCluster(restored).equals(withoutCluster(NEW_DATA))).toBe(true);
+    });
+
+    test('the schedule of backups and its last success are known', async () => {
+      const mirror = openInProcess(release, 'backups-scheduled');
+      const directory = fileOf(mirror, 'backups');
+      expect((await mirror.status()).backup).toMatchObject({ lastSuccess: { directory } });
+      expect(await mirror.do('set', 'm')).toMatch(new RegExp(`backup-to +${directory}`));
     });
   });
 }

@@ -38,6 +38,8 @@ export const MASS_DAMAGE = { offset: 0, length: 2816 * BLOCK_BYTES };
 /** The block in which a leg is outvoted, or which is lost. */
 export const BAD_BLOCK = { offset: 5 * REGION_BYTES, length: BLOCK_BYTES };
 export const DAMAGED_BYTE = 0x55;
+/** The mirrors with kept extents have `LARGE_DATA` in three extents, and keep the first one. */
+export const KEPT_EXTENT = { regionCount: 256, regionBytes: 16 * 1024 };
 
 const FIXTURES = path.resolve(import.meta.dirname, '../../fixtures/releases');
 const DIRECTORY = '/SCRATCH';
@@ -129,8 +131,15 @@ export function restoreCase(
     writeFile(path.join(directory, file.replace(/\.gz$/, '')), content);
     if (/\.(sums|changes)\.gz$/.test(file))
       relocateSideFile(path.join(directory, file.replace(/\.gz$/, '')));
+    if (file.endsWith('.state.json')) restoreStateFileTime(path.join(directory, file));
   }
   return (JSON.parse(relocate(manifestText)) as Manifest).etcd;
+}
+
+/** The state file of an active mirror names its own time of modification. With another one, it is a copy. */
+function restoreStateFileTime(file: string): void {
+  const { mtimeSeconds } = JSON.parse(fs.readFileSync(file, 'utf8'));
+  if (mtimeSeconds !== undefined) fs.utimesSync(file, mtimeSeconds, mtimeSeconds);
 }
 
 /** The first sector names the inode of the file itself. After a crash, a copy is not trusted. */

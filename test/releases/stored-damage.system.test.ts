@@ -9,7 +9,7 @@ import type { ByteRange } from '../../src/core/byte-ranges.ts';
 import type { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { describeUnless } from '../io/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { releasesSince } from './releases.ts';
+import { sampleSince } from './releases.ts';
 import type { RestoreOptions } from './stored-case.ts';
 import {
   BAD_BLOCK,
@@ -63,7 +63,7 @@ async function expectHealed(
   expect(await healthOf(mirror)).toBe('ok');
 }
 
-for (const release of releasesSince('e05e2fd')) {
+for (const release of sampleSince('e05e2fd')) {
   describeUnless(noLabels)(`written by release ${release}`, () => {
     test('checksums cover everything after a clean stop, and heal the primary', async () => {
       const mirror = openInProcess(release, 'checksums', DAMAGED_PRIMARY);

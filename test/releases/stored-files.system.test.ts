@@ -7,14 +7,14 @@ import path from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { describeUnless, testUnless } from '../io/scratch-devices.ts';
-import { RELEASES, releasesSince } from './releases.ts';
+import { sampleSince } from './releases.ts';
 import { REGION_BYTES } from './stored-case.ts';
 import { cannotRestore, openInProcess, parseLines } from './stored-mirror.ts';
 
 const read = ({ directory }: ScratchMirror, name: string): Buffer =>
   readFileSync(path.join(directory, name));
 
-for (const release of RELEASES) {
+for (const release of sampleSince('1c6773b')) {
   describeUnless(cannotRestore(release))(`written by release ${release}`, () => {
     test('a check report lists its mismatch, before and after an activation', async () => {
       const mirror = openInProcess(release, 'mismatch');
@@ -22,7 +22,8 @@ for (const release of RELEASES) {
       expect(stored.findings).toMatchObject([{ region: 5, offset: 5 * REGION_BYTES }]);
       const expectMismatch = async (): Promise<void> => {
         const { stdout } = await mirror.run('check', 'm', '--list', '--json');
-        expect(JSON.parse(stdout)).toMatchObject(stored);
+        // The version of the file is not that of the printed document.
+        expect(JSON.parse(stdout)).toMatchObject({ ...stored, schema: 'mirrorctl.check/1' });
         expect(await mirror.status()).toMatchObject({ mismatchedRegions: 1 });
       };
       await expectMismatch();
@@ -74,7 +75,7 @@ for (const release of RELEASES) {
   });
 }
 
-for (const release of releasesSince('1320e6c')) {
+for (const release of sampleSince('1320e6c')) {
   testUnless(cannotRestore(release))(
     `the attachment file of release ${release} is read by status, remove and detach`,
     async () => {

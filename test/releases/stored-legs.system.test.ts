@@ -8,7 +8,7 @@ import { describe, expect } from 'vitest';
 import type { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { attachLoop, noLoopDevices, testUnless } from '../io/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { RELEASES, type Release, releasesSince } from './releases.ts';
+import { type Release, sampleSince } from './releases.ts';
 import { REGION_BYTES } from './stored-case.ts';
 import {
   cannotRestore,
@@ -22,13 +22,13 @@ import {
   withCanary,
 } from './stored-mirror.ts';
 
-const LABELING_RELEASES = releasesSince('1320e6c');
+const LABELING_RELEASES = sampleSince('1320e6c');
 const KEPT = 'new data and canary';
 const NEW = 'new data';
 const PARTLY_COPIED = { 'a.img': KEPT, 'b.img': NEW } as const;
 const FULLY_COPIED = { 'a.img': NEW, 'b.img': NEW } as const;
 
-describe.each(RELEASES)('a mirror of release %s', (release: Release) => {
+describe.each(sampleSince('1c6773b'))('a mirror of release %s', (release: Release) => {
   const test = testUnless(cannotRestore(release));
 
   test('never-activated: everything is copied from its source', async () => {
@@ -70,7 +70,7 @@ describe.each(RELEASES)('a mirror of release %s', (release: Release) => {
   });
 });
 
-describe.each(RELEASES)('a stale leg of release %s', (release: Release) => {
+describe.each(sampleSince('1c6773b'))('a stale leg of release %s', (release: Release) => {
   const test = testUnless(cannotRestore(release));
 
   test('without its primary, the stale leg is not served', async () => {

@@ -16,7 +16,7 @@ import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Machine } from './machine.ts';
-import { type Release, releasesSince } from './releases.ts';
+import { type Release, sampleSince } from './releases.ts';
 import type { RestoreOptions, StoredKeys } from './stored-case.ts';
 import { BAD_BLOCK, restoreCase } from './stored-case.ts';
 import {
@@ -29,9 +29,9 @@ import {
   withCanary,
 } from './stored-mirror.ts';
 
-const SERVING_RELEASES = releasesSince('1320e6c');
-const CLAIMING_RELEASES = releasesSince('e05e2fd');
-const VOTING_RELEASES = releasesSince('f32511bf');
+const SERVING_RELEASES = sampleSince('1320e6c');
+const CLAIMING_RELEASES = sampleSince('e05e2fd');
+const VOTING_RELEASES = sampleSince('f32511bf');
 /** The keys of a case need an etcd of their own, because they are restored with their revisions. */
 const etcds =
   noEtcd === null

@@ -3,10 +3,10 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { describeUnless, testUnless } from '../io/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { releasesSince } from './releases.ts';
+import { sampleSince } from './releases.ts';
 import { expectLegs, fileOf, noLabels, openCase, parseLines, recover } from './stored-mirror.ts';
 
-for (const release of releasesSince('e05e2fd')) {
+for (const release of sampleSince('e05e2fd')) {
   describeUnless(noLabels)(`written by release ${release}`, () => {
     test('a spare is ready, the time of the missing leg goes on, and the spare takes over', async () => {
       const mirror = openCase(release, 'spares');
@@ -51,7 +51,7 @@ for (const release of releasesSince('e05e2fd')) {
   });
 }
 
-for (const release of releasesSince('f32511bf')) {
+for (const release of sampleSince('f32511bf')) {
   testUnless(noLabels)(
     `${release}: an incident is listed, and its alert is delivered`,
     async () => {

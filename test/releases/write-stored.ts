@@ -21,7 +21,9 @@ import { describeView, Machine, until } from './machine.ts';
 import type { StoredKeys } from './stored-case.ts';
 import {
   BAD_BLOCK,
+  BLOCK_BYTES,
   DAMAGED_BYTE,
+  KEPT_EXTENT,
   LARGE_DATA,
   LAST_WRITE,
   MASS_DAMAGE,
@@ -36,6 +38,7 @@ import {
 const GEOMETRY = ['--size', `${SIZE_BYTES}`, '--region-size', `${REGION_BYTES}`];
 const LEGS = ['a.img', 'b.img'];
 const LEG_0_FAILS = ['--inject', '0:write:eio'];
+const PRUNE = ['backup', 'prune'];
 
 /** One case while it is written. */
 class Scene extends Machine {
@@ -213,7 +216,97 @@ const LATER_CASES: Readonly<Record<string, { command: string[]; write: Case }>> 
   'backups-killed': { command: ['acknowledge'], write: writeBackupsKilled },
   trouble: { command: ['acknowledge'], write: writeTrouble },
   'shared-outvoted': { command: ['acknowledge'], write: writeSharedOutvoted },
+  // Likewise for `backup prune`.
+  'kept-killed': { command: PRUNE, write: (scene) => killWithKeptExtent(scene) },
+  'kept-checksums-killed': {
+    command: PRUNE,
+    write: (scene) => killWithKeptExtent(scene, '--checksums'),
+  },
+  'hints-killed': { command: PRUNE, write: writeHintsKilled },
+  held: { command: PRUNE, write: (scene) => holdLeg(scene).then(() => scene.deactivate()) },
+  'held-killed': {
+    command: PRUNE,
+    write: (scene) => holdLeg(scene).then(() => scene.killDaemon()),
+  },
+  'away-after-crash': {
+    command: PRUNE,
+    write: (scene) => serveAloneAfterCrash(scene, () => scene.deactivate()),
+  },
+  'away-after-crash-killed': {
+    command: PRUNE,
+    write: (scene) => serveAloneAfterCrash(scene, () => scene.killDaemon()),
+  },
+  'backups-scheduled': { command: PRUNE, write: writeScheduledBackups },
 };
+
+/** Both legs have the data before the last write. No region is dirty, but the first extent is marked. */
+async function killWithKeptExtent(scene: Scene, ...flags: string[]): Promise<void> {
+  const { regionCount, regionBytes } = KEPT_EXTENT;
+  const data = Buffer.from(LARGE_DATA).fill(OLD_DATA, 0, SIZE_BYTES);
+  const geometry = ['--size', `${data.length}`, '--region-size', `${regionBytes}`];
+  await scene.do('create', 'm', ...LEGS, ...geometry, '--read-policy', 'primary', ...flags);
+  await scene.activate();
+  await scene.write(0, data);
+  await scene.deactivate();
+  await scene.activate();
+  const client = await scene.connect();
+  const offsets = Array.from({ length: regionCount }, (_, region) => region * regionBytes);
+  await Promise.all(offsets.map((at) => client.write(at, data.subarray(at, at + BLOCK_BYTES))));
+  await client.flush().finally(() => client.close());
+  await until(async () =>
+    (await scene.do('status', 'm', '--json')).includes(`"keptRegions":${regionCount},`),
+  );
+  await scene.killDaemon();
+}
+
+/** A block of the primary rots after a crash. A second crash ends the recovery before it gets there. */
+async function writeHintsKilled(scene: Scene): Promise<void> {
+  await killWithKeptExtent(scene, '--checksums');
+  scene.damage('a.img', BAD_BLOCK);
+  await scene.activate('--throttle', '1B/s');
+  await scene.do('recovery', 'pause', 'm');
+  await scene.write(LAST_WRITE.offset, LAST_WRITE.data);
+  await scene.killDaemon();
+}
+
+/** Likewise, but leg 1 is away and misses the last write. It is back in its place after `end`. */
+async function serveAloneAfterCrash(scene: Scene, end: () => Promise<void>): Promise<void> {
+  await killWithKeptExtent(scene, '--checksums');
+  scene.damage('a.img', BAD_BLOCK);
+  fs.renameSync(scene.file('b.img'), scene.file('away'));
+  await scene.activate();
+  await scene.write(LAST_WRITE.offset, LAST_WRITE.data);
+  await end();
+  fs.renameSync(scene.file('away'), scene.file('b.img'));
+}
+
+/**
+ * No checksums: the legs differ in a block that is right on leg 1. That leg then misses the last
+ * write, and one beside that block. The mirror stays active.
+ */
+async function holdLeg(scene: Scene): Promise<void> {
+  await scene.create(...LEGS);
+  await scene.activate();
+  scene.damage('a.img', BAD_BLOCK);
+  await scene.run('check', 'm');
+  await scene.deactivate();
+  await scene.activate('--inject', '1:write:eio');
+  await scene.write(LAST_WRITE.offset, LAST_WRITE.data);
+  await scene.write(BAD_BLOCK.offset + BAD_BLOCK.length, OLD_DATA.subarray(0, BLOCK_BYTES));
+  await scene.untilStatus('only right version');
+}
+
+/** The daemon has made one backup, of `NEW_DATA`. */
+async function writeScheduledBackups(scene: Scene): Promise<void> {
+  await scene.create(...LEGS);
+  await scene.update();
+  await scene.do('set', 'm', `backup-to=${scene.file('backups')}`);
+  await until(async () => {
+    const { backup } = JSON.parse(await scene.do('status', 'm', '--json')).mirrors[0];
+    return Boolean(backup.lastSuccess) && !backup.running;
+  });
+  await scene.deactivate();
+}
 
 /** Leaves an inactive mirror with two backups in `backups`: of zeroes, and of `OLD_DATA`. */
 async function backUpTwice(scene: Scene): Promise<void> {

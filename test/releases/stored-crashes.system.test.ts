@@ -1,0 +1,104 @@
+/**
+ * Mirrors that a release has left with kept extents, or with a leg that alone has the right version
+ * of a block (write-stored.ts). These tests look only at what a user sees.
+ */
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import type { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { describeUnless } from '../io/scratch-devices.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import { sampleSince } from './releases.ts';
+import type { RestoreOptions } from './stored-case.ts';
+import {
+  BAD_BLOCK,
+  DAMAGED_BYTE,
+  KEPT_EXTENT,
+  LARGE_DATA,
+  NEW_DATA,
+  OLD_DATA,
+  SIZE_BYTES,
+} from './stored-case.ts';
+import { fileOf, noLabels, openInProcess, parseLines } from './stored-mirror.ts';
+
+const BEFORE_LAST_WRITE = Buffer.from(LARGE_DATA).fill(OLD_DATA, 0, SIZE_BYTES);
+const BAD_END = BAD_BLOCK.offset + BAD_BLOCK.length;
+const RIGHT_BLOCK = NEW_DATA.subarray(BAD_BLOCK.offset, BAD_END);
+
+function withDamage(leg: string, ...offsets: number[]): RestoreOptions {
+  return {
+    changeLeg: (name, bytes) => {
+      if (name === leg) for (const offset of offsets) bytes[offset] = DAMAGED_BYTE;
+    },
+  };
+}
+
+const legsWith = (mirror: ScratchMirror, data: Buffer): string[] =>
+  ['a.img', 'b.img'].filter((leg) => data.equals(readFileSync(fileOf(mirror, leg))));
+
+async function recoverAndStop(mirror: ScratchMirror): Promise<void> {
+  await mirror.activate();
+  await mirror.inSync();
+  await mirror.do('deactivate', 'm');
+}
+
+async function expectHeldLeg(mirror: ScratchMirror): Promise<void> {
+  await expect
+    .poll(() => mirror.status(), WAIT_LIMIT)
+    .toMatchObject({ health: 'degraded', problems: expect.arrayContaining(['leg-held']) });
+  expect((await mirror.run('leg', 'clear', 'm', '1')).stderr).toContain('[CONFIRMATION_NEEDED]');
+  const block = readFileSync(fileOf(mirror, 'b.img')).subarray(BAD_BLOCK.offset, BAD_END);
+  expect(block.equals(RIGHT_BLOCK)).toBe(true);
+}
+
+for (const release of sampleSince('af6a96fa')) {
+  describeUnless(noLabels)(`written by release ${release}`, () => {
+    test('after a crash the kept extent is recovered, and no other region', async () => {
+      const outside = KEPT_EXTENT.regionCount * KEPT_EXTENT.regionBytes;
+      const damage = withDamage('b.img', outside - 1, outside);
+      const mirror = openInProcess(release, 'kept-killed', damage);
+      await recoverAndStop(mirror);
+      const events = parseLines(await mirror.do('events', 'm', '--json'));
+      expect(events.findLast(({ event }) => event === 'activated')).toMatchObject({
+        fields: { copyRegions: KEPT_EXTENT.regionCount },
+      });
+      const withCanary = Buffer.from(BEFORE_LAST_WRITE).fill(DAMAGED_BYTE, outside, outside + 1);
+      expect(legsWith(mirror, BEFORE_LAST_WRITE)).toEqual(['a.img']);
+      expect(legsWith(mirror, withCanary)).toEqual(['b.img']);
+    });
+
+    test('the checksums of a kept extent heal the primary after a crash', async () => {
+      const damage = withDamage('a.img', BAD_BLOCK.offset);
+      const mirror = openInProcess(release, 'kept-checksums-killed', damage);
+      await recoverAndStop(mirror);
+      expect(legsWith(mirror, BEFORE_LAST_WRITE)).toEqual(['a.img', 'b.img']);
+    });
+
+    test('they also do so after a second crash, during the recovery', async () => {
+      const mirror = openInProcess(release, 'hints-killed');
+      expect(legsWith(mirror, LARGE_DATA)).toEqual(['b.img']);
+      await recoverAndStop(mirror);
+      expect(legsWith(mirror, LARGE_DATA)).toEqual(['a.img', 'b.img']);
+    });
+
+    test.each([
+      ['held', NEW_DATA],
+      ['held-killed', NEW_DATA],
+      ['away-after-crash', LARGE_DATA],
+      ['away-after-crash-killed', LARGE_DATA],
+    ])('%s: leg 1 keeps the only right version of a block until leg clear', async (name, data) => {
+      const mirror = openInProcess(release, name);
+      await mirror.activate();
+      await expectHeldLeg(mirror);
+      // The exit code is 1, because a leg is out of sync.
+      await mirror.do('deactivate', 'm').catch(() => {});
+      const client = await mirror.serve();
+      await expectHeldLeg(mirror);
+      await client.write(BAD_BLOCK.offset, RIGHT_BLOCK);
+      await client.flush();
+      client.close();
+      await mirror.do('leg', 'clear', 'm', '1', '--yes');
+      await mirror.inSync();
+      expect(legsWith(mirror, data)).toEqual(['a.img', 'b.img']);
+    });
+  });
+}
