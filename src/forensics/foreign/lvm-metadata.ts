@@ -1,6 +1,7 @@
 /**
  * Parses the metadata of an LVM volume group: physical volumes, logical volumes and their segments.
- * Segments other than linear and mirror keep only their type.
+ * Segments other than linear and mirror keep only their type. So does one that is invalid, which
+ * leaves the rest of the group readable.
  *
  *   vg {                       section
  *     seqno = 3                number
@@ -12,7 +13,11 @@
  * The text can be damaged or hostile: nesting is limited, and a syntax error has its position.
  * Sizes are sectors and extents in the text, bytes in the result.
  *
- * Source: lvm.conf(5) and LVM2 libdm/libdm-config.c. Floats are not supported; metadata has none.
+ * The settings of a cache are whatever its user has typed. So a text may also be in single quotes or
+ * in none, and a fraction is kept as a text.
+ *
+ * Source: lvm.conf(5), LVM2 libdm/libdm-config.c, lib/format_text/import_vsn1.c and
+ * lib/mirror/mirrored.c.
  */
 import { SECTOR_BYTES } from '../../core/units.ts';
 
@@ -46,8 +51,10 @@ export function parseLvmText(text: string): LvmSection {
 }
 
 // No pattern repeats a group, because a long match would overflow the stack.
-const NAME = /[\w.+-]+/y;
-const NUMBER = /-?\d+(?![\w.])/y;
+/** A name, a number or a text without quotes: printable ASCII without the signs of the syntax. */
+const WORD = /[!$-&(-+\--<>-Z\\^-z|~]+/y;
+const NUMBER = /^-?\d+$/;
+const SINGLY_QUOTED = /'[^']*'/y;
 const TEXT_PART = /[^"\\]+|\\[\s\S]/y;
 const BLANK = /\s+|#[^\n]*/y;
 
@@ -64,7 +71,7 @@ class TextReader {
     if (depth > DEPTH_MAX) throw this.#fault('sections are nested too deeply');
     const section: Record<string, LvmValue> = Object.create(null);
     for (;;) {
-      const name = this.#word(NAME);
+      const name = this.#word(WORD);
       if (name === null) return section;
       section[name] = this.#sectionOrValue(depth);
     }
@@ -88,8 +95,10 @@ class TextReader {
   #value(depth: number): LvmValue {
     if (depth > DEPTH_MAX) throw this.#fault('lists are nested too deeply');
     if (this.#take('"')) return this.#restOfText();
-    const number = this.#word(NUMBER);
-    if (number !== null) return Number(number);
+    const word = this.#word(WORD);
+    if (word !== null) return NUMBER.test(word) ? Number(word) : word;
+    const quoted = this.#word(SINGLY_QUOTED);
+    if (quoted !== null) return quoted.slice(1, -1);
     this.#expect('[');
     const list: LvmValue[] = [];
     while (!this.#take(']')) {
@@ -179,12 +188,18 @@ export type LvmSegment = {
       /** Logical volumes, leg 0 first. */
       readonly images: readonly string[];
     }
-  | { readonly type: 'other'; readonly kind: string }
+  | {
+      /** `invalid`: LVM would not write it. Its start and length are 0. */
+      readonly type: 'other' | 'invalid';
+      /** LVM's name of the type; empty if it has none. */
+      readonly kind: string;
+      /** Why it is neither linear nor a mirror. */
+      readonly reason: string;
+    }
 );
 
 export interface LvmLogicalVolume {
   readonly name: string;
-  readonly id: string;
   /** LVM's flags: NOTSYNCED, VISIBLE, … */
   readonly status: readonly string[];
   readonly segments: readonly LvmSegment[];
@@ -221,49 +236,89 @@ export function volumeGroupIn(text: string): LvmVolumeGroup {
     hasFailed: flagsIn(section).includes('MISSING'),
   }));
   const starts = new Map(physicalVolumes.map((pv) => [pv.name, pv.startBytes]));
+  const volumes = sectionsAt(group, 'logical_volumes');
+  const layout = { extentBytes, starts, volumes: new Set(volumes.map(([lv]) => lv)) };
   return {
     name,
     id: textAt(group, 'id'),
     seqno: numberAt(group, 'seqno'),
     extentBytes,
     physicalVolumes,
-    logicalVolumes: sectionsAt(group, 'logical_volumes').map(([lv, section]) => ({
+    logicalVolumes: volumes.map(([lv, section]) => ({
       name: lv,
-      id: textAt(section, 'id'),
       status: flagsIn(section),
-      segments: Object.entries(section)
-        .filter(([key, value]) => /^segment\d+$/.test(key) && isSection(value))
-        .map(([, value]) => segmentIn(value as LvmSection, extentBytes, starts)),
+      segments: Object.values(section)
+        .filter(isSection)
+        .map((segment) => segmentIn(segment, layout)),
     })),
   };
 }
 
-function segmentIn(
-  section: LvmSection,
-  extentBytes: number,
-  starts: ReadonlyMap<string, number>,
-): LvmSegment {
+interface GroupLayout {
+  readonly extentBytes: number;
+  /** The first byte of the extents, by the name of a physical volume. */
+  readonly starts: ReadonlyMap<string, number>;
+  /** The names of the logical volumes. */
+  readonly volumes: ReadonlySet<string>;
+}
+
+function segmentIn(section: LvmSection, layout: GroupLayout): LvmSegment {
+  try {
+    return validSegmentIn(section, layout);
+  } catch (error) {
+    if (!(error instanceof LvmMetadataFault)) throw error;
+    const { type } = section;
+    const kind = typeof type === 'string' ? type : '';
+    return { startBytes: 0, lengthBytes: 0, type: 'invalid', kind, reason: error.message };
+  }
+}
+
+function validSegmentIn(section: LvmSection, layout: GroupLayout): LvmSegment {
+  const { extentBytes, starts, volumes } = layout;
   const place = {
     startBytes: exactBytes(numberAt(section, 'start_extent') * extentBytes),
     lengthBytes: exactBytes(numberAt(section, 'extent_count') * extentBytes),
   };
   const kind = textAt(section, 'type');
-  if (kind === 'striped' && numberAt(section, 'stripe_count') === 1) {
+  const other = (reason: string): LvmSegment => ({ ...place, type: 'other', kind, reason });
+  if (kind === 'striped') {
+    if (numberAt(section, 'stripe_count') !== 1) return other('it has several stripes');
     const [pv = '', extent = 0] = pairsAt(section, 'stripes')[0] ?? [];
     const start = starts.get(pv);
-    if (start === undefined) throw new LvmMetadataFault(`there is no physical volume ${pv}`);
+    if (start === undefined && volumes.has(pv)) return other(`it lies on ${pv}`);
+    if (start === undefined) throw new LvmMetadataFault(`there is no volume ${pv}`);
     return { ...place, type: 'linear', pv, offsetBytes: exactBytes(start + extent * extentBytes) };
   }
-  if (kind === 'mirror') {
-    return {
-      ...place,
-      type: 'mirror',
-      log: optionalTextAt(section, 'mirror_log'),
-      regionSizeBytes: numberAt(section, 'region_size') * SECTOR_BYTES,
-      images: pairsAt(section, 'mirrors').map(([image]) => image),
-    };
+  return kind === 'mirror' ? mirrorIn(section, place) : other(`it has the type "${kind}"`);
+}
+
+function mirrorIn(
+  section: LvmSection,
+  place: Pick<LvmSegment, 'startBytes' | 'lengthBytes'>,
+): LvmSegment {
+  const other = (reason: string): LvmSegment => ({
+    ...place,
+    type: 'other',
+    kind: 'mirror',
+    reason,
+  });
+  // pvmove copies with a mirror, which needs no region size.
+  if ('extents_moved' in section) return other('it belongs to an unfinished pvmove');
+  const images = pairsAt(section, 'mirrors');
+  if (images.some(([, extent]) => extent !== 0)) {
+    return other('a leg does not begin at the start of its volume');
   }
-  return { ...place, type: 'other', kind };
+  const regionSectors = numberAt(section, 'region_size');
+  if (!Number.isInteger(Math.log2(regionSectors))) {
+    throw new LvmMetadataFault('region_size is no power of two');
+  }
+  return {
+    ...place,
+    type: 'mirror',
+    log: optionalTextAt(section, 'mirror_log'),
+    regionSizeBytes: regionSectors * SECTOR_BYTES,
+    images: images.map(([image]) => image),
+  };
 }
 
 function isSection(value: LvmValue | undefined): value is LvmSection {

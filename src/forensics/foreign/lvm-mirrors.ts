@@ -46,6 +46,20 @@ export function mirrorsIn(group: LvmVolumeGroup): LvmMirror[] {
   return mirrors.filter(({ lv }) => !logs.has(lv));
 }
 
+/** True if a volume is invalid that may be a mirror, or that a mirror uses. */
+export function hasInvalidMirror({ logicalVolumes }: LvmVolumeGroup): boolean {
+  const parts = new Set(
+    logicalVolumes
+      .flatMap(({ segments }) => segments)
+      .flatMap((one) => (one.type === 'mirror' ? [...one.images, one.log] : [])),
+  );
+  return logicalVolumes.some(({ name, segments }) =>
+    segments.some(
+      (one) => one.type === 'invalid' && (parts.has(name) || ['mirror', ''].includes(one.kind)),
+    ),
+  );
+}
+
 function mirrorOf(group: LvmVolumeGroup, lv: LvmLogicalVolume, segment: MirrorSegment): LvmMirror {
   const { log } = segment;
   return {
@@ -120,6 +134,11 @@ function find(group: LvmVolumeGroup, name: string): LvmLogicalVolume | undefined
   return group.logicalVolumes.find((lv) => lv.name === name);
 }
 
+/** Why a segment of the volume is neither linear nor a mirror; null: there is no such segment. */
+function findObstacle(group: LvmVolumeGroup, name: string): string | null {
+  return find(group, name)?.segments.find((segment) => 'reason' in segment)?.reason ?? null;
+}
+
 /** An offset in an available file or device. */
 export interface LvmPlace {
   readonly path: string;
@@ -158,13 +177,28 @@ export function chooseLvmMirror(
   const known = names === '' ? 'no mirror of type "mirror"' : `the mirrors ${names}`;
   if (wanted !== null) {
     const found = mirrors.find(({ lv }) => lv === wanted);
-    const message = `volume group ${group.name} has no mirror ${wanted}; it has ${known}`;
-    return found === undefined ? reject(unmappable(message)) : accept(found);
+    if (found !== undefined) return accept(found);
+    const message =
+      explainRefusal(group, wanted) ??
+      `volume group ${group.name} has no mirror ${wanted}; it has ${known}`;
+    return reject(unmappable(message));
   }
   const [only, ...more] = mirrors;
   if (only !== undefined && more.length === 0) return accept(only);
   const hint = more.length === 0 ? '' : 'choose one: --lv NAME';
-  return reject(unmappable(`volume group ${group.name} has ${known}`, hint));
+  const refusals = group.logicalVolumes
+    .filter(({ segments }) => segments.some((one) => 'kind' in one && one.kind === 'mirror'))
+    .flatMap(({ name }) => explainRefusal(group, name) ?? []);
+  const message = [`volume group ${group.name} has ${known}`, ...refusals].join('; ');
+  return reject(unmappable(message, hint));
+}
+
+/** For a volume that `mirrorsIn` omits. Null: it does not exist, or is linear. */
+function explainRefusal(group: LvmVolumeGroup, lv: string): string | null {
+  const segments = find(group, lv)?.segments ?? [];
+  const isSplit = segments.length > 1 && segments.some(({ type }) => type === 'mirror');
+  const reason = findObstacle(group, lv) ?? (isSplit ? 'it has several segments' : null);
+  return reason && `${lv} cannot be imported: ${reason}`;
 }
 
 /** `paths` maps the names of physical volumes to files or devices. */
@@ -211,6 +245,11 @@ function isErased(group: LvmVolumeGroup, lv: string): boolean {
   return segments.some((segment) => segment.type === 'other' && segment.kind === 'error');
 }
 
+function notLinear(group: LvmVolumeGroup, lv: string): Unmappable {
+  const reason = findObstacle(group, lv);
+  return unmappable(`${lv} is not a linear volume${reason === null ? '' : `: ${reason}`}`);
+}
+
 function missingLeg(reason: string): Result<LvmLeg, Unmappable> {
   return accept({ state: 'missing', path: null, offsetBytes: 0, reason });
 }
@@ -222,9 +261,7 @@ function placeOf(
   paths: ReadonlyMap<string, string>,
 ): Result<LvmLeg, Unmappable> {
   if (isErased(group, lv)) return missingLeg(`LVM has removed the extents of ${lv}`);
-  if (pieces === null) {
-    return reject(unmappable(`${lv} is not a linear volume`));
-  }
+  if (pieces === null) return reject(notLinear(group, lv));
   const volumes = group.physicalVolumes.filter(({ name }) => pieces.some(({ pv }) => pv === name));
   const absent = volumes.find(({ name }) => !paths.has(name));
   if (absent !== undefined) {

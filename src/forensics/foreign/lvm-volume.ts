@@ -24,6 +24,7 @@ import {
   type LvmVolumeGroup,
   volumeGroupIn,
 } from './lvm-metadata.ts';
+import { hasInvalidMirror } from './lvm-mirrors.ts';
 
 export interface LvmLabel {
   /** With dashes, as in the metadata. */
@@ -201,9 +202,11 @@ function newestGroup(copies: readonly MetadataCopy[]): Pick<LvmEvidence, 'group'
       Number(other.checksumOk) - Number(one.checksumOk) ||
       other.seqno - one.seqno,
   );
-  for (const { text, current } of byTrust) {
+  for (const { text, current, checksumOk } of byTrust) {
     try {
-      return { group: volumeGroupIn(text), isCurrent: current };
+      const group = volumeGroupIn(text);
+      // Without the right checksum that is damage, and an earlier version may have the mirror.
+      if (checksumOk || !hasInvalidMirror(group)) return { group, isCurrent: current };
     } catch (error) {
       // Try the next version.
       if (!(error instanceof LvmTextFault || error instanceof LvmMetadataFault)) throw error;

@@ -44,6 +44,7 @@ test.each([
   ['a = "x \\" \\\\ # y"', { a: 'x " \\ # y' }],
   ['a = [] b = [1,] c = ["x", [2]]', { a: [], b: [1], c: ['x', [2]] }],
   ['a{b{c=1}}', { a: { b: { c: 1 } } }],
+  ["a = x b = 1.5 c = 'y z'", { a: 'x', b: '1.5', c: 'y z' }],
   ['a = 1 a = 2', { a: 2 }],
   ['lv-1.x+y = 1', { 'lv-1.x+y': 1 }],
 ])('%s', (text, value) => {
@@ -60,8 +61,8 @@ describe('a syntax error has its position', () => {
   test.each([
     ['a', 1],
     ['a =', 3],
-    ['a = x', 4],
-    ['a = 1.5', 4],
+    ['a = \xff', 4],
+    ["a = 'x", 4],
     ['a = "x', 4],
     ['a = [1 2]', 7],
     ['a {', 3],
@@ -303,11 +304,16 @@ describe('segments of a volume', () => {
     'vg { id = "x" seqno = 1 extent_size = -8 }',
     'vg { id = "x" seqno = 1 extent_size = "8" }',
     'vg { id = "x" seqno = 1 extent_size = 8 physical_volumes = 1 }',
-    'vg { id = "x" seqno = 1 extent_size = 8 logical_volumes { lv { id = "y" segment1 { start_extent = 0 extent_count = 1 type = "striped" stripe_count = 1 stripes = ["pv9", 0] } } } }',
-    'vg { id = "x" seqno = 1 extent_size = 8 logical_volumes { lv { id = "y" segment1 { start_extent = 0 extent_count = 1 type = "striped" stripe_count = 1 stripes = [0, "pv9"] } } } }',
     'vg { id = "x" seqno = 1 extent_size = 99999999999999 }',
   ])('invalid metadata is refused: %s', (text) => {
     expect(() => volumeGroupIn(text)).toThrow(LvmMetadataFault);
+  });
+
+  test.each([
+    'vg { id = "x" seqno = 1 extent_size = 8 logical_volumes { lv { id = "y" segment1 { start_extent = 0 extent_count = 1 type = "striped" stripe_count = 1 stripes = ["pv9", 0] } } } }',
+    'vg { id = "x" seqno = 1 extent_size = 8 logical_volumes { lv { id = "y" segment1 { start_extent = 0 extent_count = 1 type = "striped" stripe_count = 1 stripes = [0, "pv9"] } } } }',
+  ])('an invalid segment is marked: %s', (text) => {
+    expect(volumeGroupIn(text).logicalVolumes).toMatchObject([{ segments: [{ type: 'invalid' }] }]);
   });
 });
 
