@@ -4,6 +4,9 @@
  */
 import { readFileSync } from 'node:fs';
 
+// Replaces the handler of Node.js, which starts its debugger. It is never removed.
+process.on('SIGUSR1', () => {});
+
 const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8');
 /** Each part is `^MAJOR.MINOR` or `>=MAJOR.MINOR`. */
 const range: string = JSON.parse(manifest).engines.node;

@@ -2,6 +2,9 @@
 import { isLegDisk } from '../legs/identity/answer-udev.ts';
 import { findStatePaths } from '../state-dir/paths.ts';
 
+// As in start.ts.
+process.on('SIGUSR1', () => {});
+
 const { env, argv } = process;
 const { DEVLINKS = '' } = env;
 const paths = findStatePaths({ stateDir: null, env, cwd: '/', uid: 0 });

@@ -14,7 +14,7 @@ import type { ActiveStore } from './active-store.ts';
 import type { ControlRequest } from './control/protocol/messages.ts';
 import { type Notice, notice } from './events/event-text.ts';
 import { HookProcess, shellWord } from './events/hook-process.ts';
-import { startFile } from './process/background-process.ts';
+import { nodeArguments } from './process/background-process.ts';
 
 /** Nearly the limit of a timer. A job that hangs is reported much earlier, as overdue. */
 const RUN_MS_MAX = 24 * 24 * 3_600_000;
@@ -149,7 +149,8 @@ export class BackupJobs {
     // `--state-dir` also moves the sockets. If they are elsewhere, the environment names both directories.
     const isNamed = paths.runtimeDir === withOwnSockets(paths).runtimeDir;
     const words = [
-      ...[process.execPath, startFile(), 'backup', task],
+      process.execPath,
+      ...nodeArguments('backup', task),
       ...(task === 'create' ? [name, directory] : [directory]),
       ...(isNamed ? ['--state-dir', paths.stateDir] : []),
     ];

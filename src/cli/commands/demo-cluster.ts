@@ -12,7 +12,7 @@ import { rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import path from 'node:path';
 import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
-import { startFile } from '../../daemon/process/background-process.ts';
+import { nodeArguments } from '../../daemon/process/background-process.ts';
 import { pollUntil } from '../../io/timers.ts';
 import { Mirror } from '../../mirror/mirror.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
@@ -129,7 +129,7 @@ export class ClusterDemo {
     const words = ['leg', 'serve', this.#fileOf(leg), '--size', `${LEG_BYTES}`];
     const flags = ['--log', this.#etcdUri, '--state-dir', path.join(this.#directory, leg)];
     this.#print(`host-${leg}$ mirrorctl ${[...words, ...flags.slice(0, 2)].join(' ')}`);
-    const server = this.#spawn(process.execPath, [startFile(), ...words, ...flags]);
+    const server = this.#spawn(process.execPath, nodeArguments(...words, ...flags));
     const [line] = server.stdout === null ? [] : await once(server.stdout, 'data');
     return {
       uri: String(line)

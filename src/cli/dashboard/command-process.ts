@@ -11,7 +11,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { EXIT } from '../../core/errors.ts';
-import { startFile } from '../../daemon/process/background-process.ts';
+import { nodeArguments } from '../../daemon/process/background-process.ts';
 import type { CommandMessage, RunningCommand } from '../../tui/state-directory.ts';
 import type { Environment, ProcessEnvironment } from '../environment.ts';
 
@@ -32,7 +32,7 @@ export function runInChild(
   };
   let child: ReturnType<typeof spawn> | undefined;
   const run = async (): Promise<number> => {
-    child = spawn(process.execPath, [startFile(), '__dashboard', String(columns), ...words], {
+    child = spawn(process.execPath, nodeArguments('__dashboard', String(columns), ...words), {
       ...(existsSync(cwd) ? { cwd } : {}),
       env,
       // Without the terminal, and with a process group that a signal reaches as a whole.

@@ -6,6 +6,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { printable } from '../../core/printable.ts';
+import { nodeArguments } from '../../daemon/process/background-process.ts';
 import type { OpenDashboard } from '../../tui/dashboard.ts';
 import type { Host } from '../../tui/overlays/overlay.ts';
 import { NO_MIRROR } from '../../tui/state-directory.ts';
@@ -96,8 +97,7 @@ async function untilClosed(
 
 /** Runs another command on the terminal of this process. */
 async function runMirrorctl(args: readonly string[]): Promise<void> {
-  const [, script = ''] = process.argv;
-  const child = spawn(process.execPath, [script, ...args], { stdio: 'inherit' });
+  const child = spawn(process.execPath, nodeArguments(...args), { stdio: 'inherit' });
   await once(child, 'exit');
 }
 

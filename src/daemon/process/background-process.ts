@@ -131,7 +131,7 @@ function spawnDaemon(
     throw error;
   }
   const child = startAsIoFlusher(() =>
-    spawn(process.execPath, [startFile(), ...words], {
+    spawn(process.execPath, nodeArguments(...words), {
       // A directory that was removed cannot be entered.
       ...(existsSync(environment.cwd) ? { cwd: environment.cwd } : {}),
       detached: true,
@@ -145,9 +145,16 @@ function spawnDaemon(
   return child;
 }
 
-/** The built program, also where a test runs this module from its source. */
-export function startFile(): string {
-  return fileURLToPath(new URL('../../../dist/cli/start.js', import.meta.url));
+/**
+ * Until cli/start.ts handles SIGUSR1, that signal opens the debugger of Node.js, and version 20 has no
+ * flag against it. So the debugger gets a multicast address, to which Linux binds no TCP socket.
+ */
+export const NODE_FLAG = '--inspect-port=[ff00::]:0';
+
+/** Those that run a command of the built program, also where a test runs this module from its source. */
+export function nodeArguments(...words: readonly string[]): string[] {
+  const start = fileURLToPath(new URL('../../../dist/cli/start.js', import.meta.url));
+  return [NODE_FLAG, start, ...words];
 }
 
 function endedEarly(paths: StatePaths, name: string, reason: string): MirrorError {

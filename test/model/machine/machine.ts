@@ -218,7 +218,7 @@ export class Machine {
       return child;
     }
     const parent = scheduler.current;
-    const command = this.start(words.slice(1), null);
+    const command = this.start(words.slice(2), null);
     const { process } = command.thread;
     const inherit = (fd: number, open: OpenFile): OpenFile => {
       process.descriptors.set(fd, open);
