@@ -14,7 +14,7 @@ import { AlertRule } from '../schema/alert-rule.ts';
 import type { CheckReport } from '../schema/check-report.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
-import { HealthFile } from '../state-dir/health-file.ts';
+import { findUnknownFiles, HealthFile } from '../state-dir/health-file.ts';
 import { findEnabledService } from '../state-dir/service-unit.ts';
 import type { MonitorFacts } from '../status/observation.ts';
 import { RecordErrors } from '../status/record-errors.ts';
@@ -129,6 +129,11 @@ export class HealthMonitor {
       checkSchedule: describeSchedule(facts, Date.now()),
       interruptedRollback: this.#activeStore.clients.interruptedRollback,
       recordErrors: this.#records.find(request.paths, table.definition),
+      unreadableFiles: findUnknownFiles({
+        backups: this.backups.file,
+        trouble: this.alerts.trouble,
+        health: this.alerts.file,
+      }),
     };
   }
 

@@ -37,7 +37,7 @@ import { wantsChecksums } from './inactive-sums.ts';
 /** What a store does not know. Only the callers that show a whole status find it out. */
 type OtherFacts = Pick<
   InactiveObservation,
-  'silentDaemon' | 'spares' | 'hooks' | 'checkSchedule' | 'backup'
+  'silentDaemon' | 'spares' | 'hooks' | 'checkSchedule' | 'backup' | 'unreadableFiles'
 >;
 
 const NO_OTHER_FACTS: OtherFacts = {

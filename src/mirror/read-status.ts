@@ -15,11 +15,13 @@ import { describeTrouble } from '../schema/trouble-record.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
 import { readCheckFile } from '../state-dir/check-file.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
-import { BackupFile, HealthFile, TroubleFile } from '../state-dir/health-file.ts';
+import { BackupFile, findUnknownFiles, HealthFile, TroubleFile } from '../state-dir/health-file.ts';
 import { examineDaemon, findDaemon } from '../state-dir/mirror-lock.ts';
 import { findEnabledService, servicesIn, withServiceCommands } from '../state-dir/service-unit.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import { describeBackups } from '../status/backup-schedule.ts';
+import type { MonitorFacts } from '../status/observation.ts';
+import { keysOf } from '../status/unknown-facts.ts';
 import type { MirrorFacts } from '../store/mirror-store.ts';
 import { askWaiting, isEngineMissing } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
@@ -70,12 +72,15 @@ function completeAnswer(
   answer: MirrorStatus,
 ): MirrorStatus {
   if (answer.hooks !== null && answer.checkSchedule !== null) return answer;
-  const { hooks, checkSchedule } = readHooksAndSchedule(mirror, definition, true);
+  const { hooks, checkSchedule, unreadableFiles } = readHooksAndSchedule(mirror, definition, false);
+  // Backups, checks and checksums are in the answer.
+  const unread = keysOf(unreadableFiles).filter((key) => !/^(backup|check)/.test(key));
   return {
     ...answer,
     ...describeTrouble(new TroubleFile(mirror.paths, mirror.name).read()),
     hooks: answer.hooks ?? hooks,
     checkSchedule: answer.checkSchedule ?? checkSchedule,
+    unknown: [...new Set([...answer.unknown, ...unread])],
   };
 }
 
@@ -109,7 +114,7 @@ async function readFromStore(
     daemon === null && !isElsewhere
       ? null
       : { pid, process: examineDaemon(mirror.name, pid), remoteError: daemon ? null : error };
-  const monitored = readHooksAndSchedule(mirror, definition, silentDaemon !== null);
+  const monitored = readHooksAndSchedule(mirror, definition, !silentDaemon?.remoteError);
   return inactiveStatus(mirror.paths, facts, { silentDaemon, spares, ...monitored });
 }
 
@@ -120,26 +125,32 @@ export function isActiveElsewhere({ nodes, standbys = [] }: MirrorFacts): boolea
 }
 
 /**
- * Reads them from the files of this machine. `isActive`: a daemon that has not reported a schedule
- * uses the mirror, so no check counts as scheduled.
+ * Reads them from the files of this machine. `followsSettings` is false for a daemon that has the
+ * settings of another machine, or is of a version without scheduled checks.
  */
 function readHooksAndSchedule(
   { paths, name, caller }: MirrorAccess,
   definition: MirrorDefinition,
-  isActive: boolean,
-): Pick<MirrorStatus, 'hooks' | 'checkSchedule' | 'backup'> {
-  const { firstActiveMs, hookFailures } = new HealthFile(paths, name).read();
+  followsSettings: boolean,
+): Required<Pick<MonitorFacts, 'hooks' | 'checkSchedule' | 'backup' | 'unreadableFiles'>> {
+  const files = {
+    health: new HealthFile(paths, name),
+    backups: new BackupFile(paths, name),
+    trouble: new TroubleFile(paths, name),
+  };
+  const { firstActiveMs, hookFailures } = files.health.read();
   const read = attempt(() => readSettings(paths, definition));
   const settings = read.ok ? read.value : null;
   const { report } = readCheckFile(paths, definition);
   const everyMs =
-    isActive || settings === null ? null : checkEveryMs(settings, definition, definition.readOnly);
+    followsSettings && settings ? checkEveryMs(settings, definition, definition.readOnly) : null;
   const facts = { report, everyMs, firstActiveMs, elsewhereMs: [] };
-  const record = new BackupFile(paths, name).read();
+  const record = files.backups.read();
   const jobs = { record, isReadOnly: definition.readOnly, running: false, sinceMs: 0 };
   return {
     backup: settings && describeBackups({ ...jobs, settings }, caller.now().getTime()),
     hooks: settings?.hooks.map((hook) => describeHook(hook, hookFailures, null)) ?? null,
     checkSchedule: describeSchedule(facts, caller.now().getTime()),
+    unreadableFiles: [...findUnknownFiles(files), ...(read.ok ? [] : (['settings'] as const))],
   };
 }

@@ -63,6 +63,12 @@ class FileOrMemory<Value extends { readonly uuid: string | null }> {
     return this.#known;
   }
 
+  /** True if `read` returns an empty record in place of one that exists. */
+  isUnknown(): boolean {
+    if (this.read() !== this.#empty) return false;
+    return !attempt(() => this.#stored.read(this.paths, this.name)).ok;
+  }
+
   update(change: Partial<Value>): void {
     if (!this.isReadOnly) attempt(() => this.store(change));
     else this.#change(change);
@@ -90,6 +96,13 @@ class FileOrMemory<Value extends { readonly uuid: string | null }> {
     this.#known = { ...value, uuid: this.#uuid ?? value.uuid };
     this.#isUnwritten = true;
   }
+}
+
+/** The keys of those files whose content is unknown. */
+export function findUnknownFiles<Kind extends string>(
+  files: Readonly<Record<Kind, { isUnknown(): boolean }>>,
+): Kind[] {
+  return (Object.keys(files) as Kind[]).filter((kind) => files[kind].isUnknown());
 }
 
 export class HealthFile extends FileOrMemory<HealthRecord> {

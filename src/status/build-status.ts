@@ -2,6 +2,7 @@
  * Builds the status of a mirror from an observation, whatever its source. All other formats (text,
  * dm's status line, the dashboard) are derived from this object.
  */
+
 import { checkStatusOf, countUncompared } from '../schema/check-report.ts';
 import { logPlaceOf } from '../schema/definition.ts';
 import type { LegStatus, LogStatus, MirrorStatus } from '../schema/status/mirror-status.ts';
@@ -9,6 +10,7 @@ import { LOG_STATE_OF_LETTER } from '../schema/status/mirror-status.ts';
 import { describeTrouble, type Incident } from '../schema/trouble-record.ts';
 import type { EngineSnapshot, Observation, ObservedLeg } from './observation.ts';
 import { diagnose } from './problems.ts';
+import { findUnknown } from './unknown-facts.ts';
 
 export function buildStatus(seen: Observation): MirrorStatus {
   const { definition, regionCount, activity } = seen;
@@ -16,6 +18,7 @@ export function buildStatus(seen: Observation): MirrorStatus {
   // The `recordErrors` of a daemon include that of the last check.
   const errors = [seen.stateError, engine === null ? seen.checkError : null, ...seen.recordErrors];
   const { health, attention, advice, problems } = diagnose(seen);
+  const unknown = findUnknown(seen);
   return {
     name: definition.name,
     active: seen.active,
@@ -48,13 +51,14 @@ export function buildStatus(seen: Observation): MirrorStatus {
     checksums: seen.checksums,
     healedRanges: engine?.damage.healedRanges ?? [],
     exports: seen.exports,
-    clients: engine?.clients ?? [],
+    clients: unknown.includes('clients') ? null : (engine?.clients ?? []),
     nodes: seen.nodes,
     standbys: seen.standbys,
     io: seen.io,
     attention,
     advice,
     problems,
+    unknown,
   };
 }
 

@@ -166,7 +166,11 @@ export interface MonitorFacts extends Pick<MirrorStatus, 'hooks' | 'checkSchedul
   /** Why files of the mirror in the state directory cannot be read; see record-errors.ts. */
   readonly recordErrors: readonly MirrorError[];
   readonly interruptedRollback: MirrorError | null;
+  /** The files whose content is neither readable nor in memory. */
+  readonly unreadableFiles?: readonly UnreadableFile[];
 }
+
+export type UnreadableFile = 'settings' | 'backups' | 'trouble' | 'health';
 
 interface BasicFacts extends MonitorFacts {
   readonly definition: MirrorDefinition;

@@ -4,7 +4,7 @@ import * as sizes from '../core/sizes.ts';
 import { endOf, startOf, widthOf } from '../core/text-width.ts';
 import type { BackupStatus } from '../schema/backup-record.ts';
 import type { CheckSchedule } from '../schema/status/hooks-and-schedule.ts';
-import type { MirrorStatus } from '../schema/status/mirror-status.ts';
+import { isUnknown, type MirrorStatus } from '../schema/status/mirror-status.ts';
 
 export const UNKNOWN = '–';
 
@@ -50,16 +50,20 @@ export function formatElapsed(seconds: number): string {
   return `${Math.floor(seconds / 3600)} h`;
 }
 
-export function formatLastCheck({ ageSeconds }: CheckSchedule): string {
-  if (ageSeconds === null) return 'no complete check yet';
-  return `last check ${sizes.formatPeriod(ageSeconds)} ago`;
+export function formatLastCheck({ ageSeconds }: CheckSchedule, status: MirrorStatus): string {
+  if (ageSeconds !== null) return `last check ${sizes.formatPeriod(ageSeconds)} ago`;
+  return isUnknown(status, 'checkSchedule.lastCompleteAt')
+    ? 'last check unknown'
+    : 'no complete check yet';
 }
 
-export function formatLastBackup({ lastSuccess, failures, running }: BackupStatus): string {
+export function formatLastBackup(
+  { lastSuccess, failures, running }: BackupStatus,
+  status: MirrorStatus,
+): string {
+  const none = isUnknown(status, 'backup.lastSuccess') ? 'last backup unknown' : 'no backup yet';
   const last =
-    lastSuccess === null
-      ? 'no backup yet'
-      : `backup ${sizes.formatPeriod(lastSuccess.ageSeconds)} ago`;
+    lastSuccess === null ? none : `backup ${sizes.formatPeriod(lastSuccess.ageSeconds)} ago`;
   if (running) return `${last}, job running`;
   return failures.length > 0 ? `${last}, job failed` : last;
 }

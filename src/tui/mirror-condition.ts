@@ -1,5 +1,7 @@
 /** One word and a colour for the condition of a mirror, the same on every screen. */
+
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
+import { formatInactive } from '../status/format-activity.ts';
 import type { Meaning } from './ink-colours.ts';
 import { needsAction } from './watch/mirror-watch.ts';
 
@@ -22,7 +24,7 @@ export function conditionOf(status: MirrorStatus, isInactive = false): Condition
   if (onlyRecovers(status)) return { text: 'RECOVERING', meaning: 'accent' };
   const parts = [health.toUpperCase(), ...(activity === 'idle' ? [] : [activity])];
   return {
-    text: [...parts, ...(isInactive ? ['not active'] : [])].join(', '),
+    text: [...parts, ...(isInactive ? [formatInactive(status)] : [])].join(', '),
     meaning: MEANING_OF[health],
   };
 }

@@ -12,8 +12,9 @@
 
 import { createInterface } from 'node:readline';
 import { formatBytes, formatRegions } from '../core/sizes.ts';
-import type { LegStatus, MirrorStatus } from '../schema/status/mirror-status.ts';
+import { isUnknown, type LegStatus, type MirrorStatus } from '../schema/status/mirror-status.ts';
 import { formatSpare } from '../schema/status/spare-status.ts';
+import { formatInactive } from '../status/format-activity.ts';
 import { answerForm, describeForm, describeJob } from './actions/spoken-dialogs.ts';
 import { Dashboard, type DashboardSettings, type OpenDashboard } from './dashboard.ts';
 import { glyphStyles } from './map/cell-styles.ts';
@@ -276,7 +277,10 @@ export function describeMirror(snapshot: Snapshot, name: string): string[] {
     describeHealth(status),
     ...(snapshot.stored === null
       ? []
-      : [`${name} is not active.`, ...describeStored(snapshot.stored).map(toSentence)]),
+      : [
+          `${name} is ${formatInactive(status)}.`,
+          ...describeStored(snapshot.stored).map(toSentence),
+        ]),
     ...describeAttention(status),
     ...describeRecovery(status),
     ...status.legs.map(describeLeg),
@@ -367,8 +371,10 @@ function describeLog({ log, dirtyRegions, keptRegions }: MirrorStatus): string {
   return `The log, ${place}, is ${log.state}${dirty}${kept}.`;
 }
 
-function describeChecksums({ checksums, sizeBytes }: MirrorStatus): string[] {
+function describeChecksums(status: MirrorStatus): string[] {
+  const { checksums, sizeBytes } = status;
   if (checksums === null) return [];
+  if (isUnknown(status, 'checksums.coveredBytes')) return ['What the checksums cover is unknown.'];
   const bytes = checksums.coveredBytes + (checksums.hintedBytes ?? 0);
   return [`Checksums cover ${Math.floor((100 * bytes) / sizeBytes)} percent.`];
 }

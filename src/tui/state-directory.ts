@@ -4,6 +4,7 @@
  */
 
 import type { Advice } from '../core/advice.ts';
+import type { MirrorError } from '../core/errors.ts';
 import type { MirrorStatus, ObservedStatus } from '../schema/status/mirror-status.ts';
 import type { Action, Selection } from './actions/action.ts';
 import type { Source } from './watch/mirror-watch.ts';
@@ -11,7 +12,7 @@ import type { Source } from './watch/mirror-watch.ts';
 /** A mirror's status, or why it cannot be read. */
 export type ListedMirror =
   | { readonly name: string; readonly status: MirrorStatus & Partial<ObservedStatus> }
-  | { readonly name: string; readonly fault: { readonly message: string } };
+  | { readonly name: string; readonly fault: Pick<MirrorError, 'message' | 'exitCode'> };
 
 /** A value that a field can take. */
 export interface Candidate {

@@ -96,7 +96,7 @@ test('the list shows all mirrors or those with problems, and enter opens the sel
       listed('m0'),
       listed('m1', { health: 'degraded', attention: { status: 'b.img is offline', action: '' } }),
       listed('old', { active: false, health: 'unknown' }),
-      { name: 'odd', fault: { message: 'the definition is not JSON' } },
+      { name: 'odd', fault: { exitCode: 78, message: 'the definition is not JSON' } },
     ],
   );
   const { app } = openApp(engine, directory);

@@ -40,7 +40,7 @@ export class ScriptedDirectory implements StateDirectory {
   async mirrors(): Promise<readonly ListedMirror[]> {
     return this.listed.length > 0
       ? this.listed
-      : this.sources.map(({ name }) => ({ name, fault: { message: '' } }));
+      : this.sources.map(({ name }) => ({ name, fault: { exitCode: 78, message: '' } }));
   }
 
   async scan() {

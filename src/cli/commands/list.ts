@@ -6,6 +6,7 @@ import { formatBytes } from '../../core/sizes.ts';
 import { type Listed, listStatuses } from '../../mirror/mirror.ts';
 import type { WaitingActivation } from '../../schema/status/mirror-status.ts';
 import { listMirrors } from '../../state-dir/definition-file.ts';
+import { formatActivity, formatFaultState } from '../../status/format-activity.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { printAnswer } from '../output/print-answer.ts';
@@ -45,7 +46,8 @@ export function documentOf(listed: readonly Listed[]) {
     }
     const { name, active, pid, health, activity, sizeBytes, waiting } = one.status;
     const legs = one.status.legs.map(({ path }) => path);
-    return { name, active, pid, health, activity, sizeBytes, legs, waiting };
+    const unknown = one.status.unknown.filter((key) => key === 'active' || key === 'activity');
+    return { name, active, pid, health, activity, sizeBytes, legs, waiting, unknown };
   });
   return { schema: LIST_SCHEMA, mirrors };
 }
@@ -57,9 +59,10 @@ function formatWaiting({ standby, name }: WaitingActivation): string {
 export function formatList(listed: readonly Listed[]): string[] {
   if (listed.length === 0) return ['there are no mirrors'];
   const rows = listed.map((one) => {
-    if ('fault' in one) return [one.name, 'INVALID', '', '', printable(one.fault.message)];
-    const { name, health, activity, active, sizeBytes, legs, waiting } = one.status;
-    const doing = waiting === null ? (active ? activity : 'not active') : formatWaiting(waiting);
+    if ('fault' in one)
+      return [one.name, formatFaultState(one.fault), '', '', printable(one.fault.message)];
+    const { name, health, sizeBytes, legs, waiting } = one.status;
+    const doing = waiting === null ? formatActivity(one.status) : formatWaiting(waiting);
     const paths = legs.map(({ path }) => printable(path)).join(' ');
     return [name, health.toUpperCase(), doing, formatBytes(sizeBytes), paths];
   });

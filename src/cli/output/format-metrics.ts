@@ -16,7 +16,13 @@ import { printable } from '../../core/printable.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import type { BackupStatus } from '../../schema/backup-record.ts';
 import { formatPlace } from '../../schema/definition.ts';
-import type { LegStatus, MirrorStatus, ObservedStatus } from '../../schema/status/mirror-status.ts';
+import {
+  isUnknown,
+  type LegStatus,
+  type MirrorStatus,
+  type ObservedStatus,
+  type UnknownKey,
+} from '../../schema/status/mirror-status.ts';
 
 type Labels = Readonly<Record<string, string>>;
 /** Null: unknown, and left out. */
@@ -49,10 +55,25 @@ export function formatMetrics(listed: readonly Listed[]): string {
   return [...metrics.flatMap(metricLines), '# EOF', ''].join('\n');
 }
 
+/** Each metric is left out while that key of the status is unknown. */
+const KEY_OF_METRIC: Readonly<Partial<Record<string, UnknownKey>>> = {
+  should_be_active: 'shouldBeActive',
+  lost_bytes: 'lostRanges',
+  checksummed_bytes: 'checksums.coveredBytes',
+  failed_hooks: 'hooks.failure',
+  backup_failed: 'backup.failures',
+  backup_overdue: 'backup.overdue',
+};
+
+function sampleOf(name: string, status: MirrorStatus, value: Sample[1]): Sample {
+  const key = KEY_OF_METRIC[name];
+  return [{ mirror: status.name }, key !== undefined && isUnknown(status, key) ? null : value];
+}
+
 function mirrorMetrics(mirrors: readonly ObservedStatus[]): Metric[] {
   const metric = (name: string, help: string, read: (status: ObservedStatus) => Sample[1]) => ({
     ...{ name, help },
-    samples: mirrors.map((status): Sample => [{ mirror: status.name }, read(status)]),
+    samples: mirrors.map((status) => sampleOf(name, status, read(status))),
   });
   return [
     metric('active', '1 if the mirror is active', ({ active }) => active),
@@ -111,7 +132,7 @@ function backupMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
     read: (backup: BackupStatus) => Sample[1],
   ): Metric => ({
     ...{ name, help },
-    samples: mirrors.map((one) => [{ mirror: one.name }, one.backup && read(one.backup)]),
+    samples: mirrors.map((one) => sampleOf(name, one, one.backup && read(one.backup))),
   });
   return [
     metric(

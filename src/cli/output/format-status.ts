@@ -14,7 +14,6 @@
  *        log: disk m0.log, 128 regions of 512 KiB, 124 clean
  */
 
-import { EXIT } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import {
   formatBytes,
@@ -29,9 +28,16 @@ import { formatBackupFailure } from '../../schema/backup-record.ts';
 import { formatOneLeg, formatPlace } from '../../schema/definition.ts';
 import { mailSettingOf } from '../../schema/settings/setting-rules.ts';
 import type { CheckSchedule, HookStatus } from '../../schema/status/hooks-and-schedule.ts';
-import type { LegStatus, MirrorStatus, ObservedStatus } from '../../schema/status/mirror-status.ts';
+import {
+  isUnknown,
+  type LegStatus,
+  type MirrorStatus,
+  type ObservedStatus,
+  type UnknownKey,
+} from '../../schema/status/mirror-status.ts';
 import { formatSpare, formatTakeover } from '../../schema/status/spare-status.ts';
 import { formatIncident } from '../../schema/trouble-record.ts';
+import { formatFaultState } from '../../status/format-activity.ts';
 import {
   formatAttached,
   formatClients,
@@ -54,7 +60,7 @@ function progressLines(status: ObservedStatus): string[] {
       : [labelled('check', formatCheckStatus(status.check, mismatchesLeft(status)))]),
     ...(status.checkSchedule === null
       ? []
-      : [labelled('checked', formatSchedule(status.checkSchedule))]),
+      : [labelled('checked', formatSchedule(status.checkSchedule, status))]),
   ];
 }
 
@@ -69,12 +75,13 @@ export function formatStatus(status: ObservedStatus): string[] {
     ...waitingLines(status),
     ...deadDaemonLines(status),
     ...incidentLines(status),
+    ...unknownLines(status, 'incidents', 'incident'),
     ...progressLines(status),
     ...backupLines(status),
     labelled('size', formatBytes(status.sizeBytes)),
     ...(status.checksums === null
-      ? []
-      : [labelled('sums', formatChecksums(status.checksums, status.sizeBytes))]),
+      ? unknownLines(status, 'checksums', 'sums')
+      : [labelled('sums', formatChecksums(status.checksums, status))]),
     ...legLines(status),
     ...(status.legs.length === 1 ? [labelled('note', formatOneLeg(status.name))] : []),
     ...status.legs.flatMap(({ index, connection }) =>
@@ -85,13 +92,14 @@ export function formatStatus(status: ObservedStatus): string[] {
     ...status.spares.map((spare) => labelled('spare', formatSpare(spare))),
     ...(status.takeover === null ? [] : [labelled('spare', formatTakeover(status.takeover))]),
     labelled('log', formatLog(status)),
-    ...(nodes === '' ? [] : [labelled('nodes', nodes)]),
+    ...(nodes === '' ? unknownLines(status, 'nodes') : [labelled('nodes', nodes)]),
     ...status.exports.map((uri) => labelled('export', uri)),
     ...(status.attached === null ? [] : [labelled('device', formatAttached(status.attached))]),
     ...(status.clients === null || status.clients.length === 0
-      ? []
+      ? unknownLines(status, 'clients')
       : [labelled('clients', formatClients(status.clients))]),
     ...hookLines(status),
+    ...unknownLines(status, 'hooks'),
   ];
 }
 
@@ -101,7 +109,7 @@ export function formatListed(listed: Listed): string[] {
   const { name, fault } = listed;
   return [
     labelled('mirror', name),
-    labelled('state', fault.exitCode === EXIT.badConfig ? 'INVALID' : 'UNKNOWN'),
+    labelled('state', formatFaultState(fault)),
     labelled('status', `${fault.message} [${fault.code}]`),
     ...(fault.hint === '' ? [] : [labelled('action', fault.hint)]),
   ];
@@ -109,6 +117,11 @@ export function formatListed(listed: Listed): string[] {
 
 function labelled(label: string, text: string): string {
   return `${label.padStart(LABEL_WIDTH)}: ${printable(text)}`;
+}
+
+/** For a line that is otherwise left out when there is nothing to report. */
+function unknownLines(status: MirrorStatus, key: UnknownKey, label: string = key): string[] {
+  return isUnknown(status, key) ? [labelled(label, 'unknown')] : [];
 }
 
 function waitingLines({ waiting }: ObservedStatus): string[] {
@@ -139,12 +152,16 @@ function incidentLines({ name, incidents }: MirrorStatus): string[] {
   ];
 }
 
-function backupLines({ backup }: MirrorStatus): string[] {
-  if (backup === null) return [];
+function backupLines(status: MirrorStatus): string[] {
+  const { backup } = status;
+  const isLastUnknown = isUnknown(status, 'backup.lastSuccess');
+  if (backup === null)
+    return unknownLines(status, isLastUnknown ? 'backup.lastSuccess' : 'backup', 'backup');
+  const none = isLastUnknown ? 'last one unknown' : 'none yet';
   const { lastSuccess: last, lastFailure, directory, everySeconds, dueAt, running } = backup;
   const elsewhere = directory === last?.directory ? '' : ` to ${directory}`;
   const parts = [
-    last === null ? 'none yet' : `${formatPeriod(last.ageSeconds)} ago to ${last.directory}`,
+    last === null ? none : `${formatPeriod(last.ageSeconds)} ago to ${last.directory}`,
     everySeconds === null || dueAt === null
       ? 'not scheduled'
       : `every ${formatPeriod(everySeconds)}${elsewhere}, due ${toTheSecond(dueAt)}`,
@@ -169,8 +186,14 @@ function hookLines({ name, hooks, undeliveredAlerts }: MirrorStatus): string[] {
 const HOOK_SECONDS_USUAL = 2;
 
 /** `3 days ago; every 30 days, next 2027-01-22T08:00:00Z` */
-function formatSchedule({ ageSeconds, everySeconds, dueAt }: CheckSchedule): string {
-  const last = ageSeconds === null ? 'no full check yet' : `${formatPeriod(ageSeconds)} ago`;
+function formatSchedule(
+  { ageSeconds, everySeconds, dueAt }: CheckSchedule,
+  status: MirrorStatus,
+): string {
+  const isLastUnknown = isUnknown(status, 'checkSchedule.lastCompleteAt');
+  const none = isLastUnknown ? 'last full check unknown' : 'no full check yet';
+  const last = ageSeconds === null ? none : `${formatPeriod(ageSeconds)} ago`;
+  if (isUnknown(status, 'checkSchedule.everySeconds')) return `${last}; schedule unknown`;
   if (everySeconds === null) return `${last}; not scheduled`;
   const due = dueAt === null ? '' : `, due ${toTheSecond(dueAt)}`;
   return `${last}; every ${formatPeriod(everySeconds)}${due}`;
@@ -214,8 +237,10 @@ export function formatThrottle(
 
 function formatChecksums(
   checksums: NonNullable<MirrorStatus['checksums']>,
-  sizeBytes: number,
+  status: MirrorStatus,
 ): string {
+  if (isUnknown(status, 'checksums.coveredBytes')) return 'on; what they cover is unknown';
+  const { sizeBytes } = status;
   const { coveredBytes, hintedBytes, healedBlocks, outdatedBlocks, healingStopped } = checksums;
   return [
     `checksums cover ${formatShare(coveredBytes + (hintedBytes ?? 0), sizeBytes)}`,

@@ -333,6 +333,8 @@ const reportedStatus = object({
   advice: adviceSteps,
   /** The ids of the problems that decide `health` and `attention`; see status/problems.ts. */
   problems: withDefault(listOf(text), []),
+  /** The keys whose null, false, 0 or empty list does not mean "none"; see `UnknownKey`. */
+  unknown: withDefault(listOf(text), []),
 });
 export type MirrorStatus = ValueOf<typeof reportedStatus>;
 export const mirrorStatus = converted(
@@ -342,6 +344,20 @@ export const mirrorStatus = converted(
     advice: stepsOrText(status.advice, status.attention.action),
   }),
 );
+
+/** A key of the status, or `KEY.PART` for a part of its value or of each of its items. */
+export type UnknownKey =
+  | keyof ObservedStatus
+  | `checkSchedule.${'everySeconds' | 'lastCompleteAt'}`
+  | `backup.${'running' | 'lastSuccess' | 'failures' | 'overdue'}`
+  | `hooks.${'runningSeconds' | 'failure'}`
+  | 'checksums.coveredBytes'
+  | 'legs.damage';
+
+export function isUnknown({ unknown }: Pick<MirrorStatus, 'unknown'>, key: UnknownKey): boolean {
+  return unknown.includes(key);
+}
+
 export type Health = MirrorStatus['health'];
 export type Activity = MirrorStatus['activity'];
 

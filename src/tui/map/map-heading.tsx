@@ -2,7 +2,7 @@
 
 import { Text } from 'ink';
 import { formatBytes, formatCount, formatRegions } from '../../core/sizes.ts';
-import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
+import { isUnknown, type MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { formatPercent } from '../format-values.ts';
 import { legendColour, textColour } from '../ink-colours.ts';
@@ -64,14 +64,19 @@ export function MapTitle({ dashboard }: { readonly dashboard: Dashboard }) {
   );
 }
 
+function coveredShare(status: MirrorStatus): number | null {
+  const { checksums, sizeBytes } = status;
+  if (checksums === null || isUnknown(status, 'checksums.coveredBytes')) return null;
+  return (checksums.coveredBytes + (checksums.hintedBytes ?? 0)) / sizeBytes;
+}
+
 /** The kept extents and the share that has checksums, as far as they fit into `width`. */
 function formatCoverage({ watch }: Dashboard, end: string, width: number): string {
   const { status } = watch.snapshot;
   if (status === null) return '';
-  const { checksums, keptRegions, regionSizeBytes, sizeBytes } = status;
+  const { checksums, keptRegions, regionSizeBytes } = status;
   const kept = keptRegions ? formatBytes(keptRegions * regionSizeBytes) : null;
-  const share =
-    checksums && formatPercent((checksums.coveredBytes + (checksums.hintedBytes ?? 0)) / sizeBytes);
+  const share = checksums && formatPercent(coveredShare(status));
   const texts = [
     [kept && `${kept} kept marked`, share && `checksums cover ${share}`],
     [kept && `${kept} kept`, share && `checksums ${share}`],

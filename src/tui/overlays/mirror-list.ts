@@ -1,6 +1,9 @@
 /** The list of mirrors in the state directory. */
+
 import { printable } from '../../core/printable.ts';
 import { formatBytes, formatLegCount } from '../../core/sizes.ts';
+import { isUnknown } from '../../schema/status/mirror-status.ts';
+import { formatActivity, formatFaultState } from '../../status/format-activity.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { formatEta, formatPercent, shortenLegPaths } from '../format-values.ts';
 import { onlyRecovers } from '../mirror-condition.ts';
@@ -87,10 +90,12 @@ function keyHints({ canChangeMirror }: Dashboard, { onlyProblems }: OverlayOf<'m
 }
 
 function cellsOf(mirror: ListedMirror): readonly string[] {
-  if ('fault' in mirror) return [mirror.name, 'INVALID', '', '', '', '', mirror.fault.message];
+  if ('fault' in mirror)
+    return [mirror.name, formatFaultState(mirror.fault), '', '', '', '', mirror.fault.message];
   const { name, health, activity, active, sizeBytes, recovery, attention, legs } = mirror.status;
   const { waiting } = mirror.status;
-  const doing = active ? activity : 'not active';
+  // The column is too narrow for `not active here`.
+  const doing = isUnknown(mirror.status, 'activity') ? 'unknown' : formatActivity(mirror.status);
   const details = [
     ...(waiting ? [`waits for ${printable(waiting.name)}`] : []),
     attention.status === '' ? formatLegCount(legs.length) : attention.status,

@@ -214,11 +214,12 @@ function alertOf(dashboard: Dashboard): AlertText {
   };
 }
 
-function describeCheckAndHooks({ checkSchedule, hooks, incidents, backup }: MirrorStatus): string {
+function describeCheckAndHooks(status: MirrorStatus): string {
+  const { checkSchedule, hooks, incidents, backup } = status;
   const parts = [
     ...(incidents.length === 0 ? [] : ['`status` lists incidents']),
-    ...(backup === null ? [] : [formatLastBackup(backup)]),
-    ...(checkSchedule === null ? [] : [formatLastCheck(checkSchedule)]),
+    ...(backup === null ? [] : [formatLastBackup(backup, status)]),
+    ...(checkSchedule === null ? [] : [formatLastCheck(checkSchedule, status)]),
     ...(hooks?.some(({ failure }) => failure !== null) ? ['a hook has failed'] : []),
   ];
   return parts.map((part) => `; ${part}`).join('');

@@ -28,7 +28,7 @@ export function describeNext({ outlook, inSync }: StoredState): Paragraph[] {
 }
 
 export function describeEnd({ outlook, status }: StoredState): Paragraph[] {
-  const [ending = 'no session is recorded', ...alive] = describeSession(outlook);
+  const [ending = 'the last session is unknown', ...alive] = describeSession(outlook);
   return [
     [ending, outlook.lastSession === 'crashed' ? 'bad' : null],
     ...alive.map((text): Paragraph => [text, null]),

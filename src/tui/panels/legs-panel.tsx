@@ -168,12 +168,11 @@ export function formatVisibleLegs(props: PanelProps): string {
 }
 
 /** Names the last check while a problem replaces it in the second row of the screen. */
-export function formatLegsFooter({
-  status: { attention, checkSchedule, backup },
-}: PanelProps): string {
+export function formatLegsFooter({ status }: PanelProps): string {
+  const { attention, checkSchedule, backup } = status;
   const parts = [
-    backup && formatLastBackup(backup),
-    checkSchedule && formatLastCheck(checkSchedule),
+    backup && formatLastBackup(backup, status),
+    checkSchedule && formatLastCheck(checkSchedule, status),
   ];
   return attention.status === '' ? '' : parts.filter(Boolean).join('; ');
 }

@@ -2,8 +2,8 @@
 
 import { Text } from 'ink';
 import { formatCount } from '../../core/sizes.ts';
-import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
-import { formatEta, formatPercent, formatRate } from '../format-values.ts';
+import { isUnknown, type MirrorStatus } from '../../schema/status/mirror-status.ts';
+import { formatEta, formatPercent, formatRate, UNKNOWN } from '../format-values.ts';
 import { type Meaning, textColour } from '../ink-colours.ts';
 import type { Rect } from '../map/painter.ts';
 import { doneShare } from '../watch/recovery-estimate.ts';
@@ -23,7 +23,7 @@ export function RecoveryPanel(props: PanelProps) {
   const share = doneShare(status.recovery);
   const { doneRegions, totalRegions, bytesPerSecond, etaSeconds } = status.recovery;
   const [text, meaning] = stateText(status);
-  const counts = ` ${formatCount(doneRegions ?? 0)}/${formatCount(totalRegions)}`;
+  const counts = ` ${doneRegions === null ? UNKNOWN : formatCount(doneRegions)}/${formatCount(totalRegions)}`;
   const percent = ` ${formatPercent(share).padStart(6)}`;
   return (
     <>
@@ -59,6 +59,7 @@ export function RecoveryPanel(props: PanelProps) {
 }
 
 function stateText(status: MirrorStatus): StateText {
+  if (isUnknown(status, 'active')) return ['the daemon does not answer', 'faint'];
   if (!status.active) return ['the mirror is not active', 'faint'];
   if (status.activity === 'paused') return ['paused; p resumes', 'warning'];
   if (status.activity === 'recovering') {

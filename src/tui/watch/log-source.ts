@@ -115,5 +115,6 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     advice: [],
     attention: { status: `at the next activation, Linux ${dump.kernelOnResume}`, action: '' },
     problems: [],
+    unknown: [],
   };
 }

@@ -344,6 +344,7 @@ function withoutEngine(status: MirrorStatus): MirrorStatus {
     io: NO_IO,
     attention: { status: '', action: '' },
     advice: [],
+    unknown: [...status.unknown, 'active', 'activity'],
   };
 }
 

@@ -44,10 +44,12 @@ test('list --json contains the errors of damaged definitions', async () => {
       {
         ...{ name: 'home', active: false, pid: null, health: 'failed', activity: 'idle' },
         ...{ sizeBytes: 67_108_864, legs: ['/data/a.img', '/data/b.img'], waiting: null },
+        unknown: [],
       },
       {
         ...{ name: 'm0', active: true, pid: 4711, health: 'ok', activity: 'idle' },
         ...{ sizeBytes: 67_108_864, legs: ['/data/a.img', '/data/b.img'], waiting: null },
+        unknown: [],
       },
     ],
   });

@@ -54,6 +54,7 @@ export const RUNNING: MirrorStatus = {
   takeover: null,
   incidents: [],
   undeliveredAlerts: 0,
+  unknown: [],
   recordErrors: [],
   mismatchedRegions: 0,
   uncomparedRegions: 0,

@@ -214,6 +214,7 @@ test('a status without one of its keys is refused, except those that older daemo
     'takeover',
     'uncomparedRegions',
     'undeliveredAlerts',
+    'unknown',
     'unreadableRanges',
   ];
   const required = Object.keys(RUNNING).filter((key) => !added.includes(key));

@@ -1,0 +1,17 @@
+/** The words for the state of a mirror that the lists of the command line and the dashboard share. */
+import { EXIT, type MirrorError } from '../core/errors.ts';
+import { isUnknown, type MirrorStatus } from '../schema/status/mirror-status.ts';
+
+export function formatActivity(status: MirrorStatus): string {
+  if (!status.active) return formatInactive(status);
+  return isUnknown(status, 'activity') ? 'unknown' : status.activity;
+}
+
+export function formatInactive(status: MirrorStatus): string {
+  return isUnknown(status, 'active') ? 'not active here' : 'not active';
+}
+
+/** For a mirror whose status cannot be read. */
+export function formatFaultState({ exitCode }: Pick<MirrorError, 'exitCode'>): string {
+  return exitCode === EXIT.badConfig ? 'INVALID' : 'UNKNOWN';
+}
