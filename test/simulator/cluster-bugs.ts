@@ -14,7 +14,7 @@ import type { ExpectsViolation } from './violations.ts';
 
 export interface ClusterBug extends Omit<ClusterOptions, 'seed'>, ExpectsViolation {
   readonly name: string;
-  /** Too rare for `npm test`: hundreds of seeds may be needed. `npm run planted` runs them. */
+  /** Hundreds of seeds may be needed. One of the first 60 must detect each other bug. */
   readonly isRare?: boolean;
   /** Earlier seeds are known not to detect the bug. */
   readonly firstSeed?: number;

@@ -1,17 +1,13 @@
-/**
- * Runs several nodes on one log in the simulator, and checks that it detects the planted bugs that are
- * not rare. `npm run soak -- --clusters N` runs more seeds.
- */
+/** Runs several nodes on one log in the simulator. `npm run soak -- --clusters N` runs more seeds. */
 
-import { describe, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import type { ClusterOptions } from '../cluster/simulator/simulated-cluster.ts';
 import { SimulatedCluster } from '../cluster/simulator/simulated-cluster.ts';
 import type { SimulatedNode } from '../cluster/simulator/simulated-node.ts';
-import { CLUSTER_BUGS } from './cluster-bugs.ts';
-import { CLUSTER_LENGTH, detectInCluster } from './detection.ts';
+import { IS_SAMPLE } from '../sample.ts';
+import { CLUSTER_LENGTH } from './detection.ts';
 
-const SEEDS = 20;
-const SEEDS_WITH_BUG = 60;
+const SEEDS = IS_SAMPLE ? 6 : 20;
 
 function runSeeds(seeds: number, options: Omit<ClusterOptions, 'seed'>): Map<string, number> {
   const counts = new Map<string, number>();
@@ -63,12 +59,4 @@ test('a leg that only the engine has made the primary is not read after it has l
   };
   expect(run(true)).toThrow('lacks an acknowledged write');
   expect(run(false)).not.toThrow();
-});
-
-describe('random runs', () => {
-  const frequent = CLUSTER_BUGS.filter(({ isRare }) => isRare !== true);
-
-  test.each(frequent)('detect: $name', (bug) => {
-    expect(detectInCluster(bug, SEEDS_WITH_BUG), `seed with: ${bug.violations}`).not.toBe(null);
-  });
 });

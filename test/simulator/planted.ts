@@ -64,11 +64,13 @@ for (const bug of PLANTED_BUGS) {
     console.log(`  detected by fewer than ${bug.seedsMin} of the first ${FIRST_SEEDS} seeds`);
     tooRare += 1;
   }
-  if (count === 0 && !isDetected) undetected += 1;
+  const isRunOutdated = bug.run !== undefined && !isDetected;
+  if (isRunOutdated) console.log('  not detected by its recorded run');
+  if (isRunOutdated || (count === 0 && !isDetected)) undetected += 1;
 }
 
 for (const bug of CLUSTER_BUGS) {
-  const seed = detectInCluster(bug, CLUSTER_SEEDS_MAX);
+  const seed = detectInCluster(bug, bug.isRare ? CLUSTER_SEEDS_MAX : FIRST_SEEDS);
   printRow(bug.name, seed === null ? 'NONE' : `seed ${seed}`, '–');
   if (seed === null) undetected += 1;
 }
