@@ -1,20 +1,32 @@
 /**
  * A `ScratchMirror` whose daemon also runs in the process of the test, with its real threads, files
- * and sockets. It is for tests of what a mirror does with its data. Tests of the daemon's process
- * (signals, hooks, `--detach`, NAME.messages) use `ScratchMirror`.
+ * and sockets. An activation then takes less than half of the time. Tests of the daemon's process
+ * (signals, `--detach`, NAME.messages) use `ScratchMirror`, or call `needDaemonProcess`.
  */
 import { syncBuiltinESMExports } from 'node:module';
 import v8 from 'node:v8';
 import { onTestFinished } from 'vitest';
-import { ScratchMirror } from './scratch-mirror.ts';
+import { type Ran, ScratchMirror } from './scratch-mirror.ts';
 
 /** As root, the daemon would execute the program again in place of the test. */
 const NOBODY = 65_534;
+
+let isProcessNeeded = false;
+
+/** Until the end of this test, each daemon gets a process of its own, which the test can kill. */
+export function needDaemonProcess(): void {
+  isProcessNeeded = true;
+  onTestFinished(() => {
+    isProcessNeeded = false;
+  });
+}
 
 export class InProcessMirror extends ScratchMirror {
   #ended: Promise<unknown> = Promise.resolve();
 
   override async activate(...words: string[]): Promise<void> {
+    // Linux shares busy cores between sessions, so only a daemon with its own keeps a short limit.
+    if (isProcessNeeded || words.includes('--io-timeout')) return await super.activate(...words);
     // The daemon tunes V8 for speed. Afterwards each new thread would compile Node.js's own modules.
     v8.setFlagsFromString = () => {};
     syncBuiltinESMExports();
@@ -41,10 +53,11 @@ export class InProcessMirror extends ScratchMirror {
     this.#ended = ended;
   }
 
-  override async do(...words: string[]): Promise<string> {
-    const output = await super.do(...words);
+  override async run(...words: string[]): Promise<Ran> {
+    const ran = await super.run(...words);
+    const isDryRun = words.includes('--dry-run') || words.includes('-n');
     // The daemon releases its lock before it has ended, and the next one starts without a delay.
-    if (words[0] === 'deactivate') await this.#ended;
-    return output;
+    if (words[0] === 'deactivate' && ran.exitCode === 0 && !isDryRun) await this.#ended;
+    return ran;
   }
 }

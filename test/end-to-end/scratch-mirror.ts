@@ -20,7 +20,6 @@ import {
 import os from 'node:os';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { execa } from 'execa';
 import { onTestFinished } from 'vitest';
 import type { Environment } from '../../src/cli/environment.ts';
 import type { NamedChange } from '../../src/engine/changes/named-change.ts';
@@ -29,6 +28,7 @@ import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { withOwnSockets } from '../../src/state-dir/paths.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import '../built-threads.ts';
 
 const BUILT = path.resolve(import.meta.dirname, '../../dist/cli/chunks');
 const { COMMANDS }: typeof import('../../src/cli/command-table.ts') = await import(
@@ -41,8 +41,8 @@ const { MIRRORCTL_NODE } = process.env;
 export const MIRRORCTL = path.resolve(import.meta.dirname, '../../bin/mirrorctl');
 export const KIB = 1024;
 export const MIB = 1024 * KIB;
-/** Commands poll at least this often. */
-const SLEEP_MS_MAX = 20;
+/** Commands begin to poll this often, and slow down to their own pace as the wait gets longer. */
+const FIRST_SLEEP_MS = 20;
 const TMPFS_MAGIC = 0x01021994;
 
 export interface Ran {
@@ -148,6 +148,7 @@ export class ScratchMirror {
   ): Promise<Ran> {
     let stdout = '';
     let stderr = '';
+    let sleepMs = FIRST_SLEEP_MS;
     const environment = {
       print: (text: string) => {
         stdout += text;
@@ -166,7 +167,11 @@ export class ScratchMirror {
       stderrColumns: () => 80,
       rows: () => Infinity,
       now: () => new Date(),
-      sleep: (milliseconds: number) => setTimeout(Math.min(milliseconds, SLEEP_MS_MAX)),
+      sleep: (milliseconds: number) => {
+        const slept = setTimeout(Math.min(milliseconds, sleepMs));
+        sleepMs *= 1.25;
+        return slept;
+      },
       confirm: async () => false,
       prompt: async () => '',
       interruption: () => new AbortController().signal,
@@ -177,6 +182,8 @@ export class ScratchMirror {
   }
 
   async #runProgram(words: readonly string[]): Promise<Ran> {
+    // To load it takes as long as to start a daemon's thread.
+    const { execa } = await import('execa');
     const { exitCode, stdout, stderr } = await execa(MIRRORCTL, words, {
       reject: false,
       env: { MIRRORCTL_STATE_DIR: this.stateDir },
