@@ -7,8 +7,9 @@ import { formatRun, shrink } from '../../simulator/shrink.ts';
 import type { SimulationReport } from '../../simulator/simulation.ts';
 import { REAL_ENGINE, replay, simulate } from '../../simulator/simulation.ts';
 import { Engine } from '../../src/engine/engine.ts';
+import { IS_SAMPLE } from '../sample.ts';
 
-const SEEDS = 100;
+const SEEDS = IS_SAMPLE ? 25 : 100;
 const LENGTH = 300;
 
 /** Returns an empty string if there was no violation. */
@@ -19,7 +20,7 @@ function describeFailure({ scenario, events, failure }: SimulationReport): strin
 }
 
 describe('the engine', () => {
-  test('violates no invariant in the runs of the first 100 seeds', () => {
+  test(`violates no invariant in the runs of the first ${SEEDS} seeds`, () => {
     let crashes = 0;
     for (let seed = 1; seed <= SEEDS; seed += 1) {
       const report = simulate({ seed, length: LENGTH });

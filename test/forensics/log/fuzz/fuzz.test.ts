@@ -4,10 +4,11 @@
  * fuzz` for one that goes on. MIRRORCTL_SEED is the first seed.
  */
 import { expect, test } from 'vitest';
+import { IS_SAMPLE } from '../../../sample.ts';
 import { fuzz, inputFor } from './run.ts';
 import { FUZZ_TARGETS } from './targets.ts';
 
-const { MIRRORCTL_FUZZ_INPUTS = '11000', MIRRORCTL_SEED = '0' } = process.env;
+const { MIRRORCTL_FUZZ_INPUTS = IS_SAMPLE ? '2000' : '11000', MIRRORCTL_SEED = '0' } = process.env;
 const INPUTS = Number(MIRRORCTL_FUZZ_INPUTS);
 
 // It waits for nothing, so a time limit (0: none) could only make it fail on a busy machine.
