@@ -26,6 +26,7 @@ import { scratchDirectory } from '../scratch-directory.ts';
 import { expectStepsOfText } from '../status/expect-steps.ts';
 import { stopProcess } from '../stop-process.ts';
 import { Administrator, SELDOM } from './administrator.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 
@@ -50,7 +51,7 @@ beforeEach(() => {
   [a, b] = [path.join(directory, 'a.img'), path.join(directory, 'disk/b.img')];
   fs.mkdirSync(path.dirname(b));
   for (const leg of [a, b]) fs.writeFileSync(leg, data);
-  use(new ScratchMirror(directory, [a, b]));
+  use(new InProcessMirror(directory, [a, b]));
 });
 
 function use(next: ScratchMirror): void {
@@ -62,7 +63,7 @@ const run = (line: string) => mirror.do(...line.split(' '));
 const inState = (file: string) => path.join(mirror.stateDir, file);
 const create = (flags = '') =>
   run(`create m ${mirror.legs.join(' ')} --region-size 512k --nosync --yes ${flags}`.trim());
-const activate = (flags = '') => run(`activate m --detach ${flags}`.trim());
+const activate = (flags = '') => mirror.activate(...flags.split(' ').filter((word) => word !== ''));
 const start = (flags = '', ofCreate = '') => create(ofCreate).then(() => activate(flags));
 const stop = () => run('deactivate m --yes');
 const inactive = (ofCreate = '') => start('', ofCreate).then(stop);
@@ -135,6 +136,7 @@ function signalAtEnd(pid: number, signal: NodeJS.Signals): void {
 }
 
 async function hang(): Promise<void> {
+  needDaemonProcess();
   await start();
   const pid = await pidOf();
   stopProcess(pid);
@@ -143,6 +145,7 @@ async function hang(): Promise<void> {
 
 /** As a daemon of an earlier version, which does not make its sockets again. */
 async function loseControlSocket(): Promise<void> {
+  needDaemonProcess();
   await start();
   fs.writeFileSync(inState('run/other'), '');
   fs.renameSync(inState('run/other'), inState('run/m.control'));
@@ -150,6 +153,7 @@ async function loseControlSocket(): Promise<void> {
 }
 
 async function deleteState(): Promise<void> {
+  needDaemonProcess();
   await start();
   await run('set m check-every=7d');
   const client = await mirror.connect();
@@ -188,7 +192,7 @@ async function serveLegs(...flags: string[]): Promise<ServedLeg[]> {
   const serve = (leg: string) => new ServedLeg(leg, [MIRRORCTL, 'leg', 'serve', leg, ...flags]);
   const servers = await Promise.all([a, b].map((leg) => serve(leg).start()));
   const uris = servers.map(({ uri }) => uri);
-  use(new ScratchMirror(mirror.directory, uris));
+  use(new InProcessMirror(mirror.directory, uris));
   return servers;
 }
 
@@ -386,7 +390,7 @@ problem(
   'the state directory is full',
   async () => {
     const directory = smallFileSystem(MIB);
-    use(new ScratchMirror(mirror.directory, [a, b], path.join(directory, 'state')));
+    use(new InProcessMirror(mirror.directory, [a, b], path.join(directory, 'state')));
     await start('', '--checksums');
     const filler = path.join(directory, 'filler');
     expect(() => fs.writeFileSync(filler, Buffer.alloc(MIB))).toThrow('ENOSPC');
@@ -543,6 +547,7 @@ test('a leg that is mounted late returns by itself, and gets only what it has mi
 });
 
 test('sockets that are deleted return with their mode, and clients stay connected', async () => {
+  needDaemonProcess();
   await start('--socket-mode 666');
   const client = await mirror.connect();
   const modes = () =>
@@ -558,11 +563,12 @@ test('sockets that are deleted return with their mode, and clients stay connecte
 testUnless(noLoopDevices ?? missing('mkfs.ext4'))(
   'the daemon ends also if the file system of its state directory has failed',
   async () => {
+    needDaemonProcess();
     const directory = mountInside(
       makeFile(path.join(mirror.directory, 'fs'), 8 * MIB, 'zero'),
       'ext4',
     );
-    use(new ScratchMirror(mirror.directory, [a, b], path.join(directory, 'state')));
+    use(new InProcessMirror(mirror.directory, [a, b], path.join(directory, 'state')));
     await start();
     const pid = await pidOf();
     execFileSync('mount', ['-o', 'remount,abort', directory]);
@@ -572,6 +578,7 @@ testUnless(noLoopDevices ?? missing('mkfs.ext4'))(
 );
 
 test('deactivate gives up a daemon whose main thread hangs, and says how to end it', async () => {
+  needDaemonProcess();
   await start();
   const pid = await pidOf();
   // The daemon blocks when it opens the pipe.

@@ -7,7 +7,8 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { noLoopDevices, testUnless } from '../io/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
-import { MIB, MIRRORCTL, makeFile, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { MIB, MIRRORCTL, makeFile, memoryDirectory, type ScratchMirror } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 
 interface Scene {
@@ -184,7 +185,7 @@ async function create(log: string, way: Way): Promise<Scene> {
   const isRemote = log === 'etcd' || way.needs === 'server';
   if (log === 'etcd') await etcd?.clear();
   if (isRemote) await Promise.all(servers.map((server) => server.start()));
-  const mirror = new ScratchMirror(directory, isRemote ? servers.map(({ uri }) => uri) : files);
+  const mirror = new InProcessMirror(directory, isRemote ? servers.map(({ uri }) => uri) : files);
   const flags = [...inEtcd, ...(log === 'core' ? ['--log', 'core'] : []), '--nosync', '--yes'];
   await mirror.do('create', 'm', ...mirror.legs, '--read-policy', 'primary', ...flags);
   const leg = way.leg ?? 1;
@@ -223,8 +224,9 @@ describe.each(['disk', 'core', 'etcd'])(
 testUnless(noEtcd)(
   'a machine that takes over knows the last check, and only the one that is cut off alerts',
   async () => {
+    needDaemonProcess();
     const { mirror: first } = await create('etcd', WAYS[0] as Way);
-    const second = new ScratchMirror(memoryDirectory(), []);
+    const second = new InProcessMirror(memoryDirectory(), []);
     await second.do('import', 'm', etcd?.uri ?? '');
     const [here, there] = [Inbox.of(first), Inbox.of(second)];
     await first.activate();

@@ -3,7 +3,8 @@ import { mkdirSync, rmSync, statSync, utimesSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { MIB, makeFile } from './scratch-mirror.ts';
 
 test.each(['active', 'inactive'])(
   'a dry run on an %s mirror predicts the change, and leaves the directory untouched',
@@ -12,7 +13,7 @@ test.each(['active', 'inactive'])(
     const legs = path.join(directory, 'legs');
     mkdirSync(legs);
     const files = ['a', 'b'].map((name) => makeFile(path.join(legs, name), 4 * MIB, 'random'));
-    const mirror = new ScratchMirror(directory, files);
+    const mirror = new InProcessMirror(directory, files);
     await mirror.do('create', 'm', ...files, '--yes');
     await mirror.activate();
     await mirror.inSync();

@@ -3,18 +3,20 @@ import { readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { MIB, makeFile } from './scratch-mirror.ts';
 
 const BLOCK = Buffer.alloc(4096, 7);
 
 async function oneImage() {
   const directory = scratchDirectory();
   const image = makeFile(path.join(directory, 'a.img'), 4 * MIB, 'random');
-  const [mirror, data] = [new ScratchMirror(directory, [image]), readFileSync(image)];
+  const [mirror, data] = [new InProcessMirror(directory, [image]), readFileSync(image)];
   return { mirror, image, data, created: await mirror.run('create', 'm', 'a.img') };
 }
 
 test('an image keeps its data through a crash, a second leg, and the removal of the first', async () => {
+  needDaemonProcess();
   const { mirror, data, created } = await oneImage();
   expect(created).toMatchObject({ exitCode: 0, stderr: expect.stringContaining('no redundancy') });
   expect(created.stdout).toContain('nothing to copy');
@@ -71,7 +73,7 @@ test('the table of one leg is a linear target, because dm-mirror refuses it', as
 });
 
 test('a missing image is created, and no comparison of one leg is suggested', async () => {
-  const mirror = new ScratchMirror(scratchDirectory(), []);
+  const mirror = new InProcessMirror(scratchDirectory(), []);
   await mirror.do('create', 'm', 'new.img', '--size', '4M');
   expect((await mirror.status()).health).toBe('ok');
   expect((await mirror.run('log', 'verify', 'm', '--legs')).stderr).toContain('m has one leg');
