@@ -55,6 +55,7 @@ export const RUNNING: MirrorStatus = {
   takeover: null,
   incidents: [],
   undeliveredAlerts: 0,
+  unknown: [],
   recordErrors: [],
   mismatchedRegions: 0,
   uncomparedRegions: 0,
