@@ -7,7 +7,8 @@
  */
 
 import fs, { rmSync } from 'node:fs';
-import { MirrorError } from '../core/errors.ts';
+import { step } from '../core/advice.ts';
+import { expected, MirrorError } from '../core/errors.ts';
 import { formatRegions } from '../core/sizes.ts';
 import { type ByteCount, byteCount, legIndex } from '../core/units.ts';
 import type { ChangePlan } from '../daemon/control/protocol/change-plan.ts';
@@ -100,7 +101,9 @@ async function prepareInStore(
   const { change } = resolved;
   const growLegs = named.change === 'resize' && named.growLegs === true;
   const request = { change, growLegs, newFile };
-  const { plan, isActive, throttledSeconds, apply, close } = await store.prepareChange(request);
+  const prepared = await store.prepareChange(request).catch(expected);
+  if (prepared instanceof MirrorError) throw await withAdviceOfStatus(mirror, prepared);
+  const { plan, isActive, throttledSeconds, apply, close } = prepared;
   try {
     if (change.change === 'addLeg') await refuseUnfitServers([change.leg], false);
     if (change.change === 'replaceLeg') await refuseUnfitServers([change.by], false);
@@ -130,6 +133,17 @@ async function prepareInStore(
     close();
     throw error;
   }
+}
+
+/** A change that needs a leg in sync advises to wait for one. Without the primary, that would never end. */
+async function withAdviceOfStatus(mirror: MirrorAccess, error: MirrorError): Promise<MirrorError> {
+  if (error.code !== 'LEG_NEEDED') return error;
+  const status = await readStatus(mirror).catch(expected);
+  if (status instanceof MirrorError || !status.problems.includes('no-usable-copy')) return error;
+  if (status.advice.length === 0) return error;
+  const message = `${error.message}; ${status.attention.status}`;
+  const hint = status.advice.map(({ sentence, commands }) => step(sentence, ...commands));
+  return new MirrorError(error.code, message, error.facts, hint, error);
 }
 
 async function findUnprotected(

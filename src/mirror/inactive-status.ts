@@ -174,9 +174,9 @@ function observeLegs(
   damaged: DamagedMirror,
 ): Pick<
   InactiveObservation,
-  'legs' | 'primary' | 'canServe' | 'faults' | 'changedLegs' | 'syncState'
+  'legs' | 'primary' | 'canServe' | 'faults' | 'changedLegs' | 'withoutPrimary' | 'syncState'
 > {
-  const { definition, faults, changedLegs = [], primary, plan } = facts;
+  const { definition, faults, changedLegs = [], withoutPrimary, primary, plan } = facts;
   const blank: readonly number[] = plan.ok ? plan.value.blank : [];
   const legs = definition.legs.map(({ stage, offline }, leg): ObservedLeg => {
     // A leg without its data exists, but is no good copy.
@@ -193,7 +193,8 @@ function observeLegs(
     };
   });
   const canServe = primary === null ? faults.includes(null) : faults[primary] === null;
-  return { legs, primary, canServe, faults, changedLegs, syncState: syncStateIn(facts) };
+  const syncState = syncStateIn(facts);
+  return { legs, primary, canServe, faults, changedLegs, withoutPrimary, syncState };
 }
 
 function syncStateIn(facts: MirrorFacts): LegSyncState {

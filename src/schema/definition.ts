@@ -202,3 +202,9 @@ export const spareMark = object(
   'refuse',
 );
 export type SpareMark = ValueOf<typeof spareMark>;
+
+/** The definition in which the leg at `index` is not taken offline. */
+export function withLegOnline(definition: MirrorDefinition, index: number): MirrorDefinition {
+  const { offline: _, ...leg } = definition.legs[index] as LegDefinition;
+  return { ...definition, legs: definition.legs.with(index, leg) };
+}

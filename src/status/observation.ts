@@ -265,6 +265,8 @@ export interface InactiveObservation extends CommonFacts {
   readonly faults: readonly (string | null)[];
   /** The legs whose fault is that they have other data than expected. */
   readonly changedLegs: readonly number[];
+  /** How to continue with another leg, if the primary has a fault. */
+  readonly withoutPrimary?: Advice | undefined;
   /** The plan of the next activation, or the error with which it would fail. */
   readonly plan: Result<ActivationPlan, MirrorError>;
   /** Decides which changes of legs would be refused, and so are not advised. */

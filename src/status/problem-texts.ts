@@ -16,7 +16,7 @@ import {
 import { commonBytes, joinRanges } from '../core/byte-ranges.ts';
 import { quoted } from '../core/printable.ts';
 import { formatBytes, formatCount, formatRegions } from '../core/sizes.ts';
-import { describeChoice, findSurvivors } from '../engine/activation/activation-plan.ts';
+import { describeChoice } from '../engine/activation/activation-plan.ts';
 import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { countUncompared } from '../schema/check-report.ts';
@@ -160,7 +160,9 @@ export function orWithoutPrimary(attention: Attention, seen: ActiveObservation):
   const isDead = !seen.canServe && (isOffline || letter !== 'A') && !isNoSpace(failure);
   const isOffered = attention.action.some(({ commands }) => commands.flat().includes('--source'));
   if (!isDead || isOffered || inSync.some((leg) => leg !== primary)) return attention;
-  const survivors = store.onceComplete?.filter((leg) => legProblems[leg] === null) ?? [];
+  const isAtHand = (leg: number): boolean =>
+    legProblems[leg] === null || definition.legs[leg]?.offline !== undefined;
+  const survivors = store.onceComplete?.filter(isAtHand) ?? [];
   const deactivate = command`mirrorctl deactivate ${definition.name}`;
   const last = actionWithoutPrimary(placeOf(definition, primary, engine), survivors, deactivate);
   return { ...attention, action: [...attention.action, ...last] };
@@ -168,13 +170,15 @@ export function orWithoutPrimary(attention: Attention, seen: ActiveObservation):
 
 /** Names the first leg that the next activation cannot use. Null: no leg needs an action now. */
 export function unusableLegAttention(seen: InactiveObservation): Attention | null {
-  const { definition, faults, plan } = seen;
+  const { definition, faults, plan, primary, withoutPrimary = [] } = seen;
   // A leg that is being replaced needs no action, unless its replacement has no source.
-  const leg = faults.findIndex((fault, index) => {
+  const first = faults.findIndex((fault, index) => {
     return (
       fault !== null && !(hasUsablePrimary(seen) && definition.legs[index]?.stage === 'leaving')
     );
   });
+  // No advice for another leg helps while the primary is lost.
+  const leg = withoutPrimary.length > 0 && primary !== null ? primary : first;
   const action = leg < 0 ? null : actionForUnusableLeg(seen, leg);
   if (action === null) return null;
   const status = `leg ${definition.legs[leg]?.path} ${faults[leg]}`;
@@ -191,14 +195,14 @@ const hasUsablePrimary = ({ primary, faults }: InactiveObservation): boolean =>
 
 /** Null: the leg is offline, and `leg clear` is refused while another leg keeps the mirror from starting. */
 function actionForUnusableLeg(seen: InactiveObservation, leg: number): Advice | null {
-  const { definition, faults, primary, plan } = seen;
+  const { definition, faults, primary, plan, withoutPrimary = [] } = seen;
   const { name, legs } = definition;
   const { path, offline } = legs[leg] as LegDefinition;
   const clear = command`mirrorctl leg clear ${name} ${leg}`;
   const choose = command`mirrorctl activate ${name} --source LEG --detach`;
   // A change is refused while the activation after it would be.
   const refusal = !plan.ok && plan.error.code === 'LEG_CHANGED' ? plan.error : null;
-  if (offline !== undefined) return refusal === null ? [step('', clear)] : null;
+  if (offline !== undefined) return awaitsSource(seen) ? null : [step('', clear)];
   if (seen.changedLegs.includes(leg)) {
     return hasUsablePrimary(seen)
       ? [step('to overwrite it: ', clear)]
@@ -206,19 +210,14 @@ function actionForUnusableLeg(seen: InactiveObservation, leg: number): Advice | 
   }
   const other = refusal?.advice ?? replaceIfPossible(seen, leg);
   const isOnlySource = leg === primary && refusal === null && faults.includes(null);
-  const last = isOnlySource ? giveUpSource(seen, path, choose) : [];
+  const anyLeg = isOnlySource ? [step('to give up what only it has: ', choose)] : [];
+  const last = withoutPrimary.length > 0 ? withoutPrimary : anyLeg;
   return [step(`restore ${quoted(path)}`), ...other, ...actionIfMoved(name), ...last];
 }
 
-function giveUpSource(
-  { definition, plan }: InactiveObservation,
-  path: string,
-  choose: CommandWords,
-): Advice {
-  const survivors = plan.ok ? findSurvivors(plan.value) : [];
-  if (survivors.length === 0) return [step('to give up what only it has: ', choose)];
-  return actionWithoutPrimary({ mirror: definition.name, path }, survivors);
-}
+/** The activation is refused until the administrator names a leg. */
+const awaitsSource = ({ plan }: InactiveObservation): boolean =>
+  !plan.ok && ['LEG_CHANGED', 'CONFIRMATION_NEEDED'].includes(plan.error.code);
 
 /** A source that is not recognized cannot fill a replacement. */
 function replaceIfPossible(

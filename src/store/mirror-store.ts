@@ -5,6 +5,7 @@
  * Each `prepare…` plans and changes nothing, so a dry run is the same call without its last step.
  */
 
+import type { Advice } from '../core/advice.ts';
 import type { MirrorError, Result } from '../core/errors.ts';
 import type { LegIndex } from '../core/units.ts';
 import type { ActivationRequest, DegradedMode } from '../daemon/activation-request.ts';
@@ -67,6 +68,8 @@ export interface MirrorFacts {
   readonly faults: readonly (string | null)[];
   /** The legs whose fault is that they have other data than expected. */
   readonly changedLegs?: readonly number[];
+  /** How to continue with another leg, if the primary has a fault. */
+  readonly withoutPrimary?: Advice;
   readonly stateFile: Result<StateFile | null, MirrorError>;
   /** The plan of the next activation, or the error with which it would fail. */
   readonly plan: Result<ActivationPlan, MirrorError>;

@@ -105,9 +105,23 @@ testUnless(noEtcd)(
 
 testUnless(noEtcd)('a dry run is refused like the command itself', async () => {
   const { first, second } = await createMirror(['a', 'b']);
-  await first.do('leg', 'fail', 'm', '1');
-  const named = await second.run('activate', 'm', '--source', '1', '--dry-run');
-  expect(named.stderr).toContain('[LEG_OFFLINE]; mirrorctl leg clear m 1');
   await first.activate();
   expect((await second.run('remove', 'm', '--dry-run')).stderr).toContain('[MIRROR_ACTIVE]');
+});
+
+testUnless(noEtcd)('an offline leg becomes the source when the other one is gone', async () => {
+  const { first, second, legs } = await createMirror(['a', 'b']);
+  const writer = await first.serve();
+  await writer.write(0, new Uint8Array(4096).fill(1));
+  await first.do('leg', 'fail', 'm', '1');
+  await writer.write(0, new Uint8Array(4096).fill(2));
+  writer.close();
+  await first.do('deactivate', 'm');
+  await legs[0].kill('SIGTERM');
+  await second.do('activate', 'm', '--source', '1', '--dry-run');
+  const reader = await second.serve([], '--source', '1', '--yes');
+  expect((await reader.read(0, 4096))[0]).toBe(1);
+  await reader.write(0, new Uint8Array(4096).fill(3));
+  reader.close();
+  expect((await first.status()).legs[1]).toMatchObject({ primary: true, state: 'alive' });
 });

@@ -21,7 +21,7 @@ import { byteCount, type LegIndex, legIndex, regionIndex } from '../../core/unit
 import type { LegDamage } from '../../schema/damage-record.ts';
 import { asSuspicion, damageWithin, NO_DAMAGE } from '../../schema/damage-record.ts';
 import { formatPlace, type MirrorDefinition, type SyncIntent } from '../../schema/definition.ts';
-import { type LegRecord, onceCompleteLegs, type StateFile } from '../../schema/recorded-state.ts';
+import { isUnfilled, type LegRecord, type StateFile } from '../../schema/recorded-state.ts';
 import { VOTERS_MIN } from '../checksums/judge-blocks.ts';
 import type { FoundLeg, Verdict } from '../identity/judge-leg.ts';
 import { compareStamps, HAS_LOST_DATA, IS_COPY } from '../identity/judge-leg.ts';
@@ -204,13 +204,6 @@ function findIntact(input: PlanInput, legs: RecognizedLegs): ByteRanges[] {
     const mayLoseWrites = stateFile?.open && isMissing(found[leg]) && !input.hasNoClients;
     return mayLoseWrites ? NO_BYTES : [{ offset: 0, length: definition.sizeBytes }];
   });
-}
-
-/** The legs with which the mirror could continue, at the price of the writes that they have missed. */
-export function findSurvivors({ stateFile, verdicts, blank, primary }: ActivationPlan): number[] {
-  return onceCompleteLegs(stateFile).filter(
-    (leg) => leg !== primary && verdicts[leg] !== null && !blank.includes(legIndex(leg)),
-  );
 }
 
 /** The legs that have missed no write anywhere. */
@@ -408,16 +401,19 @@ export function outdatedError(
 }
 
 function chooseSource(input: PlanInput, legs: RecognizedLegs): LegIndex {
-  const { definition, source, confirmed } = input;
+  const { source, confirmed } = input;
   if (source === null) return findPrimary(input, legs);
   const isBlank = legs.blank.includes(source) && !isVouched(input, legs, source);
   if (isBlank && !confirmed) throw blankSource(input, legs, source);
-  const missesSince = legs.stateFile?.legs[source]?.missesSince ?? null;
-  if (missesSince === null || confirmed) return source;
-  const path = definition.legs[source]?.path ?? '';
+  const record = legs.stateFile?.legs[source];
+  if (record === undefined || record.missesSince === null || confirmed) return source;
+  const { path, missesSince } = record;
+  const lack = isUnfilled(record)
+    ? 'was never filled completely; copying from it would lose the data that it lacks'
+    : `has missed writes since session ${missesSince}; copying from it would undo them`;
   throw new MirrorError(
     'CONFIRMATION_NEEDED',
-    `leg ${path} has missed writes since session ${missesSince}; copying from it would undo them`,
+    `leg ${path} ${lack}`,
     { leg: source, path, missesSince },
     [step('omit --source'), retry('to copy from it anyway', command`--yes`)],
   );
@@ -453,12 +449,8 @@ function blankSource(input: PlanInput, legs: RecognizedLegs, leg: LegIndex): Mir
   const message = `leg ${path} is the source, but ${formatBlank(input, legs, leg)}`;
   const facts = { leg, path };
   if (input.source === leg) {
-    return new MirrorError(
-      'CONFIRMATION_NEEDED',
-      message,
-      facts,
-      'to copy from it anyway, add --yes',
-    );
+    const hint = 'to copy from it anyway, add --yes';
+    return new MirrorError('CONFIRMATION_NEEDED', message, facts, hint);
   }
   const hint = [step('restore the original'), ...HINT_SOURCE];
   const verdict = legs.verdicts[leg];

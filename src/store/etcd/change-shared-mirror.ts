@@ -27,8 +27,12 @@ import {
 import { isProved } from '../../engine/identity/judge-leg.ts';
 import { pollUntil } from '../../io/timers.ts';
 import type { ExaminedLegs } from '../../legs/examine-legs.ts';
-import { findOfflineLegs } from '../../legs/open-legs.ts';
-import type { LegPlace, MirrorDefinition, Policies } from '../../schema/definition.ts';
+import {
+  type LegPlace,
+  type MirrorDefinition,
+  type Policies,
+  withLegOnline,
+} from '../../schema/definition.ts';
 import { readDisputed } from '../../state-dir/check-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { estimateFromMap, planChange } from '../plan-change.ts';
@@ -191,15 +195,15 @@ export async function resetSharedLog(
     const { log, definition } = await stored.read();
     if (log.table.generation === generation) return true;
     const leg = findLegIndex(definition, source);
-    const offline = findOfflineLegs(definition).get(leg);
-    if (offline !== undefined) throw offline;
     const id = await stored.identifyLeg(source.path, definition.sizeBytes);
     const legs = log.table.legs.with(leg, id);
     refuseTwice(definition, legs);
     const active = log.nodes().find(({ isAlive }) => isAlive);
     if (active !== undefined) await wait.report(activeOn(active.node));
     wait.signal.throwIfAborted();
-    const table = { ...log.table, legs, generation };
+    const online = JSON.stringify(withLegOnline(definition, leg));
+    const isOffline = definition.legs[leg]?.offline !== undefined;
+    const table = { ...log.table, legs, generation, ...(isOffline ? { definition: online } : {}) };
     if (active === undefined) await stored.claimLegs(table, [id]);
     return (await stored.commit(resetLog(log, table, id))).isCommitted;
   };

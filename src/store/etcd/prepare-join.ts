@@ -13,7 +13,6 @@ import { KnownClients } from '../../daemon/known-clients.ts';
 import { findLegIndex } from '../../engine/changes/change-rules.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
-import { findOfflineLegs } from '../../legs/open-legs.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { describeActivation } from '../describe-activation.ts';
@@ -37,8 +36,6 @@ export async function prepareJoin(
     Promise.all([stored.read(), stored.commit({ reads: GAP_KEYS })]),
   );
   const { paths, source, readOnly, dryRun } = request;
-  const offline = source && findOfflineLegs(definition).get(findLegIndex(definition, source));
-  if (offline) throw offline;
   const loss =
     source &&
     `all other legs will be overwritten with ${source.path}, whatever the log in etcd says`;

@@ -14,17 +14,13 @@
 import { command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
 import type { DegradedMode } from '../../daemon/activation-request.ts';
-import {
-  type ActivationPlan,
-  findSurvivors,
-  type PlanInput,
-} from '../../engine/activation/activation-plan.ts';
+import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import { compareStamps } from '../../engine/identity/judge-leg.ts';
 import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
 import { type ContentLoss, findOnlineLegs } from '../../legs/examine-legs.ts';
 import { isSameLeg } from '../../schema/definition.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
-import { actionWithoutPrimary } from '../../status/leg-problem.ts';
+import { type KnownLegs, withWayOn } from './without-primary.ts';
 
 type Missing = ReadonlyMap<number, MirrorError>;
 
@@ -91,19 +87,14 @@ export function distrustLeftOut(stateFile: StateFile, missing: Missing): StateFi
 
 /** Without the source, only regions that are clean in the log can be read. */
 export function refuseWithoutSource(
-  mirror: string,
+  known: KnownLegs,
   plan: ActivationPlan,
   missing: ReadonlyMap<number, MirrorError>,
   degraded: DegradedMode,
 ): void {
-  const { primary, copyRegions, geometry, sourcePath: path } = plan;
+  const { primary, copyRegions, geometry } = plan;
   const error = missing.get(primary);
   if (error === undefined) return;
   if (degraded === 'yes' && copyRegions < geometry.regionCount) return;
-  const survivors = findSurvivors(plan).filter((leg) => !missing.has(leg));
-  if (plan.isNamed || !isAbsence(error) || survivors.length === 0) throw error;
-  // A new or longer file would not have the data.
-  const ways = error.advice.filter(({ commands }) => commands[0]?.[0] !== 'truncate');
-  const hint = [...ways, ...actionWithoutPrimary({ mirror, path }, survivors)];
-  throw new MirrorError(error.code, error.message, error.facts, hint, error.cause);
+  throw plan.isNamed || !isAbsence(error) ? error : withWayOn(error, known);
 }

@@ -8,7 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { step } from '../../core/advice.ts';
-import { expected, MirrorError } from '../../core/errors.ts';
+import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { createTable } from '../../daemon/active-table.ts';
@@ -36,7 +36,7 @@ import {
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import type { OpenedDevices } from '../../legs/open-legs.ts';
 import { closeLeg, deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
-import type { MirrorDefinition } from '../../schema/definition.ts';
+import { type MirrorDefinition, withLegOnline } from '../../schema/definition.ts';
 import { nameActivation } from '../../schema/lineage.ts';
 import { readClients } from '../../state-dir/clients-file.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
@@ -63,6 +63,7 @@ import { readLogArea } from './read-log-device.ts';
 import { StateAndLabels } from './state-and-labels.ts';
 import { SUMS_FILE } from './sums-file.ts';
 import { admitTouchedLegs } from './touched-legs.ts';
+import { isPrimaryBlank, withWayOn } from './without-primary.ts';
 
 type StoredInput = Pick<
   PlanInput,
@@ -84,7 +85,7 @@ export async function prepareActivation(
     const completed = await completeInput(request, stored, available, mayWrite);
     const found = await admitTouchedLegs(request, completed, available, mayWrite);
     const { input, plan, losses } = await planUsable(request, found, available, isReadOnly);
-    refuseWithoutSource(definition.name, plan, missing, request.degraded);
+    refuseWithoutSource(input, plan, missing, request.degraded);
     const clients = new KnownClients(request.paths, definition, isReadOnly, gapOf(input));
     const kept = createSideFiles(request, isReadOnly);
     const { sums, changes } = kept;
@@ -153,15 +154,17 @@ function createSideFiles(
   };
 }
 
-function openDevices(
-  { definition, stateFile }: StoredInput,
-  isReadOnly: boolean,
-): Promise<OpenedDevices> {
+async function openDevices(stored: StoredInput, isReadOnly: boolean): Promise<OpenedDevices> {
+  const { definition, stateFile, source } = stored;
   const requests = deviceRequests(definition, isReadOnly ? 'read' : 'write');
   const mayBeMissing = (_: number, error: MirrorError) => stateFile !== null || isAbsence(error);
-  return openAvailable(requests, mayBeMissing, findOfflineLegs(definition)).catch((error) =>
-    Promise.reject(withMoveHint(error, definition)),
-  );
+  const missing = findOfflineLegs(definition);
+  const opened = await openAvailable(requests, mayBeMissing, missing).catch(expected);
+  if (!(opened instanceof MirrorError)) return opened;
+  const isNoLegLeft = missing.size === definition.legs.length && isAbsence(opened);
+  const error =
+    isNoLegLeft && source === null ? withWayOn(opened, { ...stored, found: [] }) : opened;
+  throw withMoveHint(error, definition);
 }
 
 /** Closes the legs that are left out, and adds them to the missing ones. */
@@ -172,7 +175,12 @@ async function planUsable(
   isReadOnly: boolean,
 ): Promise<{ input: PlanInput; plan: ActivationPlan; losses: readonly ContentLoss[] }> {
   await refuseNewerLegs(input, available.missing);
-  const plan = planActivation(input);
+  const planned = attempt(() => planActivation(input));
+  if (!planned.ok) {
+    const { error } = planned;
+    throw input.source === null && isPrimaryBlank(error) ? withWayOn(error, input) : error;
+  }
+  const plan = planned.value;
   const losses = isReadOnly ? [] : await findPlannedLosses(input.definition, plan, input.found);
   // Filling a leg that is being replaced would gain nothing, so `--yes` does not apply to it.
   const isSpared = (leg: number) =>
@@ -230,14 +238,16 @@ async function readStored(
     writeStateFile(paths, name, bridge);
     writeDefinition(paths, followed);
   }
+  const named = source && findLegIndex(defined, source);
   const definition: MirrorDefinition = {
-    ...followed,
+    // The session stores this after the state file has made the leg the primary. If the activation
+    // ends earlier, the leg is still offline, and no recovery overwrites it.
+    ...(named === null ? followed : withLegOnline(followed, named)),
     logIntent: logIntent ?? defined.logIntent,
     // An unreadable state file may have said that the log is not trusted.
     syncIntent: read.ok ? defined.syncIntent : 'sync',
   };
   const isStateDamaged = !read.ok;
-  const named = source && findLegIndex(defined, source);
   return { stored: { definition, stateFile, isStateDamaged, source: named, offline }, notes };
 }
 

@@ -35,6 +35,12 @@ import { followDisks } from './moved-legs.ts';
 import { readLogArea } from './read-log-device.ts';
 import { predictSums } from './sums-file.ts';
 import { findTouchedLegs, touchedError } from './touched-legs.ts';
+import {
+  adviseWithoutPrimary,
+  isPrimaryBlank,
+  type KnownLegs,
+  withWayOn,
+} from './without-primary.ts';
 
 export async function readFacts(
   paths: StatePaths,
@@ -52,9 +58,8 @@ export async function readFacts(
   const examined = followed.bridge === null ? atOldNames : await examineLegs(definition);
   const found = onlineLegsIn(definition, examined);
   const offline = offlineLegsIn(definition, examined);
-  const { plan, touched } = read.ok
-    ? planNext(paths, { definition, stateFile: read.value, found, offline })
-    : { plan: read, touched: null };
+  const known = { definition, stateFile: followed.stateFile, found, offline };
+  const { plan, touched } = read.ok ? planNext(paths, known) : { plan: read, touched: null };
   // Legs may have exchanged their paths.
   const stateFile = plan.ok ? accept(plan.value.stateFile) : read;
   const losses = plan.ok ? await findPlannedLosses(definition, plan.value, found) : [];
@@ -70,6 +75,7 @@ export async function readFacts(
     definition,
     faults: faults.map((fault, leg) => fault ?? causes[leg] ?? null),
     changedLegs: [...foreign.keys()],
+    withoutPrimary: plan.ok && faults[plan.value.primary] ? adviseWithoutPrimary(known) : [],
     stateFile,
     plan,
     outdated: recognizeLegs(definition, followed.stateFile, found, offline).outdated,
@@ -88,12 +94,11 @@ export async function readFacts(
       return predictSums(paths, { ...input, log: readLog(definition) }, plan.value, withHints);
     },
     readCleanRegions: () => cleanRegionsOf(plan),
-    predict: (degraded) => predict({ definition, plan, found, faults, foreign, losses }, degraded),
+    predict: (degraded) => predict({ ...known, plan, faults, foreign, losses }, degraded),
   };
 }
 
-interface Examined extends Pick<MirrorFacts, 'definition' | 'plan' | 'faults'> {
-  readonly found: PlanInput['found'];
+interface Examined extends KnownLegs, Pick<MirrorFacts, 'plan' | 'faults'> {
   readonly foreign: ReadonlyMap<number, MirrorError>;
   readonly losses: readonly ContentLoss[];
 }
@@ -116,7 +121,7 @@ function predict(examined: Examined, degraded: DegradedMode): Prediction {
     const found = examined.found.map((one, leg) => (foreign.has(leg) ? null : one));
     plan = planNextActivation({ definition, stateFile, found, log: readLog(definition) });
   }
-  refuseWithoutSource(definition.name, plan, missing, degraded);
+  refuseWithoutSource(examined, plan, missing, degraded);
   const written = definition.legs.filter((_, leg) => !definition.readOnly && !missing.has(leg));
   const losses = examined.losses.filter(({ place }) =>
     written.some((leg) => isSameLeg(leg, place)),
@@ -126,10 +131,13 @@ function predict(examined: Examined, degraded: DegradedMode): Prediction {
 
 function planNext(
   paths: StatePaths,
-  known: Pick<PlanInput, 'definition' | 'stateFile' | 'found' | 'offline'>,
+  known: KnownLegs,
 ): Required<Pick<MirrorFacts, 'plan' | 'touched'>> {
   const { definition } = known;
   const plan = attempt(() => planNextActivation({ ...known, log: readLog(definition) }));
+  if (!plan.ok && isPrimaryBlank(plan.error)) {
+    return { plan: reject(withWayOn(plan.error, known)), touched: null };
+  }
   if (plan.ok || plan.error.code !== 'LEG_CHANGED') return { plan, touched: null };
   const input = { ...known, log: readLog(definition), source: null, confirmed: false };
   const touched = findTouchedLegs(paths, input);
@@ -169,8 +177,9 @@ export async function observeFacts(
       // Unlike a status, an activation goes on without a leg that hangs.
       if (answers.lastIndexOf(false) === legs.length) throw error;
       if (!stateFile.ok) throw stateFile.error;
-      const known = { definition, found: onlineLegsIn(definition, examined) };
-      const next = planNext(paths, { ...known, stateFile: stateFile.value });
+      const found = onlineLegsIn(definition, examined);
+      const known = { definition, stateFile: stateFile.value, found };
+      const next = planNext(paths, known);
       const faults = faultsIn(definition, examined);
       return predict({ ...known, ...next, faults, foreign: new Map(), losses: [] }, degraded);
     },

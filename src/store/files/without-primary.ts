@@ -1,0 +1,55 @@
+/**
+ * Finds the way on for an inactive mirror whose primary is lost, and which no leg in use can replace.
+ * `activate` and `status` print the same one.
+ */
+import { type Advice, command, step } from '../../core/advice.ts';
+import { MirrorError } from '../../core/errors.ts';
+import { quoted } from '../../core/printable.ts';
+import type { PlanInput } from '../../engine/activation/activation-plan.ts';
+import { type FoundLeg, isProved, type Verdict } from '../../engine/identity/judge-leg.ts';
+import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
+import { onceCompleteLegs } from '../../schema/recorded-state.ts';
+import { actionWithoutPrimary } from '../../status/leg-problem.ts';
+
+export type KnownLegs = Pick<PlanInput, 'definition' | 'stateFile' | 'found' | 'offline'>;
+
+/** A leg that was taken offline counts like any other. Empty if no leg at hand was ever complete. */
+export function adviseWithoutPrimary(known: KnownLegs): Advice {
+  const { name, legs, handleErrors } = known.definition;
+  const present = legs.map((_, leg) => known.found[leg] ?? known.offline?.[leg] ?? null);
+  const { stateFile, verdicts, outdated } = recognizeLegs(
+    known.definition,
+    known.stateFile,
+    present,
+  );
+  if (stateFile === null || outdated.length > 0) return [];
+  const survivors = onceCompleteLegs(stateFile).filter(
+    (leg) => leg !== stateFile.primary && hasMirrorData(present[leg], verdicts[leg]),
+  );
+  const current = survivors.find((leg) => legs[leg]?.offline && verdicts[leg]?.kind === 'current');
+  if (current !== undefined && handleErrors) {
+    const sentence = `to continue with ${quoted(legs[current]?.path ?? '')}, which has missed no write: `;
+    return [step(sentence, command`mirrorctl leg clear ${name} ${current}`)];
+  }
+  const path = legs[stateFile.primary]?.path ?? '';
+  return actionWithoutPrimary({ mirror: name, path }, survivors);
+}
+
+/** A copy of a leg counts, and so does a leg that was written directly: `--source` accepts both. */
+function hasMirrorData(found?: FoundLeg | null, verdict?: Verdict | null): boolean {
+  if (!found || !verdict || isMissing(found)) return false;
+  if (isProved(verdict)) return true;
+  return !found.isEmpty && (verdict.kind === 'unproved' || verdict.kind === 'diverged');
+}
+
+/** Adds that advice to the error of the primary. */
+export function withWayOn(error: MirrorError, known: KnownLegs): MirrorError {
+  const last = adviseWithoutPrimary(known);
+  if (last.length === 0) return error;
+  // A new or longer file would not have the data.
+  const ways = error.advice.filter(({ commands }) => commands[0]?.[0] !== 'truncate');
+  return new MirrorError(error.code, error.message, error.facts, [...ways, ...last], error.cause);
+}
+
+/** True for the refusal of an activation without `--source` whose primary does not have its data. */
+export const isPrimaryBlank = ({ code }: MirrorError): boolean => code === 'CONFIRMATION_NEEDED';
