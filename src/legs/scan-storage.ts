@@ -11,7 +11,11 @@ import path from 'node:path';
 import { MirrorError } from '../core/errors.ts';
 import type { Reader } from '../core/json-reader.ts';
 import { count, listOf, nullable, object, readJson, text } from '../core/json-reader.ts';
-import { byPrecedence } from '../engine/activation/restore-state.ts';
+import {
+  byPrecedence,
+  type LabelStanding,
+  standingOf,
+} from '../engine/activation/restore-state.ts';
 import type { DeviceContent } from '../io/identity/device-content.ts';
 import { statOf } from '../io/identity/device-identity.ts';
 import { labelledOffsets } from '../io/identity/label-storage.ts';
@@ -211,42 +215,71 @@ export interface UnknownMirror extends Pick<LegLabel, 'name' | 'sizeBytes'> {
   readonly uuid: string;
   /** The number of legs that it had. */
   readonly legCount: number;
-  /** Those that were found, the newest first. */
+  /** Those that `import` can use, the newest first. */
   readonly legs: readonly UnknownLeg[];
+  /** Those that it would refuse. */
+  readonly leftOut: readonly LeftOutLeg[];
 }
 
 interface UnknownLeg {
   readonly path: string;
   readonly offsetBytes: number;
   readonly generation: number;
+  /** Compared with the newest leg that was found, also if that is left out. */
+  readonly standing: LabelStanding;
+}
+
+interface LeftOutLeg {
+  readonly path: string;
+  readonly offsetBytes: number;
+  /** For example `in use by process 4711 (qemu-img)`. */
+  readonly reason: string;
+}
+
+interface LabelledLeg extends FoundLabel, Pick<ScannedDevice, 'path' | 'sizeBytes' | 'usedBy'> {
+  readonly identity: string | null;
 }
 
 export function findUnknownMirrors(devices: readonly ScannedDevice[]): readonly UnknownMirror[] {
   const found = devices
-    // A file is found again as its loop device.
-    .filter(({ usedBy }) => usedBy === null)
-    .flatMap(({ path: file, labels }) => labels.map((leg) => ({ path: file, ...leg })))
-    .filter(({ isKnown }) => !isKnown)
-    .map((leg) => {
-      const stat = statOf(leg.path);
-      return { ...leg, identity: stat && legIdentity(stat) };
+    .flatMap(({ path: file, sizeBytes, usedBy, labels }): LabelledLeg[] => {
+      const stat = statOf(file);
+      const identity = stat && legIdentity(stat);
+      return labels.map((leg) => ({ ...leg, path: file, sizeBytes, usedBy, identity }));
     })
+    .filter(({ isKnown }) => !isKnown)
     .sort(byPrecedence);
-  return [...Map.groupBy(found, ({ label }) => label.mirror)].map(([uuid, legs]) => {
-    const [newest] = legs as [(typeof legs)[0]];
-    const { name, sizeBytes, legs: uuids } = newest.label;
-    // Of several copies of a leg, the newest counts.
-    const isCopy = (index: number) =>
-      legs.findIndex(({ label }) => label.leg === legs[index]?.label.leg) < index;
-    return {
-      ...{ name, sizeBytes, uuid, legCount: uuids.length },
-      legs: legs
-        .filter(({ label }, index) => uuids.includes(label.leg) && !isCopy(index))
-        .map(({ path: file, offsetBytes, label }) => {
-          return { path: file, offsetBytes, generation: label.generation };
-        }),
-    };
-  });
+  return [...Map.groupBy(found, ({ label }) => label.mirror).values()].flatMap(describeMirror);
+}
+
+/** `found`: the legs of one mirror, the newest first. Empty if `import` could use none of them. */
+function describeMirror(found: readonly LabelledLeg[]): UnknownMirror[] {
+  const source = found.find((leg) => findObstacle(leg, leg.label.sizeBytes) === null);
+  if (source === undefined) return [];
+  const { name, sizeBytes, mirror: uuid, legs: uuids } = source.label;
+  const newest = (found[0] as LabelledLeg).label;
+  const members = found.filter(({ label }) => uuids.includes(label.leg));
+  const legs: UnknownLeg[] = [];
+  const leftOut: LeftOutLeg[] = [];
+  for (const copies of Map.groupBy(members, ({ label }) => label.leg).values()) {
+    // Of several copies of a leg, the newest counts. A file is found again as its loop device.
+    const leg =
+      copies.find((copy) => findObstacle(copy, sizeBytes) === null) ?? (copies[0] as LabelledLeg);
+    const place = { path: leg.path, offsetBytes: leg.offsetBytes };
+    const reason = findObstacle(leg, sizeBytes);
+    if (reason !== null) leftOut.push({ ...place, reason });
+    else
+      legs.push({ ...place, generation: leg.label.generation, standing: standingOf(leg, newest) });
+  }
+  legs.sort((one, other) => other.generation - one.generation);
+  return [{ name, sizeBytes, uuid, legCount: uuids.length, legs, leftOut }];
+}
+
+function findObstacle(
+  { usedBy, offsetBytes, sizeBytes }: LabelledLeg,
+  mirrorBytes: number,
+): string | null {
+  return usedBy ?? (sizeBytes < offsetBytes + mirrorBytes ? 'too small' : null);
 }
 
 interface Disk {

@@ -127,6 +127,12 @@ export function stalledProblem({ mirror }: LegPlace, { connection }: LegState): 
   };
 }
 
+/** Continues `PATH …` for a leg that does not have all data. */
+export const LACKS = {
+  behind: 'has missed writes',
+  unfilled: 'was never filled completely',
+} as const;
+
 export const actionIfMoved = (mirror: string): Advice => [
   step('if it has another name or address: ', command`mirrorctl leg clear ${mirror} PLACE`),
 ];

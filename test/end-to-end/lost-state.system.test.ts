@@ -27,7 +27,7 @@ test('the command that scan prints restores it, with the newest data on all legs
   const mirror = await lostMirror();
   const [, command = ''] = /^next: mirrorctl (.*)$/m.exec(await mirror.do('scan', '.')) ?? [];
   const [a = '', b = ''] = mirror.legs;
-  const plan = await mirror.do(...command.split(' '));
+  const plan = await mirror.do(...command.split(' '), '--yes');
   expect(plan).toContain(`leg 0: ${a}, has missed writes`);
   expect(plan).toContain(`8 of 8 regions (4 MiB) will be copied from ${b}: the log is new`);
   await mirror.activate();
@@ -44,7 +44,7 @@ test('import asks if legs are missing, because they may be newer', async () => {
   expect(await mirror.run('import', 'm', a, b)).toMatchObject({
     exitCode: 64,
     stderr: expect.stringContaining(
-      '2 of 3 legs are given; newer data on the others will not be used [CONFIRMATION_NEEDED]',
+      '2 of 3 legs are given; newer data on the others will not be used',
     ),
   });
   await mirror.do('import', 'm', a, b, '--yes');
@@ -68,6 +68,6 @@ test('import refuses legs that do not belong together', async () => {
 
 test('import calls the leg from which it will copy the primary, in any order of the legs', async () => {
   const mirror = await lostMirror();
-  const plan = await mirror.do('import', 'm', ...mirror.legs.toReversed());
+  const plan = await mirror.do('import', 'm', ...mirror.legs.toReversed(), '--yes');
   expect(plan).toContain(`will be copied from ${/(\S+), primary/.exec(plan)?.[1]}:`);
 });

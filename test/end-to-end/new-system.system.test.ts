@@ -106,7 +106,7 @@ test.each([
   if (isStale) await m.do('leg fail m c').then(() => m.write(MIB));
   await m.loseState();
   m.rot('a');
-  await m.do('import m a b c');
+  await m.do(`import m a b c${isStale ? ' --yes' : ''}`);
   await m.start();
   await m.errorOf('check m --repair --yes');
   expect(m.versions()).toEqual(versions);
@@ -441,7 +441,7 @@ test('status names a held leg that is offline, and an import asks', async () => 
   expect(status).toContain('only right version');
   expect(status).not.toContain('repaired since');
   await m.loseState();
-  expect(await m.errorOf('import m a b')).toMatch(/only right version.*CONFIRMATION_NEEDED/);
+  expect(await m.errorOf('import m a b')).toMatch(/only version.*CONFIRMATION_NEEDED/);
 });
 
 test('a held leg that was replaced by its copy stays held', async () => {

@@ -254,15 +254,23 @@ test.each([
   ['was away', `${ROTTEN}; ${ALONE}; deactivate m; return b`],
   ['was away until another crash', `${ROTTEN}; ${ALONE}; write 0+4k; crash; return b`],
   ['has failed in the recovery', `${ROTTEN}; ${SLOWLY}; leg fail m b; write 0+4k`],
+  ['has missed a write after the recovery', `${ROTTEN}; ${AGAIN}; leg fail m b; write 0+4k`],
 ])('import asks before it overwrites a leg that %s', async (_, history) => {
   const answer = await dialogueOf(`${history}; lose-state; import m a b`);
   expect(answer).toMatch(/\S+b has missed writes and will be overwritten, but may have/);
   expect(answer).not.toMatch(/had damaged or lost bytes|do not say which settings/);
 });
 
-test('import does not ask for a stale leg after the recovery of a crash has ended', async () => {
-  const stale = `${ROTTEN}; ${AGAIN}; leg fail m b; write 0+4k`;
-  expect(await dialogueOf(`${stale}; lose-state; import m a b`)).not.toContain('may have');
+test.each([
+  ['is held', `${ROTTEN}; ${ALONE}; ${BACK}; deactivate m`],
+  ['is held and offline', `${ROTTEN}; ${ALONE}; ${BACK}; leg fail m b; crash`],
+  [
+    'is being replaced',
+    `${KEPT}; leg fail m b; write 0+4k; recovery pause m; leg replace m b c; power-cut`,
+  ],
+])('one command makes the last leg the source if it %s', async (_, history) => {
+  const forced = `${history}; leave a; leave c; activate m --source b --yes --detach`;
+  expect(await run(forced)).toMatch(/from \/mnt\/b.*serving/s);
 });
 
 test.each([

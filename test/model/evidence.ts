@@ -25,6 +25,8 @@ export interface Offer {
   readonly current: readonly string[];
   /** The originals among them; without any, all of them. */
   readonly peers: readonly string[];
+  /** The others. */
+  readonly overwritten: readonly string[];
   readonly lacksMember: boolean;
   readonly hasDiverged: boolean;
   readonly isOfCopies: boolean;
@@ -47,13 +49,18 @@ export function examineOffer(kernel: Kernel, paths: readonly string[]): Offer | 
   return {
     current,
     peers: originals.length > 0 ? originals : current,
+    overwritten: paths.filter((path) => !current.includes(path)),
     lacksMember: newest.legs.some((uuid) => labels.every(({ leg }) => leg !== uuid)),
     hasDiverged: labels.some((label) => !descendsFrom(newest, label)),
     isOfCopies: paths.every((path) => isCopy(kernel, path)),
   };
 }
 
-export function checkImport({ lacksMember }: Offer, { questions }: Dialogue): void {
+export function checkImport({ lacksMember, overwritten }: Offer, { questions }: Dialogue): void {
+  const unasked = overwritten.find((path) => !questions.join().includes(path));
+  if (unasked !== undefined) {
+    throw new Violation('last copy', `import will overwrite ${unasked} without a question`);
+  }
   if (lacksMember && questions.length === 0) {
     throw new Violation(
       'evidence',

@@ -140,7 +140,7 @@ describe.each(
   testUnless(reason)('suffice to import the mirror with its stale leg', async () => {
     const mirror = openInProcess(release, name, { attachLoop });
     rmSync(mirror.stateDir, { recursive: true });
-    await mirror.do('import', 'm', 'a.img', 'b.img');
+    await mirror.do('import', 'm', 'a.img', 'b.img', '--yes');
     expect(await primaryOf(mirror)).toEqual([1]);
     await recover(mirror);
     expectLegs(mirror, FULLY_COPIED);

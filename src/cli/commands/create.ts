@@ -10,6 +10,7 @@ import { refuseLargeTable } from '../../core/region-geometry.ts';
 import { LEG_COUNT_MAX } from '../../core/units.ts';
 import { identityAt } from '../../io/identity/device-identity.ts';
 import { formatLosses, joinLosses } from '../../legs/examine-legs.ts';
+import { describeLock } from '../../legs/identity/legs-in-use.ts';
 import { findLeg, refusePlainLegs, resolvePlace } from '../../legs/leg-address.ts';
 import {
   basicOptions,
@@ -154,7 +155,7 @@ export const command: Command = {
     const dryRun = flags.has('dry-run');
     const mirror = await prepareCreation(paths, options, settings);
     warnWithoutEffect(environment, 'create', flags, mirror.definition);
-    printNotes(environment, mirror.cautions, name);
+    printNotes(environment, [...mirror.cautions, ...mirror.locked.map(describeLock)], name);
     const loss = joinLosses(mirror.cut, formatLosses(mirror.losses), mirror.forgotten);
     if (dryRun) foreseeLoss(environment, loss);
     if (!dryRun) {

@@ -12,6 +12,7 @@ import { printable } from '../../core/printable.ts';
 import { formatBytes, formatRegions } from '../../core/sizes.ts';
 import { describePlan } from '../../engine/activation/activation-plan.ts';
 import type { LvmPlace } from '../../forensics/foreign/lvm-mirrors.ts';
+import { describeLock, findLockedLegs } from '../../legs/identity/legs-in-use.ts';
 import { parseLeg, refusePlainLegs } from '../../legs/leg-address.ts';
 import { importMirror, refuseExisting } from '../../mirror/create/create-mirror.ts';
 import { prepareImport } from '../../mirror/create/import-labels.ts';
@@ -72,7 +73,7 @@ export const command: Command = {
     },
   ],
   notes: [
-    'Each leg has a label that names its mirror and tells which legs are the newest. The first activation compares these, and fills the others. Checksums and backups are switched on again if they were on; `status` names the other protections that were. `scan` finds the legs and prints the command.',
+    'Each leg has a label that names its mirror and tells which legs are the newest. The first activation compares these, and overwrites the others, so the command asks if there are any. It refuses a leg that is in use. Checksums and backups are switched on again if they were on; `status` names the other protections that were. `scan` finds the legs and prints the command.',
     'With --lvm, reads LVM’s metadata, maps each leg to PATH@OFFSET and copies the log to the state directory. The physical volumes are not changed.',
     'Each leg of an LVM mirror must be one contiguous range of one physical volume.',
     'One good leg is enough: omit disks that are dead. A leg or log that LVM recorded as failed is not read.',
@@ -158,8 +159,10 @@ async function importLvm(
     environment.cwd,
     !flags.has('read-write'),
   );
-  const { group, plan, warnings, apply } = prepared;
+  const { group, plan, apply } = prepared;
   const made = flags.has('dry-run') ? null : await apply(paths, name);
+  const locked = made === null ? [] : await findLockedLegs(made.definition);
+  const warnings = [...prepared.warnings, ...locked.map(describeLock)];
   const { name: vg, seqno } = group;
   const { mirror, legs, logs } = plan;
   const { sizeBytes, regionBytes, regionCount } = plan.geometry;

@@ -26,7 +26,7 @@ export const command: Command = {
     'In the last column, `free` means that there is no data and no user. Without an entry there is data, which mirrorctl overwrites only after a confirmation.',
     'Legs carry labels. If the state directory does not know their mirror, for example after its loss, `scan` prints the command that defines it again. For a leg that has another name now, it prints the command that takes it back.',
     'In a directory, files named *.img, *.image, *.raw or *.disk are listed, and legs with labels. The content of block devices is complete only for users who may read them.',
-    'With --json, `devices` has the keys path, type (as in lsblk, or file), sizeBytes, model, serial, content (kind: empty, known, data or undetermined; type, usage, label and uuid as blkid reports them), labels (the legs on the device), usedBy and free. `mirrors` lists those that the state directory does not know.',
+    'With --json, `devices` has the keys path, type (as in lsblk, or file), sizeBytes, model, serial, content (kind: empty, known, data or undetermined; type, usage, label and uuid as blkid reports them), labels (the legs on the device), usedBy and free. `mirrors` lists those that the state directory does not know, with their `legs` (standing: unconfirmed for the newest, behind or unfilled) and those that are `leftOut`.',
   ],
 
   async run(environment, input, flags) {

@@ -13,6 +13,7 @@ import {
   type UnknownMirror,
 } from '../../legs/scan-storage.ts';
 import { formatPlace } from '../../schema/definition.ts';
+import { LACKS } from '../../status/leg-problem.ts';
 import { type Alignment, tableLines } from './text-layout.ts';
 
 const HEADINGS = ['PATH', 'SIZE', 'DISK', 'CONTENT', 'USE'];
@@ -58,13 +59,20 @@ export function formatMovedLeg({ mirror, path, offsetBytes }: MovedLeg): string 
   return printable(`if ${mirror} misses this leg: mirrorctl leg clear ${mirror} ${leg}`);
 }
 
-/** The command that defines the mirror again. */
-export function formatUnknownMirror({ name, legs, legCount }: UnknownMirror): string[] {
+/** What each leg lacks, and the command that defines the mirror again. */
+export function formatUnknownMirror({ name, legs, leftOut, legCount }: UnknownMirror): string[] {
   const words = legs.map((leg) => quoted(formatPlace(leg)));
+  const count = legs.length + leftOut.length;
   const found =
-    legCount === 1 ? 'its only leg was found' : `${legs.length} of its ${legCount} legs were found`;
+    legCount === 1 ? 'its only leg was found' : `${count} of its ${legCount} legs were found`;
+  const wasComplete = legs.some(({ standing }) => standing !== 'unfilled');
+  const lead = wasComplete ? 'next' : 'find another leg; to import only a part of the data';
   return [
     `mirror ${name} is not defined here; ${found}`,
-    `next: mirrorctl import ${name} ${words.join(' ')}`,
+    ...legs.flatMap((leg) =>
+      leg.standing === 'unconfirmed' ? [] : `  ${formatPlace(leg)} ${LACKS[leg.standing]}`,
+    ),
+    ...leftOut.map((leg) => `  ${formatPlace(leg)} is left out: ${leg.reason}`),
+    `${lead}: mirrorctl import ${name} ${words.join(' ')}`,
   ].map(printable);
 }

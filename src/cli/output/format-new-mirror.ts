@@ -4,6 +4,7 @@ import { formatBytes, formatRegions } from '../../core/sizes.ts';
 import { describePlan } from '../../engine/activation/activation-plan.ts';
 import type { NewMirror } from '../../mirror/create/plan-mirror.ts';
 import { logPlaceOf } from '../../schema/definition.ts';
+import { LACKS } from '../../status/leg-problem.ts';
 
 /** The keys that describe the new mirror with `--json`. */
 export function documentOf({ definition, makes, firstActivation }: NewMirror) {
@@ -30,8 +31,10 @@ export function formatMirror(
     `${name}: ${formatBytes(sizeBytes)}, ${regions}${sectors}${dryRun ? ' (dry run: nothing is created)' : ''}`,
     ...legs.map(({ path, offsetBytes }, index) => {
       const from = offsetBytes === 0 ? '' : ` from byte ${offsetBytes}`;
-      const isStale = input.stateFile?.legs[index]?.missesSince != null;
-      const role = index === primary ? ', primary' : isStale ? ', has missed writes' : '';
+      const record = input.stateFile?.legs[index];
+      const lack =
+        record?.missesSince == null ? '' : `, ${LACKS[record.unfilled ? 'unfilled' : 'behind']}`;
+      const role = index === primary ? ', primary' : lack;
       return `  leg ${index}: ${path}${from}${role}${made(path)}`;
     }),
     `  log: ${log.type === 'disk' ? `disk ${log.path}${made(log.path)}` : (logPlaceOf(log) ?? 'core')}`,

@@ -27,10 +27,19 @@ export function byPrecedence(one: Labelled, other: Labelled): number {
 
 /** True if a leg has all writes of the one with the `newest` label. It may have missed just that label. */
 export function isCurrent(label: LegLabel, identity: string | null, newest: LegLabel): boolean {
-  if (descendsFrom(label, newest)) return true;
+  // The label of a leg that was never filled names the ancestors of the mirror, but the leg lacks their data.
+  if (label.generation >= newest.generation && descendsFrom(label, newest)) return true;
   const isPrevious = label.generation === newest.generation - 1 && descendsFrom(newest, label);
   const isVouched = newest.inSync?.[newest.legs.indexOf(label.leg)] === '1';
   return isPrevious && isVouched && isOriginal(label, identity) !== false;
+}
+
+/** What a leg is worth by the labels alone. None is in sync, because the log is lost. */
+export type LabelStanding = 'unconfirmed' | 'behind' | 'unfilled';
+
+export function standingOf({ label, identity }: Labelled, newest: LegLabel): LabelStanding {
+  if (newest.generation > 0 && isCurrent(label, identity, newest)) return 'unconfirmed';
+  return label.generation === 0 ? 'unfilled' : 'behind';
 }
 
 /** `labels`: one for each leg of the definition. `left`: a state file that has outlasted the definition. */
@@ -52,7 +61,8 @@ export function restoreStateFile(
     const { identity = null, stamp = null } = found[leg] ?? {};
     const missesSince = isCurrent(label, identity, newest) ? null : LAST_SESSION;
     const damage = kept?.legs.find((record) => record.uuid === label.leg)?.damage;
-    const known = { uuid: label.leg, generation: label.generation, missesSince };
+    const unfilled = (missesSince !== null && label.generation === 0) || undefined;
+    const known = { uuid: label.leg, generation: label.generation, missesSince, unfilled };
     return { path, offsetBytes, ...known, identity, stamp, damage };
   });
   return {

@@ -1,19 +1,26 @@
 /**
- * Refuses legs and logs that another mirror uses. Device locks prevent that both mirrors are active
- * at the same time, but the log of each would not contain the writes of the other.
+ * Finds legs and logs that another mirror or program uses. Device locks prevent that two mirrors are
+ * active at the same time, but the log of each would not contain the writes of the other.
  */
 
 import { command, step } from '../../core/advice.ts';
 import type { DeviceExtent } from '../../core/byte-ranges.ts';
-import { MirrorError } from '../../core/errors.ts';
+import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { byteCount } from '../../core/units.ts';
 import { findOverlap } from '../../io/identity/device-identity.ts';
+import {
+  closeDevices,
+  type DeviceRequest,
+  lockedError,
+  openDevices,
+} from '../../io/open/open-device.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { formatPlace } from '../../schema/definition.ts';
 import { isNbdUri, parseNbdUri } from '../../schema/nbd-uri.ts';
 import { findValidDefinition, listMirrors } from '../../state-dir/definition-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { openLeg } from '../local-or-remote.ts';
+import { deviceRequests } from '../open-legs.ts';
 import { isOneLeg, locateLeg } from './same-leg.ts';
 
 /** A range of a file or device: a leg, a spare or the log. */
@@ -59,6 +66,32 @@ export async function refuseLegsInUse(paths: StatePaths, definition: Devices): P
     throw new MirrorError('LEG_GIVEN_TWICE', message, { path, mirror }, hint);
   }
 }
+
+/** LEG_LOCKED for each leg that an activation could not lock now. A local leg is locked for a moment. */
+export async function findLockedLegs(definition: MirrorDefinition): Promise<MirrorError[]> {
+  const requests = deviceRequests(definition, definition.readOnly ? 'read' : 'write');
+  const errors = requests
+    .filter(({ role }) => role === 'leg')
+    .map(async (leg) => (isNbdUri(leg.path) ? await findOtherClient(leg) : tryLock(leg)));
+  return (await Promise.all(errors)).filter((error) => error !== null);
+}
+
+function tryLock(leg: DeviceRequest): MirrorError | null {
+  const opened = attempt(() => closeDevices(openDevices([leg])));
+  return !opened.ok && opened.error.code === 'LEG_LOCKED' ? opened.error : null;
+}
+
+async function findOtherClient(leg: DeviceRequest): Promise<MirrorError | null> {
+  const facts = await openLeg({ ...leg, lengthBytes: 0 })
+    .examine()
+    .catch(expected);
+  if (facts instanceof MirrorError || facts.client === null) return null;
+  return lockedError(leg, facts.client);
+}
+
+/** A sentence without full stop, for a mirror that is defined although a leg is locked. */
+export const describeLock = ({ message }: MirrorError): string =>
+  `${message}; an activation cannot use it until that ends`;
 
 /** The range that is the export `uri` under another address. */
 async function findOtherAddress(

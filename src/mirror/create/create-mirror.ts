@@ -8,6 +8,7 @@ import { findLastCopies, recordedCopies } from '../../engine/changes/last-copy.t
 import { createFiles } from '../../io/open/create-files.ts';
 import { findMissingProtection, refuseUnfitServers } from '../../legs/check-new-legs.ts';
 import { agreeToLose } from '../../legs/examine-legs.ts';
+import { findLockedLegs } from '../../legs/identity/legs-in-use.ts';
 import { parseLeg } from '../../legs/leg-address.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isEtcdUri } from '../../schema/etcd-uri.ts';
@@ -27,6 +28,8 @@ export interface PlannedCreation extends NewMirror {
   /** What is lost with a state file that has outlasted its definition; null: nothing. */
   readonly forgotten: string | null;
   readonly warnings: readonly string[];
+  /** The errors of the legs that other programs use. */
+  readonly locked: readonly MirrorError[];
   /** What cannot be detected for the legs; sentences without full stop. */
   readonly missingProtection: readonly string[];
   /**
@@ -64,7 +67,9 @@ export async function prepareCreation(
   };
   const missingProtection = await findMissingProtection(definition.legs, definition.sizeBytes);
   const warnings = await store.prepareCreation();
-  return { ...mirror, forgotten: findForgotten(paths, mirror), warnings, missingProtection, apply };
+  const forgotten = findForgotten(paths, mirror);
+  const locked = await findLockedLegs(definition);
+  return { ...mirror, forgotten, warnings, locked, missingProtection, apply };
 }
 
 function findForgotten(

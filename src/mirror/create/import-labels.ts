@@ -1,20 +1,31 @@
 /** Reads which mirror legs belong to, from their labels, to define the mirror again. */
 
-import { MirrorError } from '../../core/errors.ts';
+import { command, step } from '../../core/advice.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
 import { byteCount } from '../../core/units.ts';
 import { orderComparison } from '../../daemon/check/check-recorder.ts';
-import { byPrecedence, isCurrent } from '../../engine/activation/restore-state.ts';
+import { byPrecedence, isCurrent, standingOf } from '../../engine/activation/restore-state.ts';
 import { wholeOf } from '../../engine/changes/last-copy.ts';
 import { isOriginal } from '../../engine/identity/judge-leg.ts';
-import { findOnlineLegs, formatLosses, joinLosses } from '../../legs/examine-legs.ts';
-import type { LegDefinition } from '../../schema/definition.ts';
+import {
+  type ContentLoss,
+  findOnlineLegs,
+  formatLosses,
+  joinLosses,
+} from '../../legs/examine-legs.ts';
+import { describeLock } from '../../legs/identity/legs-in-use.ts';
+import { commandToRead } from '../../legs/leg-address.ts';
+import { returnsByItself } from '../../legs/open-legs.ts';
+import { formatPlace, isSameLeg, type LegDefinition } from '../../schema/definition.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
-import { hasDoubts, restoreProtections } from '../../schema/settings/protections.ts';
+import { restoreProtections } from '../../schema/settings/protections.ts';
+import type { SettingPair } from '../../schema/settings/setting-rules.ts';
 import { NO_TROUBLE } from '../../schema/trouble-record.ts';
 import { writeCheckReport } from '../../state-dir/check-file.ts';
 import { TROUBLE } from '../../state-dir/health-file.ts';
 import { filePath, makeDirectory, type StatePaths } from '../../state-dir/paths.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
+import { LACKS } from '../../status/leg-problem.ts';
 import { type PlannedCreation, prepareCreation } from './create-mirror.ts';
 import { explainMdMember } from './md-member.ts';
 import type { CreateOptions } from './plan-mirror.ts';
@@ -36,7 +47,7 @@ const COMPARED =
 const COPIES =
   'the newest legs are not on their original files or disks, so this is a new mirror, with backups of its own';
 
-/** Changes nothing. Throws USAGE or LEG_GIVEN_TWICE. */
+/** Changes nothing. Throws USAGE, LEG_GIVEN_TWICE, LEG_TOO_SMALL or LEG_LOCKED. */
 export async function prepareImport(
   paths: StatePaths,
   name: string,
@@ -63,7 +74,7 @@ export async function prepareImport(
     (one): LabelledLeg =>
       isCopy && !current.includes(one) ? { ...one, leg: { ...one.leg, stage: 'joining' } } : one,
   );
-  const mirror = await prepareCreation(paths, optionsOf(name, given, source, isCopy), settings);
+  const mirror = await prepareUsable(paths, optionsOf(name, given, source, isCopy), settings);
   const { definition } = mirror;
   const voters = (isCopy ? current : originals).map(({ leg }) => leg.path);
   const comparison = orderComparison(definition, null, wholeOf(definition), voters);
@@ -79,21 +90,42 @@ export async function prepareImport(
     ...mirror,
     loss: joinLosses(
       ...describeMembers(legs, source.label),
-      ...describeStaleLegs(
-        legs.filter((leg) => !current.includes(leg)),
-        source.label,
-      ),
+      ...describeStandings(legs, source.label, mirror.losses),
       formatLosses(mirror.losses),
       mirror.forgotten,
     ),
     notes: [
       ...(current.length > 1 ? [COMPARED] : []),
       ...(isCopy ? [COPIES] : []),
+      ...mirror.locked.map(describeLock),
       ...settings.map(([key]) => `${key} are switched on again`),
       ...incidents.map(({ text }) => text),
     ],
     apply: () => mirror.apply(writeRecords),
   };
+}
+
+/** Refuses the legs that the first activation would leave out, so that they would miss writes at once. */
+async function prepareUsable(
+  paths: StatePaths,
+  options: CreateOptions,
+  settings: readonly SettingPair[],
+): Promise<PlannedCreation> {
+  const mirror = await prepareCreation(paths, options, settings).catch(expected);
+  if (mirror instanceof MirrorError) {
+    const { code, message, facts } = mirror;
+    const { path: short } = facts;
+    const others = options.legs.filter(({ path }) => path !== short).map(formatPlace);
+    if (code !== 'LEG_TOO_SMALL' || others.length === 0) throw mirror;
+    // A file that is extended would pass for the leg, without having its data.
+    const hint = [
+      step('to import without it: ', command`mirrorctl import ${options.name} ${others}`),
+    ];
+    throw new MirrorError(code, message, facts, hint, mirror);
+  }
+  const locked = mirror.locked.find((error) => !returnsByItself(error));
+  if (locked !== undefined) throw locked;
+  return mirror;
 }
 
 function describeMembers(legs: readonly LabelledLeg[], { legs: uuids }: LegLabel): string[] {
@@ -106,13 +138,27 @@ function describeMembers(legs: readonly LabelledLeg[], { legs: uuids }: LegLabel
   ];
 }
 
-/** The records that kept recovery from the damaged bytes are gone. */
-function describeStaleLegs(stale: readonly LabelledLeg[], { protections }: LegLabel): string[] {
-  if (!hasDoubts(protections)) return [];
-  return stale.map(
-    ({ leg }) =>
-      `${leg.path} has missed writes and will be overwritten, but may have the only right version of damaged bytes`,
-  );
+/**
+ * Only the state directory could vouch that a leg has nothing but old data: it knew whether the leg was
+ * written since, and where the other legs are damaged. So no leg is overwritten without a question.
+ * `losses`: the legs that the question names already.
+ */
+function describeStandings(
+  legs: readonly LabelledLeg[],
+  newest: LegLabel,
+  losses: readonly ContentLoss[],
+): string[] {
+  return legs.flatMap((one) => {
+    const { leg, label, identity } = one;
+    const standing = standingOf(one, newest);
+    if (standing === 'unconfirmed') return [];
+    const lack = `${leg.path} ${LACKS[standing]}`;
+    if (isCurrent(label, identity, newest)) return `${lack}, so the mirror will lack data`;
+    const isNamed =
+      !newest.legs.includes(label.leg) || losses.some(({ place }) => isSameLeg(place, leg));
+    if (isNamed) return [];
+    return `${lack} and will be overwritten, but may have the only version of some data; to keep it, omit it; to look at it first: ${commandToRead(leg)}`;
+  });
 }
 
 function optionsOf(

@@ -53,25 +53,18 @@ const UNKNOWN = 'settings';
 /** Stands for the records of damage and of lost bytes, for which a label has no room. */
 const DAMAGE = 'damage';
 
-/** Stands for the hints of a crash that another leg has yet to confirm. `DAMAGE` includes it. */
-const HINTS = 'hints';
+/** The labels of mirrorctl 0.4 may have this name, which stands for no setting. */
+const OBSOLETE = 'hints';
 
 /** Stands for the record of a rollback that is not complete. */
 const MIXED = 'mixed';
 
 /** The `protections` of a label. */
 export function formatProtections(names: readonly string[], stateFile: StateFile): string {
-  const { lost, legs, hints } = stateFile;
-  const isDamaged =
-    lost?.length || legs.some(({ damage }) => damage && (namesBytes(damage) || damage.disputed));
-  const hasHints = hints?.length || legs.some(({ damage }) => damage?.unheard?.length);
-  const doubt = isDamaged || names.includes(DAMAGE) ? [DAMAGE] : hasHints ? [HINTS] : [];
-  return [...new Set([...names, ...doubt])].join(' ');
+  const { lost, legs } = stateFile;
+  const isDamaged = lost?.length || legs.some(({ damage }) => damage && namesBytes(damage));
+  return [...new Set([...names, ...(isDamaged ? [DAMAGE] : [])])].join(' ');
 }
-
-/** True if the `protections` of a label say that a stale leg may have the only right version of a block. */
-export const hasDoubts = (labelled = ''): boolean =>
-  labelled.split(' ').some((name) => name === DAMAGE || name === HINTS);
 
 /** The names of those that are on, or that an incident still calls missing. */
 export function findProtections(
@@ -95,7 +88,7 @@ export function restoreProtections(
   labelled: string = UNKNOWN,
 ): { readonly settings: SettingPair[]; readonly incidents: StoredIncident[] } {
   const names = new Set(labelled.match(/\S+/g));
-  names.delete(HINTS);
+  names.delete(OBSOLETE);
   const rows = PROTECTIONS.filter(({ name }) => names.has(name));
   const notices = rows.flatMap(({ name, remedy }) => {
     if (remedy === undefined) return [];

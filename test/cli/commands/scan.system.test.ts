@@ -76,13 +76,14 @@ test('scan finds the legs of a mirror whose state directory is lost, and prints 
   const { out } = await bench.run('scan', '.');
   expect(out).toContain('leg of home, not defined here');
   expect(out).toContain(
-    `mirror home is not defined here; 2 of its 2 legs were found\nnext: mirrorctl import home ${bench.at('y')}@${MIB} ${bench.at('x')}\n`,
+    `mirror home is not defined here; 2 of its 2 legs were found\n  ${bench.at('x')} has missed writes\nnext: mirrorctl import home ${bench.at('y')}@${MIB} ${bench.at('x')}\n`,
   );
   const { document } = await bench.json('scan', 'x');
   expect(document.mirrors).toEqual([
     {
       ...{ name: 'home', uuid: UUID, sizeBytes: MIB, legCount: 2 },
-      legs: [{ path: bench.at('x'), offsetBytes: 0, generation: 3 }],
+      legs: [{ path: bench.at('x'), offsetBytes: 0, generation: 3, standing: 'unconfirmed' }],
+      leftOut: [],
     },
   ]);
   expect((await bench.run('scan', 'x')).out).toContain(

@@ -42,6 +42,19 @@ test('a leg with a lower generation has missed writes, so it cannot replace the 
   expect(stateFile?.generation).toBe(4);
 });
 
+test('a leg that was never filled does not have the data of the ancestors in its label', () => {
+  const old = { ...labelOf('x', 4), activation: 'A' };
+  const added = {
+    ...labelOf('y', 0),
+    activation: 'B',
+    ancestors: [{ generation: 6, activation: 'A' }],
+  };
+  expect(restoreStateFile(HOME, [old, added], []).legs).toMatchObject([
+    { missesSince: null },
+    { missesSince: 1, unfilled: true },
+  ]);
+});
+
 /**
  * Runs every order of `DEPTH` events on three legs, with a crash after every write of a state file or
  * label. A leg that the labels call in sync must have all acknowledged writes.
