@@ -104,13 +104,13 @@ export function planActivation(input: PlanInput): ActivationPlan {
   const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
   const legs = recognizeLegs(definition, input.stateFile, input.found, input.offline);
   const { stateFile, verdicts } = legs;
-  const isStateLost = checkStateLost(input);
+  const stateLost = checkStateLost(input);
   if (source === null) refuseContradictions(input, legs);
   const primary = chooseSource(input, legs);
   const isDistrusted = stateFile !== null && !stateFile.logTrusted;
   // The log describes what legs lack compared with those that are in sync, not with any leg.
   const intent =
-    isDistrusted || source !== null || isStateLost
+    isDistrusted || source !== null || stateLost !== null
       ? 'sync'
       : effectiveIntent(definition, stateFile);
   const { basis, area, syncIntent, ...estimate } = planLog(input, stateFile, geometry, intent);
@@ -131,7 +131,7 @@ export function planActivation(input: PlanInput): ActivationPlan {
     copyBytes,
     reason:
       formatBlankReason(input, legs, copied) ??
-      (isStateLost ? formatStateLost(input) : null) ??
+      stateLost ??
       formatReason(basis, { isDistrusted, isNamed: source !== null, wasActive }, stateFile),
     area,
     syncIntent,
@@ -308,19 +308,16 @@ export function describeChoice(plan: ActivationPlan, hasSums: boolean): string |
 }
 
 /**
- * True if the state file of a mirror that was active before is missing: then it is unknown whether
+ * Says so if the state file of a mirror that was active before is missing: then it is unknown whether
  * the log is trusted and which leg is in sync. Throws REGISTRY_INVALID unless the administrator
  * names the source.
  */
-function checkStateLost({ definition, stateFile, source }: PlanInput): boolean {
-  if (stateFile !== null || definition.hasRun !== true) return false;
-  if (source !== null) return true;
+function checkStateLost(input: PlanInput): string | null {
+  const { definition, stateFile, source, isStateDamaged } = input;
+  if (stateFile !== null || definition.hasRun !== true) return null;
+  if (source !== null) return `the state file ${isStateDamaged ? 'cannot be read' : 'is missing'}`;
   const message = `the state file of ${definition.name} is missing or belongs to another mirror`;
   throw new MirrorError('REGISTRY_INVALID', message, { mirror: definition.name }, HINT_SOURCE);
-}
-
-function formatStateLost({ isStateDamaged }: PlanInput): string {
-  return `the state file ${isStateDamaged ? 'cannot be read' : 'is missing'}`;
 }
 
 /**
