@@ -9,11 +9,35 @@
  * those when it is online again. A primary without a successor stays in sync while it is offline:
  * nothing is written or cleared until it is back or another leg can replace it.
  */
-import type { LegIndex } from '../core/units.ts';
+import type { LegIndex, RegionIndex } from '../core/units.ts';
+import type { ReadPolicy } from '../schema/definition.ts';
+import type { EraTable } from './backup/era-table.ts';
+import type { Effect } from './effect.ts';
 import type { LegMask } from './leg-mask.ts';
 import { has, legsOf, maskOf, maskOfLegs, NO_LEGS, union, without } from './leg-mask.ts';
-import type { LegFault } from './leg-set.ts';
-import type { EngineOptions, MirrorState } from './mirror-state.ts';
+import type { LegFault, LegSet } from './leg-set.ts';
+import type { Marks } from './log/marks.ts';
+import type { StateParts } from './state-parts.ts';
+
+export interface MemberOptions {
+  /** False: the primary never moves, and errors cause no event. */
+  readonly handleErrors: boolean;
+  /** True: a write that failed on a leg is blocked until the administrator accepts the failure. */
+  readonly holdOnFailure: boolean;
+  readonly readPolicy: ReadPolicy;
+  /** Legs on other machines, from which reads take longer. */
+  readonly remoteLegs?: LegMask;
+  /** Legs that are being replaced. */
+  readonly leavingLegs?: LegMask;
+}
+
+interface Parts extends StateParts {
+  readonly legs: LegSet;
+  readonly marks: Marks;
+  readonly eras: EraTable | null;
+  emit(effect: Effect): void;
+  missWrite(region: RegionIndex, legs: LegMask): void;
+}
 
 export class Members {
   /** Legs that have lost data and stay offline until they are restored (lost-data-path.ts). */
@@ -22,11 +46,11 @@ export class Members {
   isInSyncDue = false;
   /** Acknowledged writes may be lost, and no client has received an error yet. */
   hasUnreportedLoss = false;
-  readonly #state: MirrorState;
-  readonly #options: EngineOptions;
+  readonly #state: Parts;
+  readonly #options: MemberOptions;
   #undecidedLegs = NO_LEGS;
 
-  constructor(state: MirrorState, options: EngineOptions) {
+  constructor(state: Parts, options: MemberOptions) {
     this.#state = state;
     this.#options = options;
     this.#noteReaders();

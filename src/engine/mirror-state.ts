@@ -16,7 +16,7 @@ import { commonBytes, endOf, joinRanges, NO_BYTES, unitsOf } from '../core/byte-
 import type { RegionGeometry } from '../core/region-geometry.ts';
 import { UNKNOWN_SUM } from '../core/sums.ts';
 import { BLOCK_BYTES_MAX, byteOffset, type LegIndex, type RegionIndex } from '../core/units.ts';
-import type { LogFailurePolicy, ReadPolicy } from '../schema/definition.ts';
+import type { LogFailurePolicy } from '../schema/definition.ts';
 import type { EraTable } from './backup/era-table.ts';
 import type { SumTable } from './checksums/sum-table.ts';
 import type { Effect } from './effect.ts';
@@ -25,7 +25,7 @@ import { LegSet } from './leg-set.ts';
 import type { DirtyLog, RegionNews } from './log/dirty-log.ts';
 import { type KeepPolicy, KeptExtents } from './log/kept-extents.ts';
 import { Marks } from './log/marks.ts';
-import { Members } from './members.ts';
+import { type MemberOptions, Members } from './members.ts';
 import { ClientLoad } from './recovery/client-load.ts';
 import { RegionHash } from './region/region-hash.ts';
 import { REGION_STATES } from './region/region-transitions.ts';
@@ -34,16 +34,11 @@ import { DesyncHistory } from './trust/sync-map.ts';
 import { Trust, type TrustStart } from './trust/trust.ts';
 import type { WritePiece } from './write/write-request.ts';
 
-export interface EngineOptions extends TrustStart {
+export interface EngineOptions extends TrustStart, MemberOptions {
   readonly log: DirtyLog;
   readonly primary: LegIndex;
   /** One byte for each region, zeroed. The engine stores the index in `REGION_STATES` there. */
   readonly states: Uint8Array;
-  readonly readPolicy: ReadPolicy;
-  /** Legs on other machines, from which reads take longer. */
-  readonly remoteLegs?: LegMask;
-  /** Legs that are being replaced. */
-  readonly leavingLegs?: LegMask;
   /** The bytes that were given up because no leg could read them (bad-bytes.ts). */
   readonly lost?: ByteRanges;
   /** Absent or null: the mirror has no checksums. */
@@ -54,11 +49,7 @@ export interface EngineOptions extends TrustStart {
   readonly isReadOnly?: boolean | undefined;
   /** The unit in which legs fail to be read, and that has a checksum. */
   readonly sectorBytes?: number;
-  /** False: the primary never moves, and errors cause no event. */
-  readonly handleErrors: boolean;
   readonly onLogFailure: LogFailurePolicy;
-  /** True: a write that failed on a leg is blocked until the administrator accepts the failure. */
-  readonly holdOnFailure: boolean;
   /** The number of regions that may be quiescing or recovering at the same time. */
   readonly recoveriesMax: number;
   /** The number of regions that one step may pass (shared-holes.ts). Absent: none. */

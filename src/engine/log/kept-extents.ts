@@ -14,7 +14,8 @@
 import { type ByteRanges, between, joinRanges } from '../../core/byte-ranges.ts';
 import type { RegionIndex } from '../../core/units.ts';
 import { hasSeveral, NO_LEGS, union } from '../leg-mask.ts';
-import type { MirrorState } from '../mirror-state.ts';
+import type { StateParts } from '../state-parts.ts';
+import type { Marks } from './marks.ts';
 
 export interface KeepPolicy {
   readonly extentRegions: number;
@@ -33,7 +34,7 @@ const WAIT_WINDOW_MS = 1_000;
 const LATEST_SHARE = 1 / 8;
 
 export class KeptExtents {
-  readonly #state: MirrorState;
+  readonly #state: StateParts & { readonly marks: Marks };
   readonly #policy: KeepPolicy;
   /** For each kept extent: when it was last busy. */
   readonly #busyAt = new Map<number, number>();
@@ -52,7 +53,7 @@ export class KeptExtents {
   /** The most that is kept. A lower limit releases extents at the next tick. */
   limitBytes: number;
 
-  constructor(state: MirrorState, limitBytes = 0, policy?: KeepPolicy) {
+  constructor(state: StateParts & { readonly marks: Marks }, limitBytes = 0, policy?: KeepPolicy) {
     const { regionBytes, regionCount } = state.geometry;
     const fitting = Math.ceil(EXTENT_BYTES_MAX / regionBytes);
     const extentRegions = Math.min(POLICY.extentRegions, fitting, regionCount);

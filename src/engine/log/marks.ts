@@ -1,7 +1,7 @@
 /** The marks of this engine in the dirty log: which of them are durable, and when one may end. */
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import { has, type LegMask, NO_LEGS, union, without } from '../leg-mask.ts';
-import type { MirrorState } from '../mirror-state.ts';
+import type { StateParts } from '../state-parts.ts';
 import type { LogEpoch } from './dirty-log.ts';
 
 /**
@@ -10,14 +10,16 @@ import type { LogEpoch } from './dirty-log.ts';
  */
 export const RESUMED_EPOCH = 0;
 
+type Parts = StateParts & { readonly kept: { has(region: RegionIndex): boolean } };
+
 export class Marks {
   /** False once the state file says that the next activation must not trust the log. */
   isLogTrusted = true;
-  readonly #state: MirrorState;
+  readonly #state: Parts;
   /** Legs on which a write or copy of the region failed since it was last cleared. */
   readonly #failedWrites = new Map<RegionIndex, LegMask>();
 
-  constructor(state: MirrorState) {
+  constructor(state: Parts) {
     this.#state = state;
   }
 

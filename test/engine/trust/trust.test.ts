@@ -62,7 +62,7 @@ describe('an unconfirmed leg', () => {
       const mirror = crashed({ damage }).write(1, 512, 512).endAll();
       mirror.feed({ kind: 'resumeRecovery' });
       while (!mirror.inFlight.includes('survey 0')) mirror.end('flush');
-      mirror.endSurvey(0, 'ab');
+      mirror.endSurvey(0, 'ab').end('flush');
       expect(dataEffectsOf(mirror)).toContain('transfer 0: 1 to 0 at 0+512');
     },
   );
