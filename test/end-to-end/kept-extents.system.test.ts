@@ -6,6 +6,8 @@ import { WAIT_LIMIT } from '../wait-limit.ts';
 import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 const REGION = 16 * KIB;
+/** Extents are kept only where marks take time. */
+const SLOW_LOG = ['--inject', 'log:any:delay=20'];
 
 test('kept extents are reported, follow their setting, and outlast only a crash', async () => {
   const directory = scratchDirectory();
@@ -14,12 +16,13 @@ test('kept extents are reported, follow their setting, and outlast only a crash'
   const scatter = async (extent: number) => {
     const client = await m.connect();
     const offsets = Array.from({ length: 220 }, (_, region) => (extent * 256 + region) * REGION);
+    await client.write(offsets[0], Buffer.alloc(4096));
     await Promise.all(offsets.map((offset) => client.write(offset, Buffer.alloc(4096, 1))));
     client.close();
   };
   const kept = async () => (await m.status()).keptRegions;
   await m.do('create', 'm', ...legs, '--region-size', '16k', '--nosync', '--yes');
-  await m.activate();
+  await m.activate(...SLOW_LOG);
   await scatter(0);
   expect(await m.do('status', 'm')).toMatch(/768\s+clean,\s+\d+\s+kept\s+marked/);
   expect(await m.do('why', 'm', '250')).toContain('its extent is busy');
@@ -37,7 +40,7 @@ test('kept extents are reported, follow their setting, and outlast only a crash'
   await m.do('deactivate', 'm');
   expect(JSON.parse(await m.do('log', 'dump', 'm', '--json')).dirtyRegions).toBe(0);
 
-  await m.activate();
+  await m.activate(...SLOW_LOG);
   await scatter(2);
   await m.kill();
   expect(await m.do('log', 'dump', 'm')).toMatch(/256 regions.*kept\s+marked/s);

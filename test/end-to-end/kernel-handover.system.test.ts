@@ -161,8 +161,10 @@ testUnless(noMachine)('a kernel copies the extents that mirrorctl kept marked', 
   const [first = '', second = ''] = mirror.legs;
   const table = `0 ${SECTORS} mirror disk 3 ${log} ${REGION_SECTORS} nosync 2 ${first} 0 ${second} 0 1 handle_errors`;
   await mirror.do('create', 'm', '--from-table', table);
-  await mirror.activate();
+  // Extents are kept once a write has shown that marks take time.
+  await mirror.activate('--inject', 'log:any:delay=20');
   const client = await mirror.connect();
+  await client.write(0, Buffer.alloc(4096));
   const offsets = Array.from({ length: BYSTANDER }, (_, region) => region * REGION);
   await Promise.all(offsets.map((offset) => client.write(offset, Buffer.alloc(4096, 'M'))));
   client.close();
