@@ -1,8 +1,8 @@
 /**
  * The state of the legs: the primary, error counts, and which legs may have lost cached writes.
  *
- * The primary is in sync in every region. It moves only to another leg that is, and never back by
- * itself (members.ts).
+ * The primary is in sync in every region. It moves only to a leg that has missed no write, and never
+ * back by itself (members.ts).
  *
  * Each leg has a status letter, worst first: F flush failed, D write failed, S recovery failed, R
  * read failed, A alive (Linux 6.12 drivers/md/dm-raid1.c, `device_status_char`). As in Linux, the

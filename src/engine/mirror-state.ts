@@ -200,7 +200,10 @@ export class MirrorState {
     this.settle(region, this.syncMap.allLegs);
   }
 
-  /** Takes sums on which the legs `heard` agree, in one region. New ones wait for every witness. */
+  /**
+   * Takes sums on which the legs `heard` agree, in one region. While a witness is not among them, a sum
+   * that would change becomes unknown instead: that leg may have the version which the old one describes.
+   */
   adoptSums(range: ByteRange, found: Int32Array, heard: LegMask): void {
     const witnesses = this.trust.witnesses(this.geometry.regionOf(byteOffset(range.offset)));
     const before = without(witnesses, heard) === NO_LEGS ? null : this.expectedSums(range);

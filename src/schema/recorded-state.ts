@@ -49,7 +49,7 @@ export interface LegRecord extends LegPlace {
   /** As in the leg's label; null: the leg has none. */
   readonly generation: number | null;
   /**
-   * The session in which the leg missed the first write that it still lacks; null if it is in sync.
+   * The session in which the leg missed the first write that it still lacks; null if it has missed none.
    */
   readonly missesSince: number | null;
   /**

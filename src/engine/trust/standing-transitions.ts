@@ -9,7 +9,7 @@
  *
  * A leg that is *in sync* equals the primary. An *unconfirmed* one has every write that was promised
  * to a client, but may differ in writes that a crash has interrupted. Both get all writes, so only
- * a fault makes a leg fall *behind*. A leg may take over unless it is behind in some region.
+ * a fault makes a leg fall *behind*. One that is behind in any region cannot take over.
  *
  * No event leads to `unconfirmed` by itself: an engine starts with it, in the regions that a crash, a
  * core log, a resize or the death of another node has left marked. The region is out of sync then,
