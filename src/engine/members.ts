@@ -145,6 +145,9 @@ export class Members {
     state.trust.loseCache(leg);
     if (isCertain) state.eras?.forgetCheckpoints();
     const own = maskOf(leg);
+    // A flush without the leg also covers what other nodes have written.
+    if (state.log.traits.hasOtherWriters && leg !== state.legs.primary)
+      state.trust.expectFlush(own);
     const falling = leg === state.legs.primary ? without(state.syncMap.allLegs, own) : own;
     for (const region of state.marks.unflushedRegions()) state.missWrite(region, falling);
   }

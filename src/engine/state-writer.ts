@@ -46,7 +46,8 @@ export class StateWriter {
   constructor(state: MirrorState) {
     this.#state = state;
     const { current } = this;
-    this.#written = current;
+    // A shared log has no debts of a session that has just begun.
+    this.#written = state.log.traits.hasOtherWriters ? { ...current, missing: NO_LEGS } : current;
     this.#triedDamage = current.damage;
     this.#summedDamage = current.damage;
     this.#recordedLost = current.lost;

@@ -5,7 +5,7 @@
  */
 
 import { command, step } from '../core/advice.ts';
-import { withoutBytes } from '../core/byte-ranges.ts';
+import { bytesIn, withoutBytes } from '../core/byte-ranges.ts';
 import { attempt } from '../core/errors.ts';
 import { RegionGeometry } from '../core/region-geometry.ts';
 import { legIndex } from '../core/units.ts';
@@ -91,7 +91,7 @@ function observeInactive(
     recordErrors: findInactiveErrors(paths, definition),
     check: check.report,
     checkError: check.error,
-    mismatchedRegions: countMismatched(check),
+    mismatchedRegions: countMismatched(facts, check),
     damage,
     lostRanges: plan.ok ? plan.value.lost : [],
     checksums,
@@ -162,7 +162,11 @@ function findActivity(
   return report?.state === 'running' && isLockedByCommand(paths, name) ? 'checking' : 'idle';
 }
 
-function countMismatched({ report, error }: CheckFile): number | null {
+function countMismatched(
+  { definition, mismatches }: MirrorFacts,
+  { report, error }: CheckFile,
+): number | null {
+  if (mismatches) return Math.ceil(bytesIn(mismatches) / definition.regionSizeBytes);
   if (error !== null) return null;
   return report === null ? 0 : countMismatches(report);
 }

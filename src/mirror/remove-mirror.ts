@@ -46,7 +46,7 @@ export async function prepareRemoval(
     const facts = await store.read();
     const stored = store.prepareRemoval(facts, keepsLog);
     const files = filesOf(paths, facts.definition, keepsLog);
-    const disputed = readDisputed(paths, facts.definition, true);
+    const disputed = facts.mismatches ?? readDisputed(paths, facts.definition, true);
     const answer = findLastCopies({ ...copiesIn(facts), disputed }, { change: 'removeMirror' });
     return {
       removed: [...stored.removed, ...files],

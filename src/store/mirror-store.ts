@@ -6,6 +6,7 @@
  */
 
 import type { Advice } from '../core/advice.ts';
+import type { ByteRanges } from '../core/byte-ranges.ts';
 import type { MirrorError, Result } from '../core/errors.ts';
 import type { LegIndex } from '../core/units.ts';
 import type { ActivationRequest, DegradedMode } from '../daemon/activation-request.ts';
@@ -79,6 +80,8 @@ export interface MirrorFacts {
   readonly primary: number | null;
   readonly nodes: readonly NodeStatus[];
   readonly standbys?: readonly Standby[];
+  /** The regions in which the legs differ. Absent: only the report of the last check has them. */
+  readonly mismatches?: ByteRanges;
   /** Returns why there are none, which continues "because …". Absent if there can be none. */
   readSums?(withHints?: boolean): SumDirectory | string;
   /** Tells the regions that the activation will not copy. Throws the error of `plan`. */

@@ -159,3 +159,22 @@ test('a leg that a spare has displaced returns, and supplies a bad sector of the
   const paths = async (): Promise<string[]> => (await first.status()).legs.map((leg) => leg.path);
   await expect.poll(paths, WAIT_LIMIT).toEqual([legs[0]?.uri, spare.uri]);
 });
+
+test('a mismatch outlasts a failover, and a leg that then misses a write is held until it is cleared', async () => {
+  const { legs, first, second } = await createMirror(2);
+  const client = await first.serve();
+  overwrite(legs[0]?.file ?? '', AT, blockOf(WRONG));
+  await first.run('check', 'm');
+  await keepMarked(client);
+  const next = await second.serve([], '--take-over');
+  await second.inSync();
+  const problem = async (): Promise<unknown> => (await second.status()).attention.status;
+  expect(await problem()).toContain('the legs differ');
+  await second.do('leg', 'fail', 'm', '1', '--yes');
+  await next.write(NEARBY, blockOf(NEW));
+  await expect.poll(problem, WAIT_LIMIT).toContain('may have the only right version');
+  expect((await first.run('leg', 'clear', 'm', '1')).stderr).toContain('CONFIRMATION_NEEDED');
+  expect(legs.map(valueOn)).toEqual([WRONG, RIGHT]);
+  await first.do('leg', 'clear', 'm', '1', '--yes');
+  await expect.poll(() => legs.map(valueOn), WAIT_LIMIT).toEqual([WRONG, WRONG]);
+});

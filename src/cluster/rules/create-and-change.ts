@@ -9,12 +9,14 @@
  */
 
 import type { LegIndex } from '../../core/units.ts';
+import { restartedKey, unflushedKey } from './flushed-writes.ts';
 import { CHUNK_REGIONS, Chunk } from './keys-and-chunks.ts';
 import { labelKey } from './leg-proof.ts';
 import type { LogSummary } from './log-summary.ts';
 import type { StoredTable } from './log-view.ts';
 import { type NodeSession, putPrimary } from './node-session.ts';
 import { damageKey, RECORDS } from './shared-damage.ts';
+import { MISMATCHES } from './shared-mismatches.ts';
 import {
   all,
   ask,
@@ -72,7 +74,9 @@ export function changeTable(before: LogSummary, change: TableChange): Transactio
     puts: [putTable(table), ...(isMoved ? move : []), ...lacking, ...offline.map(offlineDebt)],
     deletes: [
       ...removed.flatMap((leg) => [all(`lacks/${leg}/`), all(`debt/${leg}/`)]),
+      ...removed.flatMap((leg) => [restartedKey(leg), unflushedKey(leg)]),
       ...[...removed, ...added].flatMap((leg) => [labelKey(leg), damageKey(leg)]),
+      ...(table.legs.length - added.length > 1 ? [] : [MISMATCHES]),
       ...online.map((leg) => key(offlineDebt(leg).key)),
     ],
     reads: [key('table')],
@@ -92,7 +96,11 @@ export function resetLog(before: LogSummary, table: StoredTable, source: string)
       putPrimary({ leg: source }),
       ...others.map((leg) => ({ key: lacksFrom(leg), value: '0' })),
     ],
-    deletes: [...['chunk/', 'mark/', `lacks/${source}/`, `debt/${source}/`].map(all), RECORDS],
+    deletes: [
+      ...['chunk/', 'mark/', `lacks/${source}/`, `debt/${source}/`].map(all),
+      RECORDS,
+      MISMATCHES,
+    ],
     reads: [],
   };
 }

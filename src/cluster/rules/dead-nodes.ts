@@ -9,6 +9,7 @@
 
 import type { LegIndex } from '../../core/units.ts';
 import { type LegMask, maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
+import { putUnflushed } from './flushed-writes.ts';
 import { parseRegions } from './keys-and-chunks.ts';
 import { silenceMsOf, termsKeys } from './lease-times.ts';
 import { seenBy } from './leg-proof.ts';
@@ -80,7 +81,11 @@ export class DeadNodes {
       yield* this.#removeFromChunk(number, owner, indebted);
     }
     const debts = legs.map((leg) => key(`debt/${leg}/${owner}`));
-    yield* this.#session.commitSurely(() => ({ deletes: [key(`seq/${owner}`), ...debts] }));
+    yield* this.#session.commitSurely(() => ({
+      // The node may have flushed writes of others, outside its own marks, without these legs.
+      puts: legs.filter(isIndebted).map(putUnflushed),
+      deletes: [key(`seq/${owner}`), ...debts],
+    }));
   }
 
   /** `indebted`: legs on which acknowledged writes of the node may be missing. */

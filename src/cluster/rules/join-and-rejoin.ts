@@ -126,7 +126,10 @@ export class JoinLoop<Refusal> {
     for (; ; yield* this.#host.pause()) {
       const missing = yield* this.#host.attachLegs(stored, owner);
       // The servers of the legs may have changed the log before they admitted this node.
-      client.loadAgain([...failed, ...stored.legs.filter((_, leg) => missing.has(leg))]);
+      client.loadAgain(
+        stored.legs.filter((_, leg) => missing.has(leg)),
+        failed,
+      );
       yield* this.#host.commitUntil(() => client.phase === 'ready');
       if (client.phase === 'ended') return null;
       const joined = { options, owner, stored, contents: client.contents, missing };

@@ -13,11 +13,16 @@
  *   lacks/LEG/CHUNK     exists if regions of the chunk are missing on the leg
  *   lacks/LEG/from      all regions from this one on are missing on the leg (create-and-change.ts)
  *   former/LEG          the leg was the primary, and nodes may still read it
- *   loss                written when the primary has lost writes that no other leg had
+ *   loss                written when acknowledged writes that were not flushed may be lost
+ *   restarted/LEG       it had lost its cache at this revision, but has every flushed write (flushed-writes.ts)
+ *   unflushed/LEG       it may have flushed writes only in its cache
  *   life/LEG            its incarnation: changes when unflushed writes may have been lost
  *   label/LEG           the generation of its label, and its file or disk (leg-proof.ts)
  *   damage/LEG          its record of damage, unless that is empty (shared-damage.ts)
- *   tracks/NODE         the version of mirrorctl on the node keeps those records up to date
+ *   differs/CHUNK       regions in which a check has found a mismatch (shared-mismatches.ts)
+ *   reports/NODE        the node has stored the mismatches of its own report there
+ *   tracks/NODE         the version of mirrorctl on the node keeps `damage` up to date;
+ *                       with the value `flushes`, also `restarted` and `unflushed`
  *   present/NODE        written while the node has a session; its gap begins there (writes-in-gap.ts)
  *   wrote/NODE          written when marks or claims end under which the node may have written
  *   seen/LEG            the leg has cut off all nodes whose session had ended at this revision
@@ -163,6 +168,13 @@ export class Chunk {
 
   addTorn(region: RegionIndex): void {
     this.addMissing(region, TORN);
+  }
+
+  /** The regions that are missing on `leg` become torn instead. */
+  excuse(leg: number): void {
+    for (const region of this.#regions((flags) => (flags & (2 ** leg)) !== 0)) {
+      this.#setFlags(region, (this.#flagsOf(region) & ~(2 ** leg)) | TORN);
+    }
   }
 
   /** The region was copied; it is still missing on `legs`. */

@@ -24,6 +24,7 @@ import type { LogWrite, RegionNews } from '../../engine/log/dirty-log.ts';
 import { SyncMap } from '../../engine/trust/sync-map.ts';
 import { recordAddedRegions } from './create-and-change.ts';
 import { DeadNodes } from './dead-nodes.ts';
+import { OwedFlushes, RESTARTED } from './flushed-writes.ts';
 import { chunkOf } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
 import { LogWriter, regionsOf } from './marks-and-claims.ts';
@@ -31,8 +32,9 @@ import { type EndReason, NodeSession, type SessionOptions } from './node-session
 import { StateRecord } from './primary-and-debts.ts';
 import { SharedDamage } from './shared-damage.ts';
 import { type RegionFact, SharedLog } from './shared-log.ts';
+import { putReported, SharedMismatches } from './shared-mismatches.ts';
 import type { Answer, Change, Progress, Transaction } from './transaction.ts';
-import { find, findAll, TransactionSequence } from './transaction.ts';
+import { find, findAll, partOf, TransactionSequence } from './transaction.ts';
 import { type Gap, judgeGap, putPresent } from './writes-in-gap.ts';
 
 export interface LogContents {
@@ -49,13 +51,15 @@ export interface LogContents {
   readonly gap: Gap;
   readonly log: SharedLog;
   readonly damage: SharedDamage;
+  readonly mismatches: SharedMismatches;
+  readonly flushes: OwedFlushes;
   /** `memory`: as for `SyncMap`. */
   readonly createSyncMap: (memory?: Uint16Array) => SyncMap;
 }
 
 /** True for the keys that the caller watches, from `LogClient.watchFrom` on. */
 export const isWatched = ({ key }: Change): boolean =>
-  /^(chunk\/|damage\/|sess\/|wrote\/|table|primary)/.test(key);
+  /^(chunk\/|damage\/|differs\/|restarted\/|sess\/|unflushed\/|wrote\/|table|primary)/.test(key);
 
 /** How often a node looks for others that have died. */
 const DEAD_NODES_INTERVAL = 1_000;
@@ -67,14 +71,16 @@ export class LogClient {
   readonly #state: StateRecord;
   readonly #sequence = new TransactionSequence(this.#run());
   #contents: LogContents | null = null;
-  /** The engine regards its first state as durable, so that is written before its first change. */
-  #firstDebts = NO_LEGS;
   #engine: Pick<Engine, 'persistentState'> | null = null;
   #inputs: Input[] = [];
   /** Effects of the engine that have not ended. */
   #logWrite: LogWrite | null = null;
   #stateWrite: PersistentState | null = null;
-  #unusableLegs: readonly string[] = [];
+  /** See `loadAgain`. */
+  #absentLegs: readonly string[] = [];
+  #failedLegs: readonly string[] = [];
+  /** The legs that have the key `restarted/LEG`. */
+  #restartedLegs = new Set<string>();
   #isLeaving = false;
   #deadNodesAt = 0;
   #isFirstPresenceDue = false;
@@ -85,7 +91,10 @@ export class LogClient {
   constructor(options: SessionOptions, snapshot?: Answer) {
     this.#session = new NodeSession(options);
     this.#deadNodes = new DeadNodes(this.#session);
-    this.#writer = new LogWriter(this.#session, (answer) => this.contents.damage.learn(answer));
+    this.#writer = new LogWriter(this.#session, (answer, chunks) => {
+      this.contents.damage.learn(answer);
+      this.contents.mismatches.learn(answer, chunks);
+    });
     this.#state = new StateRecord(this.#session);
     if (snapshot !== undefined) this.#continueFrom(snapshot);
   }
@@ -139,16 +148,38 @@ export class LogClient {
 
   /** Processes the events of the watch. Returns inputs for the engine. */
   changed(changes: readonly Change[]): Input[] {
-    for (const change of changes) {
-      this.#session.changed(change, this.#isMovingPrimary);
-      const [kind, number] = change.key.split('/');
-      if (kind === 'wrote' && number !== this.#session.node) this.#haveOthersWritten = true;
-      if (kind === 'damage') this.contents.damage.changed(change);
-      if (kind !== 'chunk') continue;
-      const { value, revision } = change;
-      this.#session.view.learnChunk(Number(number), value, value === null ? 0 : revision, revision);
-    }
+    for (const change of changes) this.#learn(change);
     return this.#takeInputs();
+  }
+
+  #learn(change: Change): void {
+    this.#session.changed(change, this.#isMovingPrimary);
+    const [kind, number] = change.key.split('/');
+    if (kind === 'wrote' && number !== this.#session.node) this.#haveOthersWritten = true;
+    if (kind === 'damage') this.contents.damage.changed(change);
+    if (kind === 'differs') this.contents.mismatches.changed(change);
+    if (kind === 'restarted') this.#noteRestart(change);
+    if (kind === 'unflushed') this.contents.flushes.changed(change);
+    if (kind !== 'chunk') return;
+    const { value, revision } = change;
+    this.#session.view.learnChunk(Number(number), value, value === null ? 0 : revision, revision);
+  }
+
+  #noteRestart(change: Change): void {
+    if (change.value === null) this.#restartedLegs.delete(partOf(change));
+    else this.#restartedLegs.add(partOf(change));
+  }
+
+  /**
+   * True if the next session replaces a primary that fails, and not the engine. That is so in shared
+   * use, and if a leg has lost its cache but has every flushed write: the engine regards it as behind.
+   */
+  get replacesPrimary(): boolean {
+    if (this.#session.mode === 'shared') return true;
+    const stale = this.#engine?.persistentState.missing ?? NO_LEGS;
+    return this.#session.legs.some(
+      (id, leg) => this.#restartedLegs.has(id) && has(stale, leg as LegIndex),
+    );
   }
 
   /** The watch may report a move of this node before the transaction is answered. */
@@ -165,7 +196,6 @@ export class LogClient {
   start(engine: Pick<Engine, 'persistentState'>): Input[] {
     this.#engine = engine;
     this.#isFirstPresenceDue = true;
-    this.#firstDebts = engine.persistentState.missing;
     return this.#takeInputs();
   }
 
@@ -180,7 +210,7 @@ export class LogClient {
    * learn of that, because the client has ended.
    */
   endsWithPrimary(): boolean {
-    if (this.#session.mode !== 'shared') return false;
+    if (!this.replacesPrimary) return false;
     this.#session.end('primaryFailed');
     return true;
   }
@@ -196,13 +226,15 @@ export class LogClient {
   }
 
   /**
-   * Loads the contents again, before an engine uses them. If the primary is in `unusable`, another
-   * leg that has all acknowledged writes replaces it first.
+   * Loads the contents again, before an engine uses them. If the primary is `absent` or has
+   * `failed`, another leg that has all acknowledged writes replaces it first. For an absent one, a
+   * leg that has all flushed writes is enough.
    */
-  loadAgain(unusable: readonly string[]): void {
+  loadAgain(absent: readonly string[], failed: readonly string[] = []): void {
     this.#session.view.isLoaded = false;
     this.#contents = null;
-    this.#unusableLegs = unusable;
+    this.#absentLegs = absent;
+    this.#failedLegs = failed;
   }
 
   /** The engine has stopped: ends the session. */
@@ -216,13 +248,18 @@ export class LogClient {
       yield* this.#deadNodes.removeAll();
       yield* recordAddedRegions(this.#session);
     }
-    for (;;) {
-      if (this.#contents === null) yield* this.#load();
-      else if (this.#isFirstPresenceDue) yield* this.#writePresence();
-      else if (this.#stateWrite !== null || this.#logWrite !== null) yield* this.#write();
-      else if (this.#isLeaving) yield* this.#session.leave(this.#writer.hasMarks);
-      else yield* this.#removeDeadNodes();
-    }
+    for (;;) yield* this.#nextTask();
+  }
+
+  #nextTask(): Progress<void> {
+    if (this.#contents === null) return this.#load();
+    if (this.#isFirstPresenceDue) return this.#writePresence();
+    if (this.#contents.flushes.isDue) return this.#recordFlushes();
+    if (this.#stateWrite !== null || this.#logWrite !== null) return this.#write();
+    if (this.#contents.mismatches.isOwed) return this.#exchangeDamage();
+    if (this.#isLeaving)
+      return this.#session.leave(this.#writer.hasMarks, this.#state.indebtedLegs);
+    return this.#removeDeadNodes();
   }
 
   /**
@@ -230,20 +267,28 @@ export class LogClient {
    * before it starts an engine.
    */
   *#writePresence(): Progress<void> {
-    const { owner, view } = this.#session;
+    const { node, owner, view } = this.#session;
     this.#isFirstPresenceDue = false;
     this.#haveOthersWritten = false;
-    if (this.contents.damage.isOwed) yield* this.#exchangeDamage();
-    yield* this.#session.commitSurely(() => ({ puts: [putPresent(owner, view.table)] }));
+    if (this.#owesDamage) yield* this.#exchangeDamage();
+    const puts = [putPresent(owner, view.table), putReported(node)];
+    yield* this.#session.commitSurely(() => ({ puts }));
+  }
+
+  get #owesDamage(): boolean {
+    return this.contents.damage.isOwed || this.contents.mismatches.isOwed;
   }
 
   #exchangeDamage(): Progress<void> {
-    return this.contents.damage.exchange((transaction) => this.#session.commit(transaction));
+    const { damage, mismatches } = this.contents;
+    return mismatches.store(damage.exchange((transaction) => this.#session.commit(transaction)));
+  }
+
+  #recordFlushes(): Progress<void> {
+    return this.contents.flushes.deleteKey((transaction) => this.#session.commit(transaction));
   }
 
   *#write(): Progress<void> {
-    if (this.#firstDebts !== NO_LEGS) yield* this.#state.writeDebts(this.#firstDebts);
-    this.#firstDebts = NO_LEGS;
     if (this.#stateWrite !== null && (yield* this.#writeState(this.#stateWrite))) return;
     if (this.#logWrite !== null) yield* this.#writeLog(this.#logWrite);
   }
@@ -260,11 +305,14 @@ export class LogClient {
   }
 
   *#load(): Progress<void> {
+    const unusable = [...this.#absentLegs, ...this.#failedLegs];
     // The debts of a node that has died meanwhile would keep legs from becoming the primary.
-    if (this.#unusableLegs.length > 0) yield* this.#deadNodes.removeCutOff();
-    yield* this.#state.replacePrimary(this.#unusableLegs);
-    this.#unusableLegs = [];
+    if (unusable.length > 0) yield* this.#deadNodes.removeCutOff();
+    yield* this.#state.replacePrimary(unusable);
     const snapshot = yield* this.#session.readLog();
+    if (yield* this.#state.admitRestartedLegs(snapshot, this.#absentLegs)) return;
+    this.#absentLegs = [];
+    this.#failedLegs = [];
     const [former] = this.#session.mode === 'shared' ? findAll(snapshot, 'former/') : [];
     if (former === undefined) this.#continueFrom(snapshot);
     else yield* this.#state.awaitFormerPrimary(former);
@@ -286,11 +334,14 @@ export class LogClient {
       outOfSync[region] = fact.outOfSync;
       unconfirmed[region] = fact.unconfirmed ?? 0;
     }
+    this.#restartedLegs = new Set(findAll(snapshot, RESTARTED.key).map(partOf));
     const { primary, hasLostPrimary } = session;
     this.#contents = {
       ...{ snapshot, primary, hasLostPrimary },
       isShared: session.mode === 'shared',
       damage: new SharedDamage(snapshot, legs),
+      mismatches: new SharedMismatches(session, snapshot),
+      flushes: new OwedFlushes(snapshot, legs),
       lossRevision: find(snapshot, 'loss')?.modRevision ?? 0,
       gap: judgeGap(snapshot, session.node, session.view.table),
       log: new SharedLog(outOfSync.slice()),
@@ -314,10 +365,11 @@ export class LogClient {
       if (!(yield* this.#state.write(state))) return;
     }
     // Others may use a region as soon as its claim has ended.
-    if (this.contents.damage.isOwed) yield* this.#exchangeDamage();
+    if (this.#owesDamage) yield* this.#exchangeDamage();
     if (changes === undefined) {
       yield* this.#session.commitSurely(() => ({}));
     } else {
+      yield* this.#state.announceCopies(changes.completes);
       const granted = yield* this.#writer.write(changes);
       const facts = this.#takeFacts(regionsOf(changes));
       this.#addNews(this.contents.log.committed(facts, granted));
@@ -356,7 +408,7 @@ export class LogClient {
     const facts = [...changed].map((region) => this.#factOf(region, primary));
     const isRejected = facts.some(({ outOfSync }) => has(outOfSync as LegMask, primary));
     if (isRejected) this.#session.end('primaryMoved');
-    return facts;
+    return facts.map((fact) => this.contents.mismatches.protect(fact));
   }
 }
 

@@ -2,10 +2,12 @@
 import { invariant } from '../../core/invariant.ts';
 import type { RegionIndex } from '../../core/units.ts';
 import { damageWithin, type LegDamage } from '../../schema/damage-record.ts';
+import { findRestartedLegs, RESTARTED } from './flushed-writes.ts';
 import { CHUNK_REGIONS, Chunk, parseRegions } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
 import type { StoredPrimary } from './node-session.ts';
 import { RECORDS, recordIn, TRACKERS } from './shared-damage.ts';
+import { MISMATCHES, mismatchesIn, REPORTERS } from './shared-mismatches.ts';
 import type { Answer, Compare, KeyRange } from './transaction.ts';
 import {
   all,
@@ -22,9 +24,12 @@ import {
 export const STANDBY_KEYS = all('nodes/standby/');
 
 export const SUMMARY_KEYS: readonly KeyRange[] = [
-  ...['table', 'primary', 'alone'].map(key),
-  ...['sess/', 'seq/', 'mark/', 'chunk/', 'lacks/', 'debt/', 'seen/', 'label/'].map(all),
+  ...['table', 'primary', 'alone', 'loss'].map(key),
+  ...['sess/', 'seq/', 'mark/', 'chunk/', 'lacks/', 'debt/', 'seen/', 'label/', 'life/'].map(all),
+  RESTARTED,
   RECORDS,
+  MISMATCHES,
+  REPORTERS,
   TRACKERS,
   STANDBY_KEYS,
 ];
@@ -62,6 +67,16 @@ export class LogSummary {
     return isComplete(leg).every((missing) => findAll(this.snapshot, missing.key).length === 0);
   }
 
+  /** The legs that have lost their cache, but have all flushed writes. */
+  restartedLegs(): string[] {
+    return findRestartedLegs(this.snapshot, this.table.legs).map(({ leg }) => leg);
+  }
+
+  /** The regions in which a check has found the legs different. */
+  mismatches(): RegionIndex[] {
+    return mismatchesIn(this.snapshot, this.table.regionCount);
+  }
+
   /** One record for each leg, in a mirror of this size. */
   damage(sizeBytes: number): LegDamage[] {
     return this.table.legs.map((leg) => damageWithin(recordIn(this.snapshot, leg), sizeBytes));
@@ -91,11 +106,16 @@ export class LogSummary {
     return [...new Set(waiting.map((entry) => entry.key.split('/')[2] ?? ''))];
   }
 
-  /** For each region: the legs to which it must be copied if all sessions end now. */
+  /**
+   * For each region: the legs to which it must be copied if all sessions end now. A torn region with
+   * a mismatch is not copied.
+   */
   outOfSync(): Uint16Array {
     const { legs, regionCount } = this.table;
     const others = 2 ** legs.length - 1 - 2 ** legs.indexOf(this.primary);
     const masks = new Uint16Array(regionCount);
+    const differing = new Set(this.mismatches());
+    const othersIn = (region: RegionIndex): number => (differing.has(region) ? 0 : others);
     const values = new Map(this.snapshot.entries.map((entry) => [entry.key, entry.value]));
     for (let first = 0; first < regionCount; first += CHUNK_REGIONS) {
       const number = first / CHUNK_REGIONS;
@@ -105,11 +125,12 @@ export class LogSummary {
       }
       const end = Math.min(first + CHUNK_REGIONS, regionCount);
       for (let region = first as RegionIndex; region < end; region = (region + 1) as RegionIndex) {
-        masks[region] = chunk.outOfSync(region, others);
+        masks[region] = chunk.outOfSync(region, othersIn(region));
       }
     }
     for (const { marks, claims } of this.nodes()) {
-      for (const region of [...marks, ...claims]) masks[region] = (masks[region] ?? 0) | others;
+      for (const region of [...marks, ...claims])
+        masks[region] = (masks[region] ?? 0) | othersIn(region);
     }
     return masks;
   }

@@ -58,6 +58,11 @@ export class LogView {
       .map(([number]) => number);
   }
 
+  /** The engine gets the facts about `region` again. */
+  touch(region: RegionIndex): void {
+    this.#changed.add(region);
+  }
+
   takeChanged(): ReadonlySet<RegionIndex> {
     const changed = this.#changed;
     this.#changed = new Set();

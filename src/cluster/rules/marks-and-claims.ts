@@ -12,6 +12,7 @@ import { CHUNK_REGIONS, chunkOf, formatRegions, parseRegions } from './keys-and-
 import type { Writes } from './log-view.ts';
 import type { NodeSession } from './node-session.ts';
 import { RECORDS } from './shared-damage.ts';
+import { mismatchKey } from './shared-mismatches.ts';
 import type { Answer, Compare, Progress } from './transaction.ts';
 import { all, key, OPERATIONS_MAX } from './transaction.ts';
 import { putWrote } from './writes-in-gap.ts';
@@ -21,7 +22,7 @@ const FIXED_OPERATIONS = 8;
 /** A chunk is read, and the marks in it are written. */
 const MARK_OPERATIONS = 2;
 /** Operations for a chunk that changes, besides those for its legs. */
-const CHUNK_OPERATIONS = 4;
+const CHUNK_OPERATIONS = 5;
 
 /** etcd's default limit for a request is 1.5 MiB; the rest is left for keys and comparisons. */
 const VALUE_BYTES_MAX = 1.4 * 2 ** 20;
@@ -60,16 +61,18 @@ function changesChunk({ clears, claims, releases, completes }: Part): boolean {
   return isCopying || clears.some(({ outOfSync }) => outOfSync !== 0);
 }
 
+/** Gets an answer that has read the records of damage, and the mismatches in `chunks`. */
+type LearnDamage = (answer: Answer, chunks: readonly number[]) => void;
+
 export class LogWriter {
   readonly #session: NodeSession;
   /** The marked regions of each chunk. */
   readonly #marks = new Map<number, Set<RegionIndex>>();
   /** `LogView.incarnations` when a region was claimed. */
   readonly #incarnationsAtClaim = new Map<RegionIndex, ReadonlyMap<string, number>>();
-  readonly #learnDamage: (answer: Answer) => void;
+  readonly #learnDamage: LearnDamage;
 
-  /** `learnDamage` gets the answers that have read the records of damage. */
-  constructor(session: NodeSession, learnDamage: (answer: Answer) => void) {
+  constructor(session: NodeSession, learnDamage: LearnDamage) {
     this.#session = session;
     this.#learnDamage = learnDamage;
   }
@@ -121,11 +124,12 @@ export class LogWriter {
     const changing = parts.filter(changesChunk);
     const claiming = parts.filter(({ claims }) => claims.length > 0);
     const isShared = this.#session.mode === 'shared';
+    const claimed = claiming.map(({ number }) => number);
     const reads = [
       ...parts.filter((part) => this.#readsChunk(part)).map(({ number }) => key(`chunk/${number}`)),
-      ...claiming.map(({ number }) => all(`mark/${number}/`)),
+      ...claimed.map((number) => all(`mark/${number}/`)),
       ...(changing.length > 0 ? [all('life/')] : []),
-      ...(isShared ? [RECORDS] : []),
+      ...(isShared ? [RECORDS, ...claimed.map(mismatchKey)] : []),
     ];
     const marks = parts.map((part) => this.#changeMarks(part));
     const endsMarks = marks.some(({ endsMarks }) => endsMarks);
@@ -142,7 +146,7 @@ export class LogWriter {
         reads,
       };
     });
-    if (isShared) this.#learnDamage(answer);
+    if (isShared) this.#learnDamage(answer, claimed);
     for (const { releases, completes } of parts) {
       for (const region of releases) this.#incarnationsAtClaim.delete(region);
       for (const { region } of completes) this.#incarnationsAtClaim.delete(region);

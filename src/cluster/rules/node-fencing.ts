@@ -11,7 +11,7 @@
  *   leg that writes no `seen` for longer than that serves no dead node (lease-times.ts);
  * - when the leg may have lost unflushed writes (another incarnation), all regions that were marked or
  *   torn are missing on it before it serves a node. If it was the primary, another leg becomes the
- *   primary first;
+ *   primary first. It may still have every flushed write (flushed-writes.ts);
  * - no node is served before the leg is proved (leg-proof.ts). A copy or an older state lacks all
  *   regions; other data is not served until the administrator takes it in;
  * - an etcd that was set back, for example restored from a snapshot, has lost marks. The leg remembers
@@ -20,6 +20,7 @@
 
 import type { RegionIndex } from '../../core/units.ts';
 import { type FoundLeg, isProved, type Verdict } from '../../engine/identity/judge-leg.ts';
+import { confirmRestart, findRestart, restartedKey, unflushedKey } from './flushed-writes.ts';
 import { CHUNK_REGIONS, Chunk, parseRegions } from './keys-and-chunks.ts';
 import {
   LEASE_SECONDS_DEFAULT,
@@ -32,15 +33,19 @@ import {
 import { judgeSharedLeg, LegGenerations, labelKey, proofKeys, seenBy } from './leg-proof.ts';
 import type { StoredTable } from './log-view.ts';
 import { putPrimary, type StoredPrimary } from './node-session.ts';
+import { MISMATCHES } from './shared-mismatches.ts';
 import {
   type Answer,
   all,
   ask,
   type Compare,
+  type Entry,
   find,
   findAll,
   isAsIn,
   isComplete,
+  isMissing,
+  isUnchanged,
   type KeyRange,
   key,
   type Progress,
@@ -239,10 +244,10 @@ export class NodeFence {
 }
 
 function* recordLoss(loss: LegLoss, verdict: Verdict): Progress<LossOutcome> {
-  if (isProved(verdict)) return yield* loss.ofCache();
+  if (isProved(verdict)) return yield* loss.ofCache('proved');
   if (verdict.kind !== 'unproved') return 'refused';
   const outcome = yield* loss.ofAllRegions();
-  return outcome === 'refused' && verdict.isDoubtful ? yield* loss.ofCache() : outcome;
+  return outcome === 'refused' && verdict.isDoubtful ? yield* loss.ofCache('doubtful') : outcome;
 }
 
 /** The table that `snapshot` has read; null: the mirror was removed. */
@@ -273,6 +278,8 @@ class LegLoss {
   readonly #debt: Put;
   /** A transaction that etcd processes late must have no effect once the incarnation is recorded. */
   readonly #compares: readonly Compare[];
+  /** The key `restarted/LEG`; null: the leg may lack a flushed write. */
+  #restart: Entry | null = null;
 
   /** `snapshot` has read `lossKeys`. */
   constructor(snapshot: Answer, table: StoredTable, leg: string, incarnation: string) {
@@ -287,11 +294,12 @@ class LegLoss {
   }
 
   /** If the leg has another incarnation, records that it lacks the marked and the torn regions. */
-  *ofCache(): Progress<LossOutcome> {
+  *ofCache(identity: 'proved' | 'doubtful'): Progress<LossOutcome> {
     const { key: incarnationKey, value: incarnation } = this.#newIncarnation;
     const isBegun = find(this.#snapshot, this.#debt.key) !== undefined;
     if (find(this.#snapshot, incarnationKey)?.value === incarnation && !isBegun) return 'recorded';
     const open = openRegions(this.#snapshot, this.#table);
+    if (identity === 'proved') yield* this.#recordRestart(open.size > 0);
     if (!this.#isPrimary() || open.size === 0) {
       return yield* this.#record(open.keys(), (chunk, number, mask) => {
         for (const region of open.get(number) ?? []) chunk.addMissing(region, mask);
@@ -299,6 +307,7 @@ class LegLoss {
     }
     if (yield* this.#handOver()) return 'again';
     // No leg is complete: what was not flushed is lost.
+    this.#restart = null;
     return yield* this.#end([
       putPrimary({ leg: this.#leg, hasLostData: true }),
       { key: 'loss', value: this.#leg },
@@ -311,9 +320,28 @@ class LegLoss {
    */
   *ofAllRegions(): Progress<LossOutcome> {
     if (this.#isPrimary()) return (yield* this.#handOver()) ? 'again' : 'refused';
+    // The version of this leg is gone, so it must not be held for it.
+    if (this.#table.legs.length === 2)
+      yield* ask({ compares: this.#compares, deletes: [MISMATCHES] });
     const length = Math.ceil(this.#table.regionCount / CHUNK_REGIONS);
     const numbers = Array.from({ length }, (_, number) => number);
     return yield* this.#record(numbers, (chunk, _, mask) => chunk.addMissingFrom(0, mask));
+  }
+
+  /** Writes `restarted/LEG` if the leg had every flushed write on its disk. An earlier key stays. */
+  *#recordRestart(losesRegions: boolean): Progress<void> {
+    const leg = this.#leg;
+    const place = restartedKey(leg);
+    const answer = yield* ask({
+      compares: [...this.#compares, ...isComplete(leg), isMissing(unflushedKey(leg))],
+      puts: losesRegions ? [{ ...place, value: '' }] : [],
+      reads: [place, key('table'), key(this.#newIncarnation.key)],
+    });
+    this.#restart = findRestart(answer, leg);
+  }
+
+  get #restartCompares(): Compare[] {
+    return this.#restart === null ? [] : [isUnchanged(this.#restart)];
   }
 
   #isPrimary(): boolean {
@@ -321,11 +349,15 @@ class LegLoss {
     return primary.leg === this.#leg;
   }
 
-  /** Makes another leg the primary that has all acknowledged writes. False if there is none. */
+  /**
+   * Makes another leg the primary that has all acknowledged writes. False if there is none. That leg
+   * may have lost its cache, too, so it must not have flushed writes only there if this one has them.
+   */
   *#handOver(): Progress<boolean> {
     for (const leg of this.#table.legs.filter((one) => one !== this.#leg)) {
+      const isFlushed = this.#restart === null ? [] : [isMissing(unflushedKey(leg))];
       const { isCommitted } = yield* ask({
-        compares: [...this.#compares, ...isComplete(leg)],
+        compares: [...this.#compares, ...isComplete(leg), ...isFlushed],
         puts: [putPrimary({ leg }), this.#debt],
       });
       if (isCommitted) return true;
@@ -338,7 +370,8 @@ class LegLoss {
     addMissing: (chunk: Chunk, number: number, mask: number) => void,
   ): Progress<LossOutcome> {
     const { legs } = this.#table;
-    if (!(yield* ask({ compares: this.#compares, puts: [this.#debt] })).isCommitted) return 'again';
+    const compares = [...this.#compares, ...this.#restartCompares];
+    if (!(yield* ask({ compares, puts: [this.#debt] })).isCommitted) return 'again';
     for (const number of numbers) {
       const name = `chunk/${number}`;
       // Nodes change the chunks meanwhile, and with many of them the caller would never finish.
@@ -364,9 +397,13 @@ class LegLoss {
 
   *#end(puts: readonly Put[]): Progress<LossOutcome> {
     const { isCommitted } = yield* ask({
-      compares: this.#compares,
-      puts: [this.#newIncarnation, ...puts],
-      deletes: [key(this.#debt.key)],
+      compares: [...this.#compares, ...this.#restartCompares],
+      puts: [
+        this.#newIncarnation,
+        ...puts,
+        ...(this.#restart === null ? [] : [confirmRestart(this.#restart)]),
+      ],
+      deletes: [key(this.#debt.key), ...(this.#restart === null ? [restartedKey(this.#leg)] : [])],
     });
     return isCommitted ? 'recorded' : 'again';
   }

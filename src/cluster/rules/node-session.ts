@@ -10,8 +10,10 @@
  */
 import { invariant } from '../../core/invariant.ts';
 import type { LegIndex } from '../../core/units.ts';
+import { putUnflushed, RESTARTED, trackFlushes, UNFLUSHED } from './flushed-writes.ts';
 import { LogView, type StoredTable } from './log-view.ts';
-import { RECORDS, TRACKERS, trackerKey } from './shared-damage.ts';
+import { RECORDS, TRACKERS } from './shared-damage.ts';
+import { MISMATCHES, REPORTERS } from './shared-mismatches.ts';
 import {
   type Answer,
   all,
@@ -154,7 +156,7 @@ export class NodeSession {
   *#tryToJoin(): Progress<void> {
     const { node, id, replaces } = this.#options;
     const snapshot = yield* ask({
-      reads: [key('table'), key('primary'), all('sess/'), key('alone')],
+      reads: [key('table'), key('primary'), all('sess/'), key('alone'), TRACKERS],
     });
     if (find(snapshot, 'table') === undefined) return yield* this.stop('noMirror');
     this.#learnTable(snapshot);
@@ -176,7 +178,7 @@ export class NodeSession {
     const ended = sessions.filter((session) => mode === 'takeOver' || session === own);
     const isShared = mode === 'shared' && find(snapshot, 'alone') === undefined;
     if (ended.length > 0) yield* ask(endSessions(ended));
-    else if (isShared || other === undefined) yield* ask(this.#openSession());
+    else if (isShared || other === undefined) yield* ask(this.#openSession(snapshot));
     else if (mode === 'standby') yield* this.waitFor(partOf(other));
     else {
       this.waitsFor = partOf(other);
@@ -184,14 +186,17 @@ export class NodeSession {
     }
   }
 
-  #openSession(): Partial<Transaction> {
+  #openSession(snapshot: Answer): Partial<Transaction> {
     const { node, mode, id } = this.#options;
     const session = { key: `sess/${node}`, value: id, isLeased: true };
     const alone = { key: 'alone', value: id, isLeased: true };
-    const puts = [session, { ...trackerKey(node), value: '' }];
-    return mode === 'shared'
-      ? { compares: [isMissing(key('alone')), isMissing(key(session.key))], puts }
-      : { compares: [isMissing(all('sess/')), isMissing(key('alone'))], puts: [...puts, alone] };
+    const rivals = mode === 'shared' ? key(session.key) : all('sess/');
+    const { compares, puts, deletes } = trackFlushes(snapshot, node, this.legs);
+    return {
+      compares: [isMissing(key('alone')), isMissing(rivals), ...compares],
+      puts: [session, ...(mode === 'shared' ? [] : [alone]), ...puts],
+      deletes,
+    };
   }
 
   get #isOpen(): Compare {
@@ -199,21 +204,26 @@ export class NodeSession {
     return { key: `sess/${node}`, target: 'modRevision', equals: this.#token };
   }
 
-  /** Ends the session in etcd. `hasMarks`: its marks stay, and are treated as those of a dead node. */
-  *leave(hasMarks: boolean): Progress<never> {
+  /**
+   * Ends the session in etcd. `hasMarks`: its marks stay, and are treated as those of a dead node.
+   * `indebted`: the legs for which it has debts.
+   */
+  *leave(hasMarks: boolean, indebted: readonly string[]): Progress<never> {
     const session = [key(`sess/${this.#options.node}`)];
     const alone = this.mode === 'shared' ? [] : [key('alone')];
     const debts = this.legs.map((leg) => key(`debt/${leg}/${this.owner}`));
     const rest = hasMarks ? [] : [key(`seq/${this.owner}`), ...debts];
-    yield* ask({ compares: [this.#isOpen], deletes: [...session, ...alone, ...rest] });
+    const puts = indebted.map(putUnflushed);
+    yield* ask({ compares: [this.#isOpen], puts, deletes: [...session, ...alone, ...rest] });
     return yield* this.stop('left');
   }
 
   /** Reads all that `continueFrom` needs. No earlier transaction takes effect afterwards. */
   *readLog(): Progress<Answer> {
     const gapKeys = GAP_KEYS.filter((range) => CONTENTS.every((other) => other.key !== range.key));
-    const others = [all('former/'), key('loss'), RECORDS, TRACKERS];
-    const reads = [...this.#identity, ...CONTENTS, ...others, ...gapKeys];
+    const others = [all('former/'), all('debt/'), key('loss'), RESTARTED, UNFLUSHED];
+    const damage = [RECORDS, TRACKERS, MISMATCHES, REPORTERS];
+    const reads = [...this.#identity, ...CONTENTS, ...others, ...damage, ...gapKeys];
     return yield* this.commitSurely(() => ({ reads }));
   }
 

@@ -1,33 +1,58 @@
 /**
  * Records what the state file contains for other logs: the primary, and the legs that may lack
- * acknowledged writes of this node (its debts).
+ * acknowledged writes or flushes of this node (its debts).
  *
  * Only a leg on which nothing is missing and for which no node has debts becomes the primary. The log
  * may not know yet that such a leg is complete, so a refused move is tried again for some seconds.
+ * If the primary is absent and there is no such leg, one that has every flushed write takes over.
  */
 
 import { PRIMARY_MOVE_MS_MAX } from '../../core/time-limits.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { PersistentState } from '../../engine/effect.ts';
 import { has, type LegMask, maskOf, NO_LEGS, without } from '../../engine/leg-mask.ts';
+import type { RegionLegs } from '../../engine/log/dirty-log.ts';
+import {
+  findRestartedLegs,
+  putUnflushed,
+  type RestartedLeg,
+  restartedKey,
+} from './flushed-writes.ts';
+import { chunkOf } from './keys-and-chunks.ts';
 import { leasesIn, silenceMsOf, termsKeys } from './lease-times.ts';
 import { seenBy } from './leg-proof.ts';
 import { type NodeSession, putPrimary } from './node-session.ts';
-import type { Entry, Progress, Transaction } from './transaction.ts';
-import { all, ask, find, findAll, isComplete, isUnchanged, key, partOf } from './transaction.ts';
+import type { Answer, Entry, Progress, Transaction } from './transaction.ts';
+import {
+  all,
+  ask,
+  find,
+  findAll,
+  isComplete,
+  isUnchanged,
+  key,
+  NOTHING,
+  partOf,
+} from './transaction.ts';
 
 export class StateRecord {
   readonly #session: NodeSession;
   #refusedAt: number | null = null;
+  #debts: LegMask = NO_LEGS;
 
   constructor(session: NodeSession) {
     this.#session = session;
   }
 
+  /** The legs for which the log has debts of this node. */
+  get indebtedLegs(): string[] {
+    return this.#session.legs.filter((_, leg) => has(this.#debts, leg as LegIndex));
+  }
+
   /** Returns false if the primary cannot be moved yet. */
   *write({ primary, missing, hasLostPrimary }: PersistentState): Progress<boolean> {
     const session = this.#session;
-    yield* this.writeDebts(without(missing, maskOf(session.primary)));
+    yield* this.#writeDebts(without(missing, maskOf(session.primary)));
     const isSame = primary === session.primary && hasLostPrimary === session.hasLostPrimary;
     if (isSame || (yield* this.#movePrimary(primary, hasLostPrimary, missing))) {
       this.#refusedAt = null;
@@ -39,8 +64,62 @@ export class StateRecord {
     return false;
   }
 
-  *writeDebts(missing: LegMask): Progress<void> {
+  *#writeDebts(missing: LegMask): Progress<void> {
     yield* this.#session.commitSurely(() => this.#composeDebts(missing));
+    this.#debts = missing;
+  }
+
+  /**
+   * The log is about to learn of these copies. A leg that was behind then looks complete, although
+   * the copies are only in its cache, so it needs a debt or the key `unflushed/LEG` before.
+   */
+  *announceCopies(completes: readonly RegionLegs[]): Progress<void> {
+    const { view, legs } = this.#session;
+    let recovered = 0;
+    for (const { region, outOfSync } of completes) {
+      recovered |= view.chunk(chunkOf(region)).missing(region) & ~outOfSync;
+    }
+    const uncovered = without(recovered as LegMask, this.#debts);
+    const puts = legs.filter((_, leg) => has(uncovered, leg as LegIndex)).map(putUnflushed);
+    if (puts.length > 0) yield* this.#session.commitSurely(() => ({ puts }));
+  }
+
+  /**
+   * Takes one step with the legs that lack only unflushed writes; false if there is none to take.
+   * While the primary is there, it may have these writes, so they stay promised. `absent`: the legs
+   * that do not admit this node. `snapshot`: the result of `NodeSession.readLog`.
+   */
+  *admitRestartedLegs(snapshot: Answer, absent: readonly string[]): Progress<boolean> {
+    const { legs, primary } = this.#session;
+    const restarted = findRestartedLegs(snapshot, legs);
+    const excused = restarted.find(({ isExcused }) => isExcused);
+    const successor = restarted.find(({ leg }) => !absent.includes(leg));
+    if (excused !== undefined) {
+      yield* this.#excuse(excused, findAll(snapshot, 'chunk/'));
+    } else if (successor !== undefined && absent.includes(legs[primary] ?? '')) {
+      const loss = { compares: successor.compares, puts: [{ key: 'loss', value: successor.leg }] };
+      yield* this.#movePrimary(primary, true, NO_LEGS, loss);
+    } else {
+      return false;
+    }
+    return true;
+  }
+
+  /** Makes the leg complete. Where it lacked regions, the legs may differ, so these become torn. */
+  *#excuse({ leg, compares }: RestartedLeg, chunks: readonly Entry[]): Progress<void> {
+    const session = this.#session;
+    for (const number of chunks.map(partOf).map(Number)) {
+      const chunk = session.view.chunk(number).copy();
+      chunk.excuse(session.legs.indexOf(leg));
+      const writes = session.view.writesOf(number, chunk);
+      if (writes.puts.length === 0) continue;
+      const answer = yield* session.commit({
+        ...writes,
+        compares: [...writes.compares, ...compares],
+      });
+      if (!answer.isCommitted) return;
+    }
+    yield* session.commit({ compares, deletes: [restartedKey(leg)] });
   }
 
   /** If the primary is in `unusable`, a complete leg that is not replaces it, if there is one. */
@@ -60,11 +139,16 @@ export class StateRecord {
     const isIndebted = (leg: string) => has(missing, legs.indexOf(leg) as LegIndex);
     return {
       puts: legs.filter(isIndebted).map((leg) => ({ ...debt(leg), value: '' })),
-      deletes: legs.filter((leg) => !isIndebted(leg)).map(debt),
+      deletes: legs.map((leg) => (isIndebted(leg) ? restartedKey(leg) : debt(leg))),
     };
   }
 
-  *#movePrimary(leg: LegIndex, hasLostData: boolean, missing: LegMask): Progress<boolean> {
+  *#movePrimary(
+    leg: LegIndex,
+    hasLostData: boolean,
+    missing: LegMask,
+    also: Pick<Transaction, 'compares' | 'puts'> = NOTHING,
+  ): Progress<boolean> {
     const session = this.#session;
     const id = session.legs[leg] ?? '';
     const put = putPrimary(hasLostData ? { leg: id, hasLostData } : { leg: id });
@@ -73,13 +157,14 @@ export class StateRecord {
     const mayBeRead = session.mode === 'shared' && leg !== session.primary;
     const answer = yield* session.commit({
       ...debts,
-      compares: leg === session.primary ? [] : isComplete(id),
-      puts: [...debts.puts, put, ...(mayBeRead ? [former] : [])],
+      compares: [...(leg === session.primary ? [] : isComplete(id)), ...also.compares],
+      puts: [...debts.puts, put, ...(mayBeRead ? [former] : []), ...also.puts],
       reads: [key('primary')],
     });
     if (!answer.isCommitted) return false;
     const entry = find(answer, 'primary');
     if (entry?.value !== put.value) return yield* session.stop('primaryMoved');
+    this.#debts = without(missing, maskOf(leg));
     session.primary = leg;
     session.hasLostPrimary = hasLostData;
     session.primaryRevision = entry.modRevision;

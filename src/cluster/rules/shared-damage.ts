@@ -8,7 +8,7 @@
  * Earlier versions write to the legs without changing the records. They lack the key `tracks/NODE`;
  * once such a node has had a session, wrong bytes are only suspect.
  */
-import { type ByteRanges, withoutBytes } from '../../core/byte-ranges.ts';
+import { type ByteRanges, NO_BYTES, withoutBytes } from '../../core/byte-ranges.ts';
 import { readJson } from '../../core/json-reader.ts';
 import type { Trust } from '../../engine/trust/trust.ts';
 import {
@@ -17,6 +17,7 @@ import {
   legDamage,
   NO_DAMAGE,
   storedDamage,
+  withHeld,
   withSuspect,
   withUnreadable,
   withWrong,
@@ -34,7 +35,11 @@ const LISTS = [
   ['suspect', withSuspect],
   ['wrong', withWrong],
   ['unreadable', withUnreadable],
+  ['disputed', (damage: LegDamage, held: ByteRanges): LegDamage => held.reduce(withHeld, damage)],
 ] as const;
+
+const listOf = (damage: LegDamage, list: (typeof LISTS)[number][0]): ByteRanges =>
+  damage[list] ?? NO_BYTES;
 
 export const damageKey = (leg: string): KeyRange => key(`damage/${leg}`);
 export const trackerKey = (node: string): KeyRange => key(`tracks/${node}`);
@@ -70,7 +75,7 @@ function isSame(one: LegDamage, other: LegDamage = NO_DAMAGE): boolean {
   const haveSameBytes = (ranges: ByteRanges, others: ByteRanges): boolean =>
     ranges === others ||
     withoutBytes(ranges, others).length + withoutBytes(others, ranges).length === 0;
-  return LISTS.every(([list]) => haveSameBytes(one[list], other[list]));
+  return LISTS.every(([list]) => haveSameBytes(listOf(one, list), listOf(other, list)));
 }
 
 /** Applies to `theirs` what has changed from `base` to `mine`. */
@@ -78,8 +83,9 @@ export function mergeDamage(base: LegDamage, mine: LegDamage, theirs: LegDamage)
   if (isSame(theirs, base)) return mine;
   if (isSame(mine, base)) return theirs;
   return LISTS.reduce<LegDamage>((merged, [list, add]) => {
-    const kept = withoutBytes(theirs[list], withoutBytes(base[list], mine[list]));
-    return add(add(merged, kept), withoutBytes(mine[list], base[list]));
+    const [before, own] = [listOf(base, list), listOf(mine, list)];
+    const kept = withoutBytes(listOf(theirs, list), withoutBytes(before, own));
+    return add(add(merged, kept), withoutBytes(own, before));
   }, NO_DAMAGE);
 }
 

@@ -42,11 +42,13 @@ export function createSharedEngine(
   const syncMap = createSyncMap(view.missing);
   syncMap.setOnline(without(syncMap.allLegs, maskOfLegs(missing)));
   const policies = { ...definition, readPolicy: 'primary' } as const;
+  const differing = contents.mismatches.takeInitial(view.differing);
   const unsettled = new UnsettledRegions(geometry);
   // A vote must precede the first read of its region, and other nodes may have read it already.
   if (!contents.isShared && definition.legs.length >= VOTERS_MIN) {
     for (let region = 0 as RegionIndex; region < geometry.regionCount; region++)
-      if (hasSeveral(syncMap.unconfirmedLegs(region))) unsettled.add(region);
+      if (hasSeveral(syncMap.unconfirmedLegs(region)) && !differing.has(region))
+        unsettled.add(region);
   }
   const damage = contents.damage.loaded.map((one) => damageWithin(one, geometry.sizeBytes));
   const oldCaches = syncMap.allLegs;
@@ -54,6 +56,10 @@ export function createSharedEngine(
   const engine = new Engine(engineOptions(policies, state, view));
   engine.state.damage.isAvoided = !contents.isShared;
   contents.damage.attach(engine.state.trust);
+  contents.mismatches.attach(engine.state);
+  // The absent legs miss the flushes of this engine.
+  engine.state.trust.expectFlush(maskOfLegs(missing));
+  contents.flushes.attach(engine.state.trust);
   return engine;
 }
 
@@ -84,6 +90,7 @@ export class Handover<Request extends object> {
       const own = damageWithin(previous.damage.of(old), state.geometry.sizeBytes);
       state.trust.learnDamage(leg, mergeDamage(base, own, loaded));
     }
+    next.contents.mismatches.continueFrom(before.contents.mismatches);
     const isSamePrimary = known[state.legs.primary] === previous.legs.primary;
     return unanswered.map(({ request, failure }) => {
       const count = (this.#failureCounts.get(request) ?? 0) + Number(failure !== null);

@@ -83,7 +83,7 @@ function readValue(key: string, value: string): void {
   else if (kind === 'label') readJson(value, label);
   else if (kind === 'damage') readJson(value, legDamage);
   else if (kind === 'chunk') readJson(value, chunkOf(Number(partOf({ key }))));
-  else if (kind === 'mark') regionsOf(Number(partOf({ key })))(value, '');
+  else if (kind === 'mark' || kind === 'differs') regionsOf(Number(partOf({ key })))(value, '');
   else if (kind === 'seq' || kind === 'seen' || /^lacks\/.*\/from$/.test(key)) number(value, '');
 }
 

@@ -89,8 +89,9 @@ export class LegAvailability {
     for (const leg of [...this.#legs.filter((other) => other !== primary), primary]) {
       if (!this.#isRemote(leg) || !this.isStalled(leg)) continue;
       // Other machines may still reach the legs, and must not wait for the regions of this one. So
-      // the failure of the primary ends the session, and the requests wait for the next one.
-      const endsSession = keeper.isUsedByOthers && leg === primary;
+      // the failure of the primary ends the session, and the requests wait for the next one. The next
+      // session can also go on with a leg that has restarted.
+      const endsSession = keeper.replacesPrimary && leg === primary;
       if (endsSession || !this.#mayWaitFor(leg)) this.remoteLegs.giveUp(leg);
     }
   }

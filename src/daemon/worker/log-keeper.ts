@@ -42,6 +42,8 @@ export interface LogKeeper {
   readonly isUnreachable: boolean;
   /** Other machines may use the mirror at the same time; see `endsWithPrimary`. */
   readonly isUsedByOthers: boolean;
+  /** See `LogClient.replacesPrimary`. */
+  readonly replacesPrimary: boolean;
   /** `feed` receives the inputs for the engine. */
   start(feed: Feed): void;
   tick(): void;
@@ -89,6 +91,7 @@ class LocalKeeper implements LogKeeper {
   readonly endReason = null;
   readonly isUnreachable = false;
   readonly isUsedByOthers = false;
+  readonly replacesPrimary = false;
   readonly #writesLog: boolean;
   readonly #host: KeeperHost;
 
@@ -167,6 +170,10 @@ class EtcdKeeper implements LogKeeper, SharedEngine {
 
   get endReason(): EndReason | null {
     return this.#node.client.endReason;
+  }
+
+  get replacesPrimary(): boolean {
+    return this.#node.client.replacesPrimary;
   }
 
   get isUnreachable(): boolean {

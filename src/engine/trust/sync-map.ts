@@ -285,6 +285,8 @@ export const UNCOMPARED = 2;
 export class Mismatches {
   /** Legs that may have got their data from one of several that differ, and so make no majority. */
   nonVoters = NO_LEGS;
+  /** Lets a shared log store the set. */
+  onChange: (region: RegionIndex, differs: boolean) => void = () => {};
   readonly #flags: Uint8Array;
   readonly #map: SyncView;
   #count: number;
@@ -328,12 +330,14 @@ export class Mismatches {
     if (this.isKnown(region)) return;
     this.#flags[region] = 1;
     this.#count += 1;
+    this.onChange(region, true);
   }
 
   remove(region: RegionIndex): void {
     if (!this.has(region)) return;
     if (this.isKnown(region)) this.#count -= 1;
     this.#flags[region] = 0;
+    this.onChange(region, false);
   }
 
   /** Updates the set after `region` went out of sync on some leg. */

@@ -224,8 +224,7 @@ export class Trust {
   }
 
   recover(region: RegionIndex, legs: LegMask): void {
-    const wereBehind = intersection(legs, this.#map.behindLegs(region));
-    this.#copiedSinceFlush = union(this.#copiedSinceFlush, wereBehind);
+    this.expectFlush(intersection(legs, this.#map.behindLegs(region)));
     this.#apply(region, legs, 'recovers');
     this.#damage.remove(this.#geometry.rangeOf(region), legs);
   }
@@ -277,6 +276,11 @@ export class Trust {
   release(leg: LegIndex): void {
     this.#damage.change(maskOf(leg), withoutHeld);
     this.#map.setHeld(this.#wholeHolds());
+  }
+
+  /** `legs` cannot take over until they are flushed: a power failure would cost them flushed writes. */
+  expectFlush(legs: LegMask): void {
+    this.#copiedSinceFlush = union(this.#copiedSinceFlush, legs);
   }
 
   beginFlush(): void {
@@ -339,7 +343,7 @@ export class Trust {
    * of some block, so they are held. Nothing is in doubt if the record of damage names a leg there.
    */
   #keepVersions(region: RegionIndex, legs: LegMask): void {
-    if (!this.#mismatches.has(region) || this.#conditions.hasOtherWriters) return;
+    if (!this.#mismatches.has(region)) return;
     const range = this.#geometry.rangeOf(region);
     if (this.#damage.doubtedIn(range) === NO_LEGS)
       this.hold(range, intersection(legs, this.#map.inSyncLegs(region)));

@@ -30,7 +30,7 @@ import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import type { Obstacle, StoreStatus } from '../../status/observation.ts';
 import { describeActivation } from '../describe-activation.ts';
 import { finishReplacement, prepareTableChange } from './change-shared-mirror.ts';
-import { planFromLog } from './plan-from-log.ts';
+import { ONLY_FLUSHED, planFromLog } from './plan-from-log.ts';
 import {
   problemNotice,
   rejoinNotices,
@@ -62,9 +62,8 @@ export class ActiveEtcdStore implements ActiveStore {
     const { definition, devices, missing, contents } = session.table;
     const { log, primary, hasLostPrimary } = contents;
     const plan = planFromLog(definition, primary, log.regionCount - log.cleanCount());
-    const reason = hasLostPrimary
-      ? 'the primary has lost writes that no other leg had'
-      : plan.reason;
+    const usual = contents.lossRevision > session.openedAt ? ONLY_FLUSHED : plan.reason;
+    const reason = hasLostPrimary ? 'the primary has lost writes that no other leg had' : usual;
     this.request = request;
     this.plan = {
       ...plan,

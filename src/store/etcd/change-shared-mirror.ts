@@ -33,14 +33,13 @@ import {
   type Policies,
   withLegOnline,
 } from '../../schema/definition.ts';
-import { readDisputed } from '../../state-dir/check-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { estimateFromMap, planChange } from '../plan-change.ts';
 import type { SharedLegs } from './examine-shared-legs.ts';
 import { examineSharedLegs, findServed, refuseTwice, servedIn } from './examine-shared-legs.ts';
 import { adoptLeg, followExchange } from './open-shared-legs.ts';
 import { activeOn } from './report-wait.ts';
-import { readDamage } from './stored-damage.ts';
+import { forgetExplained, readDamage, readMismatches, releaseLeg } from './stored-damage.ts';
 import type { StoredMirror } from './stored-mirror.ts';
 
 const POLL_MS = 100;
@@ -106,7 +105,7 @@ async function prepareFrom(
       refuseLegsInUse: () => {},
       syncState,
       damage: readDamage(paths, log, before),
-      disputed: () => readDisputed(paths, before),
+      disputed: () => readMismatches(paths, log, before),
       outOfSync: log.outOfSync(),
       isAutomatic,
       isBlank: async (leg, place) => {
@@ -141,6 +140,10 @@ async function prepareFrom(
       // Otherwise the commit fails.
       if (isDeepStrictEqual(latest.table, log.table))
         planned.refuseFurtherLoss(readDamage(paths, latest, before));
+      if (change.change === 'clearLeg')
+        await releaseLeg(stored, latest, log.table.legs[findLegIndex(before, change.leg)] ?? '');
+      const staying = table.legs.filter((id) => !next.added.includes(id));
+      await forgetExplained(stored, latest, before, staying);
       await stored.claimLegs(table, next.added);
       if (!isSame) await commit(stored, log, { ...next, table });
       else if (change.change === 'clearLeg') await refreshServers(stored, log, legs);

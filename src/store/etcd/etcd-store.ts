@@ -31,7 +31,7 @@ import { nodeName } from './node-name.ts';
 import { NodesInEtcd } from './other-machines.ts';
 import { planFromLog, predictActivation } from './plan-from-log.ts';
 import { reportNodes, reportStandbys } from './report-nodes.ts';
-import { readDamage } from './stored-damage.ts';
+import { readDamage, readMismatches } from './stored-damage.ts';
 import { inUseError, StoredMirror } from './stored-mirror.ts';
 
 /** For commands that only look. Enough to try each of three members. */
@@ -87,6 +87,7 @@ export class EtcdStore implements MirrorStore {
       changedLegs: legs.verdicts.flatMap((verdict, leg) => (verdict?.reason ? [leg] : [])),
       stateFile,
       plan: accept({ ...plan, damage: readDamage(this.#paths, log, definition) }),
+      mismatches: readMismatches(this.#paths, log, definition),
       primary: plan.primary,
       nodes: reportNodes(log.nodes(), nodeName(this.#paths)),
       standbys: reportStandbys(log.standbys(), nodeName(this.#paths)),

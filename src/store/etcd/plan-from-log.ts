@@ -9,6 +9,10 @@ import type { Verdict } from '../../engine/identity/judge-leg.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { noPrimaryError, type SharedLegs, unprovedError } from './examine-shared-legs.ts';
 
+/** The reason of a plan in which a leg takes over that has lost its cache. */
+export const ONLY_FLUSHED =
+  'the legs were restarted; this one has every flushed write, and later ones may be lost';
+
 export function planFromLog(
   { legs, sizeBytes, regionSizeBytes }: MirrorDefinition,
   primary: LegIndex,
@@ -57,13 +61,18 @@ export function predictActivation(
   const [copy] = blank;
   if (copy === undefined) {
     const copied = log.outOfSync().filter((mask) => mask !== 0).length;
-    return { ...planFromLog(definition, primary, copied), verdicts };
+    const plan = { ...planFromLog(definition, primary, copied), verdicts };
+    const id = log.table.legs[primary] ?? '';
+    return id === log.primary || log.isComplete(id) ? plan : { ...plan, reason: ONLY_FLUSHED };
   }
   const reason = `leg ${definition.legs[copy]?.path} ${verdicts[copy]?.reason}`;
   return { ...planFromLog(definition, primary, regionCount), verdicts, blank, reason };
 }
 
-/** A leg that has all acknowledged writes replaces a primary that is missing or not proved. */
+/**
+ * A leg that has all acknowledged writes replaces a primary that is missing or not proved. If there is
+ * none, a leg that has all flushed writes does.
+ */
 function predictPrimary(
   log: LogSummary,
   definition: MirrorDefinition,
@@ -78,6 +87,11 @@ function predictPrimary(
   if (other >= 0) return legIndex(other);
   const verdict = verdicts[primary] as Verdict;
   if (!missing.has(primary) && verdict.isDoubtful) return legIndex(primary);
+  const restarted = log
+    .restartedLegs()
+    .map((id) => legIndex(legs.indexOf(id)))
+    .find(isUsable);
+  if (restarted !== undefined) return restarted;
   const { name } = definition;
   const cause = missing.get(primary) ?? unprovedError(definition, primary, verdict);
   const { code, message, facts, advice } = noPrimaryError(name, cause, {});

@@ -48,7 +48,7 @@ class Outage {
       legs: devices,
       log: null,
       definition: { holdOnFailure },
-      keeper: { isUsedByOthers },
+      keeper: { replacesPrimary: isUsedByOthers },
       runner: { handleLegFailure: () => {}, feed: this.engine.step.bind(this.engine) },
       isCopyStalled: () => false,
     };

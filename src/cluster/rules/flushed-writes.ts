@@ -1,0 +1,178 @@
+/**
+ * Records which legs have every flushed write, so that one of them can serve alone after a power
+ * failure of all machines.
+ *
+ * A leg that has lost its cache lacks the regions that were being written, because the primary may
+ * have acknowledged writes there. But if it was complete, it still has every write that was flushed,
+ * and its server says so with the key `restarted/LEG`:
+ *
+ *   complete ─loses its cache─▶ restarted ─┬─ a node records a debt ─▶ behind, until it is recovered
+ *                                          └─ `loss` is written ─────▶ complete; its regions are torn
+ *
+ * A node records a debt before it acknowledges a write or a flush without the leg. `loss` says that
+ * only flushed writes are promised. The server of the primary writes it if that leg has lost its cache
+ * and no other one is complete; a node writes it if the primary is absent and no other leg is complete.
+ *
+ * A complete leg may have a flushed write only in its cache: it was away while a node flushed what a
+ * dead node had written, or recovery has just copied the write to it. While that node has a debt, the
+ * leg does not count as complete. Otherwise the key `unflushed/LEG` stands in for the debt, until any
+ * node has flushed the leg.
+ *
+ * mirrorctl 0.4 and earlier flush without these keys. Its sessions leave an empty value in
+ * `tracks/NODE`, and no leg counts as restarted while there is one.
+ */
+
+import type { LegIndex } from '../../core/units.ts';
+import { has, type LegMask, maskOf } from '../../engine/leg-mask.ts';
+import type { Trust } from '../../engine/trust/trust.ts';
+import { recordIn, TRACKERS, trackerKey } from './shared-damage.ts';
+import type {
+  Answer,
+  Change,
+  Compare,
+  Entry,
+  KeyRange,
+  Progress,
+  Put,
+  Transaction,
+} from './transaction.ts';
+import { all, find, findAll, isMissing, isUnchanged, key, partOf } from './transaction.ts';
+
+export const RESTARTED = all('restarted/');
+export const UNFLUSHED = all('unflushed/');
+
+export const restartedKey = (leg: string): KeyRange => key(`restarted/${leg}`);
+export const unflushedKey = (leg: string): KeyRange => key(`unflushed/${leg}`);
+export const putUnflushed = (leg: string): Put => ({ ...unflushedKey(leg), value: '' });
+
+/** The value of `tracks/NODE` if the last session of the node has kept the rules of this file. */
+const TRACKS_FLUSHES = 'flushes';
+/** Keeps the transaction that opens a session small. Further ones are left to the next session. */
+const OLDER_NODES_MAX = 32;
+
+const revisionOf = (snapshot: Answer, name: string): number =>
+  find(snapshot, name)?.modRevision ?? 0;
+
+/**
+ * The key `restarted/LEG`, unless it is out of date: a server of an earlier version has recorded a
+ * loss since, or a change of the table may have added regions that the leg never had. `snapshot` has
+ * read that key, `life/LEG` and `table`.
+ */
+export function findRestart(snapshot: Answer, leg: string): Entry | null {
+  const entry = find(snapshot, restartedKey(leg).key);
+  const since = Math.max(revisionOf(snapshot, `life/${leg}`), revisionOf(snapshot, 'table'));
+  return entry !== undefined && entry.modRevision >= since ? entry : null;
+}
+
+/**
+ * The server writes the key before it records what the leg lacks, and again with the incarnation when
+ * it has finished. The value keeps the first revision, because the primary may write `loss` in between.
+ */
+export function confirmRestart({ key: name, value, modRevision }: Entry): Put {
+  return { key: name, value: value || String(modRevision) };
+}
+
+export interface RestartedLeg {
+  readonly leg: string;
+  /** `loss` was written since its restart, so it lacks nothing that is still promised. */
+  readonly isExcused: boolean;
+  /** True while the leg has every flushed write. */
+  readonly compares: readonly Compare[];
+}
+
+/**
+ * The legs that lack only writes which were never flushed, and are not held. `snapshot` has read
+ * `table`, `loss`, `life/`, `debt/`, `RESTARTED`, `RECORDS` and `TRACKERS`.
+ */
+export function findRestartedLegs(snapshot: Answer, legs: readonly string[]): RestartedLeg[] {
+  if (findAll(snapshot, TRACKERS.key).some(({ value }) => value !== TRACKS_FLUSHES)) return [];
+  return legs.flatMap((leg): RestartedLeg[] => {
+    const entry = findRestart(snapshot, leg);
+    const debts = all(`debt/${leg}/`);
+    const isRecorded = entry?.modRevision === revisionOf(snapshot, `life/${leg}`);
+    if (entry === null || !isRecorded || findAll(snapshot, debts.key).length > 0) return [];
+    if (recordIn(snapshot, leg).disputed !== undefined) return [];
+    const hasNoOlderNodes: Compare = { ...TRACKERS, target: 'value', equals: TRACKS_FLUSHES };
+    const compares = [isUnchanged(entry), isMissing(debts), hasNoOlderNodes];
+    return [{ leg, isExcused: revisionOf(snapshot, 'loss') > Number(entry.value), compares }];
+  });
+}
+
+/**
+ * What the transaction adds that opens a session of `node`. Nobody knows what a node of an earlier
+ * version has flushed, so once its session has ended, every leg needs a flush. `snapshot` has read
+ * `TRACKERS` and `sess/`.
+ */
+export function trackFlushes(
+  snapshot: Answer,
+  node: string,
+  legs: readonly string[],
+): Omit<Transaction, 'reads'> {
+  const older = findAll(snapshot, TRACKERS.key)
+    .filter((entry) => entry.value !== TRACKS_FLUSHES && !find(snapshot, `sess/${partOf(entry)}`))
+    .sort((one, other) => Number(partOf(other) === node) - Number(partOf(one) === node))
+    .slice(0, OLDER_NODES_MAX);
+  const nodes = new Set([node, ...older.map(partOf)]);
+  const puts = [...nodes].map((one): Put => ({ ...trackerKey(one), value: TRACKS_FLUSHES }));
+  if (older.length === 0) return { compares: [], puts, deletes: [] };
+  return {
+    compares: older.map(isUnchanged),
+    puts: [...puts, ...legs.map(putUnflushed)],
+    deletes: [RESTARTED],
+  };
+}
+
+type FlushedLegs = Pick<Trust, 'expectFlush' | 'unflushedLegs'>;
+
+/** Lets the engine flush each leg that has the key `unflushed/LEG`, and deletes the key afterwards. */
+export class OwedFlushes {
+  readonly #legs: readonly string[];
+  /** The revision of each key, by the index of its leg. */
+  readonly #revisions = new Map<LegIndex, number>();
+  #engine: FlushedLegs | null = null;
+
+  /** `snapshot` has read `UNFLUSHED`. */
+  constructor(snapshot: Answer, legs: readonly string[]) {
+    this.#legs = legs;
+    for (const { key: name, value, modRevision } of findAll(snapshot, UNFLUSHED.key)) {
+      this.changed({ key: name, value, revision: modRevision });
+    }
+  }
+
+  attach(engine: FlushedLegs): void {
+    this.#engine = engine;
+    for (const leg of this.#revisions.keys()) engine.expectFlush(maskOf(leg));
+  }
+
+  changed(change: Change): void {
+    const leg = this.#legs.indexOf(partOf(change)) as LegIndex;
+    if (leg < 0) return;
+    if (change.value === null) {
+      this.#revisions.delete(leg);
+    } else {
+      this.#revisions.set(leg, change.revision);
+      this.#engine?.expectFlush(maskOf(leg));
+    }
+  }
+
+  /** The engine has flushed a leg whose key is not deleted yet. */
+  get isDue(): boolean {
+    return this.#flushed().length > 0;
+  }
+
+  /** A key that was written again stays; the watch reports it, and the leg is flushed once more. */
+  *deleteKey(commit: (transaction: Partial<Transaction>) => Progress<Answer>): Progress<void> {
+    const [flushed] = this.#flushed();
+    if (flushed === undefined) return;
+    const [leg, equals] = flushed;
+    const place = unflushedKey(this.#legs[leg] ?? '');
+    this.#revisions.delete(leg);
+    yield* commit({ compares: [{ ...place, target: 'modRevision', equals }], deletes: [place] });
+  }
+
+  #flushed(): [LegIndex, number][] {
+    if (this.#engine === null || this.#revisions.size === 0) return [];
+    const unflushed: LegMask = this.#engine.unflushedLegs;
+    return [...this.#revisions].filter(([leg]) => !has(unflushed, leg));
+  }
+}
