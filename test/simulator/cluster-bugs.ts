@@ -7,8 +7,10 @@ import type { RegionFact, SharedLog } from '../../src/cluster/rules/shared-log.t
 import type { Answer, Transaction } from '../../src/cluster/rules/transaction.ts';
 import type { RegionIndex } from '../../src/core/units.ts';
 import type { Engine } from '../../src/engine/engine.ts';
+import { legsOf, union } from '../../src/engine/leg-mask.ts';
 import type { RegionNews } from '../../src/engine/log/dirty-log.ts';
-import type { ClusterOptions } from '../cluster/simulator/simulated-cluster.ts';
+import { flushWithoutLeg, keepVersions, losePrimary } from '../cluster/simulator/disasters.ts';
+import type { ClusterOptions, SimulatedCluster } from '../cluster/simulator/simulated-cluster.ts';
 import type { SimulatedNode } from '../cluster/simulator/simulated-node.ts';
 import type { ExpectsViolation } from './violations.ts';
 
@@ -18,6 +20,8 @@ export interface ClusterBug extends Omit<ClusterOptions, 'seed'>, ExpectsViolati
   readonly isRare?: boolean;
   /** Earlier seeds are known not to detect the bug. */
   readonly firstSeed?: number;
+  /** What each seed runs instead of random faults. */
+  readonly history?: (cluster: SimulatedCluster) => void;
 }
 
 const changedLog = (change: (log: SharedLog) => void): Pick<ClusterOptions, 'changeNode'> => ({
@@ -50,6 +54,13 @@ const withoutEntries = (answer: Answer, prefix: string): Answer => ({
   ...answer,
   entries: answer.entries.filter(({ key }) => !key.startsWith(prefix)),
 });
+
+/** The node believes that `loss` was written after all restarts. */
+function withLateLoss(answer: Answer): Answer {
+  const { revision } = answer;
+  const loss = { key: 'loss', value: '', createRevision: revision, modRevision: revision + 1 };
+  return { ...answer, entries: [loss, ...answer.entries] };
+}
 
 const isClaim = ({ reads }: Transaction): boolean =>
   reads.some(({ key }) => /^mark\/\d+\/$/.test(key));
@@ -329,5 +340,86 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
     violations: ['client refused without writes'],
     isShared: false,
     ...withoutPuts('present/'),
+  },
+  {
+    name: 'mismatch known only to the node that found it',
+    violations: ['version overwritten'],
+    isShared: false,
+    history: keepVersions,
+    changeAnswer: (answer) => withoutEntries(answer, 'differs/'),
+  },
+  {
+    name: 'mismatch not protected by the log',
+    violations: ['version overwritten'],
+    isShared: true,
+    history: keepVersions,
+    changeNode: ({ contents }) => {
+      contents.mismatches.protect = (fact) => fact;
+    },
+  },
+  {
+    name: 'leg that has lost only its cache cannot take over',
+    violations: ['primary not replaced'],
+    isShared: false,
+    history: losePrimary,
+    ...withoutPuts('restarted/'),
+  },
+  {
+    name: 'restarted leg takes over without a record of the loss',
+    violations: ['stale leg is readable'],
+    isShared: false,
+    history: losePrimary,
+    changeAnswer: (answer, { reads }) =>
+      reads.some(({ key }) => key === 'loss') ? withLateLoss(answer) : answer,
+  },
+  {
+    name: 'unconfirmed leg cannot take over',
+    violations: ['primary not replaced', 'request of a node fails'],
+    isShared: false,
+    history: losePrimary,
+    ...changedState(({ members, syncMap }) => {
+      const movePrimary = members.movePrimary.bind(members);
+      members.movePrimary = (failed) => movePrimary(union(failed, syncMap.incompleteLegs));
+    }),
+  },
+  {
+    name: 'restarted leg takes over although a node has flushed without it',
+    violations: ['flushed write lost'],
+    isShared: false,
+    history: flushWithoutLeg,
+    changeTransaction: (transaction) => {
+      if (!transaction.puts.some(({ key }) => key.startsWith('debt/'))) return transaction;
+      const deletes = transaction.deletes.filter(({ key }) => !key.startsWith('restarted/'));
+      return { ...transaction, deletes };
+    },
+  },
+  {
+    name: 'flush without an absent leg causes no debt',
+    violations: ['flushed write lost'],
+    isShared: false,
+    history: flushWithoutLeg,
+    ...changedState(({ trust, syncMap }) => {
+      trust.beginFlush();
+      for (const leg of legsOf(syncMap.allLegs)) trust.flushed(leg);
+    }),
+  },
+  {
+    name: 'flush without a leg forgotten with the debts of its node',
+    violations: ['flushed write lost'],
+    isShared: false,
+    history: flushWithoutLeg,
+    ...withoutPuts('unflushed/'),
+  },
+  {
+    name: 'restarted primary hands over to a leg that has missed a flush',
+    violations: ['flushed write lost'],
+    isShared: false,
+    history: flushWithoutLeg,
+    changeTransaction: (transaction, from) => ({
+      ...transaction,
+      compares: transaction.compares.filter(
+        ({ key }) => !key.startsWith('unflushed/') || key === `unflushed/${from}`,
+      ),
+    }),
   },
 ];

@@ -1,6 +1,7 @@
 /** Runs several nodes on one log in the simulator. `npm run soak -- --clusters N` runs more seeds. */
 
 import { expect, test } from 'vitest';
+import { flushWithoutLeg, keepVersions, losePrimary } from '../cluster/simulator/disasters.ts';
 import type { ClusterOptions } from '../cluster/simulator/simulated-cluster.ts';
 import { SimulatedCluster } from '../cluster/simulator/simulated-cluster.ts';
 import type { SimulatedNode } from '../cluster/simulator/simulated-node.ts';
@@ -28,6 +29,28 @@ test('nodes that take over from each other lose no write', () => {
 test('nodes that use the mirror at the same time lose no write', () => {
   const counts = runSeeds(SEEDS, { isShared: true });
   expect(counts.get('copy')).toBeGreaterThan(SEEDS);
+});
+
+test('power failures among other faults lose no flushed write', () => {
+  const counts = runSeeds(SEEDS / 4, { isShared: false, hasPowerFailures: true, legCount: 3 });
+  expect(counts.get('power failure')).toBeGreaterThan(0);
+});
+
+test.each([
+  ['a leg that has every flushed write replaces a primary that is gone', losePrimary],
+  ['a leg that has missed a flush does not take over after its restart', flushWithoutLeg],
+])('%s', (_, history) => {
+  for (let seed = 1; seed <= SEEDS / 2; seed += 1) {
+    history(new SimulatedCluster({ seed, isShared: seed % 3 === 0, legCount: 2 + (seed % 2) }));
+  }
+});
+
+test('no fault overwrites a version of a known mismatch', () => {
+  for (let seed = 1; seed <= SEEDS / 2; seed += 1) {
+    keepVersions(
+      new SimulatedCluster({ seed, isShared: seed % 2 === 0, hasPowerFailures: seed % 3 === 0 }),
+    );
+  }
 });
 
 test('legs serve no node after etcd was restored from a snapshot', () => {

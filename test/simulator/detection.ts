@@ -53,15 +53,17 @@ export function isDetectedByRun(bug: PlantedBug): boolean {
 /** The first seed that has the violation with the bug, and none without it. */
 export function detectInCluster(bug: ClusterBug, seeds: number): number | null {
   for (let seed = bug.firstSeed ?? 1; seed <= seeds; seed += 1) {
-    if (!isExpected(bug, failureOf({ ...bug, seed }))) continue;
-    if (failureOf({ isShared: bug.isShared, seed }) === null) return seed;
+    if (!isExpected(bug, failureOf({ ...bug, seed }, bug))) continue;
+    if (failureOf({ isShared: bug.isShared, seed }, bug) === null) return seed;
   }
   return null;
 }
 
-function failureOf(options: ClusterOptions): string | null {
+function failureOf(options: ClusterOptions, { history }: ClusterBug): string | null {
   try {
-    new SimulatedCluster(options).run(CLUSTER_LENGTH);
+    const cluster = new SimulatedCluster(options);
+    if (history === undefined) cluster.run(CLUSTER_LENGTH);
+    else history(cluster);
     return null;
   } catch (error) {
     return violationMessage(error);

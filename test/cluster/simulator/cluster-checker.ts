@@ -14,7 +14,10 @@ import type { SimulatedLeg } from './simulated-leg.ts';
 import { REGION_BLOCKS } from './simulated-leg.ts';
 import type { SimulatedNetwork } from './simulated-network.ts';
 
-const UNCHECKED_KEYS = /^(seen|seq|sess|debt|life|present|wrote)\//;
+const UNCHECKED_KEYS = /^(seen|seq|sess|debt|life|present|wrote|restarted|unflushed)\//;
+
+/** No write has this value. */
+export const ROTTEN = 1;
 
 export interface Copy {
   readonly owner: string;
@@ -29,9 +32,15 @@ export class ClusterChecker {
   lastValue = 1;
   /** etcd was restored from a snapshot, so it no longer says what nodes may do. */
   isRestored = false;
+  /** A leg works that has every flushed write, so no request may fail. */
+  demandsService = false;
+  /** The second leg has `ROTTEN` in this block, which no client writes. */
+  rottenBlock: number | null = null;
   readonly #network: SimulatedNetwork;
   readonly #legs: readonly SimulatedLeg[];
   readonly #acknowledged = new Map<number, number>();
+  /** No loss excuses these. */
+  readonly #flushed = new Map<number, number>();
   /** A reported loss includes the writes up to this value, even if they are acknowledged later. */
   #lostUpTo = 0;
   #regionCount = 0;
@@ -49,6 +58,24 @@ export class ClusterChecker {
     return this.#cleanRegions.length === this.#regionCount;
   }
 
+  get acknowledgedWrites(): ReadonlyMap<number, number> {
+    return this.#acknowledged;
+  }
+
+  /** A flush has succeeded that began after these writes were acknowledged. */
+  recordFlush(covered: ReadonlyMap<number, number>): void {
+    for (const [block, value] of covered) {
+      const isLost = value <= this.#lostUpTo && value !== this.acknowledged(block);
+      if (!isLost) this.#flushed.set(block, Math.max(value, this.#flushed.get(block) ?? 0));
+    }
+  }
+
+  /** A request has failed. After a loss, a flush must. */
+  checkFailure(machine: string, kind: string): void {
+    if (!this.demandsService || (kind === 'flush' && this.#lostUpTo > 0)) return;
+    violate(`a ${kind} of ${machine} fails, although a leg has every flushed write`);
+  }
+
   acknowledged(block: number): number {
     return this.#acknowledged.get(block) ?? 0;
   }
@@ -57,16 +84,22 @@ export class ClusterChecker {
     if (value > this.#lostUpTo) this.#acknowledged.set(block, value);
   }
 
-  /** The primary has lost data, and no leg could replace it. */
+  /**
+   * The log says that writes may be lost. That excuses those which were never flushed, and which the
+   * primary lacks, or a restarted leg that may replace it.
+   */
   #recordLoss({ puts }: Transaction): void {
     const value = puts.find(({ key }) => key === 'primary')?.value;
     const primary: StoredPrimary = JSON.parse(value ?? '{}');
     if (primary.hasLostData !== true) return;
     this.#network.count('data lost and reported');
     this.#lostUpTo = this.lastValue;
-    const device = this.#legs.find(({ id }) => id === primary.leg)?.device;
+    const mayServe = ({ id }: SimulatedLeg): boolean =>
+      id === primary.leg || this.#network.etcd.value(`restarted/${id}`) !== null;
+    const devices = this.#legs.filter(mayServe).map(({ device }) => device);
     for (const [block, value] of this.#acknowledged) {
-      this.#acknowledged.set(block, Math.min(value, device?.read(block) ?? 0));
+      const kept = Math.min(value, ...devices.map((device) => device.read(block)));
+      this.#acknowledged.set(block, Math.max(kept, this.#flushed.get(block) ?? 0));
     }
   }
 
@@ -75,6 +108,17 @@ export class ClusterChecker {
     this.#checkedChanges += changes.length;
     if (changes.some(({ key }) => !UNCHECKED_KEYS.test(key))) this.#readLog();
     for (const region of this.#cleanRegions) this.#checkClean(region);
+    if (this.rottenBlock !== null) this.#checkVersions(this.rottenBlock);
+  }
+
+  mayDiffer(region: number): boolean {
+    return this.rottenBlock !== null && Math.floor(this.rottenBlock / REGION_BLOCKS) === region;
+  }
+
+  #checkVersions(block: number): void {
+    const versions = new Set(this.#legs.map(({ device }) => device.read(block)));
+    if (versions.size === 1)
+      violate(`a version of block ${block} was overwritten without a question`);
   }
 
   #readLog(): void {
@@ -101,11 +145,12 @@ export class ClusterChecker {
   }
 
   #checkClean(region: number): void {
-    const [one, other] = this.#legs as [SimulatedLeg, SimulatedLeg];
     const first = region * REGION_BLOCKS;
     for (let block = first; block < first + REGION_BLOCKS; block += 1) {
-      const [value, otherValue] = [one.device.read(block), other.device.read(block)];
-      if (value !== otherValue) {
+      if (block === this.rottenBlock) continue;
+      const [value = 0, ...others] = this.#legs.map(({ device }) => device.read(block));
+      const otherValue = others.find((one) => one !== value);
+      if (otherValue !== undefined) {
         violate(`region ${region} is clean, and its legs contain ${value} and ${otherValue}`);
       }
       if (value < this.acknowledged(block)) {
@@ -148,8 +193,9 @@ export class ClusterChecker {
     // The node learns of another life before it reads.
     if (life !== leg.life) return;
     const isStale = [...this.#acknowledged].some(([at, value]) => leg.device.read(at) < value);
-    if (isStale && leg.fence.admitsRead(owner, now)) {
-      violate(`${leg.id} admits reads of ${owner}, and lacks an acknowledged write`);
-    }
+    if (!isStale || !leg.fence.admitsRead(owner, now)) return;
+    const isFlushed = [...this.#flushed].some(([at, value]) => leg.device.read(at) < value);
+    const write = isFlushed ? 'a flushed write' : 'an acknowledged write';
+    violate(`${leg.id} admits reads of ${owner}, and lacks ${write}`);
   }
 }

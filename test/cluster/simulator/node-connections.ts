@@ -92,7 +92,7 @@ export class NodeConnections {
     } else if (operation.isStarted) {
       leg.perform(operation);
       network.send(() => this.#report(operation, true));
-    } else if (leg.start(operation, network.now)) {
+    } else if (leg.start(operation, network.now) || network.repeatsRefused) {
       network.send(again);
     } else {
       leg.operations = leg.operations.filter((one) => one !== operation);

@@ -20,6 +20,8 @@ export interface ClientGroup {
   readonly clients: SimulatedClient[];
   /** For each block its last write, until that is answered. */
   readonly locks: Map<number, { client: SimulatedClient; request: ClusterRequest }>;
+  /** The clients send no other requests. */
+  onlyFlushes: boolean;
 }
 
 export class SimulatedClient {
@@ -27,6 +29,8 @@ export class SimulatedClient {
   readonly #parts: ClusterParts;
   readonly #group: ClientGroup;
   readonly #unanswered = new Set<ClusterRequest>();
+  /** For each block: the last write of this client that was acknowledged. */
+  readonly #written = new Map<number, number>();
   #hasConnected = false;
   /** The revision at which another machine first wrote while this one had no session. */
   #overwrittenAt = Number.POSITIVE_INFINITY;
@@ -49,17 +53,34 @@ export class SimulatedClient {
     if (this.#unanswered.size >= REQUESTS_MAX) return null;
     const block = network.random.below(regionCount * REGION_BLOCKS);
     const kind = network.random.below(10);
-    if (kind === 0) return this.#add({ kind: 'flush', block: 0, value: 0 });
+    if (kind === 0 || this.#group.onlyFlushes) return this.#addFlush();
     if (kind < 4) {
-      const fault = network.random.chance(0.03) ? { failsOn: network.random.pick(legs).index } : {};
+      const isFaulty =
+        network.hasFaults && checker.rottenBlock === null && network.random.chance(0.03);
+      const fault = isFaulty ? { failsOn: network.random.pick(legs).index } : {};
       return this.#add({ kind: 'read', block, value: checker.acknowledged(block), ...fault });
     }
-    if (!this.#mayWrite(block)) return null;
+    if (block === checker.rottenBlock || !this.#mayWrite(block)) return null;
     network.count('write');
     checker.lastValue += 1;
     const landed = (owner: string): void => this.#recordWrite(owner);
     const request = this.#add({ kind: 'write', block, value: checker.lastValue, landed });
     this.#group.locks.set(block, { client: this, request });
+    return request;
+  }
+
+  /** A flush covers the writes of its machine, and in exclusive use those of all before it. */
+  #addFlush(): ClusterRequest {
+    const { checker, network } = this.#parts;
+    const covered = new Map(this.#group.isShared ? this.#written : checker.acknowledgedWrites);
+    const done = (outcome: string): void => {
+      this.#handleReply(request, outcome);
+      if (outcome !== 'ok') return;
+      network.count('flush acknowledged');
+      checker.recordFlush(covered);
+    };
+    const request: ClusterRequest = { kind: 'flush', block: 0, value: 0, done };
+    this.#unanswered.add(request);
     return request;
   }
 
@@ -71,10 +92,13 @@ export class SimulatedClient {
 
   #handleReply(request: ClusterRequest, outcome: string): void {
     this.#unanswered.delete(request);
+    if (outcome !== 'ok') this.#parts.checker.checkFailure(this.machine, request.kind);
     if (request.kind !== 'write' || !this.#holdsLock(request)) return;
     this.#group.locks.delete(request.block);
     if (outcome !== 'ok') return;
     this.#parts.checker.acknowledge(request.block, request.value);
+    this.#parts.network.count('write acknowledged');
+    this.#written.set(request.block, request.value);
     this.#isAlone = !this.#group.isShared;
     this.observeSessions();
   }

@@ -9,7 +9,6 @@ import { LEASE_SECONDS_DEFAULT } from '../../../src/cluster/rules/lease-times.ts
 import type { JoinMode } from '../../../src/cluster/rules/node-session.ts';
 import { all } from '../../../src/cluster/rules/transaction.ts';
 import { legIndex, regionIndex } from '../../../src/core/units.ts';
-import { EMPTY_TALLY } from '../../../src/schema/check-report.ts';
 import { ClusterChecker } from './cluster-checker.ts';
 import type { ClientGroup } from './simulated-client.ts';
 import { SimulatedClient } from './simulated-client.ts';
@@ -25,6 +24,9 @@ const FIRST_REGIONS = 6;
 /** A node may learn of a fault only after this time, when the others have handled it. */
 const UNAWARE = 40_000;
 const TIME_STEPS = [10, 50, 200, 700, 2_500];
+/** Without faults, the legs must be able to poll in time. The second applies while messages are on their way. */
+const CALM_STEPS = [50, 700, 2_000];
+const BUSY_STEP = 200;
 /** Faults in a run, on average, and at most in a thousand events. */
 const FAULT_COUNTS = [3, 12, 45];
 const FAULT_RATE_MAX = 20;
@@ -41,6 +43,10 @@ export interface ClusterOptions extends NetworkOptions, Pick<DaemonOptions, 'cha
   readonly isShared: boolean;
   /** The second leg is new, and there are many requests and few faults: writes meet recovery. */
   readonly hasBusyRecovery?: boolean;
+  /** Among the faults, all legs lose their cache together, with or without the nodes. */
+  readonly hasPowerFailures?: boolean;
+  /** Two, unless specified. */
+  readonly legCount?: number;
   readonly changeLeg?: (leg: SimulatedLeg) => void;
 }
 
@@ -48,8 +54,8 @@ export class SimulatedCluster {
   readonly network: SimulatedNetwork;
   readonly legs: readonly SimulatedLeg[];
   readonly checker: ClusterChecker;
+  readonly group: ClientGroup;
   readonly #options: ClusterOptions;
-  readonly #group: ClientGroup;
   /** Also those that have ended, until their lease has. */
   #daemons: SimulatedDaemon[] = [];
 
@@ -57,15 +63,15 @@ export class SimulatedCluster {
     const { isShared } = options;
     this.#options = options;
     this.network = new SimulatedNetwork(options);
-    this.legs = [0, 1].map((index) => {
+    this.legs = Array.from({ length: options.legCount ?? 2 }, (_, index) => {
       const contents = new Array<number>(REGIONS * REGION_BLOCKS).fill(index);
       return new SimulatedLeg(legIndex(index), contents.fill(0, 0, FIRST_REGIONS * REGION_BLOCKS));
     });
     for (const leg of this.legs) options.changeLeg?.(leg);
     this.checker = new ClusterChecker(this.network, this.legs);
-    this.#group = { isShared, clients: [], locks: new Map() };
+    this.group = { isShared, clients: [], locks: new Map(), onlyFlushes: false };
     for (const number of isShared ? [0, 1, 2] : [0, 1]) {
-      this.#group.clients.push(new SimulatedClient(`host${number}`, this, this.#group));
+      this.group.clients.push(new SimulatedClient(`host${number}`, this, this.group));
     }
     const legs = this.legs.map(({ id }) => id);
     const isInSync = !options.hasBusyRecovery && this.network.random.chance(0.5);
@@ -81,14 +87,14 @@ export class SimulatedCluster {
 
   /** Runs `steps` random events, then lets the mirror settle. */
   run(steps: number): void {
-    this.#runRandomly(steps);
-    this.#endFaults();
+    this.runRandomly(steps);
+    this.endFaults();
     for (let step = 0; step < SETTLE_STEPS_MAX; step += 1) {
       this.#runInOrder(() => this.#check());
       if (this.#isSettled) return;
     }
     const keys = this.network.etcd.entries(all('')).map(({ key, value }) => `${key}=${value}`);
-    const waiting = this.#group.clients.filter(({ isIdle }) => !isIdle);
+    const waiting = this.group.clients.filter(({ isIdle }) => !isIdle);
     const requests = waiting.map(({ machine }) => `${machine} has requests`);
     violate(`the mirror does not come to rest: ${[...requests, ...keys].join('; ')}`);
   }
@@ -99,15 +105,15 @@ export class SimulatedCluster {
    */
   runUntilRestore(steps: number): number {
     const { etcd } = this.network;
-    this.#runRandomly(steps);
+    this.runRandomly(steps);
     const snapshot = etcd.snapshot();
-    this.#runRandomly(steps);
+    this.runRandomly(steps);
     etcd.restore(snapshot);
     this.checker.isRestored = true;
     const noticing = this.legs.filter(
       ({ id, fence }) => Number(etcd.value(`seen/${id}`) ?? 0) < fence.seen,
     );
-    this.#endFaults();
+    this.endFaults();
     for (let step = 0; step < RESTORE_STEPS; step += 1) this.#runInOrder(() => {});
     for (const { id, fence } of noticing) {
       const isServing = [...fence.members.keys()].some((owner) =>
@@ -118,11 +124,45 @@ export class SimulatedCluster {
     return noticing.length;
   }
 
+  /** Runs `steps` events without faults. No message is so late that a node or a leg gives up. */
+  work(steps: number): void {
+    const { network } = this;
+    for (let step = 0; step < steps; step += 1) {
+      if (network.random.chance(0.1)) this.#request();
+      else if (network.isQuiet) this.#passTime(network.random.pick(CALM_STEPS));
+      else if (network.random.chance(0.03)) this.#passTime(BUSY_STEP);
+      else network.deliver();
+      this.#check();
+    }
+  }
+
+  /** All legs lose their cache, and start again at once. */
+  cutPower(killsNodes = true): void {
+    this.network.count('power failure');
+    if (killsNodes) this.killNodes();
+    for (const leg of this.legs) this.restart(leg);
+  }
+
+  startCheck(): void {
+    this.#running.find(({ isServing }) => isServing)?.node?.startCheck(regionIndex(0));
+  }
+
+  killNodes(): void {
+    for (const daemon of this.#running) daemon.end('killed');
+  }
+
+  /** The leg is unreachable until `upAt`. */
+  takeAway(leg: SimulatedLeg, upAt: number): void {
+    leg.upAt = upAt;
+    for (const { node } of this.#running) if (node?.isAlive) node.connections.disconnect(leg.index);
+  }
+
   get #running(): SimulatedDaemon[] {
     return this.#daemons.filter(({ endedAt }) => endedAt === null);
   }
 
-  #runRandomly(steps: number): void {
+  runRandomly(steps: number): void {
+    this.network.hasFaults = true;
     const { random } = this.network;
     const { hasBusyRecovery } = this.#options;
     const faults = hasBusyRecovery ? Math.min(...FAULT_COUNTS) : random.pick(FAULT_COUNTS);
@@ -148,13 +188,15 @@ export class SimulatedCluster {
 
   #check(): void {
     this.checker.afterEvent();
-    for (const client of this.#group.clients) client.observeSessions();
+    for (const client of this.group.clients) client.observeSessions();
   }
 
   get #isSettled(): boolean {
     const serving = this.#running.filter(({ isServing }) => isServing);
-    const isServed = serving.length === (this.#options.isShared ? this.#group.clients.length : 1);
-    const isRedundant = this.network.etcd.entries(all('debt/')).length === 0;
+    const isServed = serving.length === (this.#options.isShared ? this.group.clients.length : 1);
+    const isRedundant = ['debt/', 'unflushed/'].every(
+      (prefix) => this.network.etcd.entries(all(prefix)).length === 0,
+    );
     const isIdle = serving.every(({ client }) => client.isIdle);
     return isServed && isIdle && isRedundant && this.checker.isAllClean;
   }
@@ -165,7 +207,7 @@ export class SimulatedCluster {
     const expired = this.#daemons.filter(({ hasExpired }) => hasExpired);
     for (const { lease } of expired) network.etcd.expire(lease);
     this.#daemons = this.#daemons.filter((daemon) => !expired.includes(daemon));
-    for (const client of this.#group.clients) {
+    for (const client of this.group.clients) {
       if (!this.#running.some((daemon) => daemon.client === client)) this.#activate(client);
     }
     for (const leg of this.legs) leg.runFence(network);
@@ -188,9 +230,7 @@ export class SimulatedCluster {
     if (!daemon?.node) return;
     const { regionCount } = daemon.node.contents.log;
     if (random.chance(0.05) && daemon.node.engine.check.phase === 'none') {
-      const next = regionIndex(random.below(regionCount));
-      const check = { next, end: regionCount, repairFrom: null, throttle: null };
-      daemon.node.feed({ kind: 'startCheck', check: { ...check, before: EMPTY_TALLY } });
+      daemon.node.startCheck(regionIndex(random.below(regionCount)));
     }
     const request = daemon.client.nextRequest(regionCount);
     if (request !== null) daemon.submit(request);
@@ -203,9 +243,16 @@ export class SimulatedCluster {
     if (running.length > 0 && random.chance(0.15)) {
       this.network.interrupt(random.pick(running).id, 'etcd', now + UNAWARE);
     }
-    if (random.chance(0.1)) this.#changeTable(leg);
+    if (this.#options.hasPowerFailures && random.chance(0.2)) this.#powerFault();
+    else if (random.chance(0.1)) this.#changeTable(leg);
     else if (random.chance(0.5) && running.length > 0) this.#nodeFault(random.pick(running), leg);
     else this.#legFault(leg);
+  }
+
+  #powerFault(): void {
+    const { network } = this;
+    for (const leg of this.legs) leg.upAt = network.outageEnd();
+    this.cutPower(network.random.chance(0.7));
   }
 
   #changeTable(primary: SimulatedLeg): void {
@@ -248,13 +295,16 @@ export class SimulatedCluster {
     network.count(`leg ${kind}`);
     if (kind === 'without etcd') network.interrupt(leg.id);
     else leg.upAt = network.outageEnd();
-    if (kind !== 'restarted') return;
-    leg.restart(() => network.random.chance(0.5));
+    if (kind === 'restarted') this.restart(leg);
+  }
+
+  restart(leg: SimulatedLeg): void {
+    leg.restart(() => this.network.random.chance(0.5));
     this.#options.changeLeg?.(leg);
     for (const { node } of this.#running) node?.connections.disconnect(leg.index);
   }
 
-  #endFaults(): void {
+  endFaults(): void {
     this.network.hasFaults = false;
     for (const leg of this.legs) leg.upAt = 0;
   }

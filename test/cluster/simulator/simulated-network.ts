@@ -33,6 +33,8 @@ export class SimulatedNetwork {
   readonly counts = new Map<string, number>();
   now = 0;
   hasFaults = true;
+  /** A node repeats an operation that a leg refuses until its next poll, instead of giving the leg up. */
+  repeatsRefused = false;
   /** Called when etcd has committed a transaction. */
   onCommit: (transaction: Transaction) => void = () => {};
   readonly #options: NetworkOptions;

@@ -16,6 +16,7 @@ import type { Engine } from '../../../src/engine/engine.ts';
 import type { Input, IoOutcome } from '../../../src/engine/input.ts';
 import type { LegMask } from '../../../src/engine/leg-mask.ts';
 import { legsOf, maskOf, maskOfLegs } from '../../../src/engine/leg-mask.ts';
+import { EMPTY_TALLY } from '../../../src/schema/check-report.ts';
 import type { ClusterChecker, Copy } from './cluster-checker.ts';
 import { NodeConnections } from './node-connections.ts';
 import type { LegOperation, SimulatedLeg } from './simulated-leg.ts';
@@ -130,6 +131,11 @@ export class SimulatedNode implements SharedEngine {
     const place = { offset: byteOffset(block * BLOCK_BYTES), length: BLOCK_BYTES };
     const input = { kind, request, ...place, fua: false, mayPunch: false };
     this.feed(input);
+  }
+
+  startCheck(next: RegionIndex): void {
+    const check = { next, end: this.contents.log.regionCount, repairFrom: null, throttle: null };
+    this.feed({ kind: 'startCheck', check: { ...check, before: EMPTY_TALLY } });
   }
 
   abandon(): Unanswered<ClusterRequest>[] {
@@ -307,15 +313,18 @@ export class SimulatedNode implements SharedEngine {
 
   #compareRegion({ region, legs }: EffectOf<'compareRegion'>): void {
     const first = region * REGION_BLOCKS;
-    const contents = new Set<string>();
-    const read: Perform = (device) => {
-      contents.add(device.contents.slice(first, first + REGION_BLOCKS).join());
+    const hashes: { leg: LegIndex; sha256: string }[] = [];
+    const read: Perform = (device, leg) => {
+      hashes.push({ leg, sha256: device.contents.slice(first, first + REGION_BLOCKS).join() });
     };
     this.#sendToAll(legs, 'read', read, (failed) => {
       this.#parts.network.count('comparison');
-      if (contents.size > 1 && !this.#isEnding)
+      const contents = new Set(hashes.map(({ sha256 }) => sha256));
+      const difference =
+        contents.size > 1 ? { ...this.engine.state.geometry.rangeOf(region), hashes } : null;
+      if (difference !== null && !this.#isEnding && !this.#parts.checker.mayDiffer(region))
         violate(`region ${region} differs: ${[...contents].join(' and ')}`);
-      this.feed({ kind: 'compareEnded', region, unreadable: maskOfLegs(failed), difference: null });
+      this.feed({ kind: 'compareEnded', region, unreadable: maskOfLegs(failed), difference });
     });
   }
 

@@ -1,0 +1,141 @@
+/**
+ * Histories that random faults rarely produce. Those could also
+ * not demand that the mirror serves: with too many of them, the log cannot know which leg is right.
+ */
+
+import { violate } from '../../../simulator/violation.ts';
+import { ROTTEN } from './cluster-checker.ts';
+import type { SimulatedCluster } from './simulated-cluster.ts';
+import type { SimulatedLeg } from './simulated-leg.ts';
+
+const FOREVER = Number.POSITIVE_INFINITY;
+const WORK_STEPS = 300;
+const FAULT_STEPS = 1_000;
+/** Events between two disasters. The recovery takes about a hundred. */
+const PAUSE_STEPS = [20, 60, 200];
+/** Enough for an outage of a leg, the late I/O of dead nodes, and the end of their leases. */
+const SERVICE_MS_MAX = 150_000;
+/** Enough for a node to activate the mirror, if a leg lets it. */
+const ACTIVATION_MS = 25_000;
+
+/**
+ * While a leg works that has every flushed write, no request fails and no flushed write is lost.
+ * There are no other faults here, so each leg has every flushed write.
+ *
+ *   all legs in sync ─▶ clients work ─▶ nodes die, or all machines lose power ─▶ perhaps once more
+ *     ─▶ the primary is gone, before or during the recovery ─▶ requests succeed ─▶ it returns
+ */
+export function losePrimary(cluster: SimulatedCluster): void {
+  const { network, checker, legs } = cluster;
+  const { random } = network;
+  cluster.run(0);
+  checker.demandsService = true;
+  network.repeatsRefused = true;
+  cluster.work(random.below(WORK_STEPS));
+  const isGoneAtOnce = random.chance(0.4);
+  for (let left = isGoneAtOnce ? 1 : random.pick([1, 1, 2]); left > 0; left -= 1) {
+    crash(cluster);
+    if (!isGoneAtOnce) beginRecovery(cluster);
+  }
+  const gone = primaryOf(cluster);
+  // The others return in any order.
+  if (isGoneAtOnce) for (const leg of legs) cluster.takeAway(leg, network.outageEnd());
+  cluster.takeAway(gone, FOREVER);
+  if (!workUntil(cluster, () => primaryOf(cluster) !== gone)) {
+    violate(`no leg replaces ${gone.id}, which is gone for good`);
+  }
+  if (!workUntilMore(cluster, 'flush acknowledged'))
+    violate(`no flush succeeds without ${gone.id}`);
+  checker.demandsService = false;
+  cluster.run(0);
+}
+
+/**
+ * No leg takes over that lacks a flushed write, although the log has not seen it miss a write.
+ *
+ *   a write is acknowledged ─▶ its node dies ─▶ a leg is away ─▶ a successor flushes, and ends
+ *     ─▶ the leg returns without its cache ─▶ the primary is away, or has lost its cache, too
+ */
+export function flushWithoutLeg(cluster: SimulatedCluster): void {
+  const { network, legs, group } = cluster;
+  const { random } = network;
+  cluster.run(0);
+  workUntilMore(cluster, 'write acknowledged');
+  const primary = primaryOf(cluster);
+  const absent = legs.find((leg) => leg !== primary) as SimulatedLeg;
+  group.onlyFlushes = true;
+  cluster.killNodes();
+  if (random.chance(0.3)) {
+    cluster.restart(absent);
+    workUntil(cluster, () => absent.fence.generations !== null);
+  }
+  cluster.takeAway(absent, FOREVER);
+  workUntilMore(cluster, 'activation');
+  workUntilMore(cluster, 'flush acknowledged');
+  workUntilMore(cluster, 'flush acknowledged');
+  // The next node cannot serve, but it ends the debts of this one.
+  cluster.takeAway(primary, FOREVER);
+  cluster.killNodes();
+  workUntilMore(cluster, 'waiting for the primary');
+  absent.device.cutPower(() => false);
+  cluster.cutPower();
+  if (random.chance(0.5)) {
+    primary.upAt = 0;
+    workUntil(cluster, () => primary.fence.generations !== null);
+    cluster.takeAway(primary, FOREVER);
+  }
+  absent.upAt = 0;
+  const end = network.now + ACTIVATION_MS;
+  workUntil(cluster, () => network.now > end);
+  cluster.run(0);
+}
+
+/** After a check has found a mismatch of two legs, no fault makes one overwrite the other. */
+export function keepVersions(cluster: SimulatedCluster): void {
+  const { network, checker, legs } = cluster;
+  cluster.run(0);
+  checker.rottenBlock = 0;
+  legs[1]?.device.corrupt(checker.rottenBlock, ROTTEN);
+  cluster.group.onlyFlushes = true;
+  cluster.startCheck();
+  if (!workUntil(cluster, () => network.etcd.value('differs/0') !== null)) {
+    violate('the log does not learn of a mismatch');
+  }
+  cluster.group.onlyFlushes = false;
+  cluster.runRandomly(FAULT_STEPS);
+  cluster.endFaults();
+  cluster.work(FAULT_STEPS / 2);
+}
+
+function crash(cluster: SimulatedCluster): void {
+  const { random } = cluster.network;
+  // A node that uses the mirror alone would have to wait for its legs, which is not simulated.
+  if (random.chance(0.7)) cluster.cutPower(!cluster.group.isShared || random.chance(0.7));
+  else cluster.killNodes();
+}
+
+/** Ends while a node joins, or while its engine recovers. */
+function beginRecovery(cluster: SimulatedCluster): void {
+  const { random } = cluster.network;
+  if (random.chance(0.6)) workUntilMore(cluster, 'activation');
+  cluster.work(random.below(random.pick(PAUSE_STEPS)));
+}
+
+function primaryOf({ legs, network }: SimulatedCluster): SimulatedLeg {
+  const { leg } = JSON.parse(network.etcd.value('primary') ?? '{}');
+  return legs.find(({ id }) => id === leg) as SimulatedLeg;
+}
+
+/** Returns false if that is not reached in time. */
+function workUntil(cluster: SimulatedCluster, isReached: () => boolean): boolean {
+  const end = cluster.network.now + SERVICE_MS_MAX;
+  while (!isReached() && cluster.network.now < end) cluster.work(1);
+  return isReached();
+}
+
+/** `event`: see `SimulatedNetwork.counts`. */
+function workUntilMore(cluster: SimulatedCluster, event: string): boolean {
+  const { counts } = cluster.network;
+  const before = counts.get(event);
+  return workUntil(cluster, () => counts.get(event) !== before);
+}
