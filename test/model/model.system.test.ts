@@ -1,5 +1,6 @@
 /** The whole program keeps the safety rules (simulator/PROMISES.md). `npm run model` tries more. */
 import { beforeAll, expect, test } from 'vitest';
+import { IS_SAMPLE } from '../sample.ts';
 import { bundleProgram, KEEP_EAGERLY } from './bundle-program.ts';
 import { describeOutcome, replay, runSeed, shrink } from './explore.ts';
 import { KNOWN_HISTORIES } from './known-histories.ts';
@@ -7,7 +8,10 @@ import { Machine } from './machine/machine.ts';
 import { ACTIVATE } from './steps.ts';
 
 const SEEDS_PER_TEST = 25;
-const FIRST_SEEDS = Array.from({ length: 8 }, (_, index) => 1 + index * SEEDS_PER_TEST);
+const FIRST_SEEDS = Array.from(
+  { length: IS_SAMPLE ? 1 : 8 },
+  (_, index) => 1 + index * SEEDS_PER_TEST,
+);
 
 let machine: Machine;
 

@@ -3,10 +3,11 @@
 import { expect, test } from 'vitest';
 import { formatSeedResult, runSeed } from '../../simulator/run-seed.ts';
 import { backupScenario } from '../../simulator/scenario.ts';
+import { IS_SAMPLE } from '../sample.ts';
 
 test.each([
-  ['100 runs with backups', 100, 300, false],
-  ['two runs with backups that crash after each event', 2, 60, true],
+  ['runs with backups', IS_SAMPLE ? 25 : 100, 300, false],
+  ['runs with backups that crash after each event', IS_SAMPLE ? 1 : 2, 60, true],
 ])('%s break no rule', (_, seeds, length, crashes) => {
   for (let seed = 1; seed <= seeds; seed += 1) {
     const result = runSeed({ seed, length, crashes, overrides: backupScenario(seed) });

@@ -9,7 +9,7 @@ import { NOTHING_LOST } from '../../simulator/simulation-event.ts';
 import { DiskLog } from '../../src/engine/log/disk-log.ts';
 import { IS_SAMPLE } from '../sample.ts';
 
-const CRASHES_MIN = IS_SAMPLE ? 4_000 : 20_000;
+const CRASHES_MIN = IS_SAMPLE ? 1_000 : 20_000;
 const LENGTH = 80;
 const BITS_PER_SECTOR = 512 * 8;
 

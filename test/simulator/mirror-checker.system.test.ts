@@ -6,6 +6,7 @@ import type { CreateEngine } from '../../simulator/simulated-mirror.ts';
 import { simulate } from '../../simulator/simulation.ts';
 import type { LegIndex } from '../../src/core/units.ts';
 import type { Engine } from '../../src/engine/engine.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { changedEngine } from './planted-bugs.ts';
 import type { ViolationName } from './violations.ts';
 import { isExpected } from './violations.ts';
@@ -61,13 +62,14 @@ function reportMismatchOfEqualLegs(engine: Engine): void {
 }
 
 test('checks find silent corruption, and repairs correct it', () => {
+  const seeds = IS_SAMPLE ? 20 : SEEDS;
   let corruptions = 0;
-  for (let seed = 1; seed <= SEEDS; seed += 1) {
+  for (let seed = 1; seed <= seeds; seed += 1) {
     const { failure, events } = simulate({ seed, length: LENGTH, overrides: CORRUPTION });
     expect(failure, `seed ${seed}`).toBe(null);
     corruptions += events.filter(({ kind }) => kind === 'rot').length;
   }
-  expect(corruptions).toBeGreaterThan(SEEDS);
+  expect(corruptions).toBeGreaterThan(seeds);
 });
 
 describe('the simulator detects', () => {
