@@ -45,7 +45,11 @@ export class Machine {
 
   /** The same machine with another version installed. */
   with(program: string): Machine {
-    const machine = new Machine(program, this.directory, this.stateDir);
+    const machine = new (this.constructor as typeof Machine)(
+      program,
+      this.directory,
+      this.stateDir,
+    );
     machine.#children = this.#children;
     return machine;
   }
@@ -61,9 +65,13 @@ export class Machine {
 
   /** Answers a question with yes. Releases differ in the commands that accept `--yes`. */
   async run(...words: string[]): Promise<Ran> {
-    const ran = await this.start(...words);
+    const ran = await this.runOnce(words);
     const asks = ran.stderr.includes('CONFIRMATION_NEEDED');
-    const { exitCode, stdout, stderr } = asks ? await this.start(...words, '--yes') : ran;
+    return asks ? await this.runOnce([...words, '--yes']) : ran;
+  }
+
+  protected async runOnce(words: readonly string[]): Promise<Ran> {
+    const { exitCode, stdout, stderr } = await this.start(...words);
     return { exitCode, stdout, stderr };
   }
 

@@ -8,7 +8,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { FIRST_EVENT_NAMES } from '../../src/daemon/control/protocol/messages.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
-import { MIRRORCTL } from '../end-to-end/scratch-mirror.ts';
+import { MIRRORCTL, type Ran, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { describeUnless, missing, noMounts, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -25,9 +25,17 @@ vi.setConfig({ testTimeout: 360_000 });
 const [first, second] = await Promise.all([buildRelease('1c6773b'), buildRelease('1320e6c')]);
 const etcd = noEtcd === null && second.reason === null ? await EtcdCluster.start(1) : null;
 
+/** Runs the commands of the current build in this process. Daemons and servers are still processes. */
+class QuickMachine extends Machine {
+  protected override runOnce(words: readonly string[]): Promise<Ran> {
+    if (this.program !== MIRRORCTL) return super.runOnce(words);
+    return new ScratchMirror(this.directory, []).run(...words);
+  }
+}
+
 /** With the empty files a.img to d.img. */
 function newMachine(program: string): Machine {
-  const machine = new Machine(program, scratchDirectory());
+  const machine = new QuickMachine(program, scratchDirectory());
   for (const leg of 'abcd') writeFileSync(fileOf(machine, leg), Buffer.alloc(SIZE_BYTES));
   onTestFinished(() => machine.end());
   return machine;
