@@ -22,7 +22,7 @@ import { MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 // The machine is emulated.
 vi.setConfig({ testTimeout: TEST_LIMIT_MS });
-const MACHINE_LIMIT = { timeout: 1_800_000 };
+const MACHINE_LIMIT = { timeout: 1_800_000, interval: 500 };
 
 const KILLS = IS_SAMPLE ? 4 : 10;
 const RESTARTS = IS_SAMPLE ? KILLS : 50;
@@ -36,12 +36,12 @@ await keepKernelDevice('mirrorctl/m', { host: '10.0.2.2', port: ${port} }, 'm', 
 /** Disks: a the root file system, b and c the legs, d the spare. */
 const COMMANDS = `${ENTER_ROOT}
 modprobe nbd
-run() { chroot /r /bin/node /mirrorctl/dist/cli/start.js "$@" --state-dir /tmp/state; }
+start_commands
 run create m /dev/vdb /dev/vdc --nosync --yes --size 32M
 run attach m
 mkdir /r/tmp/other
 cp /r/tmp/state/m.json /r/tmp/other
-chroot /r /bin/node /mirrorctl/dist/cli/start.js attach m --state-dir /tmp/other
+run attach m --state-dir /tmp/other
 mkfs.ext4 -q /dev/mirrorctl/m
 run attach m --mount /mnt
 run status m
@@ -82,7 +82,6 @@ dmesg | grep -E 'I/O error, dev nbd|EXT4-fs error' && echo FAILED
 echo ENDED
 `;
 
-/** One process, because each takes seconds to start. */
 const SPARE = `
 import { openMirror } from '/mirrorctl/dist/index.js';
 const mirror = await openMirror('m', { stateDir: '/tmp/state' });
@@ -135,7 +134,7 @@ const IO_TIMEOUT_SECONDS = 20;
  */
 const SLOW_DISKS = `${ENTER_ROOT}
 modprobe -a nbd dm_delay
-run() { chroot /r /bin/node /mirrorctl/dist/cli/start.js "$@" --state-dir /tmp/state; }
+start_commands
 timed() { name=$1; shift; from=$(date +%s); "$@" && echo "$name in $(($(date +%s) - from)) s"; }
 delay b /dev/vdb 5 20
 delay c /dev/vdc 5 20
@@ -178,7 +177,7 @@ testUnless(noMachine)(
 
 const SECTOR_SIZE = `${ENTER_ROOT}
 modprobe nbd
-run() { chroot /r /bin/node /mirrorctl/dist/cli/start.js "$@" --state-dir /tmp/state; }
+start_commands
 run create m /dev/vdb /dev/vdc --nosync --yes --sector-size 4096
 run attach m
 echo "SECTOR $(cat /sys/block/nbd0/queue/logical_block_size)"
@@ -255,9 +254,12 @@ async function restartUnderLoad(
   await mirror.do('deactivate', 'm');
 }
 
-testUnless(noMachine)('ext4 on the block device sees no error while the engine is killed', () =>
-  restartUnderLoad('ext4', 'SIGKILL', KILLS),
-);
+// The next two tests already have this file system, and this signal.
+if (!IS_SAMPLE) {
+  testUnless(noMachine)('ext4 on the block device sees no error while the engine is killed', () =>
+    restartUnderLoad('ext4', 'SIGKILL', KILLS),
+  );
+}
 
 testUnless(noMachine)('xfs on the block device sees no error while the engine is killed', () =>
   restartUnderLoad('xfs', 'SIGKILL', KILLS),

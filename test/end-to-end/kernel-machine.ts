@@ -50,11 +50,13 @@ const KERNEL_OPTIONS =
 const EMULATOR_OPTIONS = [
   ...['-nodefaults', '-no-user-config', '-no-reboot', '-display', 'none', '-m', '1024'],
   // Later processors have instructions that are slow to emulate.
-  ...['-machine', 'pc,accel=tcg,vmport=off', '-cpu', 'Nehalem,+rdrand', '-append', KERNEL_OPTIONS],
+  ...['-machine', 'pc,vmport=off', '-cpu', 'Nehalem,+rdrand', '-append', KERNEL_OPTIONS],
   ...['-kernel', path.join(MACHINE, 'kernel'), '-initrd', path.join(MACHINE, 'initramfs')],
 ];
 const NETWORK = ['-netdev', 'user,id=net', '-device', 'virtio-net-pci,netdev=net,romfile='];
 const RUN_LIMIT_MS = 1_800_000;
+/** With KVM, the machine starts in about a second. */
+const PROBE_LIMIT_MS = 30_000;
 
 /** The `testTimeout` of these tests. The machine's own limit comes first, and shows its output. */
 export const TEST_LIMIT_MS = RUN_LIMIT_MS + 300_000;
@@ -70,6 +72,30 @@ function diskOptions(disk: string, index: number): string[] {
   ];
 }
 
+interface RunOptions {
+  readonly hasNetwork?: boolean;
+  readonly onLine?: (line: string) => void;
+}
+
+interface Accelerator {
+  readonly name: 'kvm' | 'tcg';
+  readonly limitMs: number;
+}
+
+let hasKvm: Promise<boolean> | undefined;
+
+/** /dev/kvm may refuse this user. Inside another virtual machine, it may also start a guest that hangs. */
+async function probeKvm(directory: string): Promise<boolean> {
+  if (!existsSync('/dev/kvm')) return false;
+  try {
+    await boot({ name: 'kvm', limitMs: PROBE_LIMIT_MS }, directory, 'true\n', [], {});
+    return true;
+  } catch (error) {
+    console.warn(`KVM does not work, so the machine is emulated: ${error}`);
+    return false;
+  }
+}
+
 /**
  * Runs a script in the guest; returns what it prints, and throws if it fails. `disks` become
  * /dev/vda, /dev/vdb, …; each is `FILE`, `FILE,ro` or `FILE,serial=TEXT`.
@@ -78,18 +104,34 @@ export async function runInMachine(
   directory: string,
   script: string,
   disks: readonly string[],
-  options: { hasNetwork?: boolean; onLine?: (line: string) => void } = {},
+  options: RunOptions = {},
+): Promise<string> {
+  hasKvm ??= probeKvm(directory);
+  const name = (await hasKvm) ? 'kvm' : 'tcg';
+  return boot({ name, limitMs: RUN_LIMIT_MS }, directory, script, disks, options);
+}
+
+async function boot(
+  accelerator: Accelerator,
+  directory: string,
+  script: string,
+  disks: readonly string[],
+  options: RunOptions,
 ): Promise<string> {
   const [file, messages] = [path.join(directory, 'guest.sh'), path.join(directory, 'console')];
   writeFileSync(file, script);
   writeFileSync(messages, '');
   const words = [
     ...EMULATOR_OPTIONS,
+    ...['-accel', accelerator.name],
     ...['-serial', `file:${messages}`, '-serial', 'stdio'],
     ...(options.hasNetwork ? NETWORK : []),
     ...[...disks, `${file},ro`].flatMap(diskOptions),
   ];
-  const emulator = execa('qemu-system-x86_64', words, { reject: false, timeout: RUN_LIMIT_MS });
+  const emulator = execa('qemu-system-x86_64', words, {
+    reject: false,
+    timeout: accelerator.limitMs,
+  });
   onTestFinished(() => void emulator.kill('SIGKILL'));
   for await (const line of emulator) {
     options.onLine?.(line);
@@ -128,6 +170,14 @@ export function makeFileSystem(image: string, sizeBytes: number, content: string
   return image;
 }
 
+let packages: string[] | undefined;
+
+function listPackages(): string[] {
+  const words = ['ls', '--all', '--omit=dev', '--omit=optional', '--parseable'];
+  const folders = execFileSync('npm', words, { cwd: HOME, encoding: 'utf8' }).split('\n');
+  return folders.filter((name) => name.includes('/node_modules/'));
+}
+
 /**
  * Returns the image of a root file system: Node.js, the program with its packages, `files`,
  * and `programs` of this machine, such as `mount`.
@@ -150,13 +200,13 @@ export function makeRoot(
     'dist',
     'package.json',
     'test/loader',
+    'test/tools/kernel-vm',
     `.cache/compiled/${process.version}`,
   ]) {
     cpSync(path.join(HOME, name), path.join(root, 'mirrorctl', name), { recursive: true });
   }
-  const list = ['ls', '--all', '--omit=dev', '--omit=optional', '--parseable'];
-  const packages = execFileSync('npm', list, { cwd: HOME, encoding: 'utf8' }).split('\n');
-  for (const folder of packages.filter((name) => name.includes('/node_modules/'))) {
+  packages ??= listPackages();
+  for (const folder of packages) {
     const target = path.join(root, 'mirrorctl', path.relative(HOME, folder));
     cpSync(folder, target, { recursive: true });
   }

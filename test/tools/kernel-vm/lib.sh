@@ -43,3 +43,19 @@ cut_power() {
   echo '@EXIT 0'
   sleep 1000
 }
+
+# Starts the process behind `run`, with the root file system /r. A `wait` of the script does not wait for it.
+start_commands() {
+  mkfifo /r/tmp/request /r/tmp/reply
+  ({
+    chroot /r /bin/node /mirrorctl/test/tools/kernel-vm/commands.mjs
+    echo '@EXIT 1'
+  } &)
+}
+
+# run WORD…: a command of mirrorctl, by default with the state directory /tmp/state. The words contain no spaces.
+run() {
+  echo "$*" >/r/tmp/request
+  read -r exit_code </r/tmp/reply
+  return "$exit_code"
+}
