@@ -4,6 +4,8 @@ RESULTS=.cache/ci
 # Lines of two numbers: passed and failed.
 COUNTS=$RESULTS/counts
 FAILURES=$RESULTS/failures
+# A line for each step: its stage, its wall seconds and its processor seconds.
+TIMES=$RESULTS/times
 # No step runs beyond this minute of the run.
 LAST_MINUTE=89
 # The words before the command of each step, such as `nice`.
@@ -12,13 +14,26 @@ launcher=()
 begin_run() {
   rm -rf $RESULTS
   mkdir -p $RESULTS
-  touch $COUNTS $FAILURES
+  touch $COUNTS $FAILURES $TIMES
   unshare --mount true 2>/dev/null && namespace=(unshare --mount) || namespace=()
   trap 'jobs -p | xargs --no-run-if-empty kill 2>/dev/null' EXIT
 }
 
+print_minutes() {
+  awk -v seconds=$SECONDS '
+    function row(name, wall, processor) { printf "%-18s %7.1f %17.1f\n", name, wall / 60, processor / 60 }
+    !($1 in wall) { stages[++count] = $1 }
+    { wall[$1] += $2; processor[$1] += $3; total += $3 }
+    END {
+      printf "%-18s %7s %17s\n", "stage", "minutes", "processor minutes"
+      for (i = 1; i <= count; i++) row(stages[i], wall[stages[i]], processor[stages[i]])
+      row("the whole run", seconds, total)
+    }' $TIMES
+}
+
 # Repeats what has failed, because the output is long.
 end_run() {
+  print_minutes
   cat $FAILURES
   awk '{ passed += $1; failed += $2 }
     END { printf "%d passed, %d failed\n", passed, failed; exit failed > 0 || passed == 0 }' $COUNTS
@@ -39,7 +54,7 @@ file_of() { echo "$RESULTS/$(printf %s "$1" | tr -cs '[:alnum:]' -)"; }
 # fails; with TELL=1 also the last line if it succeeds.
 execute() {
   local limit=$(($1 * 60 * PATIENCE)) left=$((LAST_MINUTE * 60 * PATIENCE - SECONDS)) name=$2 started=$SECONDS
-  local file status result=ok lines=${TELL:-0} reaper=() TIMEFORMAT='%0U + %0S'
+  local file status processor result=ok lines=${TELL:-0} reaper=() TIMEFORMAT='%0U + %0S'
   shift 2
   file=$(file_of "$name")
   ((limit < left)) || limit=$((left > 0 ? left : 1))
@@ -53,10 +68,12 @@ execute() {
   sed -i 's/\x1b\[[0-9;]*m//g' "$file.log"
   ((status == 0)) || result=FAILED lines=${FAILURE_LINES:-60}
   ((status == 0 || SECONDS - started < limit)) || result=TIMEOUT
+  processor=$(($(tail -n 1 "$file.time")))
   {
     flock 9
+    echo "$STAGE $((SECONDS - started)) $processor" >>$TIMES
     printf '%-7s %-48s %4d s, processor %4d s, until %2d:%02d\n' $result "$name" \
-      $((SECONDS - started)) $(($(tail -n 1 "$file.time"))) $((SECONDS / 60)) $((SECONDS % 60))
+      $((SECONDS - started)) $processor $((SECONDS / 60)) $((SECONDS % 60))
     tail -n "$lines" "$file.log" | awk '{ print "        " $0 }'
   } 9>$RESULTS/output.lock
   return $status
@@ -106,7 +123,7 @@ judge_reports() {
 declare -A running
 start() {
   {
-    for stage; do "stage_${stage//-/_}"; done
+    for STAGE; do "stage_${STAGE//-/_}"; done
     true
   } &
   running[$1]=$!

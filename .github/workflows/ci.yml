@@ -12,7 +12,8 @@ permissions:
   contents: read
 
 env:
-  # Only the weekly run tries other seeds.
+  # Only the weekly run has all repetitions, and tries other seeds.
+  MIRRORCTL_FULL: ${{ github.event_name == 'schedule' && '1' || '' }}
   MIRRORCTL_SEED: ${{ github.event_name == 'schedule' && format('{0}0000', github.run_number) || '1' }}
 
 jobs:
@@ -30,6 +31,8 @@ jobs:
     needs: static
     runs-on: ubuntu-24.04
     timeout-minutes: 20
+    env:
+      MIRRORCTL_FULL: ''
     strategy:
       fail-fast: false
       matrix:
@@ -45,8 +48,8 @@ jobs:
   stage:
     needs: static
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    # The stages need Debian's packages, and root with loop devices, FUSE and namespaces.
+    timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 90 }}
+    # The stages need Debian's packages, and root with loop devices, FUSE and namespaces. /dev also has KVM.
     container:
       image: node:20-bookworm
       options: --privileged --init --volume /dev:/dev --volume /tmp
