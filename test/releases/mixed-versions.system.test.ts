@@ -13,7 +13,7 @@ import { describeUnless, missing, noMounts, testUnless } from '../io/scratch-dev
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { buildRelease } from './built-release.ts';
-import { Machine } from './machine.ts';
+import { Machine, until } from './machine.ts';
 import { LAST_WRITE, NEW_DATA, OLD_DATA, REGION_BYTES, SIZE_BYTES } from './stored-case.ts';
 import { parseLines } from './stored-mirror.ts';
 
@@ -56,6 +56,17 @@ async function eventsOf(machine: Machine): Promise<Record<string, unknown>[]> {
 
 async function runLines(machine: Machine, ...lines: string[]): Promise<void> {
   for (const line of lines) await machine.do(...line.split(' '));
+}
+
+/** A daemon of 1320e6c refuses changes while it ends one of its own, which `status` already shows. */
+async function runWhenFree(machine: Machine, ...lines: string[]): Promise<void> {
+  for (const line of lines) {
+    await until(async () => {
+      const { exitCode, stderr } = await machine.run(...line.split(' '));
+      if (!stderr.includes('[MIRROR_BUSY]')) expect(exitCode, `${line}: ${stderr}`).toBe(0);
+      return exitCode === 0;
+    });
+  }
 }
 
 async function startMirror(machine: Machine, ...words: string[]): Promise<void> {
@@ -118,9 +129,10 @@ async function controlDaemon(daemon: string, commands: string): Promise<void> {
     .toMatchObject([{ state: 'out', outOfSyncRegions: 2 }, { primary: true }]);
   await runLines(machine, ...QUESTIONS, ...RECOVERY, 'leg clear m 0', 'leg add m c.img');
   await machine.inSync();
-  await runLines(machine, 'leg set m 2 --primary', 'leg remove m 0', 'leg replace m 0 d.img');
+  const change = daemon === MIRRORCTL ? runLines : runWhenFree;
+  await change(machine, 'leg set m 2 --primary', 'leg remove m 0', 'leg replace m 0 d.img');
   await expect.poll(async () => (await statusOf(machine)).legs, WAIT_LIMIT).toHaveLength(2);
-  await machine.do('resize', 'm', `${2 * SIZE_BYTES}`, '--grow-legs');
+  await change(machine, `resize m ${2 * SIZE_BYTES} --grow-legs`);
   await machine.inSync();
   await runLines(machine, 'check m', 'deactivate m');
   const firstEventsOf = async (reader: Machine) =>
