@@ -1,9 +1,4 @@
 /** All scenarios, for mirrors with a core log. */
 import { runScenarios } from './run-scenarios.ts';
-import { SCENARIOS } from './scenarios.ts';
-import { holds, SETTINGS } from './setting.ts';
 
-await runScenarios(
-  SCENARIOS,
-  SETTINGS.filter((setting) => holds('core log', setting)),
-);
+await runScenarios('core log');

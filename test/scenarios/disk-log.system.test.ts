@@ -4,14 +4,9 @@ import { COMMANDS } from '../../src/cli/command-table.ts';
 import { noFuse } from '../end-to-end/no-fuse.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { runScenarios } from './run-scenarios.ts';
-import { SCENARIOS } from './scenarios.ts';
 import { Scene } from './scene.ts';
-import { holds, SETTINGS } from './setting.ts';
 
-await runScenarios(
-  SCENARIOS,
-  SETTINGS.filter((setting) => holds('disk log', setting)),
-);
+await runScenarios('disk log');
 
 /** What they do depends on neither the log nor the legs, so tests of their own suffice. */
 const TESTED_ELSEWHERE = [

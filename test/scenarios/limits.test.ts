@@ -1,7 +1,7 @@
 /** Compares the list of scenarios with the limits in the manual. */
 import { expect, test } from 'vitest';
+import { appliesTo } from './combinations.ts';
 import { LIMITS } from './limits.ts';
-import { appliesTo } from './run-scenarios.ts';
 import { SCENARIOS } from './scenarios.ts';
 import { holds, SETTINGS } from './setting.ts';
 

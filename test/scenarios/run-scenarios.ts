@@ -1,31 +1,38 @@
 /**
- * Declares a test for each scenario in each setting. It passes if the scenario runs to its end, or
- * meets exactly the limit that docs/limits.md lists for it. In both cases the data must be intact.
+ * Declares a test for each scenario in each of its combinations. It passes if the scenario runs to its
+ * end, or meets exactly the limit that docs/limits.md lists for it. In both cases the data must be
+ * intact.
  *
- * The scenarios of a setting use one mirror, one after the other, because starting daemons and
+ * The scenarios of a combination use one mirror, one after the other, because starting daemons and
  * servers takes most of the time. After a failure the next one gets a new mirror.
  */
 import { afterAll, describe, expect, test } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
-import { LIMITS, LimitMet } from './limits.ts';
-import type { Scenario } from './scenarios.ts';
+import { IS_SAMPLE } from '../sample.ts';
+import {
+  allCombinations,
+  COMBINATIONS,
+  listedAnswer,
+  nameOf,
+  sampledCombinations,
+} from './combinations.ts';
+import { LimitMet } from './limits.ts';
+import { SCENARIOS, type Scenario } from './scenarios.ts';
 import { Scene } from './scene.ts';
 import type { Setting } from './setting.ts';
 import { holds } from './setting.ts';
 
-export async function runScenarios(
-  scenarios: readonly Scenario[],
-  settings: readonly Setting[],
-  hasChecksums = false,
-): Promise<void> {
-  const needsEtcd = settings.some((setting) => holds('etcd', setting));
-  const cluster = needsEtcd && noEtcd === null ? await EtcdCluster.start(1) : null;
+export async function runScenarios(log: Setting[0]): Promise<void> {
+  const cluster = log === 'etcd' && noEtcd === null ? await EtcdCluster.start(1) : null;
   const etcd = cluster && { cluster, client: cluster.connect() };
-  for (const setting of settings) {
-    const applying = scenarios.filter((one) => appliesTo(one, setting));
-    const own = holds('etcd', setting) ? etcd : null;
-    describe(setting.join(', '), () =>
-      declareTests(applying, setting, () => new Scene(setting, own, hasChecksums)),
+  const combinationsOf = IS_SAMPLE ? sampledCombinations : allCombinations;
+  for (const combination of COMBINATIONS) {
+    const { setting, hasChecksums } = combination;
+    if (!holds(log, setting)) continue;
+    const scenarios = SCENARIOS.filter((one) => combinationsOf(one).includes(combination));
+    if (scenarios.length === 0) continue;
+    describe(nameOf(combination), () =>
+      declareTests(scenarios, setting, () => new Scene(setting, etcd, hasChecksums)),
     );
   }
 }
@@ -50,17 +57,6 @@ function declareTests(
       await play(scenario, scene, setting);
     });
   }
-}
-
-/** Where no mirror can be created, that is the only scenario. */
-export function appliesTo({ name, only }: Scenario, setting: Setting): boolean {
-  if (listedAnswer('create', setting) !== null) return name === 'create';
-  return only === undefined || holds(only, setting);
-}
-
-function listedAnswer(name: string, setting: Setting): string | null {
-  const limit = LIMITS.find(({ command, when }) => command === name && holds(when, setting));
-  return limit?.answer ?? null;
 }
 
 async function play({ name, run }: Scenario, scene: Scene, setting: Setting): Promise<void> {

@@ -553,7 +553,7 @@ const DEFINING = [
       const [first, second] = scene.legs;
       scene.legs = [first];
       expect((await scene.create('')).stdout).toContain('nothing to copy');
-      await scene.activate();
+      await scene.do('activate m --detach');
       await scene.write();
       await scene.mirror.kill();
       await scene.mirror.do(

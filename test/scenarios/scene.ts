@@ -13,8 +13,9 @@ import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { findDaemon } from '../../src/state-dir/mirror-lock.ts';
 import type { EtcdCluster } from '../cluster/etcd-cluster.ts';
+import { InProcessMirror } from '../end-to-end/in-process-mirror.ts';
 import type { Ran } from '../end-to-end/scratch-mirror.ts';
-import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { KIB, MIB, MIRRORCTL, makeFile } from '../end-to-end/scratch-mirror.ts';
 import { ServedLeg } from '../end-to-end/served-leg.ts';
 import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
@@ -47,7 +48,7 @@ export interface Etcd {
 export class Scene {
   /** Each command with each of its flags that any scene has run, such as `leg set --primary`. */
   static readonly used = new Set<string>();
-  readonly mirror = new ScratchMirror(scratchDirectory(), []);
+  readonly mirror = new InProcessMirror(scratchDirectory(), []);
   /** What the export and all legs must contain. */
   data: Buffer = Buffer.alloc(0);
   /** The legs, as the last verification found them. */
@@ -147,7 +148,9 @@ export class Scene {
     if (this.#isActive()) return;
     // The counts of damaged blocks last through activations.
     if (this.#wasOverwritten) await this.mirror.do('acknowledge', 'm');
-    await this.mirror.do('activate', 'm', '--detach');
+    // The daemon of an inactive mirror serves one step or verification, so it gets no process.
+    if (this.is('inactive')) await this.mirror.activate();
+    else await this.mirror.do('activate', 'm', '--detach');
     this.#isDefault.activate = true;
     this.#wasOverwritten = false;
     await this.waitUntil('idle');
