@@ -6,10 +6,11 @@ import { expect, test } from 'vitest';
 import { overwrite } from '../overwrite-file.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
-import { MIRRORCTL, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { MIRRORCTL, memoryDirectory } from './scratch-mirror.ts';
 
 async function createMirror(legCount = 2) {
-  const mirror = await ScratchMirror.create(memoryDirectory(), legCount, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(memoryDirectory(), legCount, 'zero', '--nosync');
   const fileOf = (suffix: string): string => path.join(mirror.stateDir, `m.${suffix}`);
   /** Makes the last alert older. */
   const age = (hours: number): void => {
@@ -38,6 +39,7 @@ test('a second lost leg is a further alert, also behind a hook that hangs', asyn
 });
 
 test('a dead daemon is reported once and then daily, and the next one reports the crash', async () => {
+  needDaemonProcess();
   const { mirror, inbox, age, fileOf } = await createMirror();
   await mirror.activate();
   expect(await mirror.do('status', '--alert')).toBe('');
@@ -64,6 +66,7 @@ test('a dead daemon is reported once and then daily, and the next one reports th
 });
 
 test('the deactivation of a daemon that records nothing is no alert', async () => {
+  needDaemonProcess();
   const { mirror, inbox } = await createMirror();
   await mirror.activate();
   await mirror.kill();
@@ -160,12 +163,13 @@ test.each([
   ['status --expect m', 64, 'add --alert'],
   ['status --alert --expect other', 66, 'no mirror other'],
 ])('%s is refused', async (line, exitCode, words) => {
-  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero');
+  const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero');
   const refused = { exitCode, stderr: expect.stringContaining(words) };
   expect(await mirror.run(...line.split(' '))).toMatchObject(refused);
 });
 
 test('alerts wait while their hook fails, and arrive in order, once, and also after a crash', async () => {
+  needDaemonProcess();
   const { mirror, inbox } = await createMirror();
   const up = path.join(mirror.directory, 'up');
   await mirror.do('set', 'm', `on.health-changed=[ -e ${up} ] && ${inbox.command}`);
@@ -239,7 +243,7 @@ test('an alert that version 0.2.0 has not delivered is sent', async () => {
 });
 
 test('an alert that is delivered after a rename gives no advice for the old name', async () => {
-  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
   const inbox = new Inbox(mirror);
   await mirror.do('set', 'm', 'on.health-changed=false');
   await mirror.run('status', '--alert', '--expect', 'm');

@@ -12,7 +12,8 @@ import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { missing, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { byteAt, KIB, MIRRORCTL, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { byteAt, KIB, MIRRORCTL, memoryDirectory, type ScratchMirror } from './scratch-mirror.ts';
 
 const REGION = 512 * KIB;
 /** Sector 3072: in region 3. */
@@ -46,7 +47,7 @@ async function readBack(client: NbdClient, at = AT): Promise<number | undefined>
 testUnless(missing('setpriv'))(
   'recovery works under nice, without the right to raise the priority',
   async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random');
     const limited = process.geteuid?.() === 0 ? ['setpriv', '--bounding-set', '-sys_nice'] : [];
     const activate = [MIRRORCTL, 'activate', 'm', '--detach', '--state-dir', mirror.stateDir];
     onTestFinished(async () => void (await mirror.run('deactivate', 'm')));
@@ -57,7 +58,7 @@ testUnless(missing('setpriv'))(
 
 describe('two legs in sync', () => {
   beforeEach(async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   });
 
   test('a write that a leg has not answered may land after the deactivation, without a question', async () => {
@@ -70,6 +71,7 @@ describe('two legs in sync', () => {
   });
 
   test('writes succeed if one leg fails them, and its missing regions are known after a crash', async () => {
+    needDaemonProcess();
     const client = await activate('1:write:eio');
     await client.write(AT, block(1));
     expect(await dm()).toBe('7/8 AD A');
@@ -100,6 +102,7 @@ describe('two legs in sync', () => {
   });
 
   test('the other leg becomes the primary when the primary fails writes, also after a crash', async () => {
+    needDaemonProcess();
     const client = await activate('0:write:eio');
     await client.write(AT, block(1));
     expect([await dm(), mirror.logBits(1)]).toEqual(['7/8 DA A', 'f7']);
@@ -150,7 +153,7 @@ describe('two legs in sync', () => {
 
 describe('a flush that fails', () => {
   beforeEach(async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   });
 
   test('a leg that fails every flush is out of sync where it was written since, and has the letter F', async () => {
@@ -192,7 +195,7 @@ describe('a flush that fails', () => {
 
 describe('a leg that hangs', () => {
   beforeEach(async () => {
-    mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+    mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
   });
 
   test('fails its write at the time limit, and receives no more writes', async () => {
@@ -217,7 +220,7 @@ describe('a leg that hangs', () => {
 
 describe('recovery', () => {
   beforeEach(async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random');
   });
 
   test('onto a leg that fails all writes leaves all regions out of sync', async () => {
@@ -249,7 +252,8 @@ describe('the log', () => {
     ['eio', activate],
     ['hang', activateWithTimeLimit],
   ])('that fails (%s) makes the next activation copy everything', async (kind, activateWith) => {
-    mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+    needDaemonProcess();
+    mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
     const client = await activateWith('log:write:delay=0x2', `log:any:${kind}`);
     await client.write(AT, block(1));
     expect([await dm(), mirror.logBits(1)]).toEqual(['8/8 AA D', 'ff']);
@@ -261,7 +265,7 @@ describe('the log', () => {
   });
 
   test('that fails with keep_log fails the writes that it cannot record', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync', '--keep-log');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync', '--keep-log');
     const client = await activate(`log:write:delay=0x2`, 'log:write:eio');
     expect(await failure(client.write(AT, block(1)))).not.toBe('no failure');
     expect([onLeg(0), onLeg(1), await dm()]).toEqual([0, 0, '8/8 AA D']);
@@ -271,7 +275,8 @@ describe('the log', () => {
 });
 
 test('reads are never answered by a leg that missed the write', async () => {
-  mirror = await ScratchMirror.create(scratchDirectory(), 3, 'zero', '--nosync');
+  needDaemonProcess();
+  mirror = await InProcessMirror.create(scratchDirectory(), 3, 'zero', '--nosync');
   const client = await activate(`1:write:eio@${AT}+${BLOCK}`, `0:write:eio@0+${BLOCK}`);
   await client.write(AT, block(1));
   await client.write(AT, block(2));
@@ -289,7 +294,8 @@ test('reads are never answered by a leg that missed the write', async () => {
 });
 
 test('injected faults are named by activate and by status', async () => {
-  mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  needDaemonProcess();
+  mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   await mirror.activate('--inject', '0:read:eio@1M+4k');
   const { attention, health } = await mirror.status();
   expect(health).toBe('ok');
@@ -299,7 +305,7 @@ test('injected faults are named by activate and by status', async () => {
 });
 
 test('events, hooks, status and why name the cause of a failure', async () => {
-  mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   const said = path.join(mirror.directory, 'said');
   const hook = `leg-failed=echo "$MIRRORCTL_ERROR $MIRRORCTL_ACTION" > ${said}`;
   await mirror.activate('--inject', `1:write:enospc@${AT}+4k`, '--on', hook);
@@ -317,7 +323,7 @@ test('events, hooks, status and why name the cause of a failure', async () => {
 });
 
 test('a log that fails names the cause and what follows from it', async () => {
-  mirror = await ScratchMirror.create(
+  mirror = await InProcessMirror.create(
     scratchDirectory(),
     2,
     'zero',

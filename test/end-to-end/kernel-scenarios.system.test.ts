@@ -11,7 +11,8 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { byteAt, KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { byteAt, KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
 const REGIONS = 8;
@@ -46,7 +47,7 @@ function expectCleanMeansEqual(): void {
 
 describe('a leg that fails writes', () => {
   test('is replaced while clients write, and the new leg is complete', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
     const client = await activate('1:write:eio');
     await client.write(AT, block(1));
     await client.write(0, block(2));
@@ -63,7 +64,7 @@ describe('a leg that fails writes', () => {
   });
 
   test('receives the region that it missed after the next activation', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
     const client = await activate('1:write:eio');
     await client.write(AT, block(1));
     expect([await mirror.dm(), mirror.logBits(1)]).toEqual(['7/8 AD A', 'f7']);
@@ -79,7 +80,7 @@ describe('a leg that fails writes', () => {
   });
 
   test('causes no event without handle_errors, and later writes go to the other leg alone', async () => {
-    mirror = await ScratchMirror.create(
+    mirror = await InProcessMirror.create(
       scratchDirectory(),
       2,
       'zero',
@@ -102,7 +103,7 @@ describe('a leg that fails writes', () => {
   });
 
   test('causes an event with keep_log, and other regions are written on both legs', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync', '--keep-log');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync', '--keep-log');
     const client = await activate(`1:write:eio@${AT}+${BLOCK}`);
     await client.write(AT, block(1));
     await client.write(0, block(2));
@@ -113,7 +114,7 @@ describe('a leg that fails writes', () => {
   });
 
   test('is removed from three while clients write, and the others are in sync', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 3, 'zero', '--nosync');
+    mirror = await InProcessMirror.create(scratchDirectory(), 3, 'zero', '--nosync');
     const client = await activate('2:write:eio');
     await client.write(AT, block(1));
     expect([await mirror.dm(), mirror.logBits(1)]).toEqual(['7/8 AAD A', 'f7']);
@@ -129,7 +130,7 @@ describe('a leg that fails writes', () => {
 
 describe('a region out of sync', () => {
   beforeEach(async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   });
 
   test('is written on the primary alone, and its bit is still 0 when the mirror has stopped', async () => {
@@ -167,7 +168,8 @@ describe('a region out of sync', () => {
 
 describe('the log', () => {
   test('that fails without any feature makes the next activation copy everything; a kernel would not', async () => {
-    mirror = await ScratchMirror.create(
+    needDaemonProcess();
+    mirror = await InProcessMirror.create(
       scratchDirectory(),
       2,
       'zero',
@@ -184,7 +186,7 @@ describe('the log', () => {
   });
 
   test('that is slow: no leg is written before the mark is on disk', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
     const client = await activate(
       'log:write:delay=0x2',
       'log:write:delay=500',
@@ -212,7 +214,7 @@ describe('the log', () => {
 
 describe('a discard', () => {
   test('leaves the region in sync, it reads as zeroes, and the log is clean after a stop', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random', '--source', '0');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random', '--source', '0');
     const client = await activate();
     await mirror.inSync();
     await client.trim(AT, REGION);
@@ -223,7 +225,7 @@ describe('a discard', () => {
   });
 
   test('that a leg fails leaves the region out of sync; a kernel calls it in sync', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
     const client = await activate('1:any:eio');
     await client.trim(AT, BLOCK);
     expect([(await mirror.dm()).slice(0, 3), mirror.logBits(1)]).toEqual(['7/8', 'f7']);
@@ -233,7 +235,7 @@ describe('a discard', () => {
 
 describe('initial recovery', () => {
   test('onto a leg that fails leaves all regions out of sync, also without handle_errors', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random', '--no-handle-errors');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random', '--no-handle-errors');
     await activate('1:write:eio').then((client) => client.close());
     await expect.poll(() => mirror.dm(), WAIT_LIMIT).toBe('0/8 AS A');
     expect(mirror.logBits(1)).toBe('00');
@@ -245,7 +247,7 @@ describe('initial recovery', () => {
   });
 
   test('the mirror can be stopped after a flush failed during recovery', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random');
     const client = await activate('1:flush:eio');
     await Promise.all(
       [...Array(REGIONS).keys()].map((region) => client.write(region * REGION, block(region + 1))),
@@ -261,7 +263,8 @@ describe('initial recovery', () => {
   });
 
   test('legs are equal in all regions that the log calls clean, after each of four kills', async () => {
-    mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
+    needDaemonProcess();
+    mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random');
     for (let life = 1; life <= 4; life += 1) {
       const client = await activate(`1:write:delay=${5 * life}`);
       const writes = [...Array(REGIONS).keys()].map((region) =>

@@ -15,7 +15,8 @@ import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, makeFile, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { KIB, MIB, makeFile, memoryDirectory, type ScratchMirror } from './scratch-mirror.ts';
 import { WriteLoad } from './write-load.ts';
 
 const SIZE = 8 * MIB;
@@ -35,7 +36,7 @@ async function newMirror(names: string, ...flags: string[]): Promise<void> {
 }
 
 async function newMirrorIn(directory: string, names: string, ...flags: string[]): Promise<void> {
-  mirror = new ScratchMirror(directory, []);
+  mirror = new InProcessMirror(directory, []);
   for (const name of names) makeFile(at(name), SIZE, 'zero');
   const legs = [...names].map(at);
   await mirror.do('create', 'm', ...legs, '--region-size', '256k', '--nosync', ...flags);

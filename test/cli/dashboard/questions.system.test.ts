@@ -10,14 +10,15 @@ import { formatCommand } from '../../../src/tui/actions/action.ts';
 import { ScreenReader } from '../../../src/tui/screen-reader.ts';
 import { DEFAULT_THEME } from '../../../src/tui/theme.ts';
 import { secondsOfProcess } from '../../../src/tui/watch/mirror-watch.ts';
+import { InProcessMirror } from '../../end-to-end/in-process-mirror.ts';
 import { noFuse } from '../../end-to-end/no-fuse.ts';
-import { KIB, MIB, makeFile, ScratchMirror } from '../../end-to-end/scratch-mirror.ts';
+import { KIB, MIB, makeFile } from '../../end-to-end/scratch-mirror.ts';
 import { damage, IO_ERROR } from '../../end-to-end/summed-mirror.ts';
 import { testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 
-class Scene extends ScratchMirror {
+class Scene extends InProcessMirror {
   static async with(...words: string[]) {
     const scene = new Scene(scratchDirectory(), []);
     await scene.do('create', 'm', 'a', 'b', ...words, '--size', '1M', '--region-size', '64k');
@@ -131,7 +132,7 @@ const LOSSES: Record<string, [string, ((scene: Scene) => unknown)?]> = {
   import: [
     'n x',
     async (scene) => {
-      const other = new ScratchMirror(scene.directory, [], scene.at('lost'));
+      const other = new InProcessMirror(scene.directory, [], scene.at('lost'));
       await other.do('create', 'm', 'x', 'y', '--size', '1M');
       await other.activate();
       await other.do('deactivate', 'm');
