@@ -28,7 +28,7 @@ export interface Format {
 export const FORMATS = {
   definition: { schema: 'mirrorctl.mirror/1' },
   stateFile: {
-    schema: 'mirrorctl.sidecar/7',
+    schema: 'mirrorctl.sidecar/8',
     migrations: {
       1: addIdentities,
       2: addPlaces,
@@ -36,6 +36,7 @@ export const FORMATS = {
       4: addLineage,
       5: keepAsIs,
       6: keepAsIs,
+      7: keepAsIs,
     },
   },
   settings: { schema: 'mirrorctl.settings/1' },

@@ -107,6 +107,8 @@ export interface StateFile extends Lineage {
   readonly lost?: ByteRanges | undefined;
   /** Where the checksums of marked regions are still hints, after an earlier crash. Absent: nowhere. */
   readonly hints?: ByteRanges | undefined;
+  /** The size before a resize, until an activation has nothing to copy. No vote chooses the bytes beyond it. */
+  readonly grownFrom?: number | undefined;
   /** The hash of the log after the deactivation; null while the mirror is active. */
   readonly logHash: string | null;
   /** The size and region size for which the log was last written: the log does not contain them. */

@@ -73,6 +73,7 @@ const stateFileReader = object<StateFile & { readonly mtimeSeconds?: number | un
     logTrusted: flag,
     lost: optional(byteRanges),
     hints: optional(byteRanges),
+    grownFrom: optional(count),
     logHash: nullable(text),
     sizeBytes: bytes,
     regionSizeBytes: bytes,

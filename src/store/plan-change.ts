@@ -215,19 +215,22 @@ export function nextStateFile(
     change.change === 'moveLeg' ? withSecondPlace(stateFile, change.leg, change.to) : stateFile;
   return {
     ...stateFile,
+    ...(next.sizeBytes > before.sizeBytes && {
+      grownFrom: Math.min(before.sizeBytes, stateFile.grownFrom ?? Infinity),
+    }),
     primary: previous[next.source] ?? stateFile.primary,
     legs: legs.map((record) => (isReplaced(record) ? addedLeg(record) : record)),
   };
 }
 
-/** Whether the leg that is taken offline is in sync in every region; null for other changes. */
+/** Whether the leg that is taken offline has missed no write; null for other changes. */
 export function isCompleteCopy(
   { legs }: MirrorDefinition,
   change: MirrorChange,
-  { inSync }: LegSyncState,
+  { inSync, current = [] }: LegSyncState,
 ): boolean | null {
   if (change.change !== 'failLeg') return null;
-  return inSync.some((leg) => isSameLeg(legs[leg] as LegPlace, change.leg));
+  return [...inSync, ...current].some((leg) => isSameLeg(legs[leg] as LegPlace, change.leg));
 }
 
 function formatPlan(

@@ -239,6 +239,24 @@ test('status tells a leg that waits to be compared from one that lacks writes', 
   expect(await run(missed)).not.toContain('has all writes');
 });
 
+const THREE = KEPT.replace('a b', 'a b c').replace(' --checksums', '');
+
+test('a vote after a restart does not undo what a client has read while a leg was away', async () => {
+  const read = `leave c; ${SLOWLY}; recovery pause m; read 0+48k; deactivate m`;
+  await run(`${THREE}; power-cut; damage a 20k+4k; ${read}; return c; ${AGAIN}`);
+  expect(contentOf('c', 20)).toBe(contentOf('a', 20));
+  expect(contentOf('a', 20)).toBeLessThan(0);
+});
+
+test.each([
+  ['an active', `${SLOWLY}; recovery pause m; resize m 48k`],
+  ['an inactive', `resize m 48k; ${SLOWLY}; recovery pause m`],
+])('no vote overwrites what the primary has in the bytes added to %s mirror', async (_, grown) => {
+  const shrunk = `${THREE}; deactivate m; resize m 16k | yes; ${ACTIVATE}; deactivate m`;
+  await run(`${shrunk}; ${grown}; damage a 36k+4k; crash; ${AGAIN}`);
+  expect(contentOf('b', 36)).toBeLessThan(0);
+});
+
 test('a takeover before the comparison stays in the status', async () => {
   const dead = `${KEPT}; power-cut; ${SLOWLY}; leave a; read 0+48k; return a; set m throttle=off`;
   expect(await run(`${dead}; sleep 60; status m`)).toContain('may read differently');

@@ -46,6 +46,12 @@ test('a state file of version 7 names the regions for which a leg is held', () =
   expect(legs[1].damage.disputed).toEqual([{ offset: 0, length: 512 * 1024 }]);
 });
 
+test('a state file of version 8 has the size before a resize', () => {
+  const grown = path.join(stateDir, '../grown');
+  const definition = JSON.parse(fs.readFileSync(path.join(grown, 'm.json'), 'utf8'));
+  expect(readStateFile({ stateDir: grown }, definition).value.grownFrom).toBe(2 ** 20);
+});
+
 test('changes/2 keeps its checkpoint only for the same readers', () => {
   const layout = eraLayoutOf(2 ** 21);
   const file = gunzipSync(fs.readFileSync(path.join(held, 'm.changes.gz')));

@@ -71,6 +71,7 @@ export interface ActivationPlan {
   readonly intact: readonly ByteRanges[];
   /** Where marked regions are from a crash, and were not compared since. `isLast`: it has ended the last session. */
   readonly crash?: { readonly ranges: ByteRanges; readonly isLast: boolean } | undefined;
+  readonly grownFrom?: number | undefined;
   /** The legs that were in sync, or copies of them, but may not be `intact` in all regions with hints. */
   readonly absent?: readonly LegIndex[] | undefined;
   /** The record of damage of each leg. */
@@ -142,6 +143,7 @@ export function planActivation(input: PlanInput): ActivationPlan {
     ),
     intact: findIntact(input, legs),
     crash: findCrash(definition, stateFile),
+    grownFrom: stateFile?.grownFrom,
     absent: findAbsent(input, legs),
     damage: findDamage(input, legs),
     lost: findLost(definition, legs, primary),
@@ -200,8 +202,9 @@ function findIntact(input: PlanInput, legs: RecognizedLegs): ByteRanges[] {
     const record = stateFile?.legs[leg];
     if (!isKnown || record === undefined || blank.includes(legIndex(leg))) return NO_BYTES;
     if (record.missesSince !== null) return record.intact ?? NO_BYTES;
-    // The next flush of a client that has waited does not reach what the crash has left in its cache.
-    const mayLoseWrites = stateFile?.open && isMissing(found[leg]) && !input.hasNoClients;
+    // The next flush of a client that has waited must reach what the crash has left in its cache.
+    const isInDoubt = isMissing(found[leg]) || found[leg]?.mayHaveLostCache;
+    const mayLoseWrites = stateFile?.open && isInDoubt && !input.hasNoClients;
     return mayLoseWrites ? NO_BYTES : [{ offset: 0, length: definition.sizeBytes }];
   });
 }

@@ -62,13 +62,35 @@ export type Policies = Pick<
 /** The part of a plan that the engine needs. */
 export type PlannedStart = Pick<
   ActivationPlan,
-  'area' | 'syncIntent' | 'primary' | 'blank' | 'intact' | 'absent' | 'damage' | 'lost' | 'crash'
+  | 'area'
+  | 'syncIntent'
+  | 'primary'
+  | 'blank'
+  | 'intact'
+  | 'absent'
+  | 'damage'
+  | 'lost'
+  | 'crash'
+  | 'grownFrom'
 > & { readonly isNamed?: boolean | undefined };
 
 /** Copies the engine's fields of a plan, so that the others are not sent to its thread. */
 export function plannedStartOf(plan: PlannedStart): PlannedStart {
-  const { area, syncIntent, primary, blank, intact, absent, damage, lost, isNamed, crash } = plan;
-  return { area, syncIntent, primary, blank, intact, absent, damage, lost, isNamed, crash };
+  const { area, syncIntent, primary, isNamed, crash, grownFrom } = plan;
+  const { blank, intact, absent, damage, lost } = plan;
+  return {
+    area,
+    syncIntent,
+    primary,
+    isNamed,
+    crash,
+    grownFrom,
+    blank,
+    intact,
+    absent,
+    damage,
+    lost,
+  };
 }
 
 export interface ActivationStart extends PlannedStart {
@@ -120,7 +142,11 @@ export function optionsOfActivation(
   const damage = addUnheard(holdDiffering(start, view), start, sums ? unsettled.ranges : NO_BYTES);
   const oldCaches = crash?.isLast ? syncMap.onlineLegs : NO_LEGS;
   const state = { geometry, log, syncMap, primary, lost, sums, damage, unsettled, oldCaches };
-  return { ...engineOptions(definition, state, view), isReadOnly: start.readOnly };
+  return {
+    ...engineOptions(definition, state, view),
+    isReadOnly: start.readOnly,
+    grownFrom: start.grownFrom,
+  };
 }
 
 /** The bytes in which checksums or a vote choose between the legs, as far as they are marked. */

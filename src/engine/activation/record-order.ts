@@ -86,6 +86,7 @@ export function createStateFile(
     logTrusted: stateFile?.logTrusted ?? true,
     logHash: null,
     lost: unlessEmpty(plan.lost),
+    grownFrom: plan.copyRegions > 0 ? stateFile?.grownFrom : undefined,
     ...(stateFile === null ? sizeOf(definition) : sizeOfLog(stateFile)),
   };
 }

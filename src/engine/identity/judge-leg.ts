@@ -31,6 +31,8 @@ export interface FoundLeg {
   readonly isEmpty: boolean;
   /** Too short for the mirror, so it cannot be used and has lost data. */
   readonly isShort: boolean;
+  /** Of a remote leg: its server cannot rule out that it has lost the last writes before a flush. */
+  readonly mayHaveLostCache?: boolean | undefined;
   /** Of a remote leg: what its server has noticed. */
   readonly otherUse?: OtherUse | undefined;
 }

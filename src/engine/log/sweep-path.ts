@@ -82,7 +82,7 @@ export class SweepPath {
     if (eras?.isAwaited) this.#storeCheckpoint(eras);
     // Until then an unconfirmed leg falls behind if it goes away for a moment.
     if ((trust.oldCaches & syncMap.incompleteLegs & syncMap.onlineLegs) !== NO_LEGS)
-      this.#flushFirst();
+      this.#flushOldCaches();
     this.#storeChangedSums();
     if (!this.#log.rejectsMarks) this.#state.kept.tick();
     if (this.#isSweeping || now < this.#nextAt || this.#log.rejectsMarks) return;
@@ -137,12 +137,12 @@ export class SweepPath {
   /** No mark covers what the caches hold from before the activation, and a backup must not outlast it. */
   #storeCheckpoint(eras: EraTable): void {
     if (this.#firstFlush === 'done' || this.#state.isReadOnly) eras.startWrite();
-    else this.#flushFirst();
+    else this.#flushOldCaches();
   }
 
-  #flushFirst(): void {
+  #flushOldCaches(): void {
     const { isReadOnly, eras, marks } = this.#state;
-    if (this.#firstFlush !== 'due' || isReadOnly || !marks.isSafe(RESUMED_EPOCH)) return;
+    if (this.#firstFlush === 'running' || isReadOnly || !marks.isSafe(RESUMED_EPOCH)) return;
     this.#firstFlush = 'running';
     this.#flushes.flush((outcome) => {
       this.#firstFlush = outcome === 'failed' ? 'due' : 'done';

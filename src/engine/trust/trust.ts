@@ -11,7 +11,7 @@
  *             overwritten (repair/settle-path.ts), and held if it has another version of a block that
  *             has failed its checksum.
  */
-import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
+import { type ByteRange, type ByteRanges, endOf, NO_BYTES } from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
 import type { RegionGeometry } from '../../core/region-geometry.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
@@ -50,6 +50,8 @@ export interface TrustStart {
   /** The legs whose caches may have writes that an earlier process has acknowledged. */
   readonly oldCaches?: LegMask | undefined;
   readonly absentLegs?: LegMask | undefined;
+  /** Bytes from here on were added by a resize, so legs that agree there prove nothing. */
+  readonly grownFrom?: number | undefined;
 }
 
 interface Conditions extends LogTraits {
@@ -58,6 +60,7 @@ interface Conditions extends LogTraits {
 }
 
 export class Trust {
+  readonly grownFrom: number;
   readonly #geometry: RegionGeometry;
   readonly #conditions: Conditions;
   readonly #map: SyncMap;
@@ -78,6 +81,7 @@ export class Trust {
 
   constructor(start: TrustStart, conditions: Conditions) {
     const { geometry, syncMap } = start;
+    this.grownFrom = start.grownFrom ?? Infinity;
     this.#geometry = geometry;
     this.#conditions = conditions;
     this.#map = syncMap;
@@ -137,7 +141,10 @@ export class Trust {
   /** What the state file or the shared log must say before a write that a leg has missed is acknowledged. */
   get stored(): Pick<PersistentState, 'missing' | 'damage' | 'intact' | 'hints'> {
     const intact = this.#intact?.ranges ?? NO_RANGES;
-    const hints = this.#unsettled.ranges;
+    // Once clients could read without a vote, the next activation must not make up for it.
+    const present = legsOf(without(this.#map.allLegs, this.#absentLegs));
+    const canChoose = this.#conditions.hasSums || present.length >= VOTERS_MIN;
+    const hints = canChoose ? this.#unsettled.ranges : NO_BYTES;
     return { missing: this.staleLegs, damage: this.#damage.records, intact, hints };
   }
 
@@ -165,8 +172,9 @@ export class Trust {
   /** The legs of which a majority chooses each block. A leg that was away has no vote: clients have read since. */
   voters(region: RegionIndex): LegMask {
     if (!this.#unsettled.has(region)) return NO_LEGS;
+    if (endOf(this.#geometry.rangeOf(region)) > this.grownFrom) return NO_LEGS;
     const legs = union(this.#map.usableLegs(region), this.suppliers(region));
-    const voters = without(legs, this.#absentLegs);
+    const voters = without(legs, union(this.#absentLegs, this.unheardLegs(region)));
     return legsOf(voters).length >= VOTERS_MIN ? voters : NO_LEGS;
   }
 

@@ -44,6 +44,7 @@ const foundLeg = object<FoundLeg>({
   stamp: nullable(text),
   isEmpty: flag,
   isShort: flag,
+  mayHaveLostCache: withDefault(flag, true),
   otherUse: optional(object({ by: text, isSure: flag })),
 });
 

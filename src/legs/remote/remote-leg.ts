@@ -107,7 +107,11 @@ export async function examineRemoteLeg(
   const { sizeBytes, report } = await readRemoteLeg(uri, limitMs);
   return {
     sizeBytes,
-    found: report?.found ?? { ...UNRECOGNIZABLE, identity: foreignIdentity(uri, sizeBytes) },
+    found: report?.found ?? {
+      ...UNRECOGNIZABLE,
+      identity: foreignIdentity(uri, sizeBytes),
+      mayHaveLostCache: true,
+    },
     client: report?.owner ?? null,
     server: report && { data: report.data },
     guard: report?.id

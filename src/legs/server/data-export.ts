@@ -41,6 +41,8 @@ export class DataExport implements NbdExport {
   readonly exportName: string;
   readonly sizeBytes: number;
   readonly readOnly = false;
+  /** In this incarnation. If not, the last writes were in an earlier one, and may be lost. */
+  hasWritten = false;
   readonly isLeg = true;
   readonly zeroesByWriting: boolean;
   readonly #options: DataExportOptions;
@@ -108,6 +110,7 @@ export class DataExport implements NbdExport {
 
   #enqueue(write: LegWrite): void {
     this.#writeCount += 1;
+    this.hasWritten = true;
     if (this.#order.enter(write)) this.#write(write);
   }
 

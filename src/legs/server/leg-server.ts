@@ -267,7 +267,7 @@ export class LegServer {
     const { owner } = this.#exports;
     const { path } = this.#options;
     const otherUse = this.#guard === null ? this.#watch.otherUse : undefined;
-    const found = { ...this.#examine(), otherUse };
+    const found = { ...this.#examine(), otherUse, mayHaveLostCache: !this.#data.hasWritten };
     // Reading it would delay the requests of a client.
     const content: DeviceContent =
       owner === null
@@ -301,6 +301,7 @@ export class LegServer {
 
   #record(state: ServedLeg): void {
     const { paths, name } = this.#options;
+    if (state.life !== this.#state.life) this.#data.hasWritten = false;
     this.#state = state;
     try {
       writeServedLeg(paths, name, state);
