@@ -17,7 +17,7 @@ const WORD_KEYS: ReadonlySet<string> = new Set(
 
 /** Keys that may be null on another machine, because of its speed, kernel or file system. */
 const MAY_BE_NULL =
-  /\.(bytesPerSecond|etaSeconds|secondsAtLeast|roundTripMs|writtenAt|since|generation|stamp|backendReason)$/;
+  /\.(bytesPerSecond|etaSeconds|secondsAtLeast|runningSeconds|roundTripMs|writtenAt|since|generation|stamp|backendReason)$/;
 
 /** Objects whose keys are the faults that happened to occur in a simulation. */
 const COUNTS = /^\.mishaps$/;
