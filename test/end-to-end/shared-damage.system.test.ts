@@ -1,7 +1,7 @@
 /** With a log in etcd, no machine destroys the last right copy: votes, bad sectors and spares. */
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
-import { expect, vi } from 'vitest';
+import { expect, onTestFinished, vi } from 'vitest';
 import { prefixOf } from '../../src/cluster/etcd/etcd-access.ts';
 import { all, NOTHING } from '../../src/cluster/rules/transaction.ts';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
@@ -61,6 +61,18 @@ async function keepMarked(client: NbdClient): Promise<void> {
   };
   write().catch(() => {});
 }
+
+test('after a failover three legs vote without a check, as the plan says', async () => {
+  const { legs, first, second } = await createMirror(3);
+  await keepMarked(await first.serve());
+  overwrite(legs[0]?.file ?? '', AT, blockOf(WRONG));
+  const takeOver = ['activate', 'm', '--take-over', '--detach'];
+  onTestFinished(async () => void (await second.run('deactivate', 'm', '--yes')));
+  const { stdout, stderr } = await second.run(...takeOver);
+  expect(stdout + stderr).toContain('the majority chooses the leg');
+  await second.inSync();
+  expect(legs.map(valueOn)).toEqual([RIGHT, RIGHT, RIGHT]);
+});
 
 test('an outvoted primary does not overwrite the other legs after a failover', async () => {
   const { legs, first, second } = await createMirror(3);

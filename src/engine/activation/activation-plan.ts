@@ -72,6 +72,8 @@ export interface ActivationPlan {
   /** Where marked regions are from a crash, and were not compared since. `isLast`: it has ended the last session. */
   readonly crash?: { readonly ranges: ByteRanges; readonly isLast: boolean } | undefined;
   readonly grownFrom?: number | undefined;
+  /** With a shared log, instead of `crash` and `intact`: the number of legs that can vote. */
+  readonly voters?: number | undefined;
   /** The legs that were in sync, or copies of them, but may not be `intact` in all regions with hints. */
   readonly absent?: readonly LegIndex[] | undefined;
   /** The record of damage of each leg. */
@@ -304,9 +306,10 @@ export function describePlan(
 /** What chooses between legs that differ after a crash (repair/settle-path.ts). Null: only the primary. */
 export function describeChoice(plan: ActivationPlan, hasSums: boolean): string | null {
   const legs = plan.crash ? findIntactLegs(plan).filter((leg) => plan.verdicts[leg] !== null) : [];
-  if (legs.length < 2 || plan.blank.length > 0) return null;
+  const { voters = legs.length } = plan;
+  if (voters < 2 || plan.blank.length > 0) return null;
   const rest = `else ${plan.sourcePath} wins`;
-  if (legs.length < VOTERS_MIN) return hasSums ? `checksums choose the leg, ${rest}` : null;
+  if (voters < VOTERS_MIN) return hasSums ? `checksums choose the leg, ${rest}` : null;
   return `${hasSums ? 'checksums or the majority choose' : 'the majority chooses'} the leg, ${rest}`;
 }
 

@@ -20,6 +20,7 @@ import { type Notice, notice } from '../../daemon/events/event-text.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import type { EngineStart } from '../../daemon/worker/worker-messages.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
+import { legsOf, without } from '../../engine/leg-mask.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { within } from '../../io/timers.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
@@ -64,10 +65,13 @@ export class ActiveEtcdStore implements ActiveStore {
     const plan = planFromLog(definition, primary, log.regionCount - log.cleanCount());
     const usual = contents.lossRevision > session.openedAt ? ONLY_FLUSHED : plan.reason;
     const reason = hasLostPrimary ? 'the primary has lost writes that no other leg had' : usual;
+    const { allLegs, legsBehind } = contents.createSyncMap();
+    const complete = legsOf(without(allLegs, legsBehind)).filter((leg) => !missing.has(leg));
     this.request = request;
     this.plan = {
       ...plan,
       damage: contents.damage.loaded,
+      voters: contents.isShared ? 0 : complete.length,
       reason: request.source === null ? reason : '--source was given',
     };
     this.isReadOnly = request.readOnly ?? definition.readOnly;

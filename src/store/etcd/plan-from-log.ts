@@ -61,7 +61,10 @@ export function predictActivation(
   const [copy] = blank;
   if (copy === undefined) {
     const copied = log.outOfSync().filter((mask) => mask !== 0).length;
-    const plan = { ...planFromLog(definition, primary, copied), verdicts };
+    const voters = log.table.legs.filter(
+      (id, leg) => log.isComplete(id) && !missing.has(leg),
+    ).length;
+    const plan = { ...planFromLog(definition, primary, copied), verdicts, voters };
     const id = log.table.legs[primary] ?? '';
     return id === log.primary || log.isComplete(id) ? plan : { ...plan, reason: ONLY_FLUSHED };
   }

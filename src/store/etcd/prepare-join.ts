@@ -105,7 +105,8 @@ async function predict(
   const [missingLeg] = missing.values();
   if (request.degraded === 'no' && missingLeg !== undefined) throw missingLeg;
   if (named !== null && missing.has(named)) throw missing.get(named);
-  const plan = predictActivation(log, definition, legs, named);
+  const predicted = predictActivation(log, definition, legs, named);
+  const plan = request.mode === 'shared' ? { ...predicted, voters: 0 } : predicted;
   const isReadOnly = request.readOnly ?? definition.readOnly;
   return [
     ...predictOtherNodes(request, log),
