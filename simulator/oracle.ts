@@ -123,13 +123,7 @@ export class Oracle {
     const now = this.#tick();
     this.#readsInFlight.clear();
     for (let sector = 0; sector < this.#sectors.length; sector += 1) {
-      for (const candidate of this.#sectors[sector] ?? []) {
-        if (!candidate.isCorruption) candidate.end = Math.min(candidate.end, now);
-        candidate.lost = false;
-        if (power || isHiddenByRead(candidate)) loseOverwrite(candidate);
-      }
-      const visible = (this.#sectors[sector] ?? []).filter(isVisible);
-      if (visible.length > 1) for (const candidate of visible) candidate.isTorn = true;
+      interrupt(this.#sectors[sector] ?? [], now, power);
       this.#prune(sector);
     }
   }
@@ -263,4 +257,15 @@ function keyOf(candidate: Candidate): string {
   const { value, obsolete, isOutread, lost } = candidate;
   const flags = isVisible(candidate) ? '' : obsolete ? '-' : isHiddenByRead(candidate) ? '?' : '~';
   return `${isOutread && !obsolete ? '/' : ''}${flags}${value}${lost ? '!' : ''}`;
+}
+
+/** A crash ends the writes to one sector. */
+function interrupt(candidates: readonly Candidate[], now: number, power: boolean): void {
+  for (const candidate of candidates) {
+    if (!candidate.isCorruption) candidate.end = Math.min(candidate.end, now);
+    candidate.lost = false;
+    if (power || isHiddenByRead(candidate)) loseOverwrite(candidate);
+  }
+  const visible = candidates.filter(isVisible);
+  if (visible.length > 1) for (const candidate of visible) candidate.isTorn = true;
 }
