@@ -23,7 +23,7 @@ import {
 } from '../core/json-reader.ts';
 import type { OtherUse } from '../schema/recorded-state.ts';
 import { record } from './json-file.ts';
-import type { StatePaths } from './paths.ts';
+import { makeDirectory, type StatePaths } from './paths.ts';
 
 const reader = object(
   {
@@ -78,7 +78,8 @@ export function readServedLeg(paths: StatePaths, name: string): ServedLeg | null
   return servedLegRecord.read(paths, name);
 }
 
-/** Durable when it returns. Throws STATE_WRITE_FAILED. */
+/** Durable when it returns. Throws STATE_WRITE_FAILED or CANNOT_CREATE. */
 export function writeServedLeg(paths: StatePaths, name: string, leg: ServedLeg): void {
+  makeDirectory(paths.stateDir);
   servedLegRecord.write(paths, name, leg);
 }

@@ -1,5 +1,5 @@
 /** A served leg: its data, its label, and its life, which tells whether writes may be lost. */
-import { existsSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
@@ -123,6 +123,13 @@ test('the content of a leg is reported while no client uses it', async () => {
   expect((await report()).content).toEqual({ kind: 'data' });
   await connect('b/m/1');
   expect(await report()).toMatchObject({ owner: 'm', content: { kind: 'undetermined' } });
+});
+
+test('a server makes its directory again if that was deleted', async () => {
+  await serve();
+  rmSync(path.join(directory, 'legs'), { recursive: true });
+  await connect('b/m/1');
+  await expect.poll(() => existsSync(path.join(directory, 'legs/b.json')), WAIT_LIMIT).toBe(true);
 });
 
 describe('the life of a leg', () => {
