@@ -10,6 +10,7 @@ import { RegionGeometry } from '../core/region-geometry.ts';
 import { formatDuration, formatRegions, toTheSecond } from '../core/sizes.ts';
 import { regionIndex } from '../core/units.ts';
 import type { RegionFacts } from '../daemon/control/protocol/region-facts.ts';
+import { describeChoice } from '../engine/activation/activation-plan.ts';
 import type { RegionState } from '../engine/region/region-transitions.ts';
 import type { CheckReport, Damage } from '../schema/check-report.ts';
 import type { LegConnection, MirrorStatus } from '../schema/status/mirror-status.ts';
@@ -81,6 +82,7 @@ async function askStore(mirror: MirrorAccess, region: number): Promise<Omit<Regi
       missesSince: known?.legs.map(({ missesSince }) => missesSince) ?? [],
       primary: primary ?? -1,
       reason: plan.ok ? plan.value.reason : plan.error.message,
+      choice: plan.ok ? describeChoice(plan.value, Boolean(status.checksums?.hintedBytes)) : null,
       differs: isDiffering(check, region),
       damage: damageIn(damagedMirrorIn(facts, status.checksums), region),
       lastEvent: readEvents(paths, name).events.at(-1) ?? null,
@@ -132,6 +134,13 @@ const MEANINGS: Readonly<Record<RegionState, readonly string[]>> = {
 const KEPT =
   'its extent is busy, so the log keeps it marked, and it is copied after a crash; the setting keep-marked limits that';
 
+const UNCONFIRMED = 'no leg has missed a write, but the legs are not compared yet';
+
+function isUnconfirmed({ legs }: MirrorStatus, leg: number): boolean {
+  const { outOfSyncRegions, unconfirmedRegions } = legs[leg] ?? {};
+  return Boolean(unconfirmedRegions) && unconfirmedRegions === outOfSyncRegions;
+}
+
 const pathOf = (status: MirrorStatus, leg: number) => status.legs[leg]?.path ?? `leg ${leg}`;
 const pathsOf = (status: MirrorStatus, legs: readonly number[]) =>
   legs.map((leg) => pathOf(status, leg)).join(', ');
@@ -159,7 +168,7 @@ function explainActive(local: RegionFacts, status: MirrorStatus, region: number)
       ...(overlaps(status.healedRanges, range)
         ? ['blocks of it had wrong data, and were healed']
         : []),
-      ...meaningsOf(facts, facts.differs || damage !== null),
+      ...meaningsOf(facts, status, facts.differs || damage !== null),
       ...(missing.length > 0
         ? [`in sync: ${pathsOf(status, holders)}; out of sync: ${pathsOf(status, missing)}`]
         : []),
@@ -197,7 +206,13 @@ function damageIn(mirror: DamagedMirror, region: number): Attention | null {
 }
 
 /** The first meaning of a state in sync says that the legs are equal, which a check may disprove. */
-function meaningsOf({ state, isKept }: RegionFacts, differs: boolean): readonly string[] {
+function meaningsOf(
+  { state, isKept, missing }: RegionFacts,
+  status: MirrorStatus,
+  differs: boolean,
+): readonly string[] {
+  if (state === 'nosync' && missing.every((leg) => isUnconfirmed(status, leg)))
+    return MEANINGS.nosync.with(0, UNCONFIRMED);
   const isDisproved = differs && (state === 'clean' || state === 'dirty');
   const meanings = state === 'clean' && isKept ? MEANINGS.clean.with(1, KEPT) : MEANINGS[state];
   return isDisproved ? meanings.slice(1) : meanings;
@@ -223,24 +238,28 @@ function sinceActive(facts: RegionFacts, status: MirrorStatus): string | null {
 }
 
 function nextActive(facts: RegionFacts, status: MirrorStatus, region: number): string {
-  const { state, missing, holders, outOfService, isWork, writesInFlight } = facts;
+  const { state, missing, isWork, writesInFlight } = facts;
   if (facts.beingCompared) return 'a check is comparing the legs; writes wait for its end';
   if (state === 'recovering') return 'after the copy it is in sync, and waiting writes continue';
   if (state === 'quiescing')
     return `the copy starts when ${countOf(writesInFlight, 'write')} completed`;
   if (missing.length === 0)
     return facts.differs ? nextAfterMismatch(status, region) : nextInSync(facts);
-  const outHolders = holders.filter((leg) => outOfService.includes(leg));
-  if (!isWork && outHolders.length === holders.length) {
-    return `recovery needs ${pathsOf(status, holders)}, the only leg in sync; to bring it online: mirrorctl leg clear ${status.name} ${holders[0]}`;
-  }
-  const outTargets = missing.filter((leg) => outOfService.includes(leg));
-  if (!isWork)
-    return `recovery waits until ${pathsOf(status, outTargets)} is online: mirrorctl leg clear ${status.name} ${outTargets[0]}`;
+  if (!isWork) return whyNoWork(facts, status);
   if (status.recovery.paused) {
     return `recovery is paused: mirrorctl recovery resume ${status.name}`;
   }
   return nextWork(facts);
+}
+
+function whyNoWork({ missing, holders, outOfService }: RegionFacts, status: MirrorStatus): string {
+  if (holders.every((leg) => outOfService.includes(leg))) {
+    return `recovery needs ${pathsOf(status, holders)}, the only leg in sync; to bring it online: mirrorctl leg clear ${status.name} ${holders[0]}`;
+  }
+  const outTargets = missing.filter((leg) => outOfService.includes(leg));
+  if (outTargets.length === 0)
+    return `nothing while ${pathsOf(status, missing)} is held; to see what it needs: mirrorctl status ${status.name}`;
+  return `recovery waits until ${pathsOf(status, outTargets)} is online: mirrorctl leg clear ${status.name} ${outTargets[0]}`;
 }
 
 const nextAfterMismatch = ({ name }: MirrorStatus, region: number): string =>
@@ -276,6 +295,8 @@ export interface FileFacts {
   readonly primary: number;
   /** Why the next activation copies regions. */
   readonly reason: string;
+  /** What chooses between the legs; null: only the primary. */
+  readonly choice: string | null;
   readonly differs: boolean;
   /** See `damageIn`. */
   readonly damage: Attention | null;
@@ -284,7 +305,7 @@ export interface FileFacts {
 }
 
 function explainInactive(facts: FileFacts, status: MirrorStatus, region: number): Explanation {
-  const { state, missesSince, primary, reason, differs, damage, lastEvent } = facts;
+  const { state, missesSince, primary, differs, damage, lastEvent } = facts;
   const source = pathOf(status, primary);
   const behind = missesSince.flatMap((since, leg) => (since === null ? [] : [{ leg, since }]));
   const since =
@@ -318,11 +339,11 @@ function explainInactive(facts: FileFacts, status: MirrorStatus, region: number)
         return `${pathOf(status, leg)} missed writes, here or in other regions, since session ${session}`;
       }),
     ],
-    next: nextOffline(status, primary, reason),
+    next: nextOffline(status, facts),
   };
 }
 
-function nextOffline(status: MirrorStatus, primary: number, reason: string): string {
+function nextOffline(status: MirrorStatus, { primary, reason, choice }: FileFacts): string {
   const gone = status.legs.filter(({ letter }) => letter === 'U');
   if (gone.some(({ index }) => index === primary)) {
     return `recovery needs ${pathOf(status, primary)}, the only leg known to be in sync`;
@@ -331,7 +352,8 @@ function nextOffline(status: MirrorStatus, primary: number, reason: string): str
   if (gone.length > 0 && gone.length === others.length) {
     return `recovery waits until ${gone.map(({ path }) => path).join(', ')} is available`;
   }
-  return `the next activation copies it from ${pathOf(status, primary)}: ${reason}`;
+  const work = choice ? `compares it, and ${choice}` : `copies it from ${pathOf(status, primary)}`;
+  return `the next activation ${work}: ${reason}`;
 }
 
 /** Adds the bytes of `region` that no leg can read, or that were given up. */

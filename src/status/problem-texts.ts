@@ -230,8 +230,8 @@ function replaceIfPossible(
 
 /** Null: no remote leg is known to have lost its connection. */
 export function connectionAttention({ definition, engine }: ActiveObservation): Attention | null {
-  for (const [index, { connection }] of engine.legs.entries()) {
-    if (connection?.connected !== false || connection.problem === null) continue;
+  for (const [index, { connection, isOffline }] of engine.legs.entries()) {
+    if (isOffline || connection?.connected !== false || connection.problem === null) continue;
     const leg = `leg ${definition.legs[index]?.path}`;
     const status = `${leg} is not connected: ${connection.problem}; requests wait for it`;
     return { status, action: [] };

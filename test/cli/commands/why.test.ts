@@ -94,6 +94,19 @@ test('why explains a region by number and by offset', async () => {
   expect((await bench.run('why', 'm0', '@40k')).out).toContain('region 10 of m0');
 });
 
+test('why does not say that an unconfirmed leg has missed a write', async () => {
+  const legs = RUNNING.legs.map((leg) => ({ ...leg, outOfSyncRegions: 3, unconfirmedRegions: 3 }));
+  const bench = await benchWithEngine({ ...NOSYNC, lost: null }, { legs });
+  expect((await bench.run('why', 'm0', '9')).out).toContain('no leg has missed a write');
+});
+
+test('why sends to the status if recovery leaves an online leg alone', async () => {
+  const bench = await benchWithEngine({ ...NOSYNC, isWork: false });
+  expect((await bench.run('why', 'm0', '9')).out).toMatch(
+    /next: .* is held.*mirrorctl status m0\n/,
+  );
+});
+
 describe('why says what happens next', () => {
   test.each<[string, RegionFacts, string]>([
     ['clean', CLEAN, 'nothing until the next write'],
