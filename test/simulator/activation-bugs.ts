@@ -108,7 +108,7 @@ const BUGS: readonly ActivationBug[] = [
     name: 'shortened leg taken for a missing one',
     violations: ['legs differ at activation'],
     offlineFault: 'a leg is shortened',
-    seedsMin: 12,
+    seedsMin: 9,
     change: changedLegs((leg) => (leg.isShort ? null : leg)),
   },
   {

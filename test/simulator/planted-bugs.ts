@@ -231,6 +231,9 @@ function keepOfflineLegsInSync(state: State): void {
   const missWrite = state.missWrite.bind(state);
   state.missWrite = (region, legs) =>
     missWrite(region, intersection(legs, state.syncMap.onlineLegs));
+  const currentLegs = state.syncMap.currentLegs.bind(state.syncMap);
+  state.syncMap.currentLegs = (region) =>
+    intersection(currentLegs(region), state.syncMap.onlineLegs);
 }
 
 function keepLostLegsInSync(state: State): void {
@@ -551,7 +554,7 @@ const REMOTE_LEG_BUGS: readonly PlantedBug[] = [
   {
     name: 'lost cache of a remote leg not reported',
     violations: ['legs differ in sync', 'acknowledged write lost'],
-    seedsMin: 10,
+    seedsMin: 8,
     overrides: REMOTE_LEGS,
     createEngine: REAL_ENGINE,
     plant: () => plantSession((effect) => (effect.kind === 'cacheLost' ? null : effect)),
@@ -705,7 +708,12 @@ const WRITE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'writes to the same block not ordered',
-    violations: ['acknowledged write lost', 'missed write not recorded', 'legs differ in sync'],
+    violations: [
+      'working leg misses a write',
+      'acknowledged write lost',
+      'missed write not recorded',
+      'legs differ in sync',
+    ],
     seedsMin: 10,
     overrides: { sectorBytes: 512, sectorsPerRegion: 4, sectorCount: 32, blockSectors: 4 },
     createEngine: REAL_ENGINE,

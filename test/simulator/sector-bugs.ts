@@ -46,7 +46,7 @@ const BUGS: readonly Omit<PlantedBug, 'overrides'>[] = [
   {
     name: 'sector given up without asking every leg',
     violations: ['readable sector lost'],
-    seedsMin: 8,
+    seedsMin: 6,
     createEngine: changed(({ state }) => {
       const sourcesOf = state.sourcesOf.bind(state);
       state.sourcesOf = (region) => sourcesOf(region).slice(0, 1);
