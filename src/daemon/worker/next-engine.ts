@@ -71,7 +71,7 @@ export function createNextEngine(
     unsettled,
     lost: commonBytes(badBytes.lost, [{ offset: 0, length: geometry.sizeBytes }]),
     absentLegs: translate(trust.absentLegs),
-    grownFrom: trust.grownFrom,
+    votesBelow: trust.votesBelow,
   };
   const engine = new Engine({ ...engineOptions(definition, state, view), eras });
   engine.continueFrom(before, known);

@@ -145,7 +145,7 @@ export function optionsOfActivation(
   return {
     ...engineOptions(definition, state, view),
     isReadOnly: start.readOnly,
-    grownFrom: start.grownFrom,
+    votesBelow: start.grownFrom,
   };
 }
 

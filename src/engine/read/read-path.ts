@@ -131,14 +131,19 @@ export class ReadPath {
       mismatch: null,
       restBytes: null,
     };
-    // A vote must not undo what a client has read.
     if (this.#state.trust.unsettled.isEmpty) this.#readWhole(whole);
-    else
-      this.#repair.whenSettled(this.#state.regionsAwaitingVote(whole), () =>
-        this.#readWhole(whole),
-      );
+    else this.#readAfterVote(whole);
     // While the leg is read.
     this.#state.sums?.load(request, ignore);
+  }
+
+  /** A vote must not undo what a client has read. */
+  #readAfterVote(whole: ReadRange): void {
+    const state = this.#state;
+    this.#repair.whenSettled(state.regionsAwaitingVote(whole), () => {
+      if (state.regionsAwaitingVote(whole).length > 0) state.trust.endVotes();
+      this.#readWhole(whole);
+    });
   }
 
   #readWhole(whole: ReadRange): void {

@@ -351,11 +351,14 @@ export class RecoveryPath {
   /** The records change only at the end of the recovery, because a change voids a question that is open. */
   #noteProved(region: RegionIndex): void {
     const { sums, trust, syncMap } = this.#state;
-    if (trust.unheardLegs(region) !== NO_LEGS) {
+    const unheard = trust.unheardLegs(region);
+    if (unheard !== NO_LEGS) {
       const range = this.#state.rangeOf(region);
       if (sums?.isLoaded(range) && !sums.get(range).includes(UNKNOWN_SUM)) this.#proved.push(range);
     }
-    if (this.#proved.length > 0 && syncMap.recoverableCount === 0)
+    // An unheard leg that stays online and fails would keep the recovery from ending.
+    const waiting = without(intersection(syncMap.incompleteLegs, syncMap.targetLegs), unheard);
+    if (this.#proved.length > 0 && (waiting === NO_LEGS || syncMap.recoverableCount === 0))
       trust.prove(joinRanges(this.#proved.splice(0)));
   }
 
@@ -389,7 +392,7 @@ export class RecoveryPath {
     // An unconfirmed target may take over at any moment. If the source lost its cache during the copy,
     // the target would get older data over a write that was acknowledged.
     this.#flushes.flush((outcome) =>
-      outcome === 'ok' ? this.#settleCopy(copy) : this.#endCopy(copy, false),
+      outcome === 'failed' ? this.#endCopy(copy, false) : this.#settleCopy(copy),
     );
   }
 

@@ -50,8 +50,8 @@ export interface TrustStart {
   /** The legs whose caches may have writes that an earlier process has acknowledged. */
   readonly oldCaches?: LegMask | undefined;
   readonly absentLegs?: LegMask | undefined;
-  /** Bytes from here on were added by a resize, so legs that agree there prove nothing. */
-  readonly grownFrom?: number | undefined;
+  /** No vote chooses bytes from here on. Legs that agree in what a resize has added prove nothing. */
+  readonly votesBelow?: number | undefined;
 }
 
 interface Conditions extends LogTraits {
@@ -60,7 +60,6 @@ interface Conditions extends LogTraits {
 }
 
 export class Trust {
-  readonly grownFrom: number;
   readonly #geometry: RegionGeometry;
   readonly #conditions: Conditions;
   readonly #map: SyncMap;
@@ -78,10 +77,11 @@ export class Trust {
   /** Legs that have been away or have missed a write while regions were unsettled. */
   #absentLegs: LegMask;
   #takeovers = 0;
+  #votesBelow: number;
 
   constructor(start: TrustStart, conditions: Conditions) {
     const { geometry, syncMap } = start;
-    this.grownFrom = start.grownFrom ?? Infinity;
+    this.#votesBelow = start.votesBelow ?? Infinity;
     this.#geometry = geometry;
     this.#conditions = conditions;
     this.#map = syncMap;
@@ -120,6 +120,10 @@ export class Trust {
     return this.#absentLegs;
   }
 
+  get votesBelow(): number {
+    return this.#votesBelow;
+  }
+
   /** Counts the unconfirmed legs that have taken over. A copy from before that proves nothing. */
   get takeovers(): number {
     return this.#takeovers;
@@ -143,8 +147,8 @@ export class Trust {
     const intact = this.#intact?.ranges ?? NO_RANGES;
     // Once clients could read without a vote, the next activation must not make up for it.
     const present = legsOf(without(this.#map.allLegs, this.#absentLegs));
-    const canChoose = this.#conditions.hasSums || present.length >= VOTERS_MIN;
-    const hints = canChoose ? this.#unsettled.ranges : NO_BYTES;
+    const canVote = present.length >= VOTERS_MIN && this.#votesBelow > 0;
+    const hints = canVote || this.#conditions.hasSums ? this.#unsettled.ranges : NO_BYTES;
     return { missing: this.staleLegs, damage: this.#damage.records, intact, hints };
   }
 
@@ -172,7 +176,7 @@ export class Trust {
   /** The legs of which a majority chooses each block. A leg that was away has no vote: clients have read since. */
   voters(region: RegionIndex): LegMask {
     if (!this.#unsettled.has(region)) return NO_LEGS;
-    if (endOf(this.#geometry.rangeOf(region)) > this.grownFrom) return NO_LEGS;
+    if (endOf(this.#geometry.rangeOf(region)) > this.#votesBelow) return NO_LEGS;
     const legs = union(this.#map.usableLegs(region), this.suppliers(region));
     const voters = without(legs, union(this.#absentLegs, this.unheardLegs(region)));
     return legsOf(voters).length >= VOTERS_MIN ? voters : NO_LEGS;
@@ -268,6 +272,11 @@ export class Trust {
     for (const leg of legsOf(without(this.#map.unconfirmedLegs(region), equal)))
       this.#noteUnheard(leg, [this.#geometry.rangeOf(region)]);
     return true;
+  }
+
+  /** A client reads a region whose vote has failed. A later one could undo what it gets. */
+  endVotes(): void {
+    this.#votesBelow = 0;
   }
 
   /** The blocks of `ranges` all have checksums, so no leg has to be compared there. */
