@@ -68,15 +68,13 @@ export function damagedMirrorOf(status: MirrorStatus): DamagedMirror {
     primary: status.legs.findIndex(({ primary }) => primary),
     isHealingStopped: status.checksums?.healingStopped === true,
     beforeRepair: resumeIfPaused(status.name, status.recovery),
-    legs: status.legs.map(
-      ({ path, state, outOfSyncRegions, unconfirmedRegions, damagedRanges, damage }) => ({
-        path,
-        current: outOfSyncRegions === (unconfirmedRegions ?? 0) ? wholeOf(status) : NO_BYTES,
-        damage: { ...NO_DAMAGE, wrong: damagedRanges, ...damage },
-        isNew: false,
-        isOnline: state !== 'out' && state !== 'missing',
-      }),
-    ),
+    legs: status.legs.map(({ path, state, outOfSyncRegions, damagedRanges, damage }) => ({
+      path,
+      current: outOfSyncRegions === 0 ? wholeOf(status) : NO_BYTES,
+      damage: { ...NO_DAMAGE, wrong: damagedRanges, ...damage },
+      isNew: false,
+      isOnline: state !== 'out' && state !== 'missing',
+    })),
   };
 }
 
