@@ -57,15 +57,15 @@ export function examineOffer(kernel: Kernel, paths: readonly string[]): Offer | 
 }
 
 export function checkImport({ lacksMember, overwritten }: Offer, { questions }: Dialogue): void {
-  const unasked = overwritten.find((path) => !questions.join().includes(path));
-  if (unasked !== undefined) {
-    throw new Violation('last copy', `import will overwrite ${unasked} without a question`);
-  }
   if (lacksMember && questions.length === 0) {
     throw new Violation(
       'evidence',
       'a leg of the newest label is not given, and nothing has asked',
     );
+  }
+  const unasked = overwritten.find((path) => !questions.join().includes(path));
+  if (unasked !== undefined) {
+    throw new Violation('last copy', `import will overwrite ${unasked} without a question`);
   }
 }
 

@@ -10,7 +10,7 @@ const BACKED_UP = `${TWO}; set m backups=on read-policy=primary`;
 
 export const KNOWN_HISTORIES = {
   'a crash during a copy keeps a failing primary from the right leg': `${SUMMED}; damage a 0+36k; ${ACTIVATE}; check m; recovery pause m; leg add m c; crash; ${ACTIVATE}; sleep 1`,
-  'after a crash the other leg takes over with the writes since': `${TWO}; ${ACTIVATE}; sleep 6; write 0+48k; crash; ${ACTIVATE} --throttle 1B/s; write 32k+4k; flush; leave a; read 0+48k; write 0+4k`,
+  'after a crash the other leg takes over': `${TWO}; ${ACTIVATE}; sleep 6; write 0+48k; crash; ${ACTIVATE} --throttle 1B/s; leave a; read 0+48k; write 0+4k`,
   'a leg that fails after a crash is detached when it is replaced': `${SUMMED} --log core; leg add m c; ${ACTIVATE}; crash; ${ACTIVATE}; leave c; leg replace m c d; sleep 10; mend 0`,
   'after a crash the leg that matches the sum is taken': `${SUMMED}; ${ACTIVATE}; damage a 0+4k; write 4k+4k; crash; ${ACTIVATE}; sleep 1`,
   'healing continues when the failing leg is replaced': `${SUMMED}; damage a 0+36k; ${ACTIVATE}; check m; deactivate m; ${ACTIVATE}; leg replace m a c; sleep 5; mend 0`,

@@ -28,7 +28,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   },
   'a crash leaves the other legs behind': {
     patches: [{ text: 'const current = findCurrent(start, range);', by: 'const current = 0;' }],
-    history: 'after a crash the other leg takes over with the writes since',
+    history: 'after a crash the other leg takes over',
     check: 'no service',
   },
   'recovery ignores the stored sums': {
