@@ -159,14 +159,17 @@ export class Members {
   }
 
   /**
-   * Lets a successor outside `failed` take over: preferably one without errors, then one that is in sync.
+   * Lets a successor outside `failed` take over: preferably one without errors, then one that is in sync
+   * or at least was not overruled.
    * Returns false if there is none: the primary stays, and requests fail rather than return stale data.
    */
   movePrimary(failed: LegMask): boolean {
-    const { syncMap, legs } = this.#state;
+    const { syncMap, legs, trust } = this.#state;
     const alive = legs.withoutErrors(syncMap.allLegs);
     const rank = (leg: LegIndex): number =>
-      2 * Number(!has(alive, leg)) + Number(has(syncMap.incompleteLegs, leg));
+      4 * Number(!has(alive, leg)) +
+      2 * Number(has(trust.overruledLegs, leg)) +
+      Number(has(syncMap.incompleteLegs, leg));
     const [best] = legsOf(without(this.successors, failed)).sort((a, b) => rank(a) - rank(b));
     if (best !== undefined) this.setPrimary(best);
     return best !== undefined;

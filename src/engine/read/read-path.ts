@@ -80,6 +80,8 @@ export interface LegRead extends ReadRange {
   readonly leg: LegIndex;
   /** `LegSet.cacheLosses` when the operation started. */
   readonly cacheLossesAtStart: number;
+  /** The former primary may have another of the writes that a crash has interrupted. */
+  readonly takeoversAtStart: number;
 }
 
 export class ReadPath {
@@ -196,8 +198,9 @@ export class ReadPath {
 
   #judgeData(operation: LegRead, sums: Sums): void {
     const { leg, mismatch, cacheLossesAtStart, offset } = operation;
-    const { legs, sums: table } = this.#state;
-    if (has(legs.legsWithCacheLossSince(cacheLossesAtStart), leg)) {
+    const { legs, sums: table, trust } = this.#state;
+    const isOutdated = trust.takeovers !== operation.takeoversAtStart;
+    if (isOutdated || has(legs.legsWithCacheLossSince(cacheLossesAtStart), leg)) {
       this.#readAgain(operation);
     } else if (table?.matches(offset, sums) === false) {
       if (this.#awaitWrite(operation)) return;
@@ -385,6 +388,7 @@ export class ReadPath {
         restBytes,
         leg,
         cacheLossesAtStart: legs.cacheLosses,
+        takeoversAtStart: this.#state.trust.takeovers,
       }),
       request: request.id,
       leg,

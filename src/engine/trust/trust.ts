@@ -76,6 +76,7 @@ export class Trust {
   #copiedSinceFlush = NO_LEGS;
   /** Legs that have been away or have missed a write while regions were unsettled. */
   #absentLegs: LegMask;
+  #overruledLegs = NO_LEGS;
   #takeovers = 0;
   #votesBelow: number;
 
@@ -118,6 +119,11 @@ export class Trust {
 
   get absentLegs(): LegMask {
     return this.#absentLegs;
+  }
+
+  /** Unconfirmed legs against which a region was settled. Their takeover would undo that choice. */
+  get overruledLegs(): LegMask {
+    return intersection(this.#overruledLegs, this.#map.incompleteLegs);
   }
 
   get votesBelow(): number {
@@ -269,8 +275,9 @@ export class Trust {
   settle(region: RegionIndex, equal: LegMask): boolean {
     if (!this.#unsettled.has(region)) return false;
     this.#unsettled.delete(region);
-    for (const leg of legsOf(without(this.#map.unconfirmedLegs(region), equal)))
-      this.#noteUnheard(leg, [this.#geometry.rangeOf(region)]);
+    const differing = without(this.#map.unconfirmedLegs(region), equal);
+    this.#overruledLegs = union(this.#overruledLegs, differing);
+    for (const leg of legsOf(differing)) this.#noteUnheard(leg, [this.#geometry.rangeOf(region)]);
     return true;
   }
 

@@ -127,6 +127,11 @@ describe('three legs after a crash', () => {
     ]);
   });
 
+  test('let a leg of the majority take over, not the one that was outvoted', () => {
+    const mirror = voting().read(1, 0, 512).endSurvey(0, 'aba').endAll();
+    expect(mirror.feed({ kind: 'legOffline', leg: 0 }).primary).toBe(2);
+  });
+
   test('do not vote with a leg that was away while clients could read', () => {
     const mirror = voting().feed({ kind: 'legOffline', leg: 2 }).read(1, 0, 512).endAll();
     mirror.feed({ kind: 'legOnline', leg: 2 }).feed({ kind: 'resumeRecovery' });
