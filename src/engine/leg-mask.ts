@@ -26,3 +26,9 @@ export function legsOf(mask: LegMask): LegIndex[] {
   }
   return legs;
 }
+
+/** `mask` in the next table, in which leg i was leg `known[i]`; null if it is new. */
+export const movedLegs = (mask: LegMask, known: readonly (LegIndex | null)[]): LegMask =>
+  maskOfLegs(
+    known.flatMap((old, leg) => (old !== null && has(mask, old) ? [leg as LegIndex] : [])),
+  );

@@ -11,7 +11,7 @@
  */
 import { invariant } from '../core/invariant.ts';
 import type { LegIndex } from '../core/units.ts';
-import { has, type LegMask, maskOf, NO_LEGS, union, without } from './leg-mask.ts';
+import { has, type LegMask, maskOf, movedLegs, NO_LEGS, union, without } from './leg-mask.ts';
 import { LegSpeeds } from './read/leg-speeds.ts';
 
 export type LegFault = 'read' | 'write' | 'sync' | 'flush';
@@ -52,12 +52,8 @@ export class LegSet {
 
   /** Copies errors from the previous table: leg i was leg `known[i]` there, null if it is new. */
   continueFrom(before: LegSet, known: readonly (LegIndex | null)[]): void {
-    const moved = (mask: LegMask): LegMask =>
-      known.reduce<LegMask>((sum, old, leg) => {
-        return old !== null && has(mask, old) ? union(sum, maskOf(leg as LegIndex)) : sum;
-      }, NO_LEGS);
-    for (const fault of WORST_FIRST) this.#faulty[fault] = moved(before.#faulty[fault]);
-    this.#awaitingFlush = moved(before.#awaitingFlush);
+    for (const fault of WORST_FIRST) this.#faulty[fault] = movedLegs(before.#faulty[fault], known);
+    this.#awaitingFlush = movedLegs(before.#awaitingFlush, known);
     this.continueCounts(before, known);
   }
 

@@ -14,7 +14,7 @@ import type { ReadPolicy } from '../schema/definition.ts';
 import type { EraTable } from './backup/era-table.ts';
 import type { Effect } from './effect.ts';
 import type { LegMask } from './leg-mask.ts';
-import { has, legsOf, maskOf, maskOfLegs, NO_LEGS, union, without } from './leg-mask.ts';
+import { has, legsOf, maskOf, movedLegs, NO_LEGS, union, without } from './leg-mask.ts';
 import type { LegFault, LegSet } from './leg-set.ts';
 import type { Marks } from './log/marks.ts';
 import type { StateParts } from './state-parts.ts';
@@ -58,12 +58,10 @@ export class Members {
 
   /** Leg i was leg `known[i]` in the previous table; null if it is new. */
   continueFrom(before: Members, known: readonly (LegIndex | null)[]): void {
-    const moved = (mask: LegMask): LegIndex[] =>
-      known.flatMap((old, leg) => (old !== null && has(mask, old) ? [leg as LegIndex] : []));
     this.hasUnreportedLoss = before.hasUnreportedLoss;
     this.isInSyncDue = before.isInSyncDue;
-    this.lostLegs = maskOfLegs(moved(before.lostLegs));
-    for (const leg of moved(before.#undecidedLegs)) this.#awaitDecision(leg);
+    this.lostLegs = movedLegs(before.lostLegs, known);
+    for (const leg of legsOf(movedLegs(before.#undecidedLegs, known))) this.#awaitDecision(leg);
   }
 
   /** Legs that failed or went offline, and whose failure the administrator has not accepted. */
