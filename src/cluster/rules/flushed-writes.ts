@@ -99,7 +99,7 @@ export function findRestartedLegs(snapshot: Answer, legs: readonly string[]): Re
 }
 
 /**
- * What the transaction adds that opens a session of `node`. Nobody knows what a node of an earlier
+ * What the transaction adds that opens a session of `node`. It is unknown what a node of an earlier
  * version has flushed, so once its session has ended, every leg needs a flush. `snapshot` has read
  * `TRACKERS` and `sess/`.
  */

@@ -81,7 +81,7 @@ export class LegAvailability {
     this.#endWaits();
   }
 
-  /** Gives up stalled remote legs at once when the wait for them is ended: their time is over. */
+  /** Gives up stalled remote legs immediately when the wait for them is ended: their time is over. */
   #endWaits(): void {
     const { engine, keeper } = this.#host.table();
     const { primary } = engine.state.legs;

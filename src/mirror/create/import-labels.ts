@@ -105,7 +105,7 @@ export async function prepareImport(
   };
 }
 
-/** Refuses the legs that the first activation would leave out, so that they would miss writes at once. */
+/** Refuses the legs that the first activation would leave out, because they would then miss writes. */
 async function prepareUsable(
   paths: StatePaths,
   options: CreateOptions,
