@@ -389,6 +389,7 @@ function viewsStart(request: ActivationRequest): EngineStart['views'] {
     listenAddresses(settings.current, () => findCertificates(process.env), 'backup-listen'),
   );
   return {
+    isOn: settings.current.backups,
     listen: withSocket(request, 'backupSocket', found.ok ? found.value : []),
     failure: found.ok ? null : found.error.message,
     scratch: settings.current['backup-scratch'] ?? paths.stateDir,

@@ -29,6 +29,9 @@ export function followEngineSettings(
   settings.onChange(async ({ 'wait-for-last-leg': mode }, before) => {
     if (mode !== before['wait-for-last-leg']) await worker.run({ command: 'waitForLastLeg', mode });
   });
+  settings.onChange(async ({ backups: isOn }, before) => {
+    if (isOn !== before.backups) await worker.run({ command: 'serveViews', isOn });
+  });
   settings.onChange(async ({ 'backup-scratch': scratch }, before) => {
     if (scratch === before['backup-scratch']) return;
     await worker.run({ command: 'setScratch', directory: scratch ?? paths.stateDir });

@@ -10,6 +10,7 @@ import { engineOptions } from '../../engine/activation/engine-options.ts';
 import { VOTERS_MIN } from '../../engine/checksums/judge-blocks.ts';
 import { Engine } from '../../engine/engine.ts';
 import { hasSeveral, maskOfLegs, without } from '../../engine/leg-mask.ts';
+import type { EngineOptions } from '../../engine/mirror-state.ts';
 import { UnsettledRegions } from '../../engine/trust/unsettled-regions.ts';
 import { damageWithin, NO_DAMAGE } from '../../schema/damage-record.ts';
 import type { LogContents } from './log-client.ts';
@@ -36,6 +37,7 @@ export function createSharedEngine(
   contents: LogContents,
   { definition, missing }: Table,
   view: RegionView,
+  extras: Pick<EngineOptions, 'keeps' | 'eras'> = {},
 ): Engine {
   const { log, primary, createSyncMap } = contents;
   const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
@@ -53,7 +55,7 @@ export function createSharedEngine(
   const damage = contents.damage.loaded.map((one) => damageWithin(one, geometry.sizeBytes));
   const oldCaches = syncMap.allLegs;
   const state = { geometry, log, syncMap, primary, damage, unsettled, oldCaches };
-  const engine = new Engine(engineOptions(policies, state, view));
+  const engine = new Engine({ ...engineOptions(policies, state, view), ...extras });
   engine.state.damage.isAvoided = !contents.isShared;
   contents.damage.attach(engine.state.trust);
   contents.mismatches.attach(engine.state);

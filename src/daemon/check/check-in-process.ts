@@ -97,7 +97,7 @@ class CheckRun {
       ...{ listen: [], gate: new MessageChannel().port2, shared: null },
       ...{ stateFileSystem: null, throttle: null },
       changes: mirror.changes ?? null,
-      views: { listen: [], failure: null, scratch: paths.stateDir, rollbackFile: '' },
+      views: { isOn: false, listen: [], failure: null, scratch: paths.stateDir, rollbackFile: '' },
     };
     this.#worker = new WorkerClient(start, {
       message: (message) => void this.#handleMessage(message).catch(this.#failed.reject),

@@ -1,6 +1,6 @@
 /**
- * The NBD server for backups, in the engine worker. It listens while the engine has eras, and offers
- * only exports that cannot be written:
+ * The NBD server for backups, in the engine worker. It listens while backups are on and the engine
+ * has eras, and offers only exports that cannot be written:
  *
  *   view, view/CHECKPOINT    one moment, and what has changed since CHECKPOINT
  *   live, live/CHECKPOINT    the same list, but the data is that of the running mirror
@@ -36,6 +36,7 @@ import { ViewExport } from './view-export.ts';
 
 /** A request for digests takes up to 1 MiB that the budget does not count. */
 const LIMITS = { ...MEMORY_LIMITS, connectionsMax: 64, requestsInFlightMax: 64 };
+const SESSION_ENDED = { refusal: 'busy: the session in etcd has ended' };
 
 interface ViewHost {
   readonly mirror: NbdExport;
@@ -51,6 +52,7 @@ export class ViewServer implements ExportSet {
   readonly gate: ViewGate<BlockRequest>;
   /** The directory for views that open from now on. */
   scratch: string;
+  isOn: boolean;
   readonly #host: ViewHost;
   readonly #start: ViewsStart;
   readonly #exports = new Map<ExportClient, ViewExport>();
@@ -64,6 +66,7 @@ export class ViewServer implements ExportSet {
     this.#host = host;
     this.#start = start;
     this.scratch = start.scratch;
+    this.isOn = start.isOn;
     this.gate = new ViewGate((write) => mirror.submit(write));
     this.mirror = withSubmit(mirror, (request) => {
       const { verb } = request;
@@ -80,6 +83,7 @@ export class ViewServer implements ExportSet {
 
   /** The mirror is served also if an address cannot be used. */
   async listen(): Promise<void> {
+    if (!this.isOn || this.#host.table().changes === null || this.#listener !== null) return;
     const listener = new NbdListener(this, () => {}, this.#host.path.transports, LIMITS);
     this.#listener = listener;
     this.#listenFailure = this.#start.failure;
@@ -100,7 +104,8 @@ export class ViewServer implements ExportSet {
 
   tick(now: number, isServing: boolean): void {
     const { engine, changes } = this.#host.table();
-    if (changes !== null) this.gate.tick(now, isServing ? engine.state : null, changes.tag);
+    if (changes === null) this.gate.endAll('changes are not recorded');
+    else this.gate.tick(now, isServing ? engine.state : null, changes.tag);
   }
 
   list(): readonly ExportInfo[] {
@@ -150,7 +155,7 @@ export class ViewServer implements ExportSet {
   }
 
   connect(name: string, client: ExportClient): ReturnType<ExportSet['connect']> {
-    if (!this.#obstacles.has(client)) void this.#findRollback(client);
+    if (!this.#obstacles.has(client)) void this.#findObstacle(client);
     const obstacle = this.#obstacles.get(client);
     if (obstacle) return obstacle;
     const served = this.#exports.get(client) ?? this.#ask(name, client);
@@ -165,12 +170,15 @@ export class ViewServer implements ExportSet {
     this.#exports.delete(client);
   }
 
-  /** This thread must not wait for the state directory. */
-  async #findRollback(client: ExportClient): Promise<void> {
+  /**
+   * This thread must not wait for the state directory. A machine that was cut off may not know it yet.
+   * The legs refuse its reads, but a backup that finds no changes would read nothing.
+   */
+  async #findObstacle(client: ExportClient): Promise<void> {
     this.#obstacles.set(client, 'later');
     const found = await fs.promises.access(this.#start.rollbackFile).then(
       () => ({ refusal: 'a rollback is not complete' }),
-      () => null,
+      async () => ((await this.#host.table().keeper.confirmSession()) ? null : SESSION_ENDED),
     );
     if (!this.#obstacles.has(client)) return;
     this.#obstacles.set(client, found);

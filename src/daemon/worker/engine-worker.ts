@@ -264,6 +264,11 @@ class EngineWorker {
       case 'waitForLastLeg':
         this.#legs.waitForLastLeg = command.mode;
         break;
+      case 'serveViews':
+        this.#views.isOn = command.isOn;
+        if (command.isOn) await this.#views.listen();
+        else await this.#views.close('the size or the setting has changed');
+        break;
       case 'setScratch':
         this.#views.scratch = command.directory;
         break;
@@ -341,7 +346,7 @@ class EngineWorker {
   async #listen(): Promise<void> {
     const exports: string[] = [];
     for (const address of this.#start.listen) exports.push(await this.#listener.listen(address));
-    if (this.#table.changes !== null) await this.#views.listen();
+    await this.#views.listen();
     this.#carryOut(this.#lifecycle.report('listening'));
     this.#post({ kind: 'serving', exports });
   }
@@ -350,6 +355,7 @@ class EngineWorker {
     const reason = this.#table.keeper.endReason;
     invariant(reason !== null, 'only the engine of an ended session is abandoned');
     this.#unanswered = this.#table.runner.abandon();
+    this.#views.gate.endAll('the session in etcd has ended');
     await this.#legs.disconnectAll();
     this.#post({ kind: 'sessionEnded', reason });
   }
@@ -358,9 +364,11 @@ class EngineWorker {
     const before = this.#table;
     const { definition, legs, log, known, missing } = load;
     await before.close();
-    if (load.changes !== 'same') await this.#views.close('the size or the setting has changed');
     // The servers of the legs have ended all operations of an abandoned engine.
     const { abandonsEngines } = before.keeper;
+    // Its views have ended with it, but their connections last until the next engine answers their reads.
+    if (load.changes !== 'same' && !abandonsEngines)
+      await this.#views.close('the size or the setting has changed');
     // A leg that is added anew on its open device stays fenced while its earlier operations last.
     const continued = known.map((old, leg) => {
       if (abandonsEngines) return null;
@@ -383,7 +391,7 @@ class EngineWorker {
     this.#legs.setMissing(missing);
     for (const leg of missing) runner.feed({ kind: 'acceptLegFailure', leg });
     runner.feed({ kind: 'throttleRecovery', throttle: before.engine.recovery.throttle });
-    if (changes !== null && changes !== before.changes) await this.#views.listen();
+    if (changes !== before.changes) await this.#views.listen();
     this.#carryOut(this.#lifecycle.report('engineCreated'));
     this.run();
     this.#legs.feedAll();

@@ -9,6 +9,7 @@ import { SessionPort } from '../../cluster/lease-client.ts';
 import type { EndReason } from '../../cluster/rules/node-session.ts';
 import type { SharedEngine, Unanswered } from '../../cluster/rules/shared-engine.ts';
 import { createSharedEngine, Handover } from '../../cluster/rules/shared-engine.ts';
+import { all, NOTHING, ownerOfSession } from '../../cluster/rules/transaction.ts';
 import { SharedNode } from '../../cluster/run-log-client.ts';
 import { invariant } from '../../core/invariant.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
@@ -52,6 +53,8 @@ export interface LogKeeper {
   /** True if the engine must not learn of the failure: the next one gets another primary. */
   endsWithPrimary(): boolean;
   endsWithLostCache(leg: LegIndex): boolean;
+  /** True if no other machine had taken the mirror over when this was called. May wait for etcd. */
+  confirmSession(): Promise<boolean>;
   /** `unanswered`: the requests of an abandoned engine. */
   next(load: TableLoad, unanswered: readonly Unanswered<BlockRequest>[], tables: Tables): LogKeeper;
   /** The last engine has stopped. */
@@ -74,7 +77,7 @@ export function openKeeper(
   if (start.shared !== null) {
     const { port, session } = start.shared;
     const link: EtcdLink = { port, session: new SessionPort(port), handover: new Handover(), host };
-    return new EtcdKeeper({ ...start, session }, link);
+    return new EtcdKeeper({ ...start, session }, link, eras);
   }
   const view = viewFor(start);
   const engine = new Engine({
@@ -132,6 +135,10 @@ class LocalKeeper implements LogKeeper {
     return false;
   }
 
+  async confirmSession(): Promise<boolean> {
+    return true;
+  }
+
   next(load: TableLoad, _: unknown, { sums, eras }: Tables): LogKeeper {
     const view = viewFor(load);
     const engine = createNextEngine(this.engine, load, view, sums, eras);
@@ -158,14 +165,14 @@ class EtcdKeeper implements LogKeeper, SharedEngine {
   readonly #node: SharedNode;
   readonly #link: EtcdLink;
 
-  constructor(load: Omit<TableLoad, 'known' | 'sums'>, link: EtcdLink) {
+  constructor(load: Omit<TableLoad, 'known' | 'sums'>, link: EtcdLink, eras: Tables['eras']) {
     invariant(load.session !== undefined, 'a table of a shared log has a session');
     this.#node = new SharedNode(link.session, load.session.options, load.session.snapshot);
     this.#link = link;
     this.contents = this.#node.client.contents;
     this.isUsedByOthers = this.contents.isShared;
     this.view = viewFor(load);
-    this.engine = createSharedEngine(this.contents, load, this.view);
+    this.engine = createSharedEngine(this.contents, load, this.view, { eras });
   }
 
   get endReason(): EndReason | null {
@@ -200,9 +207,22 @@ class EtcdKeeper implements LogKeeper, SharedEngine {
     return this.#node.client.endsWithLostCache(leg);
   }
 
-  next(load: TableLoad, unanswered: readonly Unanswered<BlockRequest>[]): LogKeeper {
+  confirmSession(): Promise<boolean> {
+    const { owner } = this.#node.client;
+    return new Promise((resolve) => {
+      this.#link.session.commit({ ...NOTHING, reads: [all('sess/')] }, (answer) =>
+        resolve(answer?.entries.map(ownerOfSession).includes(owner) === true),
+      );
+    });
+  }
+
+  next(
+    load: TableLoad,
+    unanswered: readonly Unanswered<BlockRequest>[],
+    { eras }: Tables,
+  ): LogKeeper {
     const { handover, host } = this.#link;
-    const next = new EtcdKeeper(load, this.#link);
+    const next = new EtcdKeeper(load, this.#link, eras);
     for (const { request, failure } of handover.complete(this, next, load.known, unanswered)) {
       if (failure === null) host.retry(request);
       else request.done(failure);

@@ -62,6 +62,8 @@ export interface ChangesStart {
 }
 
 export interface ViewsStart {
+  /** The setting `backups`. */
+  readonly isOn: boolean;
   readonly listen: readonly ListenAddress[];
   /** Why `listen` lacks the addresses of the settings. */
   readonly failure: string | null;
@@ -152,6 +154,7 @@ export type EngineCommand =
   | { readonly command: 'startCheck'; readonly check: CheckRequest }
   | { readonly command: 'throttleCheck'; readonly throttle: Throttle }
   | { readonly command: 'stopCheck' }
+  | { readonly command: 'serveViews'; readonly isOn: boolean }
   | { readonly command: 'setScratch'; readonly directory: string }
   /** Those of the blocks that have failed their checksums. */
   | { readonly command: 'resetErrorCounts' };

@@ -18,12 +18,15 @@ import type { ChangePlan, ChangeRequest } from '../../daemon/control/protocol/ch
 import type { RegionFacts } from '../../daemon/control/protocol/region-facts.ts';
 import { type Notice, notice } from '../../daemon/events/event-text.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
-import type { EngineStart } from '../../daemon/worker/worker-messages.ts';
+import type { ChangesStart, EngineStart } from '../../daemon/worker/worker-messages.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
+import { EraTable, eraLayoutOf } from '../../engine/backup/era-table.ts';
 import { legsOf, without } from '../../engine/leg-mask.ts';
+import { crc32 } from '../../io/block-sums.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { within } from '../../io/timers.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
+import { BACKED_UP_BYTES_MAX } from '../../schema/backup.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import { writeDefinition } from '../../state-dir/definition-file.ts';
@@ -95,6 +98,17 @@ export class ActiveEtcdStore implements ActiveStore {
 
   takeSums(): null {
     return null;
+  }
+
+  /**
+   * In memory, and new for each session, so that no checkpoint misses the writes of another machine.
+   * Also while backups are off: then switching them on needs no other session.
+   */
+  takeChanges(): ChangesStart | null {
+    const { sizeBytes } = this.table.definition;
+    if (this.request.mode === 'shared' || sizeBytes > BACKED_UP_BYTES_MAX) return null;
+    const { layout, words } = EraTable.decode(eraLayoutOf(sizeBytes), crc32);
+    return { layout, words, device: null };
   }
 
   start(host: StoreHost): EngineStart['shared'] {
@@ -192,7 +206,8 @@ export class ActiveEtcdStore implements ActiveStore {
     const { definition, devices, missing, session } = joined;
     const before = this.table;
     this.table = createNextTable(before, definition, devices);
-    await host.reload({ ...loadOf(before, { ...this.table, missing }), session }, async () => {
+    const load = loadOf(before, { ...this.table, missing });
+    await host.reload({ ...load, session, changes: this.takeChanges() }, async () => {
       closeDevices(before.devices);
       for (const what of [...endings, ...rejoinNotices(previous, joined)]) host.report(what);
       // The next session may end as soon as this one serves.
