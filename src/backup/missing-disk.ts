@@ -46,9 +46,16 @@ export function rememberDirectory(paths: StatePaths, directory: string): void {
   }
 }
 
-/** What the administrator must accept before a job writes there; null: nothing. */
-export function findMissingDisk(paths: StatePaths, directory: string): string | null {
-  const known = readList(paths);
+/**
+ * What the administrator must accept before a job writes there; null: nothing. `elsewhere`: the
+ * directories in which other machines have made backups.
+ */
+export function findMissingDisk(
+  paths: StatePaths,
+  directory: string,
+  elsewhere: readonly string[] = [],
+): string | null {
+  const known = [...readList(paths), ...elsewhere.map((one) => JSON.stringify(one))];
   if (hasBackups(directory) || !linesOf(directory).some((one) => known.includes(one))) return null;
   return `${directory} had backups and shows none now, so its disk may not be mounted, and a new series could fill another disk`;
 }

@@ -66,6 +66,8 @@ export interface ActiveStore {
   recorded(event: EngineEvent): void;
   /** Resolves within seconds, also if the store does not answer. */
   readStatus(): Promise<StoreStatus>;
+  /** Gives `request.settings` those that the store has for all machines. Resolves within seconds. */
+  readSharedSettings?(): Promise<void>;
   /** The definition of a table that the store still waits to load; null: there is none, or it is unknown. */
   readNextDefinition?(): Promise<MirrorDefinition | null>;
   /** Adds what other machines do in the region. */

@@ -89,7 +89,7 @@ export async function answerSettings(
   const { settings } = request;
   if (changed !== null) {
     // Waits for a table that is being loaded from etcd.
-    await activeStore.readStatus();
+    await Promise.all([activeStore.readStatus(), activeStore.readSharedSettings?.()]);
     await settings.reload(changed);
   }
   // While the next table waits for a leg, no request is served with the policies of the previous one.

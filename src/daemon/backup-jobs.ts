@@ -102,8 +102,8 @@ export class BackupJobs {
     if (status?.directory == null || this.#scheduled !== null) return;
     if ([...this.#announced.values()].includes(status.directory)) return;
     if (performance.now() - this.#busyAtMs < BUSY_PAUSE_MS) return;
-    const { paths, name } = this.#activeStore.request;
-    if (existsSync(filePath(paths, name, 'rollback'))) return;
+    const { paths, name, mode } = this.#activeStore.request;
+    if (mode === 'shared' || existsSync(filePath(paths, name, 'rollback'))) return;
     const times = { create: status.dueAt, verify: status.verifyDueAt };
     const due = (['create', 'verify'] as const).filter(
       (task) => Date.parse(times[task] ?? '') <= Date.now(),

@@ -1,9 +1,11 @@
 /**
- * The settings of an activation, in the main thread of its daemon: those in NAME.settings, and over
- * them the flags. Values never arrive in a request, so no other machine can send a command.
+ * The settings of an activation, in the main thread of its daemon: those in NAME.settings, over
+ * them the shared ones in etcd, and over these the flags.
+ * Values never arrive in a request, so no other machine can send a command.
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { expected } from '../core/errors.ts';
 import { textOf } from '../schema/settings/setting-report.ts';
 import {
   findConflict,
@@ -11,6 +13,7 @@ import {
   overlay,
   type SettingPair,
   settingsOf,
+  withShared,
 } from '../schema/settings/setting-rules.ts';
 import type { Settings } from '../schema/settings/setting-table.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
@@ -28,6 +31,8 @@ export class LiveSettings {
   readonly #paths: StatePaths;
   readonly #name: string;
   #stored: readonly SettingPair[];
+  #shared: readonly SettingPair[] = [];
+  #sharing: Promise<unknown> = Promise.resolve();
   #overrides: readonly SettingPair[];
   readonly #listeners: SettingsListener[] = [];
 
@@ -47,7 +52,7 @@ export class LiveSettings {
 
   /** The texts of `current`. */
   get pairs(): readonly SettingPair[] {
-    return overlay(this.#stored, this.#overrides);
+    return overlay(withShared(this.#stored, this.#shared), this.#overrides);
   }
 
   /** Listeners are still carrying out a change. */
@@ -71,6 +76,12 @@ export class LiveSettings {
     await this.#apply();
   }
 
+  /** Takes the values in etcd. `reload` waits until they are carried out. */
+  share(pairs: readonly SettingPair[]): void {
+    this.#shared = pairs;
+    this.#sharing = Promise.all([this.#sharing, this.#apply().catch(expected)]);
+  }
+
   /** `set` returns when the listeners have ended, and prints a `MirrorError` of theirs. */
   onChange(listener: SettingsListener): void {
     this.#listeners.push(listener);
@@ -83,7 +94,7 @@ export class LiveSettings {
     this.#overrides = this.#overrides.filter(
       (pair) => needsRestart(pair) || !changed.includes(pair[0]),
     );
-    await this.#apply();
+    await Promise.all([this.#apply(), this.#sharing]);
   }
 
   async #apply(): Promise<void> {

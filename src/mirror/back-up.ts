@@ -16,11 +16,13 @@ import { BackupFile } from '../state-dir/health-file.ts';
 import { refuseForeignState, type StatePaths } from '../state-dir/paths.ts';
 import { findUnfinishedRollback } from '../state-dir/rollback-file.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
+import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import { alertWithoutDaemon } from './alert-without-daemon.ts';
 import { filesNeededBy, findBackupSource, refuseOnMirror } from './backup-source.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
 import type { AllowedRequest, MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
+import { findShared } from './shared-settings.ts';
 
 export type LocalBackup = Omit<BackupRequest, 'source' | 'isRemote'>;
 
@@ -29,10 +31,12 @@ export async function runJob(
   paths: StatePaths | null,
   request: BackupRequest,
   watcher: JobWatcher,
+  shared: SharedFacts | null = null,
 ): Promise<BackupResult> {
   if (paths === null) return await createBackup(request, watcher);
   const { directory } = request;
-  const missing = findMissingDisk(paths, directory);
+  const elsewhere = shared?.series.map((one) => one.directory);
+  const missing = findMissingDisk(paths, directory, elsewhere);
   if (missing !== null) await watcher.confirm(missing).catch(adviseMounting);
   const commands = { ...request.commands, turnsIn: paths };
   return await createBackup({ ...request, commands }, watcher).finally(() =>
@@ -47,11 +51,12 @@ function adviseMounting(cause: unknown): never {
   throw new MirrorError(error.code, error.message, {}, advice);
 }
 
-export const previewJob = (
+export const previewJob = async (
   mirror: MirrorAccess,
   job: LocalBackup,
   watcher: JobWatcher,
-): Promise<BackupPreview> => previewBackup(requestFor(mirror, job), watcher);
+): Promise<BackupPreview> =>
+  await previewBackup(requestFor(mirror, job, await findShared(mirror)), watcher);
 
 export async function backUp(
   mirror: MirrorAccess,
@@ -59,13 +64,16 @@ export async function backUp(
   watcher: JobWatcher,
 ): Promise<BackupResult> {
   readDefinition(mirror.paths, mirror.name);
-  const [known, startedMs] = [findKnown(mirror, job.directory), job.now().getTime()];
+  const shared = await findShared(mirror).catch(expected);
+  const pairs = shared instanceof MirrorError ? [] : shared?.pairs;
+  const [known, startedMs] = [findKnown(mirror, job.directory, pairs), job.now().getTime()];
   const directory = known ?? job.directory;
   let report: BackupReport | null = null;
   try {
-    const request = requestFor(mirror, job);
+    if (shared instanceof MirrorError) throw shared;
+    const request = requestFor(mirror, job, shared);
     await tellDaemon(mirror, { ask: 'backupStarted', pid: process.pid, directory });
-    const result = await runJob(mirror.paths, request, watcher);
+    const result = await runJob(mirror.paths, request, watcher, shared);
     const { previous } = result.plan;
     const made = { name: nameOf(result), previous: previous && nameOf(previous), startedMs };
     const message = result.findings.concat(result.pruneError?.message ?? []).join('; ');
@@ -81,10 +89,18 @@ export async function backUp(
   }
 }
 
-function requestFor(mirror: MirrorAccess, job: LocalBackup): BackupRequest {
-  const source = findBackupSource(mirror);
+function requestFor(
+  mirror: MirrorAccess,
+  job: LocalBackup,
+  shared: SharedFacts | null,
+): BackupRequest {
+  const source = findBackupSource(mirror, shared);
   refuseOnMirror(mirror, job.directory);
-  const settings = readSettings(mirror.paths, readDefinition(mirror.paths, mirror.name));
+  const settings = readSettings(
+    mirror.paths,
+    readDefinition(mirror.paths, mirror.name),
+    shared?.pairs,
+  );
   const stored = job.commands.before === null ? settings['backup-freeze'] : null;
   // A file system that is not mounted is clean without being frozen.
   const freeze = job.commands.freeze ?? (stored !== null && isMountPoint(stored) ? stored : null);
@@ -93,7 +109,7 @@ function requestFor(mirror: MirrorAccess, job: LocalBackup): BackupRequest {
   return { ...job, commands, source, isRemote: false };
 }
 
-/** Null: the user has mistyped, declined or pressed Ctrl-C, or another job does the work. */
+/** Null: the user has mistyped, declined or pressed Ctrl-C, or another job or machine does the work. */
 function describeFailure(
   { paths, name }: MirrorAccess,
   { directory }: LocalBackup,
@@ -102,7 +118,8 @@ function describeFailure(
 ): BackupReport['failure'] {
   if (!(error instanceof MirrorError)) return { message: String(error), advice: [] };
   const { code, message, hint } = error;
-  const { signal, path } = error.facts;
+  const { signal, path, host } = error.facts;
+  if (code === 'ENGINE_UNREACHABLE' && host !== undefined) return null;
   if (code === 'USAGE' && !isKnownDirectory) return null;
   if ((code === 'CONFIRMATION_NEEDED' && hint === '') || signal === 'SIGINT') return null;
   if (code === 'MIRROR_BUSY' && path === directory && message.includes('in use')) return null;
@@ -119,8 +136,12 @@ function describeFailure(
 }
 
 /** The spelling under which the mirror knows the directory; null: it does not. */
-function findKnown({ paths, name }: MirrorAccess, directory: string): string | null {
-  const read = attempt(() => readSettings(paths, readDefinition(paths, name))['backup-to']);
+function findKnown(
+  { paths, name }: MirrorAccess,
+  directory: string,
+  shared?: SharedFacts['pairs'],
+): string | null {
+  const read = attempt(() => readSettings(paths, readDefinition(paths, name), shared)['backup-to']);
   const { series } = new BackupFile(paths, name).read();
   const all = [read.ok ? read.value : null, ...series.map((one) => one.directory)];
   // Without a look at the other directories, whose disks may hang.

@@ -11,22 +11,36 @@ import { O_PATH } from '../io/sockets/socket-access.ts';
 import { overlaps, rangesInUse } from '../legs/identity/legs-in-use.ts';
 import { logPlaceOf } from '../schema/definition.ts';
 import type { NbdUri } from '../schema/nbd-uri.ts';
-import { refuseUnfit } from '../schema/settings/setting-rules.ts';
 import type { Settings } from '../schema/settings/setting-table.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
 import { listMirrors, readDefinition } from '../state-dir/definition-file.ts';
 import { filePath, type StatePaths } from '../state-dir/paths.ts';
 import { refuseUnfinishedRollback } from '../state-dir/rollback-file.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
+import { sharedUseError } from '../status/backup-problem.ts';
+import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
 /** Throws MIRROR_UNKNOWN, USAGE or ENGINE_UNREACHABLE. */
-export function findBackupSource(mirror: MirrorAccess): Pick<NbdUri, 'address' | 'tls'> {
+export function findBackupSource(
+  mirror: MirrorAccess,
+  shared: SharedFacts | null = null,
+): Pick<NbdUri, 'address' | 'tls'> {
   const { paths, name } = mirror;
   const definition = readDefinition(paths, name);
   const [socket, facts] = [filePath(paths, name, 'backupSocket'), { mirror: name }];
-  refuseUnfit([['backups', 'on']], definition);
-  if (!readSettings(paths, definition).backups) {
+  if (shared?.isInSharedUse) throw sharedUseError(name);
+  if (shared?.otherHost) {
+    const host = shared.otherHost;
+    const message = `${name} is active on ${host}, and only that machine can back it up`;
+    throw new MirrorError(
+      'ENGINE_UNREACHABLE',
+      message,
+      { ...facts, host },
+      'run this command there',
+    );
+  }
+  if (!readSettings(paths, definition, shared?.pairs).backups) {
     throw new MirrorError('USAGE', `backups of ${name} are switched off`, facts, [
       step('', command`mirrorctl set ${name} backups=on`),
     ]);

@@ -27,12 +27,14 @@ import {
   findSetting,
   initialSettings,
   isPolicy,
+  isShared,
   overlay,
   pairsOfPolicies,
   policiesOf,
   refuseUnfit,
   requireSetting,
   settingsOf,
+  withShared,
 } from '../schema/settings/setting-rules.ts';
 import type { Settings } from '../schema/settings/setting-table.ts';
 import { findSettingsWithoutEffect } from '../schema/settings/without-effect.ts';
@@ -42,12 +44,15 @@ import { isOfLaterVersion } from '../state-dir/json-file.ts';
 import { lockMirror, type MirrorLock } from '../state-dir/mirror-lock.ts';
 import { filePath } from '../state-dir/paths.ts';
 import { readStoredSettings, writeSettings } from '../state-dir/settings-file.ts';
+import { sharedUseError } from '../status/backup-problem.ts';
 import { formatLossOfSums, refuseUnnamedLoss } from '../status/damage-advice.ts';
+import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import type { PreparedPolicies } from '../store/mirror-store.ts';
 import { refuseUnfitDirectories } from './backup-source.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
 import { readCopies, withHints } from './find-last-copies.ts';
 import type { MirrorAccess } from './mirror-access.ts';
+import { findShared, storeShared } from './shared-settings.ts';
 
 const LOCK_POLL_MS = 20;
 /** The other command may wait for requests in flight, or for other machines. */
@@ -68,8 +73,9 @@ export interface SettingsChange {
 }
 
 export async function showSettings(mirror: MirrorAccess): Promise<SettingsReport> {
-  const definition = await currentDefinition(mirror, false);
-  const stored = withPolicies(readStoredSettings(mirror.paths, definition), definition);
+  const [definition, shared] = await readStore(mirror, []);
+  const own = readStoredSettings(mirror.paths, definition);
+  const stored = withPolicies(withShared(own, shared?.pairs), definition);
   return report(mirror, stored, await askDaemon(mirror, null), []);
 }
 
@@ -114,12 +120,12 @@ export async function changeSettings(
     if (change.dryRun) return reportWith(predict(daemon, changes));
     const local = after.filter(([key]) => !isPolicy(key));
     if (prepared !== null) {
-      writeSettings(mirror.paths, plan.definition, plan.local, {
-        values: local,
-        policies: changed,
-      });
+      const next = { values: local, policies: changed };
+      writeSettings(mirror.paths, plan.definition, plan.local, next);
       await prepared.apply();
     }
+    const forAll = given.filter(isShared).map(([key]): SettingPair => [key, textOf(after, key)]);
+    await storeShared(mirror, local, forAll);
     writeSettings(mirror.paths, plan.definition, local);
     prepared?.close();
     prepared = null;
@@ -210,14 +216,19 @@ export async function lockSettings({ paths, name, caller }: MirrorAccess): Promi
 }
 
 /** The settings of this machine can be changed also while etcd does not answer. */
-async function currentDefinition(
+async function readStore(
   mirror: MirrorAccess,
-  isNeeded: boolean,
-): Promise<MirrorDefinition> {
-  const found = await mirror.definition().catch(expected);
-  if (!(found instanceof MirrorError)) return found;
-  if (isNeeded) throw found;
-  return readDefinition(mirror.paths, mirror.name);
+  given: readonly SettingPair[],
+): Promise<[MirrorDefinition, SharedFacts | null]> {
+  const [found, shared] = await Promise.all([
+    mirror.definition().catch(expected),
+    findShared(mirror).catch(expected),
+  ]);
+  const isForAll = given.some((pair) => isPolicy(pair[0]) || isShared(pair));
+  if (found instanceof MirrorError && isForAll) throw found;
+  if (found instanceof MirrorError) return [readDefinition(mirror.paths, mirror.name), null];
+  if (shared instanceof MirrorError && given.some(isShared)) throw shared;
+  return [found, shared instanceof MirrorError ? null : shared];
 }
 
 function withPolicies(local: readonly SettingPair[], definition: MirrorDefinition): SettingPair[] {
@@ -239,20 +250,17 @@ async function planSettings(
   given: readonly SettingPair[],
   resets: boolean,
 ): Promise<SettingsPlan> {
-  const definition = await currentDefinition(
-    mirror,
-    given.some(([key]) => isPolicy(key)),
-  );
+  const [definition, shared] = await readStore(mirror, given);
   const read = attempt(() => readStoredSettings(mirror.paths, definition));
   if (!read.ok && (!resets || isOfLaterVersion(read.error))) throw read.error;
   const local = read.ok ? read.value : [];
-  const before = withPolicies(local, definition);
+  const before = withPolicies(withShared(local, shared?.pairs), definition);
   const hasSums = read.ok
     ? textOf(local, 'checksums') === 'on'
     : existsSync(filePath(mirror.paths, mirror.name, 'sums'));
   // Without the setting, the sums would be deleted.
   const initial = overlay(initialSettings(definition), hasSums ? [['checksums', 'on']] : []);
-  const base = resets ? withPolicies(initial, definition) : before;
+  const base = resets ? withPolicies(withShared(initial, shared?.pairs), definition) : before;
   const isKept = ([key, text]: SettingPair): boolean =>
     text !== '' && !(isPolicy(key) && text === textOf([], key));
   const after = overlay(base, given).filter(isKept);
@@ -260,6 +268,7 @@ async function planSettings(
   const keys = [...new Set([...reset, ...given].map(([key]) => key))];
   refuseUnfit(given.filter(isKept), definition);
   refuseCombination(mirror, after, keys);
+  if (shared?.isInSharedUse && textOf(given, 'backups') === 'on') throw sharedUseError(mirror.name);
   const changes = keys.map((key) => ({
     key,
     before: textOf(before, key),
@@ -280,6 +289,19 @@ function refuseCombination(
     throw new MirrorError('USAGE', conflict.join(' conflicts with '), {}, hint);
   }
   const settings = settingsOf(after);
+  if (
+    settings.backups &&
+    settings.join === 'shared' &&
+    keys.some((key) => /^(backups|join)$/.test(key))
+  ) {
+    const message = 'with join=shared, a backup would miss the writes of other machines';
+    throw new MirrorError(
+      'USAGE',
+      message,
+      {},
+      'set join=standby or backups=off in the same command',
+    );
+  }
   const group = settings['socket-group'];
   if (group !== null && keys.includes('socket-group')) findGroup(group);
   for (const key of ['tls-certificates', 'tls-psk'] as const) {

@@ -4,7 +4,7 @@
  */
 
 import { formatAdvice } from '../core/advice.ts';
-import { attempt, MirrorError } from '../core/errors.ts';
+import { attempt, expected, MirrorError } from '../core/errors.ts';
 import { checkEveryMs, describeSchedule } from '../daemon/check/scheduled-checks.ts';
 import { describeHook } from '../daemon/events/alerts.ts';
 import { findMountPoint } from '../io/open/device-holders.ts';
@@ -19,12 +19,14 @@ import { BackupFile, findUnknownFiles, HealthFile, TroubleFile } from '../state-
 import { examineDaemon, findDaemon } from '../state-dir/mirror-lock.ts';
 import { findEnabledService, servicesIn, withServiceCommands } from '../state-dir/service-unit.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
-import { describeBackups } from '../status/backup-schedule.ts';
+import { describeBackups, withSeries } from '../status/backup-schedule.ts';
 import type { MonitorFacts } from '../status/observation.ts';
 import { keysOf } from '../status/unknown-facts.ts';
+import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import type { MirrorFacts } from '../store/mirror-store.ts';
 import { askWaiting, isEngineMissing } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
+import { findShared } from './shared-settings.ts';
 
 /** `observe`: for a caller that has just read the facts of the store. */
 export async function readStatus(
@@ -114,8 +116,18 @@ async function readFromStore(
     daemon === null && !isElsewhere
       ? null
       : { pid, process: examineDaemon(mirror.name, pid), remoteError: daemon ? null : error };
-  const monitored = readHooksAndSchedule(mirror, definition, !silentDaemon?.remoteError);
+  const shared = await readShared(mirror, facts);
+  const monitored = readHooksAndSchedule(mirror, definition, !silentDaemon?.remoteError, shared);
   return inactiveStatus(mirror.paths, facts, { silentDaemon, spares, ...monitored });
+}
+
+/** Does not wait a second time for an etcd that has not answered. */
+async function readShared(
+  mirror: MirrorAccess,
+  { plan }: MirrorFacts,
+): Promise<SharedFacts | null> {
+  const found = plan.ok ? await findShared(mirror).catch(expected) : null;
+  return found instanceof MirrorError ? null : found;
 }
 
 /** A standby that waits for a leg has a session, but serves nothing. */
@@ -132,6 +144,7 @@ function readHooksAndSchedule(
   { paths, name, caller }: MirrorAccess,
   definition: MirrorDefinition,
   followsSettings: boolean,
+  shared: SharedFacts | null = null,
 ): Required<Pick<MonitorFacts, 'hooks' | 'checkSchedule' | 'backup' | 'unreadableFiles'>> {
   const files = {
     health: new HealthFile(paths, name),
@@ -139,13 +152,13 @@ function readHooksAndSchedule(
     trouble: new TroubleFile(paths, name),
   };
   const { firstActiveMs, hookFailures } = files.health.read();
-  const read = attempt(() => readSettings(paths, definition));
+  const read = attempt(() => readSettings(paths, definition, shared?.pairs));
   const settings = read.ok ? read.value : null;
   const { report } = readCheckFile(paths, definition);
   const everyMs =
     followsSettings && settings ? checkEveryMs(settings, definition, definition.readOnly) : null;
   const facts = { report, everyMs, firstActiveMs, elsewhereMs: [] };
-  const record = files.backups.read();
+  const record = withSeries(files.backups.read(), shared?.series);
   const jobs = { record, isReadOnly: definition.readOnly, running: false, sinceMs: 0 };
   return {
     backup: settings && describeBackups({ ...jobs, settings }, caller.now().getTime()),

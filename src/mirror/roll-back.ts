@@ -65,7 +65,7 @@ export async function rollBack(
 ): Promise<RollbackReport> {
   const { paths, name } = mirror;
   const { backsUp, dryRun, isPartial, at } = request;
-  const definition = await refuseUnready(mirror);
+  const definition = await refuseUnready(mirror, request);
   if (backsUp === true && !findUnfinishedRollback(paths, name)) findBackupSource(mirror);
   const canBackUp = attempt(() => findBackupSource(mirror)).ok;
   return await withDirectory(request.directory, async (directory) => {
@@ -96,13 +96,21 @@ export async function rollBack(
   });
 }
 
-async function refuseUnready(mirror: MirrorAccess): Promise<MirrorDefinition> {
+async function refuseUnready(
+  mirror: MirrorAccess,
+  { directory, at }: RollbackRequest,
+): Promise<MirrorDefinition> {
   const { paths, name } = mirror;
   const definition = readDefinition(paths, name);
   const refusal = (code: MirrorError['code'], why: string, ...advice: Advice): MirrorError =>
     new MirrorError(code, `cannot roll ${name} back: ${why}`, { mirror: name }, advice);
   if (definition.log.type === 'etcd') {
-    const instead = step('restore to a disk or file, and create a mirror from that');
+    const image = `${name}-restored.img`;
+    const instead = step(
+      'restore to a file, and create a mirror from that: ',
+      command`mirrorctl backup restore ${directory} ${image} ${at === null ? [] : ['--at', at]}`,
+      command`mirrorctl create ${`${name}-restored`} ${image} ${`${name}-restored-2.img`}`,
+    );
     throw refusal('USAGE', 'its log is in etcd, so other machines could write meanwhile', instead);
   }
   refuseForeignState(paths);

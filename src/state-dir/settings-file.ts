@@ -17,13 +17,18 @@ import type { Reader } from '../core/json-reader.ts';
 import { converted, JsonFault, object, optional, recordOf, text } from '../core/json-reader.ts';
 import { quoted } from '../core/printable.ts';
 import type { MirrorDefinition, Policies } from '../schema/definition.ts';
-import { findSetting, type SettingPair, settingsOf } from '../schema/settings/setting-rules.ts';
+import {
+  findSetting,
+  type SettingPair,
+  settingsOf,
+  withShared,
+} from '../schema/settings/setting-rules.ts';
 import type { Settings } from '../schema/settings/setting-table.ts';
 import { record, withRepairHint } from './json-file.ts';
 import { lockMirror } from './mirror-lock.ts';
 import { filePath, makeDirectory, type StatePaths } from './paths.ts';
 
-const pairs: Reader<SettingPair[]> = converted(recordOf(text), (texts, at) => {
+export const settingPairs: Reader<SettingPair[]> = converted(recordOf(text), (texts, at) => {
   for (const [key, given] of Object.entries(texts)) {
     const setting = findSetting(key);
     if (setting === undefined || setting.parse(given) !== undefined) continue;
@@ -34,8 +39,8 @@ const pairs: Reader<SettingPair[]> = converted(recordOf(text), (texts, at) => {
 
 const reader = object({
   uuid: text,
-  values: pairs,
-  next: optional(object({ values: pairs, policies: recordOf((value) => value) })),
+  values: settingPairs,
+  next: optional(object({ values: settingPairs, policies: recordOf((value) => value) })),
 });
 const settingsRecord = record({
   kind: 'settings',
@@ -45,9 +50,13 @@ const settingsRecord = record({
   hasCommands: true,
 });
 
-/** The settings of the next activation without flags. Throws like `readStoredSettings`. */
-export function readSettings(paths: StatePaths, definition: MirrorDefinition): Settings {
-  return settingsOf(readStoredSettings(paths, definition));
+/** The settings of the next activation without flags. `shared`: those in etcd. Throws like `readStoredSettings`. */
+export function readSettings(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  shared?: readonly SettingPair[],
+): Settings {
+  return settingsOf(withShared(readStoredSettings(paths, definition), shared));
 }
 
 /** Throws REGISTRY_INVALID or NOT_PERMITTED. */

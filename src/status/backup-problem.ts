@@ -1,12 +1,23 @@
 /** The texts for backups that cannot be served, have failed, or are overdue. */
 
 import { type Attention, command, formatStep, type Step, step } from '../core/advice.ts';
+import { MirrorError } from '../core/errors.ts';
 import { REMIND_EVERY_MS } from '../schema/alert-rule.ts';
 import { type BackupFailure, formatBackupFailure } from '../schema/backup-record.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import type { ActiveObservation, Observation } from './observation.ts';
 
 const FREE_SPACE = step('make the state directory writable, or free space there');
+
+export function sharedUseError(mirror: string): MirrorError {
+  const message = `${mirror} is in shared use, so a backup would miss the writes of other machines`;
+  const alone = step(
+    'deactivate it on all machines, then: ',
+    command`mirrorctl set ${mirror} join=standby`,
+    command`mirrorctl activate ${mirror} --detach`,
+  );
+  return new MirrorError('USAGE', message, { mirror }, [alone]);
+}
 
 export function backupAttention({
   definition,
@@ -16,15 +27,22 @@ export function backupAttention({
   const off = command`mirrorctl set ${definition.name} backups=off`;
   const again = (remedy: string): Step =>
     step(`${remedy}, then: `, off, command`mirrorctl set ${definition.name} backups=on`);
-  const attention = (status: string, remedy: Step): Attention => ({
+  const attention = (status: string, ...remedies: Step[]): Attention => ({
     status,
-    action: [remedy, step('to do without: ', off)],
+    action: [...remedies, step('to do without: ', off)],
   });
   const [error, problem] = [store.changesError, engine.backupProblem];
   if (error) {
+    const status = `no backup can be made: ${error.message}`;
+    if (definition.log.type === 'etcd') {
+      // Settings that cannot be read cannot be switched off either.
+      return error.code === 'USAGE'
+        ? attention(status, ...error.advice)
+        : { status, action: error.advice };
+    }
     const [{ sentence, commands } = step('')] = error.advice;
     const remedy = formatStep({ sentence, commands });
-    return attention(`no backup can be made: ${error.message}`, again(remedy));
+    return attention(status, again(remedy));
   }
   if (!problem) return null;
   if (problem.of === 'listen') {

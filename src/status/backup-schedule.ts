@@ -52,6 +52,18 @@ function seriesAfter(
   return [...series.filter((one) => one !== continued), newest];
 }
 
+/** `series`: as the last machine that has made a backup knew them. Its successes end earlier failures here. */
+export function withSeries(known: BackupRecord, series: BackupRecord['series'] = []): BackupRecord {
+  if ((series.at(-1)?.endedMs ?? -1) < (known.series.at(-1)?.endedMs ?? 0)) return known;
+  const isMadeAfter = (directory: string, ms: number): boolean =>
+    series.some((one) => one.directory === directory && one.endedMs > ms);
+  const failures = known.failures.filter(
+    ({ task, directory, at }) => task === 'verify' || !isMadeAfter(directory, Date.parse(at)),
+  );
+  const isDone = known.pending && isMadeAfter(known.pending.directory, known.pending.sinceMs);
+  return { ...known, series, failures, pending: isDone ? null : known.pending };
+}
+
 export interface BackupFacts {
   readonly record: BackupRecord;
   readonly settings: Settings;

@@ -334,7 +334,7 @@ const CHECKS = [
     await scene.do('set m backups=');
   }),
   scenario('backup create', async (scene) => {
-    if (!scene.is('etcd')) await scene.do('set m backups=on');
+    await scene.do('set m backups=on');
     await backUpAndRestore(scene).finally(() => scene.mirror.do('set', 'm', 'backups='));
   }),
   scenario('backup rollback', async (scene) => {

@@ -85,6 +85,21 @@ export function overlay(
   return [...lower.filter(([key]) => upper.every(([other]) => other !== key)), ...upper];
 }
 
+export const isShared = ([key]: SettingPair): boolean => ROWS.get(key)?.isShared === true;
+
+/** `shared`: the pairs in etcd, which can set nothing but shared settings. */
+export function withShared(
+  own: readonly SettingPair[],
+  shared: readonly SettingPair[] = [],
+): SettingPair[] {
+  const isDefault = ([key, text]: SettingPair): boolean => {
+    const setting = requireSetting(key);
+    return text === setting.format(setting.default);
+  };
+  const taken = shared.filter(isShared);
+  return overlay(own, taken).filter((pair) => !(taken.includes(pair) && isDefault(pair)));
+}
+
 /** `pairs` are checked. Those of policies and of later versions are ignored. */
 export function settingsOf(pairs: readonly SettingPair[]): Settings {
   const texts = new Map(pairs);

@@ -2,7 +2,7 @@
  * The settings of a mirror. `set`, the flags of `activate` and `create`, help, completion, the
  * dashboard and the library follow from these rows, so a new setting is one new row.
  *
- *   SETTINGS, HOOK   belong to one machine, in NAME.settings; never in etcd or on a leg
+ *   SETTINGS, HOOK   belong to one machine, in NAME.settings; only rows with `isShared` also to etcd
  *   POLICIES         are keys of the definition, which all machines of a mirror share
  */
 
@@ -45,6 +45,8 @@ export interface Setting<Value = unknown> extends Kind<Value> {
   readonly help: string;
   /** An active mirror keeps the value with which it was activated. */
   readonly needsRestart?: true;
+  /** With a log in etcd, all machines follow one value. Never for a command, or with `needsRestart`. */
+  readonly isShared?: true;
   /** The command with a flag of this name: `create` stores it, `activate` overrides it once. */
   readonly flagOf?: 'activate' | 'create';
   /** Why this mirror cannot have the value; null: it can. */
@@ -92,11 +94,6 @@ const refuseLongPaths = (list: readonly Address[]): string | null =>
     ? `the path of a socket has at most ${SOCKET_PATH_MAX} bytes`
     : null;
 
-const refuseSharedBackups = (isOn: boolean, { log }: SettingContext): string | null =>
-  isOn && log.type === 'etcd'
-    ? 'with a log in etcd, a backup would miss the writes of other machines'
-    : null;
-
 export const SETTINGS = {
   'check-every': row(periodOrOff(1000, ['30d', '7d']), {
     default: null,
@@ -132,23 +129,25 @@ export const SETTINGS = {
   backups: row(onOrOff, {
     default: false,
     help: 'record what changes, and serve views of one moment to `backup create`',
-    refuse: refuseSharedBackups,
+    isShared: true,
   }),
   'backup-to': row(pathOrNone('directory'), {
     default: null,
     help: 'make backups in DIR by schedule, and verify them as often as the mirror is checked; also sets backups=on',
-    refuse: (directory, mirror) => refuseSharedBackups(directory !== null, mirror),
+    isShared: true,
     withoutEffect: (others) =>
       isReadOnly(others) ? 'a read-only mirror has no schedule' : withoutBackups(others),
   }),
   'backup-every': row(periodOrOff(1000, ['1d', '6h']), {
     default: DAY_MS,
     help: 'make a backup when the last one in backup-to is this old',
+    isShared: true,
     withoutEffect: (others) => (others.get('backup-to') === 'none' ? 'it needs backup-to' : null),
   }),
   'backup-freeze': row(pathOrNone('directory'), {
     default: null,
     help: 'freeze the file system that is mounted on DIR for the moment of each local backup',
+    isShared: true,
     withoutEffect: withoutBackups,
   }),
   'backup-listen': row(addresses, {

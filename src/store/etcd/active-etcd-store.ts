@@ -9,6 +9,7 @@
 import type { EndReason } from '../../cluster/rules/node-session.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { InvariantBroken } from '../../core/invariant.ts';
+import { formatBytes } from '../../core/sizes.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { ActiveStore, StoreHost } from '../../daemon/active-store.ts';
@@ -31,9 +32,11 @@ import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import { writeDefinition } from '../../state-dir/definition-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
+import { sharedUseError } from '../../status/backup-problem.ts';
 import type { Obstacle, StoreStatus } from '../../status/observation.ts';
 import { describeActivation } from '../describe-activation.ts';
 import { finishReplacement, prepareTableChange } from './change-shared-mirror.ts';
+import { SettingsFollower } from './follow-settings.ts';
 import { ONLY_FLUSHED, planFromLog } from './plan-from-log.ts';
 import {
   problemNotice,
@@ -47,6 +50,7 @@ import type { SharedSession } from './shared-session.ts';
 
 /** Most tables are replaced within this time, so `status` rather waits than reports the old one. */
 const STATUS_WAIT_MS = 1_000;
+const SETTINGS_WAIT_MS = 3_000;
 
 export class ActiveEtcdStore implements ActiveStore {
   readonly request: ActivationRequest;
@@ -57,9 +61,11 @@ export class ActiveEtcdStore implements ActiveStore {
   readonly missingAtStart: ActiveTable['missing'];
   table: ActiveTable;
   readonly #session: SharedSession;
+  readonly #follower: SettingsFollower;
   readonly lock: MirrorLock;
   /** Set by `start`. */
   #host!: StoreHost;
+  #firstSettings: Promise<void> | null = null;
   #rejoining: Promise<void> | null = null;
 
   constructor(request: ActivationRequest, session: SharedSession, lock: MirrorLock) {
@@ -85,6 +91,7 @@ export class ActiveEtcdStore implements ActiveStore {
     // Legs that cannot be reached are offline only until they are connected.
     this.table = createTable({ definition, devices, missing: findOfflineLegs(definition) });
     this.#session = session;
+    this.#follower = new SettingsFollower(request, session.stored, this.isReadOnly);
     this.lock = lock;
   }
 
@@ -106,27 +113,42 @@ export class ActiveEtcdStore implements ActiveStore {
    */
   takeChanges(): ChangesStart | null {
     const { sizeBytes } = this.table.definition;
-    if (this.request.mode === 'shared' || sizeBytes > BACKED_UP_BYTES_MAX) return null;
+    if (this.#whyNoEras() !== null) return null;
     const { layout, words } = EraTable.decode(eraLayoutOf(sizeBytes), crc32);
     return { layout, words, device: null };
+  }
+
+  #whyNoEras(): MirrorError | null {
+    const { name, mode } = this.request;
+    if (mode === 'shared') return sharedUseError(name);
+    if (this.table.definition.sizeBytes <= BACKED_UP_BYTES_MAX) return null;
+    return new MirrorError('USAGE', `${name} is larger than ${formatBytes(BACKED_UP_BYTES_MAX)}`);
   }
 
   start(host: StoreHost): EngineStart['shared'] {
     const { client, others, openedAt, table } = this.#session;
     this.#host = host;
     client.port.onProblem = (problem) => host.report(problemNotice(problem));
+    this.#firstSettings = this.readSharedSettings().catch(host.fail);
     others.serve(host, openedAt).catch(host.fail);
     return { port: client.openPort(), session: table.session };
   }
 
   /** The log has all facts. */
-  async begin(): Promise<void> {}
+  async begin(): Promise<void> {
+    await this.#firstSettings;
+  }
+
+  async readSharedSettings(): Promise<void> {
+    await within(SETTINGS_WAIT_MS, this.#follower.refresh, { ref: false });
+  }
 
   async writeState(): Promise<boolean> {
     return true;
   }
 
   recorded(event: EngineEvent): void {
+    if (event.event.startsWith('backup-')) this.#follower.storeSeries();
     this.#session.others.publish(event);
   }
 
@@ -137,6 +159,8 @@ export class ActiveEtcdStore implements ActiveStore {
     const nodes = client.port.problem === null ? await others.read() : [];
     return {
       stateError: null,
+      changesError:
+        this.#follower.error ?? (this.request.settings.current.backups ? this.#whyNoEras() : null),
       obstacle: this.#findObstacle(),
       isReloading: wasRejoining || this.#rejoining !== null,
       nodes: reportNodes(nodes, others.node),
@@ -236,6 +260,7 @@ export class ActiveEtcdStore implements ActiveStore {
 
   async release(): Promise<void> {
     closeDevices(this.table.devices);
+    this.#follower.close();
     await this.#session.close();
     this.lock.release();
   }

@@ -1,0 +1,72 @@
+/** Keeps the daemon of a mirror up to date with the keys of shared-settings.ts, and stores its backups there. */
+
+import type { EtcdWatch } from '../../cluster/etcd/etcd-client.ts';
+import { MirrorError } from '../../core/errors.ts';
+import { FORMATS } from '../../core/format-versions.ts';
+import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import { NO_BACKUPS } from '../../schema/backup-record.ts';
+import { BackupFile } from '../../state-dir/health-file.ts';
+import { withSeries } from '../../status/backup-schedule.ts';
+import { shareSettings } from './shared-settings.ts';
+import type { StoredMirror } from './stored-mirror.ts';
+
+const RETRY_MS = 2_000;
+
+export class SettingsFollower {
+  /** Why the settings in etcd cannot be used, although it answers. */
+  error: MirrorError | null = null;
+  readonly #request: ActivationRequest;
+  readonly #stored: StoredMirror;
+  readonly #file: BackupFile;
+  #watch: EtcdWatch | null = null;
+  #retry: NodeJS.Timeout | undefined;
+  #reading: Promise<void> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(request: ActivationRequest, stored: StoredMirror, isReadOnly: boolean) {
+    this.#request = request;
+    this.#stored = stored;
+    this.#file = new BackupFile(request.paths, request.name, isReadOnly);
+  }
+
+  /** Reads the keys now, and again after each change. Does not wait until the settings are carried out. */
+  readonly refresh = (): Promise<void> => {
+    this.#reading = this.#reading.then(() => (this.#isClosed ? undefined : this.#read()));
+    return this.#reading;
+  };
+
+  async #read(): Promise<void> {
+    const { paths, settings } = this.#request;
+    const found = await shareSettings(paths, this.#stored, settings.stored).catch(
+      (error: Error) => error,
+    );
+    if (this.#isClosed) return;
+    clearTimeout(this.#retry);
+    if (found instanceof Error) {
+      this.error = found instanceof MirrorError && found.code === 'REGISTRY_INVALID' ? found : null;
+      this.#retry = setTimeout(this.refresh, RETRY_MS).unref();
+      return;
+    }
+    this.error = null;
+    this.#watch?.close();
+    const handlers = { changed: this.refresh, compacted: this.refresh };
+    this.#watch = this.#stored.watch('settings', found.snapshot.revision, handlers);
+    this.#file.update(withSeries(this.#file.read(), found.series));
+    settings.share(found.pairs);
+    if (found.series.length === 0) this.storeSeries();
+  }
+
+  /** If this fails, the next machine only makes its first backup early. */
+  storeSeries(): void {
+    const { uuid, series } = this.#file.read();
+    if (series.length === 0) return;
+    const { schema } = FORMATS.backupRecord;
+    const value = JSON.stringify({ schema, ...NO_BACKUPS, uuid, series });
+    this.#stored.commit({ puts: [{ key: 'backups', value }] }).catch(() => {});
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#watch?.close();
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * What follows a mirror from one machine to the next, besides its log:
+ *
+ *   settings   the values of the rows with `isShared`, in the format of NAME.settings
+ *   backups    the newest backup of each series, in the format of NAME.backups
+ *
+ * A machine's own value of such a setting counts until etcd has one. `shareSettings` stores it there.
+ */
+
+import { prefixOf } from '../../cluster/etcd/etcd-access.ts';
+import { invalidValue } from '../../cluster/rules/stored-values.ts';
+import type { Answer } from '../../cluster/rules/transaction.ts';
+import { all, find, findAll, isAsIn, key, partOf } from '../../cluster/rules/transaction.ts';
+import { attempt } from '../../core/errors.ts';
+import { FORMATS, versioned } from '../../core/format-versions.ts';
+import { JsonFault, object, type Reader, readJson } from '../../core/json-reader.ts';
+import { type BackupRecord, backupRecord } from '../../schema/backup-record.ts';
+import type { MirrorDefinition } from '../../schema/definition.ts';
+import { isShared, overlay, type SettingPair } from '../../schema/settings/setting-rules.ts';
+import type { StatePaths } from '../../state-dir/paths.ts';
+import { settingPairs } from '../../state-dir/settings-file.ts';
+import { hostOf, nodeName } from './node-name.ts';
+import { StoredMirror } from './stored-mirror.ts';
+
+/** Enough to try each of three members. */
+const LOOK_MS_MAX = 3_000;
+const READS = [key('settings'), key('backups'), key('alone'), all('sess/')];
+const settingsReader = versioned(FORMATS.settings, object({ values: settingPairs }));
+const backupsReader = versioned(FORMATS.backupRecord, backupRecord);
+
+export interface SharedFacts {
+  readonly snapshot: Answer;
+  /** Also those of later versions; see `withShared`. */
+  readonly pairs: readonly SettingPair[];
+  readonly series: BackupRecord['series'];
+  /** The mirror is active with `--shared`. */
+  readonly isInSharedUse: boolean;
+  /** Another machine on which it is active. */
+  readonly otherHost: string | null;
+}
+
+/** Throws the errors of `StoredMirror`. */
+export function fetchShared(paths: StatePaths, known: MirrorDefinition): Promise<SharedFacts> {
+  return StoredMirror.with(known, (stored) => readShared(paths, stored), LOOK_MS_MAX);
+}
+
+async function readShared(paths: StatePaths, stored: StoredMirror): Promise<SharedFacts> {
+  const snapshot = await stored.commit({ reads: READS });
+  const read = <Value>(name: string, reader: Reader<Value>): Value | undefined => {
+    const entry = find(snapshot, name);
+    try {
+      return entry && readJson(entry.value, reader);
+    } catch (fault) {
+      throw fault instanceof JsonFault ? invalidValue(prefixOf(stored.name), name, fault) : fault;
+    }
+  };
+  // Without this record, the next backup only comes early.
+  const backups = attempt(() => read('backups', backupsReader)?.series ?? []);
+  const nodes = findAll(snapshot, 'sess/').map(partOf);
+  const other = nodes.find((node) => node !== nodeName(paths));
+  return {
+    snapshot,
+    pairs: read('settings', settingsReader)?.values ?? [],
+    series: backups.ok ? backups.value : [],
+    isInSharedUse: nodes.length > 0 && find(snapshot, 'alone') === undefined,
+    otherHost: other === undefined ? null : hostOf(other),
+  };
+}
+
+/** Of the shared settings, stores those in `changed`, and those in `own` for which etcd has no value. */
+export async function shareSettings(
+  paths: StatePaths,
+  stored: StoredMirror,
+  own: readonly SettingPair[],
+  changed: readonly SettingPair[] = [],
+): Promise<SharedFacts> {
+  for (;;) {
+    const found = await readShared(paths, stored);
+    const pairs = overlay(overlay(own.filter(isShared), found.pairs), changed.filter(isShared));
+    const before = new Map(found.pairs);
+    if (pairs.every(([name, text]) => before.get(name) === text)) return found;
+    const { uuid } = (await stored.read()).definition;
+    const { schema } = FORMATS.settings;
+    const value = JSON.stringify({ schema, uuid, values: Object.fromEntries(pairs) });
+    const compares = [isAsIn(found.snapshot, 'settings')];
+    const answer = await stored.commit({ compares, puts: [{ key: 'settings', value }] });
+    if (answer.isCommitted) return { ...found, pairs };
+  }
+}

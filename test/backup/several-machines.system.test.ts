@@ -1,0 +1,208 @@
+/** Backups of a mirror whose log is in etcd. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { execa } from 'execa';
+import { expect, onTestFinished } from 'vitest';
+import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { StoredMirror } from '../../src/store/etcd/stored-mirror.ts';
+import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { MIB, MIRRORCTL, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { ServedLeg } from '../end-to-end/served-leg.ts';
+import { testUnless } from '../io/scratch-devices.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import { BackedUpMirror, flipByte, UNIT } from './backed-up-mirror.ts';
+
+const test = testUnless(noEtcd);
+const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
+const SIZE = 2 * MIB;
+
+/** Two machines with one inactive mirror, and one directory for its backups. */
+async function twoMachines() {
+  const files = ['a', 'b'].map((name) =>
+    makeFile(path.join(scratchDirectory(), name), SIZE, 'zero'),
+  );
+  const legs = await Promise.all(
+    files.map((file) =>
+      new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start(),
+    ),
+  );
+  const [uris, data] = [legs.map(({ uri }) => uri), Buffer.alloc(SIZE)];
+  const [a, b] = [1, 2].map(
+    () => new BackedUpMirror(new ScratchMirror(scratchDirectory(), uris), data),
+  );
+  Object.assign(b, { directory: a.directory, contents: a.contents });
+  await etcd.clear();
+  await a.mirror.do('create', 'm', ...uris, '--log', etcd.uri, '--nosync');
+  await b.do(`import m ${etcd.uri}`);
+  return { a, b, files };
+}
+
+const commit = (transaction) =>
+  StoredMirror.with({ name: 'm', log: { type: 'etcd', uri: etcd.uri } }, (stored) =>
+    stored.commit(transaction),
+  );
+const pollStatus = ({ mirror }) => expect.poll(() => mirror.status(), WAIT_LIMIT);
+const openView = ({ socket }) => NbdClient.connect({ path: socket }, 'view');
+
+async function standBy(machine) {
+  const env = { MIRRORCTL_STATE_DIR: machine.mirror.stateDir };
+  const daemon = execa(MIRRORCTL, ['activate', 'm', '--standby'], { env, reject: false });
+  onTestFinished(async () => {
+    daemon.kill();
+    await daemon;
+  });
+  await pollStatus(machine).toMatchObject({ waiting: { kind: 'machine' } });
+}
+
+/** Runs the commands at the end of an error, as they are printed. */
+async function follow(machine, stderr) {
+  const [line] = /(?<=mirrorctl ).*$/.exec(stderr);
+  for (const one of line.split(' && mirrorctl ')) await machine.do(one);
+}
+
+test('the schedule follows the mirror to a standby that was never told of it', async () => {
+  const { a, b } = await twoMachines();
+  await a.mirror.activate();
+  await standBy(b);
+  await a.write(0, SIZE);
+  await a.do(`set m backup-to=${a.directory}`);
+  await pollStatus(b).toMatchObject({ backup: { lastSuccess: { directory: a.directory } } });
+  expect(await b.do('set m')).toContain(a.directory);
+  expect((await b.run(`backup create m ${b.directory}`)).stderr).toMatch(
+    /active on .*run this command there/s,
+  );
+  expect(await b.mirror.status()).toMatchObject({ health: 'ok', problems: [] });
+  const { dueAt } = (await a.mirror.status()).backup;
+
+  await a.do('deactivate m');
+  await pollStatus(b).toMatchObject({ exports: [expect.any(String)] });
+  expect((await b.mirror.status()).backup).toMatchObject({ dueAt, lastFailure: null });
+  await b.write(UNIT);
+  fs.renameSync(a.directory, a.at('unmounted'));
+  await a.do('set m backup-every=1s');
+  const failures = [{ message: expect.stringContaining('its disk may not be mounted') }];
+  await pollStatus(b).toMatchObject({ health: 'degraded', backup: { failures } });
+  expect(fs.existsSync(a.directory)).toBe(false);
+  fs.renameSync(a.at('unmounted'), a.directory);
+  await pollStatus(b).toMatchObject({ health: 'ok', backup: { failures: [] } });
+  await b.do('set m backup-every=');
+  await pollStatus(b).toMatchObject({ backup: { running: false } });
+  await b.do('deactivate m');
+
+  const { lastSuccess, everySeconds } = (await a.mirror.status()).backup;
+  expect([lastSuccess.name, everySeconds]).toEqual([a.names.at(-1), 86_400]);
+  a.contents.set(lastSuccess.name, a.data);
+  await a.expectRestorable([lastSuccess.name]);
+});
+
+test('no checkpoint or view outlives a session, and the next backup stores what differs', async () => {
+  const { a, b } = await twoMachines();
+  await b.do('set m backups=on');
+  await a.mirror.activate();
+  await a.write(0, SIZE);
+  await a.backUp();
+  await a.write(0);
+  expect(await a.backUp()).toMatchObject({ readBytes: UNIT });
+
+  const view = await openView(a);
+  const reading = (async () => {
+    for (;;) await view.read(0, SIZE);
+  })().catch((error) => error.code);
+  await b.do('set m hold-on-failure=on');
+  expect(await reading).toBe('NBD_CLIENT_FAILED');
+  await a.write(UNIT);
+  expect((await a.backUp()).stderr).toContain('comparing all');
+
+  await b.mirror.activate('--take-over', '--yes');
+  await b.write(2 * UNIT);
+  await expect
+    .poll(async () => (await a.run('activate m --take-over --yes -n')).exitCode, WAIT_LIMIT)
+    .toBe(0);
+  await b.do('deactivate m');
+  await a.mirror.activate('--yes');
+  expect((await a.backUp()).storedBytes).toBeLessThan(SIZE / 2);
+  expect(a.names).toHaveLength(4);
+  await a.expectRestorable();
+
+  await follow(a, (await a.run(`backup rollback m ${a.directory} --at ${a.names[0]}`)).stderr);
+  const restored = fs.readFileSync(a.at('m-restored.img'));
+  expect(restored.equals(a.contents.get(a.names[0]))).toBe(true);
+  expect(await a.do('list')).toContain('m-restored');
+});
+
+test('a machine that cannot know whether it was cut off opens no view', async () => {
+  const { a } = await twoMachines();
+  await a.do('set m backups=on');
+  await a.mirror.activate();
+  (await openView(a)).close();
+  etcd.signal(0, 'SIGSTOP');
+  onTestFinished(() => etcd.signal(0, 'SIGCONT'));
+  const opening = openView(a);
+  // `status` waits two seconds for etcd.
+  const first = await Promise.race([
+    opening.then(() => 'view'),
+    a.run('status m').then(() => 'status'),
+  ]);
+  etcd.signal(0, 'SIGCONT');
+  expect(first).toBe('status');
+  (await opening).close();
+});
+
+test('an inactive mirror and one in shared use are refused, with advice that works', async () => {
+  const { a, b } = await twoMachines();
+  onTestFinished(async () => void (await a.run('deactivate m --yes')));
+  const create = `backup create m ${a.directory}`;
+  expect((await a.run('set m backups=on join=shared')).stderr).toContain('join=standby');
+  await a.do('set m backups=on --dry-run');
+  await follow(b, (await b.run(create)).stderr);
+  expect((await a.run(`${create} -n`)).stderr).toContain('mirrorctl activate m --detach');
+  await a.mirror.activate('--shared');
+  expect((await a.mirror.status()).attention.status).toContain('m is in shared use');
+  expect(fs.existsSync(a.socket)).toBe(false);
+  expect((await b.run(`set m backup-to=${a.directory}`)).stderr).toContain('m is in shared use');
+  const { stderr } = await a.run(create);
+  await a.do('deactivate m');
+  await follow(a, stderr);
+  await a.do(create);
+  await b.do('set m backups=');
+  await expect.poll(() => fs.existsSync(a.socket), WAIT_LIMIT).toBe(false);
+});
+
+test('etcd gets the settings that only a machine has, and gives it no others than the shared ones', async () => {
+  const { a, b } = await twoMachines();
+  const put = (version, values) => {
+    const value = JSON.stringify({ schema: `mirrorctl.settings/${version}`, values });
+    return commit({ puts: [{ key: 'settings', value }] });
+  };
+  await a.do('set m backups=on backup-every=5h');
+  await put(1, { 'on.any': 'true', later: 'x', 'backup-every': '6h' });
+  await a.mirror.activate();
+  expect((await a.mirror.status()).hooks).toEqual([]);
+  await b.do('set m --reset');
+  expect(await b.do('set m')).toMatch(/^backups +on .*^backup-every +6h /ms);
+  expect((await commit({ reads: [{ key: 'settings' }] })).entries[0].value).toContain('later');
+
+  await put(2, {});
+  await pollStatus(a).toMatchObject({
+    attention: { status: expect.stringContaining('/settings') },
+  });
+  expect((await b.run('set m backups=off')).stderr).toContain('REGISTRY_INVALID');
+  await b.do('set m throttle=50%');
+});
+
+test('each machine knows a mismatch: active, standing by and inactive', async () => {
+  const { a, b, files } = await twoMachines();
+  await a.mirror.activate();
+  await standBy(b);
+  flipByte(files[1], 0);
+  await a.run('check m');
+  const known = { mismatchedRegions: 1, problems: (await a.mirror.status()).problems };
+  expect(known.problems).not.toEqual([]);
+  expect(await b.mirror.status()).toMatchObject(known);
+  await a.do('deactivate m');
+  await pollStatus(b).toMatchObject({ exports: [expect.any(String)] });
+  for (const { mirror } of [a, b]) expect(await mirror.status()).toMatchObject(known);
+  await b.do('deactivate m');
+  for (const { mirror } of [a, b]) expect(await mirror.status()).toMatchObject(known);
+});
