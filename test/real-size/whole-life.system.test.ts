@@ -7,11 +7,16 @@ import { COMMANDS } from '../../src/cli/command-table.ts';
 import { noFuse } from '../end-to-end/no-fuse.ts';
 import { memoryDirectory } from '../end-to-end/scratch-mirror.ts';
 import { describeUnless, noTmpfs } from '../io/scratch-devices.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { STEPS } from './steps.ts';
 import { GIB, ThinMirror, TIB } from './thin-mirror.ts';
 
 const WITHOUT_A_MIRROR = ['demo', 'completion', 'help'];
-const SIZES = { '5 GiB': 5 * GIB, 'an odd size': 2 * TIB + 2_469_135 * 512, '20 TiB': 20 * TIB };
+const ODD_BYTES = 2_469_135 * 512;
+/** The one size of the sample lies beyond all limits of 32-bit numbers, and ends within a block. */
+const SIZES = IS_SAMPLE
+  ? { 'an odd size above 20 TiB': 20 * TIB + ODD_BYTES }
+  : { '5 GiB': 5 * GIB, 'an odd size': 2 * TIB + ODD_BYTES, '20 TiB': 20 * TIB };
 const LIFE_MS_MAX = 1_200_000;
 
 test('each command has a step', () => {
