@@ -13,7 +13,7 @@
 
 import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
-import type { EndReason } from '../cluster/rules/node-session.ts';
+import type { SessionEnd } from '../cluster/rules/join-and-rejoin.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
 import { InvariantBroken } from '../core/invariant.ts';
 import { plannedStartOf } from '../engine/activation/engine-options.ts';
@@ -237,7 +237,7 @@ class ActiveMirror {
         this.#history?.begin();
         return this.#reload.serve();
       case 'sessionEnded':
-        return await this.#rejoin(message.reason);
+        return await this.#rejoin(message.end);
       case 'legReplaced':
         return await this.#activeStore.finishReplacement();
       case 'serving':
@@ -265,10 +265,10 @@ class ActiveMirror {
     }
   }
 
-  async #rejoin(reason: EndReason): Promise<void> {
+  async #rejoin(end: SessionEnd): Promise<void> {
     this.#reload.check.abandon();
     try {
-      await this.#activeStore.rejoin(reason);
+      await this.#activeStore.rejoin(end);
     } catch (error) {
       if (error instanceof MirrorError) {
         this.#events.record(notice('cut-off', 'bad', error.message));

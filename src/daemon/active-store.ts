@@ -6,7 +6,7 @@
  *   start ─▶ begin ─▶ writeState, change, rejoin … ─▶ stopWaiting ─▶ recordEnd ─▶ release
  */
 
-import type { EndReason } from '../cluster/rules/node-session.ts';
+import type { SessionEnd } from '../cluster/rules/join-and-rejoin.ts';
 import type { MirrorError } from '../core/errors.ts';
 import type { LegIndex } from '../core/units.ts';
 import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
@@ -82,7 +82,7 @@ export interface ActiveStore {
   /** Removes a leg whose replacement is in sync. After a failure the worker asks for it again. */
   finishReplacement(): Promise<void>;
   /** The worker has abandoned its engine. Loads another table; after an error the mirror must end. */
-  rejoin(reason: EndReason): Promise<void>;
+  rejoin(end: SessionEnd): Promise<void>;
 
   /** The mirror is being deactivated. Rejects if the store keeps that from ending. */
   stopWaiting(): Promise<void>;

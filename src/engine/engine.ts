@@ -202,6 +202,7 @@ export class Engine {
       case 'gatherMarks':
       case 'endGathering':
       case 'logNews':
+      case 'logWanted':
       case 'stateWritten':
       case 'erasWritten':
         this.#applyToRecords(input);
@@ -267,6 +268,7 @@ export class Engine {
     else if (input.kind === 'erasWritten') this.state.eras?.writeEnded(input.outcome === 'ok');
     else if (input.kind === 'logWriteEnded') this.#log.writeEnded(input.outcome);
     else if (input.kind === 'logNews') this.#learn(input.news);
+    else if (input.kind === 'logWanted') this.state.kept.giveWay(input.regions);
     else if (input.kind === 'gatherMarks') this.#log.gatherMarks();
     else this.#log.endGathering();
   }

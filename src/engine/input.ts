@@ -89,6 +89,8 @@ export type Input =
   /** Before `logWriteEnded` of a slow log: its next write may wait for marks until `endGathering`. */
   | { readonly kind: 'gatherMarks' }
   | { readonly kind: 'endGathering' }
+  /** Other nodes have claimed these regions, or have tried to. */
+  | { readonly kind: 'logWanted'; readonly regions: readonly RegionIndex[] }
   /** Other nodes have changed the shared log. */
   | { readonly kind: 'logNews'; readonly news: readonly RegionNews[] }
   | { readonly kind: 'stateWritten'; readonly outcome: IoOutcome }

@@ -63,7 +63,7 @@ function formatNode(node: NodeStatus): string {
   const name = nameOf(node);
   if (!alive) return `${name} has ended with ${formatRegions(markedRegions)} marked`;
   const activities = [
-    ...(markedRegions === 0 ? [] : [`writes ${formatRegions(markedRegions)}`]),
+    ...(markedRegions === 0 ? [] : [`marks ${formatRegions(markedRegions)}`]),
     ...(claimedRegions === 0 ? [] : [`copies ${formatRegions(claimedRegions)}`]),
   ];
   return `${name} ${activities.join(', ') || 'idle'}`;

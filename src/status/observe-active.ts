@@ -65,7 +65,7 @@ function withMissedWrites(snapshot: EngineSnapshot, { store, view }: DaemonFacts
 /** While requests wait for the store, the engine does not know what is in sync. */
 function countRegions(
   { store, regionCount }: DaemonFacts,
-  { inSyncRegions, dirtyRegions }: EngineSnapshot,
+  { inSyncRegions, dirtyRegions, keptRegions }: EngineSnapshot,
 ): Pick<ActiveObservation, 'inSyncRegions' | 'dirtyRegions'> {
   if (store.obstacle !== null || store.isReloading) return { inSyncRegions: null, dirtyRegions };
   if (store.markedRegions === null || inSyncRegions < regionCount) {
@@ -73,7 +73,9 @@ function countRegions(
   }
   const { regions } = store.unconfirmed;
   const inSync = Math.max(0, regionCount - regions);
-  return { inSyncRegions: inSync, dirtyRegions: store.markedRegions - regions };
+  // Only its own machine knows whether a marked region is written, so those of others count as dirty.
+  const dirty = Math.max(0, store.markedRegions - regions - keptRegions);
+  return { inSyncRegions: inSync, dirtyRegions: dirty };
 }
 
 /** Regions that are out of sync only on offline legs cannot be recovered. */

@@ -10,12 +10,21 @@
 import type { LegIndex } from '../../core/units.ts';
 import { type LegMask, maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
 import { putUnflushed } from './flushed-writes.ts';
-import { parseRegions } from './keys-and-chunks.ts';
+import { formatRegions, parseRegions } from './keys-and-chunks.ts';
 import { silenceMsOf, termsKeys } from './lease-times.ts';
 import { seenBy } from './leg-proof.ts';
-import type { NodeSession } from './node-session.ts';
+import type { IdleMarks, NodeSession } from './node-session.ts';
 import type { Answer, Progress } from './transaction.ts';
-import { all, ask, find, findAll, key, ownerOfSession, partOf } from './transaction.ts';
+import {
+  all,
+  ask,
+  find,
+  findAll,
+  isUnchanged,
+  key,
+  ownerOfSession,
+  partOf,
+} from './transaction.ts';
 import { putWrote } from './writes-in-gap.ts';
 
 interface Death {
@@ -109,6 +118,24 @@ export class DeadNodes {
       const puts = mayHaveWritten ? [...writes.puts, putWrote(owner)] : writes.puts;
       if ((yield* this.#session.commit({ ...writes, puts, deletes })).isCommitted) return;
     }
+  }
+}
+
+/**
+ * Takes regions out of the marks of an abandoned engine, which would otherwise become torn at each change
+ * of the table. It runs before the session is replaced, because any node may remove it from then on.
+ * A mark that has changed meanwhile stays as it is, which only costs a comparison.
+ */
+export function* endIdleMarks({ owner, regions }: IdleMarks): Progress<void> {
+  if (regions.length === 0) return;
+  const idle = new Set(regions);
+  const { entries } = yield* ask({ reads: [all('mark/')] });
+  for (const mark of entries.filter((entry) => entry.key.endsWith(`/${owner}`))) {
+    const value = formatRegions(parseRegions(mark.value).filter((region) => !idle.has(region)));
+    if (value === mark.value) continue;
+    const compares = [isUnchanged(mark)];
+    if (value === '') yield* ask({ compares, puts: [putWrote(owner)], deletes: [key(mark.key)] });
+    else yield* ask({ compares, puts: [{ key: mark.key, value }] });
   }
 }
 

@@ -12,7 +12,13 @@
 
 import type { LogClient, LogContents } from './log-client.ts';
 import type { StoredTable } from './log-view.ts';
-import { type EndReason, type JoinMode, mayRejoin, type SessionOptions } from './node-session.ts';
+import {
+  type EndReason,
+  type IdleMarks,
+  type JoinMode,
+  mayRejoin,
+  type SessionOptions,
+} from './node-session.ts';
 
 export type Steps<Result> = Generator<unknown, Result, unknown>;
 
@@ -48,12 +54,19 @@ export interface Joined<Refusal> {
 /** `written`: others have written since the session ended, so requests must not be repeated. */
 export type JoinFailure = 'noMirror' | 'isActive' | 'sessionLost' | 'written';
 
+/** What an abandoned engine leaves for the next session. Plain data, which can be sent to other threads. */
+export interface SessionEnd {
+  readonly reason: EndReason;
+  readonly idleRegions: IdleMarks['regions'];
+}
+
 export class JoinLoop<Refusal> {
   readonly #node: string;
   readonly #mode: JoinMode;
   readonly #host: JoinHost<Refusal>;
   /** The `id` of the current session. */
   #id: string | undefined;
+  #idleMarks: IdleMarks | undefined;
 
   constructor(node: string, mode: JoinMode, host: JoinHost<Refusal>) {
     this.#node = node;
@@ -75,9 +88,10 @@ export class JoinLoop<Refusal> {
 
   /** The session of the engine of `before` has ended. After a failure its requests are not repeated. */
   *rejoin(
-    before: Pick<Joined<Refusal>, 'stored' | 'contents'>,
-    reason: EndReason,
+    before: Pick<Joined<Refusal>, 'stored' | 'contents' | 'owner'>,
+    { reason, idleRegions }: SessionEnd,
   ): Steps<Joined<Refusal> | JoinFailure> {
+    this.#idleMarks = { owner: before.owner, regions: idleRegions };
     const primary = before.stored.legs[before.contents.primary] ?? '';
     const failed = reason === 'primaryFailed' ? [primary] : [];
     const joined = mayRejoin(reason) ? yield* this.#join(this.#mode, failed) : 'sessionLost';
@@ -105,7 +119,7 @@ export class JoinLoop<Refusal> {
   *#join(mode: JoinMode, failed: readonly string[]): Steps<Joined<Refusal> | JoinFailure> {
     for (; ; yield* this.#host.pause()) {
       const options = { node: this.#node, mode, id: this.#host.newId(), replaces: this.#id };
-      const client = this.#host.createClient(options);
+      const client = this.#host.createClient({ ...options, idleMarks: this.#idleMarks });
       yield* this.#host.commitUntil(() => client.table !== null);
       const joined = yield* this.#load(client, options, failed);
       if (joined !== null) return joined;

@@ -23,9 +23,9 @@ import { has, type LegMask, NO_LEGS } from '../../engine/leg-mask.ts';
 import type { LogWrite, RegionNews } from '../../engine/log/dirty-log.ts';
 import { SyncMap } from '../../engine/trust/sync-map.ts';
 import { recordAddedRegions } from './create-and-change.ts';
-import { DeadNodes } from './dead-nodes.ts';
+import { DeadNodes, endIdleMarks } from './dead-nodes.ts';
 import { OwedFlushes, RESTARTED } from './flushed-writes.ts';
-import { chunkOf } from './keys-and-chunks.ts';
+import { Chunk, chunkOf } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
 import { LogWriter, regionsOf } from './marks-and-claims.ts';
 import { type EndReason, NodeSession, type SessionOptions } from './node-session.ts';
@@ -69,6 +69,7 @@ export class LogClient {
   readonly #deadNodes: DeadNodes;
   readonly #writer: LogWriter;
   readonly #state: StateRecord;
+  readonly #idleMarks: SessionOptions['idleMarks'];
   readonly #sequence = new TransactionSequence(this.#run());
   #contents: LogContents | null = null;
   #engine: Pick<Engine, 'persistentState'> | null = null;
@@ -90,6 +91,7 @@ export class LogClient {
   /** `snapshot`: of a client of the same session that has not started an engine. */
   constructor(options: SessionOptions, snapshot?: Answer) {
     this.#session = new NodeSession(options);
+    this.#idleMarks = options.idleMarks;
     this.#deadNodes = new DeadNodes(this.#session);
     this.#writer = new LogWriter(this.#session, (answer, chunks) => {
       this.contents.damage.learn(answer);
@@ -162,7 +164,16 @@ export class LogClient {
     if (kind === 'unflushed') this.contents.flushes.changed(change);
     if (kind !== 'chunk') return;
     const { value, revision } = change;
+    this.#reportClaims(value);
     this.#session.view.learnChunk(Number(number), value, value === null ? 0 : revision, revision);
+  }
+
+  /** From the event itself, because a refused claim may have ended before the view is asked. */
+  #reportClaims(chunk: string | null): void {
+    if (chunk === null || this.#session.mode !== 'shared') return;
+    const claims = Chunk.claimsIn(chunk).filter(([, claimer]) => claimer !== this.owner);
+    const regions = claims.map(([region]) => region);
+    if (regions.length > 0) this.#inputs.push({ kind: 'logWanted', regions });
   }
 
   #noteRestart(change: Change): void {
@@ -244,6 +255,7 @@ export class LogClient {
 
   *#run(): Progress<never> {
     if (!this.#session.isJoined) {
+      if (this.#idleMarks !== undefined) yield* endIdleMarks(this.#idleMarks);
       yield* this.#session.join();
       yield* this.#deadNodes.removeAll();
       yield* recordAddedRegions(this.#session);

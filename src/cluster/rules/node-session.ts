@@ -9,7 +9,7 @@
  * if the session has ended.
  */
 import { invariant } from '../../core/invariant.ts';
-import type { LegIndex } from '../../core/units.ts';
+import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import { putUnflushed, RESTARTED, trackFlushes, UNFLUSHED } from './flushed-writes.ts';
 import { LogView, type StoredTable } from './log-view.ts';
 import { RECORDS, TRACKERS } from './shared-damage.ts';
@@ -51,6 +51,13 @@ export interface SessionOptions {
    */
   readonly replaces?: string | undefined;
   readonly mode: JoinMode;
+  readonly idleMarks?: IdleMarks | undefined;
+}
+
+/** What an abandoned engine of this process has only kept marked (`KeptExtents.idleRegions`). */
+export interface IdleMarks {
+  readonly owner: string;
+  readonly regions: readonly RegionIndex[];
 }
 
 export type EndReason =

@@ -49,7 +49,7 @@ export interface RegionFact extends Omit<RegionNews, 'isComplete'> {
 const CLEARED_CHUNKS = { marks: 2, clears: 48 } as const;
 
 export class SharedLog implements DirtyLog {
-  readonly traits = { hasOtherWriters: true, knowsMissedWrites: true, keepsMarks: false };
+  readonly traits = { hasOtherWriters: true, knowsMissedWrites: true, keepsMarks: true };
   readonly regionCount: RegionCount;
   durableEpoch: LogEpoch = 0;
   /** For each region: the legs that are out of sync according to the log. */

@@ -527,7 +527,9 @@ export class EffectRunner implements NbdExport {
 
   #copyRegion(effect: Extract<Effect, { kind: 'copyRegion' }>): void {
     const { region, source, targets, offset, length, sums, compares } = effect;
-    const isUnflushed = this.#options.engine.state.regionHash.writtenAt(region) !== null;
+    const isWritten = this.#options.engine.state.regionHash.writtenAt(region) !== null;
+    // The engine flushes a written region before it compares unconfirmed legs there.
+    const isUnflushed = isWritten && compares !== true;
     const job = { source, targets, offset, length, isUnflushed, sums, compares };
     const done = (outcome: CopyOutcome): void => {
       const isDamaged = outcome.readError?.code === FAILS_SUMS;

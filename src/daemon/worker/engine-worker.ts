@@ -352,12 +352,14 @@ class EngineWorker {
   }
 
   async #abandon(): Promise<void> {
-    const reason = this.#table.keeper.endReason;
+    const { keeper, runner, engine } = this.#table;
+    const reason = keeper.endReason;
     invariant(reason !== null, 'only the engine of an ended session is abandoned');
-    this.#unanswered = this.#table.runner.abandon();
+    this.#unanswered = runner.abandon();
+    const end = { reason, idleRegions: engine.state.kept.idleRegions() };
     this.#views.gate.endAll('the session in etcd has ended');
     await this.#legs.disconnectAll();
-    this.#post({ kind: 'sessionEnded', reason });
+    this.#post({ kind: 'sessionEnded', end });
   }
 
   async #load(load: TableLoad): Promise<void> {

@@ -24,7 +24,7 @@
  */
 
 import type { MessagePort } from 'node:worker_threads';
-import type { EndReason } from '../../cluster/rules/node-session.ts';
+import type { SessionEnd } from '../../cluster/rules/join-and-rejoin.ts';
 import type { LoadedSession } from '../../cluster/run-log-client.ts';
 import type { ByteRanges } from '../../core/byte-ranges.ts';
 import type { MirrorErrorCode } from '../../core/errors.ts';
@@ -198,7 +198,7 @@ export type FromWorker =
    */
   | { readonly kind: 'suspended'; readonly id: number; readonly state: LegSyncState | null }
   /** The session in the shared log has ended. No device is used; requests wait for `load`. */
-  | { readonly kind: 'sessionEnded'; readonly reason: EndReason }
+  | { readonly kind: 'sessionEnded'; readonly end: SessionEnd }
   /** No operation uses this device of a previous table any more. */
   | { readonly kind: 'deviceUnused'; readonly fd: number }
   /** A leaving leg can be removed; repeated until that is done. */

@@ -75,7 +75,7 @@ export interface LogTraits {
   readonly hasOtherWriters: boolean;
   /** It records which leg is behind in which region, instead of one bit for all legs. */
   readonly knowsMissedWrites: boolean;
-  /** A mark that stays saves time, and holds up no other node (kept-extents.ts). */
+  /** A mark that stays saves time (kept-extents.ts). */
   readonly keepsMarks: boolean;
 }
 

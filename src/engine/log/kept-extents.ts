@@ -8,12 +8,19 @@
  *
  * After a crash, marked regions are compared and their sums are only hints. So a mirror keeps nothing
  * unless waiting for marks costs its clients noticeable time, nor while a crash would cost more than
- * time (`#isHealthy`). With checksums, the log is flushed after a release, because the state file must
+ * time (`#extentsMax`). With checksums, the log is flushed after a release, because the state file must
  * allow for these marks until then (state-writer.ts).
+ *
+ * After a crash, a leg that was stale or offline is behind in all marked regions. While there is such a
+ * leg, only regions are kept in which it is behind already. Their bits in a disk log are dirty anyway,
+ * but a shared log needs a mark for each write there (region rule 1).
+ *
+ * A mark in a shared log keeps other nodes from copying or checking its region. So a node gives up the
+ * extent in which another one claims a region, and those that follow (`giveWay`).
  */
 import { type ByteRanges, between, joinRanges } from '../../core/byte-ranges.ts';
 import type { RegionIndex } from '../../core/units.ts';
-import { hasSeveral, NO_LEGS, union } from '../leg-mask.ts';
+import { hasSeveral, type LegMask, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { StateParts } from '../state-parts.ts';
 import type { Marks } from './marks.ts';
 
@@ -32,6 +39,10 @@ const WINDOW_MS = 10_000;
 const WAIT_WINDOW_MS = 1_000;
 /** The weight of the latest write of the log in the average of their durations. */
 const LATEST_SHARE = 1 / 8;
+/** So many extents of the usual size share a key of the shared log, and are marked as fast as one. */
+const SPAN_EXTENTS = 16;
+/** Bounds the memory of marks that add nothing to a recovery, and the time that `status` takes for them. */
+const FREE_REGIONS_MAX = 2 ** 18;
 
 export class KeptExtents {
   readonly #state: StateParts & { readonly marks: Marks };
@@ -44,6 +55,10 @@ export class KeptExtents {
   readonly #released: RegionIndex[] = [];
   /** For each released extent whose marks may still be on disk: the number of its release. */
   readonly #unflushed = new Map<number, number>();
+  /** For each extent that another node needs: when it last showed that. */
+  readonly #wantedAt = new Map<number, number>();
+  /** The legs that were stale or offline when the extents were marked. */
+  #keptWithout: LegMask = NO_LEGS;
   #releases = 0;
   #markMs = 0;
   #waitedMs = 0;
@@ -98,7 +113,17 @@ export class KeptExtents {
   }
 
   has(region: RegionIndex): boolean {
-    return this.#busyAt.has(this.#extentOf(region));
+    return this.#busyAt.has(this.#extentOf(region)) && this.#mayKeep(region);
+  }
+
+  /** The kept regions in which the legs are equal and flushed, so that their marks could end now. */
+  idleRegions(): RegionIndex[] {
+    const { regionHash, marks } = this.#state;
+    const isIdle = (region: RegionIndex): boolean =>
+      regionHash.stateOf(region) === 'clean' &&
+      !regionHash.isLocked(region) &&
+      !marks.awaitsFailedWrite(region);
+    return [...this.#busyAt.keys()].flatMap((extent) => this.#regionsOf(extent).filter(isIdle));
   }
 
   /** The regions that are marked although they are `clean`. */
@@ -109,15 +134,34 @@ export class KeptExtents {
 
   /** Before a write that continues no stream. It counts if it needs a new mark, or would without this class. */
   noteWrite(region: RegionIndex): void {
-    const { log, regionHash, now } = this.#state;
-    if (!log.traits.keepsMarks || regionHash.stateOf(region) !== 'clean') return;
+    const { log, regionHash, syncMap } = this.#state;
+    if (!log.traits.keepsMarks || regionHash.isTracked(region)) return;
+    if (!log.traits.knowsMissedWrites && !syncMap.isInSync(region)) return;
     const extent = this.#extentOf(region);
     const writes = (this.#writes.get(extent) ?? 0) + 1;
     this.#writes.set(extent, writes);
     this.#waitedMs += this.#markMs;
     this.#areMarksCostly ||= this.#waitedMs >= this.#policy.waitMs;
-    if (writes < this.#policy.extentWrites || !this.#areMarksCostly) return;
-    if (this.#busyAt.has(extent) || this.#mark(extent)) this.#busyAt.set(extent, now);
+    if (!this.#areMarksCostly || !this.#mayKeep(region)) return;
+    if (this.#areMarksFree()) this.#keepSpan(extent);
+    else if (writes >= this.#policy.extentWrites) this.#keep(extent);
+  }
+
+  /**
+   * Another node wants these regions, and probably those after them. Recovery comes back to a region that
+   * it did not get. A check skips it, so the marks must end further ahead of a region that is in sync.
+   */
+  giveWay(regions: readonly RegionIndex[]): void {
+    const { syncMap, now } = this.#state;
+    for (const region of regions) {
+      const first = this.#extentOf(region);
+      const last = first + (syncMap.isInSync(region) ? SPAN_EXTENTS : 1);
+      for (let extent = first; extent <= last; extent += 1) {
+        this.#wantedAt.set(extent, now);
+        if (this.#busyAt.has(extent)) this.#release(extent);
+      }
+    }
+    this.#clearReleased();
   }
 
   tick(): void {
@@ -131,50 +175,98 @@ export class KeptExtents {
       this.#waitsBeganAt = now;
       this.#waitedMs = 0;
     }
+    for (const [extent, wantedAt] of this.#wantedAt) {
+      if (now - wantedAt >= WINDOW_MS) this.#wantedAt.delete(extent);
+    }
     this.releaseBeyond(this.#extentsMax());
+    this.#keptWithout = this.#laggingLegs();
   }
 
   /** Releases the extents that are not busy, and others until at most `count` are left. */
   releaseBeyond(count: number): void {
-    const state = this.#state;
     for (const [extent, busyAt] of this.#busyAt) {
-      if (this.#busyAt.size <= count && state.now - busyAt < this.#policy.keepMs) continue;
-      this.#busyAt.delete(extent);
-      this.#releases += 1;
-      if (state.sums !== null) this.#unflushed.set(extent, this.#releases);
-      this.#released.push(...this.#regionsOf(extent));
+      const isBusy = this.#state.now - busyAt < this.#policy.keepMs;
+      if (this.#busyAt.size > count || !isBusy) this.#release(extent);
     }
+    this.#clearReleased();
+  }
+
+  #release(extent: number): void {
+    this.#busyAt.delete(extent);
+    this.#releases += 1;
+    if (this.#state.sums !== null) this.#unflushed.set(extent, this.#releases);
+    this.#released.push(...this.#regionsOf(extent));
+  }
+
+  #clearReleased(): void {
+    const { regionHash, marks } = this.#state;
     for (const region of this.#released.splice(0)) {
-      // The sweep clears the others when the legs are flushed.
-      if (state.regionHash.stateOf(region) !== 'clean') continue;
+      // The sweep clears it when the legs are flushed.
+      if (regionHash.isTracked(region)) continue;
       // A repair may rely on the mark.
-      if (state.regionHash.isLocked(region)) this.#released.push(region);
-      else state.marks.clear(region);
+      if (regionHash.isLocked(region)) this.#released.push(region);
+      else marks.clear(region);
     }
   }
 
+  #keepSpan(extent: number): void {
+    const isNew = !this.#busyAt.has(extent);
+    if (!this.#keep(extent) || !isNew) return;
+    const first = extent - (extent % SPAN_EXTENTS);
+    const count = Math.ceil(this.#state.geometry.regionCount / this.#policy.extentRegions);
+    for (let other = first; other < Math.min(first + SPAN_EXTENTS, count); other += 1)
+      this.#keep(other);
+  }
+
   /** Returns false if the extent cannot be kept. */
+  #keep(extent: number): boolean {
+    const isKept = this.#busyAt.has(extent) || this.#mark(extent);
+    if (isKept) this.#busyAt.set(extent, this.#state.now);
+    return isKept;
+  }
+
   #mark(extent: number): boolean {
     const { log, trust } = this.#state;
-    if (this.#busyAt.size >= this.#extentsMax()) return false;
-    const regions = this.#regionsOf(extent);
+    if (this.#wantedAt.has(extent) || this.#busyAt.size >= this.#extentsMax()) return false;
+    const regions = this.#regionsOf(extent).filter((region) => this.#mayKeep(region));
     // Legs that were not compared since their import may differ, too.
-    if (regions.some((region) => trust.mismatches.has(region))) return false;
+    const isUnfit = (region: RegionIndex): boolean =>
+      trust.mismatches.has(region) || !log.admits(region);
+    if (regions.length === 0 || regions.some(isUnfit)) return false;
     for (const region of regions) log.mark(region);
     return true;
   }
 
-  #extentsMax(): number {
-    const extentBytes = this.#policy.extentRegions * this.#state.geometry.regionBytes;
-    return this.#isHealthy() ? Math.floor(this.limitBytes / extentBytes) : 0;
+  #mayKeep(region: RegionIndex): boolean {
+    return without(this.#keptWithout, this.#state.syncMap.behindLegs(region)) === NO_LEGS;
   }
 
-  /** Hints find damage only beside a second leg that is right, and a leg that is out would receive all that is marked. */
+  #laggingLegs(): LegMask {
+    const { syncMap, trust } = this.#state;
+    return union(trust.staleLegs, without(syncMap.allLegs, syncMap.onlineLegs));
+  }
+
+  /** True if only the primary has the kept regions, so that a crash adds nothing to their recovery. */
+  #areMarksFree(): boolean {
+    const others = without(this.#state.syncMap.allLegs, this.#keptWithout);
+    return this.#keptWithout !== NO_LEGS && !hasSeveral(others);
+  }
+
+  #extentsMax(): number {
+    const { extentRegions } = this.#policy;
+    if (this.limitBytes === 0 || this.#laggingLegs() !== this.#keptWithout || !this.#isHealthy())
+      return 0;
+    if (this.#areMarksFree()) return Math.floor(FREE_REGIONS_MAX / extentRegions);
+    return Math.floor(this.limitBytes / (extentRegions * this.#state.geometry.regionBytes));
+  }
+
+  /** Hints find damage only beside a second leg that is right. */
   #isHealthy(): boolean {
-    const { syncMap, trust, damage, sums } = this.#state;
+    const { log, syncMap, trust, damage, sums } = this.#state;
     if (sums !== null && (!hasSeveral(syncMap.allLegs) || sums.cache.hasFailed)) return false;
-    if (union(trust.staleLegs, syncMap.incompleteLegs) !== NO_LEGS) return false;
-    return syncMap.onlineLegs === syncMap.allLegs && trust.mismatches.count === 0 && damage.isEmpty;
+    if (trust.mismatches.count > 0 || !damage.isEmpty) return false;
+    const isComplete = union(this.#keptWithout, syncMap.incompleteLegs) === NO_LEGS;
+    return isComplete || log.traits.knowsMissedWrites;
   }
 
   #extentOf(region: RegionIndex): number {

@@ -59,11 +59,16 @@ export class Marks {
     }
   }
 
+  /** True while a write that was given up may still change the region on an offline leg. */
+  awaitsFailedWrite(region: RegionIndex): boolean {
+    const failed = this.#failedWrites.get(region) ?? NO_LEGS;
+    return without(failed, this.#state.syncMap.onlineLegs) !== NO_LEGS;
+  }
+
   /** Clears a region in the log, unless a failed write may still change it, or its extent is kept. */
   clear(region: RegionIndex): void {
     const { syncMap, kept, log } = this.#state;
-    const failed = this.#failedWrites.get(region) ?? NO_LEGS;
-    if (without(failed, syncMap.onlineLegs) !== NO_LEGS) return;
+    if (this.awaitsFailedWrite(region)) return;
     this.#failedWrites.delete(region);
     if (!kept.has(region))
       log.clear(region, syncMap.outOfSyncLegs(region), syncMap.unconfirmedLegs(region));

@@ -56,6 +56,7 @@ export class LogClaims {
     const state = this.#state;
     const refusal = { since: state.now, repeatAfter: Number.POSITIVE_INFINITY };
     this.#refusals.set(region, refusal);
+    state.kept.giveWay([region]);
     this.#flushes.flush((outcome) => {
       // Otherwise the region may have been written again.
       if (this.#refusals.get(region) !== refusal) return;

@@ -94,6 +94,10 @@ export class RegionHash<Write> {
     return (this.#states[region] ?? 0) >= NUMBER_OF_STATE.quiescing || this.isLocked(region);
   }
 
+  isTracked(region: RegionIndex): boolean {
+    return (this.#entryOf(region) & TRACKED) !== 0;
+  }
+
   isLocked(region: RegionIndex): boolean {
     return (this.#entryOf(region) & LOCKED) !== 0;
   }

@@ -253,14 +253,16 @@ export class WritePath {
   }
 
   #admit(piece: WritePiece): void {
-    const { regionHash, log, syncMap, eras, sums } = this.#state;
+    const { regionHash, log, syncMap, eras, sums, kept } = this.#state;
     eras?.noteWrite(piece);
     for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
       if (sums !== null) this.#state.dropHints(region);
       const epoch =
         regionHash.beginWrite(region) ?? regionHash.recordMark(region, log.mark(region));
       piece.epoch = Math.max(piece.epoch, epoch);
-      if (syncMap.behindLegs(region) !== NO_LEGS) this.#scheduler.prioritize(region);
+      // Claims all over the mirror would end the kept extents of all nodes.
+      if (syncMap.behindLegs(region) !== NO_LEGS && kept.isEmpty)
+        this.#scheduler.prioritize(region);
     }
   }
 

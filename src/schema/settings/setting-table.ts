@@ -169,9 +169,11 @@ export const SETTINGS = {
   }),
   'keep-marked': row(sizeOrZero, {
     default: 64 * 2 ** 30,
+    // A leg that dies with its machine is behind in all kept extents.
+    initialWithEtcd: 8 * 2 ** 30,
     help: 'keep up to SIZE of busy extents marked in the log: scattered writes are faster, and more is copied after a crash',
     withoutEffect: (others, { log, legs }) => {
-      if (log.type !== 'disk') return 'only a disk log keeps extents marked';
+      if (log.type === 'core') return 'the marks of a core log cost nothing';
       const isAlone = legs.length === 1 && others.get('checksums') === 'on';
       return isAlone ? 'with one leg, a crash would cost the checksums of these extents' : null;
     },

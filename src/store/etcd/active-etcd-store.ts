@@ -6,7 +6,7 @@
  *   the engine's session ends ─▶ join again ─▶ load ─▶ serve
  */
 
-import type { EndReason } from '../../cluster/rules/node-session.ts';
+import type { SessionEnd } from '../../cluster/rules/join-and-rejoin.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { InvariantBroken } from '../../core/invariant.ts';
 import { formatBytes } from '../../core/sizes.ts';
@@ -216,7 +216,7 @@ export class ActiveEtcdStore implements ActiveStore {
     }
   }
 
-  async rejoin(reason: EndReason): Promise<void> {
+  async rejoin(end: SessionEnd): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#rejoining = promise;
     const host = this.#host;
@@ -226,7 +226,7 @@ export class ActiveEtcdStore implements ActiveStore {
       host.report(notice('leg-out', 'bad', `${message}; requests wait`, leg));
       endings.push(notice('leg-in', 'good', 'a leg with all data answers; requests continue', leg));
     };
-    const joined = await this.#session.rejoin(reason);
+    const joined = await this.#session.rejoin(end);
     const { definition, devices, missing, session } = joined;
     const before = this.table;
     this.table = createNextTable(before, definition, devices);

@@ -7,12 +7,18 @@
 import { randomUUID } from 'node:crypto';
 import { findEtcdAccess } from '../../cluster/etcd/etcd-access.ts';
 import { restoreError, SessionClient } from '../../cluster/lease-client.ts';
-import type { Joined, JoinFailure, JoinHost, Steps } from '../../cluster/rules/join-and-rejoin.ts';
+import type {
+  Joined,
+  JoinFailure,
+  JoinHost,
+  SessionEnd,
+  Steps,
+} from '../../cluster/rules/join-and-rejoin.ts';
 import { JoinLoop } from '../../cluster/rules/join-and-rejoin.ts';
 import { LEASE_SECONDS_DEFAULT, sessionId } from '../../cluster/rules/lease-times.ts';
 import type { LogClient, LogContents } from '../../cluster/rules/log-client.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
-import type { EndReason, JoinMode } from '../../cluster/rules/node-session.ts';
+import type { JoinMode } from '../../cluster/rules/node-session.ts';
 import { ownerOf } from '../../cluster/rules/owner-name.ts';
 import { all, find, partOf } from '../../cluster/rules/transaction.ts';
 import { type LoadedSession, SharedNode } from '../../cluster/run-log-client.ts';
@@ -47,6 +53,7 @@ export interface SharedTable extends AvailableDevices {
   readonly definition: MirrorDefinition;
   readonly contents: LogContents;
   readonly session: LoadedSession;
+  readonly owner: string;
   /** The previous session had ended with its lease. */
   readonly isAfterGap?: true | undefined;
 }
@@ -123,8 +130,8 @@ export class SharedSession {
   }
 
   /** The session of the engine worker has ended. Throws NODE_FENCED, and the errors of `open`. */
-  async rejoin(reason: EndReason): Promise<SharedTable> {
-    const next = await this.#join(this.#loop.rejoin(this.table, reason));
+  async rejoin(end: SessionEnd): Promise<SharedTable> {
+    const next = await this.#join(this.#loop.rejoin(this.table, end));
     if (next.isAfterGap && next.definition.sizeBytes < this.table.definition.sizeBytes) {
       closeDevices(next.devices);
       throw await this.#fencedError(WRITTEN);
@@ -169,7 +176,7 @@ export class SharedSession {
     const devices = devicesOf(definition, stored, ownerOf(stored, owner));
     const session = { options, snapshot: contents.snapshot };
     this.obstacle = null;
-    return { stored, definition, contents, session, devices, missing, isAfterGap };
+    return { stored, definition, contents, session, owner, devices, missing, isAfterGap };
   }
 
   #createJoinHost(): JoinHost<MirrorError> {

@@ -121,7 +121,7 @@ export class SimulatedDaemon {
     const loop = new JoinLoop(this.client.machine, this.#options.mode, this.#createJoinHost());
     let joined: Joined<true> | JoinFailure = yield* loop.joinFirst(LEASE);
     while (typeof joined !== 'string') {
-      const { client } = this.#load(joined);
+      const { client, engine } = this.#load(joined);
       const hasEnded = (): boolean => ['suspended', 'stopped'].includes(this.#lifecycle.phase);
       while (!hasEnded() || client.endReason === null) {
         if (this.client.isIdle) this.#carryOut(this.#lifecycle.report('connectionsClosed'));
@@ -129,7 +129,9 @@ export class SimulatedDaemon {
       }
       this.#parts.network.count(`session ${client.endReason}`);
       if (this.#lifecycle.phase === 'stopped') break;
-      joined = yield* loop.rejoin(joined, client.endReason);
+      const idleRegions = engine.state.kept.idleRegions();
+      if (idleRegions.length > 0) this.#parts.network.count('session with idle marks');
+      joined = yield* loop.rejoin(joined, { reason: client.endReason, idleRegions });
     }
     if (joined === 'written') this.client.checkRefusal();
     this.end(typeof joined === 'string' ? joined : 'deactivated');
