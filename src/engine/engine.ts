@@ -259,6 +259,8 @@ export class Engine {
 
   #holeFound(length: number): void {
     this.#holes.found(length);
+    // As after a copy.
+    if (this.state.log.traits.hasOtherWriters) this.#stateWriter.writeSoon();
     if (length > 0 && this.recovery.isRunning) this.#sweep.makeRoom();
   }
 

@@ -356,7 +356,7 @@ export class LogClient {
       flushes: new OwedFlushes(snapshot, legs),
       lossRevision: find(snapshot, 'loss')?.modRevision ?? 0,
       gap: judgeGap(snapshot, session.node, session.view.table),
-      log: new SharedLog(outOfSync.slice()),
+      log: new SharedLog(outOfSync.slice(), session.mode === 'shared'),
       createSyncMap: (memory) => createSyncMap(outOfSync, unconfirmed, legs.length, memory),
     };
   }
@@ -371,7 +371,7 @@ export class LogClient {
   }
 
   /** The log must know the primary of the engine before it learns what was copied from there. */
-  *#writeLog({ changes }: LogWrite): Progress<void> {
+  *#writeLog({ changes, epoch }: LogWrite): Progress<void> {
     const state = this.#engine?.persistentState;
     if (state !== undefined && state.primary !== this.#session.primary) {
       if (!(yield* this.#state.write(state))) return;
@@ -382,7 +382,7 @@ export class LogClient {
       yield* this.#session.commitSurely(() => ({}));
     } else {
       yield* this.#state.announceCopies(changes.completes);
-      const granted = yield* this.#writer.write(changes);
+      const granted = yield* this.#writer.write(changes, epoch);
       const facts = this.#takeFacts(regionsOf(changes));
       this.#addNews(this.contents.log.committed(facts, granted));
     }

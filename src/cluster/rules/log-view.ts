@@ -40,6 +40,11 @@ export class LogView {
   /** Regions that have changed since `takeChanged`. */
   #changed = new Set<RegionIndex>();
 
+  /** The latest of `incarnations`. */
+  get lastRestart(): number {
+    return Math.max(0, ...this.incarnations.values());
+  }
+
   hasChunk(number: number): boolean {
     return this.#chunks.has(number);
   }

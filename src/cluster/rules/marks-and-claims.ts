@@ -7,7 +7,7 @@
  */
 
 import type { RegionIndex } from '../../core/units.ts';
-import type { SharedChanges } from '../../engine/log/dirty-log.ts';
+import type { LogEpoch, SharedChanges } from '../../engine/log/dirty-log.ts';
 import { CHUNK_REGIONS, chunkOf, formatRegions, parseRegions } from './keys-and-chunks.ts';
 import type { Writes } from './log-view.ts';
 import type { NodeSession } from './node-session.ts';
@@ -68,8 +68,8 @@ export class LogWriter {
   readonly #session: NodeSession;
   /** The marked regions of each chunk. */
   readonly #marks = new Map<number, Set<RegionIndex>>();
-  /** `LogView.incarnations` when a region was claimed. */
-  readonly #incarnationsAtClaim = new Map<RegionIndex, ReadonlyMap<string, number>>();
+  /** `LogView.lastRestart` after the last write, and the epoch in which the node has learned of it. */
+  #restart = { revision: 0, knownIn: 0 };
   readonly #learnDamage: LearnDamage;
 
   constructor(session: NodeSession, learnDamage: LearnDamage) {
@@ -82,11 +82,13 @@ export class LogWriter {
   }
 
   /** Returns the regions whose claim was granted. */
-  *write(changes: SharedChanges): Progress<ReadonlySet<RegionIndex>> {
+  *write(changes: SharedChanges, epoch: LogEpoch): Progress<ReadonlySet<RegionIndex>> {
     const granted = new Set<RegionIndex>();
     for (const parts of this.#fillTransactions(splitByChunk(changes))) {
       for (const region of yield* this.#writeChunks(parts)) granted.add(region);
     }
+    const revision = this.#session.view.lastRestart;
+    if (revision !== this.#restart.revision) this.#restart = { revision, knownIn: epoch };
     return granted;
   }
 
@@ -147,10 +149,6 @@ export class LogWriter {
       };
     });
     if (isShared) this.#learnDamage(answer, claimed);
-    for (const { releases, completes } of parts) {
-      for (const region of releases) this.#incarnationsAtClaim.delete(region);
-      for (const { region } of completes) this.#incarnationsAtClaim.delete(region);
-    }
     return this.#grantedOf(
       claiming.flatMap(({ claims }) => claims),
       answer,
@@ -165,12 +163,10 @@ export class LogWriter {
         .filter((entry) => entry.key.startsWith('mark/') && !entry.key.endsWith(`/${owner}`))
         .flatMap((entry) => parseRegions(entry.value)),
     );
-    const granted = claims.filter(
+    return claims.filter(
       (region) =>
         view.chunk(chunkOf(region)).claims.get(region) === owner && !markedByOthers.has(region),
     );
-    for (const region of granted) this.#incarnationsAtClaim.set(region, new Map(view.incarnations));
-    return granted;
   }
 
   /** A new mark must find the claims of other nodes. A node that uses the mirror alone has none. */
@@ -201,19 +197,15 @@ export class LogWriter {
     const { view, owner } = this.#session;
     const chunk = view.chunk(number).copy();
     for (const region of changes.releases) chunk.release(region, owner);
-    for (const { region, outOfSync } of changes.completes) {
+    const { revision, knownIn } = this.#restart;
+    const validFrom = revision === view.lastRestart ? knownIn : Infinity;
+    for (const { region, outOfSync, since } of changes.completes) {
       chunk.release(region, owner);
-      if (this.#isCopyValid(region)) chunk.recover(region, outOfSync);
+      if (since >= validFrom) chunk.recover(region, outOfSync);
     }
     for (const { region, outOfSync } of changes.clears) chunk.addMissing(region, outOfSync);
     for (const region of changes.claims) chunk.claim(region, owner);
     return view.writesOf(number, chunk);
-  }
-
-  #isCopyValid(region: RegionIndex): boolean {
-    const { legs, view } = this.#session;
-    const before = this.#incarnationsAtClaim.get(region);
-    return legs.every((leg) => before?.get(leg) === view.incarnations.get(leg));
   }
 
   #compareIncarnations(parts: readonly Part[]): Compare[] {

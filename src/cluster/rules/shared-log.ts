@@ -27,7 +27,10 @@ import {
 import type {
   DirtyLog,
   LogEpoch,
+  LogTraits,
   LogWrite,
+  Recovered,
+  RecoveredRun,
   RegionLegs,
   RegionNews,
   SharedChanges,
@@ -49,68 +52,74 @@ export interface RegionFact extends Omit<RegionNews, 'isComplete'> {
 const CLEARED_CHUNKS = { marks: 2, clears: 48 } as const;
 
 export class SharedLog implements DirtyLog {
-  readonly traits = { hasOtherWriters: true, knowsMissedWrites: true, keepsMarks: true };
+  readonly traits: LogTraits;
   readonly regionCount: RegionCount;
   durableEpoch: LogEpoch = 0;
   /** For each region: the legs that are out of sync according to the log. */
   readonly #outOfSync: Uint16Array;
   /** Regions that another node is copying. */
   readonly #claimedByOthers = new Set<RegionIndex>();
-  /** Regions that this node has marked, with the epoch of the mark. */
-  readonly #marks = new Map<RegionIndex, LogEpoch>();
+  /** For each region: 0 if this node has not marked it, otherwise the epoch of the mark plus 1. */
+  readonly #marks: Float64Array;
+  #cleanCount: number;
   readonly #claims = new Map<RegionIndex, 'asked' | 'granted' | 'refused'>();
-  /** Regions that this node copies, from the grant until the log knows the result. */
-  readonly #copying = new Set<RegionIndex>();
+  /** Regions that this node copies, with the epoch of the grant, until the log knows the result. */
+  readonly #copying = new Map<RegionIndex, LogEpoch>();
+  /** Runs that this node has passed, until the log knows that. Neither a claim nor a mark covers them. */
+  #passing: (RecoveredRun & { readonly epoch: LogEpoch })[] = [];
   /** Changes for the next write. */
   #newMarks = new Set<RegionIndex>();
   readonly #clears = new WaitingClears();
   #newClaims = new Set<RegionIndex>();
   #releases = new Set<RegionIndex>();
-  #completes = new Map<RegionIndex, number>();
+  #completes: Recovered[] = [];
   #inFlight: SharedChanges | null = null;
   /** The regions of `#inFlight.clears`. */
   #clearsInFlight = new Set<RegionIndex>();
   #nextEpoch: LogEpoch = 1;
 
-  constructor(outOfSync: Uint16Array) {
+  constructor(outOfSync: Uint16Array, isUsedByOthers = true) {
+    this.traits = {
+      hasOtherWriters: true,
+      isUsedByOthers,
+      knowsMissedWrites: true,
+      keepsMarks: true,
+    };
+    this.#marks = new Float64Array(outOfSync.length);
+    this.#cleanCount = outOfSync.reduce((count, legs) => count + Number(legs === 0), 0);
     this.#outOfSync = outOfSync;
     this.regionCount = regionCount(outOfSync.length);
   }
 
   isClean(region: RegionIndex): boolean {
-    return this.#outOfSync[region] === 0 && !this.#marks.has(region);
+    return this.#outOfSync[region] === 0 && this.#markOf(region) === null;
   }
 
   cleanCount(): RegionCount {
-    let count = 0;
-    for (let region = 0; region < this.regionCount; region += 1) {
-      if (this.isClean(region as RegionIndex)) count += 1;
-    }
-    return regionCount(count);
+    return regionCount(this.#cleanCount);
   }
 
   mark(region: RegionIndex): LogEpoch {
-    const marked = this.#marks.get(region);
-    if (marked !== undefined) return marked;
+    const marked = this.#markOf(region);
+    if (marked !== null) return marked;
     const clear = this.#clears.remove(region);
     if (clear === undefined) this.#newMarks.add(region);
     const epoch = clear?.epoch ?? this.#nextEpoch;
-    this.#marks.set(region, epoch);
+    this.#set(region, epoch, this.#outOfSync[region] ?? 0);
     return epoch;
   }
 
   /** The log knows the `unconfirmed` legs already, because the region is torn. */
   clear(region: RegionIndex, outOfSync: number, unconfirmed = 0): void {
-    const epoch = this.#marks.get(region);
-    if (epoch === undefined) return;
-    this.#marks.delete(region);
-    this.#outOfSync[region] = (this.#outOfSync[region] ?? 0) | outOfSync;
+    const epoch = this.#markOf(region);
+    if (epoch === null) return;
+    this.#set(region, null, (this.#outOfSync[region] ?? 0) | outOfSync);
     if (!this.#newMarks.delete(region))
       this.#clears.add({ region, outOfSync: outOfSync & ~unconfirmed, epoch });
   }
 
   admits(region: RegionIndex): boolean {
-    return !this.#claimedByOthers.has(region);
+    return !this.#claimedByOthers.has(region) && !this.#isPassing(region);
   }
 
   claim(region: RegionIndex): 'yes' | 'no' | 'later' {
@@ -128,39 +137,42 @@ export class SharedLog implements DirtyLog {
     if (this.#claims.get(region) !== 'granted') return;
     this.#claims.delete(region);
     const isCopied = ((this.#outOfSync[region] ?? 0) & ~outOfSync) !== 0;
-    if (!isCopied) {
-      this.#release(region);
-      return;
-    }
-    this.#completes.set(region, outOfSync);
-    this.#outOfSync[region] = outOfSync;
-    this.#clears.remove(region);
-    this.#newMarks.delete(region);
-    this.#marks.set(region, 0);
+    if (isCopied) this.#recover({ region, outOfSync, since: this.#copying.get(region) ?? 0 });
+    else this.#release(region);
+  }
+
+  pass(run: RecoveredRun): void {
+    invariant(!this.traits.isUsedByOthers, 'only a claim keeps other nodes from writing');
+    const { outOfSync, since } = run;
+    this.#passing.push({ ...run, epoch: this.#nextEpoch });
+    for (let { region } = run; region < run.end; region++)
+      this.#recover({ region, outOfSync, since });
   }
 
   owes(): 'nothing' | 'clears' | 'marks' {
-    const urgent = [this.#newMarks, this.#newClaims, this.#releases, this.#completes];
-    if (urgent.some(({ size }) => size > 0)) return 'marks';
+    const urgent = [this.#newMarks, this.#newClaims, this.#releases];
+    if (this.#completes.length > 0 || urgent.some(({ size }) => size > 0)) return 'marks';
     return this.#clears.isEmpty ? 'nothing' : 'clears';
   }
 
   takeWrite(): LogWrite | null {
     const owed = this.owes();
     if (this.#inFlight !== null || owed === 'nothing') return null;
+    // Each run adds the marks of a chunk, so their clears must keep up.
+    const cleared = CLEARED_CHUNKS[owed] + this.#passing.length;
     const changes: SharedChanges = {
       marks: [...this.#newMarks],
-      clears: this.#clears.take([...this.#newMarks, ...this.#newClaims], CLEARED_CHUNKS[owed]),
+      clears: this.#clears.take([...this.#newMarks, ...this.#newClaims], cleared),
       claims: [...this.#newClaims],
       releases: [...this.#releases],
-      completes: [...this.#completes].map(([region, outOfSync]) => ({ region, outOfSync })),
+      completes: this.#completes,
     };
     this.#inFlight = changes;
     this.#clearsInFlight = new Set(changes.clears.map(({ region }) => region));
     this.#newMarks = new Set();
     this.#newClaims = new Set();
     this.#releases = new Set();
-    this.#completes = new Map();
+    this.#completes = [];
     const epoch = this.#nextEpoch;
     this.#nextEpoch += 1;
     return { epoch, parts: [], durable: owed === 'marks', changes };
@@ -181,11 +193,12 @@ export class SharedLog implements DirtyLog {
     const { claims = [], completes = [] } = this.#inFlight ?? {};
     this.#clearsInFlight = new Set();
     for (const { region } of completes) this.#copying.delete(region);
+    this.#passing = this.#passing.filter(({ epoch }) => epoch === this.#nextEpoch);
     const news = this.changed(facts);
     for (const region of claims) {
       const isGranted = granted.has(region);
       this.#claims.set(region, isGranted ? 'granted' : 'refused');
-      if (isGranted) this.#copying.add(region);
+      if (isGranted) this.#copying.set(region, this.#nextEpoch - 1);
       else this.#release(region);
     }
     return news;
@@ -194,15 +207,15 @@ export class SharedLog implements DirtyLog {
   /** Other nodes may have changed these regions. */
   changed(facts: readonly RegionFact[]): RegionNews[] {
     const news: RegionNews[] = [];
-    for (const { isClaimed, ...fact } of facts) {
-      const { region, outOfSync } = fact;
+    for (const { region, outOfSync, unconfirmed, isClaimed } of facts) {
       if (isClaimed) this.#claimedByOthers.add(region);
       else this.#claimedByOthers.delete(region);
-      if (this.#copying.has(region)) continue;
-      this.#outOfSync[region] = outOfSync;
+      if (this.#copying.has(region) || this.#isPassing(region)) continue;
+      const mark = this.#markOf(region);
+      this.#set(region, mark, outOfSync);
       const isMarked =
-        this.#marks.has(region) || this.#clears.has(region) || this.#clearsInFlight.has(region);
-      news.push({ ...fact, isComplete: !isMarked });
+        mark !== null || this.#clears.has(region) || this.#clearsInFlight.has(region);
+      news.push({ region, outOfSync, unconfirmed, isComplete: !isMarked });
     }
     return news;
   }
@@ -216,6 +229,30 @@ export class SharedLog implements DirtyLog {
       if (this.isClean(region as RegionIndex)) cleanBits.set(region as RegionIndex);
     }
     return encodeLog(cleanBits, byteCount(SECTOR_BYTES));
+  }
+
+  #markOf(region: RegionIndex): LogEpoch | null {
+    const stored = this.#marks[region] ?? 0;
+    return stored === 0 ? null : stored - 1;
+  }
+
+  #set(region: RegionIndex, mark: LogEpoch | null, outOfSync: number): void {
+    this.#cleanCount -= Number(this.isClean(region));
+    this.#marks[region] = mark === null ? 0 : mark + 1;
+    this.#outOfSync[region] = outOfSync;
+    this.#cleanCount += Number(this.isClean(region));
+  }
+
+  #isPassing(region: RegionIndex): boolean {
+    return this.#passing.some((run) => run.region <= region && region < run.end);
+  }
+
+  #recover(recovered: Recovered): void {
+    const { region, outOfSync } = recovered;
+    this.#completes.push(recovered);
+    this.#clears.remove(region);
+    this.#newMarks.delete(region);
+    this.#set(region, 0, outOfSync);
   }
 
   #release(region: RegionIndex): void {

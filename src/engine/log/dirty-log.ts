@@ -17,6 +17,7 @@
  *   claim ────▶ no other node writes to the region; their new writes wait until `complete`
  *   admits ───▶ no other node is copying the region
  *   complete ─▶ the region was copied; always before `clear`
+ *   pass ─────▶ completes many regions without a claim, if no other node uses the mirror
  *
  * Source: Linux 6.12 include/linux/dm-dirty-log.h. There the log also tracks which regions are in
  * sync; here the engine does (engine/trust/sync-map.ts).
@@ -37,7 +38,7 @@ export interface RegionNews extends RegionLegs {
   /** False: legs that are out of sync only here are missing in `outOfSync`. */
   readonly isComplete: boolean;
   /** Those of `outOfSync` that have missed no write, except of nodes that still mark the region. */
-  readonly unconfirmed?: number;
+  readonly unconfirmed?: number | undefined;
 }
 
 /**
@@ -48,6 +49,16 @@ export function mayClear(outOfSync: RegionLegs['outOfSync']): boolean {
   return outOfSync === 0;
 }
 
+/** The result of a recovery. It counts only if the log has learned of no lost cache after the epoch `since`. */
+export interface Recovered extends RegionLegs {
+  readonly since: LogEpoch;
+}
+
+/** The same for the regions from `region` to before `end`. */
+export interface RecoveredRun extends Recovered {
+  readonly end: number;
+}
+
 /** The changes of a shared log, which all take effect at the same time. */
 export interface SharedChanges {
   readonly marks: readonly RegionIndex[];
@@ -55,7 +66,7 @@ export interface SharedChanges {
   readonly claims: readonly RegionIndex[];
   /** Claims that end without a copy. */
   readonly releases: readonly RegionIndex[];
-  readonly completes: readonly RegionLegs[];
+  readonly completes: readonly Recovered[];
 }
 
 /** Bytes of the log device that must be written, as views into the log's own image. */
@@ -73,6 +84,8 @@ export interface LogWrite {
 export interface LogTraits {
   /** Other nodes may write to the legs, and recover regions. */
   readonly hasOtherWriters: boolean;
+  /** They may do so while this engine runs. */
+  readonly isUsedByOthers?: boolean;
   /** It records which leg is behind in which region, instead of one bit for all legs. */
   readonly knowsMissedWrites: boolean;
   /** A mark that stays saves time (kept-extents.ts). */
@@ -109,6 +122,8 @@ export interface DirtyLog {
   claim(region: RegionIndex): 'yes' | 'no' | 'later';
   /** Ends the claim of a region. `outOfSync`: the legs that are still out of sync. */
   complete(region: RegionIndex, outOfSync: number): void;
+  /** The regions are holes on all online legs. A log that needs no claims does not have this function. */
+  pass?(run: RecoveredRun): void;
   /**
    * Schedules the whole log for writing, as after a resume, because the contents of the device are
    * unknown. Until it is written no mark is durable. Must not be called while a write is in flight.

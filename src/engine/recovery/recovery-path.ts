@@ -27,6 +27,7 @@ import type { VerifyPath } from '../checksums/verify-path.ts';
 import type { Input } from '../input.ts';
 import type { LegMask } from '../leg-mask.ts';
 import { has, intersection, legsOf, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
+import type { LogEpoch } from '../log/dirty-log.ts';
 import { RESUMED_EPOCH } from '../log/marks.ts';
 import { TRACKED_MAX } from '../log/sweep-path.ts';
 import type { MirrorState } from '../mirror-state.ts';
@@ -106,7 +107,7 @@ export class RecoveryPath {
         return hasRoom && !this.#isPaused ? state.syncMap.nextRecoverable(scheduler.cursor) : null;
       },
       mayPass: (region) => state.syncMap.isRecoverable(region) && state.marks.hasSafeMark(region),
-      pass: (first, end) => this.#passHole(first, end),
+      pass: (first, end, _, since) => this.#passHole(first, end, since),
       resume: () => {
         this.#isSearchDue = true;
         // Before a check, which would skip the regions that are left.
@@ -216,14 +217,15 @@ export class RecoveryPath {
   }
 
   /** The regions end like copied ones, because a hole may be in the cache of a leg only. */
-  #passHole(first: RegionIndex, end: number): void {
-    const { syncMap, regionHash } = this.#state;
+  #passHole(first: RegionIndex, end: number, since: LogEpoch): void {
+    const { syncMap, regionHash, log } = this.#state;
     this.#scheduler.skipTo(end);
     for (let region = first; region < end; region = (region + 1) as RegionIndex) {
       const lacking = without(syncMap.targetLegs, syncMap.inSyncLegs(region));
       regionHash.claim(region);
       this.#complete(region, lacking, lacking);
     }
+    log.pass?.({ region: first, end, outOfSync: syncMap.outOfSyncLegs(first), since });
   }
 
   #claimInLog(region: RegionIndex): void {

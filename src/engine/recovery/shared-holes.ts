@@ -8,12 +8,13 @@
  * in use at any time since the question. A step also ends where checksums or a record of damage
  * expect anything but zeroes: such a region is copied or verified like one with data.
  *
- * Nothing is passed with a shared log, because other nodes may write, or with a throttle.
+ * Nothing is passed while other nodes may write, or with a throttle.
  */
 import { type ByteRange, between, commonBytes, endOf } from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
 import { byteCount, byteOffset, type RegionIndex } from '../../core/units.ts';
 import { legsOf, NO_LEGS, without } from '../leg-mask.ts';
+import type { LogEpoch } from '../log/dirty-log.ts';
 import type { MirrorState } from '../mirror-state.ts';
 import type { RecoverySpeed } from './recovery-speed.ts';
 
@@ -23,8 +24,11 @@ export interface RegionWalk {
   /** The region that it would start next; null: none. */
   next(): RegionIndex | null;
   mayPass(region: RegionIndex): boolean;
-  /** The regions from `first` to before `end`, which have `bytes`, are equal on all online legs. */
-  pass(first: RegionIndex, end: number, bytes: number): void;
+  /**
+   * The regions from `first` to before `end`, which have `bytes`, are equal on all online legs. The legs
+   * were asked after the epoch `since`.
+   */
+  pass(first: RegionIndex, end: number, bytes: number, since: LogEpoch): void;
   /** It may start regions again. */
   resume(): void;
 }
@@ -38,7 +42,7 @@ export class SharedHoles {
 
   constructor(state: MirrorState, regionsMax = 0) {
     this.#state = state;
-    this.#regionsMax = state.log.traits.hasOtherWriters ? 0 : regionsMax;
+    this.#regionsMax = state.log.traits.isUsedByOthers ? 0 : regionsMax;
   }
 
   get isIdle(): boolean {
@@ -71,10 +75,11 @@ export class SharedHoles {
     const asked = this.#rangeOf(first, first + this.#regionsMax);
     const [offset, length] = [byteOffset(asked.offset), byteCount(asked.length)];
     const [{ onlineLegs }, { cacheLosses }] = [syncMap, legs];
+    const since = this.#state.log.durableEpoch;
     regionHash.beginWatch();
     this.#endSearch = (holeBytes) => {
       const isValid = syncMap.onlineLegs === onlineLegs && legs.cacheLosses === cacheLosses;
-      const reached = isValid ? this.#pass(walk, { offset, length: holeBytes }) : null;
+      const reached = isValid ? this.#pass(walk, { offset, length: holeBytes }, since) : null;
       regionHash.endWatch();
       if (reached === endOf(asked)) this.#search(walk);
       this.#isPassing = !this.isIdle;
@@ -84,7 +89,7 @@ export class SharedHoles {
   }
 
   /** Returns the byte after the regions that were passed; null if there are none. */
-  #pass(walk: RegionWalk, hole: ByteRange): number | null {
+  #pass(walk: RegionWalk, hole: ByteRange, since: LogEpoch): number | null {
     const { geometry, sums, syncMap } = this.#state;
     const first = walk.next();
     if (first === null) return null;
@@ -103,7 +108,7 @@ export class SharedHoles {
       sums?.learnZeroes(range);
       for (let region = first; region < end; region++) this.#state.trust.mismatches.remove(region);
     }
-    walk.pass(first, end, range.length);
+    walk.pass(first, end, range.length, since);
     return endOf(range);
   }
 

@@ -23,6 +23,7 @@ import {
   surveyLegs,
 } from './leg-comparer.ts';
 import { type CopyJob, type CopyOptions, type CopyOutcome, LegCopier } from './leg-copier.ts';
+import { askForSharedHole } from './leg-holes.ts';
 
 interface TaskOf<Kind, Job, Outcome> {
   readonly kind: Kind;
@@ -57,9 +58,16 @@ export class TaskRunner implements Copier {
   run({ kind, job, done }: Task): void {
     const access = this.#access;
     if (kind === 'copy') this.#copier.copy(job, done);
-    else if (kind === 'hole') done(sharedHoleBytes(access, job.legs, job));
+    else if (kind === 'hole') this.#findHole(job, done);
     else if (kind === 'compare') carryOut(access, compareLegs(access, job), done);
     else carryOut(access, surveyLegs(access, job), done);
+  }
+
+  #findHole(job: CompareJob, done: (bytes: number) => void): void {
+    const access = this.#access;
+    const isRemote = job.legs.some((leg) => access.traitsOf(leg).isRemote);
+    if (isRemote) carryOut(access, askForSharedHole(access, job.legs, job), done);
+    else done(sharedHoleBytes(access, job.legs, job));
   }
 }
 

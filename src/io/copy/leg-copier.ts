@@ -26,7 +26,6 @@ import {
   byteCount,
   byteOffset,
   type LegIndex,
-  SECTOR_BYTES,
 } from '../../core/units.ts';
 import type { IoError, ZeroOperation } from '../backend.ts';
 import { areZeroes, FINE_BYTES } from '../block-digests.ts';
@@ -48,7 +47,7 @@ import {
   partsOf,
   readOperations,
 } from './differing-blocks.ts';
-import { LegHoles } from './leg-holes.ts';
+import { LegHoles, mayReportLossAsHole, readEndOfHole } from './leg-holes.ts';
 
 /** Copies `length` bytes at `offset` of the mirror. */
 export interface CopyJob {
@@ -388,22 +387,14 @@ class PieceCopier {
     return rest;
   }
 
-  /**
-   * Other servers report the lost end of a truncated file as a hole, but fail to read it. `next`: the
-   * operations that rely on the hole.
-   */
+  /** `next`: the operations that rely on the hole. */
   *#confirmHole(errors: CopyErrors, hole: ByteRange, next: readonly CopyOperation[]): Steps<void> {
     const leg = errors.job.source;
-    const { isRemote, hasDigests } = this.#access.traitsOf(leg);
-    if (!isRemote || hasDigests) return;
+    if (!mayReportLossAsHole(this.#access, leg)) return;
     this.#holeCount += 1;
     if (this.#holeCount % CONFIRM_EVERY !== 1 && !next.some(({ kind }) => kind === 'zero')) return;
-    const length = Math.min(hole.length, SECTOR_BYTES);
-    const buffer = this.#access.take(length);
-    const offset = byteOffset(endOf(hole) - length);
-    const results = yield [{ kind: 'read', leg, offset, into: buffer.data(length) }];
-    errors.readError ??= firstError(results);
-    release(buffer, results);
+    const error = yield* readEndOfHole(this.#access, leg, hole);
+    errors.readError ??= error;
   }
 
   #zeroOperation(leg: LegIndex, range: ByteRange): ZeroOperation {

@@ -10,12 +10,14 @@ import {
   joinRanges,
   NO_BYTES,
 } from '../../core/byte-ranges.ts';
-import { byteCount, byteOffset, type LegIndex } from '../../core/units.ts';
+import { byteCount, byteOffset, type LegIndex, SECTOR_BYTES } from '../../core/units.ts';
 import { type AllocationOperation, END_OF_DEVICE, type IoError } from '../backend.ts';
-import type { Steps } from './copy-access.ts';
+import { type CopyAccess, firstError, release, type Steps, together } from './copy-access.ts';
 
 /** How far ahead the end of a run of data is searched, which saves the question for later pieces. */
 const LOOK_AHEAD_BYTES = 1024 * 1024 * 1024;
+/** The length of a request of NBD has 32 bits, and some servers read it with a sign. */
+const ASKED_BYTES_MAX = 2 ** 30;
 const RUNS_MAX = 4096;
 const KNOWN_RUNS_MAX = 64;
 
@@ -99,4 +101,47 @@ function allocationOperation(leg: LegIndex, at: number, end: number | null): All
     runsMax,
     into: [],
   };
+}
+
+/** As `sharedHoleBytes`, also for remote legs. */
+export function* askForSharedHole(
+  access: CopyAccess,
+  legs: readonly LegIndex[],
+  range: ByteRange,
+): Steps<number> {
+  return Math.min(...(yield* together(legs.map((leg) => askForHole(access, leg, range)))));
+}
+
+function* askForHole(access: CopyAccess, leg: LegIndex, range: ByteRange): Steps<number> {
+  let at = range.offset;
+  while (at < endOf(range)) {
+    const end = Math.min(at + ASKED_BYTES_MAX, endOf(range));
+    const operation = { ...allocationOperation(leg, at, end), runsMax: 1 };
+    const error = firstError(yield [operation]);
+    const [run] = operation.into;
+    if (error !== null || run?.hole !== true) break;
+    at += run.length;
+  }
+  const hole = between(range.offset, at);
+  if (hole.length === 0 || !mayReportLossAsHole(access, leg)) return hole.length;
+  return (yield* readEndOfHole(access, leg, hole)) === null ? hole.length : 0;
+}
+
+/** Other servers report the lost end of a truncated file as a hole, but fail to read it. */
+export function mayReportLossAsHole(access: CopyAccess, leg: LegIndex): boolean {
+  const { isRemote, hasDigests } = access.traitsOf(leg);
+  return isRemote && !hasDigests;
+}
+
+export function* readEndOfHole(
+  access: CopyAccess,
+  leg: LegIndex,
+  hole: ByteRange,
+): Steps<IoError | null> {
+  const length = Math.min(hole.length, SECTOR_BYTES);
+  const buffer = access.take(length);
+  const offset = byteOffset(endOf(hole) - length);
+  const results = yield [{ kind: 'read', leg, offset, into: buffer.data(length) }];
+  release(buffer, results);
+  return firstError(results);
 }

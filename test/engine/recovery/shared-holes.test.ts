@@ -114,8 +114,8 @@ test.each([1, 4])('passed regions get the sums of zeroes, with %i in a page', (p
   expect(sums.isBlank(8 * REGION_BYTES)).toBe(true);
 });
 
-test('no hole is searched with a throttle, or with a shared log', () => {
-  const log = Object.assign(new CoreLog(REGIONS, 'nosync'), { traits: { hasOtherWriters: true } });
+test('no hole is searched with a throttle, or while other nodes use the log', () => {
+  const log = Object.assign(new CoreLog(REGIONS, 'nosync'), { traits: { isUsedByOthers: true } });
   expect(checking({ log }).inFlight).toEqual(['compare 0']);
   expect(checking({}, { throttle: { percent: 50 } }).inFlight).toEqual(['compare 0']);
 });
