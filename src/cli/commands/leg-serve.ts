@@ -32,6 +32,7 @@ import { readSettingFlags, settingFlags } from '../args/setting-flags.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { announceServing, printExports } from '../output/announce-serving.ts';
+import { printNotes } from '../output/print-answer.ts';
 
 export const TLS_FLAGS: FlagTable = settingFlags(['tls-certificates', 'tls-psk', 'plain']);
 
@@ -56,6 +57,7 @@ export const command: Command = {
       help: 'serve only the machine that uses the mirror, according to its log at etcd://HOST,…',
     },
     ...TLS_FLAGS,
+    direct: { help: 'bypass the page cache (O_DIRECT); needs io_uring' },
     detach: { help: 'run in the background' },
   },
   changes: false,
@@ -76,7 +78,8 @@ export const command: Command = {
     if (request.listen === null && parent === null) environment.printError(`${name}: ${LOCAL}\n`);
     if (flags.has('detach')) {
       const words = childArguments(request, flags);
-      const { exports } = await startDaemon(environment, paths, name, 'serve', words);
+      const { exports, notes } = await startDaemon(environment, paths, name, 'serve', words);
+      printNotes(environment, notes);
       printExports(environment, flags, exports);
       return EXIT.ok;
     }
@@ -91,6 +94,7 @@ export const command: Command = {
 
 const LOCAL =
   'for this host only; add --tls-psk FILE, --tls-certificates DIR or --plain to serve others';
+const NOT_DIRECT = 'uses the page cache, because its file system or its size allows no direct I/O';
 
 interface ServeRequest extends Omit<LegServerOptions, 'etcd'> {
   /** Null: without `--log`. */
@@ -113,6 +117,7 @@ function requestFrom(environment: Environment, input: Input, flags: Flags): Serv
   return {
     log: log === null ? null : findEtcdAccess(log, environment.env),
     ...{ paths, name, path: file },
+    direct: flags.has('direct'),
     sizeBytes: size === null ? null : parseSize(size, 'the size'),
     listen: flags.has('listen')
       ? listenAddresses(environment, flags)
@@ -169,7 +174,9 @@ async function serveLeg(
     try {
       const exports: string[] = [];
       for (const address of listen) exports.push(await server.listen(address));
-      announceServing(environment, flags, { exports, notes: [] }, parent);
+      const notes = request.direct && !server.isDirect ? [`${name}: ${NOT_DIRECT}`] : [];
+      printNotes(environment, notes);
+      announceServing(environment, flags, { exports, notes }, parent);
       if (!interruption.aborted) await Promise.race([interrupted, server.failed]);
     } finally {
       await server.close();
@@ -203,6 +210,6 @@ function childArguments({ path: file, name }: ServeRequest, flags: Flags): strin
     return value === null ? [] : [`--${flag}`, value];
   });
   const listen = flags.values('listen').flatMap((address) => ['--listen', address]);
-  const plain = flags.has('plain') ? ['--plain'] : [];
-  return ['leg', 'serve', '--name', name, ...valued, ...listen, ...plain, '--', file];
+  const switches = ['plain', 'direct'].flatMap((flag) => (flags.has(flag) ? `--${flag}` : []));
+  return ['leg', 'serve', '--name', name, ...valued, ...listen, ...switches, '--', file];
 }

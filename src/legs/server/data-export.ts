@@ -5,7 +5,13 @@
  * several connections.
  */
 
-import { byteCount, byteOffset, legIndex, type RegionIndex } from '../../core/units.ts';
+import {
+  BLOCK_BYTES_MAX,
+  byteCount,
+  byteOffset,
+  legIndex,
+  type RegionIndex,
+} from '../../core/units.ts';
 import { type OrderedWrite, WriteOrder } from '../../engine/write/write-order.ts';
 import type { AllocationRun, Backend, IoError, Operation } from '../../io/backend.ts';
 import { type LegEnds, mayContainHole } from '../../io/leg-ends.ts';
@@ -33,6 +39,8 @@ export interface DataExportOptions {
   readonly hasFastZeroes: boolean;
   /** See `OpenDevice`. */
   readonly zeroesByWriting?: boolean;
+  /** A write of a part of a block rewrites all of it, so writes that share a block are ordered, too. */
+  readonly isDirect?: boolean;
   /** Called before the reply to a request whose failure means that cached writes may be lost. */
   readonly handleLostCache: () => void;
 }
@@ -46,7 +54,7 @@ export class DataExport implements NbdExport {
   readonly isLeg = true;
   readonly zeroesByWriting: boolean;
   readonly #options: DataExportOptions;
-  readonly #order = new WriteOrder<LegWrite>(1);
+  readonly #order: WriteOrder<LegWrite>;
   /** Writes that `#start` is starting. */
   #ready: LegWrite[] = [];
   #writeCount = 0;
@@ -54,6 +62,7 @@ export class DataExport implements NbdExport {
 
   constructor(options: DataExportOptions) {
     this.#options = options;
+    this.#order = new WriteOrder(options.isDirect ? BLOCK_BYTES_MAX : 1);
     this.exportName = options.name;
     this.sizeBytes = options.sizeBytes;
     this.zeroesByWriting = options.zeroesByWriting ?? false;

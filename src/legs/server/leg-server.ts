@@ -34,10 +34,12 @@ import {
 import { isTemporary, legIdentity, legStamp } from '../../io/identity/leg-identity.ts';
 import { LegEnds } from '../../io/leg-ends.ts';
 import { diskProgressOf, readFileSpace } from '../../io/open/device-properties.ts';
+import { enableDirectIo } from '../../io/open/direct-io.ts';
 import { announceDisks } from '../../io/open/notify-udev.ts';
 import { closeDevices, type OpenDevice, openDevices } from '../../io/open/open-device.ts';
 import { formatErrno } from '../../io/syscalls/io-error.ts';
 import { within } from '../../io/timers.ts';
+import type { RingLeg } from '../../io/uring/ring-backend.ts';
 import { REQUEST_DEFAULTS } from '../../nbd/server/nbd-export.ts';
 import { type ListenAddress, NbdListener } from '../../nbd/server/nbd-listener.ts';
 import { encodeLabel, type LegLabel } from '../../schema/leg-label.ts';
@@ -61,6 +63,8 @@ export interface LegServerOptions {
   readonly sizeBytes: ByteCount | null;
   /** The etcd cluster whose sessions decide who may use the leg; null: any client, one at a time. */
   readonly etcd: EtcdClient | null;
+  /** Bypass the page cache where possible. */
+  readonly direct?: boolean;
 }
 
 /** The owner of a leg that was changed. Its `seen` is still that of the previous `id`. */
@@ -68,6 +72,7 @@ const OTHER_PROGRAM = 'another program';
 
 export class LegServer {
   readonly sizeBytes: number;
+  readonly isDirect: boolean;
   /** Called when the server cannot use etcd, or others have written the leg; with null when it can use etcd again. */
   onProblem: (problem: string | null) => void = () => {};
   readonly #options: LegServerOptions;
@@ -90,7 +95,7 @@ export class LegServer {
    * storage and simulate restarts of the system.
    */
   constructor(options: LegServerOptions, openPath = openDataPath, bootId = readBootId() ?? '') {
-    const { path, name, paths, sizeBytes } = options;
+    const { path, name, paths, sizeBytes, direct = false } = options;
     this.#options = options;
     const place = { role: 'leg', path, offsetBytes: byteCount(0), lengthBytes: sizeBytes } as const;
     const [device] = openDevices([{ ...place, access: 'write' }]) as [OpenDevice];
@@ -101,14 +106,16 @@ export class LegServer {
     this.#state = isSameMedium ? { ...next, otherUse: before.otherUse } : next;
     writeServedLeg(paths, name, this.#state);
     this.sizeBytes = this.#state.sizeBytes;
-    this.#dataPath = openPath({ backend: 'auto', direct: false });
-    const leg = { device, offsetBytes: byteCount(0), direct: null };
+    this.#dataPath = openPath({ backend: 'auto', direct });
+    const leg = legOn(device, this.sizeBytes, direct);
+    this.isDirect = leg.direct !== null;
     this.#ends = new LegEnds([leg], byteCount(this.sizeBytes), () => {});
     const data = new DataExport({
       ...{ name, sizeBytes: this.sizeBytes, ends: this.#ends },
       backend: this.#dataPath.openBackend([leg], null),
       hasFastZeroes: device.kind === 'file' && !device.traits.mayStall,
       zeroesByWriting: device.zeroesByWriting,
+      isDirect: this.isDirect,
       handleLostCache: () => this.#beginIncarnation(),
     });
     this.#data = data;
@@ -123,23 +130,25 @@ export class LegServer {
     this.#exports = new LegExports(data, labels, (owner) => {
       if (owner !== this.#state.owner) this.#becomeData(randomUUID(), owner);
     });
-    const { id, life, seen, owner } = this.#state;
-    this.#guard =
-      options.etcd &&
-      new LegGuard(
-        options.etcd,
-        { leg: id, incarnation: life, seen: owner === OTHER_PROGRAM ? undefined : seen },
-        {
-          examine: () => unlessFailing(() => this.#examine()),
-          writeLabel: (label) => this.#writeLabel(label),
-          cutOffOthers: (isMember) => this.#exports.cutOffOthers(isMember),
-          recordSeen: (log) => this.#recordSeen(log),
-          report: (problem) => this.onProblem(problem),
-        },
-      );
+    this.#guard = options.etcd && this.#startGuard(options.etcd);
     this.#exports.guard = this.#guard;
     this.#listener = new NbdListener(this.#exports, () => {}, this.#dataPath.transports);
     this.#watch = this.#startWatch();
+  }
+
+  #startGuard(etcd: EtcdClient): LegGuard {
+    const { id, life, seen, owner } = this.#state;
+    return new LegGuard(
+      etcd,
+      { leg: id, incarnation: life, seen: owner === OTHER_PROGRAM ? undefined : seen },
+      {
+        examine: () => unlessFailing(() => this.#examine()),
+        writeLabel: (label) => this.#writeLabel(label),
+        cutOffOthers: (isMember) => this.#exports.cutOffOthers(isMember),
+        recordSeen: (log) => this.#recordSeen(log),
+        report: (problem) => this.onProblem(problem),
+      },
+    );
   }
 
   #startWatch(): ServedLegWatch {
@@ -309,6 +318,12 @@ export class LegServer {
       this.#failure.reject(error);
     }
   }
+}
+
+function legOn(device: OpenDevice, sizeBytes: number, wantsDirect: boolean): RingLeg {
+  const part = { device, offsetBytes: byteCount(0) };
+  const [direct = null] = wantsDirect ? enableDirectIo([part], [sizeBytes]) : [];
+  return { ...part, direct };
 }
 
 /**
