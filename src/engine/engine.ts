@@ -25,7 +25,7 @@ import { VerifyPath } from './checksums/verify-path.ts';
 import { WriteSums } from './checksums/write-sums.ts';
 import type { Effect, PersistentState } from './effect.ts';
 import type { AdminRequest, Input, LegChange, RequestId } from './input.ts';
-import { NO_LEGS, without } from './leg-mask.ts';
+import { has, type LegMask, NO_LEGS, without } from './leg-mask.ts';
 import type { RegionNews } from './log/dirty-log.ts';
 import { LogPath } from './log/log-path.ts';
 import { SweepPath } from './log/sweep-path.ts';
@@ -148,6 +148,14 @@ export class Engine {
     return this.#writes.blockedCount + this.#log.blockedCount;
   }
 
+  /** The legs that could replace the primary now without any effect on the data. A repair relies on the primary. */
+  get equalLegs(): LegMask {
+    const { members, legs, syncMap, trust } = this.state;
+    if (this.#stopPhase !== 'none' || this.check.repairsFromPrimary || trust.mismatches.count > 0)
+      return NO_LEGS;
+    return legs.withoutErrors(without(members.successors, syncMap.incompleteLegs));
+  }
+
   get isLogIdle(): boolean {
     return this.#log.isIdle;
   }
@@ -202,6 +210,7 @@ export class Engine {
       case 'gatherMarks':
       case 'endGathering':
       case 'logNews':
+      case 'logMovedPrimary':
       case 'logWanted':
       case 'stateWritten':
       case 'erasWritten':
@@ -271,8 +280,15 @@ export class Engine {
     else if (input.kind === 'logWriteEnded') this.#log.writeEnded(input.outcome);
     else if (input.kind === 'logNews') this.#learn(input.news);
     else if (input.kind === 'logWanted') this.state.kept.giveWay(input.regions);
+    else if (input.kind === 'logMovedPrimary') this.#followPrimary(input.leg);
     else if (input.kind === 'gatherMarks') this.#log.gatherMarks();
     else this.#log.endGathering();
+  }
+
+  #followPrimary(leg: LegIndex): void {
+    if (leg === this.state.legs.primary || !has(this.equalLegs, leg)) return;
+    this.state.members.setPrimary(leg);
+    this.#stateWriter.writeSoon();
   }
 
   #learn(news: readonly RegionNews[]): void {

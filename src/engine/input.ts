@@ -91,6 +91,8 @@ export type Input =
   | { readonly kind: 'endGathering' }
   /** Other nodes have claimed these regions, or have tried to. */
   | { readonly kind: 'logWanted'; readonly regions: readonly RegionIndex[] }
+  /** The shared log has made one of `Engine.equalLegs` the primary. The engine follows if it still is one. */
+  | { readonly kind: 'logMovedPrimary'; readonly leg: LegIndex }
   /** Other nodes have changed the shared log. */
   | { readonly kind: 'logNews'; readonly news: readonly RegionNews[] }
   | { readonly kind: 'stateWritten'; readonly outcome: IoOutcome }

@@ -10,6 +10,7 @@
  * until their result is there; the rules only pass on what is yielded.
  */
 
+import type { LegMask } from '../../engine/leg-mask.ts';
 import type { LogClient, LogContents } from './log-client.ts';
 import type { StoredTable } from './log-view.ts';
 import {
@@ -31,14 +32,21 @@ export interface JoinHost<Refusal> {
   createClient(options: SessionOptions): LogClient;
   /** Commits the transactions of that client until `isReached`, or until it has ended. */
   commitUntil(isReached: () => boolean): Steps<unknown>;
-  /** Returns the legs that do not admit `owner`. Meanwhile the client runs until it is ready. */
-  attachLegs(stored: StoredTable, owner: string): Steps<ReadonlyMap<number, Refusal>>;
+  /** Asks the legs to admit `owner`. Meanwhile the client runs until it is ready. */
+  attachLegs(stored: StoredTable, owner: string): Steps<AttachedLegs<Refusal>>;
   /** No usable leg can replace the primary. Throws if the node does not wait for it. */
   reportPrimary(joined: Joined<Refusal>, refusal: Refusal): void;
   /** Takes another lease if the present one has ended; false if it has not. */
   replaceEndedLease(): Steps<boolean>;
   /** Waits before the next attempt to join. */
   pause(): Steps<void>;
+}
+
+export interface AttachedLegs<Refusal> {
+  /** The legs that do not admit the node. */
+  readonly missing: ReadonlyMap<number, Refusal>;
+  /** See `SessionOptions`. */
+  readonly nearLegs: LegMask;
 }
 
 export interface Joined<Refusal> {
@@ -138,15 +146,17 @@ export class JoinLoop<Refusal> {
     if (stored === null) return null;
     this.#id = options.id;
     for (; ; yield* this.#host.pause()) {
-      const missing = yield* this.#host.attachLegs(stored, owner);
+      const { missing, nearLegs } = yield* this.#host.attachLegs(stored, owner);
       // The servers of the legs may have changed the log before they admitted this node.
       client.loadAgain(
         stored.legs.filter((_, leg) => missing.has(leg)),
         failed,
+        nearLegs,
       );
       yield* this.#host.commitUntil(() => client.phase === 'ready');
       if (client.phase === 'ended') return null;
-      const joined = { options, owner, stored, contents: client.contents, missing };
+      const { contents } = client;
+      const joined = { options: { ...options, nearLegs }, owner, stored, contents, missing };
       const refusal = missing.get(joined.contents.primary);
       if (refusal === undefined) return joined;
       this.#host.reportPrimary(joined, refusal);

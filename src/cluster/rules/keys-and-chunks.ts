@@ -4,6 +4,7 @@
  *
  *   table               the definition of the mirror, its legs and the number of regions
  *   primary             the leg that is read, and from which recovery copies
+ *   chosen              written when the administrator names the primary (near-primary.ts)
  *   sess/NODE           a node that uses the mirror; leased. Its revision is the token T
  *   alone               exists while a node uses the mirror exclusively; leased
  *   seq/NODE.T          number of transactions of the node, compared and written by each of them

@@ -19,7 +19,14 @@ import type { LegIndex, RegionCount, RegionIndex } from '../../core/units.ts';
 import type { Effect, PersistentState } from '../../engine/effect.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { Input } from '../../engine/input.ts';
-import { has, type LegMask, NO_LEGS } from '../../engine/leg-mask.ts';
+import {
+  has,
+  intersection,
+  type LegMask,
+  legsOf,
+  maskOfLegs,
+  NO_LEGS,
+} from '../../engine/leg-mask.ts';
 import type { LogWrite, RegionNews } from '../../engine/log/dirty-log.ts';
 import { SyncMap } from '../../engine/trust/sync-map.ts';
 import { recordAddedRegions } from './create-and-change.ts';
@@ -28,6 +35,7 @@ import { OwedFlushes, RESTARTED } from './flushed-writes.ts';
 import { Chunk, chunkOf } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
 import { LogWriter, regionsOf } from './marks-and-claims.ts';
+import { isPrimaryChosen } from './near-primary.ts';
 import { type EndReason, NodeSession, type SessionOptions } from './node-session.ts';
 import { StateRecord } from './primary-and-debts.ts';
 import { SharedDamage } from './shared-damage.ts';
@@ -61,8 +69,10 @@ export interface LogContents {
 export const isWatched = ({ key }: Change): boolean =>
   /^(chunk\/|damage\/|differs\/|restarted\/|sess\/|unflushed\/|wrote\/|table|primary)/.test(key);
 
-/** How often a node looks for others that have died. */
-const DEAD_NODES_INTERVAL = 1_000;
+/** How often a node looks for others that have died, or for a nearer primary. */
+const UPKEEP_INTERVAL = 1_000;
+
+type EngineFacts = Pick<Engine, 'persistentState' | 'equalLegs'>;
 
 export class LogClient {
   readonly #session: NodeSession;
@@ -72,7 +82,7 @@ export class LogClient {
   readonly #idleMarks: SessionOptions['idleMarks'];
   readonly #sequence = new TransactionSequence(this.#run());
   #contents: LogContents | null = null;
-  #engine: Pick<Engine, 'persistentState'> | null = null;
+  #engine: EngineFacts | null = null;
   #inputs: Input[] = [];
   /** Effects of the engine that have not ended. */
   #logWrite: LogWrite | null = null;
@@ -83,7 +93,9 @@ export class LogClient {
   /** The legs that have the key `restarted/LEG`. */
   #restartedLegs = new Set<string>();
   #isLeaving = false;
-  #deadNodesAt = 0;
+  #nearLegs: LegMask;
+  #isMovingNear = false;
+  #upkeepAt = 0;
   #isFirstPresenceDue = false;
   /** Since `present` was written. */
   #haveOthersWritten = false;
@@ -91,6 +103,7 @@ export class LogClient {
   /** `snapshot`: of a client of the same session that has not started an engine. */
   constructor(options: SessionOptions, snapshot?: Answer) {
     this.#session = new NodeSession(options);
+    this.#nearLegs = options.nearLegs ?? NO_LEGS;
     this.#idleMarks = options.idleMarks;
     this.#deadNodes = new DeadNodes(this.#session);
     this.#writer = new LogWriter(this.#session, (answer, chunks) => {
@@ -195,6 +208,7 @@ export class LogClient {
 
   /** The watch may report a move of this node before the transaction is answered. */
   get #isMovingPrimary(): boolean {
+    if (this.#isMovingNear) return true;
     return this.#stateWrite !== null || this.#primary !== this.#session.primary;
   }
 
@@ -204,7 +218,7 @@ export class LogClient {
   }
 
   /** `engine` was created from the contents. Returns inputs for it, with the changes since then. */
-  start(engine: Pick<Engine, 'persistentState'>): Input[] {
+  start(engine: EngineFacts): Input[] {
     this.#engine = engine;
     this.#isFirstPresenceDue = true;
     return this.#takeInputs();
@@ -239,9 +253,10 @@ export class LogClient {
   /**
    * Loads the contents again, before an engine uses them. If the primary is `absent` or has
    * `failed`, another leg that has all acknowledged writes replaces it first. For an absent one, a
-   * leg that has all flushed writes is enough.
+   * leg that has all flushed writes is enough. `near`: see `SessionOptions.nearLegs`.
    */
-  loadAgain(absent: readonly string[], failed: readonly string[] = []): void {
+  loadAgain(absent: readonly string[], failed: readonly string[] = [], near = NO_LEGS): void {
+    this.#nearLegs = near;
     this.#session.view.isLoaded = false;
     this.#contents = null;
     this.#absentLegs = absent;
@@ -271,7 +286,7 @@ export class LogClient {
     if (this.#contents.mismatches.isOwed) return this.#exchangeDamage();
     if (this.#isLeaving)
       return this.#session.leave(this.#writer.hasMarks, this.#state.indebtedLegs);
-    return this.#removeDeadNodes();
+    return this.#keepUp();
   }
 
   /**
@@ -305,15 +320,37 @@ export class LogClient {
     if (this.#logWrite !== null) yield* this.#writeLog(this.#logWrite);
   }
 
-  *#removeDeadNodes(): Progress<void> {
+  *#keepUp(): Progress<void> {
     const { mode, now } = this.#session;
-    if (mode !== 'shared' || this.#engine === null || now < this.#deadNodesAt) {
+    if (this.#engine === null || now < this.#upkeepAt) {
       yield null;
       return;
     }
-    this.#deadNodesAt = now + DEAD_NODES_INTERVAL;
+    this.#upkeepAt = now + UPKEEP_INTERVAL;
+    if (mode !== 'shared') return yield* this.#moveNear(this.#engine);
     yield* this.#deadNodes.removeCutOff();
     if (this.#haveOthersWritten) yield* this.#writePresence();
+  }
+
+  /** The legs that should replace the primary. `snapshot`: the result of `NodeSession.readLog`. */
+  #nearerLegs(snapshot: Answer): LegMask {
+    const { mode, node, primary, primaryRevision } = this.#session;
+    if (mode === 'shared' || this.#nearLegs === NO_LEGS || has(this.#nearLegs, primary))
+      return NO_LEGS;
+    return isPrimaryChosen(snapshot, node, primaryRevision) ? NO_LEGS : this.#nearLegs;
+  }
+
+  *#moveNear(engine: EngineFacts): Progress<void> {
+    const nearer = this.#nearerLegs(this.contents.snapshot);
+    if (nearer === NO_LEGS || this.#isMovingPrimary) return;
+    this.#isMovingNear = true;
+    const isMoved = yield* this.#state.preferPrimary(intersection(nearer, engine.equalLegs));
+    this.#isMovingNear = false;
+    if (!isMoved) return;
+    this.#inputs.push({ kind: 'logMovedPrimary', leg: this.#session.primary });
+    yield null;
+    // The engine has refused, because the leg has failed during the transaction.
+    if (this.#primary !== this.#session.primary) yield* this.#session.stop('primaryMoved');
   }
 
   *#load(): Progress<void> {
@@ -323,6 +360,14 @@ export class LogClient {
     yield* this.#state.replacePrimary(unusable);
     const snapshot = yield* this.#session.readLog();
     if (yield* this.#state.admitRestartedLegs(snapshot, this.#absentLegs)) return;
+    const { legs } = this.#session;
+    const nearer = legsOf(this.#nearerLegs(snapshot));
+    const usable = maskOfLegs(nearer.filter((leg) => !unusable.includes(legs[leg] ?? '')));
+    if (usable !== NO_LEGS) {
+      this.#nearLegs = NO_LEGS;
+      yield* this.#state.preferPrimary(usable);
+      return;
+    }
     this.#absentLegs = [];
     this.#failedLegs = [];
     const [former] = this.#session.mode === 'shared' ? findAll(snapshot, 'former/') : [];

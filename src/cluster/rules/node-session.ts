@@ -10,8 +10,10 @@
  */
 import { invariant } from '../../core/invariant.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
+import type { LegMask } from '../../engine/leg-mask.ts';
 import { putUnflushed, RESTARTED, trackFlushes, UNFLUSHED } from './flushed-writes.ts';
 import { LogView, type StoredTable } from './log-view.ts';
+import { CHOSEN } from './near-primary.ts';
 import { RECORDS, TRACKERS } from './shared-damage.ts';
 import { MISMATCHES, REPORTERS } from './shared-mismatches.ts';
 import {
@@ -51,6 +53,8 @@ export interface SessionOptions {
    */
   readonly replaces?: string | undefined;
   readonly mode: JoinMode;
+  /** The legs on the machine of this node (near-primary.ts). */
+  readonly nearLegs?: LegMask;
   readonly idleMarks?: IdleMarks | undefined;
 }
 
@@ -228,7 +232,7 @@ export class NodeSession {
   /** Reads all that `continueFrom` needs. No earlier transaction takes effect afterwards. */
   *readLog(): Progress<Answer> {
     const gapKeys = GAP_KEYS.filter((range) => CONTENTS.every((other) => other.key !== range.key));
-    const others = [all('former/'), all('debt/'), key('loss'), RESTARTED, UNFLUSHED];
+    const others = [all('former/'), all('debt/'), key('loss'), RESTARTED, UNFLUSHED, CHOSEN];
     const damage = [RECORDS, TRACKERS, MISMATCHES, REPORTERS];
     const reads = [...this.#identity, ...CONTENTS, ...others, ...damage, ...gapKeys];
     return yield* this.commitSurely(() => ({ reads }));

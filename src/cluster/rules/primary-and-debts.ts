@@ -10,7 +10,7 @@
 import { PRIMARY_MOVE_MS_MAX } from '../../core/time-limits.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { PersistentState } from '../../engine/effect.ts';
-import { has, type LegMask, maskOf, NO_LEGS, without } from '../../engine/leg-mask.ts';
+import { has, type LegMask, legsOf, maskOf, NO_LEGS, without } from '../../engine/leg-mask.ts';
 import type { RegionLegs } from '../../engine/log/dirty-log.ts';
 import {
   findRestartedLegs,
@@ -21,6 +21,7 @@ import {
 import { chunkOf } from './keys-and-chunks.ts';
 import { leasesIn, silenceMsOf, termsKeys } from './lease-times.ts';
 import { seenBy } from './leg-proof.ts';
+import { isAsGoodAsPrimary } from './near-primary.ts';
 import { type NodeSession, putPrimary } from './node-session.ts';
 import type { Answer, Entry, Progress, Transaction } from './transaction.ts';
 import {
@@ -131,6 +132,15 @@ export class StateRecord {
       if (!unusable.includes(session.legs[session.primary] ?? '')) return;
       if (!unusable.includes(id)) yield* this.#movePrimary(leg as LegIndex, false, NO_LEGS);
     }
+  }
+
+  /** Moves a primary that works to one of `legs`. Returns false if none of them is as good. */
+  *preferPrimary(legs: LegMask): Progress<boolean> {
+    for (const leg of legsOf(legs)) {
+      const compares = isAsGoodAsPrimary(this.#session.legs[leg] ?? '');
+      if (yield* this.#movePrimary(leg, false, this.#debts, { compares, puts: [] })) return true;
+    }
+    return false;
   }
 
   #composeDebts(missing: LegMask): Pick<Transaction, 'puts' | 'deletes'> {

@@ -146,6 +146,10 @@ export class CheckPath {
     return this.#phase;
   }
 
+  get repairsFromPrimary(): boolean {
+    return this.#phase !== 'none' && this.#request?.repairFrom !== null;
+  }
+
   get throttle(): Throttle {
     return this.#speed.limit;
   }

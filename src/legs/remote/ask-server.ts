@@ -90,6 +90,8 @@ const legReport = object({
   fileSpace: withDefault(nullable(fileSpace), null),
   /** See `DiskProgress.read`. */
   diskCount: withDefault(count, 0),
+  /** Of the machine of the server; null: the server is older than this key. */
+  bootId: withDefault(nullable(text), null),
   found: foundLeg,
   /** What the server has found at its last poll of the leg (served-leg-watch.ts). */
   finding: withDefault(legFinding, NOTHING_FOUND),

@@ -103,7 +103,7 @@ export class HeldRemoteLeg implements HeldLeg {
 export async function examineRemoteLeg(
   uri: string,
   limitMs?: number,
-): Promise<LegFacts & { readonly found: FoundLeg }> {
+): Promise<LegFacts & { readonly found: FoundLeg; readonly bootId: string | null }> {
   const { sizeBytes, report } = await readRemoteLeg(uri, limitMs);
   return {
     sizeBytes,
@@ -112,6 +112,7 @@ export async function examineRemoteLeg(
       identity: foreignIdentity(uri, sizeBytes),
       mayHaveLostCache: true,
     },
+    bootId: report?.bootId || null,
     client: report?.owner ?? null,
     server: report && { data: report.data },
     guard: report?.id

@@ -297,6 +297,7 @@ export class LegServer {
       space: this.#device.space ?? null,
       fileSpace: readFileSpace(this.#device.fd),
       diskCount: diskProgressOf(this.#device)?.read() ?? 0,
+      bootId: this.#state.bootId,
       found,
       finding: this.#watch.finding,
       content,

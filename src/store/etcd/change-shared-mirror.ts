@@ -10,7 +10,8 @@ import { changeTable, resetLog, type TableChange } from '../../cluster/rules/cre
 import { deadOwners } from '../../cluster/rules/dead-nodes.ts';
 import { judgeServedLeg, legOf } from '../../cluster/rules/leg-proof.ts';
 import type { LogSummary } from '../../cluster/rules/log-summary.ts';
-import { find, findAll } from '../../cluster/rules/transaction.ts';
+import { putChosen } from '../../cluster/rules/near-primary.ts';
+import { find, findAll, type Put } from '../../cluster/rules/transaction.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { legIndex } from '../../core/units.ts';
@@ -145,7 +146,8 @@ async function prepareFrom(
       const staying = table.legs.filter((id) => !next.added.includes(id));
       await forgetExplained(stored, latest, before, staying);
       await stored.claimLegs(table, next.added);
-      if (!isSame) await commit(stored, log, { ...next, table });
+      const puts = change.change === 'setPrimary' ? [putChosen] : [];
+      if (!isSame || puts.length > 0) await commit(stored, log, { ...next, table }, puts);
       else if (change.change === 'clearLeg') await refreshServers(stored, log, legs);
       return clearJoining(definition);
     },
@@ -262,8 +264,14 @@ function refuseShrinking(log: LogSummary, { name }: MirrorDefinition): void {
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }
 
-async function commit(stored: StoredMirror, before: LogSummary, next: TableChange): Promise<void> {
-  const table = find(await stored.commit(changeTable(before, next)), 'table');
+async function commit(
+  stored: StoredMirror,
+  before: LogSummary,
+  next: TableChange,
+  puts: readonly Put[] = [],
+): Promise<void> {
+  const change = changeTable(before, next);
+  const table = find(await stored.commit({ ...change, puts: [...change.puts, ...puts] }), 'table');
   const revision = table?.modRevision ?? 0;
   // The comparisons are false, too, if an earlier attempt was successful.
   if (table?.value !== JSON.stringify(next.table) || revision <= before.snapshot.revision) {

@@ -1,5 +1,6 @@
 /** Attaches and checks the legs of a mirror whose log is in etcd. */
 
+import type { AttachedLegs } from '../../cluster/rules/join-and-rejoin.ts';
 import {
   describeOtherLeg,
   findLostRevision,
@@ -14,9 +15,20 @@ import { command, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import { ATTACH_MS_MAX } from '../../core/time-limits.ts';
+import { legIndex } from '../../core/units.ts';
+import {
+  type LegMask,
+  maskOf,
+  maskOfLegs,
+  NO_LEGS,
+  union,
+  without,
+} from '../../engine/leg-mask.ts';
+import { readBootId } from '../../io/identity/device-identity.ts';
 import { missingDevice, type OpenDevice } from '../../io/open/open-device.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import { ADOPT, attachRemoteLeg, writeRemoteLabel } from '../../legs/remote/ask-server.ts';
+import { isOwnAddress } from '../../legs/remote/own-address.ts';
 import { examineRemoteLeg, remoteDevice } from '../../legs/remote/remote-leg.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { etcdUriOf } from '../../schema/etcd-uri.ts';
@@ -24,19 +36,24 @@ import { refuseShortLeg, servedIn, unguardedError, unprovedError } from './exami
 import type { StoredMirror } from './stored-mirror.ts';
 
 /**
- * Returns the errors of the legs that are offline or do not admit `owner`. If legs have exchanged their
+ * A leg is missing if it is offline or does not admit `owner`. If legs have exchanged their
  * addresses, it commits a table that says so, which ends the session of the caller.
  */
 export async function attachLegs(
   stored: StoredMirror,
   table: StoredTable,
   owner: string,
-): Promise<Map<number, MirrorError>> {
+): Promise<AttachedLegs<MirrorError>> {
   const definition = stored.definitionIn(table);
   const missing = findOfflineLegs(definition);
   const served: (ServedFacts | null)[] = definition.legs.map(() => null);
+  // A tunnel gives the server of another machine an address of this one.
+  let onOtherMachines = NO_LEGS;
   const attach = async (path: string, leg: number): Promise<void> => {
-    const facts = servedIn(await examineRemoteLeg(path, ATTACH_MS_MAX));
+    const examined = await examineRemoteLeg(path, ATTACH_MS_MAX);
+    if (examined.bootId !== null && examined.bootId !== readBootId())
+      onOtherMachines = union(onOtherMachines, maskOf(legIndex(leg)));
+    const facts = servedIn(examined);
     if (facts === null) throw unguardedError(path, etcdUriOf(definition) ?? '');
     served[leg] = facts;
     const other = legOf(table, facts);
@@ -49,9 +66,18 @@ export async function attachLegs(
     const error = missing.has(leg) ? undefined : await attach(path, leg).catch(expected);
     if (error !== undefined) missing.set(leg, error);
   });
-  await Promise.all(attachments);
+  const [atOwnAddresses] = await Promise.all([findOwnLegs(definition), ...attachments]);
   await followExchange(stored, table, locateLegs(table, served));
-  return missing;
+  return { missing, nearLegs: without(atOwnAddresses, onOtherMachines) };
+}
+
+/** The legs with an address of this machine that may become the primary, also if they are away now. */
+async function findOwnLegs({ legs, handleErrors }: MirrorDefinition): Promise<LegMask> {
+  const found = legs.map(async ({ path, offline, stage }, leg) => {
+    const mayServe = handleErrors && offline === undefined && stage !== 'leaving';
+    return mayServe && (await isOwnAddress(path)) ? [legIndex(leg)] : [];
+  });
+  return maskOfLegs((await Promise.all(found)).flat());
 }
 
 async function refuseLostRevision(

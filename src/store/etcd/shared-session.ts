@@ -204,14 +204,14 @@ export class SharedSession {
     node: SharedNode,
     stored: StoredTable,
     owner: string,
-  ): Promise<Map<number, MirrorError>> {
+  ): Promise<AttachedLegs<MirrorError>> {
     const definition = this.stored.definitionIn(stored);
-    const [missing] = await Promise.all([
+    const [attached] = await Promise.all([
       attachLegs(this.stored, stored, ownerOf(stored, owner)),
       node.runUntil(() => node.client.phase === 'ready'),
     ]);
-    refuseSetBack(definition, stored, missing);
-    return missing;
+    refuseSetBack(definition, stored, attached.missing);
+    return attached;
   }
 
   /** Throws if this node does not wait for the primary. */

@@ -1,0 +1,23 @@
+/** Tells whether requests to a remote leg stay on this machine. */
+import { lookup } from 'node:dns/promises';
+import { networkInterfaces } from 'node:os';
+import { ATTACH_MS_MAX } from '../../core/time-limits.ts';
+import { within } from '../../io/timers.ts';
+import { parseNbdUri } from '../../schema/nbd-uri.ts';
+
+/** False also if that cannot be found out. */
+export async function isOwnAddress(uri: string): Promise<boolean> {
+  const { address } = parseNbdUri(uri);
+  if ('path' in address) return true;
+  const ask = (): Promise<boolean> => isOwnHost(address.host).catch(() => false);
+  return (await within(ATTACH_MS_MAX, ask)) === true;
+}
+
+async function isOwnHost(host: string): Promise<boolean> {
+  const own = Object.values(networkInterfaces()).flatMap((list = []) => list);
+  const found = await lookup(host, { all: true });
+  // Debian gives the name of a machine the address 127.0.1.1, which no interface lists.
+  return found.some(
+    ({ address }) => address.startsWith('127.') || own.some((one) => one.address === address),
+  );
+}
