@@ -48,6 +48,11 @@ import { FlushPath } from './write/flush-path.ts';
 import { WritePath } from './write/write-path.ts';
 import type { LegWrite } from './write/write-request.ts';
 
+/** The requests of clients, and the answers of the legs to them. */
+type RequestInput = Extract<
+  Input,
+  { request: unknown } | { kind: 'legMapped' | `leg${string}Ended` }
+>;
 type RecordInput = Extract<
   Input,
   { kind: `log${string}` | 'gatherMarks' | 'endGathering' | 'stateWritten' | 'erasWritten' }
@@ -206,6 +211,13 @@ export class Engine {
       case 'legFlushEnded':
         this.#flushes.legFlushEnded(input.leg, input.outcome);
         break;
+      default:
+        this.#applyToUpkeep(input);
+    }
+  }
+
+  #applyToUpkeep(input: Exclude<Input, RequestInput>): void {
+    switch (input.kind) {
       case 'logWriteEnded':
       case 'gatherMarks':
       case 'endGathering':

@@ -168,6 +168,33 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
     ...changedState(clearWithoutFlush),
   },
   {
+    name: 'written region released with its kept extent',
+    violations: ['clean region not flushed', 'clean region differs', 'node writes without a mark'],
+    isShared: true,
+    shortcuts: { keepsExtents: true },
+    ...changedState(({ regionHash }) => {
+      regionHash.isTracked = () => false;
+    }),
+  },
+  {
+    name: 'written region counts as only kept when its node joins again',
+    violations: ['clean region not flushed', 'clean region differs', 'node writes without a mark'],
+    isShared: false,
+    shortcuts: { keepsExtents: true },
+    ...changedState(({ kept, regionHash }) => {
+      kept.idleRegions = () => [...regionHash.trackedRegions()].filter((one) => kept.has(one));
+    }),
+  },
+  {
+    name: 'passed hole written before the log has its mark',
+    violations: ['node writes without a mark'],
+    isShared: false,
+    shortcuts: { passesHoles: true },
+    ...changedLog((log) => {
+      log.admits = () => true;
+    }),
+  },
+  {
     name: 'region cleared while a write that was given up may still change it',
     violations: ['node writes without a mark'],
     isRare: true,

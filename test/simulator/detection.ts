@@ -54,7 +54,8 @@ export function isDetectedByRun(bug: PlantedBug): boolean {
 export function detectInCluster(bug: ClusterBug, seeds: number): number | null {
   for (let seed = bug.firstSeed ?? 1; seed <= seeds; seed += 1) {
     if (!isExpected(bug, failureOf({ ...bug, seed }, bug))) continue;
-    if (failureOf({ isShared: bug.isShared, seed }, bug) === null) return seed;
+    if (failureOf({ isShared: bug.isShared, shortcuts: bug.shortcuts, seed }, bug) === null)
+      return seed;
   }
   return null;
 }

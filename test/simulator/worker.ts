@@ -29,7 +29,12 @@ function runCluster(seed: number): string | null {
     // Three legs would decide a mismatch by a vote.
     const legCount = seed % 7 < 2 && history !== keepVersions ? 3 : 2;
     const hasPowerFailures = seed % 2 === 1;
-    const cluster = new SimulatedCluster({ seed, isShared, legCount, hasPowerFailures });
+    const shortcuts = {
+      keepsExtents: seed % 11 < 7,
+      passesHoles: seed % 13 < 7,
+      hasNearLegs: seed % 17 < 9,
+    };
+    const cluster = new SimulatedCluster({ seed, isShared, legCount, hasPowerFailures, shortcuts });
     if (history === undefined) cluster.run(clusterLength(seed));
     else history(cluster);
     return null;

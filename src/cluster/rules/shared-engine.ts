@@ -37,7 +37,7 @@ export function createSharedEngine(
   contents: LogContents,
   { definition, missing }: Table,
   view: RegionView,
-  extras: Pick<EngineOptions, 'keeps' | 'eras'> = {},
+  extras: Partial<EngineOptions> = {},
 ): Engine {
   const { log, primary, createSyncMap } = contents;
   const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
@@ -83,6 +83,7 @@ export class Handover<Request extends object> {
     const [previous, { state }] = [before.engine.state, next.engine];
     const hasLoss = next.contents.lossRevision !== before.contents.lossRevision;
     state.members.hasUnreportedLoss = previous.members.hasUnreportedLoss || hasLoss;
+    state.kept.limitBytes = previous.kept.limitBytes;
     state.legs.continueCounts(previous.legs, known);
     state.damage.continueCounts(previous.damage, known);
     for (const [leg, loaded] of state.damage.records.entries()) {

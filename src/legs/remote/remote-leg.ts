@@ -11,7 +11,7 @@ import { expected } from '../../core/errors.ts';
 import { byteCount, SECTOR_BYTES } from '../../core/units.ts';
 import { type FoundLeg, UNRECOGNIZABLE } from '../../engine/identity/judge-leg.ts';
 import { type DeviceContent, readContent } from '../../io/identity/device-content.ts';
-import type { DeviceIdentity } from '../../io/identity/device-identity.ts';
+import { type DeviceIdentity, readBootId } from '../../io/identity/device-identity.ts';
 import { whyTooLarge } from '../../io/open/file-size-limit.ts';
 import type { DeviceRequest, OpenDevice } from '../../io/open/open-device.ts';
 import { lockedError, missingDevice, tooSmallError } from '../../io/open/open-device.ts';
@@ -103,7 +103,7 @@ export class HeldRemoteLeg implements HeldLeg {
 export async function examineRemoteLeg(
   uri: string,
   limitMs?: number,
-): Promise<LegFacts & { readonly found: FoundLeg; readonly bootId: string | null }> {
+): Promise<LegFacts & { readonly found: FoundLeg; readonly isOnOtherMachine: boolean }> {
   const { sizeBytes, report } = await readRemoteLeg(uri, limitMs);
   return {
     sizeBytes,
@@ -112,7 +112,7 @@ export async function examineRemoteLeg(
       identity: foreignIdentity(uri, sizeBytes),
       mayHaveLostCache: true,
     },
-    bootId: report?.bootId || null,
+    isOnOtherMachine: report?.bootId ? report.bootId !== readBootId() : false,
     client: report?.owner ?? null,
     server: report && { data: report.data },
     guard: report?.id

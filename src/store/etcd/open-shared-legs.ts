@@ -24,7 +24,6 @@ import {
   union,
   without,
 } from '../../engine/leg-mask.ts';
-import { readBootId } from '../../io/identity/device-identity.ts';
 import { missingDevice, type OpenDevice } from '../../io/open/open-device.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import { ADOPT, attachRemoteLeg, writeRemoteLabel } from '../../legs/remote/ask-server.ts';
@@ -51,8 +50,7 @@ export async function attachLegs(
   let onOtherMachines = NO_LEGS;
   const attach = async (path: string, leg: number): Promise<void> => {
     const examined = await examineRemoteLeg(path, ATTACH_MS_MAX);
-    if (examined.bootId !== null && examined.bootId !== readBootId())
-      onOtherMachines = union(onOtherMachines, maskOf(legIndex(leg)));
+    if (examined.isOnOtherMachine) onOtherMachines = union(onOtherMachines, maskOf(legIndex(leg)));
     const facts = servedIn(examined);
     if (facts === null) throw unguardedError(path, etcdUriOf(definition) ?? '');
     served[leg] = facts;

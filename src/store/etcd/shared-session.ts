@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { findEtcdAccess } from '../../cluster/etcd/etcd-access.ts';
 import { restoreError, SessionClient } from '../../cluster/lease-client.ts';
 import type {
+  AttachedLegs,
   Joined,
   JoinFailure,
   JoinHost,

@@ -215,7 +215,10 @@ describe('a region', () => {
     one.log.complete(region(4), 0);
     one.write();
     const { history } = scene.etcd;
-    expect(other.client.changed(history)).toMatchObject([{ kind: 'logNews' }]);
+    expect(other.client.changed(history)).toMatchObject([
+      { kind: 'logWanted', regions: [4] },
+      { kind: 'logNews' },
+    ]);
     expect(other.log.admits(region(4))).toBe(true);
   });
 

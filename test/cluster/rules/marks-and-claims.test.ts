@@ -65,3 +65,19 @@ test('a region keeps its mark if it is written while its clear waits', () => {
   while (node.log.owes() !== 'nothing') node.write();
   expect(scene.keys('mark/')).toEqual([`mark/${CHUNKS - 1}/${node.client.owner}=${last}`]);
 });
+
+test.each([
+  ['count as recovered', false, 0],
+  ['do not count if a leg has restarted since the question', true, 1],
+])('passed holes %s', (_, hasRestarted, lacking) => {
+  const thin = new LogScene({ isInSync: false });
+  const one = thin.join('host1');
+  const since = one.log.durableEpoch;
+  if (hasRestarted) thin.runFence(thin.createFence('b', 'next'));
+  one.log.pass({ region: 0, end: 8, outOfSync: 0, since });
+  expect(one.log.admits(7)).toBe(false);
+  one.write();
+  expect(one.log.admits(7)).toBe(true);
+  expect(thin.keys('lacks/')).toHaveLength(lacking);
+  expect(thin.keys('mark/')).toEqual([`mark/0/${one.client.owner}=0-7`]);
+});

@@ -17,6 +17,7 @@ import { SimulatedDaemon } from './simulated-daemon.ts';
 import { REGION_BLOCKS, SimulatedLeg } from './simulated-leg.ts';
 import type { NetworkOptions } from './simulated-network.ts';
 import { SimulatedNetwork } from './simulated-network.ts';
+import type { Shortcuts } from './simulated-node.ts';
 
 const REGIONS = 8;
 /** At the start; the legs differ beyond them. */
@@ -47,6 +48,7 @@ export interface ClusterOptions extends NetworkOptions, Pick<DaemonOptions, 'cha
   readonly hasPowerFailures?: boolean;
   /** Two, unless specified. */
   readonly legCount?: number;
+  readonly shortcuts?: Shortcuts;
   readonly changeLeg?: (leg: SimulatedLeg) => void;
 }
 
@@ -55,6 +57,7 @@ export class SimulatedCluster {
   readonly legs: readonly SimulatedLeg[];
   readonly checker: ClusterChecker;
   readonly group: ClientGroup;
+  readonly shortcuts: Shortcuts;
   readonly #options: ClusterOptions;
   /** Also those that have ended, until their lease has. */
   #daemons: SimulatedDaemon[] = [];
@@ -62,6 +65,7 @@ export class SimulatedCluster {
   constructor(options: ClusterOptions) {
     const { isShared } = options;
     this.#options = options;
+    this.shortcuts = options.shortcuts ?? {};
     this.network = new SimulatedNetwork(options);
     this.legs = Array.from({ length: options.legCount ?? 2 }, (_, index) => {
       const contents = new Array<number>(REGIONS * REGION_BLOCKS).fill(index);
@@ -134,6 +138,11 @@ export class SimulatedCluster {
       else network.deliver();
       this.#check();
     }
+  }
+
+  /** Lets time pass without requests. */
+  rest(ms: number): void {
+    for (let left = ms; left > 0; left -= SETTLE_STEP) this.#runInOrder(() => this.#check());
   }
 
   /** All legs lose their cache, and start again at once. */

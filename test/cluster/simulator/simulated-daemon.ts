@@ -5,6 +5,7 @@
  */
 
 import type {
+  AttachedLegs,
   Joined,
   JoinFailure,
   JoinHost,
@@ -17,6 +18,7 @@ import type { JoinMode } from '../../../src/cluster/rules/node-session.ts';
 import type { Unanswered } from '../../../src/cluster/rules/shared-engine.ts';
 import { Handover } from '../../../src/cluster/rules/shared-engine.ts';
 import { invariant } from '../../../src/core/invariant.ts';
+import { maskOfLegs } from '../../../src/engine/leg-mask.ts';
 import type { LifecycleAction } from '../../../src/engine/lifecycle.ts';
 import { Lifecycle } from '../../../src/engine/lifecycle.ts';
 import type { SimulatedClient } from './simulated-client.ts';
@@ -130,7 +132,6 @@ export class SimulatedDaemon {
       this.#parts.network.count(`session ${client.endReason}`);
       if (this.#lifecycle.phase === 'stopped') break;
       const idleRegions = engine.state.kept.idleRegions();
-      if (idleRegions.length > 0) this.#parts.network.count('session with idle marks');
       joined = yield* loop.rejoin(joined, { reason: client.endReason, idleRegions });
     }
     if (joined === 'written') this.client.checkRefusal();
@@ -225,7 +226,7 @@ export class SimulatedDaemon {
   }
 
   /** A leg that does not answer, or does not admit the node for some seconds, is missing. */
-  *#attachLegs(owner: string): Steps<Map<number, true>> {
+  *#attachLegs(owner: string): Steps<AttachedLegs<true>> {
     const { network, legs } = this.#parts;
     const missing = new Map<number, true>();
     const lives = legs.map(({ life }) => life);
@@ -242,7 +243,9 @@ export class SimulatedDaemon {
     }
     yield* until(() => this.#logClient?.phase !== 'joining');
     this.#lives = lives;
-    return missing;
+    const own = legs.filter(({ index }) => this.client.machine === `host${index}`);
+    const near = this.#parts.shortcuts.hasNearLegs ? own : [];
+    return { missing, nearLegs: maskOfLegs(near.map(({ index }) => index)) };
   }
 
   *#replaceEndedLease(): Steps<boolean> {

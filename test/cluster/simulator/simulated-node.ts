@@ -34,6 +34,23 @@ const POLICIES = {
   onLogFailure: 'readonly',
 } as const;
 
+/** Tiny extents, which the first write keeps. */
+const KEEPS = {
+  extentRegions: 2,
+  extentWrites: 1,
+  waitMs: 0,
+  keepMs: 20_000,
+  limitBytes: 6 * POLICIES.regionSizeBytes,
+};
+
+/** What the nodes do only for speed. */
+export interface Shortcuts {
+  readonly keepsExtents?: boolean;
+  readonly passesHoles?: boolean;
+  /** Each machine has the leg with its number. */
+  readonly hasNearLegs?: boolean;
+}
+
 export interface ClusterRequest {
   readonly kind: 'read' | 'write' | 'flush';
   readonly block: number;
@@ -50,6 +67,7 @@ export interface ClusterParts {
   readonly network: SimulatedNetwork;
   readonly legs: readonly SimulatedLeg[];
   readonly checker: ClusterChecker;
+  readonly shortcuts: Shortcuts;
 }
 
 interface NodeHost {
@@ -102,6 +120,11 @@ export class SimulatedNode implements SharedEngine {
         states: new Uint8Array(regionCount),
         differing: new Uint8Array(regionCount),
         missing: new Uint16Array(regionCount),
+      },
+      {
+        keeps: parts.shortcuts.keepsExtents ? KEEPS : undefined,
+        holeRegionsMax: parts.shortcuts.passesHoles ? 2 : 0,
+        ...(parts.shortcuts.passesHoles && { recoveriesMax: 1 }),
       },
     );
     this.connections = new NodeConnections(parts, { lives, missing }, this);
@@ -200,6 +223,9 @@ export class SimulatedNode implements SharedEngine {
         break;
       case 'surveyLegs':
         this.#surveyLegs(effect);
+        break;
+      case 'findHole':
+        this.#findHole(effect);
         break;
       case 'reply':
         this.#requests.take(effect.request).done(effect.outcome);
@@ -325,6 +351,20 @@ export class SimulatedNode implements SharedEngine {
       if (difference !== null && !this.#isEnding && !this.#parts.checker.mayDiffer(region))
         violate(`region ${region} differs: ${[...contents].join(' and ')}`);
       this.feed({ kind: 'compareEnded', region, unreadable: maskOfLegs(failed), difference });
+    });
+  }
+
+  /** All blocks that the legs have in common count as a hole, also if they are only in a cache. */
+  #findHole({ legs, offset, length }: EffectOf<'findHole'>): void {
+    const contents: number[][] = [];
+    const read: Perform = (device) => {
+      contents.push(device.contents.slice(offset / BLOCK_BYTES, (offset + length) / BLOCK_BYTES));
+    };
+    this.#sendToAll(legs, 'read', read, (failed) => {
+      const [first = []] = contents;
+      const differing = first.findIndex((value, at) => contents.some((one) => one[at] !== value));
+      const equal = differing < 0 ? length : differing * BLOCK_BYTES;
+      this.feed({ kind: 'holeFound', length: failed.length > 0 ? 0 : equal });
     });
   }
 
