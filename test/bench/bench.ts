@@ -20,7 +20,8 @@
  *   foreground  the latency of a client while the mirror recovers
  *   pace        the rate of recovery beside a light and a saturated client
  *   slow-leg    reads while one leg answers in 200 ms
- *   shared-log  the cost of a log in etcd, compared with a log on a device
+ *   cluster     two remote legs on a disk: a log in etcd against a disk log and quorum; two writers
+ *   cluster-thin   a new leg and a check of 2 TiB of holes, with a log in etcd
  *   etcd-marks  random writes all over 1 TiB: three members of etcd against a log on a disk
  *   first-rule  writes during recovery, with and without the first region rule
  *   failover    from kill -9 to the first write of a standby, by the lease
@@ -47,6 +48,7 @@
 import { cpus, release, tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { benchBackups } from './backup-speed.ts';
+import { benchCluster, benchThinCluster } from './cluster-loads.ts';
 import { listContenders, MODES } from './contenders.ts';
 import { benchCrashRecovery } from './crash-recovery.ts';
 import { benchCrowd } from './crowd.ts';
@@ -68,7 +70,6 @@ import { benchChecksumMemory, benchScale } from './scale.ts';
 import { benchEtcdMarks } from './scattered-writes.ts';
 import { has } from './scratch.ts';
 import { benchScreen } from './screen.ts';
-import { benchSharedLog } from './shared-log-cost.ts';
 import { benchSilence } from './silent-leg.ts';
 import { benchSlowLeg } from './slow-leg.ts';
 import { benchThinTimes } from './thin-times.ts';
@@ -156,9 +157,10 @@ const SECTIONS: Readonly<Record<string, () => Promise<string> | Promise<void>>> 
   foreground: () => benchForeground({ rounds, legMib: quick ? 2048 : 4096, parents }),
   pace: () => benchRecoveryPace(rounds, IN_MEMORY, tmpdir(), local.only),
   'slow-leg': () => benchSlowLeg(rounds, IN_MEMORY),
-  'shared-log': () => benchSharedLog(rounds, seconds, IN_MEMORY),
+  cluster: () => benchCluster(onDisk),
+  'cluster-thin': () => benchThinCluster(rounds, IN_MEMORY, tmpdir()),
   'etcd-marks': () => benchEtcdMarks(rounds, IN_MEMORY, tmpdir()),
-  'first-rule': () => benchFirstRule(rounds, IN_MEMORY, tmpdir()),
+  'first-rule': () => benchFirstRule(local, IN_MEMORY, tmpdir()),
   failover: () => benchFailover(rounds, IN_MEMORY),
   scale: () => benchScale(rounds, IN_MEMORY),
   crowd: () => benchCrowd(seconds, IN_MEMORY),
@@ -176,7 +178,8 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   tls: ['fio', 'qemu-nbd'],
   silence: [],
   backups: ['fio', 'qemu-img', 'qemu-storage-daemon'],
-  'shared-log': ['fio', 'etcd'],
+  cluster: ['fio', 'etcd', 'qemu-nbd', 'qemu-storage-daemon'],
+  'cluster-thin': ['etcd'],
   'etcd-marks': ['fio', 'etcd'],
   'first-rule': ['fio', 'etcd'],
   failover: ['etcd'],

@@ -119,7 +119,7 @@ async function measureRow(
   return `| ${mode} ${name} | ${cells.join(' | ')} |${warnIfBusy()}`;
 }
 
-function withRange(values: readonly number[], digits: number): string {
+export function withRange(values: readonly number[], digits: number): string {
   const range = [Math.min(...values), Math.max(...values)].map((each) => each.toFixed(digits));
   return `${median(values).toFixed(digits)} (${range.join('–')})`;
 }

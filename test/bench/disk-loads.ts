@@ -5,7 +5,7 @@ import { RANDOM_WRITES, runFio, runFioFor } from './fio.ts';
 const SIZE_GIB = 6;
 const ONE_WRITE = ['--rw=randwrite', '--bs=4k', '--iodepth=1'];
 const WRITE_STREAM = ['--rw=write', '--bs=1m', '--iodepth=4'];
-const LOADS: Readonly<Record<string, readonly string[]>> = {
+export const LOADS: Readonly<Record<string, readonly string[]>> = {
   'write-qd1': ONE_WRITE,
   'write-qd32': RANDOM_WRITES,
   commit: ['--rw=randwrite', '--bs=8k', '--iodepth=1', '--fsync=1'],
@@ -27,7 +27,7 @@ const WRITTEN: Content = {
 
 const SCATTERED_BLOCKS = 4000;
 /** Always the same blocks, which bounds the space of the legs, and allocates none in a turn. */
-const scatter = (uri: string) =>
+export const scatter = (uri: string) =>
   runFioFor(SCATTERED_BLOCKS, uri, [...ONE_WRITE, '--randrepeat=1', '--randseed=1']);
 const SPARSE: Content = { name: 'sparse', sizeGib: 2048, isSparse: true, fill: scatter };
 

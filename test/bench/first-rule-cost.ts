@@ -12,12 +12,17 @@ import { inScratch, MIB, MIRRORCTL, makeLeg, median, runBuild, table } from './s
 import type { Servers } from './served-mirror.ts';
 import { withServers } from './served-mirror.ts';
 
-const LEG_MIB = 256;
-/** So many regions that most writes find theirs without a mark, as on a large mirror. */
+const LEG_MIB = 800;
+/** So many regions that most writes find theirs without a mark, as on a mirror of 100 GiB. */
 const REGION_SIZE = '4k';
 /** Keeps most regions out of sync until the last round. */
 const RECOVERY_RATE = '2MiB/s';
-const TURN_SECONDS = 0.4;
+const WARM_UP = '--ramp_time=1';
+const KINDS = [
+  { kind: 'disk log', isInEtcd: false, writers: 1 },
+  { kind: 'etcd', isInEtcd: true, writers: 1 },
+  { kind: 'etcd, two writers', isInEtcd: true, writers: 2 },
+];
 const COUNTED_WRITES = 200;
 const DEPTHS = [1, 32];
 const MARK = /(?<=beginWrite\(region\) \?\? regionHash\.recordMark\(region, )log\.mark\(region\)/;
@@ -29,19 +34,35 @@ interface Contender {
   readonly log: string;
 }
 
-export function benchFirstRule(rounds: number, parent: string, logParent: string): Promise<string> {
+/** The machines that write one mirror. */
+type Mirror = readonly Contender[];
+
+interface Turns {
+  readonly rounds: number;
+  readonly seconds: number;
+  /** Selects from `KINDS`. */
+  readonly only: RegExp;
+}
+
+export function benchFirstRule(turns: Turns, parent: string, logParent: string): Promise<string> {
   return inScratch(logParent, async (logs) => {
     const programs = { with: MIRRORCTL, without: buildWithoutRule(path.join(logs, 'build')) };
     const rows: string[][] = [];
-    for (const kind of ['disk', 'etcd']) {
+    for (const { kind, isInEtcd, writers } of KINDS.filter((one) => turns.only.test(one.kind))) {
       await withServers(parent, async (servers) => {
-        const etcd = kind === 'etcd' ? await servers.startEtcd(1, logs) : null;
+        const etcd = isInEtcd ? await servers.startEtcd(1, path.join(logs, String(writers))) : null;
         const mirrors = Object.entries(programs).map(([name, program]) => {
           const log = etcd ?? path.join(logs, `${name}.log`);
-          return { name, program, log, state: servers.stateOf(name) };
+          const machines = [name, `${name}-second`].slice(0, writers);
+          return machines.map((machine) => ({
+            name,
+            program,
+            log,
+            state: servers.stateOf(machine),
+          }));
         });
         rows.push(
-          ...(await whileActive(servers, mirrors, () => measureRows(kind, mirrors, rounds))),
+          ...(await whileActive(servers, mirrors, () => measureRows(kind, mirrors, turns))),
         );
       });
     }
@@ -80,16 +101,20 @@ const ask = ({ state, name }: Contender, what: 'status' | 'pauseRecovery' | 'res
 
 async function whileActive<Value>(
   servers: Servers,
-  mirrors: readonly Contender[],
+  mirrors: readonly Mirror[],
   use: () => Promise<Value>,
 ): Promise<Value> {
   const active: Contender[] = [];
   try {
-    for (const mirror of mirrors) {
-      await activate(servers, mirror);
+    for (const mirror of mirrors) await create(servers, mirror);
+    for (const mirror of mirrors.flat()) {
+      const { name, program } = mirror;
+      // Kept extents would bring the marks back.
+      if (program !== MIRRORCTL) run(mirror, 'set', name, 'keep-marked=0');
+      const mode = isShared(mirror) ? ['--shared'] : [];
+      run(mirror, 'activate', name, '--detach', '--yes', '--throttle', RECOVERY_RATE, ...mode);
       active.push(mirror);
       await ask(mirror, 'pauseRecovery');
-      run(mirror, 'recovery', 'throttle', mirror.name, RECOVERY_RATE);
     }
     return await use();
   } finally {
@@ -98,7 +123,7 @@ async function whileActive<Value>(
 }
 
 /** The second leg is empty. A shared log needs served legs. */
-async function activate(servers: Servers, mirror: Contender): Promise<void> {
+async function create(servers: Servers, [mirror, ...others]: Mirror): Promise<void> {
   const { name, log } = mirror;
   const legs = await Promise.all(
     [LEG_MIB, 0].map(async (dataMib, at) => {
@@ -110,25 +135,19 @@ async function activate(servers: Servers, mirror: Contender): Promise<void> {
     }),
   );
   run(mirror, 'create', name, ...legs, '--log', log, '--region-size', REGION_SIZE, '--yes');
-  run(mirror, 'activate', name, '--detach', '--yes', ...(isShared(mirror) ? ['--shared'] : []));
+  for (const other of others) run(other, 'import', name, log);
 }
 
 async function measureRows(
   kind: string,
-  mirrors: readonly Contender[],
-  rounds: number,
+  mirrors: readonly Mirror[],
+  turns: Turns,
 ): Promise<string[][]> {
-  // Counted first, while few regions are marked.
-  const counts: string[][] = [];
-  for (const depth of DEPTHS)
-    counts.push(await Promise.all(mirrors.map((one) => count(one, depth))));
   const rows: string[][] = [];
-  for (const [at, depth] of DEPTHS.entries()) {
-    rows.push([
-      `${kind} log, QD${depth}`,
-      ...(await compare(mirrors, depth, rounds)),
-      ...(counts[at] ?? []),
-    ]);
+  for (const depth of DEPTHS) {
+    const rates = await compare(mirrors, depth, turns);
+    const counts = await Promise.all(mirrors.map(([first]) => count(first, depth)));
+    rows.push([`${kind}, QD${depth}`, ...rates, ...counts]);
   }
   return rows;
 }
@@ -138,19 +157,21 @@ const uriOf = ({ name, state }: Contender): string =>
 const writesAt = (depth: number): string[] => ['--rw=randwrite', '--bs=4k', `--iodepth=${depth}`];
 
 async function compare(
-  mirrors: readonly Contender[],
+  mirrors: readonly Mirror[],
   depth: number,
-  rounds: number,
+  { rounds, seconds }: Turns,
 ): Promise<string[]> {
   const rates: [number[], number[]] = [[], []];
   for (let round = 0; round < rounds; round += 1) {
     for (const mirror of round % 2 === 0 ? mirrors : mirrors.toReversed()) {
-      await ask(mirror, 'resumeRecovery');
-      const { iops } = await runFio(uriOf(mirror), writesAt(depth), TURN_SECONDS);
-      rates[mirrors.indexOf(mirror)]?.push(iops);
-      if (!(await statusOf(mirror)).recovery.active)
+      await Promise.all(mirror.map((machine) => ask(machine, 'resumeRecovery')));
+      const loads = await Promise.all(
+        mirror.map((machine) => runFio(uriOf(machine), [...writesAt(depth), WARM_UP], seconds)),
+      );
+      rates[mirrors.indexOf(mirror)]?.push(loads.reduce((sum, { iops }) => sum + iops, 0));
+      if (!(await statusOf(mirror[0])).recovery.active)
         throw new Error('recovery has ended early: take fewer rounds');
-      await ask(mirror, 'pauseRecovery');
+      await Promise.all(mirror.map((machine) => ask(machine, 'pauseRecovery')));
     }
   }
   const ratio = median(rates[0].map((iops, round) => iops / (rates[1][round] ?? 0)));
@@ -168,14 +189,14 @@ async function statusOf(mirror: Contender): Promise<MirrorStatus> {
   return requireAnswer(mirror.name, await ask(mirror, 'status'), 'status').status;
 }
 
-/** The flushed writes of a disk log, or the transactions of the node, which its key `seq` counts. */
+/** The flushed writes of a disk log, or the transactions of the nodes, which their keys `seq` count. */
 async function countLogWrites(mirror: Contender): Promise<number> {
   if (!isShared(mirror)) return (await statusOf(mirror)).io.logFlushes ?? 0;
   const body = JSON.stringify({ key: btoa('\0'), range_end: btoa('\0'), keys_only: true });
   const url = `${mirror.log.replace('etcd:', 'http:')}/v3/kv/range`;
   const answer = await (await fetch(url, { method: 'POST', body })).text();
   const entries: { key: string; version: string }[] = JSON.parse(answer).kvs;
-  const entry = entries.find(({ key }) => atob(key).includes(`/${mirror.name}/seq/`));
-  if (entry === undefined) throw new Error(`${mirror.name} has no session in etcd`);
-  return Number(entry.version);
+  const sessions = entries.filter(({ key }) => atob(key).includes(`/${mirror.name}/seq/`));
+  if (sessions.length === 0) throw new Error(`${mirror.name} has no session in etcd`);
+  return sessions.reduce((sum, { version }) => sum + Number(version), 0);
 }

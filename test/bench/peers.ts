@@ -154,7 +154,6 @@ export function quorum(
       ? file('f1', legB)
       : `driver=nbd,node-name=f1,server.type=inet,server.host=127.0.0.1,server.port=${legB.port}`;
   const keys = typeof legB === 'string' ? null : legB.keys;
-  const children = 'vote-threshold=1,read-pattern=fifo,children.0=f0,children.1=f1';
   return [
     'qemu-storage-daemon',
     ...(keys === null ? [] : [credentials(keys, 'client')]),
@@ -164,6 +163,14 @@ export function quorum(
       '--blockdev',
       keys === null ? second : `${second},tls-creds=tls`,
     ],
+    ...quorumExport(socket),
+  ];
+}
+
+/** The options of qemu-storage-daemon that serve the nodes `f0` and `f1` as the export `q`. */
+export function quorumExport(socket: string): string[] {
+  const children = 'vote-threshold=1,read-pattern=fifo,children.0=f0,children.1=f1';
+  return [
     ...['--blockdev', `driver=quorum,node-name=q,${children}`],
     ...['--nbd-server', `addr.type=unix,addr.path=${socket},max-connections=0`],
     ...['--export', 'type=nbd,id=e,node-name=q,name=q,writable=on'],

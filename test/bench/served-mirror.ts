@@ -57,6 +57,12 @@ export class Servers {
     return path.join(this.directory, machine);
   }
 
+  async start(command: readonly string[], socket: string): Promise<ChildProcess> {
+    const server = await startServer(command, socket);
+    this.#servers.push(server);
+    return server;
+  }
+
   /** Runs a command that serves the export `name`. */
   async serve(
     machine: string,
@@ -67,8 +73,7 @@ export class Servers {
     const where = ['--state-dir', this.stateOf(machine), '--listen', `unix:${socket}`];
     // A server that was killed has left it.
     rmSync(socket, { force: true });
-    const server = await startServer([MIRRORCTL, ...words, ...where], socket);
-    this.#servers.push(server);
+    const server = await this.start([MIRRORCTL, ...words, ...where], socket);
     return { uri: `nbd+unix:///${name}?socket=${socket}`, socket, server };
   }
 
@@ -76,18 +81,23 @@ export class Servers {
    * Creates the mirror `name` on the machine of the same name, and returns the servers of its legs.
    * `log`: the URI of etcd, or a file.
    */
-  async createMirror(
+  createMirror(
     name: string,
     log: string,
     makeLeg: (file: string) => void,
   ): Promise<ChildProcess[]> {
+    const files = [0, 1].map((leg) => path.join(this.directory, `${name}${leg}.img`));
+    for (const file of files) makeLeg(file);
+    return this.createOn(name, log, files);
+  }
+
+  /** As `createMirror`, on files that exist. */
+  async createOn(name: string, log: string, files: readonly string[]): Promise<ChildProcess[]> {
     const fencing = log.startsWith('etcd:') ? ['--log', log] : [];
     const legs = await Promise.all(
-      [`${name}0`, `${name}1`].map((leg) => {
-        const file = path.join(this.directory, `${leg}.img`);
-        makeLeg(file);
-        return this.serve(name, leg, ['leg', 'serve', file, ...fencing]);
-      }),
+      files.map((file) =>
+        this.serve(name, path.parse(file).name, ['leg', 'serve', file, ...fencing]),
+      ),
     );
     const uris = legs.map(({ uri }) => uri);
     mirrorctl(this.stateOf(name), 'create', name, ...uris, '--log', log, '--nosync', '--yes');
