@@ -136,7 +136,7 @@ export interface StoreStatus {
   /** The number of regions that any machine has marked; null: the engine knows. */
   readonly markedRegions: number | null;
   /** Marked by a machine whose writes an offline leg has missed. The engine learns that later. */
-  readonly indebted: ReadonlySet<number>;
+  readonly indebted: readonly number[];
   /** Marked by machines that are dead or have debts, so any leg may lack their writes. */
   readonly unconfirmed: { readonly regions: number; readonly hosts: readonly string[] };
 }
@@ -154,7 +154,7 @@ export const NOTHING_TO_ADD: StoreStatus = {
   nodes: [],
   standbys: [],
   markedRegions: null,
-  indebted: new Set(),
+  indebted: [],
   unconfirmed: { regions: 0, hosts: [] },
 };
 

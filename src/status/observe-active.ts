@@ -52,7 +52,7 @@ export function observeActive(facts: DaemonFacts, snapshot: EngineSnapshot): Act
 /** Counts regions that other machines have written as out of sync on offline legs. */
 function withMissedWrites(snapshot: EngineSnapshot, { store, view }: DaemonFacts): EngineSnapshot {
   if (!snapshot.legs.some(({ isOffline }) => isOffline)) return snapshot;
-  const known = [...store.indebted].map((region) => view.missing[region] ?? 0);
+  const known = store.indebted.map((region) => view.missing[region] ?? 0);
   const legs = snapshot.legs.map((leg, index) => {
     const missed = known.filter((mask) => leg.isOffline && (mask & (2 ** index)) === 0);
     const outOfSyncRegions = (leg.readings.outOfSyncRegions ?? 0) + missed.length;

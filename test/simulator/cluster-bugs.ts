@@ -77,6 +77,7 @@ function keepPrimary(node: SimulatedNode): void {
         effect.kind === 'writeState' ? { ...effect, state: { ...effect.state, primary } } : effect,
       );
     return start({
+      state: engine.state,
       get persistentState() {
         return { ...engine.persistentState, primary };
       },

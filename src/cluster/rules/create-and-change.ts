@@ -111,28 +111,42 @@ export function* recordAddedRegions(session: NodeSession): Progress<void> {
   for (const from of entries) yield* recordMissing(session, from);
 }
 
+/** So many of the longest chunks, with nine legs, fit into etcd's limit for a request. */
+const CHUNKS_AT_A_TIME = 4;
+
 function* recordMissing(session: NodeSession, from: Entry): Progress<void> {
-  const { view, legs } = session;
-  const [leg, first] = [partOf(from), Number(from.value)];
-  let number = Math.floor(first / CHUNK_REGIONS);
-  while (number * CHUNK_REGIONS < view.table.regionCount) {
-    const reads = [key(`chunk/${number}`), key(from.key)];
+  const { view } = session;
+  const end = Math.ceil(view.table.regionCount / CHUNK_REGIONS);
+  for (let next = Math.floor(Number(from.value) / CHUNK_REGIONS); next < end; ) {
+    const length = Math.min(CHUNKS_AT_A_TIME, end - next);
+    const numbers = Array.from({ length }, (_, index) => next + index);
+    const reads = [...numbers.map((number) => key(`chunk/${number}`)), key(from.key)];
     const snapshot = yield* ask({ reads });
     // Another node has finished, and may have copied regions since.
     if (find(snapshot, from.key) === undefined) return;
     view.learn(snapshot, reads);
-    const chunk = view.chunk(number).copy();
-    chunk.addMissingFrom(first, 2 ** legs.indexOf(leg));
-    const { compares, puts } = view.writesOf(number, chunk);
-    // The chunk may still name a leg that was removed and is added again.
-    const lacks = { key: `lacks/${leg}/${number}`, value: '' };
+    const writes = numbers.map((number) => writeMissing(session, from, number));
     const { isCommitted } = yield* session.commit({
-      compares: [...compares, isUnchanged(from)],
-      puts: [...puts.filter((put) => put.key !== lacks.key), lacks],
+      compares: [...writes.flatMap(({ compares }) => compares), isUnchanged(from)],
+      puts: writes.flatMap(({ puts }) => puts),
     });
-    if (isCommitted) number += 1;
+    if (isCommitted) next += length;
   }
   yield* session.commitSurely(() => ({ deletes: [key(from.key)] }));
+}
+
+function writeMissing(
+  { view, legs }: NodeSession,
+  from: Entry,
+  number: number,
+): Pick<Transaction, 'compares' | 'puts'> {
+  const leg = partOf(from);
+  const chunk = view.chunk(number).copy();
+  chunk.addMissingFrom(Number(from.value), 2 ** legs.indexOf(leg));
+  const { compares, puts } = view.writesOf(number, chunk);
+  // The chunk may still name a leg that was removed and is added again.
+  const lacks = { key: `lacks/${leg}/${number}`, value: '' };
+  return { compares, puts: [...puts.filter((put) => put.key !== lacks.key), lacks] };
 }
 
 export interface NewMirror extends StoredTable {

@@ -114,6 +114,11 @@ export class Chunk {
     return JSON.stringify(stored);
   }
 
+  /** Neither torn, nor missing on a leg. */
+  isEqual(region: RegionIndex): boolean {
+    return this.#flagsOf(region) === 0;
+  }
+
   isTorn(region: RegionIndex): boolean {
     return (this.#flagsOf(region) & TORN) !== 0;
   }
@@ -130,7 +135,9 @@ export class Chunk {
 
   /** True if regions are missing on `leg`. */
   lacks(leg: number): boolean {
-    return this.#flags.some((flags) => (flags & (2 ** leg)) !== 0);
+    const mask = 1 << leg;
+    for (const flags of this.#flags) if ((flags & mask) !== 0) return true;
+    return false;
   }
 
   /** Claims the region for `owner`, unless another node copies it. */
@@ -195,7 +202,7 @@ export class Chunk {
   changesFrom(other: Chunk): RegionIndex[] {
     const claims = new Set([...this.claims.keys(), ...other.claims.keys()]);
     const isChanged = (region: RegionIndex) =>
-      claims.has(region) && this.claims.get(region) !== other.claims.get(region);
+      claims.size > 0 && claims.has(region) && this.claims.get(region) !== other.claims.get(region);
     return this.#regions((flags, region) => flags !== other.#flagsOf(region) || isChanged(region));
   }
 

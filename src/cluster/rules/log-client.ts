@@ -72,7 +72,7 @@ export const isWatched = ({ key }: Change): boolean =>
 /** How often a node looks for others that have died, or for a nearer primary. */
 const UPKEEP_INTERVAL = 1_000;
 
-type EngineFacts = Pick<Engine, 'persistentState' | 'equalLegs'>;
+type EngineFacts = Pick<Engine, 'persistentState' | 'equalLegs' | 'state'>;
 
 export class LogClient {
   readonly #session: NodeSession;
@@ -378,19 +378,8 @@ export class LogClient {
   #continueFrom(snapshot: Answer): void {
     const session = this.#session;
     session.continueFrom(snapshot);
-    const { legs, regionCount } = session.view.table;
-    const outOfSync = new Uint16Array(regionCount);
-    const unconfirmed = new Uint16Array(regionCount);
-    for (
-      let region = 0 as RegionIndex;
-      region < regionCount;
-      region = (region + 1) as RegionIndex
-    ) {
-      if (!session.view.hasChunk(chunkOf(region))) continue;
-      const fact = this.#factOf(region, session.primary);
-      outOfSync[region] = fact.outOfSync;
-      unconfirmed[region] = fact.unconfirmed ?? 0;
-    }
+    const { legs } = session.view.table;
+    const { outOfSync, unconfirmed } = session.view.allFacts(session.primary);
     this.#restartedLegs = new Set(findAll(snapshot, RESTARTED.key).map(partOf));
     const { primary, hasLostPrimary } = session;
     this.#contents = {
@@ -453,16 +442,22 @@ export class LogClient {
     return this.#engine?.persistentState.primary ?? this.#session.primary;
   }
 
-  #factOf(region: RegionIndex, primary = this.#primary): RegionFact {
-    const { view, owner } = this.#session;
-    return view.factOf(region, primary, owner);
+  /** A node that is alone passes holes by the million, and need not hear that they are in sync. */
+  #withNews(regions: RegionIndex[]): RegionIndex[] {
+    const { view, mode } = this.#session;
+    const syncMap = this.#engine?.state.syncMap;
+    if (mode === 'shared' || syncMap === undefined) return regions;
+    return regions.filter(
+      (region) => !syncMap.isInSync(region) || !view.chunk(chunkOf(region)).isEqual(region),
+    );
   }
 
   /** The facts about `regions` and about those that others have changed. */
   #takeFacts(regions: readonly RegionIndex[]): RegionFact[] {
-    const changed = new Set([...regions, ...this.#session.view.takeChanged()]);
+    const { view, owner } = this.#session;
+    const changed = new Set(this.#withNews(regions.concat(view.takeChanged())));
     const primary = this.#primary;
-    const facts = [...changed].map((region) => this.#factOf(region, primary));
+    const facts = [...changed].map((region) => view.factOf(region, primary, owner));
     const isRejected = facts.some(({ outOfSync }) => has(outOfSync as LegMask, primary));
     if (isRejected) this.#session.end('primaryMoved');
     return facts.map((fact) => this.contents.mismatches.protect(fact));
@@ -476,7 +471,8 @@ function createSyncMap(
   memory?: Uint16Array,
 ): SyncMap {
   const syncMap = new SyncMap(outOfSync.length as RegionCount, legs, memory);
-  for (const [region, mask] of outOfSync.entries()) {
+  for (let region = 0; region < outOfSync.length; region += 1) {
+    const mask = outOfSync[region];
     if (mask !== 0)
       syncMap.set(region as RegionIndex, mask as LegMask, unconfirmed[region] as LegMask);
   }

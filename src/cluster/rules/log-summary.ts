@@ -93,9 +93,12 @@ export class LogSummary {
       node: nodeOf(owner),
       isAlive: alive.includes(owner),
       hasDebts: findAll(this.snapshot, 'debt/').some((debt) => debt.key.endsWith(`/${owner}`)),
-      marks: findAll(this.snapshot, 'mark/')
-        .filter((mark) => mark.key.endsWith(`/${owner}`))
-        .flatMap(({ value }) => parseRegions(value)),
+      marks: parseRegions(
+        findAll(this.snapshot, 'mark/')
+          .filter((mark) => mark.key.endsWith(`/${owner}`))
+          .map(({ value }) => value)
+          .join(),
+      ),
       claims: claims.filter(([, claimer]) => claimer === owner).map(([region]) => region),
     }));
   }
@@ -134,4 +137,19 @@ export class LogSummary {
     }
     return masks;
   }
+}
+
+/** Each region once. Kept extents have hundreds of thousands, for which a `Set` is too slow. */
+export function marksOf(nodes: readonly NodeSummary[]): readonly number[] {
+  if (nodes.length <= 1) return nodes[0]?.marks ?? [];
+  const last = Math.max(...nodes.map(({ marks }) => marks.reduce((a, b) => Math.max(a, b), 0)));
+  const isListed = new Uint8Array(last + 1);
+  const regions: number[] = [];
+  for (const { marks } of nodes) {
+    for (const region of marks) {
+      if (isListed[region] === 0) regions.push(region);
+      isListed[region] = 1;
+    }
+  }
+  return regions;
 }

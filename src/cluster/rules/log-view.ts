@@ -2,7 +2,7 @@
 
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import { allLegs, type LegMask, maskOf, without } from '../../engine/leg-mask.ts';
-import { Chunk, chunkOf } from './keys-and-chunks.ts';
+import { CHUNK_REGIONS, Chunk, chunkOf } from './keys-and-chunks.ts';
 import type { RegionFact } from './shared-log.ts';
 import type { Answer, Entry, KeyRange, Transaction } from './transaction.ts';
 import { key, partOf } from './transaction.ts';
@@ -37,16 +37,12 @@ export class LogView {
   /** For each leg: the revision at which its incarnation (`life/LEG`) was written. */
   readonly incarnations = new Map<string, number>();
   readonly #chunks = new Map<number, KnownChunk>();
-  /** Regions that have changed since `takeChanged`. */
-  #changed = new Set<RegionIndex>();
+  /** Regions that have changed since `takeChanged`, some of them repeatedly. */
+  #changed: RegionIndex[] = [];
 
   /** The latest of `incarnations`. */
   get lastRestart(): number {
     return Math.max(0, ...this.incarnations.values());
-  }
-
-  hasChunk(number: number): boolean {
-    return this.#chunks.has(number);
   }
 
   chunk(number: number): Chunk {
@@ -65,17 +61,17 @@ export class LogView {
 
   /** The engine gets the facts about `region` again. */
   touch(region: RegionIndex): void {
-    this.#changed.add(region);
+    this.#changed.push(region);
   }
 
-  takeChanged(): ReadonlySet<RegionIndex> {
+  takeChanged(): readonly RegionIndex[] {
     const changed = this.#changed;
-    this.#changed = new Set();
+    this.#changed = [];
     return changed;
   }
 
   get hasChanged(): boolean {
-    return this.#changed.size > 0;
+    return this.#changed.length > 0;
   }
 
   /** `reads`: as in the transaction. A chunk that was read and not found does not exist. */
@@ -103,7 +99,7 @@ export class LogView {
     const chunk = Chunk.parse(number, value, this.table);
     this.#chunks.set(number, { chunk, modRevision, asOf });
     if (!this.isLoaded) return;
-    for (const region of chunk.changesFrom(before)) this.#changed.add(region);
+    for (const region of chunk.changesFrom(before)) this.#changed.push(region);
   }
 
   #numbersIn(reads: readonly KeyRange[], found: ReadonlyMap<number, Entry>): Set<number> {
@@ -122,6 +118,23 @@ export class LogView {
     const fact = { region, outOfSync, isClaimed: claimer !== undefined && claimer !== owner };
     const unconfirmed = outOfSync & ~chunk.missing(region);
     return unconfirmed === 0 ? fact : { ...fact, unconfirmed };
+  }
+
+  /** The masks of `factOf` for each region. */
+  allFacts(primary: LegIndex): Record<'outOfSync' | 'unconfirmed', Uint16Array> {
+    const { legs, regionCount } = this.table;
+    const others = without(allLegs(legs.length), maskOf(primary));
+    const outOfSync = new Uint16Array(regionCount);
+    const unconfirmed = new Uint16Array(regionCount);
+    for (const [number, { chunk }] of this.#chunks) {
+      const end = Math.min((number + 1) * CHUNK_REGIONS, regionCount);
+      for (let region = (number * CHUNK_REGIONS) as RegionIndex; region < end; region++) {
+        const mask = chunk.outOfSync(region, others);
+        outOfSync[region] = mask;
+        unconfirmed[region] = mask & ~chunk.missing(region);
+      }
+    }
+    return { outOfSync, unconfirmed };
   }
 
   /** Writes a chunk, unless it has not changed. Fails if another node was faster. */

@@ -220,10 +220,8 @@ export class LogWriter {
 
 export function regionsOf(changes: SharedChanges): RegionIndex[] {
   const { marks, clears, claims, releases, completes } = changes;
-  return [
-    ...marks,
-    ...claims,
-    ...releases,
-    ...[...clears, ...completes].map(({ region }) => region),
-  ];
+  const regions = marks.concat(claims, releases);
+  for (const { region } of clears) regions.push(region);
+  for (const { region } of completes) regions.push(region);
+  return regions;
 }

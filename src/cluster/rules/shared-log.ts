@@ -74,8 +74,7 @@ export class SharedLog implements DirtyLog {
   #releases = new Set<RegionIndex>();
   #completes: Recovered[] = [];
   #inFlight: SharedChanges | null = null;
-  /** The regions of `#inFlight.clears`. */
-  #clearsInFlight = new Set<RegionIndex>();
+  #clearsInFlight = new WaitingClears();
   #nextEpoch: LogEpoch = 1;
 
   constructor(outOfSync: Uint16Array, isUsedByOthers = true) {
@@ -160,15 +159,15 @@ export class SharedLog implements DirtyLog {
     if (this.#inFlight !== null || owed === 'nothing') return null;
     // Each run adds the marks of a chunk, so their clears must keep up.
     const cleared = CLEARED_CHUNKS[owed] + this.#passing.length;
+    this.#clearsInFlight = this.#clears.take([...this.#newMarks, ...this.#newClaims], cleared);
     const changes: SharedChanges = {
       marks: [...this.#newMarks],
-      clears: this.#clears.take([...this.#newMarks, ...this.#newClaims], cleared),
+      clears: this.#clearsInFlight.list(),
       claims: [...this.#newClaims],
       releases: [...this.#releases],
       completes: this.#completes,
     };
     this.#inFlight = changes;
-    this.#clearsInFlight = new Set(changes.clears.map(({ region }) => region));
     this.#newMarks = new Set();
     this.#newClaims = new Set();
     this.#releases = new Set();
@@ -191,7 +190,7 @@ export class SharedLog implements DirtyLog {
    */
   committed(facts: readonly RegionFact[], granted: ReadonlySet<RegionIndex>): RegionNews[] {
     const { claims = [], completes = [] } = this.#inFlight ?? {};
-    this.#clearsInFlight = new Set();
+    this.#clearsInFlight = new WaitingClears();
     for (const { region } of completes) this.#copying.delete(region);
     this.#passing = this.#passing.filter(({ epoch }) => epoch === this.#nextEpoch);
     const news = this.changed(facts);
@@ -296,17 +295,25 @@ class WaitingClears {
   }
 
   /** Removes the clears in the chunks of `regions`, and in the `others` that have waited longest. */
-  take(regions: readonly RegionIndex[], others: number): Clear[] {
+  take(regions: readonly RegionIndex[], others: number): WaitingClears {
     const numbers = new Set(regions.map(chunkOf));
     const countMax = numbers.size + others;
     for (const number of this.#chunks.keys()) {
       if (numbers.size === countMax) break;
       numbers.add(number);
     }
-    return [...numbers].flatMap((number) => {
-      const clears = [...(this.#chunks.get(number)?.values() ?? [])];
+    const taken = new WaitingClears();
+    for (const number of numbers) {
+      const clears = this.#chunks.get(number);
+      if (clears !== undefined) taken.#chunks.set(number, clears);
       this.#chunks.delete(number);
-      return clears;
-    });
+    }
+    return taken;
+  }
+
+  list(): Clear[] {
+    const list: Clear[] = [];
+    for (const clears of this.#chunks.values()) list.push(...clears.values());
+    return list;
   }
 }

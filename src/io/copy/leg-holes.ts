@@ -9,6 +9,7 @@ import {
   endOf,
   joinRanges,
   NO_BYTES,
+  unitsOf,
 } from '../../core/byte-ranges.ts';
 import { byteCount, byteOffset, type LegIndex, SECTOR_BYTES } from '../../core/units.ts';
 import { type AllocationOperation, END_OF_DEVICE, type IoError } from '../backend.ts';
@@ -18,6 +19,7 @@ import { type CopyAccess, firstError, release, type Steps, together } from './co
 const LOOK_AHEAD_BYTES = 1024 * 1024 * 1024;
 /** The length of a request of NBD has 32 bits, and some servers read it with a sign. */
 const ASKED_BYTES_MAX = 2 ** 30;
+const QUESTIONS_MAX = 16;
 const RUNS_MAX = 4096;
 const KNOWN_RUNS_MAX = 64;
 
@@ -114,17 +116,24 @@ export function* askForSharedHole(
 
 function* askForHole(access: CopyAccess, leg: LegIndex, range: ByteRange): Steps<number> {
   let at = range.offset;
-  while (at < endOf(range)) {
-    const end = Math.min(at + ASKED_BYTES_MAX, endOf(range));
-    const operation = { ...allocationOperation(leg, at, end), runsMax: 1 };
-    const error = firstError(yield [operation]);
-    const [run] = operation.into;
-    if (error !== null || run?.hole !== true) break;
-    at += run.length;
+  // The first question is asked alone, because most searches end there.
+  for (let count = 1, isWhole = true; isWhole && at < endOf(range); count = QUESTIONS_MAX) {
+    const asked = between(at, Math.min(at + count * ASKED_BYTES_MAX, endOf(range)));
+    const operations = [...unitsOf(asked, ASKED_BYTES_MAX)].map((part) => ({
+      ...allocationOperation(leg, part.offset, endOf(part)),
+      runsMax: 1,
+    }));
+    if (firstError(yield operations) !== null) break;
+    at = operations.reduce(extendHole, at);
+    isWhole = at === endOf(asked);
   }
   const hole = between(range.offset, at);
   if (hole.length === 0 || !mayReportLossAsHole(access, leg)) return hole.length;
   return (yield* readEndOfHole(access, leg, hole)) === null ? hole.length : 0;
+}
+
+function extendHole(end: number, { offset, into: [run] }: AllocationOperation): number {
+  return offset === end && run?.hole === true ? end + run.length : end;
 }
 
 /** Other servers report the lost end of a truncated file as a hole, but fail to read it. */

@@ -1,6 +1,6 @@
 /** Adds what etcd knows about all machines to the status and the events of one. */
 
-import type { NodeSummary } from '../../cluster/rules/log-summary.ts';
+import { marksOf, type NodeSummary } from '../../cluster/rules/log-summary.ts';
 import type { MirrorError } from '../../core/errors.ts';
 import type { RegionIndex } from '../../core/units.ts';
 import type { RegionFacts } from '../../daemon/control/protocol/region-facts.ts';
@@ -20,7 +20,7 @@ export function reportNodes(nodes: readonly NodeSummary[], local: string): NodeS
     host: hostOf(node),
     alive: sessions.some(({ isAlive }) => isAlive),
     local: node === local,
-    markedRegions: new Set(sessions.flatMap(({ marks }) => marks)).size,
+    markedRegions: marksOf(sessions).length,
     claimedRegions: sessions.flatMap(({ claims }) => claims).length,
   }));
 }
@@ -33,21 +33,22 @@ export function reportStandbys(nodes: readonly string[], local: string): Standby
 export function reportMarks(
   nodes: readonly NodeSummary[],
 ): Pick<StoreStatus, 'markedRegions' | 'indebted' | 'unconfirmed'> {
-  const countMarks = (some: readonly NodeSummary[]): number =>
-    new Set(some.flatMap(({ marks }) => marks)).size;
   const doubtful = nodes.filter(
     ({ hasDebts, isAlive, marks }) => marks.length > 0 && (hasDebts || !isAlive),
   );
   return {
-    markedRegions: countMarks(nodes),
+    markedRegions: marksOf(nodes).length,
     indebted: findIndebtedRegions(nodes),
-    unconfirmed: { regions: countMarks(doubtful), hosts: doubtful.map(({ node }) => hostOf(node)) },
+    unconfirmed: {
+      regions: marksOf(doubtful).length,
+      hosts: doubtful.map(({ node }) => hostOf(node)),
+    },
   };
 }
 
 /** The engine learns that a leg has missed a write of another node only when that node clears it. */
-function findIndebtedRegions(nodes: readonly NodeSummary[]): Set<number> {
-  return new Set(nodes.flatMap(({ hasDebts, marks }) => (hasDebts ? marks : [])));
+function findIndebtedRegions(nodes: readonly NodeSummary[]): readonly number[] {
+  return marksOf(nodes.filter(({ hasDebts }) => hasDebts));
 }
 
 export function withUsers(
@@ -60,7 +61,7 @@ export function withUsers(
       .filter((one) => one[list].includes(region as RegionIndex))
       .map(({ node }) => hostOf(node));
   const markedBy = hostsWith('marks');
-  const offline = findIndebtedRegions(nodes).has(region) ? facts.outOfService : [];
+  const offline = findIndebtedRegions(nodes).includes(region) ? facts.outOfService : [];
   const missed = facts.holders.filter((leg) => offline.includes(leg));
   return {
     ...{ ...facts, markedBy, claimedBy: hostsWith('claims') },

@@ -6,7 +6,7 @@
  */
 
 import { deflateSync, inflateSync } from 'node:zlib';
-import type { NodeSummary } from '../../cluster/rules/log-summary.ts';
+import { marksOf, type NodeSummary } from '../../cluster/rules/log-summary.ts';
 import { all, type Change, type Put } from '../../cluster/rules/transaction.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { describeFault, JsonFault, readJson } from '../../core/json-reader.ts';
@@ -106,7 +106,7 @@ export class OtherNodes {
     });
     const found = read?.log.nodes() ?? [];
     this.standbys = read?.log.standbys() ?? [];
-    this.marked = found.flatMap(({ node, marks }) => (node === this.node ? [] : marks));
+    this.marked = marksOf(found.filter(({ node }) => node !== this.node));
     return found;
   }
 

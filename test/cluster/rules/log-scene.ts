@@ -129,7 +129,7 @@ export class LogNode {
   #start(): void {
     const { primary } = this.client.contents;
     const state = { missing: NO_LEGS, hasLostPrimary: false, logTrusted: true };
-    this.client.start({ persistentState: { ...state, primary } });
+    this.client.start({ persistentState: { ...state, primary }, state: {} });
   }
 
   /** Writes the changes of the log, as the engine does. */
