@@ -19,10 +19,12 @@ import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 const SCHEMA = 'mirrorctl.set/1';
 
 const SETTING_NOTES: readonly string[] = [...ROWS].map(([key, setting]) => {
-  const { help, values, initial, format, needsRestart } = setting;
+  const { help, values, initial, initialWithEtcd, format, needsRestart } = setting;
   const fresh = initial === undefined ? '' : `, for a new mirror ${format(initial)}`;
+  const inEtcd =
+    initialWithEtcd === undefined ? '' : `, for a new one in etcd ${format(initialWithEtcd)}`;
   const restart = needsRestart ? ' Needs a restart.' : '';
-  return `${key}: ${help}. Values: ${values}. Default: ${format(setting.default)}${fresh}.${restart}`;
+  return `${key}: ${help}. Values: ${values}. Default: ${format(setting.default)}${fresh}${inEtcd}.${restart}`;
 });
 
 export const command: Command = {
