@@ -1,0 +1,145 @@
+/** A cluster of 0.4.0 is upgraded one machine at a time, while a client writes. */
+import { randomBytes } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { expect, onTestFinished, vi } from 'vitest';
+import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { MIB, MIRRORCTL, memoryDirectory, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { testUnless } from '../io/scratch-devices.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
+import { buildRelease } from './built-release.ts';
+import { Machine, until } from './machine.ts';
+
+const SIZE_BYTES = 16 * MIB;
+const SECTOR_BYTES = 512;
+/** An odd number of sectors, so that no write replaces an earlier one and hides its loss. */
+const STRIDE_BYTES = 4099 * SECTOR_BYTES;
+const PAUSE_MS = 20;
+
+vi.setConfig({ testTimeout: 360_000 });
+
+const release = await buildRelease('af6a96fa');
+const reason = noEtcd ?? release.reason;
+const etcd = reason === null ? await EtcdCluster.start(1) : null;
+
+/** Serves one leg, and runs a daemon with `--standby`. */
+class Host {
+  machine = new Machine(release.program, memoryDirectory());
+  /** Runs the commands of the current build. */
+  readonly commands = new ScratchMirror(this.machine.directory, []);
+  server;
+  daemon;
+
+  async startServer() {
+    await this.server?.stop();
+    this.server = await this.machine.serve('leg', '--size', `${SIZE_BYTES}`, '--log', etcd.uri);
+  }
+
+  async startDaemon(expected) {
+    this.daemon = this.machine.start('activate', 'm', '--standby');
+    await expect.poll(() => this.commands.status(), WAIT_LIMIT).toMatchObject(expected);
+  }
+
+  async stopDaemon() {
+    this.daemon.kill();
+    return (await this.daemon).exitCode;
+  }
+}
+
+/** Follows the mirror to the machine that serves it, and repeats there what was not acknowledged. */
+class Writer {
+  readonly data = Buffer.alloc(SIZE_BYTES);
+  failures = 0;
+  #writes = 0;
+  #isEnding = false;
+  #running;
+
+  constructor(hosts) {
+    this.#running = this.#run(hosts);
+  }
+
+  async #run(hosts) {
+    while (!this.#isEnding) {
+      const client = await Promise.any(hosts.map(({ machine }) => machine.connect())).catch(
+        () => null,
+      );
+      if (client === null) await setTimeout(PAUSE_MS);
+      else await this.#write(client).catch(() => this.failures++);
+      client?.close();
+    }
+  }
+
+  async #write(client) {
+    while (!this.#isEnding) {
+      const [offset, bytes] = [
+        (this.#writes * STRIDE_BYTES) % SIZE_BYTES,
+        randomBytes(SECTOR_BYTES),
+      ];
+      await client.write(offset, bytes);
+      bytes.copy(this.data, offset);
+      this.#writes += 1;
+      await setTimeout(PAUSE_MS);
+    }
+  }
+
+  async goesOn() {
+    const wanted = this.#writes + 20;
+    await until(() => this.#writes >= wanted);
+  }
+
+  end() {
+    this.#isEnding = true;
+    return this.#running;
+  }
+}
+
+testUnless(reason)('no write is lost, and only the handover interrupts the client', async () => {
+  const hosts = [new Host(), new Host()];
+  const [first, second] = hosts;
+  for (const { machine } of hosts) onTestFinished(() => machine.end());
+  await Promise.all(hosts.map((host) => host.startServer()));
+  const legs = hosts.map(({ server }) => server.uri);
+  await first.machine.do(
+    'create',
+    'm',
+    ...legs,
+    '--log',
+    etcd.uri,
+    '--region-size=64k',
+    '--nosync',
+  );
+  await second.machine.do('import', 'm', etcd.uri);
+  const standsBy = { waiting: { kind: 'machine' } };
+  await first.startDaemon({ exports: [expect.any(String)] });
+  await second.startDaemon(standsBy);
+  const writer = new Writer(hosts);
+  onTestFinished(() => void writer.end());
+  await writer.goesOn();
+
+  const upgrade = async (host) => {
+    await host.stopDaemon();
+    await writer.goesOn();
+    host.machine = host.machine.with(MIRRORCTL);
+    await host.startServer();
+    await host.startDaemon(standsBy);
+    await writer.goesOn();
+    await host.commands.inSync();
+  };
+  await upgrade(second);
+  const directory = path.join(second.machine.directory, 'backups');
+  await second.commands.do('set', 'm', `backup-to=${directory}`);
+  await first.machine.do('status', 'm');
+  expect(writer.failures).toBe(0);
+  await upgrade(first);
+  const healthy = { health: 'ok', backup: { lastSuccess: { directory } } };
+  await expect.poll(() => first.commands.status(), WAIT_LIMIT).toMatchObject(healthy);
+
+  await writer.end();
+  expect(writer.failures).toBe(1);
+  expect(writer.data.equals(await second.machine.read(0, SIZE_BYTES))).toBe(true);
+  await first.stopDaemon();
+  expect(await second.stopDaemon()).toBe(0);
+  for (const { machine } of hosts)
+    expect(writer.data.equals(readFileSync(path.join(machine.directory, 'leg')))).toBe(true);
+});
