@@ -13,6 +13,8 @@
  * Rounds of a minute, with `--shared` and `--standby` in turn: random faults and changes from the
  * seed, while clients write and read (verified-load.ts); then all faults end, the machines must serve
  * again and recover all regions under load, all blocks are read, and the legs must be equal.
+ * With `--standby`, the active node makes scheduled backups, and each must restore to one moment.
+ * A run in which no node has kept an extent marked fails.
  *
  * `--failovers` kills the active node so many times instead, and prints the time until another one
  * acknowledges a write. `--without-fencing` lets the legs serve machines that were cut off, and
@@ -23,12 +25,13 @@
  */
 
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '../../../simulator/seeded-random.ts';
+import { timeOf } from '../../../src/backup/backup-series.ts';
 import { checkDriver } from '../../../src/daemon/attach/kernel-device.ts';
 import { LOADER } from '../../loader/options.ts';
 import type { ClientKind } from './client-program.ts';
@@ -61,6 +64,8 @@ const LONG_MS = [11_000, 20_000] as const;
 const FAULTS_MAX = 2;
 /** Between two failovers. */
 const WRITES_BETWEEN = 300;
+/** A job reads the clock for the name of its backup after the view has opened. */
+const NAMING_MS_MAX = 3_000;
 
 const { values } = parseArgs({
   options: {
@@ -72,12 +77,14 @@ const { values } = parseArgs({
   },
 });
 const isFenced = !values['without-fencing'];
+const hasRandomFaults = isFenced && values.failovers === '0';
 const random = new SeededRandom(Number(values.seed));
 const startedAt = performance.now();
 const endAt = startedAt + Number(values.minutes) * 60_000;
 const directory = mkdtempSync(path.join(existsSync('/dev/shm') ? '/dev/shm' : os.tmpdir(), 'mc-'));
 const load = new VerifiedLoad(new SeededRandom(Number(values.seed) + 1), SIZE_BYTES);
 const failures: string[] = [];
+const backupDirectory = inDirectory('backups');
 let isShared = false;
 
 createSwitch();
@@ -180,7 +187,7 @@ function startNodes(): void {
 }
 
 function chooseClient(machine: string): ClientKind {
-  if (!isFenced || values.failovers !== '0') return 'impatient';
+  if (!hasRandomFaults) return 'impatient';
   // All machines have one kernel, which has one block device for each name.
   const mayAttach = !hasDriver || machine === 'node0';
   return mayAttach && clientRandom.chance(0.5) ? 'attached' : 'reconnecting';
@@ -341,8 +348,35 @@ async function provokeLateWrites(): Promise<void> {
   }
 }
 
+const makesBackups = (): boolean => hasRandomFaults && !isShared;
+
+/** The first job stores in the directory that no backup of a round is pruned. */
+async function scheduleBackups(): Promise<void> {
+  await mirrorctl(active(), 'set', NAME, 'backups=on', 'backup-to=');
+  await mirrorctl(active(), 'backup', 'create', NAME, backupDirectory, '--keep', '100', '--yes');
+  await mirrorctl(observer, 'set', NAME, `backup-to=${backupDirectory}`, 'backup-every=5s');
+}
+
+function listBackups(): string[] {
+  return readdirSync(backupDirectory).filter((file) => timeOf(file) > 0);
+}
+
+/** No node is active. */
+async function checkBackups(): Promise<void> {
+  const [files, image] = [listBackups(), inDirectory('restored.img')];
+  for (const file of files) {
+    const name = path.basename(file, '.qcow2');
+    await mirrorctl(observer, 'backup', 'restore', backupDirectory, image, '--at', name, '--yes');
+    load.checkImage(`backup ${name}`, readFileSync(image), 1_000 * timeOf(file) - NAMING_MS_MAX);
+  }
+  say(`${files.length} backups restored`);
+  await mirrorctl(observer, 'set', NAME, 'backups=off');
+  if (load.violations.length === 0) rmSync(backupDirectory, { recursive: true });
+}
+
 /** All faults have ended. */
 async function checkAll(): Promise<void> {
+  const backups = makesBackups() ? listBackups().length : 0;
   const healedAt = performance.now();
   if (!(await isServed())) {
     failures.push('the mirror is not served after all faults have ended');
@@ -354,6 +388,8 @@ async function checkAll(): Promise<void> {
     return;
   }
   say('in sync');
+  if (makesBackups() && !(await waitFor(() => listBackups().length > backups)))
+    failures.push('no backup is made after all faults have ended');
   await load.end();
   const serving = active();
   await load.readAll(serving.name, programs[nodes.indexOf(serving)]?.socket ?? '', NAME);
@@ -362,6 +398,7 @@ async function checkAll(): Promise<void> {
   const [first, second] = legs.map(({ name }) => readFileSync(inDirectory(`${name}.img`)));
   const at = first?.findIndex((byte, index) => byte !== second?.[index]);
   if (at !== -1) failures.push(`the legs differ at byte ${at}`);
+  if (makesBackups()) await checkBackups();
 }
 
 async function measureFailovers(count: number): Promise<void> {
@@ -385,12 +422,13 @@ async function measureFailovers(count: number): Promise<void> {
 }
 
 async function runRound(): Promise<void> {
-  const only = isFenced && values.failovers === '0' ? values.only : 'standby';
+  const only = hasRandomFaults ? values.only : 'standby';
   isShared = only === undefined ? !isShared : only === 'shared';
   say(isShared ? 'shared use' : 'one active node');
   startNodes();
   load.begin(programs, chooseClient, isShared);
   if (!(await isServed())) throw new Error('the mirror is not served');
+  if (makesBackups()) await scheduleBackups();
   if (Number(values.failovers) > 0) await measureFailovers(Number(values.failovers));
   else if (isFenced) await runFaults();
   else await provokeLateWrites();
@@ -409,6 +447,9 @@ async function run(): Promise<void> {
   do {
     await runRound();
   } while (failures.length === 0 && performance.now() < endAt && values.failovers === '0');
+  const { keptExtents } = observe();
+  say(`${keptExtents} × an extent was kept marked`);
+  if (hasRandomFaults && keptExtents === 0) failures.push('no extent was kept marked');
 }
 
 for (const program of ['etcd', 'qemu-nbd', 'nbdfuse', 'nbdkit']) {

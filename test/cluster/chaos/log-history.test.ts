@@ -25,7 +25,7 @@ test.each<[string, Revision[]]>([
   ['although y.1 had marked it', [{ 'mark/0/y.1': '1' }, CLAIM, COMPLETE]],
   ['without a claim', [CLAIM, { 'chunk/0': '{}' }]],
   ['without a session', [{ 'sess/x': null }, CLAIM]],
-  ['is lost', [{ 'mark/0/y.1': '2' }, { 'sess/y': null }, { 'mark/0/y.1': null }]],
+  ['is lost', [{ 'mark/0/y.1': '2' }, { 'sess/y': null }, { 'mark/0/y.1': null, 'seq/x.1': '2' }]],
   ['is not alone', [{ alone: '' }]],
   ['missing on the primary', [{ 'chunk/0': '{"torn":"1","missing":{"a":"3"}}' }]],
   ['may lack acknowledged writes', [{ 'debt/b/x.1': '' }, { primary: '{"leg":"b"}' }]],

@@ -4,6 +4,9 @@ import type { Change } from '../../../src/cluster/rules/transaction.ts';
 
 type Keys = ReadonlyMap<string, Change>;
 
+/** More than the requests that a client has in flight. */
+const KEPT_MARKS_MIN = 32;
+
 /** The log at one revision. Regions are named with a leg or a node: `7 host1.23`. */
 class LogState {
   readonly keys: Keys;
@@ -46,6 +49,8 @@ const onlyIn = (one: ReadonlySet<string>, other: ReadonlySet<string>) =>
 export class LogHistory {
   readonly violations: string[] = [];
   revisions = 0;
+  /** How often a node has marked regions that it was neither writing nor copying. */
+  keptExtents = 0;
   #state = new LogState(new Map());
   /** For each claim: the marks of other nodes that are older, and have not been cleared since. */
   #conflicts = new Map<string, readonly string[]>();
@@ -73,6 +78,8 @@ export class LogHistory {
         ...this.#checkRecovery(before, after),
       ];
       this.violations.push(...found.map((text) => `revision ${revision}: ${text}`));
+      const marked = onlyIn(after.marks, before.marks).filter((mark) => !before.claims.has(mark));
+      if (marked.length > KEPT_MARKS_MIN) this.keptExtents += 1;
       this.#state = after;
       this.revisions += 1;
     }
@@ -104,6 +111,8 @@ function* checkNodes(before: LogState, after: LogState): Generator<string> {
   for (const item of added.filter(isOfDeadNode)) {
     yield `${nameOf(item)} marks or claims region ${regionOf(item)} without a session`;
   }
+  // Between two sessions a node takes back the marks that it has only kept. All else counts in `seq`.
+  if (after.below('seq/').every((seq) => seq === before.keys.get(seq.key))) return;
   for (const mark of onlyIn(before.marks, after.marks).filter(isOfDeadNode)) {
     const debts = before.below('debt/').filter(({ key }) => key.endsWith(`/${nameOf(mark)}`));
     const expected = ['torn', ...debts.map(({ key }) => key.split('/')[1])];

@@ -4,7 +4,8 @@ import { findEtcdAccess, prefixOf } from '../../../src/cluster/etcd/etcd-access.
 import { EtcdClient, EtcdWatch } from '../../../src/cluster/etcd/etcd-client.ts';
 import { LogHistory } from './log-history.ts';
 
-export interface Observation extends Pick<LogHistory, 'revisions' | 'violations' | 'isRedundant'> {
+export interface Observation
+  extends Pick<LogHistory, 'revisions' | 'violations' | 'isRedundant' | 'keptExtents'> {
   /** `Date.now()` at the latest revision. The legs write one every second. */
   readonly at: number;
 }
@@ -15,8 +16,14 @@ const history = new LogHistory();
 new EtcdWatch(new EtcdClient(findEtcdAccess(uri, {})), prefixOf(mirror), 0, {
   changed: (changes) => {
     history.replay(changes);
-    const { revisions, violations, isRedundant } = history;
-    const observation: Observation = { revisions, violations, isRedundant, at: Date.now() };
+    const { revisions, violations, isRedundant, keptExtents } = history;
+    const observation: Observation = {
+      revisions,
+      violations,
+      isRedundant,
+      keptExtents,
+      at: Date.now(),
+    };
     writeFileSync(`${file}.next`, JSON.stringify(observation));
     renameSync(`${file}.next`, file);
   },

@@ -13,6 +13,7 @@
 import { setTimeout } from 'node:timers/promises';
 import type { SeededRandom } from '../../../simulator/seeded-random.ts';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
+import { BlockVersions } from './block-versions.ts';
 import type { ClientKind, ClientProgram } from './client-program.ts';
 
 const BLOCK_BYTES = 4096;
@@ -30,6 +31,8 @@ const READ_SHARE = 0.5;
 /** Blocks that are used at a time, so that other regions become clean. */
 const WINDOW = 128;
 const WINDOW_MS = 40_000;
+/** For so many requests a new client uses all blocks, without pauses, so that extents are kept. */
+const BURST_REQUESTS = 600;
 
 export class VerifiedLoad {
   readonly violations: string[] = [];
@@ -44,6 +47,7 @@ export class VerifiedLoad {
   readonly #random: SeededRandom;
   readonly #written: Uint32Array;
   readonly #acknowledged: Uint32Array;
+  readonly #versions = new BlockVersions();
   #isEnding = false;
   /** Empty: each machine writes all blocks. */
   #writers: readonly string[] = [];
@@ -89,6 +93,19 @@ export class VerifiedLoad {
     client.close();
   }
 
+  /** `image` must show one moment, from the time `earliestMs` on. */
+  checkImage(name: string, image: Buffer, earliestMs: number): void {
+    const versions = Array.from(this.#written.keys(), (block) => {
+      const data = image.subarray(block * DISTANCE_BYTES, (block + 1) * DISTANCE_BYTES);
+      const whole = Buffer.alloc(DISTANCE_BYTES).fill(data.subarray(0, 4), 0, BLOCK_BYTES);
+      return data.equals(whole) ? this.#versionOf(data.readUInt32LE(), block) : null;
+    });
+    const fault = versions.every((version) => version !== null)
+      ? this.#versions.findFault(versions, earliestMs - performance.timeOrigin)
+      : `block ${versions.indexOf(null)} has other data`;
+    if (fault !== null) this.violations.push(`${name}: ${fault}`);
+  }
+
   async #use(client: NbdClient, program: ClientProgram, kind: ClientKind): Promise<void> {
     const { machine } = program;
     const busy = new Set<number>();
@@ -99,11 +116,12 @@ export class VerifiedLoad {
       if (daemon !== before) this.#count(`${kind} client continued after a restart`);
       return true;
     };
+    let count = 0;
     const requests = Array.from({ length: REQUESTS }, async () => {
       let errors = 0;
       while (!this.#isEnding && errors < ERRORS_MAX) {
-        await setTimeout(this.#random.below(PAUSE_MS_MAX));
-        const block = this.#pickBlock();
+        count += 1;
+        const block = await this.#nextBlock(count <= BURST_REQUESTS);
         if (busy.has(block)) continue;
         busy.add(block);
         const request = this.#choosesRead(machine, block) ? this.#read : this.#write;
@@ -128,7 +146,9 @@ export class VerifiedLoad {
     return writer !== machine || this.#random.chance(READ_SHARE);
   }
 
-  #pickBlock(): number {
+  async #nextBlock(isBurst: boolean): Promise<number> {
+    if (isBurst) return this.#random.below(this.#written.length);
+    await setTimeout(this.#random.below(PAUSE_MS_MAX));
     const first = Math.floor(performance.now() / WINDOW_MS) * (WINDOW / 2);
     return (first + this.#random.below(WINDOW)) % this.#written.length;
   }
@@ -138,7 +158,9 @@ export class VerifiedLoad {
     this.#written[block] = version;
     const word = version * this.#written.length + block;
     const words = new Uint32Array(BLOCK_BYTES / 4).fill(word);
+    const write = this.#versions.begin(block, performance.now());
     await client.write(block * DISTANCE_BYTES, new Uint8Array(words.buffer));
+    write.acknowledgedAt = performance.now();
     this.#acknowledged[block] = Math.max(this.#acknowledged[block] ?? 0, version);
     this.latest = { machine, at: performance.now() };
     this.writtenAt.set(machine, this.latest.at);
