@@ -49,7 +49,7 @@ import { formatLossOfSums, refuseUnnamedLoss } from '../status/damage-advice.ts'
 import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import type { PreparedPolicies } from '../store/mirror-store.ts';
 import { refuseUnfitDirectories } from './backup-source.ts';
-import { ANSWER_MS_MAX } from './daemon-connection.ts';
+import { ANSWER_MS_MAX, askWaiting } from './daemon-connection.ts';
 import { readCopies, withHints } from './find-last-copies.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 import { findShared, storeShared } from './shared-settings.ts';
@@ -337,7 +337,7 @@ function refusePlainText({ caller }: MirrorAccess, settings: Settings): void {
 }
 
 /** `earlier`: it is of a version without settings. `silent`: it starts, waits, stops or hangs. */
-type DaemonAnswer = ActiveSettings | 'none' | 'earlier' | 'silent';
+type DaemonAnswer = ActiveSettings | 'none' | 'earlier' | 'standby' | 'silent';
 
 /** `changed`: the keys that were stored; null: only asks. */
 async function askDaemon(
@@ -359,9 +359,13 @@ async function askDaemon(
   }
   const { code, message, facts, hint } = answer;
   if (code === 'CONTROL_REQUEST_MALFORMED') return 'earlier';
-  if (code === 'ENGINE_UNREACHABLE') return 'silent';
+  if (code === 'ENGINE_UNREACHABLE') return await whySilent(mirror);
   if (changed === null) throw answer;
   throw new MirrorError(code, `the settings are stored, but ${message}`, facts, hint, answer);
+}
+
+async function whySilent(mirror: MirrorAccess): Promise<'standby' | 'silent'> {
+  return (await askWaiting(mirror))?.standby ? 'standby' : 'silent';
 }
 
 /** What the daemon would answer after the changes. */
@@ -397,6 +401,7 @@ function report(
   }));
   const warnings = {
     none: [],
+    standby: [],
     earlier: [`the daemon of ${name} is an earlier version of mirrorctl, which knows no settings`],
     silent: [`the daemon of ${name} does not answer; it reads the settings when it continues`],
   }[daemon];

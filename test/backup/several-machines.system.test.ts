@@ -68,7 +68,10 @@ test('the schedule follows the mirror to a standby that was never told of it', a
   await a.write(0, SIZE);
   await a.do(`set m backup-to=${a.directory}`);
   await pollStatus(b).toMatchObject({ backup: { lastSuccess: { directory: a.directory } } });
-  expect(await b.do('set m')).toContain(a.directory);
+  expect(await b.run('set m')).toMatchObject({
+    stdout: expect.stringContaining(a.directory),
+    stderr: '',
+  });
   expect((await b.run(`backup create m ${b.directory}`)).stderr).toMatch(
     /active on .*run this command there/s,
   );
