@@ -63,7 +63,8 @@ export function findBackupSource(
 /** Throws USAGE if `directory`, which need not exist, is on the device that `attach` provides. */
 export function refuseOnMirror({ paths, name }: MirrorAccess, directory: string): void {
   const attachment = readAttachment(paths, name);
-  const identity = attachment && identityAt(attachment.device);
+  if (attachment === null || isBareMountPoint(attachment.device)) return;
+  const identity = identityAt(attachment.device);
   const existing = fs.existsSync(directory) ? directory : path.dirname(directory);
   const stat = statOf(existing);
   if (identity === null || !stat?.isDirectory()) return;
@@ -75,6 +76,12 @@ export function refuseOnMirror({ paths, name }: MirrorAccess, directory: string)
   if (!disks.some((disk) => own.includes(disk))) return;
   const message = `${directory} is on the mirror ${name} itself`;
   throw new MirrorError('USAGE', message, { path: directory }, 'use a directory on another disk');
+}
+
+/** The file of nbdfuse, as a process in another mount namespace sees it. */
+function isBareMountPoint(device: string): boolean {
+  const stat = statOf(device);
+  return stat?.isFile() === true && stat.dev === statOf(path.dirname(device))?.dev;
 }
 
 /** Those that its daemon must be able to write while a view opens. */
