@@ -52,7 +52,8 @@ export class Namespace {
   spawn(words: readonly string[]): ChildProcess {
     const prefix = ['--pdeathsig', 'KILL', 'ip', 'netns', 'exec', this.name];
     const stdio = ['ignore', this.#messages, this.#messages] as const;
-    return spawn('setpriv', [...prefix, ...words], { stdio: [...stdio] });
+    // Linux shares a busy processor among sessions, and one share is too little for all machines.
+    return spawn('setpriv', [...prefix, ...words], { stdio: [...stdio], detached: true });
   }
 
   /** Also the processes that the programs have left in the background. */
