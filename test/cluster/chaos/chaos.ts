@@ -10,7 +10,7 @@
  *                          that waits for it: qemu with `reconnect-delay`, or an attached disk
  *   observer               never fails: replays each revision of etcd, and changes the mirror
  *
- * Rounds of a minute, with `--shared` and `--standby` in turn: random faults and changes from the
+ * Rounds of up to a minute, with `--shared` and `--standby` in turn: random faults and changes from the
  * seed, while clients write and read (verified-load.ts); then all faults end, the machines must serve
  * again and recover all regions under load, all blocks are read, and the legs must be equal.
  * With `--standby`, the active node makes scheduled backups, and each must restore to one moment.
@@ -51,7 +51,7 @@ const SERVE_VOLATILE_LEG = path.resolve(
 const START = path.resolve(import.meta.dirname, '../../../src/cli/start.ts');
 const SIZE_BYTES = 16 * 1024 * 1024;
 const NAME = 'm';
-const ROUND_MS = 60_000;
+const ROUND_MS_MAX = 60_000;
 /**
  * All faults have ended: so long may it take until a node serves, and until all is in sync. qemu waits
  * up to 16 seconds before it reconnects.
@@ -81,6 +81,8 @@ const hasRandomFaults = isFenced && values.failovers === '0';
 const random = new SeededRandom(Number(values.seed));
 const startedAt = performance.now();
 const endAt = startedAt + Number(values.minutes) * 60_000;
+/** A short run has time for both kinds of rounds. */
+const roundMs = Math.min(ROUND_MS_MAX, (endAt - startedAt) / 3);
 const directory = mkdtempSync(path.join(existsSync('/dev/shm') ? '/dev/shm' : os.tmpdir(), 'mc-'));
 const load = new VerifiedLoad(new SeededRandom(Number(values.seed) + 1), SIZE_BYTES);
 const failures: string[] = [];
@@ -313,7 +315,7 @@ async function nextFault(running: Iterable<Promise<void>>): Promise<Fault> {
 }
 
 async function runFaults(): Promise<void> {
-  const end = Math.min(performance.now() + ROUND_MS, Math.max(endAt, performance.now()));
+  const end = Math.min(performance.now() + roundMs, Math.max(endAt, performance.now()));
   const running = new Set<Promise<void>>();
   while (performance.now() < end && load.violations.length === 0) {
     if (running.size < FAULTS_MAX) {
@@ -444,9 +446,13 @@ async function run(): Promise<void> {
     if (!isShared && machine !== load.latest.machine) say(`${load.latest.machine} serves`);
     machine = load.latest.machine;
   }, POLL_MS).unref();
+  let rounds = 0;
+  const goesOn = () =>
+    performance.now() < endAt || (rounds === 1 && isShared && values.only === undefined);
   do {
     await runRound();
-  } while (failures.length === 0 && performance.now() < endAt && values.failovers === '0');
+    rounds += 1;
+  } while (failures.length === 0 && goesOn() && values.failovers === '0');
   const { keptExtents } = observe();
   say(`${keptExtents} × an extent was kept marked`);
   if (hasRandomFaults && keptExtents === 0) failures.push('no extent was kept marked');
