@@ -6,7 +6,7 @@
 import { expected, MirrorError } from '../core/errors.ts';
 import type { LegIndex } from '../core/units.ts';
 import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
-import type { FoundLeg, Verdict } from '../engine/identity/judge-leg.ts';
+import { areUnordered, type FoundLeg, type Verdict } from '../engine/identity/judge-leg.ts';
 import { followOfflineLegs } from '../engine/identity/recognize-legs.ts';
 import { mayOverwrite, withSeen } from '../engine/identity/taken-legs.ts';
 import { describeContent } from '../io/identity/device-content.ts';
@@ -122,7 +122,7 @@ function explainNewerLabel(
 ): string | null {
   const [label, ofSource] = [found[leg]?.label, found[source]?.label];
   if (!label || label.mirror === uuid || label.mirror !== ofSource?.mirror) return null;
-  if (label.generation <= ofSource.generation) return null;
+  if (label.generation <= ofSource.generation || areUnordered([label, ofSource])) return null;
   return `its label is newer than that of ${legs[source]?.path}, so it may have the only copy of some writes; to continue with the newest leg, use mirrorctl import instead of create`;
 }
 

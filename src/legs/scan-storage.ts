@@ -16,6 +16,7 @@ import {
   type LabelStanding,
   standingOf,
 } from '../engine/activation/restore-state.ts';
+import { areUnordered } from '../engine/identity/judge-leg.ts';
 import type { DeviceContent } from '../io/identity/device-content.ts';
 import { statOf } from '../io/identity/device-identity.ts';
 import { labelledOffsets } from '../io/identity/label-storage.ts';
@@ -219,6 +220,8 @@ export interface UnknownMirror extends Pick<LegLabel, 'name' | 'sizeBytes'> {
   readonly legs: readonly UnknownLeg[];
   /** Those that it would refuse. */
   readonly leftOut: readonly LeftOutLeg[];
+  /** The labels do not say which leg is current, so `import` refuses them. */
+  readonly unordered?: true;
 }
 
 interface UnknownLeg {
@@ -259,6 +262,7 @@ function describeMirror(found: readonly LabelledLeg[]): UnknownMirror[] {
   const { name, sizeBytes, mirror: uuid, legs: uuids } = source.label;
   const newest = (found[0] as LabelledLeg).label;
   const members = found.filter(({ label }) => uuids.includes(label.leg));
+  const unordered = areUnordered(members.map(({ label }) => label));
   const legs: UnknownLeg[] = [];
   const leftOut: LeftOutLeg[] = [];
   for (const copies of Map.groupBy(members, ({ label }) => label.leg).values()) {
@@ -269,10 +273,24 @@ function describeMirror(found: readonly LabelledLeg[]): UnknownMirror[] {
     const reason = findObstacle(leg, sizeBytes);
     if (reason !== null) leftOut.push({ ...place, reason });
     else
-      legs.push({ ...place, generation: leg.label.generation, standing: standingOf(leg, newest) });
+      legs.push({
+        ...place,
+        generation: leg.label.generation,
+        standing: standingOf(leg, unordered ? leg.label : newest),
+      });
   }
   legs.sort((one, other) => other.generation - one.generation);
-  return [{ name, sizeBytes, uuid, legCount: uuids.length, legs, leftOut }];
+  return [
+    {
+      name,
+      sizeBytes,
+      uuid,
+      legCount: uuids.length,
+      legs,
+      leftOut,
+      ...(unordered && { unordered }),
+    },
+  ];
 }
 
 function findObstacle(

@@ -8,7 +8,7 @@ import { formatBytes, formatRegions } from '../core/sizes.ts';
 import { findLastCopies } from '../engine/changes/last-copy.ts';
 import { announceDisks } from '../io/open/notify-udev.ts';
 import { joinLosses } from '../legs/examine-legs.ts';
-import type { MirrorDefinition } from '../schema/definition.ts';
+import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
 import { readDisputed } from '../state-dir/check-file.ts';
@@ -18,6 +18,7 @@ import { findUnfinishedRollback } from '../state-dir/rollback-file.ts';
 import { removeFile } from '../state-dir/write-file.ts';
 import { formatByteRanges } from '../status/bytes-problem.ts';
 import { formatLastCopies } from '../status/damage-advice.ts';
+import type { MirrorFacts } from '../store/mirror-store.ts';
 import { copiesIn } from './find-last-copies.ts';
 import { inactiveStatus } from './inactive-status.ts';
 import type { MirrorAccess } from './mirror-access.ts';
@@ -48,18 +49,17 @@ export async function prepareRemoval(
     const files = filesOf(paths, facts.definition, keepsLog);
     const disputed = facts.mismatches ?? readDisputed(paths, facts.definition, true);
     const answer = findLastCopies({ ...copiesIn(facts), disputed }, { change: 'removeMirror' });
+    const status = inactiveStatus(paths, facts);
     return {
       removed: [...stored.removed, ...files],
       kept: keptFiles(facts.definition, files),
       loss: joinLosses(
-        stored.forgetsPrimary
-          ? lossOf(inactiveStatus(paths, facts), formatLastCopies(facts.definition, answer))
-          : null,
+        stored.forgetsPrimary ? lossOf(status, formatLastCopies(facts.definition, answer)) : null,
         findUnfinishedRollback(paths, name) &&
           'without the mirror nothing records that its rollback is not complete',
       ),
       apply: async () => {
-        await stored.apply(answer);
+        await stored.apply(answer, findReleased(facts, status));
         for (const file of files) removeFile(file);
         announceDisks(facts.definition.legs.map(({ path }) => path));
       },
@@ -69,6 +69,22 @@ export async function prepareRemoval(
     lock.release();
     throw error;
   }
+}
+
+/** A leg that may differ from the primary keeps its label, by which `create --nosync` notices that. */
+function findReleased(
+  { definition, stateFile, faults }: MirrorFacts,
+  status: MirrorStatus,
+): LegPlace[] {
+  const recorded = stateFile.ok ? stateFile.value : null;
+  const isInSync =
+    definition.log.type === 'core'
+      ? recorded?.open === false && recorded.legs.every(({ missesSince }) => missesSince === null)
+      : status.inSyncRegions === status.regionCount;
+  const areEqual = isInSync && !status.mismatchedRegions && formatDamage(status) === null;
+  return definition.legs.filter(
+    (_, leg) => (areEqual && faults[leg] === null) || status.legs[leg]?.primary,
+  );
 }
 
 /** Programs that use the block device would wait for a mirror that cannot be activated. */

@@ -148,5 +148,6 @@ export interface PreparedRemoval {
   readonly removed: readonly string[];
   /** Afterwards nothing records which leg is current, and that may have been known. */
   readonly forgetsPrimary: boolean;
-  apply(answer: Answer<'removeMirror'>): Promise<void>;
+  /** `released`: the legs whose labels may be erased. */
+  apply(answer: Answer<'removeMirror'>, released: readonly LegPlace[]): Promise<void>;
 }

@@ -156,7 +156,12 @@ export const command: Command = {
     const mirror = await prepareCreation(paths, options, settings);
     warnWithoutEffect(environment, 'create', flags, mirror.definition);
     printNotes(environment, [...mirror.cautions, ...mirror.locked.map(describeLock)], name);
-    const loss = joinLosses(mirror.cut, formatLosses(mirror.losses), mirror.forgotten);
+    const loss = joinLosses(
+      mirror.cut,
+      formatLosses(mirror.losses),
+      mirror.forgotten,
+      mirror.unequal,
+    );
     if (dryRun) foreseeLoss(environment, loss);
     if (!dryRun) {
       await confirmLoss(environment, flags, loss);

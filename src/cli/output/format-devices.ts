@@ -60,7 +60,14 @@ export function formatMovedLeg({ mirror, path, offsetBytes }: MovedLeg): string 
 }
 
 /** What each leg lacks, and the command that defines the mirror again. */
-export function formatUnknownMirror({ name, legs, leftOut, legCount }: UnknownMirror): string[] {
+export function formatUnknownMirror({
+  name,
+  legs,
+  leftOut,
+  legCount,
+  sizeBytes,
+  unordered,
+}: UnknownMirror): string[] {
   const words = legs.map((leg) => quoted(formatPlace(leg)));
   const count = legs.length + leftOut.length;
   const found =
@@ -73,6 +80,8 @@ export function formatUnknownMirror({ name, legs, leftOut, legCount }: UnknownMi
       leg.standing === 'unconfirmed' ? [] : `  ${formatPlace(leg)} ${LACKS[leg.standing]}`,
     ),
     ...leftOut.map((leg) => `  ${formatPlace(leg)} is left out: ${leg.reason}`),
-    `${lead}: mirrorctl import ${name} ${words.join(' ')}`,
+    unordered
+      ? `the labels do not say which leg is current; if the log is in etcd: mirrorctl import ${name} URI; otherwise copy from the last primary: mirrorctl create ${name} ${words.join(' ')} --size ${sizeBytes} --source LEG`
+      : `${lead}: mirrorctl import ${name} ${words.join(' ')}`,
   ].map(printable);
 }

@@ -248,6 +248,16 @@ function describeStranger(known: KnownLeg | null): string {
   return IS_STRANGER;
 }
 
+/**
+ * True if the generations of these labels cannot say which leg is current. With a log in etcd, each
+ * server counts for its own leg, and does not name the legs that are in sync.
+ */
+export function areUnordered(labels: readonly LegLabel[]): boolean {
+  if (labels.some((one) => labels.every((other) => descendsFrom(one, other)))) return false;
+  const highest = Math.max(...labels.map(({ generation }) => generation));
+  return labels.some(({ generation, inSync }) => generation === highest && inSync === undefined);
+}
+
 /** Whether a label is still on the file or disk to which it was written; null: that cannot be known. */
 export function isOriginal({ medium }: LegLabel, identity: string | null): boolean | null {
   const match = compareMedia(medium, identity);

@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs';
 import path from 'node:path';
 import { MirrorError } from '../../core/errors.ts';
 import { LEG_COUNT_MAX, LEG_COUNT_MIN } from '../../core/units.ts';
+import { isCurrent } from '../../engine/activation/restore-state.ts';
 import { findLastCopies, recordedCopies } from '../../engine/changes/last-copy.ts';
 import { createFiles } from '../../io/open/create-files.ts';
 import { findMissingProtection, refuseUnfitServers } from '../../legs/check-new-legs.ts';
@@ -27,6 +28,8 @@ import { type CreateOptions, type NewMirror, planMirror } from './plan-mirror.ts
 export interface PlannedCreation extends NewMirror {
   /** What is lost with a state file that has outlasted its definition; null: nothing. */
   readonly forgotten: string | null;
+  /** Why legs that are declared equal may not be; null: nothing says so. */
+  readonly unequal: string | null;
   readonly warnings: readonly string[];
   /** The errors of the legs that other programs use. */
   readonly locked: readonly MirrorError[];
@@ -69,7 +72,32 @@ export async function prepareCreation(
   const warnings = await store.prepareCreation();
   const forgotten = findForgotten(paths, mirror);
   const locked = await findLockedLegs(definition);
-  return { ...mirror, forgotten, warnings, locked, missingProtection, apply };
+  const unequal = findUnequal(mirror);
+  return { ...mirror, forgotten, unequal, warnings, locked, missingProtection, apply };
+}
+
+/**
+ * `remove` erases all labels only if the legs are equal. So where labels are left, they must show that
+ * each leg has the writes of each other one.
+ */
+function findUnequal({
+  definition: { syncIntent, legs },
+  input: { found },
+}: NewMirror): string | null {
+  if (syncIntent !== 'nosync') return null;
+  const doubted = found.flatMap((one, leg) => {
+    const label = one?.label;
+    if (!label) return [];
+    const isEqual = found.every(
+      (other) =>
+        other?.label?.mirror === label.mirror && isCurrent(label, one.identity, other.label),
+    );
+    return isEqual
+      ? []
+      : `${legs[leg]?.path} was a leg of ${label.name}, and may have missed writes`;
+  });
+  if (doubted.length === 0) return null;
+  return `${doubted.join('; ')}; with --nosync such differences stay, and reads may return old data`;
 }
 
 function findForgotten(
@@ -165,7 +193,7 @@ export function basicOptions(
   };
 }
 
-function parseLog(word: string | null, cwd: string): CreateOptions['log'] {
+export function parseLog(word: string | null, cwd: string): CreateOptions['log'] {
   if (word === null) return { type: 'disk', path: null };
   if (word === 'core') return { type: 'core' };
   if (isEtcdUri(word)) return { type: 'etcd', uri: word };

@@ -6,10 +6,10 @@ import { byteCount } from '../../core/units.ts';
 import { orderComparison } from '../../daemon/check/check-recorder.ts';
 import { byPrecedence, isCurrent, standingOf } from '../../engine/activation/restore-state.ts';
 import { wholeOf } from '../../engine/changes/last-copy.ts';
-import { isOriginal } from '../../engine/identity/judge-leg.ts';
+import { areUnordered, isOriginal } from '../../engine/identity/judge-leg.ts';
 import {
   type ContentLoss,
-  findOnlineLegs,
+  examineLegs,
   formatLosses,
   joinLosses,
 } from '../../legs/examine-legs.ts';
@@ -34,6 +34,8 @@ interface LabelledLeg {
   readonly leg: LegDefinition;
   readonly label: LegLabel;
   readonly identity: string | null;
+  /** Its server has `--log`. */
+  readonly isGuarded: boolean;
 }
 
 interface PlannedImport extends PlannedCreation {
@@ -55,6 +57,7 @@ export async function prepareImport(
 ): Promise<PlannedImport> {
   const legs = await Promise.all(places.map(readLabel));
   refuseMixture(name, legs);
+  refuseShared(name, legs);
   const source = legs.toSorted(byPrecedence)[0] as LabelledLeg;
   const current = legs.filter(({ label, identity }) => isCurrent(label, identity, source.label));
   // Where the medium proves nothing, another name says that the original lives on.
@@ -187,8 +190,10 @@ function optionsOf(
 }
 
 async function readLabel(leg: LegDefinition): Promise<LabelledLeg> {
-  const [found] = await findOnlineLegs({ legs: [leg], sizeBytes: byteCount(0) });
-  if (found?.label != null) return { leg, label: found.label, identity: found.identity };
+  const [facts] = await examineLegs({ legs: [leg], sizeBytes: byteCount(0) });
+  const { found, guard } = facts instanceof MirrorError ? {} : { ...facts };
+  if (found?.label != null)
+    return { leg, label: found.label, identity: found.identity, isGuarded: guard !== null };
   const message = `${leg.path} ${found == null ? 'cannot be opened' : (found.labelFault?.text ?? 'has no label of a mirror')}`;
   const hint =
     'copy a leg with its label (cp -a, rsync -X), or omit it; for the physical volumes of an LVM mirror, add --lvm';
@@ -209,6 +214,23 @@ function refuseMixture(name: string, legs: readonly LabelledLeg[]): void {
   const message = `${copy.leg.path} is a copy of another leg`;
   const hint = `give only the newest of them, then add the other: mirrorctl leg add ${name} LEG`;
   throw new MirrorError('LEG_GIVEN_TWICE', message, { path: copy.leg.path }, hint);
+}
+
+/** Only etcd knows which leg of a shared mirror is current, and it may still be their log. */
+function refuseShared(name: string, legs: readonly LabelledLeg[]): void {
+  const guarded = legs.find(({ isGuarded }) => isGuarded);
+  if (guarded === undefined && !areUnordered(legs.map(({ label }) => label))) return;
+  const { name: known, sizeBytes } = (legs.toSorted(byPrecedence)[0] as LabelledLeg).label;
+  const message = guarded
+    ? `${guarded.leg.path} is served with --log, so the log of ${known} is in etcd`
+    : `the labels of ${known} do not say which leg is current, as with a log in etcd`;
+  throw new MirrorError('USAGE', message, {}, [
+    step('if etcd has the mirror, give its address: ', command`mirrorctl import ${known} URI`),
+    step(
+      'otherwise, with all legs and without --log on their servers, copy from the last primary: ',
+      command`mirrorctl create ${name} ${legs.map(({ leg }) => formatPlace(leg))} --size ${sizeBytes} --source LEG`,
+    ),
+  ]);
 }
 
 function usageError(message: string, hint: string): MirrorError {

@@ -9,7 +9,7 @@ import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { ChangeRequest } from '../../daemon/control/protocol/change-plan.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import { RegionBitset } from '../../engine/log/region-bitset.ts';
-import { causeIn, examineLegs, faultsIn } from '../../legs/examine-legs.ts';
+import { causeIn, eraseLabels, examineLegs, faultsIn } from '../../legs/examine-legs.ts';
 import type { LegPlace, MirrorDefinition, Policies } from '../../schema/definition.ts';
 import { etcdUriOf, parseEtcdUri } from '../../schema/etcd-uri.ts';
 import { writeDefinition } from '../../state-dir/definition-file.ts';
@@ -174,12 +174,15 @@ export class EtcdStore implements MirrorStore {
   }
 
   /** Without the log, other machines cannot use the mirror any more. */
-  prepareRemoval({ plan, nodes }: MirrorFacts, keepsLog: boolean): PreparedRemoval {
+  prepareRemoval({ definition, plan, nodes }: MirrorFacts, keepsLog: boolean): PreparedRemoval {
     const isGone = !plan.ok && ['MIRROR_UNKNOWN', 'CLUSTER_FOREIGN'].includes(plan.error.code);
     if (keepsLog || isGone) return { removed: [], forgetsPrimary: false, apply: async () => {} };
     if (!plan.ok) throw plan.error;
     if (nodes.some(({ alive }) => alive)) throw inUseError(this.#known.name);
-    const apply = () => StoredMirror.with(this.#known, (stored) => stored.remove());
+    const apply: PreparedRemoval['apply'] = async (_, legs) => {
+      await StoredMirror.with(this.#known, (stored) => stored.remove());
+      await eraseLabels({ ...definition, legs });
+    };
     return { removed: [this.#uri], forgetsPrimary: true, apply };
   }
 }

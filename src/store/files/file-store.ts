@@ -81,7 +81,7 @@ export class FileStore implements MirrorStore {
   ): Promise<PreparedActivation> {
     if (request.mode !== 'exclusive') {
       const message = `--${MODE_FLAGS[request.mode]} requires a log in etcd, which ${request.name} does not have`;
-      const hint = 'omit it, or create the mirror with --log etcd://HOST,HOST,HOST';
+      const hint = 'omit it, or move the log there; see mirrorctl help convert';
       throw new MirrorError('USAGE', message, {}, hint);
     }
     const { prepareActivation } = await import('./prepare-activation.ts');
@@ -132,12 +132,11 @@ export class FileStore implements MirrorStore {
   prepareRemoval({ definition, stateFile, outdated = [] }: MirrorFacts): PreparedRemoval {
     if (!stateFile.ok && isOfLaterVersion(stateFile.error)) throw stateFile.error;
     const isNew = stateFile.ok && stateFile.value === null && definition.hasRun !== true;
-    // Labels that are newer than the state directory are all that describes the mirror.
-    const legs = outdated.length > 0 ? [] : definition.legs;
     return {
       removed: [],
       forgetsPrimary: !isNew,
-      apply: () => eraseLabels({ ...definition, legs }),
+      // Labels that are newer than the state directory are all that describes the mirror.
+      apply: (_, legs) => eraseLabels({ ...definition, legs: outdated.length > 0 ? [] : legs }),
     };
   }
 }
