@@ -15,6 +15,7 @@ export const COMMANDS: readonly CommandEntry[] = [
       () => import('./commands/import.ts'),
     ),
     entry('set', 'Show or change the settings of a mirror', () => import('./commands/set.ts')),
+    entry('convert', 'Move the log into etcd, or out of it', () => import('./commands/convert.ts')),
     entry('scan', 'List disks and images, and legs on them', () => import('./commands/scan.ts')),
     entry('remove', 'Remove a mirror, but not its legs', () => import('./commands/remove.ts'), [
       'destroy',

@@ -27,6 +27,8 @@ export interface Format {
 
 export const FORMATS = {
   definition: { schema: 'mirrorctl.mirror/1' },
+  /** In the place of the definition. */
+  conversion: { schema: 'mirrorctl.conversion/1' },
   stateFile: {
     schema: 'mirrorctl.sidecar/8',
     migrations: {

@@ -63,10 +63,10 @@ function refuseShared({ name, log }: MirrorDefinition): void {
   throw new MirrorError('USAGE', message, { mirror: name }, hint);
 }
 
-/** They would wait for a socket and an export that do not return. */
-function refuseClients(paths: StatePaths, name: string): void {
+/** They would wait for a socket and an export that do not return, or not as they were. */
+export function refuseClients(paths: StatePaths, name: string): void {
   if (readClients(paths, name) === null) return;
-  const message = `clients may still wait for ${name} under this name`;
+  const message = `clients may still wait for ${name}`;
   const hint = `stop them; if they ran on other hosts, then: rm ${quoted(filePath(paths, name, 'clients'))}`;
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }

@@ -12,6 +12,7 @@ import { attempt, MirrorError } from '../core/errors.ts';
 import { FORMATS } from '../core/format-versions.ts';
 import { announceDisks } from '../io/open/notify-udev.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
+import { findConversion, unfinishedError } from './conversion-file.ts';
 import { currentDefinitionReader } from './definition-reader.ts';
 import { cannotRead } from './file-errors.ts';
 import { type JsonRecord, record } from './json-file.ts';
@@ -57,12 +58,14 @@ export function readDefinition(paths: StatePaths, name: string): MirrorDefinitio
 
 const KNOWN_SHOWN_MAX = 10;
 
-/** Null if the mirror does not exist. Throws REGISTRY_INVALID. */
+/** Null if the mirror does not exist. Throws REGISTRY_INVALID, or MIRROR_BUSY during a conversion. */
 export function findDefinition(paths: StatePaths, name: string): MirrorDefinition | null {
   checkMirrorName(name);
   const found = attempt(() => definitionRecord(name).read(paths, name));
   if (found.ok) return found.value;
   const { key } = found.error.facts;
+  const conversion = key === 'schema' ? findConversion(paths, name) : null;
+  if (conversion !== null) throw unfinishedError(conversion);
   const renamed = key === 'name' ? findRenamed(paths, name) : null;
   if (renamed === null) throw found.error;
   return renamed;
@@ -77,7 +80,9 @@ export function findRenamed(paths: StatePaths, name: string): MirrorDefinition |
 /** Null also for an invalid definition; `mirrorctl list` reports it. */
 export function findValidDefinition(paths: StatePaths, name: string): MirrorDefinition | null {
   const found = attempt(() => findDefinition(paths, name));
-  return found.ok ? found.value : null;
+  if (found.ok) return found.value;
+  // The legs of a mirror that is being converted are not free.
+  return found.error.code === 'MIRROR_BUSY' ? (findConversion(paths, name)?.to ?? null) : null;
 }
 
 /**

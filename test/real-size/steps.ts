@@ -1,6 +1,7 @@
 /** The life of the mirror `m`, in order. Each step is named after the command that it tests. */
 import fs from 'node:fs';
-import { expect } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
+import { EtcdCluster } from '../cluster/etcd-cluster.ts';
 import { MIB, MIRRORCTL } from '../end-to-end/scratch-mirror.ts';
 import { ServedLeg } from '../end-to-end/served-leg.ts';
 import { bytesAt, scratchFile } from '../io/scratch-devices.ts';
@@ -213,6 +214,7 @@ const RESTORING: Step[] = [
     },
   ],
   ['remove', (m) => m.type('deactivate m').then(() => m.type('remove m --yes'))],
+  ['convert', convertBothWays],
   prints('backup verify', 'backups', () => /^(\w+: ok\n?){3}$/),
   prints('backup list', 'backups --json', (m) => `"sizeBytes":${m.size},`),
   [
@@ -248,6 +250,31 @@ function prints(command: string, rest: string, wanted: (m: ThinMirror) => string
     command,
     async (m) => expect(await m.type(`${command} ${rest}`.trim())).toMatch(wanted(m)),
   ];
+}
+
+/** On the legs of the mirror that was removed. */
+async function convertBothWays(m: ThinMirror): Promise<void> {
+  const etcd = await EtcdCluster.start(1);
+  onTestFinished(() => etcd.kill(0));
+  const readAfter = async (line: string): Promise<void> => {
+    await m.type(line);
+    const { inSyncRegions, regionCount } = await m.status();
+    expect(inSyncRegions).toBe(regionCount);
+    await m.type('activate m --detach');
+    await m.expectData();
+    await m.type('deactivate m --yes');
+  };
+  const files = m.current.map((leg) => m.at(leg));
+  await readAfter(`create m ${files.join(' ')} --size ${m.size} --nosync --yes`);
+  const servers = await Promise.all(
+    files.map((file) =>
+      new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start(),
+    ),
+  );
+  await readAfter(`convert m ${servers.map(({ uri }) => uri).join(' ')} --log ${etcd.uri}`);
+  await Promise.all(servers.map((server) => server.kill('SIGTERM')));
+  await readAfter(`convert m ${files.join(' ')} --log disk`);
+  await m.type('remove m');
 }
 
 async function activateAndWrite(m: ThinMirror): Promise<void> {

@@ -4,6 +4,7 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { COMMANDS } from '../../src/cli/command-table.ts';
+import { noEtcd } from '../cluster/etcd-cluster.ts';
 import { noFuse } from '../end-to-end/no-fuse.ts';
 import { memoryDirectory } from '../end-to-end/scratch-mirror.ts';
 import { describeUnless, noTmpfs } from '../io/scratch-devices.ts';
@@ -24,7 +25,7 @@ test('each command has a step', () => {
   expect(covered).toEqual(new Set(COMMANDS.map(({ name }) => name)));
 });
 
-describeUnless(noTmpfs ?? noFuse)('each command keeps the data', () => {
+describeUnless(noTmpfs ?? noFuse ?? noEtcd)('each command keeps the data', () => {
   test.each(Object.entries(SIZES))(
     'of a mirror of %s',
     async (_, sizeBytes) => {

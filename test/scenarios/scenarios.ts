@@ -663,6 +663,31 @@ const DEFINING = [
       }),
     ),
   ),
+  ...only('etcd', [
+    scenario('convert', async (scene) => {
+      const primary = await scene.primary();
+      const stopped = scene.is('active') ? [] : scene.legs;
+      const restarts = await Promise.all(stopped.map((leg) => scene.lose(leg)));
+      await scene.do([
+        'convert',
+        'm',
+        ...scene.legs.map((leg) => scene.fileOf(leg)),
+        '--log',
+        'disk',
+        '--yes',
+      ]);
+      expect(existsSync(scene.mirror.logFile)).toBe(true);
+      await Promise.all(restarts.map((restart) => restart()));
+      await scene.do(['convert', 'm', ...scene.legs, '--log', scene.etcdUri]);
+      const { inSyncRegions, regionCount } = await scene.status();
+      expect([await scene.primary(), inSyncRegions]).toEqual([primary, regionCount]);
+    }),
+  ]),
+  ...only('disk log or core log, inactive', [
+    scenario('convert --log other.log', async (scene) => {
+      await scene.do('convert m --log other.log');
+    }),
+  ]),
   scenario('remove', async (scene) => {
     await scene.do('remove m --yes');
     expect((await scene.json('list')).mirrors).toEqual([]);

@@ -126,9 +126,8 @@ export async function planMirror(paths: StatePaths, options: CreateOptions): Pro
     path,
     sizeBytes: byteCount(offsetBytes + sizeBytes),
   }));
-  const newLog = { path: '', sizeBytes: logImageBytes(geometry.regionCount, FILE_BLOCK_BYTES) };
   const makesLog = log.type === 'disk' && isToBeMade(log);
-  const makes = [...images, ...(makesLog ? [{ ...newLog, path: log.path }] : [])];
+  const makes = [...images, ...(makesLog ? [newLogFile(log.path, defined)] : [])];
   checkNewFiles(makes, paths.stateDir);
   await refuseLegsInUse(paths, defined);
   const logContent = await readDevices(defined, makes, geometry);
@@ -154,6 +153,14 @@ export async function planMirror(paths: StatePaths, options: CreateOptions): Pro
     .map(({ place: { path } }) => `leg ${path} is ${MD_MEMBER}; ${actionToRelease(path)}`);
   const cautions = [...findings.cautions, ...members];
   return { definition, makes, input, firstActivation, losses, ...findings, cautions };
+}
+
+export function newLogFile(
+  path: string,
+  { sizeBytes, regionSizeBytes }: MirrorDefinition,
+): NewFile {
+  const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
+  return { path, sizeBytes: logImageBytes(regionCount, FILE_BLOCK_BYTES) };
 }
 
 function findLeftState(paths: StatePaths, definition: MirrorDefinition): PlanInput['stateFile'] {
@@ -255,7 +262,10 @@ function isToBeMade({ ours, path }: Extract<LogDefinition, { readonly type: 'dis
   return found?.isFile() === true && found.size === 0;
 }
 
-function logDefinitionOf(paths: StatePaths, { name, log }: CreateOptions): LogDefinition {
+export function logDefinitionOf(
+  paths: StatePaths,
+  { name, log }: Pick<CreateOptions, 'name' | 'log'>,
+): LogDefinition {
   if (log.type !== 'disk') return log;
   const defaultPath = filePath(paths, name, 'defaultLog');
   const path = log.path ?? defaultPath;

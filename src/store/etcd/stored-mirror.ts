@@ -43,6 +43,9 @@ import { refuseShortLeg, refuseTwice, unguardedError } from './examine-shared-le
 
 const CALL_MS_MAX = 10_000;
 
+/** The only key of a mirror whose log has left etcd: `ID HOST` of that conversion. */
+export const CONVERTED = key('converted');
+
 /** Without `uuid`, any mirror of this name is accepted. */
 type KnownMirror = Pick<MirrorDefinition, 'name' | 'log'> & { readonly uuid?: string };
 
@@ -96,17 +99,28 @@ export class StoredMirror {
   async read(
     signal?: AbortSignal,
   ): Promise<{ readonly log: LogSummary; readonly definition: MirrorDefinition }> {
-    const snapshot = await this.commit({ reads: SUMMARY_KEYS }, this.#known.name, signal);
-    if (find(snapshot, 'table') === undefined) throw this.unknownError();
+    const snapshot = await this.commit(
+      { reads: [...SUMMARY_KEYS, CONVERTED] },
+      this.#known.name,
+      signal,
+    );
+    if (find(snapshot, 'table') === undefined) {
+      throw this.unknownError(find(snapshot, CONVERTED.key)?.value.split(' ')[1]);
+    }
     const log = new LogSummary(snapshot);
     return { log, definition: this.definitionIn(log.table) };
   }
 
-  unknownError(): MirrorError {
+  /** `host`: the machine that has converted the mirror. */
+  unknownError(host?: string): MirrorError {
     const { name, uuid } = this.#known;
+    const moved = host && `it was converted, and only ${host} can use it`;
     const hint = uuid
-      ? [step('it was removed'), step('here, too: ', command`mirrorctl remove ${name}`)]
-      : 'create it first';
+      ? [
+          step(moved ?? 'it was removed'),
+          step(moved ? 'to forget it here: ' : 'here, too: ', command`mirrorctl remove ${name}`),
+        ]
+      : (moved ?? 'create it first');
     const message = `no mirror ${name} in ${this.#uri}`;
     return new MirrorError('MIRROR_UNKNOWN', message, { mirror: name }, hint);
   }
@@ -128,16 +142,32 @@ export class StoredMirror {
 
   /** Throws MIRROR_EXISTS, and the errors of `identifyLeg`. */
   async create(definition: MirrorDefinition, isInSync: boolean): Promise<void> {
+    const table = await this.createLog(definition, isInSync);
+    // Also if the last comparison was false, because an earlier attempt was successful.
+    await this.refuseExisting(JSON.stringify(table));
+    // Not earlier: another machine may have created the mirror on these legs.
+    await this.claimLegs(table, table.legs);
+  }
+
+  /** Does nothing if a mirror of this name exists. `generation`: see `StoredTable`. */
+  async createLog(
+    definition: MirrorDefinition,
+    isInSync: boolean,
+    generation?: string,
+  ): Promise<StoredTable> {
     const { source, sizeBytes, regionSizeBytes } = definition;
     const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
     const legs = await this.identifyLegs(definition);
     const { schema } = FORMATS.sharedLog;
-    const table = { schema, definition: JSON.stringify(definition), legs, regionCount };
+    const table = {
+      schema,
+      definition: JSON.stringify(definition),
+      legs,
+      regionCount,
+      ...(generation && { generation }),
+    };
     for (const one of createMirror({ ...table, source, isInSync })) await this.commit(one);
-    // Also if the last comparison was false, because an earlier attempt was successful.
-    await this.refuseExisting(JSON.stringify(table));
-    // Not earlier: another machine may have created the mirror on these legs.
-    await this.claimLegs(table, legs);
+    return table;
   }
 
   /** Throws like `identifyLeg`, and if a leg is given twice. */

@@ -10,13 +10,18 @@ import { formatCommand } from '../../../src/tui/actions/action.ts';
 import { ScreenReader } from '../../../src/tui/screen-reader.ts';
 import { DEFAULT_THEME } from '../../../src/tui/theme.ts';
 import { secondsOfProcess } from '../../../src/tui/watch/mirror-watch.ts';
+import { EtcdCluster, noEtcd } from '../../cluster/etcd-cluster.ts';
 import { InProcessMirror } from '../../end-to-end/in-process-mirror.ts';
 import { noFuse } from '../../end-to-end/no-fuse.ts';
-import { KIB, MIB, makeFile } from '../../end-to-end/scratch-mirror.ts';
+import { KIB, MIB, MIRRORCTL, makeFile } from '../../end-to-end/scratch-mirror.ts';
+import { ServedLeg } from '../../end-to-end/served-leg.ts';
 import { damage, IO_ERROR } from '../../end-to-end/summed-mirror.ts';
 import { testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
+
+const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
+const UNMET: Record<string, string | null> = { attach: noFuse, detach: noFuse, convert: noEtcd };
 
 class Scene extends InProcessMirror {
   static async with(...words: string[]) {
@@ -149,6 +154,19 @@ const LOSSES: Record<string, [string, ((scene: Scene) => unknown)?]> = {
       client.close();
     },
   ],
+  convert: [
+    'm a b --log data',
+    async (scene) => {
+      const log = ['--log', etcd?.uri ?? ''];
+      const files = [scene.at('a'), scene.at('b')];
+      const servers = await Promise.all(
+        files.map((file) => new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, ...log]).start()),
+      );
+      await scene.do('remove', 'm');
+      await scene.do('create', 'm', ...servers.map(({ uri }) => uri), ...log);
+      await Promise.all(servers.map((server) => server.kill('SIGTERM')));
+    },
+  ],
   remove: ['m', (scene) => scene.leaveStaleLeg()],
   activate: ['m --detach --source a', (scene) => scene.fill('b')],
   deactivate: [
@@ -220,7 +238,7 @@ const LOSSES: Record<string, [string, ((scene: Scene) => unknown)?]> = {
 
 for (const { name, load } of COMMANDS) {
   if (!(await load()).command.losesData) continue;
-  testUnless(name.endsWith('tach') ? noFuse : null)(
+  testUnless(UNMET[name] ?? null)(
     `${name} asks in the dashboard what it asks in a shell`,
     async () => {
       const [rest, prepare] = LOSSES[name] ?? expect.unreachable(`add ${name} to LOSSES`);

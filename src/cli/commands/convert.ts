@@ -1,0 +1,92 @@
+/** `mirrorctl convert NAME [LEG…] --log PLACE`: moves the log of a mirror into etcd, or out of it. */
+
+import { EXIT } from '../../core/errors.ts';
+import { printable } from '../../core/printable.ts';
+import { LEG_COUNT_MAX } from '../../core/units.ts';
+import { parseLeg, refusePlainLegs } from '../../legs/leg-address.ts';
+import { parseLog } from '../../mirror/create/create-mirror.ts';
+import { logPlaceOf } from '../../schema/definition.ts';
+import { MIRROR, PLAIN_FLAG } from '../args/common-arguments.ts';
+import { mirrorFor } from '../args/find-mirror.ts';
+import { usageError } from '../args/parse-arguments.ts';
+import type { Command } from '../command.ts';
+import { printAnswer } from '../output/print-answer.ts';
+import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
+
+export const command: Command = {
+  args: [
+    MIRROR,
+    {
+      name: 'LEG',
+      help: 'all legs, in any order, by the path or URI that they have from now on; default: as before',
+      min: 0,
+      max: LEG_COUNT_MAX,
+      completes: 'file',
+    },
+  ],
+  flags: {
+    log: {
+      metavar: 'URI|disk|PATH|core',
+      completes: 'file',
+      help: 'the new log (required): etcd://HOST,…, disk for STATE_DIR/NAME.log, a file or device, or core',
+    },
+    plain: PLAIN_FLAG,
+  },
+  changes: true,
+  losesData: true,
+  dashboard: {
+    offers: ({ active }) => [!active && { rank: 'last' }],
+    usual: ['LEG', '--log'],
+    next: ['activate'],
+  },
+  examples: [
+    {
+      words: 'mirrorctl convert m0 nbds://host1/a nbds://host2/b --log etcd://host1,host2,host3',
+      does: 'let other machines use m0',
+    },
+    {
+      words: 'mirrorctl convert m0 a.img nbds://host2/b --log disk',
+      does: 'use m0 on this machine alone again',
+    },
+  ],
+  notes: [
+    'The mirror must be inactive on all machines, in sync and undamaged. First serve each leg as the new log needs it: with `leg serve --log` for etcd, otherwise without --log or not at all.',
+    'No data is copied. The mirror keeps its identity, its primary, its settings and its series of backups. The command asks before it drops checksums, spares or a setting that the new log refuses. If it is interrupted, repeat it.',
+  ],
+
+  async run(environment, input, flags) {
+    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const place = flags.value('log');
+    if (!place) throw usageError('missing option: --log', 'use --log etcd://HOST,… or --log disk');
+    const legs = input.all('LEG').map((word) => parseLeg(word, environment.cwd));
+    refusePlainLegs(legs, flags.has('plain'));
+    const dryRun = flags.has('dry-run');
+    const { convertMirror } = await import('../../mirror/convert/convert-mirror.ts');
+    const report = await convertMirror(mirror, {
+      legs,
+      log: parseLog(place === 'disk' ? null : place, environment.cwd),
+      dryRun,
+      confirm: (loss) => confirmLoss(environment, flags, loss),
+    });
+    const { definition, changed, loss, notes } = report;
+    if (dryRun) foreseeLoss(environment, loss);
+    const done = dryRun ? 'would be converted' : 'converted';
+    const lines = [
+      `${mirror.name}: ${changed ? done : 'has this log already'}`,
+      ...definition.legs.map(
+        ({ path }, leg) =>
+          `  leg ${leg}: ${path}${changed && leg === definition.source ? ', primary' : ''}`,
+      ),
+      `  log: ${logPlaceOf(definition.log) ?? 'core'}`,
+      ...(loss === null ? notes : [loss, ...notes]),
+      dryRun ? 'dry run: nothing was changed' : `next: mirrorctl activate ${mirror.name}`,
+    ];
+    printAnswer(
+      environment,
+      flags,
+      { schema: 'mirrorctl.convert/1', ...report, dryRun },
+      lines.map(printable),
+    );
+    return EXIT.ok;
+  },
+};

@@ -1,0 +1,204 @@
+/**
+ * Moves the log of an inactive mirror into etcd, or out of it:
+ *
+ *   NAME.json becomes a conversion ─▶ one transaction in etcd ─▶ labels, files ─▶ new NAME.json
+ *
+ * After an interruption, etcd says whether the transaction was committed. If so, the remaining steps are
+ * repeated. If not, the old log is whole, so the old definition returns, and all is checked again.
+ */
+
+import { isDeepStrictEqual } from 'node:util';
+import { retry, step } from '../../core/advice.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
+import { createFiles } from '../../io/open/create-files.ts';
+import { isSameLeg, logPlaceOf, type MirrorDefinition } from '../../schema/definition.ts';
+import { withShared } from '../../schema/settings/setting-rules.ts';
+import { readCheckFile, writeCheckReport } from '../../state-dir/check-file.ts';
+import {
+  type Conversion,
+  commandToFinish,
+  conversionRecord,
+  findConversion,
+  unfinishedError,
+} from '../../state-dir/conversion-file.ts';
+import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
+import { lockMirror, type MirrorLock } from '../../state-dir/mirror-lock.ts';
+import { checkMirrorName, filePath, type StatePaths } from '../../state-dir/paths.ts';
+import { refuseUnfinishedRollback } from '../../state-dir/rollback-file.ts';
+import { readStoredSettings, writeSettings } from '../../state-dir/settings-file.ts';
+import { removeFile } from '../../state-dir/write-file.ts';
+import { isCommitted, relabelLegs } from '../../store/etcd/convert-shared-log.ts';
+import { fetchShared, shareSettings } from '../../store/etcd/shared-settings.ts';
+import { StoredMirror } from '../../store/etcd/stored-mirror.ts';
+import { lockSettings } from '../change-settings.ts';
+import { logDefinitionOf, newLogFile } from '../create/plan-mirror.ts';
+import { refuseWaiting } from '../daemon-connection.ts';
+import type { MirrorAccess } from '../mirror-access.ts';
+import { refuseAttached } from '../remove-mirror.ts';
+import { refuseClients } from '../rename-mirror.ts';
+import {
+  type ConversionPlan,
+  type ConversionRequest,
+  carrySettings,
+  planConversion,
+} from './plan-conversion.ts';
+
+export interface ConvertOptions extends ConversionRequest {
+  readonly dryRun: boolean;
+  /** Throws unless the administrator accepts the loss. */
+  confirm(loss: string): Promise<void>;
+}
+
+export interface ConversionReport extends Pick<ConversionPlan, 'loss' | 'notes'> {
+  readonly definition: MirrorDefinition;
+  /** False: the mirror had this log and these legs before. */
+  readonly changed: boolean;
+}
+
+export async function convertMirror(
+  mirror: MirrorAccess,
+  options: ConvertOptions,
+): Promise<ConversionReport> {
+  const { paths, name } = mirror;
+  checkMirrorName(name);
+  // A lock would create the state directory for a mirror that does not exist.
+  if (findConversion(paths, name) === null) readDefinition(paths, name);
+  await refuseWaiting(mirror);
+  const locks: MirrorLock[] = [];
+  try {
+    locks.push(await lockSettings(mirror));
+    locks.push(lockMirror(paths, name, 'change'));
+    return await convertLocked(mirror, options);
+  } finally {
+    for (const lock of locks) lock.release();
+  }
+}
+
+async function convertLocked(
+  { paths, name }: MirrorAccess,
+  options: ConvertOptions,
+): Promise<ConversionReport> {
+  const begun = findConversion(paths, name);
+  if (begun !== null && (await resume(paths, begun, options))) {
+    return { definition: begun.to, changed: true, loss: null, notes: [] };
+  }
+  const from = begun?.from ?? readDefinition(paths, name);
+  if (isAsRequested(paths, from, options))
+    return { definition: from, changed: false, loss: null, notes: [] };
+  refuseAttached(paths, name);
+  refuseClients(paths, name);
+  refuseUnfinishedRollback(paths, name);
+  const plan = await planConversion(paths, from, options);
+  // The interrupted attempt has asked already.
+  const isAccepted = isDeepStrictEqual([plan.from, plan.to], [begun?.from, begun?.to]);
+  if (!options.dryRun)
+    await carryOut(paths, isAccepted ? plan : await confirmPlan(paths, plan, options));
+  return { definition: plan.to, changed: true, loss: plan.loss, notes: plan.notes };
+}
+
+/** Completes an interrupted conversion. False: it was not committed, and is undone. */
+async function resume(
+  paths: StatePaths,
+  begun: Conversion,
+  options: ConvertOptions,
+): Promise<boolean> {
+  if (!(await withEtcd(begun, (stored) => isCommitted(stored, begun)))) {
+    if (!options.dryRun) undo(paths, begun);
+    return false;
+  }
+  if (!isAsRequested(paths, begun.to, options)) throw unfinishedError(begun);
+  if (!options.dryRun) await withEtcd(begun, (stored) => finish(paths, stored, begun));
+  return true;
+}
+
+/** Plans again after a question, because the legs are not locked, and the answer may take long. */
+async function confirmPlan(
+  paths: StatePaths,
+  plan: ConversionPlan,
+  options: ConvertOptions,
+): Promise<ConversionPlan> {
+  if (plan.loss === null) return plan;
+  await options.confirm(plan.loss);
+  const fresh = await planConversion(paths, plan.from, options);
+  if (fresh.loss !== plan.loss) throw changedError(plan.from.name);
+  return fresh;
+}
+
+function isAsRequested(
+  paths: StatePaths,
+  { name, legs, log }: MirrorDefinition,
+  request: ConversionRequest,
+): boolean {
+  const hasLegs = request.legs.every((given) => legs.some((leg) => isSameLeg(leg, given)));
+  return hasLegs && logPlaceOf(log) === logPlaceOf(logDefinitionOf(paths, { name, ...request }));
+}
+
+async function carryOut(paths: StatePaths, plan: ConversionPlan): Promise<void> {
+  const { id, from, to } = plan;
+  conversionRecord(to.name).write(paths, to.name, { id, from, to });
+  const isDone = await withEtcd(plan, async (stored) => {
+    if (from.log.type === 'etcd') {
+      const { pairs } = await fetchShared(paths, from);
+      writeSettings(paths, from, withShared(readStoredSettings(paths, from), pairs));
+    }
+    await plan.commit(stored);
+    if (!(await isCommitted(stored, plan))) return false;
+    await finish(paths, stored, plan);
+    return true;
+  });
+  if (isDone) return;
+  undo(paths, plan);
+  throw changedError(to.name);
+}
+
+function changedError(name: string): MirrorError {
+  const message = `${name} was used or changed meanwhile, and is not converted`;
+  return new MirrorError('MIRROR_BUSY', message, { mirror: name }, [retry('look at its status')]);
+}
+
+/** For the steps during which NAME.json is the conversion: their errors say how to go on. */
+async function withEtcd<Value>(
+  conversion: Conversion,
+  use: (stored: StoredMirror) => Promise<Value>,
+): Promise<Value> {
+  const { from, to } = conversion;
+  try {
+    return await StoredMirror.with(to.log.type === 'etcd' ? to : from, use);
+  } catch (error) {
+    const { code, message, facts, advice } = expected(error);
+    const again = step('then complete the conversion: ', commandToFinish(conversion));
+    throw new MirrorError(code, message, facts, [...advice, again], error);
+  }
+}
+
+function undo(paths: StatePaths, { from }: Conversion): void {
+  if (from.log.type === 'etcd') removeFile(filePath(paths, from.name, 'stateFile'));
+  writeDefinition(paths, from);
+}
+
+/** Each step can be repeated. */
+async function finish(
+  paths: StatePaths,
+  stored: StoredMirror,
+  conversion: Conversion,
+): Promise<void> {
+  const { from, to } = conversion;
+  const { name } = to;
+  const { pairs } = carrySettings(paths, conversion);
+  if (to.log.type === 'etcd') {
+    await relabelLegs(stored);
+    await shareSettings(paths, stored, pairs);
+    removeFile(filePath(paths, name, 'stateFile'));
+  }
+  for (const { log } of [from, to]) if (log.type === 'disk' && log.ours) removeFile(log.path);
+  for (const kind of ['sums', 'changes'] as const) removeFile(filePath(paths, name, kind));
+  // The schedule of checks goes on from the report. What it has found was repaired since.
+  const { report } = readCheckFile(paths, from);
+  if (report !== null && report.state !== 'outdated') {
+    const legs = to.legs.map(({ path }) => path);
+    writeCheckReport(paths, name, { ...report, legs, differing: [], findings: [], damage: [] });
+  }
+  writeSettings(paths, to, pairs);
+  const logs = to.log.type === 'disk' && to.log.ours ? [newLogFile(to.log.path, to)] : [];
+  createFiles(logs, () => writeDefinition(paths, to));
+}
