@@ -21,11 +21,12 @@
 import { invariant } from '../core/invariant.ts';
 import { SlotTable } from '../core/slot-table.ts';
 import type { LegIndex } from '../core/units.ts';
+import { storedDamage } from '../schema/damage-record.ts';
 import { VerifyPath } from './checksums/verify-path.ts';
 import { WriteSums } from './checksums/write-sums.ts';
 import type { Effect, PersistentState } from './effect.ts';
 import type { AdminRequest, Input, LegChange, RequestId } from './input.ts';
-import { has, type LegMask, NO_LEGS, without } from './leg-mask.ts';
+import { has, type LegMask, legsOf, maskOfLegs, NO_LEGS, without } from './leg-mask.ts';
 import type { RegionNews } from './log/dirty-log.ts';
 import { LogPath } from './log/log-path.ts';
 import { SweepPath } from './log/sweep-path.ts';
@@ -155,10 +156,15 @@ export class Engine {
 
   /** The legs that could replace the primary now without any effect on the data. A repair relies on the primary. */
   get equalLegs(): LegMask {
-    const { members, legs, syncMap, trust } = this.state;
-    if (this.#stopPhase !== 'none' || this.check.repairsFromPrimary || trust.mismatches.count > 0)
+    const { members, legs, syncMap, trust, damage } = this.state;
+    if (
+      this.#stopPhase === 'stopped' ||
+      this.check.repairsFromPrimary ||
+      trust.mismatches.count > 0
+    )
       return NO_LEGS;
-    return legs.withoutErrors(without(members.successors, syncMap.incompleteLegs));
+    const equal = legs.withoutErrors(without(members.successors, syncMap.incompleteLegs));
+    return maskOfLegs(legsOf(equal).filter((leg) => storedDamage(damage.of(leg)) === undefined));
   }
 
   get isLogIdle(): boolean {

@@ -71,7 +71,7 @@ export function openDataPath(
     'IO_UNAVAILABLE',
     `io_uring cannot be used: ${ring}`,
     {},
-    'omit --io and --direct, or use Linux 6.1 or later with io_uring permitted',
+    `omit ${backend === 'auto' ? '--direct' : '--io and --direct'}, or use Linux 6.1 or later with io_uring permitted`,
   );
 }
 

@@ -34,6 +34,8 @@ interface Death {
 }
 
 export class DeadNodes {
+  /** The regions that have become torn in this session. */
+  tornCount = 0;
   readonly #session: NodeSession;
   readonly #deaths = new Map<string, Death>();
 
@@ -116,7 +118,10 @@ export class DeadNodes {
       const writes = view.writesOf(number, chunk);
       const deletes = [...writes.deletes, mark];
       const puts = mayHaveWritten ? [...writes.puts, putWrote(owner)] : writes.puts;
-      if ((yield* this.#session.commit({ ...writes, puts, deletes })).isCommitted) return;
+      const torn = chunk.countTorn() - view.chunk(number).countTorn();
+      if (!(yield* this.#session.commit({ ...writes, puts, deletes })).isCommitted) continue;
+      this.tornCount += torn;
+      return;
     }
   }
 }

@@ -10,7 +10,7 @@
  * until their result is there; the rules only pass on what is yielded.
  */
 
-import type { LegMask } from '../../engine/leg-mask.ts';
+import { type LegMask, NO_LEGS } from '../../engine/leg-mask.ts';
 import type { LogClient, LogContents } from './log-client.ts';
 import type { StoredTable } from './log-view.ts';
 import {
@@ -74,6 +74,7 @@ export class JoinLoop<Refusal> {
   readonly #host: JoinHost<Refusal>;
   /** The `id` of the current session. */
   #id: string | undefined;
+  /** Undefined until an engine was abandoned. */
   #idleMarks: IdleMarks | undefined;
 
   constructor(node: string, mode: JoinMode, host: JoinHost<Refusal>) {
@@ -151,7 +152,8 @@ export class JoinLoop<Refusal> {
       client.loadAgain(
         stored.legs.filter((_, leg) => missing.has(leg)),
         failed,
-        nearLegs,
+        // An abandoned engine may know of damage that only the next one stores.
+        this.#idleMarks === undefined ? nearLegs : NO_LEGS,
       );
       yield* this.#host.commitUntil(() => client.phase === 'ready');
       if (client.phase === 'ended') return null;

@@ -123,6 +123,10 @@ export class Chunk {
     return (this.#flagsOf(region) & TORN) !== 0;
   }
 
+  countTorn(): number {
+    return this.#regions((flags) => (flags & TORN) !== 0).length;
+  }
+
   /** The legs on which the region is missing. */
   missing(region: RegionIndex): number {
     return this.#flagsOf(region) & ~TORN;

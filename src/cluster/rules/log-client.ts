@@ -40,7 +40,7 @@ import { type EndReason, NodeSession, type SessionOptions } from './node-session
 import { StateRecord } from './primary-and-debts.ts';
 import { SharedDamage } from './shared-damage.ts';
 import { type RegionFact, SharedLog } from './shared-log.ts';
-import { putReported, SharedMismatches } from './shared-mismatches.ts';
+import { hasReported, putReported, SharedMismatches } from './shared-mismatches.ts';
 import type { Answer, Change, Progress, Transaction } from './transaction.ts';
 import { find, findAll, partOf, TransactionSequence } from './transaction.ts';
 import { type Gap, judgeGap, putPresent } from './writes-in-gap.ts';
@@ -121,6 +121,16 @@ export class LogClient {
 
   get endReason(): EndReason | null {
     return this.#session.endReason;
+  }
+
+  /** The marks that the next session may take back. Only a mark records a miss that the chunk does not have yet. */
+  idleRegions(): RegionIndex[] {
+    if (this.#engine === null) return [];
+    const { kept, syncMap } = this.#engine.state;
+    const { view } = this.#session;
+    return kept
+      .idleRegions()
+      .filter((one) => (syncMap.behindLegs(one) & ~view.chunk(chunkOf(one)).missing(one)) === 0);
   }
 
   /** While joining: the node that is active, or that not every leg has cut off; or null. */
@@ -363,7 +373,7 @@ export class LogClient {
     const { legs } = this.#session;
     const nearer = legsOf(this.#nearerLegs(snapshot));
     const usable = maskOfLegs(nearer.filter((leg) => !unusable.includes(legs[leg] ?? '')));
-    if (usable !== NO_LEGS) {
+    if (usable !== NO_LEGS && this.#mayChooseVersions(snapshot)) {
       this.#nearLegs = NO_LEGS;
       yield* this.#state.preferPrimary(usable);
       return;
@@ -373,6 +383,18 @@ export class LogClient {
     const [former] = this.#session.mode === 'shared' ? findAll(snapshot, 'former/') : [];
     if (former === undefined) this.#continueFrom(snapshot);
     else yield* this.#state.awaitFormerPrimary(former);
+  }
+
+  /**
+   * In a torn region, another primary may have another version. That is harmless only if no client has
+   * read the region since it was torn. And a node of an earlier version keeps its mismatches to itself.
+   */
+  #mayChooseVersions(snapshot: Answer): boolean {
+    const { view } = this.#session;
+    const chunks = findAll(snapshot, 'chunk/').map((entry) => view.chunk(Number(partOf(entry))));
+    const torn = chunks.reduce((sum, chunk) => sum + chunk.countTorn(), 0);
+    const nodes = findAll(snapshot, 'present/').map(partOf);
+    return torn === this.#deadNodes.tornCount && nodes.every((one) => hasReported(snapshot, one));
   }
 
   #continueFrom(snapshot: Answer): void {

@@ -111,9 +111,9 @@ export class LogSummary {
 
   /**
    * For each region: the legs to which it must be copied if all sessions end now. A torn region with
-   * a mismatch is not copied.
+   * a mismatch is not copied. `nodes`: those whose marks and claims count.
    */
-  outOfSync(): Uint16Array {
+  outOfSync(nodes: readonly NodeSummary[] = this.nodes()): Uint16Array {
     const { legs, regionCount } = this.table;
     const others = 2 ** legs.length - 1 - 2 ** legs.indexOf(this.primary);
     const masks = new Uint16Array(regionCount);
@@ -131,7 +131,7 @@ export class LogSummary {
         masks[region] = chunk.outOfSync(region, othersIn(region));
       }
     }
-    for (const { marks, claims } of this.nodes()) {
+    for (const { marks, claims } of nodes) {
       for (const region of [...marks, ...claims])
         masks[region] = (masks[region] ?? 0) | othersIn(region);
     }

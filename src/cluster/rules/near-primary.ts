@@ -1,6 +1,6 @@
 /**
  * Decides when a node that uses the mirror alone makes a leg on its own machine the primary, so that
- * no read crosses the network: while it joins, and later as soon as that leg is complete again.
+ * no read crosses the network: at the activation, and later as soon as that leg is complete again.
  *
  * Reading from another leg than the primary would be simpler, but unsafe. A leg that was set back to a
  * snapshot records its loss and admits the node, which learns of that only through its watch. For the

@@ -58,7 +58,7 @@ export interface SessionOptions {
   readonly idleMarks?: IdleMarks | undefined;
 }
 
-/** What an abandoned engine of this process has only kept marked (`KeptExtents.idleRegions`). */
+/** What an abandoned engine of this process has only kept marked (`LogClient.idleRegions`). */
 export interface IdleMarks {
   readonly owner: string;
   readonly regions: readonly RegionIndex[];

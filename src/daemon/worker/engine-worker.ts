@@ -352,11 +352,11 @@ class EngineWorker {
   }
 
   async #abandon(): Promise<void> {
-    const { keeper, runner, engine } = this.#table;
+    const { keeper, runner } = this.#table;
     const reason = keeper.endReason;
     invariant(reason !== null, 'only the engine of an ended session is abandoned');
     this.#unanswered = runner.abandon();
-    const end = { reason, idleRegions: engine.state.kept.idleRegions() };
+    const end = { reason, idleRegions: keeper.idleRegions() };
     this.#views.gate.endAll('the session in etcd has ended');
     await this.#legs.disconnectAll();
     this.#post({ kind: 'sessionEnded', end });

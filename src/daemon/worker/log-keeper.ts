@@ -13,7 +13,7 @@ import { all, NOTHING, ownerOfSession } from '../../cluster/rules/transaction.ts
 import { SharedNode } from '../../cluster/run-log-client.ts';
 import { invariant } from '../../core/invariant.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
-import type { LegIndex } from '../../core/units.ts';
+import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import { optionsOfActivation } from '../../engine/activation/engine-options.ts';
 import type { Effect, PersistentState } from '../../engine/effect.ts';
 import { Engine } from '../../engine/engine.ts';
@@ -53,6 +53,8 @@ export interface LogKeeper {
   /** True if the engine must not learn of the failure: the next one gets another primary. */
   endsWithPrimary(): boolean;
   endsWithLostCache(leg: LegIndex): boolean;
+  /** See `LogClient.idleRegions`. */
+  idleRegions(): RegionIndex[];
   /** True if no other machine had taken the mirror over when this was called. May wait for etcd. */
   confirmSession(): Promise<boolean>;
   /** `unanswered`: the requests of an abandoned engine. */
@@ -131,6 +133,10 @@ class LocalKeeper implements LogKeeper {
     return false;
   }
 
+  idleRegions(): RegionIndex[] {
+    return [];
+  }
+
   endsWithLostCache(): boolean {
     return false;
   }
@@ -201,6 +207,10 @@ class EtcdKeeper implements LogKeeper, SharedEngine {
 
   endsWithPrimary(): boolean {
     return this.#node.client.endsWithPrimary();
+  }
+
+  idleRegions(): RegionIndex[] {
+    return this.#node.client.idleRegions();
   }
 
   endsWithLostCache(leg: LegIndex): boolean {

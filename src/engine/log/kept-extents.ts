@@ -41,8 +41,8 @@ const WAIT_WINDOW_MS = 1_000;
 const LATEST_SHARE = 1 / 8;
 /** So many extents of the usual size share a key of the shared log, and are marked as fast as one. */
 const SPAN_EXTENTS = 16;
-/** Bounds the memory of marks that add nothing to a recovery, and the time that `status` takes for them. */
-const FREE_REGIONS_MAX = 2 ** 18;
+/** Bounds the memory of the marks in a shared log, and the time that `status` and a rejoin take for them. */
+const SHARED_REGIONS_MAX = 2 ** 18;
 
 export class KeptExtents {
   readonly #state: StateParts & { readonly marks: Marks };
@@ -116,11 +116,11 @@ export class KeptExtents {
     return this.#busyAt.has(this.#extentOf(region)) && this.#mayKeep(region);
   }
 
-  /** The kept regions in which the legs are equal and flushed, so that their marks could end now. */
+  /** The kept regions that are flushed and unused, so that they could be cleared now. */
   idleRegions(): RegionIndex[] {
     const { regionHash, marks } = this.#state;
     const isIdle = (region: RegionIndex): boolean =>
-      regionHash.stateOf(region) === 'clean' &&
+      !regionHash.isTracked(region) &&
       !regionHash.isLocked(region) &&
       !marks.awaitsFailedWrite(region);
     return [...this.#busyAt.keys()].flatMap((extent) => this.#regionsOf(extent).filter(isIdle));
@@ -253,11 +253,12 @@ export class KeptExtents {
   }
 
   #extentsMax(): number {
-    const { extentRegions } = this.#policy;
+    const { log, geometry } = this.#state;
     if (this.limitBytes === 0 || this.#laggingLegs() !== this.#keptWithout || !this.#isHealthy())
       return 0;
-    if (this.#areMarksFree()) return Math.floor(FREE_REGIONS_MAX / extentRegions);
-    return Math.floor(this.limitBytes / (extentRegions * this.#state.geometry.regionBytes));
+    const allowed = this.#areMarksFree() ? Infinity : this.limitBytes / geometry.regionBytes;
+    const regions = log.traits.hasOtherWriters ? Math.min(allowed, SHARED_REGIONS_MAX) : allowed;
+    return Math.floor(regions / this.#policy.extentRegions);
   }
 
   /** Hints find damage only beside a second leg that is right. */

@@ -241,7 +241,7 @@ export const SETTINGS = {
   'wait-for-last-leg': row(choice('MODE', ['auto', 'on', 'off']), {
     default: 'auto',
     initialWithEtcd: 'on',
-    help: 'while the last complete leg is remote and cannot be reached, let requests wait beyond io-timeout instead of failing: on, as in a new mirror with a log in etcd; off; or auto (default), only with hold-on-failure',
+    help: 'while the last complete leg is remote and cannot be reached, let requests wait beyond io-timeout instead of failing: on, off, or auto (default), only with hold-on-failure',
   }),
   join: row(choice('MODE', ['exclusive', 'standby', 'shared']), {
     ...AT_ACTIVATION,

@@ -34,7 +34,7 @@ const RULES = {
     [['lease'], 'core', 'only a log in etcd has leases'],
     [['inject log:'], 'core', 'a core log is not written'],
     [['inject log:'], 'etcd', 'faults cannot be injected into etcd'],
-    [['direct'], 'remote', 'their servers use the page cache'],
+    [['direct'], 'remote', 'give it to leg serve instead'],
   ],
   'activate without TCP': [
     [['tls-psk', 'tls-certificates'], 'any', 'only --listen tcp:HOST:PORT is encrypted'],

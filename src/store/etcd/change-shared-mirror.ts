@@ -120,7 +120,7 @@ async function prepareFrom(
       },
       // Each node attaches the legs when it has loaded the table.
       openDevices: async () => [],
-      estimateCopy: (next) => estimateFromMap(next.before, log.outOfSync(), next.definition),
+      estimateCopy: (next) => estimateFromMap(next.before, expectedOutOfSync(log), next.definition),
     },
     // No leg is a file of this machine.
     { change, growLegs: false },
@@ -152,6 +152,11 @@ async function prepareFrom(
       return clearJoining(definition);
     },
   };
+}
+
+/** Most marks of a node that runs are only kept, and it takes them back when it joins again. */
+function expectedOutOfSync(log: LogSummary): Uint16Array {
+  return log.outOfSync(log.nodes().filter(({ isAlive, hasDebts }) => !isAlive || hasDebts));
 }
 
 /** Does what a daemon does when it loads a table, because without a change it keeps its table. */

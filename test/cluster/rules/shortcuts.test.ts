@@ -60,6 +60,30 @@ test.each([false, true])('a change of the table copies no idle region; shared: %
   expect([marks(), counts.get('copy')]).toEqual([[], copies]);
 });
 
+test('a change of the table tears no kept region that the log knows a leg to lack', () => {
+  const { cluster, etcd, write, change, marks } = start({ keepsExtents: true });
+  cluster.takeAway(cluster.legs[1], Infinity);
+  for (const region of [0, 5, 0]) write(region);
+  expect(marks()).toEqual(['0,5']);
+  change();
+  cluster.rest(10_000);
+  expect(marks()).toEqual([]);
+  expect(JSON.parse(etcd.value('chunk/0'))).toEqual({ missing: { leg1: '0,5' } });
+});
+
+test.each([
+  ['the death has torn regions', { key: 'other', value: '' }, true],
+  ['clients may have read a torn region', { key: 'chunk/0', value: '{"torn":"5"}' }, false],
+  ['an earlier version may know of a mismatch', { key: 'present/old', value: '' }, false],
+])('a standby starts with its own leg as the primary, or not, if %s', (_, put, isNear) => {
+  const { cluster, etcd, nodes, write, ownLeg } = start({ hasNearLegs: true, keepsExtents: true });
+  write(2);
+  etcd.commit({ ...NOTHING, puts: [put], deletes: [all('sess/'), all('alone')] }, '');
+  cluster.rest(30_000);
+  expect(nodes.at(-1).contents.primary === ownLeg().index).toBe(isNear);
+  expect(etcd.summary().primary).toBe(ownLeg().id);
+});
+
 test('a machine gives up its extents for the check of another', () => {
   const { cluster, write, marks, nodes } = start({ keepsExtents: true }, true);
   write(2);

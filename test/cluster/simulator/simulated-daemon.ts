@@ -123,7 +123,7 @@ export class SimulatedDaemon {
     const loop = new JoinLoop(this.client.machine, this.#options.mode, this.#createJoinHost());
     let joined: Joined<true> | JoinFailure = yield* loop.joinFirst(LEASE);
     while (typeof joined !== 'string') {
-      const { client, engine } = this.#load(joined);
+      const { client } = this.#load(joined);
       const hasEnded = (): boolean => ['suspended', 'stopped'].includes(this.#lifecycle.phase);
       while (!hasEnded() || client.endReason === null) {
         if (this.client.isIdle) this.#carryOut(this.#lifecycle.report('connectionsClosed'));
@@ -131,7 +131,7 @@ export class SimulatedDaemon {
       }
       this.#parts.network.count(`session ${client.endReason}`);
       if (this.#lifecycle.phase === 'stopped') break;
-      const idleRegions = engine.state.kept.idleRegions();
+      const idleRegions = client.idleRegions();
       joined = yield* loop.rejoin(joined, { reason: client.endReason, idleRegions });
     }
     if (joined === 'written') this.client.checkRefusal();
