@@ -13,6 +13,7 @@ import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import type { DeviceExtent } from '../../core/byte-ranges.ts';
 import { nullable, object, oneOf, tagged, text, type ValueOf } from '../../core/json-reader.ts';
+import { areZeroes } from '../block-digests.ts';
 import { holeLength } from '../files/allocation.ts';
 import { fileSystemOf } from '../open/device-properties.ts';
 import { seekData } from '../syscalls/file-calls.ts';
@@ -100,7 +101,7 @@ function hasData(fd: number, { offsetBytes, lengthBytes }: DeviceExtent): boolea
   const sample = Buffer.allocUnsafe(SAMPLE_BYTES);
   const hasDataAt = (position: number) => {
     const count = fs.readSync(fd, sample, 0, Math.min(SAMPLE_BYTES, end - position), position);
-    return sample.subarray(0, count).some((byte) => byte !== 0);
+    return count > 0 && !areZeroes(sample, 0, count);
   };
   let start = offsetBytes;
   while (start < end) {
