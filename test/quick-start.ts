@@ -8,3 +8,17 @@ export const QUICK_START: Record<string, string> = {
   // Node.js 20 reads these certificates at each start, which takes longer than the rest of it.
   NODE_EXTRA_CA_CERTS: '',
 };
+
+/**
+ * For the processes that run test files. They execute much code a few times, on cores that are all
+ * busy, so V8 would spend a quarter of their time on collecting garbage and optimizing.
+ */
+export const TEST_PROCESS_FLAGS: readonly string[] = [
+  '--single-threaded-gc',
+  '--min-semi-space-size=16',
+  '--initial-old-space-size=400',
+  '--no-memory-reducer',
+  '--no-flush-bytecode',
+  // Later versions have a cheap compiler for such code, and lack this flag.
+  ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=500000'] : []),
+];

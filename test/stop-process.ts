@@ -23,6 +23,7 @@ function hasStopped(pid: number): boolean {
 /** Blocks until the process has stopped. */
 export function stopProcess(pid: number | null | undefined): void {
   if (pid == null) throw new Error('there is no process to stop');
+  if (pid === process.pid) throw new Error('the test would stop its own process');
   process.kill(pid, 'SIGSTOP');
   const end = performance.now() + WAIT_LIMIT.timeout;
   while (!hasStopped(pid)) {

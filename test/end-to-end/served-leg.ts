@@ -12,7 +12,7 @@ export class ServedLeg {
   uri = '';
   /** All that its processes have printed on stderr. */
   messages = '';
-  readonly #words: readonly string[];
+  protected readonly words: readonly string[];
   #process: ChildProcess | null = null;
 
   /** `words`: the command, by default `mirrorctl leg serve`. `atEnd` decides when it is killed. */
@@ -22,24 +22,34 @@ export class ServedLeg {
     atEnd: (kill: () => Promise<void>) => void = onTestFinished,
   ) {
     this.file = file;
-    this.#words = words;
-    atEnd(() => this.kill());
+    this.words = words;
+    atEnd(() => this.end());
+  }
+
+  protected get env(): NodeJS.ProcessEnv {
+    return { ...process.env, MIRRORCTL_STATE_DIR: `${path.dirname(this.file)}/server` };
   }
 
   /** Resolves when the leg is served. */
   async start(): Promise<this> {
-    const [program = '', ...words] = this.#words;
+    const [program = '', ...words] = this.words;
     const server = spawn(program, words, {
       stdio: ['ignore', 'pipe', 'pipe'],
-      env: { ...process.env, MIRRORCTL_STATE_DIR: `${path.dirname(this.file)}/server` },
+      env: this.env,
     });
     this.#process = server;
-    server.stderr.on('data', (text) => {
-      this.messages += text;
-      process.stderr.write(text);
-    });
+    server.stderr.on('data', (text) => this.noteMessage(String(text)));
     const [line] = await once(server.stdout, 'data');
-    this.uri = /^serving (\S+)/.exec(String(line))?.[1] ?? '';
+    return this.noteServing(String(line));
+  }
+
+  protected noteMessage(text: string): void {
+    this.messages += text;
+    process.stderr.write(text);
+  }
+
+  protected noteServing(line: string): this {
+    this.uri = /^serving (\S+)/.exec(line)?.[1] ?? '';
     return this;
   }
 
@@ -55,5 +65,9 @@ export class ServedLeg {
     const exited = once(server, 'exit');
     server.kill(signal);
     await exited;
+  }
+
+  protected end(): Promise<void> {
+    return this.kill();
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Lets the built program start from compiled code, which Node.js 20 cannot keep by itself.
  *
- *   node compiled.cjs               compiles dist/ for this Node.js
+ *   node compiled.cjs               compiles dist/ for this Node.js and its flags
  *   node --require compiled.cjs …   uses that code, and writes nothing
  */
 const fs = require('node:fs');
@@ -12,7 +12,8 @@ const { Script } = require('node:vm');
 const { crc32 } = require('node:zlib');
 
 const CHUNKS = path.resolve(__dirname, '../../dist/cli/chunks');
-const CACHE = path.resolve(__dirname, '../../.cache/compiled', process.version);
+/** V8 accepts only code of the same version and flags. */
+const CACHE = path.resolve(__dirname, '../../.cache/compiled', `${v8.cachedDataVersionTag()}`);
 
 /** V8 compares only the length of the source, so the name has its checksum. */
 function readChunk(filename) {
