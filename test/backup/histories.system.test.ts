@@ -230,7 +230,7 @@ for (const names of [
 ]) {
   const step = fc.tuple(fc.constantFrom(...names.split(' ')), fc.nat(63), fc.nat(63));
   const steps = fc.array(step, { minLength: 14, maxLength: 14 });
-  for (const sample of fc.sample(steps, { numRuns: IS_SAMPLE ? 3 : 25, unbiased: true })) {
+  for (const sample of fc.sample(steps, { numRuns: IS_SAMPLE ? 1 : 25, unbiased: true })) {
     const history = sample.map((words) => words.join(' ')).join(', ');
     test(history, () => play(history));
   }

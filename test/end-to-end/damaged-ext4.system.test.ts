@@ -14,6 +14,7 @@ import { scratchDirectory } from '../scratch-directory.ts';
 import { noFuse } from './no-fuse.ts';
 import { KIB, MIB, ScratchMirror } from './scratch-mirror.ts';
 import { BLOCK, damage } from './summed-mirror.ts';
+import { pauseLoad } from './write-load.ts';
 
 const KILLS = IS_SAMPLE ? 2 : 100;
 const BLOCKS_AT_A_TIME = 5;
@@ -104,6 +105,7 @@ async function underLoad<Value>(mounted: string, work: Promise<Value>): Promise<
   const load = async () => {
     for (let turn = 0; !hasEnded; turn += 1) {
       await verify(await store(path.join(mounted, `load-${turn % 8}`), 128 * KIB));
+      await pauseLoad();
     }
   };
   const ended = work.finally(() => {

@@ -2,11 +2,23 @@
  * Writes continuously while a test changes the mirror, and knows what the mirror must contain
  * afterwards.
  */
+import { setTimeout } from 'node:timers/promises';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { IS_SAMPLE } from '../sample.ts';
 
 const BLOCK = 4096;
 const BLOCKS = 1024;
 const AT_ONCE = 8;
+
+const PAUSE_MS = 40;
+
+/**
+ * For a client that writes while a test waits for seconds. Without pauses, as in the full run, it keeps
+ * a core busy. A pause is far shorter than the time after which a region is cleared.
+ */
+export async function pauseLoad(): Promise<void> {
+  if (IS_SAMPLE) await setTimeout(PAUSE_MS);
+}
 
 export class WriteLoad {
   readonly #client: NbdClient;

@@ -1,6 +1,7 @@
 /** Stops a job after each change of a file in its commit and its merges. backups.ts checks what is left. */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { IS_SAMPLE } from '../sample.ts';
 import { BACK_UP } from './backups.ts';
 import { bundleProgram, type Patch } from './bundle-program.ts';
 import { describeOutcome, replay } from './explore.ts';
@@ -14,8 +15,11 @@ const SHRUNK_AND_GROWN = [
   ...['resize m 52k --grow-legs', 'trim 0+8k', 'write 20k+28k'],
 ];
 
+/** Only the full run stops after each change. */
+const STEP = IS_SAMPLE ? 4 : 1;
+
 /** Returns the first violation. The last history is one in which the job ends. */
-async function stopEverywhere(before: string[], stop: string, patches: Patch[] = []) {
+async function stopEverywhere(before: string[], stop: string, patches: Patch[] = [], step = STEP) {
   const machine = new Machine(await bundleProgram(patches));
   const { crash } = Kernel.prototype;
   let wasStopped = false;
@@ -24,7 +28,7 @@ async function stopEverywhere(before: string[], stop: string, patches: Patch[] =
     crash.call(this, losesPower);
   });
   onTestFinished(() => spy.mockRestore());
-  for (let changes = 0; ; changes += 1) {
+  for (let changes = 0; ; changes += step) {
     wasStopped = false;
     const [stopped, transcript] = [`${BACK_UP} --keep 1 | ${stop} ${changes}`, []];
     const outcome = await replay(
@@ -57,7 +61,6 @@ test.each([
     'this.#directory.flushAndStamp(this.#base.fd, this.#options.isTouched);',
   ],
 ])('it is detected if %s', async (_, text) => {
-  expect(await stopEverywhere(SHRUNK_AND_GROWN, 'power-cut', [{ text, by: '' }])).toMatch(
-    /^backup: /,
-  );
+  const detect = (step) => stopEverywhere(SHRUNK_AND_GROWN, 'power-cut', [{ text, by: '' }], step);
+  expect((await detect(STEP)) ?? (await detect(1))).toMatch(/^backup: /);
 });

@@ -26,10 +26,11 @@ export async function runScenarios(log: Setting[0]): Promise<void> {
   const cluster = log === 'etcd' && noEtcd === null ? await EtcdCluster.start(1) : null;
   const etcd = cluster && { cluster, client: cluster.connect() };
   const combinationsOf = IS_SAMPLE ? sampledCombinations : allCombinations;
+  const chosen = new Map(SCENARIOS.map((one) => [one, combinationsOf(one)]));
   for (const combination of COMBINATIONS) {
     const { setting, hasChecksums } = combination;
     if (!holds(log, setting)) continue;
-    const scenarios = SCENARIOS.filter((one) => combinationsOf(one).includes(combination));
+    const scenarios = SCENARIOS.filter((one) => chosen.get(one)?.includes(combination));
     if (scenarios.length === 0) continue;
     describe(nameOf(combination), () =>
       declareTests(scenarios, setting, () => new Scene(setting, etcd, hasChecksums)),
