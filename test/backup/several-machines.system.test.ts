@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
-import { expect, onTestFinished } from 'vitest';
+import { expect, onTestFinished, vi } from 'vitest';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { StoredMirror } from '../../src/store/etcd/stored-mirror.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
@@ -16,6 +16,9 @@ import { BackedUpMirror, flipByte, UNIT } from './backed-up-mirror.ts';
 const test = testUnless(noEtcd);
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
 const SIZE = 2 * MIB;
+
+// The schedule starts a process for each job.
+vi.setConfig({ testTimeout: 360_000 });
 
 /** Two machines with one inactive mirror, and one directory for its backups. */
 async function twoMachines() {

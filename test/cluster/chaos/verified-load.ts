@@ -116,12 +116,14 @@ export class VerifiedLoad {
       if (daemon !== before) this.#count(`${kind} client continued after a restart`);
       return true;
     };
+    // Late writes are provoked with impatient clients, and must hit the blocks that are being read.
+    const burst = kind === 'impatient' ? 0 : BURST_REQUESTS;
     let count = 0;
     const requests = Array.from({ length: REQUESTS }, async () => {
       let errors = 0;
       while (!this.#isEnding && errors < ERRORS_MAX) {
         count += 1;
-        const block = await this.#nextBlock(count <= BURST_REQUESTS);
+        const block = await this.#nextBlock(count <= burst);
         if (busy.has(block)) continue;
         busy.add(block);
         const request = this.#choosesRead(machine, block) ? this.#read : this.#write;
