@@ -6,6 +6,7 @@ type Revision = Readonly<Record<string, string | null>>;
 const START = { primary: '{"leg":"a"}', 'sess/x': '', 'sess/y': '', 'chunk/0': '{"torn":"1"}' };
 const CLAIM = { 'chunk/0': '{"torn":"1","claims":{"x.1":"1"}}' };
 const COMPLETE = { 'chunk/0': '{}', 'mark/0/x.1': '1', 'seq/x.1': '2' };
+const ALONE = { 'sess/y': null, alone: '' };
 
 function violationsOf(revisions: readonly Revision[]): string[] {
   const history = new LogHistory();
@@ -21,9 +22,15 @@ test('a region may be marked while it is copied', () => {
   expect(violationsOf([CLAIM, { 'mark/0/y.1': '1' }, COMPLETE])).toEqual([]);
 });
 
+test('a node that is alone needs no claim', () => {
+  expect(violationsOf([ALONE, COMPLETE])).toEqual([]);
+});
+
 test.each<[string, Revision[]]>([
   ['although y.1 had marked it', [{ 'mark/0/y.1': '1' }, CLAIM, COMPLETE]],
   ['without a claim', [CLAIM, { 'chunk/0': '{}' }]],
+  ['without a claim', [COMPLETE]],
+  ['without a claim', [{ 'mark/0/y.1': '1' }, ALONE, COMPLETE]],
   ['without a session', [{ 'sess/x': null }, CLAIM]],
   ['is lost', [{ 'mark/0/y.1': '2' }, { 'sess/y': null }, { 'mark/0/y.1': null, 'seq/x.1': '2' }]],
   ['is not alone', [{ alone: '' }]],

@@ -30,6 +30,13 @@ class LogState {
     }
   }
 
+  /** In place of a claim: a node that is alone passes holes without one, unless a dead node has a mark there. */
+  passedBy(region: string): string {
+    const own = `${region} ${this.alive[0]}`;
+    const isFree = [...this.marks].every((mark) => regionOf(mark) !== region || mark === own);
+    return this.keys.has('alone') && isFree ? own : '';
+  }
+
   below(prefix: string): Change[] {
     return [...this.keys.values()].filter(({ key }) => key.startsWith(prefix));
   }
@@ -78,7 +85,10 @@ export class LogHistory {
         ...this.#checkRecovery(before, after),
       ];
       this.violations.push(...found.map((text) => `revision ${revision}: ${text}`));
-      const marked = onlyIn(after.marks, before.marks).filter((mark) => !before.claims.has(mark));
+      const recovered = new Set(onlyIn(before.damage, after.damage).map(regionOf));
+      const marked = onlyIn(after.marks, before.marks).filter(
+        (mark) => !recovered.has(regionOf(mark)),
+      );
       if (marked.length > KEPT_MARKS_MIN) this.keptExtents += 1;
       this.#state = after;
       this.revisions += 1;
@@ -87,7 +97,8 @@ export class LogHistory {
 
   *#checkRecovery(before: LogState, after: LogState): Generator<string> {
     for (const region of onlyIn(before.damage, after.damage).map(regionOf)) {
-      const claim = [...before.claims].find((one) => regionOf(one) === region) ?? '';
+      const claim =
+        [...before.claims].find((one) => regionOf(one) === region) ?? before.passedBy(region);
       // The mark need not appear: if the legs were flushed meanwhile, the transaction clears it, too.
       const isOfClaimer =
         after.keys.get(`seq/${nameOf(claim)}`) !== before.keys.get(`seq/${nameOf(claim)}`);
