@@ -101,7 +101,7 @@ testUnless(noEtcd ?? noNamespaces)(
 );
 
 testUnless(noEtcd)(
-  'recovery and checks pass the holes of remote legs, but no data within them',
+  'recovery, checks and backups pass the holes of remote legs, but no data within them',
   async () => {
     const [sizeBytes, stray] = [32 * 1024 * MIB, 21 * 1024 * MIB];
     await etcd.clear();
@@ -115,6 +115,8 @@ testUnless(noEtcd)(
     await m.do('wait', 'm', '--until', 'in-sync');
     expect(byteAt(b.file, stray)).toBe(0);
     await m.do('check', 'm');
+    await m.do('set', 'm', 'backups=on');
+    await m.do('backup', 'create', 'm', newFile('backups'), '--yes');
     // One question for each region would take more than 4 MiB.
     expect(a.takeBytes()).toBeLessThan(2 * MIB);
     overwrite(b.file, stray, BLOCK);

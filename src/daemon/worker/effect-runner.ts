@@ -203,6 +203,7 @@ export class EffectRunner implements NbdExport {
   /** The engine receives no further input. Returns the requests that it has not answered. */
   abandon(): Unanswered<BlockRequest>[] {
     this.#stage = 'abandoned';
+    for (const reply of this.#statusReplies.values()) reply([]);
     return this.#requests
       .values()
       .map((request) => ({ request, failure: this.#failedRequests.get(request) ?? null }));

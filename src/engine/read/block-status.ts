@@ -19,13 +19,17 @@ interface LegQuery {
 
 export class BlockStatus {
   readonly #state: MirrorState;
-  /** They are not asked: with a shared log, only a read finds out that their data is stale. */
+  /**
+   * They are not asked, because another server may call lost data a hole. A shared log has only our own
+   * servers, which report no holes to a node that may not read. Others must not be writing, though.
+   */
   readonly #remoteLegs: LegMask;
   readonly #queries = new SlotTable<LegQuery>();
 
   constructor(state: MirrorState, remoteLegs = NO_LEGS) {
     this.#state = state;
-    this.#remoteLegs = remoteLegs;
+    const { hasOtherWriters, isUsedByOthers } = state.log.traits;
+    this.#remoteLegs = hasOtherWriters && !isUsedByOthers ? NO_LEGS : remoteLegs;
   }
 
   begin(asked: StatusInput): void {
