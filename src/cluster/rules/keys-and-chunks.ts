@@ -28,6 +28,8 @@
  *   wrote/NODE          written when marks or claims end under which the node may have written
  *   seen/LEG            the leg has cut off all nodes whose session had ended at this revision
  *   terms/LEG           the nodes that the leg serves for less than the default time (lease-times.ts)
+ *   settings, backups   what follows the mirror to the next machine (store/etcd/shared-settings.ts)
+ *   converted           the only key after the log has left etcd (store/etcd/convert-shared-log.ts)
  *   nodes/standby/NODE/ID   for `status`: the node waits, unless the value is empty; leased
  *
  * A region is torn if a node died while it had marked it: the legs may differ, but each one on which
