@@ -34,6 +34,8 @@ export interface KeepPolicy {
 }
 
 const POLICY = { extentRegions: 256, extentWrites: 8, waitMs: 100, keepMs: 60_000 };
+/** A mark in a shared log takes several times as long, so fewer writes justify an extent. */
+const SHARED_POLICY = { ...POLICY, extentWrites: 3 };
 const EXTENT_BYTES_MAX = 128 * 1024 * 1024;
 const WINDOW_MS = 10_000;
 const WAIT_WINDOW_MS = 1_000;
@@ -73,7 +75,8 @@ export class KeptExtents {
     const fitting = Math.ceil(EXTENT_BYTES_MAX / regionBytes);
     const extentRegions = Math.min(POLICY.extentRegions, fitting, regionCount);
     this.#state = state;
-    this.#policy = policy ?? { ...POLICY, extentRegions };
+    const usual = state.log.traits.hasOtherWriters ? SHARED_POLICY : POLICY;
+    this.#policy = policy ?? { ...usual, extentRegions };
     this.limitBytes = limitBytes;
   }
 
