@@ -1,6 +1,7 @@
 # What the scripts that run in a guest have in common. Their files are in /opt/test.
 set -Eeuo pipefail
 export DEBIAN_FRONTEND=noninteractive NO_COLOR=1 NODE_COMPILE_CACHE=/var/tmp/compiled
+PS4='+ ${SECONDS}s '
 trap 'echo "FAILED: line $LINENO: $BASH_COMMAND"; journalctl --no-pager --lines 40 --unit "mirrorctl*"' ERR
 
 # await COMMAND...: repeats a command until it succeeds.
