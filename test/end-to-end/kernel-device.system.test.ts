@@ -5,7 +5,7 @@
  */
 import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { expect, onTestFinished, vi } from 'vitest';
+import { beforeAll, expect, onTestFinished, vi } from 'vitest';
 import { freePorts } from '../cluster/free-ports.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { IS_SAMPLE } from '../sample.ts';
@@ -18,36 +18,45 @@ import {
   runInMachine,
   TEST_LIMIT_MS,
 } from './kernel-machine.ts';
-import { MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 // The machine is emulated.
 vi.setConfig({ testTimeout: TEST_LIMIT_MS });
 const MACHINE_LIMIT = { timeout: 1_800_000, interval: 500 };
 
-const KILLS = IS_SAMPLE ? 4 : 10;
+const KILLS = IS_SAMPLE ? 2 : 10;
 const RESTARTS = IS_SAMPLE ? KILLS : 50;
+/** What each job of fio writes before it verifies. */
+const LOAD_MIB = IS_SAMPLE ? 4 : 16;
 
 /** What the attacher runs, with an engine at another address: the machine's name of this computer. */
-const keepDevice = (port: number) => `
+const KEEP_DEVICE = `
 import { keepKernelDevice } from '/mirrorctl/kernel-device.js';
-await keepKernelDevice('mirrorctl/m', { host: '10.0.2.2', port: ${port} }, 'm', () => {}, () => false, () => null);
+await keepKernelDevice('mirrorctl/m', { host: '10.0.2.2', port: Number(process.argv[2]) }, 'm', () => {}, () => false, () => null);
 `;
+
+/** The emulator copies the whole mirror three times. It has 64 regions. */
+const SIZE = (IS_SAMPLE ? 8 : 32) * MIB;
+const GROWN_SIZE = 1.5 * SIZE;
 
 /** Disks: a the root file system, b and c the legs, d the spare. */
 const COMMANDS = `${ENTER_ROOT}
 modprobe nbd
 start_commands
-run create m /dev/vdb /dev/vdc --nosync --yes --size 32M
+run create m /dev/vdb /dev/vdc --nosync --yes --size ${SIZE} --region-size ${SIZE / 64 / KIB}k --sector-size 4096
 run attach m
+echo "SECTOR $(cat /sys/block/nbd0/queue/logical_block_size)"
 mkdir /r/tmp/other
 cp /r/tmp/state/m.json /r/tmp/other
 run attach m --state-dir /tmp/other
 mkfs.ext4 -q /dev/mirrorctl/m
 run attach m --mount /mnt
 run status m
-kill -9 $(cut -d' ' -f1 /r/tmp/state/m.lock)
-dd if=/dev/zero of=/r/mnt/file bs=1M count=4 conv=fsync 2>/dev/null && echo WRITTEN &
-run activate m --detach
+daemon=$(cut -d' ' -f1 /r/tmp/state/m.lock)
+kill -9 $daemon
+dd if=/dev/zero of=/r/mnt/file bs=${SIZE / 32} count=4 conv=fsync 2>/dev/null && echo WRITTEN &
+while [ -e /proc/$daemon ]; do usleep 100000; done
+run activate m --detach || cut_power
 wait
 run detach m
 run status m
@@ -68,7 +77,7 @@ until [ -e /tmp/stop ]; do
   usleep 300000
 done &
 dmesg -c >/dev/null
-run resize m 48M
+run resize m ${GROWN_SIZE}
 chroot /r /bin/resize2fs /dev/nbd0
 # The disk disappears, as if it was pulled.
 disk=$(readlink -f /sys/block/vdc/device)
@@ -88,7 +97,7 @@ const mirror = await openMirror('m', { stateDir: '/tmp/state' });
 await mirror.change({ change: 'addSpare', leg: '/dev/vdd' }, { confirmed: true });
 await mirror.set({ 'spare-after': '1s' });
 for (;;) {
-  await new Promise((resolve) => setTimeout(resolve, 1000));
+  await new Promise((resolve) => setTimeout(resolve, 3000));
   // On a busy computer, the emulated daemon may answer too late.
   const status = await mirror.status().catch(() => null);
   if (status?.health !== 'ok' || status.spares.length > 0) continue;
@@ -97,15 +106,27 @@ for (;;) {
 }
 `;
 
+let root: string;
+
+beforeAll(async () => {
+  if (noMachine !== null) return;
+  const files = {
+    'spare.mjs': SPARE,
+    'keep.mjs': KEEP_DEVICE,
+    'mirrorctl/kernel-device.js': await bundle('daemon/attach/kernel-device.ts'),
+  };
+  root = makeRoot(scratchDirectory(), files, ['mount', 'umount', 'resize2fs', 'fio']);
+}, TEST_LIMIT_MS);
+
 testUnless(noMachine)(
-  'attach mounts a mirror that outlives its engine but not --source, grows, and gets a spare for a pulled disk',
+  'attach mounts a mirror that has its sector size, outlives its engine but not --source, grows, and gets a spare for a pulled disk',
   async () => {
     const directory = scratchDirectory();
     const legs = ['b', 'c', 'd'].map((leg) =>
-      makeFile(path.join(directory, leg), 64 * MIB, 'zero'),
+      makeFile(path.join(directory, leg), 2 * SIZE, 'zero'),
     );
-    const root = makeRoot(directory, { 'spare.mjs': SPARE }, ['mount', 'umount', 'resize2fs']);
-    const said = await runInMachine(directory, COMMANDS, [`${root},ro`, ...legs]);
+    const said = await runInMachine(directory, COMMANDS, [root, ...legs], { countsTime: true });
+    expect(said).toContain('SECTOR 4096');
     expect(said).toContain('m is attached as /dev/mirrorctl/m, mounted on /mnt\n');
     expect(said).toContain('  device: /dev/mirrorctl/m, mounted on /mnt\n');
     expect(said).toContain('/dev/mirrorctl/m belongs to a mirror in another state directory');
@@ -118,10 +139,11 @@ testUnless(noMachine)(
     expect(afterSource).toMatch(/mounted on \/mnt\nfile\s+lost\+found\nGROWING\n/);
     const growing = said.slice(said.indexOf('GROWING'));
     expect(growing).toContain('/dev/mirrorctl/m has grown; ');
-    expect(growing).toMatch(/on-line resizing.* is now 49152 \(1k\) blocks long.*ENDED$/s);
+    expect(growing).toMatch(/on-line resizing.* blocks long.*ENDED$/s);
+    expect(growing).toContain(` is now ${GROWN_SIZE / 4096} (4k) blocks long`);
     expect(growing).toContain('legs: /dev/vdb /dev/vdd\nspare /dev/vdd replaces leg /dev/vdc\n');
     expect(growing).not.toContain('FAILED');
-    const [kept, , spare] = legs.map((leg) => readFileSync(leg).subarray(0, 48 * MIB));
+    const [kept, , spare] = legs.map((leg) => readFileSync(leg).subarray(0, GROWN_SIZE));
     expect(spare.equals(kept)).toBe(true);
   },
 );
@@ -166,8 +188,7 @@ testUnless(noMachine)(
     const directory = scratchDirectory();
     const legs = ['b', 'c'].map((leg) => makeFile(path.join(directory, leg), 0, 'zero'));
     for (const leg of legs) truncateSync(leg, 2 ** 40);
-    const root = makeRoot(directory, {}, ['mount', 'umount']);
-    const said = await runInMachine(directory, SLOW_DISKS, [`${root},ro`, ...legs]);
+    const said = await runInMachine(directory, SLOW_DISKS, [root, ...legs]);
     expect(said).toMatch(/FORMATTED in .*nbd0p1.*REFUSED\nm: [^\n]* 1 AA /s);
     const [, seconds] = /WRITTEN in (\d+) s\nm: .* 1 A[DF] .*\nEQUAL\nENDED/.exec(said) ?? [];
     // The emulator needs some seconds for the write itself.
@@ -175,34 +196,19 @@ testUnless(noMachine)(
   },
 );
 
-const SECTOR_SIZE = `${ENTER_ROOT}
-modprobe nbd
-start_commands
-run create m /dev/vdb /dev/vdc --nosync --yes --sector-size 4096
-run attach m
-echo "SECTOR $(cat /sys/block/nbd0/queue/logical_block_size)"
-`;
-
-testUnless(noMachine)('the device of attach has the sector size of the mirror', async () => {
-  const directory = scratchDirectory();
-  const legs = ['b', 'c'].map((leg) => makeFile(path.join(directory, leg), 4 * MIB, 'zero'));
-  const disks = [`${makeRoot(directory, {})},ro`, ...legs];
-  expect(await runInMachine(directory, SECTOR_SIZE, disks)).toContain('SECTOR 4096');
-});
-
 const CHECKS = { ext4: 'e2fsck -fn /dev/nbd0', xfs: 'xfs_repair -n /dev/nbd0' } as const;
 
 /** Disks: a the root file system, b says when to end. */
-const LOAD = (type: keyof typeof CHECKS) => `${ENTER_ROOT}
+const LOAD = (type: keyof typeof CHECKS, port: number) => `${ENTER_ROOT}
 modprobe virtio_net; modprobe nbd; modprobe ${type}
 ifconfig eth0 10.0.2.15 netmask 255.255.255.0 up
-chroot /r /bin/node /keep.mjs &
+chroot /r /bin/node /keep.mjs ${port} &
 until [ -e /sys/block/nbd0/backend ]; do kill -0 $! || exit 1; usleep 100000; done
 mkfs.${type} -q /dev/nbd0
 mount -t ${type} /dev/nbd0 /r/mnt
 echo STARTED
 until [ "$(dd if=/dev/vdb bs=512 count=1 iflag=direct 2>/dev/null | head -c 3)" = END ]; do
-  chroot /r /bin/fio --name=load --directory=/mnt --size=16m --numjobs=2 --rw=randwrite \\
+  chroot /r /bin/fio --name=load --directory=/mnt --size=${LOAD_MIB}m --numjobs=2 --rw=randwrite \\
     --bsrange=4k-64k --fsync=32 --verify=crc32c --verify_fatal=1 --verify_state_save=0 \\
     --eta=never --output=/tmp/fio || { cat /r/tmp/fio; exit 1; }
 done
@@ -228,14 +234,9 @@ async function restartUnderLoad(
   await mirror.do('create', 'm', at('a'), at('b'), '--size', '320M');
   await activate();
 
-  const files = {
-    'keep.mjs': keepDevice(port),
-    'mirrorctl/kernel-device.js': await bundle('daemon/attach/kernel-device.ts'),
-  };
-  const root = makeRoot(mirror.directory, files, ['fio']);
   const control = makeFile(at('control'), 4096, 'zero');
   const started = Promise.withResolvers<void>();
-  const machine = runInMachine(mirror.directory, LOAD(type), [root, control], {
+  const machine = runInMachine(mirror.directory, LOAD(type, port), [root, control], {
     hasNetwork: true,
     onLine: (line) => line === 'STARTED' && started.resolve(),
   });

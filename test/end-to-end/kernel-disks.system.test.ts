@@ -6,7 +6,7 @@
  */
 import { copyFileSync, mkdirSync, truncateSync } from 'node:fs';
 import path from 'node:path';
-import { expect, vi } from 'vitest';
+import { beforeAll, expect, vi } from 'vitest';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import {
@@ -74,12 +74,22 @@ await steps[process.argv[2]]('serial', ['/dev/vdc', '/dev/vdd'], ${SIZE});
 await steps[process.argv[2]]('plain', ['/dev/vde', '/dev/vdf']);
 `;
 
+let root: string;
+
+beforeAll(async () => {
+  if (noMachine !== null) return;
+  root = makeRoot(scratchDirectory(), {
+    'steps.mjs': STEPS,
+    'use.mjs': USE_MIRROR,
+    'nbd-client.mjs': await bundle('nbd/client/nbd-client.ts'),
+  });
+}, TEST_LIMIT_MS);
+
 testUnless(noMachine)(
   'disks are recognized after they were exchanged, enlarged or cloned',
   async () => {
     const directory = scratchDirectory();
     const at = (name: string) => path.join(directory, name);
-    const root = `${makeRoot(directory, { 'steps.mjs': STEPS, 'nbd-client.mjs': await bundle('nbd/client/nbd-client.ts') })},ro`;
     mkdirSync(at('empty'));
     const state = makeFileSystem(at('state'), 16 * MIB, at('empty'));
     // Disks with capital letters have their names as serial numbers.
@@ -128,7 +138,6 @@ await mirror.deactivate({ confirmed: true });
 testUnless(noMachine)('udev does not hide a disk that has the serial number of a leg', async () => {
   const directory = scratchDirectory();
   const at = (name: string) => path.join(directory, name);
-  const root = `${makeRoot(directory, { 'use.mjs': USE_MIRROR })},ro`;
   mkdirSync(at('empty'));
   const state = makeFileSystem(at('state'), 16 * MIB, at('empty'));
   const disks = ['A', 'B', 'A'].map(

@@ -53,6 +53,11 @@ const EMULATOR_OPTIONS = [
   ...['-machine', 'pc,vmport=off', '-cpu', 'Nehalem,+rdrand', '-append', KERNEL_OPTIONS],
   ...['-kernel', path.join(MACHINE, 'kernel'), '-initrd', path.join(MACHINE, 'initramfs')],
 ];
+/**
+ * While the emulated processor works, the guest's clock advances by 4 ns for each instruction. With
+ * the real time, the timers of an idle daemon take a third of it, and more on a busy computer.
+ */
+const COUNTED_TIME = ['-icount', 'shift=2'];
 const NETWORK = ['-netdev', 'user,id=net', '-device', 'virtio-net-pci,netdev=net,romfile='];
 const RUN_LIMIT_MS = 1_800_000;
 /** With KVM, the machine starts in about a second. */
@@ -74,6 +79,8 @@ function diskOptions(disk: string, index: number): string[] {
 
 interface RunOptions {
   readonly hasNetwork?: boolean;
+  /** See COUNTED_TIME. The machine starts more slowly, so it is for scripts whose daemons run long. */
+  readonly countsTime?: boolean;
   readonly onLine?: (line: string) => void;
 }
 
@@ -124,6 +131,7 @@ async function boot(
   const words = [
     ...EMULATOR_OPTIONS,
     ...['-accel', accelerator.name],
+    ...(options.countsTime && accelerator.name === 'tcg' ? COUNTED_TIME : []),
     ...['-serial', `file:${messages}`, '-serial', 'stdio'],
     ...(options.hasNetwork ? NETWORK : []),
     ...[...disks, `${file},ro`].flatMap(diskOptions),
@@ -179,7 +187,7 @@ function listPackages(): string[] {
 }
 
 /**
- * Returns the image of a root file system: Node.js, the program with its packages, `files`,
+ * Returns a read-only disk with a root file system: Node.js, the program with its packages, `files`,
  * and `programs` of this machine, such as `mount`.
  */
 export function makeRoot(
@@ -213,7 +221,7 @@ export function makeRoot(
   for (const [name, content] of Object.entries(files)) {
     writeFileSync(path.join(root, name), content, { mode: 0o755 });
   }
-  return makeFileSystem(path.join(directory, 'root.img'), ROOT_BYTES, root);
+  return `${makeFileSystem(path.join(directory, 'root.img'), ROOT_BYTES, root)},ro`;
 }
 
 /** Copies a program and its libraries. */
