@@ -26,9 +26,10 @@ import { scratchDirectory } from '../scratch-directory.ts';
 import { expectStepsOfText } from '../status/expect-steps.ts';
 import { stopProcess } from '../stop-process.ts';
 import { Administrator, SELDOM } from './administrator.ts';
+import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
 import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import type { ServedLeg } from './served-leg.ts';
 
 const SIZE = 2 * MIB;
 const BLOCK = 4 * KIB;
@@ -189,7 +190,7 @@ async function loseBlock(): Promise<void> {
 }
 
 async function serveLegs(...flags: string[]): Promise<ServedLeg[]> {
-  const serve = (leg: string) => new ServedLeg(leg, [MIRRORCTL, 'leg', 'serve', leg, ...flags]);
+  const serve = (leg: string) => new InProcessLeg(leg, [MIRRORCTL, 'leg', 'serve', leg, ...flags]);
   const servers = await Promise.all([a, b].map((leg) => serve(leg).start()));
   const uris = servers.map(({ uri }) => uri);
   use(new InProcessMirror(mirror.directory, uris));
@@ -279,6 +280,7 @@ problem(
   'reloading',
   'a server is slow to admit the next session',
   async () => {
+    needServerProcess();
     const [, second] = await inEtcd();
     await activate();
     second?.signal('SIGSTOP');
@@ -291,6 +293,7 @@ problem(
   'writes-unconfirmed',
   'another machine has died, and the servers are slow to cut it off',
   async () => {
+    needServerProcess();
     const servers = await inEtcd();
     await activate('--shared');
     const other = await otherMachine('--shared', '--lease', '4');

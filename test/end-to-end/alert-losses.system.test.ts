@@ -5,11 +5,13 @@ import path from 'node:path';
 import { describe, expect, onTestFinished } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { noLoopDevices, testUnless } from '../io/scratch-devices.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
+import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
 import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
 import { MIB, MIRRORCTL, makeFile, memoryDirectory, type ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import type { ServedLeg } from './served-leg.ts';
 
 interface Scene {
   readonly mirror: ScratchMirror;
@@ -168,8 +170,12 @@ const WAYS: readonly Way[] = [
   },
 ];
 
+/** A core log differs from one on disk at the start, so the other ways repeat those with a disk log. */
+const WITH_CORE_LOG = /at the start|a write fails|its server dies/;
+
 /** All legs of a mirror in etcd have a server. */
-function appliesTo(log: string, { needs = 'server' }: Way): boolean {
+function appliesTo(log: string, { name, needs = 'server' }: Way): boolean {
+  if (log === 'core' && IS_SAMPLE) return WITH_CORE_LOG.test(name);
   return log !== 'etcd' || needs === 'server';
 }
 
@@ -180,15 +186,16 @@ async function create(log: string, way: Way): Promise<Scene> {
   const files = ['a', 'b'].map((name) => makeFile(path.join(directory, name), 2 * MIB, 'zero'));
   const inEtcd = log === 'etcd' ? ['--log', etcd?.uri ?? ''] : [];
   const servers = files.map(
-    (file) => new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, ...inEtcd]),
+    (file) => new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, ...inEtcd]),
   );
   const isRemote = log === 'etcd' || way.needs === 'server';
   if (log === 'etcd') await etcd?.clear();
+  const leg = way.leg ?? 1;
+  if (way.needs === 'server') needServerProcess(path.basename(files[leg] as string));
   if (isRemote) await Promise.all(servers.map((server) => server.start()));
   const mirror = new InProcessMirror(directory, isRemote ? servers.map(({ uri }) => uri) : files);
   const flags = [...inEtcd, ...(log === 'core' ? ['--log', 'core'] : []), '--nosync', '--yes'];
   await mirror.do('create', 'm', ...mirror.legs, '--read-policy', 'primary', ...flags);
-  const leg = way.leg ?? 1;
   return { mirror, file: files[leg] as string, server: servers[leg] as ServedLeg };
 }
 

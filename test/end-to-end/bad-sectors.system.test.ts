@@ -5,14 +5,15 @@ import { expect, test } from 'vitest';
 import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { KIB, MIB, makeFile } from './scratch-mirror.ts';
 
 const SECTOR = 4 * KIB;
 const [FIRST, SECOND] = [MIB + 2 * SECTOR, MIB + 9 * SECTOR];
 const bad = (leg: number, at: number) => `${leg}:read:eio@${at}+${SECTOR}`;
 
 async function createMirror(...words: string[]) {
-  const mirror = new ScratchMirror(scratchDirectory(), []);
+  const mirror = new InProcessMirror(scratchDirectory(), []);
   const file = (name: string) => path.join(mirror.directory, name);
   const data = readFileSync(makeFile(file('a.img'), 2 * MIB, 'random'));
   copyFileSync(file('a.img'), file('b.img'));
@@ -32,6 +33,7 @@ test('with a bad sector on each leg in one region, all can be read and copied', 
 });
 
 test('a rebuild names what no leg can read, and ends when that is given up', async () => {
+  needDaemonProcess();
   const { mirror, data, file, contentOf } = await createMirror();
   await mirror.activate('--inject', bad(0, FIRST));
   await mirror.do('leg', 'fail', 'm', 'b.img');

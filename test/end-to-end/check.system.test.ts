@@ -6,7 +6,8 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { byteAt, KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { byteAt, KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
 const REGION = 512 * KIB;
@@ -37,12 +38,15 @@ beforeEach(async () => {
   makeFile(a, SIZE, 'random');
   writeFileSync(b, readFileSync(a));
   legs = [a, b];
-  mirror = new ScratchMirror(directory, paths);
+  mirror = new InProcessMirror(directory, paths);
   await mirror.do('create', 'm', ...paths, '--region-size', '512k', '--nosync');
 });
 
 describe('a check of an active mirror', () => {
-  beforeEach(() => mirror.activate());
+  beforeEach(({ task }) => {
+    if (/crash|killed/.test(task.name)) needDaemonProcess();
+    return mirror.activate();
+  });
 
   test('finds no difference in equal legs, and changes nothing', async () => {
     const before = mirror.logBits(1);
@@ -204,6 +208,7 @@ describe('a check of an inactive mirror', () => {
   });
 
   test('skips regions that the next activation copies anyway', async () => {
+    needDaemonProcess();
     await mirror.activate();
     await mirror.kill();
     writeByte(mirror.logFile, 1024, 0xfb);

@@ -14,7 +14,8 @@ import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 import {
   BLOCK,
   damage,
@@ -47,6 +48,7 @@ test('a change of a leg is kept after --source and --accept-log', async () => {
 });
 
 test('checksums are discarded after a change of the log, and if they are an older copy', async () => {
+  needDaemonProcess();
   const { mirror, sumsFile } = await killableSummedMirror(2);
   await restart(mirror);
   await mirror.kill();
@@ -138,6 +140,7 @@ test('a lost write is healed, and so are different blocks of two legs in one reg
 });
 
 test('after a crash a torn block that matches no sum is taken from the primary, without an alarm', async () => {
+  needDaemonProcess();
   const { mirror, data, legs, errors } = await killableSummedMirror(2);
   const client = await restart(mirror);
   const half = Buffer.from(data.subarray(0, BLOCK / 2));
@@ -153,6 +156,7 @@ test('after a crash a torn block that matches no sum is taken from the primary, 
 });
 
 test('after a crash the leg that matches the stored sum wins, also against the primary', async () => {
+  needDaemonProcess();
   const { mirror, data, legs, errors } = await killableSummedMirror(2);
   const client = await restart(mirror);
   await client.write(BLOCK, data.fill(9, BLOCK, 2 * BLOCK).subarray(BLOCK, 2 * BLOCK));
@@ -166,6 +170,7 @@ test('after a crash the leg that matches the stored sum wins, also against the p
 });
 
 test('after a crash that leg also wins if the primary cannot be written there', async () => {
+  needDaemonProcess();
   const { mirror, data, legs } = await killableSummedMirror(2);
   const next = data.subarray(BLOCK, 2 * BLOCK);
   await (await restart(mirror)).write(BLOCK, next);
@@ -267,7 +272,7 @@ test('a file of checksums that is damaged, lost or unusable costs only the prote
 test('legs that never had the data do not outvote the source', async () => {
   const directory = scratchDirectory();
   const source = makeFile(path.join(directory, '0.img'), MIB, 'random');
-  const mirror = new ScratchMirror(directory, [source]);
+  const mirror = new InProcessMirror(directory, [source]);
   await mirror.do('create', 'm', source, '1.img', '2.img', '--log', 'core', '--yes');
   for (const leg of ['1.img', '2.img']) damage(path.join(mirror.directory, leg), 0, Buffer.of(1));
   const { stdout, stderr } = await mirror.run('check', 'm');

@@ -3,7 +3,8 @@ import { copyFileSync, renameSync, truncateSync, unlinkSync } from 'node:fs';
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { byteAt, KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { byteAt, KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
 const REGION = 512 * KIB;
@@ -18,7 +19,7 @@ async function newMirror(legCount: number): Promise<void> {
     makeFile(path.join(directory, `${leg}.img`), SIZE, 'zero'),
   );
   legs = [paths[0] ?? '', paths[1] ?? '', paths[2] ?? ''];
-  mirror = new ScratchMirror(directory, paths);
+  mirror = new InProcessMirror(directory, paths);
   await mirror.do('create', 'm', ...paths, '--region-size', '512k', '--nosync');
 }
 
@@ -88,6 +89,7 @@ describe('a missing leg', () => {
   });
 
   test('is replaced as the source by a leg that is in sync', async () => {
+    needDaemonProcess();
     await mirror.activate();
     await writeTo(4);
     await mirror.kill();
@@ -142,6 +144,7 @@ describe('a missing leg', () => {
   });
 
   test('that lost its end is copied completely, even if it has its size again', async () => {
+    needDaemonProcess();
     await mirror.activate();
     await writeTo(7);
     await mirror.kill();
@@ -168,6 +171,7 @@ describe('a leg whose file was replaced', () => {
   beforeEach(() => mirrorThatRan(3));
 
   test('receives all regions, while the other legs stay in sync', async () => {
+    needDaemonProcess();
     unlinkSync(legs[1]);
     makeFile(legs[1], SIZE, 'random');
     expect(await plan('--yes')).toContain(
@@ -220,6 +224,7 @@ describe('an offline leg', () => {
   });
 
   test('is replaced as the primary', async () => {
+    needDaemonProcess();
     await mirror.activate();
     await writeTo(1);
     await mirror.do('leg', 'fail', 'm', '0');

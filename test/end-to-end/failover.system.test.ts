@@ -9,8 +9,10 @@ import { missing, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { stopProcess } from '../stop-process.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { byteAt, KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import { InProcessLeg } from './in-process-leg.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { byteAt, KIB, MIB, MIRRORCTL, makeFile, type ScratchMirror } from './scratch-mirror.ts';
+import type { ServedLeg } from './served-leg.ts';
 import { WriteLoad } from './write-load.ts';
 
 const SIZE = 8 * MIB;
@@ -26,11 +28,11 @@ async function createMirror() {
   const legs = await Promise.all(
     ['a', 'b'].map((leg) => {
       const file = makeFile(path.join(scratchDirectory(), `${leg}.img`), SIZE, 'zero');
-      return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', uri]).start();
+      return new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', uri]).start();
     }),
   );
   const uris = legs.map((leg) => leg.uri);
-  const [first, second] = [1, 2].map(() => new ScratchMirror(scratchDirectory(), uris));
+  const [first, second] = [1, 2].map(() => new InProcessMirror(scratchDirectory(), uris));
   if (first === undefined || second === undefined) throw new Error('two machines');
   await etcd?.clear();
   await first.do('create', 'm', ...uris, '--log', uri, '--region-size', '64k', '--nosync');
@@ -97,6 +99,7 @@ testUnless(noEtcd)('another machine continues after a deactivation', async () =>
 testUnless(noEtcd)(
   'after a kill under load, another machine has all acknowledged data',
   async () => {
+    needDaemonProcess();
     const { first, second, legs } = await createMirror();
     await first.activate();
     const written = new AcknowledgedWrites(await first.connect());
@@ -115,15 +118,16 @@ testUnless(noEtcd)(
 );
 
 testUnless(noEtcd)('a machine that is alive keeps the mirror until it is taken over', async () => {
+  needDaemonProcess();
   const { first, second } = await createMirror();
   await first.activate();
-  const written = new AcknowledgedWrites(await first.connect());
-  await written.reach(100);
   const { exitCode, stderr } = await second.run('activate', 'm', '--detach');
   expect({ exitCode, stderr }).toMatchObject({
     exitCode: 75,
     stderr: expect.stringContaining('[MIRROR_ACTIVE]'),
   });
+  const written = new AcknowledgedWrites(await first.connect());
+  await written.reach(100);
   await second.activate('--take-over');
   // The first machine ends by itself, and none of its clients gets an answer any more.
   await written.ended;
@@ -137,6 +141,7 @@ testUnless(noEtcd)('a machine that is alive keeps the mirror until it is taken o
 });
 
 testUnless(noEtcd)('a machine that was stopped for long changes nothing afterwards', async () => {
+  needDaemonProcess();
   const { first, second } = await createMirror();
   await first.activate();
   const written = new AcknowledgedWrites(await first.connect());

@@ -4,11 +4,12 @@ import { expect, onTestFinished, test } from 'vitest';
 import { stepAfterGrowth } from '../../src/mirror/grow-attached-device.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
 import { noFuse } from './no-fuse.ts';
-import { MIB, ScratchMirror } from './scratch-mirror.ts';
+import { MIB } from './scratch-mirror.ts';
 
 test('a connection may use the bytes that were added after its handshake, and no others', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   const client = await mirror.serve();
   const block = Buffer.alloc(4096, 5);
   await expect(client.write(5 * MIB, block)).rejects.toThrow(/error 28$/);
@@ -20,7 +21,7 @@ test('a connection may use the bytes that were added after its handshake, and no
 });
 
 testUnless(noFuse)('resize explains that the file of nbdfuse must be attached again', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   onTestFinished(async () => void (await mirror.run('detach', 'm', '--yes')));
   const { device } = JSON.parse(await mirror.do('attach', 'm', '--json'));
   const { attached } = JSON.parse(await mirror.do('resize', 'm', '6M', '--grow-legs', '--json'));

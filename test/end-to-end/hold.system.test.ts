@@ -7,7 +7,8 @@ import path from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { KIB, MIB, makeFile } from './scratch-mirror.ts';
 
 const DATA = Buffer.alloc(4 * KIB, 7);
 
@@ -17,7 +18,7 @@ async function mirrorWithBlockedWrite() {
   const legs = ['a', 'b', 'c'].map((name) =>
     makeFile(path.join(directory, `${name}.img`), 4 * MIB, 'zero'),
   );
-  const mirror = new ScratchMirror(directory, legs);
+  const mirror = new InProcessMirror(directory, legs);
   const [first = '', second = '', third = ''] = legs;
   const size = ['--region-size', '512k', '--nosync'];
   await mirror.do('create', 'm', first, second, ...size, '--hold-on-failure');

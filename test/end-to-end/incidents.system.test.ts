@@ -8,7 +8,8 @@ import { noMounts, smallFileSystem, testUnless } from '../io/scratch-devices.ts'
 import { expectStepsOfText } from '../status/expect-steps.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
-import { MIB, memoryDirectory, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { MIB, memoryDirectory, type ScratchMirror } from './scratch-mirror.ts';
 import { BLOCK, damage, killableSummedMirror, summedMirror } from './summed-mirror.ts';
 
 const kindsOf = async (mirror: ScratchMirror): Promise<string[]> =>
@@ -21,7 +22,8 @@ async function addInbox(mirror: ScratchMirror): Promise<Inbox> {
 }
 
 test('a crash is an alert, and stays in the status of a healthy mirror until it is acknowledged', async () => {
-  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  needDaemonProcess();
+  const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
   const inbox = await addInbox(mirror);
   await mirror.activate();
   for (const count of [1, 2]) {
@@ -41,7 +43,7 @@ test('a crash is an alert, and stays in the status of a healthy mirror until it 
 });
 
 test('a used spare is an alert, and the status still names the lost leg afterwards', async () => {
-  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
   const inbox = await addInbox(mirror);
   await mirror.do('leg', 'add', 'm', 'spare.img', '--spare');
   await mirror.do('set', 'm', 'spare-after=0s');
@@ -60,7 +62,7 @@ testUnless(noMounts)(
   'a spare that cannot be written is an alert, and again when it is needed',
   async () => {
     const disk = smallFileSystem(256 * MIB);
-    const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+    const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
     const inbox = await addInbox(mirror);
     await mirror.do('leg', 'add', 'm', `${disk}/spare.img`, '--spare');
     await mirror.do('set', 'm', 'spare-after=0s');
@@ -74,7 +76,7 @@ testUnless(noMounts)(
 );
 
 test('the status names a changed leg also if another one is missing', async () => {
-  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
   const [first = '', second = ''] = mirror.legs;
   await mirror.activate();
   await mirror.do('deactivate', 'm');
@@ -85,6 +87,7 @@ test('the status names a changed leg also if another one is missing', async () =
 });
 
 test('healed damage is an alert, and its count lasts through a crash until it is acknowledged', async () => {
+  needDaemonProcess();
   const { mirror, client, legs, errors } = await killableSummedMirror(2);
   const inbox = await addInbox(mirror);
   damage(legs[0], BLOCK);
@@ -125,9 +128,11 @@ test.each([
 );
 
 test('full legs are not healthy until the refused write succeeds, or the advice is followed', async () => {
-  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  needDaemonProcess();
+  // Space that other tests free in the same file system would end the problem.
+  const directory = noMounts === null ? smallFileSystem(32 * MIB) : memoryDirectory();
+  const mirror = await InProcessMirror.create(directory, 2, 'zero', '--nosync');
   const inbox = await addInbox(mirror);
-  // No file system here gains that much space by chance.
   const data = Buffer.alloc(4 * MIB, 1);
   const client = await mirror.serve(['0:write:enospc@0+4kx1', '1:write:enospc@0+4kx1']);
   await expect(client.write(0, data)).rejects.toThrow('error 28');
@@ -139,7 +144,7 @@ test('full legs are not healthy until the refused write succeeds, or the advice 
 
 testUnless(noMounts)('full legs are healthy again when their file system has space', async () => {
   const disk = smallFileSystem(4 * MIB);
-  const mirror = new ScratchMirror(memoryDirectory(), []);
+  const mirror = new InProcessMirror(memoryDirectory(), []);
   await mirror.do('create', 'm', `${disk}/a`, `${disk}/b`, '--size', '8M');
   const client = await mirror.serve();
   expect(() => writeFileSync(path.join(disk, 'filler'), Buffer.alloc(5 * MIB))).toThrow('ENOSPC');
@@ -153,7 +158,7 @@ testUnless(noMounts)('full legs are healthy again when their file system has spa
 });
 
 test('the mail of an alert has a line for each step', async () => {
-  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
   const mail = path.join(mirror.directory, 'mail');
   await mirror.do('set', 'm', `on.health-changed=printenv MIRRORCTL_MAIL >> ${mail}`);
   await mirror.activate();
@@ -164,13 +169,13 @@ test('the mail of an alert has a line for each step', async () => {
 });
 
 test('a leg that is being filled says so', async () => {
-  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'random');
+  const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'random');
   await mirror.activate('--throttle', '1KiB/s', '--yes');
   expect(await mirror.do('status', 'm')).toMatch(/1\.img +alive .* being filled: [\d.]+ %/);
 });
 
 test('the first version of NAME.trouble is read', async () => {
-  const mirror = await ScratchMirror.create(memoryDirectory(), 2, 'zero');
+  const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero');
   const file = path.join(mirror.stateDir, 'm.trouble');
   copyFileSync(path.join(import.meta.dirname, '../../fixtures/trouble/trouble-1.json'), file);
   const inbox = Inbox.of(mirror);

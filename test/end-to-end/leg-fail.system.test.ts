@@ -6,7 +6,8 @@ import { copyFileSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { byteAt, KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { byteAt, KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
 const REGION = 512 * KIB;
@@ -21,7 +22,7 @@ beforeEach(async () => {
     makeFile(path.join(directory, name), SIZE, 'zero'),
   );
   legs = [files[0] ?? '', files[1] ?? ''];
-  mirror = new ScratchMirror(directory, files);
+  mirror = new InProcessMirror(directory, files);
   await mirror.do('create', 'm', ...files, '--region-size', '512k', '--nosync');
 });
 
@@ -73,6 +74,7 @@ describe('a leg that is taken offline', () => {
   });
 
   test('stays offline after a deactivation and after a crash, until it is cleared', async () => {
+    needDaemonProcess();
     await mirror.activate();
     await mirror.do('leg', 'fail', 'm', legs[1]);
     await mirror.do('deactivate', 'm');

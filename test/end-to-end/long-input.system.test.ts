@@ -7,8 +7,10 @@ import { expect, test, vi } from 'vitest';
 import { flagsOf } from '../../src/cli/args/common-arguments.ts';
 import { valueKindOf } from '../../src/cli/args/declared-arguments.ts';
 import { COMMANDS } from '../../src/cli/command-table.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import type { ScratchMirror } from './scratch-mirror.ts';
 
 /** Linux passes no longer argument. */
 const ARGUMENT_BYTES = 128 * 1024 - 64;
@@ -32,7 +34,7 @@ const VALID: Readonly<Record<string, string>> = {
 };
 
 async function usedMirror(): Promise<ScratchMirror> {
-  const mirror = await ScratchMirror.create(
+  const mirror = await InProcessMirror.create(
     scratchDirectory(),
     2,
     'zero',
@@ -69,6 +71,13 @@ test('each argument and flag of each command', async () => {
   const saved = `${mirror.stateDir}.saved`;
   fs.cpSync(mirror.stateDir, saved, { recursive: true });
   const bugs: string[] = [];
+  const uses = new Map<string, number>();
+  // Outside the full run, further commands with the same argument or flag get the values in turn.
+  const valuesFor = (place: string): string[] => {
+    const turn = uses.get(place) ?? 0;
+    uses.set(place, turn + 1);
+    return IS_SAMPLE && turn > 0 ? [ARGUMENTS[turn % ARGUMENTS.length]] : ARGUMENTS;
+  };
   for (const { name, load } of COMMANDS.filter((one) => !ENDLESS.test(one.name))) {
     const { command } = await load();
     const first = name === 'create' || name === 'import' ? 'n' : 'm';
@@ -76,10 +85,10 @@ test('each argument and flag of each command', async () => {
     const flags = Object.entries(
       name === 'status' || name === 'create' ? flagsOf(command) : command.flags,
     ).filter(([, one]) => valueKindOf(one) !== 'none');
-    const lines = ARGUMENTS.flatMap((long) => [
-      ...valid.map((_, at) => valid.with(at, long)),
-      ...flags.map(([flag]) => [...valid, `--${flag}=${long}`]),
-    ]);
+    const lines = [
+      ...command.args.flatMap((one, at) => valuesFor(one.name).map((long) => valid.with(at, long))),
+      ...flags.flatMap(([flag]) => valuesFor(flag).map((long) => [...valid, `--${flag}=${long}`])),
+    ];
     for (const words of lines) {
       const last = ONLY_PLANNED.includes(name) ? ['-n'] : [];
       bugs.push(...(await bugsOf(mirror, [...name.split(' '), ...words, ...last])));

@@ -3,14 +3,15 @@ import { readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const BLOCK = 4 * KIB;
 
 async function lostMirror(): Promise<ScratchMirror> {
   const directory = scratchDirectory();
   const legs = ['a', 'b', 'c'].map((leg) => makeFile(path.join(directory, leg), 4 * MIB, 'zero'));
-  const mirror = new ScratchMirror(directory, legs);
+  const mirror = new InProcessMirror(directory, legs);
   await mirror.do('create', 'm', ...legs, '--nosync');
   await mirror.activate();
   const client = await mirror.connect();

@@ -14,8 +14,10 @@ import {
 } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import { InProcessLeg } from './in-process-leg.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { KIB, MIB, MIRRORCTL, makeFile, type ScratchMirror } from './scratch-mirror.ts';
+import type { ServedLeg } from './served-leg.ts';
 
 const NEW = 0xaa;
 
@@ -25,7 +27,7 @@ function images(...names: string[]): string[] {
 }
 
 async function create(...legs: string[]): Promise<ScratchMirror> {
-  const mirror = new ScratchMirror(scratchDirectory(), legs);
+  const mirror = new InProcessMirror(scratchDirectory(), legs);
   await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--nosync');
   return mirror;
 }
@@ -66,7 +68,7 @@ async function withSnapshot() {
 
 const serve = (file: string, ...sockets: string[]): Promise<ServedLeg> => {
   const listen = sockets.flatMap((name) => ['--listen', `unix:${file}.${name}`]);
-  return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, ...listen]).start();
+  return new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, ...listen]).start();
 };
 const uriOf = (file: string, socket: string): string =>
   `nbd+unix:///${path.basename(file, '.img')}?socket=${file}.${socket}`;
@@ -119,6 +121,7 @@ describe('a leg under another name', () => {
   });
 
   testUnless(noFreezing)('is told from its snapshot after a crash', async () => {
+    needDaemonProcess();
     const { mirror, old } = await withSnapshot();
     await mirror.kill();
     expect((await mirror.run('leg', 'clear', 'm', old)).stderr).toContain('which is still there');
@@ -176,7 +179,7 @@ test('one leg is refused under a second address, in its own mirror and in anothe
   const [a = '', b = '', c = ''] = images('a', 'b', 'c');
   await serve(b, 'one', 'two');
   const [one, two] = [uriOf(b, 'one'), uriOf(b, 'two')];
-  const mirror = new ScratchMirror(scratchDirectory(), []);
+  const mirror = new InProcessMirror(scratchDirectory(), []);
   const expectRefusal = async (...words: string[]) =>
     expect((await mirror.run(...words, '--yes')).stderr).toContain('LEG_GIVEN_TWICE');
   await expectRefusal('create', 'm', one, two);

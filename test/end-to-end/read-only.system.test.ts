@@ -8,7 +8,8 @@ import path from 'node:path';
 import { expect, test } from 'vitest';
 import { lvmImage } from '../forensics/log/lvm-fixtures.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { KIB, MIB, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { KIB, MIB, type ScratchMirror } from './scratch-mirror.ts';
 
 const REGION = 64 * KIB;
 const LEG_AT = MIB;
@@ -21,7 +22,7 @@ async function importedMirror(
 ): Promise<{ mirror: ScratchMirror; dirty: readonly number[] }> {
   const directory = scratchDirectory();
   const files = VOLUMES.map((disk) => path.join(directory, `${disk}.img`));
-  const mirror = new ScratchMirror(directory, files.slice(0, 2));
+  const mirror = new InProcessMirror(directory, files.slice(0, 2));
   const log = ['log', 'dump', `${files[2]}@1m`, '--json'];
   for (const [index, file] of files.entries()) {
     writeFileSync(file, lvmImage(session, VOLUMES[index] ?? ''));
@@ -128,7 +129,7 @@ test('--read-write prints what will be copied, copies it, and applies to later a
 });
 
 test('--read-only and --read-write together are refused', async () => {
-  const mirror = new ScratchMirror(scratchDirectory(), []);
+  const mirror = new InProcessMirror(scratchDirectory(), []);
   const ran = await mirror.run('activate', 'm', '--detach', '--read-only', '--read-write');
   expect([ran.exitCode, ran.stderr]).toEqual([
     64,

@@ -20,13 +20,14 @@ import { readDefinition } from '../../src/state-dir/definition-file.ts';
 import { attachLoop, noLoopDevices, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
 const NEW = 0xaa;
 
 async function newMirror(legs: readonly string[], directory: string): Promise<ScratchMirror> {
-  const mirror = new ScratchMirror(directory, legs);
+  const mirror = new InProcessMirror(directory, legs);
   await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--nosync');
   await mirror.activate();
   await mirror.do('deactivate', 'm');
@@ -198,6 +199,7 @@ async function writeAndStop(mirror: ScratchMirror, byte: number, ...flags: strin
 }
 
 test('a backup with the current label is not read after a crash, and is repaired', async () => {
+  needDaemonProcess();
   const mirror = await newFiles();
   const [primary] = mirror.legs;
   await mirror.activate();

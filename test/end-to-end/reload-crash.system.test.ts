@@ -8,9 +8,11 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa, execaSync } from 'execa';
 import { expect, test, vi } from 'vitest';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 // There are about 25 activations.
 vi.setConfig({ testTimeout: 600_000 });
@@ -26,6 +28,8 @@ const WRITES_MAX = 32;
  * written and removed for the one that writes.
  */
 const FIRST_WRITE = 8;
+/** Only the full run kills at each write. From the second one on, this step also meets the eighth. */
+const SAMPLED_STEP = 3;
 
 const missing = straceMissing();
 if (missing !== null) console.log(`skipped: crashes between writes (${missing})`);
@@ -48,7 +52,7 @@ interface World {
 
 /** Legs a, b, c are in sync; n has the same size and other data. */
 async function newWorld(): Promise<World> {
-  const mirror = new ScratchMirror(scratchDirectory(), []);
+  const mirror = new InProcessMirror(scratchDirectory(), []);
   const at = (name: string) => path.join(mirror.directory, `${name}.img`);
   for (const name of 'abc') makeFile(at(name), SIZE, 'zero');
   makeFile(at('n'), SIZE, 'random');
@@ -128,7 +132,7 @@ test.skipIf(missing !== null)(
     const outcomes = new Set<string>();
     let write = FIRST_WRITE;
     while (!(await tryWith(write, outcomes))) {
-      write += 1;
+      write += IS_SAMPLE && write > FIRST_WRITE ? SAMPLED_STEP : 1;
       expect(write).toBeLessThan(WRITES_MAX);
     }
     // State file and definition, before and after the log is written, at the start and at the end

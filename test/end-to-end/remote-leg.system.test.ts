@@ -14,8 +14,9 @@ import { LOADER } from '../loader/options.ts';
 import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
 import { noNamespaces, OtherHost } from './other-host.ts';
-import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { KIB, MIB, MIRRORCTL, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 import { WriteLoad } from './write-load.ts';
 
@@ -36,7 +37,7 @@ async function createMirror(wordsFor?: (file: string) => readonly string[]): Pro
   local = makeFile(path.join(directory, 'a.img'), SIZE, 'zero');
   const file = makeFile(path.join(directory, 'b.img'), SIZE, 'zero');
   remote = await new ServedLeg(file, wordsFor?.(file)).start();
-  mirror = new ScratchMirror(directory, [local, remote.uri]);
+  mirror = new InProcessMirror(directory, [local, remote.uri]);
   const flags = ['--region-size', '64k', '--nosync', '--plain'];
   await mirror.do('create', 'm', local, remote.uri, ...flags);
 }
@@ -219,7 +220,7 @@ testUnless(missing('qemu-nbd') ?? missing('mkfs.ext4'))(
     onTestFinished(() => void server.kill('SIGKILL'));
     await expect.poll(() => existsSync(socket), WAIT_LIMIT).toBe(true);
     const uri = `nbd+unix:///b?socket=${socket}`;
-    mirror = new ScratchMirror(directory, [local, uri]);
+    mirror = new InProcessMirror(directory, [local, uri]);
     const refused = await mirror.run('create', 'm', local, uri);
     expect(refused.stderr).toContain(`leg ${uri} holds an ext4 file system 'home'`);
     const created = await mirror.run('create', 'm', local, uri, '--yes');

@@ -3,7 +3,8 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const REGION = 512 * KIB;
 
@@ -12,7 +13,7 @@ async function newMirror(...flags: string[]): Promise<ScratchMirror> {
   const legs = ['a.img', 'b.img'].map((name) =>
     makeFile(path.join(directory, name), 4 * MIB, 'zero'),
   );
-  const mirror = new ScratchMirror(directory, legs);
+  const mirror = new InProcessMirror(directory, legs);
   await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--nosync', ...flags);
   return mirror;
 }

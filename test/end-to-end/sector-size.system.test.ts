@@ -10,8 +10,9 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { attachLoop, noLoopDevices, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
 import { noFuse } from './no-fuse.ts';
-import { MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { MIB, MIRRORCTL, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 
 const withDisks = testUnless(noLoopDevices);
@@ -21,7 +22,7 @@ const file = (bytes = 4 * MIB): string =>
 const disk = (sectorBytes: number): string => attachLoop(file(), '--sector-size', `${sectorBytes}`);
 
 async function create(legs: readonly string[], ...flags: string[]): Promise<ScratchMirror> {
-  const mirror = new ScratchMirror(scratchDirectory(), legs);
+  const mirror = new InProcessMirror(scratchDirectory(), legs);
   await mirror.do('create', 'm', ...legs, '--yes', ...flags);
   return mirror;
 }
@@ -82,7 +83,7 @@ withDisks('a table gets the largest sector size of its legs, as in dm', async ()
 });
 
 test('create and resize refuse a size with a part of a sector', async () => {
-  const mirror = new ScratchMirror(scratchDirectory(), ['a', 'b']);
+  const mirror = new InProcessMirror(scratchDirectory(), ['a', 'b']);
   const words = ['create', 'm', 'a', 'b', '--sector-size', '4k', '--size'];
   const refusal = { exitCode: 65, stderr: expect.stringContaining('use 1048576 or 1052672') };
   expect(await mirror.run(...words, '2049s')).toMatchObject(refusal);
@@ -91,7 +92,7 @@ test('create and resize refuse a size with a part of a sector', async () => {
 });
 
 test.each(['0', '1000', '8k'])('create refuses --sector-size %s', async (size) => {
-  const mirror = new ScratchMirror(scratchDirectory(), ['a', 'b']);
+  const mirror = new InProcessMirror(scratchDirectory(), ['a', 'b']);
   expect(
     await mirror.run('create', 'm', 'a', 'b', '--size=1M', '--sector-size', size),
   ).toMatchObject({ exitCode: 65, stderr: expect.stringContaining('use 512, 1024, 2048 or 4096') });
@@ -136,13 +137,13 @@ testUnless(noLoopDevices ?? noEtcd)(
       return (await new ServedLeg(file(), words).start()).uri;
     };
     const { legs } = await create([await serve(), await serve()], '--log', uri);
-    const other = new ScratchMirror(scratchDirectory(), legs);
+    const other = new InProcessMirror(scratchDirectory(), legs);
     await other.do('import', 'm', uri);
     await other.activate();
     expect(await announced(other)).toBe(4096);
     await expectWorking(other);
     await other.do('deactivate', 'm', '--yes');
-    const fromLabels = new ScratchMirror(scratchDirectory(), legs);
+    const fromLabels = new InProcessMirror(scratchDirectory(), legs);
     const { definition } = JSON.parse(await fromLabels.do('import', 'm', ...legs, '-n', '--json'));
     expect(definition.sectorBytes).toBe(4096);
   },

@@ -5,7 +5,8 @@ import { expect, test } from 'vitest';
 import type { SettingState } from '../../src/schema/settings/setting-report.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import type { ScratchMirror } from './scratch-mirror.ts';
 
 async function stateOf(mirror: ScratchMirror, key: string): Promise<SettingState> {
   const { settings } = JSON.parse(await mirror.do('set', 'm', '--json'));
@@ -13,7 +14,7 @@ async function stateOf(mirror: ScratchMirror, key: string): Promise<SettingState
 }
 
 test('an activation uses the settings, flags override them once, and set changes them', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero');
   const said = path.join(mirror.directory, 'said');
   const say = (word: string): string => `echo ${word} >>${said}`;
   const heard = (): string => (existsSync(said) ? readFileSync(said, 'utf8') : '');
@@ -45,7 +46,7 @@ test('an activation uses the settings, flags override them once, and set changes
 });
 
 test('the daemon survives set when the directory of an open socket was deleted', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 1, 'zero');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 1, 'zero');
   const directory = scratchDirectory();
   await mirror.activate('--listen', `unix:${directory}/m.nbd`, '--socket-mode', '666');
   rmSync(directory, { recursive: true });
@@ -54,7 +55,7 @@ test('the daemon survives set when the directory of an open socket was deleted',
 });
 
 test('a setting or spare that cannot act says so', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 1, 'zero');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 1, 'zero');
   const keys = path.join(mirror.directory, 'keys');
   writeFileSync(keys, `user:${'ab'.repeat(32)}\n`, { mode: 0o600 });
   const warning = async (...words: string[]) => (await mirror.run('set', 'm', ...words)).stderr;
@@ -74,7 +75,7 @@ test('a setting or spare that cannot act says so', async () => {
 });
 
 test('hold-on-failure is switched while a client is connected, and off releases its write', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   const client = await mirror.serve(['1:write:eio']);
   await mirror.do('set', 'm', 'hold-on-failure=on');
   const written = client.write(0, Buffer.alloc(512, 1));
@@ -85,7 +86,7 @@ test('hold-on-failure is switched while a client is connected, and off releases 
 });
 
 test('a renamed mirror keeps its files and legs, and its old name is free', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random');
   await mirror.do('set', 'm', 'compare=on');
   await mirror.activate();
   await mirror.inSync();

@@ -9,8 +9,9 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import { InProcessLeg } from './in-process-leg.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { MIB, MIRRORCTL, makeFile } from './scratch-mirror.ts';
 
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
 const client = etcd?.connect();
@@ -19,7 +20,7 @@ function serveLegs(names) {
   return Promise.all(
     names.map((name) => {
       const file = makeFile(path.join(scratchDirectory(), name), 2 * MIB, 'zero');
-      return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start();
+      return new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start();
     }),
   );
 }
@@ -28,7 +29,7 @@ function serveLegs(names) {
 async function createMirror(names) {
   const legs = await serveLegs(names);
   const uris = legs.map(({ uri }) => uri);
-  const [first, second] = [1, 2].map(() => new ScratchMirror(scratchDirectory(), uris));
+  const [first, second] = [1, 2].map(() => new InProcessMirror(scratchDirectory(), uris));
   await etcd.clear();
   await first.do('create', 'm', ...uris, '--log', etcd.uri, '--nosync');
   await second.do('import', 'm', etcd.uri);
@@ -81,6 +82,7 @@ testUnless(noEtcd)(
 testUnless(noEtcd)(
   'a standby leaves its address alone, and waits while it cannot read a value',
   async () => {
+    needDaemonProcess();
     const { first, second } = await createMirror(['a', 'b']);
     const listen = ['--listen', `unix:${first.directory}/both.sock`];
     await first.activate(...listen);

@@ -10,8 +10,11 @@ import { testUnless } from '../io/scratch-devices.ts';
 import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import { InProcessLeg } from './in-process-leg.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { KIB, MIB, MIRRORCTL, makeFile, type ScratchMirror } from './scratch-mirror.ts';
+import type { ServedLeg } from './served-leg.ts';
+import { pauseLoad } from './write-load.ts';
 
 const BLOCK = 4 * KIB;
 /** The damaged block, and another one in its region. */
@@ -32,13 +35,13 @@ const valueFor = async (client: NbdClient): Promise<number | undefined> =>
 function serveLeg(): Promise<ServedLeg> {
   const file = makeFile(path.join(scratchDirectory(), 'leg.img'), 2 * MIB, 'zero');
   overwrite(file, AT, blockOf(RIGHT));
-  return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', uri]).start();
+  return new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', uri]).start();
 }
 
 async function createMirror(legCount: number) {
   await etcd?.clear();
   const legs = await Promise.all(Array.from({ length: legCount }, serveLeg));
-  const machine = (): ScratchMirror => new ScratchMirror(scratchDirectory(), []);
+  const machine = (): ScratchMirror => new InProcessMirror(scratchDirectory(), []);
   const [first, second] = [machine(), machine()];
   const flags = ['--log', uri, '--region-size', '64k', '--nosync', '--yes'];
   await first.do('create', 'm', ...legs.map((leg) => leg.uri), ...flags);
@@ -57,7 +60,7 @@ async function outvotePrimary(machine: ScratchMirror, legs: readonly ServedLeg[]
 async function keepMarked(client: NbdClient): Promise<void> {
   await client.write(NEARBY, blockOf(NEW));
   const write = async (): Promise<void> => {
-    for (;;) await client.write(NEARBY, blockOf(NEW));
+    for (;;) await client.write(NEARBY, blockOf(NEW)).then(pauseLoad);
   };
   write().catch(() => {});
 }

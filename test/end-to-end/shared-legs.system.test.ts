@@ -7,8 +7,9 @@ import { basicOptions, prepareCreation } from '../../src/mirror/create/create-mi
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
 import { byteAt, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import type { ServedLeg } from './served-leg.ts';
 
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
 const uri = etcd?.uri ?? '';
@@ -16,7 +17,7 @@ const test = testUnless(noEtcd);
 
 function serveLeg(name: string): Promise<ServedLeg> {
   const file = makeFile(path.join(scratchDirectory(), `${name}.img`), 4 * MIB, 'zero');
-  return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', uri]).start();
+  return new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', uri]).start();
 }
 
 async function createMirror() {
@@ -46,6 +47,7 @@ function copy(from: string, to: string): void {
 }
 
 test('a backup of the primary is not read, and is repaired', async () => {
+  needServerProcess();
   const { a, mirror } = await createMirror();
   await use(mirror, 1);
   await a.kill();
@@ -77,6 +79,7 @@ test('legs that move to other hosts and exchange their addresses cost no copy', 
 });
 
 test('a copy of one leg in the place of the other harms neither, and asks', async () => {
+  needServerProcess();
   const { a, b, mirror } = await createMirror();
   await use(mirror, 1);
   await a.kill();

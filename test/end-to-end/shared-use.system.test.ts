@@ -12,8 +12,11 @@ import { testUnless } from '../io/scratch-devices.ts';
 import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { KIB, MIB, MIRRORCTL, makeFile, type ScratchMirror } from './scratch-mirror.ts';
+import type { ServedLeg } from './served-leg.ts';
+import { pauseLoad } from './write-load.ts';
 
 const SIZE = 4 * MIB;
 const REGION = 64 * KIB;
@@ -29,13 +32,13 @@ vi.setConfig({ testTimeout: 360_000 });
 
 function serveLeg(name: string): Promise<ServedLeg> {
   const file = makeFile(path.join(scratchDirectory(), `${name}.img`), SIZE, 'zero');
-  return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', uri]).start();
+  return new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', uri]).start();
 }
 
 async function createMirror() {
   await etcd?.clear();
   const [a, b] = await Promise.all([serveLeg('a'), serveLeg('b')]);
-  const machine = () => new ScratchMirror(scratchDirectory(), []);
+  const machine = () => new InProcessMirror(scratchDirectory(), []);
   const [first, second, observer] = [machine(), machine(), machine()];
   await first.do('create', 'm', a.uri, b.uri, '--log', uri, '--region-size', '64k', '--nosync');
   for (const other of [second, observer]) await other.do('import', 'm', uri);
@@ -80,6 +83,7 @@ class CrossedLoad {
           await writer.write(offset, block);
           const read = await (clients[1 - index] as NbdClient).read(offset, BLOCK);
           expect(block.equals(read)).toBe(true);
+          await pauseLoad();
         }
       });
       await Promise.all(exchanges);
@@ -124,6 +128,7 @@ test('a machine without a daemon observes and controls all others', async () => 
 });
 
 test('the primary fails and returns, and regions that both machines write are recovered', async () => {
+  needServerProcess();
   const { a, b, first, second, load } = await shareMirror('--io-timeout', '3');
   await load.round();
   await a.kill();
@@ -235,6 +240,7 @@ test('a leg that was overwritten while it was not served is copied after `leg cl
 });
 
 test('an event reports that requests wait for the only complete leg', async () => {
+  needServerProcess();
   const { a, first } = await createMirror();
   await first.do('leg', 'fail', 'm', '1');
   await first.activate('--shared', '--io-timeout', '3');
@@ -273,7 +279,7 @@ test('after etcd has lost changes, the administrator must name the source', asyn
   await writer.write(0, Buffer.alloc(BLOCK, 7));
   writer.close();
   await first.do('deactivate', 'm', '--yes');
-  const stranger = new ScratchMirror(scratchDirectory(), []);
+  const stranger = new InProcessMirror(scratchDirectory(), []);
   const foreign = await stranger.run('create', 'other', a.uri, b.uri, '--log', uri, '--yes');
   expect(foreign.stderr).toContain('[LEG_FOREIGN]');
   await etcd?.clear();

@@ -6,7 +6,8 @@ import { copyFileSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
 const REGION = 512 * KIB;
@@ -21,7 +22,7 @@ const plan = async (...words: string[]) =>
 beforeEach(async () => {
   const directory = scratchDirectory();
   const legs = [0, 1].map((leg) => makeFile(path.join(directory, `${leg}.img`), SIZE, 'zero'));
-  mirror = new ScratchMirror(directory, legs);
+  mirror = new InProcessMirror(directory, legs);
   await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--nosync');
   await mirror.activate('--inject', '1:write:eio');
   const client = await mirror.connect();

@@ -2,10 +2,10 @@
 import { expect, test, vi } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
 
 test('a slow primary is reported, and so is the end of it', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   const client = await mirror.serve(['0:read:delay=150@0+4k']);
   const readUntil = (offset: number, slow: readonly boolean[]): Promise<void> =>
     vi.waitFor(async () => {

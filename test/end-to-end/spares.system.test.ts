@@ -12,10 +12,11 @@ import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
-import { MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { MIB, makeFile } from './scratch-mirror.ts';
 
 async function withSpare() {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random');
   const at = (name: string) => path.join(mirror.directory, name);
   await mirror.do('leg', 'add', 'm', 's.img', '--spare');
   const states = async () => (await mirror.status()).spares.map(({ state }) => state);

@@ -10,9 +10,9 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
 import { noFuse } from './no-fuse.ts';
 import { byteAt, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
 
 const test = testUnless(noEtcd);
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
@@ -23,7 +23,7 @@ async function activeMirror() {
   const legs = await Promise.all(
     ['a', 'b'].map((name) => {
       const file = makeFile(path.join(scratchDirectory(), name), 2 * MIB, 'zero');
-      return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start();
+      return new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start();
     }),
   );
   const uris = legs.map(({ uri }) => uri);
@@ -130,6 +130,7 @@ test('`log dump` and the dashboard show the log in etcd after a crash and a deac
 });
 
 test('a standby names the leg that it waits for, and activates the mirror with it', async () => {
+  needServerProcess();
   const { first, second, legs } = await activeMirror();
   const { prints } = startActivation(second, '--standby');
   await prints('waiting until no other machine uses it');

@@ -6,8 +6,9 @@ import { attachLoop, missing, noLoopDevices, testUnless } from '../io/scratch-de
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { startCountingProxy } from './counting-proxy.ts';
-import { MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import { InProcessLeg } from './in-process-leg.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { MIB, MIRRORCTL, makeFile } from './scratch-mirror.ts';
 import { allocatedBytes, makeThinImage } from './thin-image.ts';
 
 const SIZE = 16 * MIB;
@@ -17,7 +18,7 @@ async function serve(directory: string, file: string, server: 'leg serve' | 'nbd
   const [socket, served] = [`${directory}/proxy`, `${directory}/socket`];
   let uri = `nbd+unix:///?socket=${served}`;
   if (server === 'leg serve') {
-    const leg = new ServedLeg(`${directory}/b`, [
+    const leg = new InProcessLeg(`${directory}/b`, [
       MIRRORCTL,
       'leg',
       'serve',
@@ -59,7 +60,7 @@ async function recover(
   counted = () => 0,
   ...flags: string[]
 ) {
-  const mirror = new ScratchMirror(directory, files);
+  const mirror = new InProcessMirror(directory, files);
   await mirror.do('create', 'm', ...legs, '--sync', '--yes');
   counted();
   await mirror.activate(...flags);

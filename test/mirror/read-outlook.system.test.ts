@@ -8,13 +8,14 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { daemonSource } from '../../src/cli/args/find-mirror.ts';
 import { Mirror } from '../../src/mirror/mirror.ts';
 import { withOwnSockets } from '../../src/state-dir/paths.ts';
-import { MIB, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess } from '../end-to-end/in-process-mirror.ts';
+import { MIB, makeFile } from '../end-to-end/scratch-mirror.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { DashboardOnTerminal } from '../tui/dashboard-on-terminal.tsx';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 
 const create = (...flags) =>
-  ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync', ...flags);
+  InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync', ...flags);
 const dumpOf = async (m) => JSON.parse(await m.do('log', 'dump', 'm', '--json'));
 
 function sourceOf({ stateDir, directory }) {
@@ -51,6 +52,7 @@ async function expectForecast(m, wanted) {
 }
 
 test('after a crash, the forecast follows the dry run while legs go and come', async () => {
+  needDaemonProcess();
   const m = await create();
   expect(await dumpOf(m)).toMatchObject({ lastSession: 'none', lastAliveAt: null });
   await m.activate();
@@ -92,6 +94,7 @@ test.each([
 ])(
   '%s log: a dashboard that saw the crash equals one that is opened later',
   async (_, flags, ...wanted) => {
+    needDaemonProcess();
     const m = await create(...flags);
     await m.activate();
     const witness = new DashboardOnTerminal(sourceOf(m), 160, 48);
@@ -146,6 +149,7 @@ test('formats without a forecast examine no leg, so they do not wait for one tha
 });
 
 test('each event of the daemon shows that it was alive, but a later alert does not', async () => {
+  needDaemonProcess();
   const m = await create();
   await m.do('set', 'm', 'on.health-changed=false');
   await m.activate();

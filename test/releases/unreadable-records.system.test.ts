@@ -10,8 +10,9 @@ import { REPORT_BYTES } from '../../src/legs/remote/ask-server.ts';
 import { singleExport } from '../../src/nbd/server/nbd-export.ts';
 import { NbdListener } from '../../src/nbd/server/nbd-listener.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
-import { MIB, MIRRORCTL, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
-import { ServedLeg } from '../end-to-end/served-leg.ts';
+import { InProcessLeg } from '../end-to-end/in-process-leg.ts';
+import { InProcessMirror } from '../end-to-end/in-process-mirror.ts';
+import { MIB, MIRRORCTL, makeFile } from '../end-to-end/scratch-mirror.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -21,7 +22,7 @@ const LATER = 'of a later mirrorctl';
 /** Leg 0, the source of the definition, has missed a write. */
 async function mirrorWithStaleLeg() {
   const directory = scratchDirectory();
-  const mirror = new ScratchMirror(directory, [`${directory}/a`, `${directory}/b`]);
+  const mirror = new InProcessMirror(directory, [`${directory}/a`, `${directory}/b`]);
   await mirror.do('create', 'm', ...mirror.legs, '--size', '2M');
   await mirror.activate('--inject', '0:write:eio');
   const client = await mirror.connect();
@@ -33,7 +34,7 @@ async function mirrorWithStaleLeg() {
 
 async function checkedMirror() {
   const directory = scratchDirectory();
-  const mirror = new ScratchMirror(directory, [`${directory}/a`, `${directory}/b`]);
+  const mirror = new InProcessMirror(directory, [`${directory}/a`, `${directory}/b`]);
   await mirror.do('create', 'm', ...mirror.legs, '--size', '2M');
   await mirror.activate();
   await mirror.do('check', 'm');
@@ -132,7 +133,7 @@ test('a definition, an attachment and a served leg of a later version are refuse
   upgrade(path.join(mirror.stateDir, 'm.json'));
   expect(await mirror.run('activate', 'm', '--detach')).toMatchObject(refused);
 
-  const leg = await new ServedLeg(makeFile(`${mirror.directory}/c`, MIB, 'zero')).start();
+  const leg = await new InProcessLeg(makeFile(`${mirror.directory}/c`, MIB, 'zero')).start();
   await leg.kill('SIGTERM');
   upgrade(`${mirror.directory}/server/legs/c.json`);
   const words = ['leg', 'serve', leg.file, '--state-dir', `${mirror.directory}/server`];
@@ -169,10 +170,10 @@ describe('in etcd', () => {
     const legs = await Promise.all(
       ['a', 'b'].map((name) => {
         const file = makeFile(path.join(directory, name), 2 * MIB, 'zero');
-        return new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start();
+        return new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start();
       }),
     );
-    const mirror = new ScratchMirror(directory, []);
+    const mirror = new InProcessMirror(directory, []);
     await etcd.clear();
     await mirror.do('create', 'm', ...legs.map(({ uri }) => uri), '--log', etcd.uri);
     return mirror;
@@ -186,7 +187,7 @@ describe('in etcd', () => {
   testUnless(noEtcd)('a mirror of a later version is refused by every command', async () => {
     const mirror = await sharedMirror();
     await put('table', (await get('table')).replace('shared-log/1', 'shared-log/2'));
-    const other = new ScratchMirror(scratchDirectory(), []);
+    const other = new InProcessMirror(scratchDirectory(), []);
     for (const ran of [
       await mirror.run('activate', 'm', '--detach'),
       await mirror.run('activate', 'm', '--detach', '--source', '0', '--yes'),

@@ -7,8 +7,8 @@ import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
 import { findDaemon } from '../../../src/state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../../src/state-dir/paths.ts';
 import { EtcdCluster, noEtcd } from '../../cluster/etcd-cluster.ts';
+import { InProcessLeg } from '../../end-to-end/in-process-leg.ts';
 import { MIB, MIRRORCTL, makeFile, ScratchMirror } from '../../end-to-end/scratch-mirror.ts';
-import { ServedLeg } from '../../end-to-end/served-leg.ts';
 import { testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { stopProcess } from '../../stop-process.ts';
@@ -22,7 +22,7 @@ async function makeLegs(count: number, isRemote: boolean, log: string): Promise<
   const legs = Array.from({ length: count }, async (_, leg) => {
     const file = makeFile(path.join(scratchDirectory(), `${leg}.img`), MIB, 'zero');
     const words = [MIRRORCTL, 'leg', 'serve', file, ...(log === 'etcd' ? ['--log', uri] : [])];
-    return isRemote ? (await new ServedLeg(file, words).start()).uri : file;
+    return isRemote ? (await new InProcessLeg(file, words).start()).uri : file;
   });
   return await Promise.all(legs);
 }
