@@ -9,7 +9,7 @@ import { defineConfig } from 'vitest/config';
 import { LOADER } from './test/loader/options.ts';
 import { LongFilesFirst } from './test/long-files-first.ts';
 import { PLAIN_EXPORTS } from './test/plain-exports.ts';
-import { COMPILER, QUICK_START, TEST_PROCESS_FLAGS } from './test/quick-start.ts';
+import { COMPILER, HUGE_PAGES, QUICK_START, TEST_PROCESS_FLAGS } from './test/quick-start.ts';
 import { IS_SAMPLE } from './test/sample.ts';
 import { SYSTEM_POOL } from './test/system-pool.ts';
 
@@ -54,6 +54,6 @@ export default defineConfig({
     server: { deps: { external: [new RegExp(`^${BUILT}`)] } },
     testTimeout: TIMEOUT_MS,
     hookTimeout: TIMEOUT_MS,
-    env: QUICK_START,
+    env: { ...QUICK_START, GLIBC_TUNABLES: HUGE_PAGES },
   },
 });

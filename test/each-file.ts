@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import { afterAll, vi } from 'vitest';
+import './equal-buffers.ts';
 import { SEED } from './sample.ts';
 import { cleanUp } from './scratch-directory.ts';
 
@@ -12,6 +13,9 @@ fc.configureGlobal({ seed: SEED });
 
 // As without vitest, which records 100 frames for each missing file that the program looks for.
 Error.stackTraceLimit = 10;
+
+// The programs that tests start allocate memory as they do for users.
+delete process.env.GLIBC_TUNABLES;
 
 afterAll(() => {
   vi.useRealTimers().restoreAllMocks().unstubAllEnvs().unstubAllGlobals();

@@ -22,3 +22,9 @@ export const TEST_PROCESS_FLAGS: readonly string[] = [
   // Later versions have a cheap compiler for such code, and lack this flag.
   ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=500000'] : []),
 ];
+
+/**
+ * For the same processes. To start a program, each copies its page tables, which takes a fifth of the
+ * time if the buffers are in huge pages.
+ */
+export const HUGE_PAGES = 'glibc.malloc.hugetlb=1:glibc.malloc.top_pad=33554432';
