@@ -11,6 +11,7 @@ import { readDocument } from '../../cli/docs/documents.ts';
 import { Bench } from '../../cli/run-command.ts';
 import { MIB, makeFile } from '../../end-to-end/scratch-mirror.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { LIBRARY, library, scratchMirror } from './built-library.ts';
 
 const { createMirror, MirrorError, openMirror, readLog } = library;
@@ -68,7 +69,7 @@ test('a program with options of its own starts a daemon, prints nothing, and end
     cwd: at('.'),
     env: { MIRRORCTL_STATE_DIR: stateDir, NODE_OPTIONS: '--require ./preload.cjs' },
     all: true,
-    timeout: 20_000,
+    timeout: WAIT_LIMIT.timeout,
   });
   expect(all).toBe('');
   expect(readFileSync(at('preloaded'), 'utf8')).toBe('x');
