@@ -40,7 +40,7 @@ mount -t ext4 /dev/vda /r
 for d in proc sys dev; do mount --bind /$d /r/$d; done
 for d in tmp run; do mount -t tmpfs t /r/$d; done
 echo 0 >/proc/sys/kernel/randomize_va_space
-export NODE_OPTIONS='--require /mirrorctl/test/loader/compiled.cjs'
+export NODE_OPTIONS='--require /mirrorctl/test/tools/kernel-vm/compiled.cjs'
 `;
 
 /** A busy computer is too slow for the kernel's test of the timer. */
@@ -204,15 +204,13 @@ export function makeRoot(
     const found = execFileSync('sh', ['-c', `command -v ${program}`], { encoding: 'utf8' }).trim();
     copyProgram(root, found, `/bin/${program}`);
   }
-  for (const name of [
-    'dist',
-    'package.json',
-    'test/loader',
-    'test/tools/kernel-vm',
-    `.cache/compiled/${process.version}`,
-  ]) {
+  for (const name of ['dist', 'package.json', 'test/loader', 'test/tools/kernel-vm']) {
     cpSync(path.join(HOME, name), path.join(root, 'mirrorctl', name), { recursive: true });
   }
+  // The process of the test has other flags, and so another tag.
+  const tag = execFileSync(process.execPath, ['--print', 'String(v8.cachedDataVersionTag())']);
+  const compiled = path.join(HOME, '.cache/compiled', tag.toString().trim());
+  cpSync(compiled, path.join(root, 'mirrorctl/.cache/compiled/host'), { recursive: true });
   packages ??= listPackages();
   for (const folder of packages) {
     const target = path.join(root, 'mirrorctl', path.relative(HOME, folder));
