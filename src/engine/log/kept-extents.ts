@@ -132,7 +132,8 @@ export class KeptExtents {
   /** The regions that are marked although they are `clean`. */
   countRegions(): number {
     const { regionHash, log } = this.#state;
-    return this.#busyAt.size === 0 ? 0 : regionHash.countOf('clean') - log.cleanCount();
+    // A region that another node has recovered is clean in the log before this one has swept it.
+    return this.isEmpty ? 0 : Math.max(0, regionHash.countOf('clean') - log.cleanCount());
   }
 
   /** Before a write that continues no stream. It counts if it needs a new mark, or would without this class. */

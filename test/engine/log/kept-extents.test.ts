@@ -116,3 +116,9 @@ test('a stop leaves no marks', () => {
   expect(mirror.effects().at(-1)).toBe('stopped clean, 0 out of sync');
   expect(marked(mirror)).toBe(0);
 });
+
+test('the count for `status` is not negative if the log is cleaner than the regions', () => {
+  const { state } = scatter(create()).write(1, 0, 512).engine;
+  state.log.cleanCount = () => REGIONS;
+  expect(state.kept.countRegions()).toBe(0);
+});
