@@ -217,6 +217,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'node reported as cut off while its I/O is in flight',
+    firstSeed: 440,
     violations: ['node writes during a copy', 'node writes without a mark'],
     isRare: true,
     isShared: false,
@@ -274,7 +275,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
     name: 'previous primary still read by other nodes',
     violations: ['stale leg is readable'],
     isRare: true,
-    firstSeed: 2_300,
+    firstSeed: 2_400,
     isShared: true,
     changeLeg: ({ fence }) => {
       fence.admitsRead = fence.admits.bind(fence);
@@ -296,6 +297,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'late transaction of a node not recognized',
+    firstSeed: 85,
     violations: ['node writes without a mark'],
     isRare: true,
     isShared: false,
@@ -303,6 +305,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'dead node served by a leg that does not reach etcd',
+    firstSeed: 60,
     violations: ['dead node admitted'],
     isRare: true,
     isShared: false,
