@@ -29,8 +29,13 @@ export interface Convertible {
 
 /** `reason` continues the name of the mirror. */
 export function notReadyError(definition: MirrorDefinition, reason: string): MirrorError {
-  const { name, readOnly } = definition;
-  const hint = [
+  const { name } = definition;
+  const message = `${name} cannot be converted: it ${reason}`;
+  return new MirrorError('MIRROR_BUSY', message, { mirror: name }, adviseRecovery(definition));
+}
+
+function adviseRecovery({ name, readOnly }: MirrorDefinition): Advice {
+  return [
     step(
       'with its legs served as before: ',
       command`mirrorctl activate ${name} ${readOnly ? ['--read-write'] : []} --detach`,
@@ -38,8 +43,6 @@ export function notReadyError(definition: MirrorDefinition, reason: string): Mir
     ),
     step('follow its advice until all legs are in sync and undamaged, then deactivate the mirror'),
   ];
-  const message = `${name} cannot be converted: it ${reason}`;
-  return new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }
 
 /** `isDoubted`: bytes are lost, differ between the legs, or wait for their comparison. */
@@ -87,7 +90,11 @@ export async function proveLegs(
       const own = verdicts.find((one) => one?.kind === 'unproved' || one?.kind === 'diverged');
       const other = found ? `is no leg of ${name}, or is given twice` : 'cannot be read';
       const message = `${path} ${faults[index] ?? own?.reason ?? other}`;
-      throw new MirrorError('LEG_CHANGED', message, { path }, hint);
+      const ifRight = [
+        step('if it is the right leg, it must be recovered first'),
+        ...adviseRecovery(definition),
+      ];
+      throw new MirrorError('LEG_CHANGED', message, { path }, [...hint, ...ifRight]);
     }
     proved[leg] = { place: { path, offsetBytes }, found, isGuarded: guard !== null };
   }

@@ -125,7 +125,9 @@ test('a mirror moves into etcd and back with its identity, primary and settings'
   });
   expect(await m.type('set m')).toMatch(/^compare +on/m);
   await expect(other.type('activate m -n')).rejects.toThrow(/was converted.*mirrorctl remove m/);
-  await other.type('remove m');
+  expect((await other.run('status', 'm')).stdout).toMatch(/was\s+converted/);
+  await expect(other.type(`import m ${ETCD}`)).rejects.toThrow('mirrorctl remove m --keep-log');
+  await other.type('remove m --keep-log');
   await m.use(2, 3);
   await m.type('check m');
   expect((await m.status()).health).toBe('ok');

@@ -163,6 +163,7 @@ export const command: Command = {
       mirror.unequal,
     );
     if (dryRun) foreseeLoss(environment, loss);
+    if (dryRun && mirror.unequal !== null) printNotes(environment, [mirror.unequal], name);
     if (!dryRun) {
       await confirmLoss(environment, flags, loss);
       for (const warning of mirror.warnings) environment.printError(`${name}: ${warning}\n`);

@@ -247,7 +247,7 @@ export class LegGuard {
     if (mirror === this.#foreign?.mirror) return this.#foreign.reason;
     const verdict = mirror === this.#mirror ? this.#fence?.refusal : null;
     if (verdict) return `it ${verdict.reason}`;
-    return `${owner} has no session for a mirror with this leg, or etcd does not answer the server`;
+    return `${owner} has no session for a mirror with this leg, or the server has another --log, or etcd does not answer the server`;
   }
 
   #createFence(): NodeFence {

@@ -140,7 +140,7 @@ async function planOutOfEtcd(
     from: mirror.definition,
     to,
     loss: log.type === 'disk' && !log.ours ? `${log.path} will be overwritten with the log` : null,
-    notes: [`other machines can no longer use it; there: mirrorctl remove ${to.name}`],
+    notes: [`other machines can no longer use it; there: mirrorctl remove ${to.name} --keep-log`],
     commit: (stored) => {
       writeStateFile(paths, to.name, stateFileOf(mirror, id));
       return retireLog(paths, stored, mirror.log, id);

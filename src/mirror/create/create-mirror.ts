@@ -97,7 +97,7 @@ function findUnequal({
       : `${legs[leg]?.path} was a leg of ${label.name}, and may have missed writes`;
   });
   if (doubted.length === 0) return null;
-  return `${doubted.join('; ')}; with --nosync such differences stay, and reads may return old data`;
+  return `${doubted.join('; ')}; with --nosync such differences stay, and reads may return old data; to copy instead, replace it by --source LEG`;
 }
 
 function findForgotten(
@@ -157,9 +157,12 @@ export async function whileNew<Value>(
 /** Throws MIRROR_EXISTS or NAME_MALFORMED. */
 export function refuseExisting(paths: StatePaths, name: string): void {
   checkMirrorName(name);
-  if (findDefinition(paths, name) === null) return;
+  const existing = findDefinition(paths, name);
+  if (existing === null) return;
   const facts = { mirror: name, path: filePath(paths, name, 'definition') };
-  const hint = `use another name; to remove it: mirrorctl remove ${name}`;
+  // Other machines need the log in etcd.
+  const flag = existing.log.type === 'etcd' ? ' --keep-log' : '';
+  const hint = `use another name; to remove it: mirrorctl remove ${name}${flag}`;
   throw new MirrorError('MIRROR_EXISTS', `mirror ${name} already exists`, facts, hint);
 }
 

@@ -196,7 +196,7 @@ async function readLabel(leg: LegDefinition): Promise<LabelledLeg> {
     return { leg, label: found.label, identity: found.identity, isGuarded: guard !== null };
   const message = `${leg.path} ${found == null ? 'cannot be opened' : (found.labelFault?.text ?? 'has no label of a mirror')}`;
   const hint =
-    'copy a leg with its label (cp -a, rsync -X), or omit it; for the physical volumes of an LVM mirror, add --lvm';
+    'copy a leg with its label (cp -a, rsync -X), or omit it; but if the mirror was removed, this may be its only current leg, so use create with it as --source; for the physical volumes of an LVM mirror, add --lvm';
   throw explainMdMember(leg.path, usageError(message, hint));
 }
 

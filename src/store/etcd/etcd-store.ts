@@ -61,7 +61,11 @@ export class EtcdStore implements MirrorStore {
         throw looked;
       };
       const definition = this.#known;
-      const faults = faultsIn(definition, await examineLegs(definition));
+      // The legs of a mirror that was removed or converted need no repair.
+      const faults =
+        looked.code === 'MIRROR_UNKNOWN'
+          ? definition.legs.map(() => null)
+          : faultsIn(definition, await examineLegs(definition));
       const plan = reject(looked);
       const unknown = { primary: null, nodes: [], readCleanRegions: fail, predict: fail };
       return { definition, faults, stateFile, plan, ...unknown };

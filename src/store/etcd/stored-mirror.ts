@@ -118,7 +118,10 @@ export class StoredMirror {
     const hint = uuid
       ? [
           step(moved ?? 'it was removed'),
-          step(moved ? 'to forget it here: ' : 'here, too: ', command`mirrorctl remove ${name}`),
+          step(
+            moved ? 'to forget it here: ' : 'here, too: ',
+            command`mirrorctl remove ${name} --keep-log`,
+          ),
         ]
       : (moved ?? 'create it first');
     const message = `no mirror ${name} in ${this.#uri}`;
