@@ -17,7 +17,7 @@ const LEG_MIB = 800;
 const REGION_SIZE = '4k';
 /** Keeps most regions out of sync until the last round. */
 const RECOVERY_RATE = '2MiB/s';
-const WARM_UP = '--ramp_time=1';
+const WARM_UP = '--ramp_time=2';
 const KINDS = [
   { kind: 'disk log', isInEtcd: false, writers: 1 },
   { kind: 'etcd', isInEtcd: true, writers: 1 },
@@ -26,6 +26,8 @@ const KINDS = [
 const COUNTED_WRITES = 200;
 const DEPTHS = [1, 32];
 const MARK = /(?<=beginWrite\(region\) \?\? regionHash\.recordMark\(region, )log\.mark\(region\)/;
+/** Both builds must recover in the same order, which the one with kept extents has by this condition. */
+const PRIORITY = '&& kept.isEmpty';
 
 interface Contender {
   readonly name: string;
@@ -88,8 +90,10 @@ function buildWithoutRule(home: string): string {
   symlinkSync(path.join(root, 'node_modules'), path.join(home, 'node_modules'));
   const worker = path.join(home, 'dist/cli/chunks/engine-worker.js');
   const code = readFileSync(worker, 'utf8');
-  if (!MARK.test(code)) throw new Error('write-path.ts marks in another way: adapt MARK');
-  writeFileSync(worker, code.replace(MARK, 'this.#state.syncMap.isInSync(region) ? $& : 0'));
+  if (!MARK.test(code) || !code.includes(PRIORITY))
+    throw new Error('write-path.ts marks in another way: adapt MARK');
+  const unmarked = code.replace(MARK, 'this.#state.syncMap.isInSync(region) ? $& : 0');
+  writeFileSync(worker, unmarked.replace(PRIORITY, '&& false'));
   return path.join(home, 'bin/mirrorctl');
 }
 

@@ -102,8 +102,7 @@ export class Chunk {
   }
 
   format(legs: readonly string[]): string {
-    const select = (flag: number) =>
-      formatRegions(this.#regions((flags) => (flags & flag) !== 0)) || undefined;
+    const select = (flag: number) => this.#listWith(flag) || undefined;
     const claims = Map.groupBy(this.claims, ([, owner]) => owner);
     const stored: StoredChunk = {
       claims: textOf(
@@ -206,10 +205,28 @@ export class Chunk {
 
   /** The regions that differ from `other` in any way. */
   changesFrom(other: Chunk): RegionIndex[] {
-    const claims = new Set([...this.claims.keys(), ...other.claims.keys()]);
-    const isChanged = (region: RegionIndex) =>
-      claims.size > 0 && claims.has(region) && this.claims.get(region) !== other.claims.get(region);
-    return this.#regions((flags, region) => flags !== other.#flagsOf(region) || isChanged(region));
+    const hasOtherFlags = (region: RegionIndex) => this.#flagsOf(region) !== other.#flagsOf(region);
+    const reclaimed = [...new Set([...this.claims.keys(), ...other.claims.keys()])].filter(
+      (region) => this.claims.get(region) !== other.claims.get(region) && !hasOtherFlags(region),
+    );
+    const changed: RegionIndex[] = [];
+    for (let index = 0; index < this.#flags.length; index += 1) {
+      if (this.#flags[index] !== other.#flags[index])
+        changed.push((this.#first + index) as RegionIndex);
+    }
+    return reclaimed.length === 0 ? changed : changed.concat(reclaimed).sort((a, b) => a - b);
+  }
+
+  /** As `formatRegions`, without a list of thousands for each transaction of a recovery. */
+  #listWith(flag: number): string {
+    const flags = this.#flags;
+    const runs: string[] = [];
+    for (let index = 0; index < flags.length; index += 1) {
+      const from = index;
+      while (index < flags.length && ((flags[index] as number) & flag) !== 0) index += 1;
+      if (index > from) runs.push(formatRun(this.#first + from, this.#first + index - 1));
+    }
+    return runs.join(',');
   }
 
   #flagsOf(region: RegionIndex): number {
@@ -253,6 +270,9 @@ function textOf(
   return filled.length === 0 ? undefined : Object.fromEntries(filled);
 }
 
+const formatRun = (first: number, last: number): string =>
+  first === last ? `${first}` : `${first}-${last}`;
+
 /** Formats regions as Linux does CPU lists: `0-3,7`. */
 export function formatRegions(regions: Iterable<RegionIndex>): string {
   const sorted = new Uint32Array([...regions]).sort();
@@ -260,7 +280,7 @@ export function formatRegions(regions: Iterable<RegionIndex>): string {
   for (let from = 0; from < sorted.length; ) {
     let to = from;
     while (sorted[to + 1] === (sorted[to] ?? 0) + 1) to += 1;
-    runs.push(from === to ? `${sorted[from]}` : `${sorted[from]}-${sorted[to]}`);
+    runs.push(formatRun(sorted[from] ?? 0, sorted[to] ?? 0));
     from = to + 1;
   }
   return runs.join(',');

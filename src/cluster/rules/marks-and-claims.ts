@@ -179,6 +179,7 @@ export class LogWriter {
     const { number, completes, clears } = part;
     const mayHaveWritten = this.#marks.has(number) || completes.length > 0;
     const marks = this.#marks.get(number) ?? new Set();
+    const countBefore = marks.size;
     for (const { region } of completes) marks.add(region);
     for (const { region } of clears) marks.delete(region);
     for (const region of part.marks) marks.add(region);
@@ -188,7 +189,8 @@ export class LogWriter {
       return { compares: [], puts: [], deletes: [mark], endsMarks: mayHaveWritten };
     }
     this.#marks.set(number, marks);
-    const puts = [{ key: mark.key, value: formatRegions(marks) }];
+    const isSame = clears.length === 0 && marks.size === countBefore;
+    const puts = isSame ? [] : [{ key: mark.key, value: formatRegions(marks) }];
     return { compares: [], puts, deletes: [], endsMarks: false };
   }
 
