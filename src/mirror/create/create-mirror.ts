@@ -2,6 +2,7 @@
 
 import { rmSync } from 'node:fs';
 import path from 'node:path';
+import { command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { LEG_COUNT_MAX, LEG_COUNT_MIN } from '../../core/units.ts';
 import { isCurrent } from '../../engine/activation/restore-state.ts';
@@ -161,8 +162,11 @@ export function refuseExisting(paths: StatePaths, name: string): void {
   if (existing === null) return;
   const facts = { mirror: name, path: filePath(paths, name, 'definition') };
   // Other machines need the log in etcd.
-  const flag = existing.log.type === 'etcd' ? ' --keep-log' : '';
-  const hint = `use another name; to remove it: mirrorctl remove ${name}${flag}`;
+  const flag = existing.log.type === 'etcd' ? ['--keep-log'] : [];
+  const hint = [
+    step('use another name'),
+    step('to remove it: ', command`mirrorctl remove ${name} ${flag}`),
+  ];
   throw new MirrorError('MIRROR_EXISTS', `mirror ${name} already exists`, facts, hint);
 }
 
