@@ -3,7 +3,7 @@
 import { NO_BYTES } from '../core/byte-ranges.ts';
 import { legIndex } from '../core/units.ts';
 import { rangesInSync } from '../engine/changes/last-copy.ts';
-import { formatErrno } from '../io/syscalls/io-error.ts';
+import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { namesBytes } from '../schema/damage-record.ts';
 import { counterOf, type EngineView } from '../schema/status/engine-counters.ts';
 import { type Activity, type MirrorStatus, NO_READINGS } from '../schema/status/mirror-status.ts';
@@ -112,7 +112,9 @@ function canServe(
   { primary, legs, inSync }: EngineSnapshot,
   problems: readonly (LegProblem | null)[],
 ): boolean {
-  const { isOffline = true, letter = 'U' } = legs[primary] ?? {};
+  const { isOffline = true, letter = 'U', failure = null } = legs[primary] ?? {};
+  // A full primary still serves reads, and writes to the places that it has.
+  if (problems[primary]?.state === 'write-failed' && isNoSpace(failure)) return true;
   const hasGoodCopy = inSync.some((leg) => problems[leg]?.letter !== 'D');
   return !isOffline && letter !== 'D' && letter !== 'F' && hasGoodCopy;
 }

@@ -142,6 +142,14 @@ test('full legs are not healthy until the refused write succeeds, or the advice 
   await mirror.do('wait', 'm', '--until', 'healthy');
 });
 
+test('full legs are degraded also before recovery has copied the refused bytes', async () => {
+  const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero', '--nosync');
+  const client = await mirror.serve(['0:write:enospc', '1:write:enospc']);
+  await mirror.do('recovery', 'pause', 'm');
+  await expect(client.write(0, Buffer.alloc(BLOCK, 1))).rejects.toThrow('error 28');
+  expect((await mirror.status()).health).toBe('degraded');
+});
+
 testUnless(noMounts)('full legs are healthy again when their file system has space', async () => {
   const disk = smallFileSystem(4 * MIB);
   const mirror = new InProcessMirror(memoryDirectory(), []);
