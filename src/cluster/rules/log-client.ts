@@ -127,10 +127,12 @@ export class LogClient {
   idleRegions(): RegionIndex[] {
     if (this.#engine === null) return [];
     const { kept, syncMap } = this.#engine.state;
-    const { view } = this.#session;
-    return kept
-      .idleRegions()
-      .filter((one) => (syncMap.behindLegs(one) & ~view.chunk(chunkOf(one)).missing(one)) === 0);
+    return kept.idleRegions().filter((region) => {
+      const chunk = this.#session.view.chunk(chunkOf(region));
+      // etcd may have the end of a recovery that the view does not show yet.
+      if (chunk.claims.has(region) || !this.contents.log.admits(region)) return false;
+      return (syncMap.behindLegs(region) & ~chunk.missing(region)) === 0;
+    });
   }
 
   /** While joining: the node that is active, or that not every leg has cut off; or null. */

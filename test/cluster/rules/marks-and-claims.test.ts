@@ -81,3 +81,20 @@ test.each([
   expect(thin.keys('lacks/')).toHaveLength(lacking);
   expect(thin.keys('mark/')).toEqual([`mark/0/${one.client.owner}=0-7`]);
 });
+
+test.each(['copied', 'passed'])(
+  'a mark is not idle while the log may call its region %s',
+  (way) => {
+    const one = new LogScene({ isInSync: false }).join('host1').mark(3, 4);
+    if (way === 'copied') {
+      one.claim(3);
+      one.log.complete(3, 0);
+    } else {
+      one.log.pass({ region: 3, end: 4, outOfSync: 0, since: 1 });
+    }
+    // Before etcd has answered, the leg falls behind there again.
+    const state = { kept: { idleRegions: () => [3, 4] }, syncMap: { behindLegs: () => 2 } };
+    one.client.start({ state });
+    expect(one.client.idleRegions()).toEqual([4]);
+  },
+);
