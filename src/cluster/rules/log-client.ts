@@ -19,14 +19,7 @@ import type { LegIndex, RegionCount, RegionIndex } from '../../core/units.ts';
 import type { Effect, PersistentState } from '../../engine/effect.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { Input } from '../../engine/input.ts';
-import {
-  has,
-  intersection,
-  type LegMask,
-  legsOf,
-  maskOfLegs,
-  NO_LEGS,
-} from '../../engine/leg-mask.ts';
+import { has, type LegMask, NO_LEGS } from '../../engine/leg-mask.ts';
 import type { LogWrite, RegionNews } from '../../engine/log/dirty-log.ts';
 import { SyncMap } from '../../engine/trust/sync-map.ts';
 import { recordAddedRegions } from './create-and-change.ts';
@@ -35,12 +28,12 @@ import { OwedFlushes, RESTARTED } from './flushed-writes.ts';
 import { Chunk, chunkOf } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
 import { LogWriter, regionsOf } from './marks-and-claims.ts';
-import { isPrimaryChosen } from './near-primary.ts';
+import { NearPrimary } from './near-primary.ts';
 import { type EndReason, NodeSession, type SessionOptions } from './node-session.ts';
 import { StateRecord } from './primary-and-debts.ts';
 import { SharedDamage } from './shared-damage.ts';
 import { type RegionFact, SharedLog } from './shared-log.ts';
-import { hasReported, putReported, SharedMismatches } from './shared-mismatches.ts';
+import { putReported, SharedMismatches } from './shared-mismatches.ts';
 import type { Answer, Change, Progress, Transaction } from './transaction.ts';
 import { find, findAll, partOf, TransactionSequence } from './transaction.ts';
 import { type Gap, judgeGap, putPresent } from './writes-in-gap.ts';
@@ -79,6 +72,7 @@ export class LogClient {
   readonly #deadNodes: DeadNodes;
   readonly #writer: LogWriter;
   readonly #state: StateRecord;
+  readonly #near: NearPrimary;
   readonly #idleMarks: SessionOptions['idleMarks'];
   readonly #sequence = new TransactionSequence(this.#run());
   #contents: LogContents | null = null;
@@ -93,8 +87,6 @@ export class LogClient {
   /** The legs that have the key `restarted/LEG`. */
   #restartedLegs = new Set<string>();
   #isLeaving = false;
-  #nearLegs: LegMask;
-  #isMovingNear = false;
   #upkeepAt = 0;
   #isFirstPresenceDue = false;
   /** Since `present` was written. */
@@ -103,7 +95,6 @@ export class LogClient {
   /** `snapshot`: of a client of the same session that has not started an engine. */
   constructor(options: SessionOptions, snapshot?: Answer) {
     this.#session = new NodeSession(options);
-    this.#nearLegs = options.nearLegs ?? NO_LEGS;
     this.#idleMarks = options.idleMarks;
     this.#deadNodes = new DeadNodes(this.#session);
     this.#writer = new LogWriter(this.#session, (answer, chunks) => {
@@ -111,6 +102,7 @@ export class LogClient {
       this.contents.mismatches.learn(answer, chunks);
     });
     this.#state = new StateRecord(this.#session);
+    this.#near = new NearPrimary(this.#session, this.#state, options.nearLegs);
     if (snapshot !== undefined) this.#continueFrom(snapshot);
   }
 
@@ -220,7 +212,7 @@ export class LogClient {
 
   /** The watch may report a move of this node before the transaction is answered. */
   get #isMovingPrimary(): boolean {
-    if (this.#isMovingNear) return true;
+    if (this.#near.isMoving) return true;
     return this.#stateWrite !== null || this.#primary !== this.#session.primary;
   }
 
@@ -268,7 +260,7 @@ export class LogClient {
    * leg that has all flushed writes is enough. `near`: see `SessionOptions.nearLegs`.
    */
   loadAgain(absent: readonly string[], failed: readonly string[] = [], near = NO_LEGS): void {
-    this.#nearLegs = near;
+    this.#near.legs = near;
     this.#session.view.isLoaded = false;
     this.#contents = null;
     this.#absentLegs = absent;
@@ -339,30 +331,12 @@ export class LogClient {
       return;
     }
     this.#upkeepAt = now + UPKEEP_INTERVAL;
-    if (mode !== 'shared') return yield* this.#moveNear(this.#engine);
+    yield* this.#near.moveWith(this.#engine, this.contents.snapshot, (one) =>
+      this.#inputs.push(one),
+    );
+    if (mode !== 'shared') return;
     yield* this.#deadNodes.removeCutOff();
     if (this.#haveOthersWritten) yield* this.#writePresence();
-  }
-
-  /** The legs that should replace the primary. `snapshot`: the result of `NodeSession.readLog`. */
-  #nearerLegs(snapshot: Answer): LegMask {
-    const { mode, node, primary, primaryRevision } = this.#session;
-    if (mode === 'shared' || this.#nearLegs === NO_LEGS || has(this.#nearLegs, primary))
-      return NO_LEGS;
-    return isPrimaryChosen(snapshot, node, primaryRevision) ? NO_LEGS : this.#nearLegs;
-  }
-
-  *#moveNear(engine: EngineFacts): Progress<void> {
-    const nearer = this.#nearerLegs(this.contents.snapshot);
-    if (nearer === NO_LEGS || this.#isMovingPrimary) return;
-    this.#isMovingNear = true;
-    const isMoved = yield* this.#state.preferPrimary(intersection(nearer, engine.equalLegs));
-    this.#isMovingNear = false;
-    if (!isMoved) return;
-    this.#inputs.push({ kind: 'logMovedPrimary', leg: this.#session.primary });
-    yield null;
-    // The engine has refused, because the leg has failed during the transaction.
-    if (this.#primary !== this.#session.primary) yield* this.#session.stop('primaryMoved');
   }
 
   *#load(): Progress<void> {
@@ -372,31 +346,12 @@ export class LogClient {
     yield* this.#state.replacePrimary(unusable);
     const snapshot = yield* this.#session.readLog();
     if (yield* this.#state.admitRestartedLegs(snapshot, this.#absentLegs)) return;
-    const { legs } = this.#session;
-    const nearer = legsOf(this.#nearerLegs(snapshot));
-    const usable = maskOfLegs(nearer.filter((leg) => !unusable.includes(legs[leg] ?? '')));
-    if (usable !== NO_LEGS && this.#mayChooseVersions(snapshot)) {
-      this.#nearLegs = NO_LEGS;
-      yield* this.#state.preferPrimary(usable);
-      return;
-    }
+    if (yield* this.#near.moveAtStart(snapshot, unusable, this.#deadNodes.tornCount)) return;
     this.#absentLegs = [];
     this.#failedLegs = [];
     const [former] = this.#session.mode === 'shared' ? findAll(snapshot, 'former/') : [];
     if (former === undefined) this.#continueFrom(snapshot);
     else yield* this.#state.awaitFormerPrimary(former);
-  }
-
-  /**
-   * In a torn region, another primary may have another version. That is harmless only if no client has
-   * read the region since it was torn. And a node of an earlier version keeps its mismatches to itself.
-   */
-  #mayChooseVersions(snapshot: Answer): boolean {
-    const { view } = this.#session;
-    const chunks = findAll(snapshot, 'chunk/').map((entry) => view.chunk(Number(partOf(entry))));
-    const torn = chunks.reduce((sum, chunk) => sum + chunk.countTorn(), 0);
-    const nodes = findAll(snapshot, 'present/').map(partOf);
-    return torn === this.#deadNodes.tornCount && nodes.every((one) => hasReported(snapshot, one));
   }
 
   #continueFrom(snapshot: Answer): void {

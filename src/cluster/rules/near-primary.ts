@@ -10,27 +10,94 @@
  * for speed while the legs are known to differ, or to a leg with damage.
  */
 
-import { unflushedKey } from './flushed-writes.ts';
-import { damageKey } from './shared-damage.ts';
-import { MISMATCHES } from './shared-mismatches.ts';
-import type { Answer, Compare, KeyRange, Put } from './transaction.ts';
-import { find, findAll, isMissing, key, partOf } from './transaction.ts';
-
-export const CHOSEN: KeyRange = key('chosen');
+import type { Engine } from '../../engine/engine.ts';
+import type { Input } from '../../engine/input.ts';
+import type { LegMask } from '../../engine/leg-mask.ts';
+import { has, intersection, legsOf, maskOfLegs, NO_LEGS } from '../../engine/leg-mask.ts';
+import { CHOSEN, type NodeSession } from './node-session.ts';
+import type { StateRecord } from './primary-and-debts.ts';
+import { hasReported } from './shared-mismatches.ts';
+import { type Answer, find, findAll, type Progress, type Put, partOf } from './transaction.ts';
 
 /** The administrator has chosen the primary that the log has after this transaction. */
 export const putChosen: Put = { ...CHOSEN, value: '' };
 
-/**
- * That choice lasts until the primary fails, or the mirror goes to another machine. `snapshot` has read
- * `CHOSEN` and `present/`. `movedAt`: the revision of the key `primary`.
- */
-export function isPrimaryChosen(snapshot: Answer, node: string, movedAt: number): boolean {
-  const chosenAt = find(snapshot, CHOSEN.key)?.modRevision ?? 0;
-  const others = findAll(snapshot, 'present/').filter((entry) => partOf(entry) !== node);
-  return movedAt <= chosenAt && others.every(({ modRevision }) => modRevision < chosenAt);
-}
+/** Each `snapshot` is the result of `NodeSession.readLog`. */
+export class NearPrimary {
+  /** The legs on the machine of this node. */
+  legs: LegMask;
+  /** A move is in flight, which the watch may report before its answer. */
+  isMoving = false;
+  readonly #session: NodeSession;
+  readonly #state: StateRecord;
 
-/** What a complete leg needs besides, to replace a primary that works. */
-export const isAsGoodAsPrimary = (leg: string): Compare[] =>
-  [unflushedKey(leg), damageKey(leg), MISMATCHES].map(isMissing);
+  constructor(session: NodeSession, state: StateRecord, legs: LegMask = NO_LEGS) {
+    this.#session = session;
+    this.#state = state;
+    this.legs = legs;
+  }
+
+  /**
+   * Tries once, before there is an engine. Returns true if the log must be read again. `newlyTorn`: the
+   * number of regions that have become torn in this session.
+   */
+  *moveAtStart(
+    snapshot: Answer,
+    unusable: readonly string[],
+    newlyTorn: number,
+  ): Progress<boolean> {
+    const { legs } = this.#session;
+    const usable = legsOf(this.#nearerLegs(snapshot)).filter(
+      (leg) => !unusable.includes(legs[leg] ?? ''),
+    );
+    if (usable.length === 0 || !this.#mayChooseVersions(snapshot, newlyTorn)) return false;
+    this.legs = NO_LEGS;
+    yield* this.#state.preferPrimary(maskOfLegs(usable));
+    return true;
+  }
+
+  /** What `tell` gets reaches the engine before the generator is resumed. */
+  *moveWith(
+    engine: Pick<Engine, 'persistentState' | 'equalLegs'>,
+    snapshot: Answer,
+    tell: (input: Input) => void,
+  ): Progress<void> {
+    const session = this.#session;
+    const nearer = this.#nearerLegs(snapshot);
+    if (nearer === NO_LEGS || engine.persistentState.primary !== session.primary) return;
+    this.isMoving = true;
+    const isMoved = yield* this.#state.preferPrimary(intersection(nearer, engine.equalLegs));
+    this.isMoving = false;
+    if (!isMoved) return;
+    tell({ kind: 'logMovedPrimary', leg: session.primary });
+    yield null;
+    // The engine has refused, because the leg has failed during the transaction.
+    if (engine.persistentState.primary !== session.primary) yield* session.stop('primaryMoved');
+  }
+
+  #nearerLegs(snapshot: Answer): LegMask {
+    const { mode, primary } = this.#session;
+    if (mode === 'shared' || this.legs === NO_LEGS || has(this.legs, primary)) return NO_LEGS;
+    return this.#isPrimaryChosen(snapshot) ? NO_LEGS : this.legs;
+  }
+
+  /** The choice of the administrator lasts until the primary fails, or the mirror goes to another machine. */
+  #isPrimaryChosen(snapshot: Answer): boolean {
+    const { node, primaryRevision } = this.#session;
+    const chosenAt = find(snapshot, CHOSEN.key)?.modRevision ?? 0;
+    const others = findAll(snapshot, 'present/').filter((entry) => partOf(entry) !== node);
+    return primaryRevision <= chosenAt && others.every(({ modRevision }) => modRevision < chosenAt);
+  }
+
+  /**
+   * In a torn region, another primary may have another version. That is harmless only if no client has
+   * read the region since it was torn. And a node of an earlier version keeps its mismatches to itself.
+   */
+  #mayChooseVersions(snapshot: Answer, newlyTorn: number): boolean {
+    const { view } = this.#session;
+    const chunks = findAll(snapshot, 'chunk/').map((entry) => view.chunk(Number(partOf(entry))));
+    const torn = chunks.reduce((sum, chunk) => sum + chunk.countTorn(), 0);
+    const nodes = findAll(snapshot, 'present/').map(partOf);
+    return torn === newlyTorn && nodes.every((node) => hasReported(snapshot, node));
+  }
+}

@@ -13,7 +13,6 @@ import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
 import { putUnflushed, RESTARTED, trackFlushes, UNFLUSHED } from './flushed-writes.ts';
 import { LogView, type StoredTable } from './log-view.ts';
-import { CHOSEN } from './near-primary.ts';
 import { RECORDS, TRACKERS } from './shared-damage.ts';
 import { MISMATCHES, REPORTERS } from './shared-mismatches.ts';
 import {
@@ -90,6 +89,9 @@ export const putPrimary = (stored: StoredPrimary): Put => ({
   key: 'primary',
   value: JSON.stringify(stored),
 });
+
+/** See near-primary.ts. */
+export const CHOSEN: KeyRange = key('chosen');
 
 const POLL_INTERVAL = 200;
 const CONTENTS = [all('chunk/'), all('life/')];

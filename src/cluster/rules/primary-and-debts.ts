@@ -17,12 +17,14 @@ import {
   putUnflushed,
   type RestartedLeg,
   restartedKey,
+  unflushedKey,
 } from './flushed-writes.ts';
 import { chunkOf } from './keys-and-chunks.ts';
 import { leasesIn, silenceMsOf, termsKeys } from './lease-times.ts';
 import { seenBy } from './leg-proof.ts';
-import { isAsGoodAsPrimary } from './near-primary.ts';
 import { type NodeSession, putPrimary } from './node-session.ts';
+import { damageKey } from './shared-damage.ts';
+import { MISMATCHES } from './shared-mismatches.ts';
 import type { Answer, Entry, Progress, Transaction } from './transaction.ts';
 import {
   all,
@@ -30,6 +32,7 @@ import {
   find,
   findAll,
   isComplete,
+  isMissing,
   isUnchanged,
   key,
   NOTHING,
@@ -137,7 +140,8 @@ export class StateRecord {
   /** Moves a primary that works to one of `legs`. Returns false if none of them is as good. */
   *preferPrimary(legs: LegMask): Progress<boolean> {
     for (const leg of legsOf(legs)) {
-      const compares = isAsGoodAsPrimary(this.#session.legs[leg] ?? '');
+      const id = this.#session.legs[leg] ?? '';
+      const compares = [unflushedKey(id), damageKey(id), MISMATCHES].map(isMissing);
       if (yield* this.#movePrimary(leg, false, this.#debts, { compares, puts: [] })) return true;
     }
     return false;
