@@ -209,8 +209,10 @@ export function makeRoot(
   }
   // The process of the test has other flags, and so another tag.
   const tag = execFileSync(process.execPath, ['--print', 'String(v8.cachedDataVersionTag())']);
-  const compiled = path.join(HOME, '.cache/compiled', tag.toString().trim());
-  cpSync(compiled, path.join(root, 'mirrorctl/.cache/compiled/host'), { recursive: true });
+  const compiled = path.join(HOME, '.cache/compiled', process.version, tag.toString().trim());
+  cpSync(compiled, path.join(root, 'mirrorctl/.cache/compiled', process.version, 'host'), {
+    recursive: true,
+  });
   packages ??= listPackages();
   for (const folder of packages) {
     const target = path.join(root, 'mirrorctl', path.relative(HOME, folder));

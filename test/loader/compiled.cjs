@@ -12,8 +12,13 @@ const { Script } = require('node:vm');
 const { crc32 } = require('node:zlib');
 
 const CHUNKS = path.resolve(__dirname, '../../dist/cli/chunks');
-/** V8 accepts only code of the same version and flags. */
-const CACHE = path.resolve(__dirname, '../../.cache/compiled', `${v8.cachedDataVersionTag()}`);
+/** The tag covers V8 and its flags. Two versions of Node.js may share it, and crash on each other's code. */
+const CACHE = path.resolve(
+  __dirname,
+  '../../.cache/compiled',
+  process.version,
+  `${v8.cachedDataVersionTag()}`,
+);
 
 /** V8 compares only the length of the source, so the name has its checksum. */
 function readChunk(filename) {
