@@ -132,19 +132,20 @@ testUnless(noLoopDevices ?? noEtcd)(
   'each machine of a mirror in etcd has the sector size that leg serve has reported',
   async () => {
     const { uri } = await EtcdCluster.start(1);
-    const serve = async (): Promise<string> => {
-      const words = [MIRRORCTL, 'leg', 'serve', disk(4096), '--log', uri];
-      return (await new ServedLeg(file(), words).start()).uri;
-    };
-    const { legs } = await create([await serve(), await serve()], '--log', uri);
+    const disks = [disk(4096), disk(4096)];
+    const serve = (one: string) =>
+      new ServedLeg(file(), [MIRRORCTL, 'leg', 'serve', one, '--log', uri]).start();
+    const [first, second] = await Promise.all(disks.map(serve));
+    const { legs } = await create([first.uri, second.uri], '--log', uri);
     const other = new InProcessMirror(scratchDirectory(), legs);
     await other.do('import', 'm', uri);
     await other.activate();
     expect(await announced(other)).toBe(4096);
     await expectWorking(other);
     await other.do('deactivate', 'm', '--yes');
+    await first.kill('SIGTERM');
     const fromLabels = new InProcessMirror(scratchDirectory(), legs);
-    const { definition } = JSON.parse(await fromLabels.do('import', 'm', ...legs, '-n', '--json'));
+    const { definition } = JSON.parse(await fromLabels.do('import', 'm', disks[0], '-n', '--json'));
     expect(definition.sectorBytes).toBe(4096);
   },
 );
