@@ -2,16 +2,16 @@
  * The tests have one division, by the name of their file:
  *
  *   NAME.test.ts          npm test              needs only Node.js, and seconds
- *   NAME.system.test.ts   npm run test:system   needs root, other programs, minutes or `vi.mock`
+ *   NAME.system.test.ts   npm run test:system   needs root, other programs, minutes or its own process
  */
 import os from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { LOADER } from './test/loader/options.ts';
 import { LongFilesFirst } from './test/long-files-first.ts';
+import { OWN_MOUNTS } from './test/own-mounts.ts';
 import { PLAIN_EXPORTS } from './test/plain-exports.ts';
 import { COMPILER, HUGE_PAGES, QUICK_START, TEST_PROCESS_FLAGS } from './test/quick-start.ts';
 import { IS_SAMPLE } from './test/sample.ts';
-import { SYSTEM_POOL } from './test/system-pool.ts';
 
 /** Only a test that hangs takes this long, even on a busy machine. */
 const TIMEOUT_MS = IS_SAMPLE ? 120_000 : 1_200_000;
@@ -28,14 +28,20 @@ export default defineConfig({
       // These mostly compute, and each further process would load and optimize the sources again.
       {
         extends: true,
-        test: { name: 'quick', include: ALL, exclude: SYSTEM, maxWorkers: CORES + 1 },
+        test: {
+          name: 'quick',
+          include: ALL,
+          exclude: SYSTEM,
+          isolate: false,
+          maxWorkers: CORES + 1,
+        },
       },
       {
         extends: true,
         test: {
           name: 'system',
           include: SYSTEM,
-          pool: SYSTEM_POOL,
+          pool: OWN_MOUNTS,
           // More than half of the time is spent waiting for disks and for other processes.
           maxWorkers: Math.ceil(2.5 * CORES),
           sequence: { groupOrder: 1 },
@@ -44,8 +50,6 @@ export default defineConfig({
         },
       },
     ],
-    // To start a process and load the sources takes longer than most files do.
-    isolate: false,
     sequence: { sequencer: LongFilesFirst },
     globalSetup: 'test/each-run.ts',
     setupFiles: ['test/loader/built-ins.ts', 'test/each-file.ts'],

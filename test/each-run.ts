@@ -10,8 +10,6 @@ export function setup(project: TestProject): void {
   if (project.name === 'system') {
     execFileSync(process.env.MIRRORCTL_NODE ?? process.execPath, [COMPILER]);
     execFileSync(process.execPath, [...TEST_PROCESS_FLAGS, COMPILER]);
-    // Vitest would give a single worker all files at once, also those that need their own process.
-    if (project.config.maxWorkers === 1) project.config.isolate = true;
   }
   if (!project.isRootProject()) return;
   console.error(`Node.js ${process.versions.node}; properties run with MIRRORCTL_SEED=${SEED}`);
