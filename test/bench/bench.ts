@@ -160,7 +160,12 @@ const SECTIONS: Readonly<Record<string, () => Promise<string> | Promise<void>>> 
   cluster: () => benchCluster(onDisk),
   'cluster-thin': () => benchThinCluster(rounds, IN_MEMORY, tmpdir()),
   'etcd-marks': () => benchEtcdMarks(rounds, IN_MEMORY, tmpdir()),
-  'first-rule': () => benchFirstRule(local, IN_MEMORY, tmpdir()),
+  'first-rule': () =>
+    benchFirstRule(
+      { ...local, legMib: quick ? 256 : 800, warmUpSeconds: quick ? 0 : 2 },
+      IN_MEMORY,
+      tmpdir(),
+    ),
   failover: () => benchFailover(rounds, IN_MEMORY),
   scale: () => benchScale(rounds, IN_MEMORY),
   crowd: () => benchCrowd(seconds, IN_MEMORY),

@@ -12,12 +12,10 @@ import { inScratch, MIB, MIRRORCTL, makeLeg, median, runBuild, table } from './s
 import type { Servers } from './served-mirror.ts';
 import { withServers } from './served-mirror.ts';
 
-const LEG_MIB = 800;
-/** So many regions that most writes find theirs without a mark, as on a mirror of 100 GiB. */
+/** So many regions that most writes find theirs without a mark, as on a large mirror. */
 const REGION_SIZE = '4k';
 /** Keeps most regions out of sync until the last round. */
 const RECOVERY_RATE = '2MiB/s';
-const WARM_UP = '--ramp_time=2';
 const KINDS = [
   { kind: 'disk log', isInEtcd: false, writers: 1 },
   { kind: 'etcd', isInEtcd: true, writers: 1 },
@@ -42,6 +40,8 @@ type Mirror = readonly Contender[];
 interface Turns {
   readonly rounds: number;
   readonly seconds: number;
+  readonly warmUpSeconds: number;
+  readonly legMib: number;
   /** Selects from `KINDS`. */
   readonly only: RegExp;
 }
@@ -63,9 +63,8 @@ export function benchFirstRule(turns: Turns, parent: string, logParent: string):
             state: servers.stateOf(machine),
           }));
         });
-        rows.push(
-          ...(await whileActive(servers, mirrors, () => measureRows(kind, mirrors, turns))),
-        );
+        for (const mirror of mirrors) await create(servers, mirror, turns.legMib);
+        rows.push(...(await whileActive(mirrors, () => measureRows(kind, mirrors, turns))));
       });
     }
     const head = [
@@ -104,13 +103,11 @@ const ask = ({ state, name }: Contender, what: 'status' | 'pauseRecovery' | 'res
   askDaemon(path.join(state, 'run', `${name}.control`), { ask: what }, 30_000);
 
 async function whileActive<Value>(
-  servers: Servers,
   mirrors: readonly Mirror[],
   use: () => Promise<Value>,
 ): Promise<Value> {
   const active: Contender[] = [];
   try {
-    for (const mirror of mirrors) await create(servers, mirror);
     for (const mirror of mirrors.flat()) {
       const { name, program } = mirror;
       // Kept extents would bring the marks back.
@@ -127,13 +124,17 @@ async function whileActive<Value>(
 }
 
 /** The second leg is empty. A shared log needs served legs. */
-async function create(servers: Servers, [mirror, ...others]: Mirror): Promise<void> {
+async function create(
+  servers: Servers,
+  [mirror, ...others]: Mirror,
+  legMib: number,
+): Promise<void> {
   const { name, log } = mirror;
   const legs = await Promise.all(
-    [LEG_MIB, 0].map(async (dataMib, at) => {
+    [legMib, 0].map(async (dataMib, at) => {
       const file = path.join(servers.directory, `${name}${at}.img`);
       makeLeg(file, dataMib, 1);
-      truncateSync(file, LEG_MIB * MIB);
+      truncateSync(file, legMib * MIB);
       if (!isShared(mirror)) return file;
       return (await servers.serve(name, `${name}${at}`, ['leg', 'serve', file, '--log', log])).uri;
     }),
@@ -163,14 +164,16 @@ const writesAt = (depth: number): string[] => ['--rw=randwrite', '--bs=4k', `--i
 async function compare(
   mirrors: readonly Mirror[],
   depth: number,
-  { rounds, seconds }: Turns,
+  { rounds, seconds, warmUpSeconds }: Turns,
 ): Promise<string[]> {
   const rates: [number[], number[]] = [[], []];
   for (let round = 0; round < rounds; round += 1) {
     for (const mirror of round % 2 === 0 ? mirrors : mirrors.toReversed()) {
       await Promise.all(mirror.map((machine) => ask(machine, 'resumeRecovery')));
       const loads = await Promise.all(
-        mirror.map((machine) => runFio(uriOf(machine), [...writesAt(depth), WARM_UP], seconds)),
+        mirror.map((machine) =>
+          runFio(uriOf(machine), [...writesAt(depth), `--ramp_time=${warmUpSeconds}`], seconds),
+        ),
       );
       rates[mirrors.indexOf(mirror)]?.push(loads.reduce((sum, { iops }) => sum + iops, 0));
       if (!(await statusOf(mirror[0])).recovery.active)

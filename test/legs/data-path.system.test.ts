@@ -55,7 +55,7 @@ test('--io uring and --direct fail without io_uring', () => {
   ] as const) {
     const failure = failureOf(wanted, null);
     expect(failure.code).toBe('IO_UNAVAILABLE');
-    expect(failure.hint).toContain('--io');
+    expect(failure.hint).toContain(wanted.direct ? 'omit --direct,' : '--io');
   }
 });
 

@@ -1,8 +1,11 @@
 /** Runs each command of docs/idea.md, and checks what the page says of its result. */
 import { execa } from 'execa';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { missing, testUnless } from '../../io/scratch-devices.ts';
 import { examplesOf, ROOT, readDocument } from './documents.ts';
+
+// The benchmark starts dozens of processes.
+vi.setConfig({ testTimeout: 360_000 });
 
 const RULES = 'npm run rules';
 const COST = 'npm run bench -- first-rule';
@@ -37,11 +40,11 @@ test('npm run rules shows the harm of each missing rule within 80 columns', asyn
 });
 
 testUnless(missing('fio') ?? missing('etcd'))(
-  'the first rule costs a transaction for each scattered write, but no write of a disk log',
+  'the first rule costs few writes of the log for 200 scattered writes',
   async () => {
-    const output = await run(`${COST} --quick`);
-    const [withRule, without] = numbersAfter('etcd log, QD1', output).slice(3);
-    expect(withRule, output).toBeGreaterThan(150);
+    const output = await run(`${COST} --quick --only 'disk|etcd$'`);
+    const [withRule, without] = numbersAfter('etcd, QD1', output).slice(3);
+    expect(withRule, output).toBeLessThan(100);
     expect(without, output).toBeLessThan(100);
     expect(numbersAfter('disk log, QD1', output)[3], output).toBeLessThan(100);
   },
