@@ -6,6 +6,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import type { Facts } from './contract-facts.ts';
 import { factsOf, parseFacts } from './contract-facts.ts';
@@ -559,12 +560,12 @@ export const SCENES: readonly Scene[] = [
   { name: 'LVM and md', play: foreign },
   { name: 'errors', play: errors },
   { name: 'questions', play: questions },
-  { name: 'first copy', isScripted: true, play: firstCopy },
-  { name: 'next activation', isScripted: true, play: nextActivation },
+  { name: 'first copy', isScripted: !IS_SAMPLE, play: firstCopy },
+  { name: 'next activation', isScripted: !IS_SAMPLE, play: nextActivation },
   { name: 'monitoring', since: '1320e6c', play: monitoring },
   { name: 'labels', since: '1320e6c', isScripted: true, play: labels },
-  { name: 'remote', since: '1320e6c', isScripted: true, play: remote },
-  { name: 'etcd', since: '1320e6c', needsEtcd: true, isScripted: true, play: cluster },
+  { name: 'remote', since: '1320e6c', isScripted: !IS_SAMPLE, play: remote },
+  { name: 'etcd', since: '1320e6c', needsEtcd: true, isScripted: !IS_SAMPLE, play: cluster },
   { name: 'settings', since: 'e05e2fd', play: settings },
   { name: 'alerts', since: 'e05e2fd', play: alerts },
   { name: 'checksums', since: 'e05e2fd', play: checksums },

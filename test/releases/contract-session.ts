@@ -13,7 +13,7 @@ import type { Facts } from './contract-facts.ts';
 import { addFacts, factsOf } from './contract-facts.ts';
 
 const MIB = 1024 * 1024;
-const POLL_MS = 20;
+const POLL_MS = 100;
 const FIXTURES = path.resolve(import.meta.dirname, '../../fixtures');
 const COMPILE_CACHE = path.resolve(import.meta.dirname, '../../.cache/compiled');
 const HOOK_END = '=end=';

@@ -10,6 +10,7 @@ import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { MIRRORCTL, type Ran, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { describeUnless, missing, noMounts, testUnless } from '../io/scratch-devices.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { buildRelease } from './built-release.ts';
@@ -109,12 +110,15 @@ for (const [one, other] of [
       controlDaemon(one.program, other.program));
     test('a daemon of the first uses leg servers of the second, one of which changes its version', () =>
       useLegServers(one.program, other.program));
-    testUnless(noEtcd)('both use and change a mirror that the first has created in etcd', () =>
-      shareMirror(one.program, other.program),
-    );
-    testUnless(noEtcd)('the second takes over from the first, and recovers its stale leg', () =>
-      takeOver(one.program, other.program),
-    );
+    // In a cluster both versions run daemons and servers, so each creates the mirror of one test.
+    if (!IS_SAMPLE || one === OLD)
+      testUnless(noEtcd)('both use and change a mirror that the first has created in etcd', () =>
+        shareMirror(one.program, other.program),
+      );
+    if (!IS_SAMPLE || one === NEW)
+      testUnless(noEtcd)('the second takes over from the first, and recovers its stale leg', () =>
+        takeOver(one.program, other.program),
+      );
   });
 }
 

@@ -10,3 +10,19 @@ export const releasesSince = (first: Release): Release[] => RELEASES.slice(RELEA
 /** The same in the full run; otherwise only `first` and the newest release. */
 export const sampleSince = (first: Release): Release[] =>
   releasesSince(first).filter((one) => !IS_SAMPLE || one === first || one === RELEASES.at(-1));
+
+/**
+ * Wraps `define` for the tests of `release`, which all of `releases` define in the same order. Except in
+ * the full run the releases take turns, so that each test runs with one of them.
+ */
+export function inTurns<Words extends unknown[]>(
+  releases: readonly Release[],
+  release: Release,
+  define: (...words: Words) => unknown,
+): (...words: Words) => void {
+  let turn = 0;
+  return (...words) => {
+    if (!IS_SAMPLE || releases[turn % releases.length] === release) define(...words);
+    turn += 1;
+  };
+}

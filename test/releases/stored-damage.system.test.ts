@@ -4,12 +4,12 @@
  * so they hold wherever that knowledge is stored.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { describe, expect, test } from 'vitest';
+import { test as always, describe, expect } from 'vitest';
 import type { ByteRange } from '../../src/core/byte-ranges.ts';
 import type { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { describeUnless } from '../io/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { sampleSince } from './releases.ts';
+import { inTurns, sampleSince } from './releases.ts';
 import type { RestoreOptions } from './stored-case.ts';
 import {
   BAD_BLOCK,
@@ -37,9 +37,14 @@ async function read(mirror: ScratchMirror, { offset, length }: ByteRange): Promi
 }
 
 async function expectServed(mirror: ScratchMirror, data: Buffer): Promise<void> {
-  for (let offset = 0; offset < data.length; offset += SIZE_BYTES) {
-    const bytes = await read(mirror, { offset, length: SIZE_BYTES });
-    expect(bytes.equals(data.subarray(offset, offset + SIZE_BYTES)), `at ${offset}`).toBe(true);
+  const client = await mirror.connect();
+  try {
+    for (let offset = 0; offset < data.length; offset += SIZE_BYTES) {
+      const bytes = await client.read(offset, SIZE_BYTES);
+      expect(data.subarray(offset, offset + SIZE_BYTES).equals(bytes), `at ${offset}`).toBe(true);
+    }
+  } finally {
+    client.close();
   }
 }
 
@@ -63,7 +68,10 @@ async function expectHealed(
   expect(await healthOf(mirror)).toBe('ok');
 }
 
-for (const release of sampleSince('e05e2fd')) {
+const SAMPLED = sampleSince('e05e2fd');
+
+for (const release of SAMPLED) {
+  const test = inTurns(SAMPLED, release, always);
   describeUnless(noLabels)(`written by release ${release}`, () => {
     test('checksums cover everything after a clean stop, and heal the primary', async () => {
       const mirror = openInProcess(release, 'checksums', DAMAGED_PRIMARY);

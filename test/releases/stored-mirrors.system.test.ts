@@ -7,7 +7,7 @@ import path from 'node:path';
 import { describe, expect } from 'vitest';
 import type { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { testUnless } from '../io/scratch-devices.ts';
-import { RELEASES, type Release } from './releases.ts';
+import { inTurns, RELEASES, type Release } from './releases.ts';
 import type { Content } from './stored-mirror.ts';
 import {
   cannotRestore,
@@ -91,7 +91,9 @@ function readRecords({ stateDir }: ScratchMirror): StoredRecords {
 }
 
 describe.each(RELEASES)('a mirror of release %s', (release: Release) => {
-  const test = testUnless(cannotRestore(release));
+  const always = testUnless(cannotRestore(release));
+  // The first release has no labels, so its cases repeat no others.
+  const test = release === RELEASES[0] ? always : inTurns(RELEASES.slice(1), release, always);
 
   for (const { name, result, primary, copiedRegions, legs } of EXPECTATIONS) {
     test(`${name}: ${result}`, async () => {

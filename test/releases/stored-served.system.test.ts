@@ -11,18 +11,20 @@ import { isMissing, NOTHING } from '../../src/cluster/rules/transaction.ts';
 import { REPORT_BYTES } from '../../src/legs/remote/ask-server.ts';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { InProcessMirror } from '../end-to-end/in-process-mirror.ts';
 import { MIRRORCTL, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { testUnless } from '../io/scratch-devices.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Machine } from './machine.ts';
-import { type Release, sampleSince } from './releases.ts';
+import { type Release, releasesSince, sampleSince } from './releases.ts';
 import type { RestoreOptions, StoredKeys } from './stored-case.ts';
 import { BAD_BLOCK, restoreCase } from './stored-case.ts';
 import {
   contentOfLeg,
   noLabels,
-  openCase,
+  openInProcess,
   parseLines,
   primaryOf,
   servesNewData,
@@ -30,8 +32,8 @@ import {
 } from './stored-mirror.ts';
 
 const SERVING_RELEASES = sampleSince('1320e6c');
-const CLAIMING_RELEASES = sampleSince('e05e2fd');
-const VOTING_RELEASES = sampleSince('f32511bf');
+const CLAIMING_RELEASES: Release[] = IS_SAMPLE ? ['e05e2fd'] : releasesSince('e05e2fd');
+const VOTING_RELEASES: Release[] = IS_SAMPLE ? ['f32511bf'] : releasesSince('f32511bf');
 /** The keys of a case need an etcd of their own, because they are restored with their revisions. */
 const etcds =
   noEtcd === null
@@ -55,7 +57,7 @@ for (const release of SERVING_RELEASES) {
   testUnless(noLabels)(
     `${release}: a served leg is reported as before, and a stale one is recovered`,
     async () => {
-      const mirror = openCase(release, 'served', withCanary('a.img'));
+      const mirror = openInProcess(release, 'served', withCanary('a.img'));
       await serve(mirror, ['a', 'b']);
       for (const leg of ['a', 'b']) {
         const socket = path.join(mirror.stateDir, `run/legs/${leg}.nbd`);
@@ -104,7 +106,7 @@ async function openShared(
   if (keys === undefined) throw new Error('no keys to restore');
   await restoreKeys(etcd.connect(), keys);
   await serve(new ScratchMirror(directory, []), legs, '--log', etcd.uri);
-  const mirror = new ScratchMirror(directory, [], path.join(directory, 'other'));
+  const mirror = new InProcessMirror(directory, [], path.join(directory, 'other'));
   await mirror.do('import', 'm', etcd.uri);
   return { mirror, keys };
 }

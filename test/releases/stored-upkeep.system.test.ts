@@ -4,12 +4,19 @@ import { expect, test } from 'vitest';
 import { describeUnless, testUnless } from '../io/scratch-devices.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { sampleSince } from './releases.ts';
-import { expectLegs, fileOf, noLabels, openCase, parseLines, recover } from './stored-mirror.ts';
+import {
+  expectLegs,
+  fileOf,
+  noLabels,
+  openInProcess,
+  parseLines,
+  recover,
+} from './stored-mirror.ts';
 
 for (const release of sampleSince('e05e2fd')) {
   describeUnless(noLabels)(`written by release ${release}`, () => {
     test('a spare is ready, the time of the missing leg goes on, and the spare takes over', async () => {
-      const mirror = openCase(release, 'spares');
+      const mirror = openInProcess(release, 'spares');
       const path = fileOf(mirror, 'c.img');
       expect((await mirror.status()).spares).toMatchObject([{ path, state: 'ready' }]);
       await mirror.activate();
@@ -25,7 +32,7 @@ for (const release of sampleSince('e05e2fd')) {
     });
 
     test('settings and hooks are listed, and an activation uses them', async () => {
-      const mirror = openCase(release, 'settings');
+      const mirror = openInProcess(release, 'settings');
       const listed = await mirror.do('set', 'm');
       for (const row of [/throttle +50%/, /check-every +off/, /read-policy +primary/])
         expect(listed).toMatch(row);
@@ -35,14 +42,14 @@ for (const release of sampleSince('e05e2fd')) {
     });
 
     test('a client that may still be waiting causes a question only if a leg was changed', async () => {
-      const mirror = openCase(release, 'clients');
+      const mirror = openInProcess(release, 'clients');
       const { stderr } = await mirror.run('activate', 'm', '--detach', '--source', '1');
       expect(stderr).toMatch(/127\.0\.0\.1.* may still be waiting.*\[CONFIRMATION_NEEDED\]/);
       await recover(mirror);
     });
 
     test('the health record tells the next activation of the crash', async () => {
-      const mirror = openCase(release, 'killed');
+      const mirror = openInProcess(release, 'killed');
       await mirror.activate();
       const events = async (): Promise<unknown[]> =>
         parseLines(await mirror.do('events', 'm', '--json')).map(({ event }) => event);
@@ -55,7 +62,7 @@ for (const release of sampleSince('f32511bf')) {
   testUnless(noLabels)(
     `${release}: an incident is listed, and its alert is delivered`,
     async () => {
-      const mirror = openCase(release, 'trouble');
+      const mirror = openInProcess(release, 'trouble');
       const { undelivered } = JSON.parse(readFileSync(fileOf(mirror, 'state/m.trouble'), 'utf8'));
       const incidents = [{ kind: 'crash', count: 1 }];
       expect(await mirror.status()).toMatchObject({
