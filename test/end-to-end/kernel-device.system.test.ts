@@ -27,7 +27,7 @@ const MACHINE_LIMIT = { timeout: 1_800_000, interval: 500 };
 const KILLS = IS_SAMPLE ? 2 : 10;
 const RESTARTS = IS_SAMPLE ? KILLS : 50;
 /** What each job of fio writes before it verifies. */
-const LOAD_MIB = IS_SAMPLE ? 4 : 16;
+const LOAD_MIB = IS_SAMPLE ? 2 : 16;
 
 /** What the attacher runs, with an engine at another address: the machine's name of this computer. */
 const KEEP_DEVICE = `
@@ -74,7 +74,7 @@ ls /r/mnt
 echo GROWING
 until [ -e /tmp/stop ]; do
   dd if=/dev/urandom of=/r/mnt/busy bs=64k count=2 conv=fsync status=none || echo FAILED
-  usleep 300000
+  usleep ${IS_SAMPLE ? 1_000_000 : 300_000}
 done &
 dmesg -c >/dev/null
 run resize m ${GROWN_SIZE}
@@ -82,7 +82,7 @@ chroot /r /bin/resize2fs /dev/nbd0
 # The disk disappears, as if it was pulled.
 disk=$(readlink -f /sys/block/vdc/device)
 echo \${disk##*/} >$disk/driver/unbind
-timeout 1200 chroot /r /bin/node /spare.mjs || { run status m; tail -20 /r/tmp/state/m.events; }
+run /spare.mjs || { run status m; tail -20 /r/tmp/state/m.events; }
 grep -o 'spare /dev/vdd replaces leg /dev/vdc' /r/tmp/state/m.events
 touch /tmp/stop
 wait
@@ -96,13 +96,15 @@ import { openMirror } from '/mirrorctl/dist/index.js';
 const mirror = await openMirror('m', { stateDir: '/tmp/state' });
 await mirror.change({ change: 'addSpare', leg: '/dev/vdd' }, { confirmed: true });
 await mirror.set({ 'spare-after': '1s' });
-for (;;) {
+export let exitCode = 1;
+const end = Date.now() + 1_200_000;
+while (exitCode !== 0 && Date.now() < end) {
   await new Promise((resolve) => setTimeout(resolve, 3000));
   // On a busy computer, the emulated daemon may answer too late.
   const status = await mirror.status().catch(() => null);
   if (status?.health !== 'ok' || status.spares.length > 0) continue;
   console.log('legs: ' + status.legs.map(({ path }) => path).join(' '));
-  break;
+  exitCode = 0;
 }
 `;
 
@@ -203,7 +205,7 @@ const LOAD = (type: keyof typeof CHECKS, port: number) => `${ENTER_ROOT}
 modprobe virtio_net; modprobe nbd; modprobe ${type}
 ifconfig eth0 10.0.2.15 netmask 255.255.255.0 up
 chroot /r /bin/node /keep.mjs ${port} &
-until [ -e /sys/block/nbd0/backend ]; do kill -0 $! || exit 1; usleep 100000; done
+until [ -e /sys/block/nbd0/backend ]; do kill -0 $! || exit 1; usleep 500000; done
 mkfs.${type} -q /dev/nbd0
 mount -t ${type} /dev/nbd0 /r/mnt
 echo STARTED

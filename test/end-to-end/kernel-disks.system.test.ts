@@ -2,7 +2,7 @@
  * Virtual disks with and without serial numbers are exchanged, enlarged and cloned between the starts
  * of a machine. mirrorctl runs in the virtual machine of kernel-machine.ts, from a root file
  * system with Node.js and the built program. Starting a process is slow there, so one program per
- * start of the machine calls the library.
+ * start of the machine calls the library and runs the daemons.
  */
 import { copyFileSync, mkdirSync, truncateSync } from 'node:fs';
 import path from 'node:path';
@@ -29,39 +29,39 @@ const LABEL_BYTES = 4096;
 const script = (step: string) => `${ENTER_ROOT}
 mount -t ext4 /dev/vdb /r/srv
 chroot /r /bin/node /steps.mjs ${step} || exit 1
-# The daemon's process may still be ending.
-until umount /r/srv 2>/dev/null; do usleep 100000; done
+umount /r/srv
 `;
 
 /** At first the mirror `serial` fills its disks, so only their serial numbers identify them. */
 const STEPS = `
 import { createMirror, openMirror } from '/mirrorctl/dist/index.js';
+import { whileActive } from '/mirrorctl/test/tools/kernel-vm/in-process.mjs';
 import { NbdClient } from '/nbd-client.mjs';
 const stateDir = '/srv/state';
 const connect = (name) => NbdClient.connect({ path: stateDir + '/run/' + name + '.nbd' }, name);
 const steps = {
   async write(name, legs, sizeBytes) {
     const mirror = await createMirror(name, legs, { stateDir, sizeBytes, confirmed: true });
-    await mirror.activate();
-    await mirror.wait('in-sync');
-    await mirror.change({ change: 'failLeg', leg: 1 });
-    const client = await connect(name);
-    await client.write(0, Buffer.alloc(4096, 0xaa));
-    client.close();
-    await mirror.deactivate({ confirmed: true });
+    await whileActive(name, stateDir, async () => {
+      await mirror.wait('in-sync');
+      await mirror.change({ change: 'failLeg', leg: 1 });
+      const client = await connect(name);
+      await client.write(0, Buffer.alloc(4096, 0xaa));
+      client.close();
+    });
   },
   async resize(name) {
     const mirror = await openMirror(name, { stateDir });
-    for (const note of (await mirror.activate()).notes) console.log(note);
-    await mirror.change({ change: 'clearLeg', leg: 0 });
-    await mirror.wait('in-sync');
-    await mirror.change({ change: 'resize', sizeBytes: ${2 * SIZE - LABEL_BYTES} });
-    await mirror.wait('in-sync');
-    const client = await connect(name);
-    const data = Buffer.from(await client.read(0, ${SIZE}));
-    console.log(name + ' reads ' + data[0] + ' and ' + data[${SIZE - LABEL_BYTES}]);
-    client.close();
-    await mirror.deactivate({ confirmed: true });
+    await whileActive(name, stateDir, async () => {
+      await mirror.change({ change: 'clearLeg', leg: 0 });
+      await mirror.wait('in-sync');
+      await mirror.change({ change: 'resize', sizeBytes: ${2 * SIZE - LABEL_BYTES} });
+      await mirror.wait('in-sync');
+      const client = await connect(name);
+      const data = Buffer.from(await client.read(0, ${SIZE}));
+      console.log(name + ' reads ' + data[0] + ' and ' + data[${SIZE - LABEL_BYTES}]);
+      client.close();
+    });
   },
   async plan(name) {
     const mirror = await openMirror(name, { stateDir });
@@ -129,10 +129,10 @@ done
 
 const USE_MIRROR = `
 import { createMirror } from '/mirrorctl/dist/index.js';
+import { whileActive } from '/mirrorctl/test/tools/kernel-vm/in-process.mjs';
 const options = { stateDir: '/srv/state', sizeBytes: ${SIZE}, confirmed: true };
-const mirror = await createMirror('m', ['/dev/vdc', '/dev/vdd'], options);
-await mirror.activate();
-await mirror.deactivate({ confirmed: true });
+await createMirror('m', ['/dev/vdc', '/dev/vdd'], options);
+await whileActive('m', options.stateDir);
 `;
 
 testUnless(noMachine)('udev does not hide a disk that has the serial number of a leg', async () => {

@@ -46,7 +46,7 @@ export NODE_OPTIONS='--require /mirrorctl/test/tools/kernel-vm/compiled.cjs'
 /** A busy computer is too slow for the kernel's test of the timer. */
 const KERNEL_OPTIONS =
   'console=ttyS0 loglevel=5 panic=-1 mitigations=off nokaslr tsc=reliable no_timer_check ' +
-  'random.trust_cpu=on cryptomgr.notests init_on_alloc=0';
+  'random.trust_cpu=on cryptomgr.notests init_on_alloc=0 transparent_hugepage=never';
 const EMULATOR_OPTIONS = [
   ...['-nodefaults', '-no-user-config', '-no-reboot', '-display', 'none', '-m', '1024'],
   // Later processors have instructions that are slow to emulate.

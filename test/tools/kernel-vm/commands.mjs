@@ -1,35 +1,13 @@
 /**
- * Runs the commands of a script in the guest in one process, because the emulator needs seconds to
- * start Node.js. Daemons and attachers are still processes. `run` of lib.sh is the other side.
+ * Runs the commands of a script in the guest in one process. Daemons and attachers are still
+ * processes. `run` of lib.sh is the other side. In place of a command it may name a module, which
+ * exports `exitCode`.
  */
-import { writeFileSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
-import { createRequire } from 'node:module';
-import { setTimeout } from 'node:timers/promises';
-
-const loadBuilt = createRequire('/mirrorctl/dist/cli/chunks/');
-const { COMMANDS } = loadBuilt('./command-table.js');
-const { main } = loadBuilt('./main.js');
-
-const environment = {
-  print: (text) => writeFileSync(1, text),
-  printError: (text) => writeFileSync(2, text),
-  env: { ...process.env, MIRRORCTL_STATE_DIR: '/tmp/state' },
-  cwd: '/',
-  uid: 0,
-  stdoutIsTerminal: false,
-  stderrIsTerminal: false,
-  canAsk: false,
-  columns: () => 80,
-  stderrColumns: () => 80,
-  rows: () => Infinity,
-  now: () => new Date(),
-  sleep: setTimeout,
-  interruption: () => new AbortController().signal,
-};
+import { run } from './in-process.mjs';
 
 for (;;) {
-  const line = await readFile('/tmp/request', 'utf8');
-  const exitCode = await main(line.trim().split(' '), environment, COMMANDS);
+  const words = (await readFile('/tmp/request', 'utf8')).trim().split(' ');
+  const exitCode = words[0].endsWith('.mjs') ? (await import(words[0])).exitCode : await run(words);
   await writeFile('/tmp/reply', `${exitCode}\n`);
 }
