@@ -10,7 +10,8 @@ await() {
   set +x
   until "$@" >/dev/null 2>&1; do
     ((SECONDS < end)) || { echo "waited in vain for: $*" && return 1; }
-    sleep 0.5
+    # Each status starts Node.js.
+    if [ "$1" = status_is ]; then sleep 2; else sleep 0.5; fi
   done
 }
 
