@@ -14,8 +14,12 @@ import type { ModelReport } from './model-checker.ts';
 import { LARGER_MODELS, LARGEST_MODEL, SMALL_MODELS } from './small-models.ts';
 
 const { values } = parseArgs({ options: { all: { type: 'boolean', default: false } } });
+/** It takes as long as all other small models. Two of them have its writes, and its error, during recovery. */
+const COMBINED_MODEL = 'two writes during recovery, one error';
 const largestFirst = [...(IS_SAMPLE ? [] : LARGER_MODELS), ...SMALL_MODELS].map(([name]) => name);
-const names = largestFirst.filter((name) => values.all || name !== LARGEST_MODEL);
+const names = largestFirst.filter(
+  (name) => values.all || name !== (IS_SAMPLE ? COMBINED_MODEL : LARGEST_MODEL),
+);
 const totals = { models: 0, runs: 0, crashes: 0, distinct: 0, untried: 0 };
 const startedAt = Date.now();
 let failures = 0;
