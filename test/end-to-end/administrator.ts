@@ -1,20 +1,24 @@
 /**
- * Does what advice and hints say, as they stand. Commands run in a shell. Of the alternatives
- * (src/core/errors.ts) the first one is taken whose words the test can carry out.
+ * Does what advice and hints say, as they stand. Of the alternatives (src/core/errors.ts) the first one
+ * is taken whose words the test can carry out. Commands run in a shell; except in the full run, those
+ * that it would only split at spaces run in the process of the test.
  */
 
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect, vi } from 'vitest';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { expectStepsOfText } from '../status/expect-steps.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { MIRRORCTL, type Ran, type ScratchMirror } from './scratch-mirror.ts';
+import { MIRRORCTL, type Ran } from './scratch-mirror.ts';
+import type { UndetachedMirror } from './undetached-mirror.ts';
 
 const COMMAND = /(?:^|: |, add )((?:mirrorctl|truncate|kill|--)[ \w].*)$/;
 /** Other words before a command only say what it is for. */
 const NEEDS_WORK = /^(restore|make|free|remove|when|connect|save|unmount|if it has another)/;
 const ONLY_SHOWS = / (--list|--read-only --source)\b/;
+const PLAIN_WORDS = /^mirrorctl( [\w./:=,-]+)+$/;
 const STEPS_MAX = 6;
 /** A status costs several milliseconds of processor time. */
 export const SELDOM = { ...WAIT_LIMIT, interval: 250 };
@@ -26,11 +30,11 @@ export class Administrator {
   prefers: RegExp | null = null;
   /** What is filled in for LEG. */
   goodLeg = '0';
-  readonly #mirror: ScratchMirror;
+  readonly #mirror: UndetachedMirror;
   readonly #steps: string[] = [];
   #newLegs = 0;
 
-  constructor(mirror: ScratchMirror) {
+  constructor(mirror: UndetachedMirror) {
     this.#mirror = mirror;
   }
 
@@ -64,7 +68,7 @@ export class Administrator {
     expect(ran.exitCode).toBeGreaterThan(1);
     while (hasFailed(ran)) {
       command += await this.#follow(...errorIn(ran));
-      ran = await this.#mirror.run(...command.split(' '));
+      ran = await this.#run(command.split(' '));
       // The hint may have been the command itself.
       if (
         /^(activate m .*is active in|deactivate m.*is not active)/.test(`${command} ${ran.stderr}`)
@@ -106,13 +110,32 @@ export class Administrator {
 
   async #type(command: string): Promise<void> {
     expect(command, 'it would stay in the foreground').not.toMatch(/ activate (?!.*--detach)/);
-    const { stateDir, directory } = this.#mirror;
-    const { PATH } = process.env;
-    const env = { MIRRORCTL_STATE_DIR: stateDir, PATH: `${path.dirname(MIRRORCTL)}:${PATH}` };
-    const ran = await execa('sh', ['-c', command], { env, cwd: directory, reject: false });
+    const ran = await this.#runLine(command);
     if (!hasFailed(ran)) return;
     const options = await this.#follow(...errorIn(ran));
     if (options !== '') await this.#type(command + options);
+  }
+
+  async #runLine(line: string): Promise<Ran> {
+    const commands = line.split(' && ');
+    const isPlain = commands.every((one) => PLAIN_WORDS.test(one));
+    if (!IS_SAMPLE || !isPlain) return await this.#runInShell(line);
+    const [first = '', ...others] = commands;
+    const ran = await this.#run(first.split(' ').slice(1));
+    return ran.exitCode === 0 && others.length > 0 ? this.#runLine(others.join(' && ')) : ran;
+  }
+
+  #run(words: readonly string[]): Promise<Ran> {
+    return IS_SAMPLE ? this.#mirror.runUndetached(...words) : this.#mirror.run(...words);
+  }
+
+  async #runInShell(line: string): Promise<Ran> {
+    const { stateDir, directory } = this.#mirror;
+    const { PATH } = process.env;
+    const env = { MIRRORCTL_STATE_DIR: stateDir, PATH: `${path.dirname(MIRRORCTL)}:${PATH}` };
+    const options = { env, cwd: directory, reject: false };
+    const { exitCode, stdout, stderr } = await execa('sh', ['-c', line], options);
+    return { exitCode, stdout, stderr };
   }
 
   #deadEnd(reason: string): Error {

@@ -27,9 +27,10 @@ import { expectStepsOfText } from '../status/expect-steps.ts';
 import { stopProcess } from '../stop-process.ts';
 import { Administrator, SELDOM } from './administrator.ts';
 import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { needDaemonProcess } from './in-process-mirror.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
 import type { ServedLeg } from './served-leg.ts';
+import { UndetachedMirror } from './undetached-mirror.ts';
 
 const SIZE = 2 * MIB;
 const BLOCK = 4 * KIB;
@@ -38,7 +39,7 @@ const TESTED_ELSEWHERE = ['legs-full'];
 
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
 
-let mirror: ScratchMirror;
+let mirror: UndetachedMirror;
 let admin: Administrator;
 let a: string;
 let b: string;
@@ -52,10 +53,10 @@ beforeEach(() => {
   [a, b] = [path.join(directory, 'a.img'), path.join(directory, 'disk/b.img')];
   fs.mkdirSync(path.dirname(b));
   for (const leg of [a, b]) fs.writeFileSync(leg, data);
-  use(new InProcessMirror(directory, [a, b]));
+  use(new UndetachedMirror(directory, [a, b]));
 });
 
-function use(next: ScratchMirror): void {
+function use(next: UndetachedMirror): void {
   [mirror, admin] = [next, new Administrator(next)];
   onTestFinished(async () => void (await next.run('deactivate', 'm', '--yes')));
 }
@@ -72,9 +73,9 @@ const withSums = () => start('', '--checksums').then(() => run('check m'));
 const damage = (leg: string) => overwrite(leg, BLOCK, randomBytes(BLOCK));
 const spoil = (file: string) => fs.writeFileSync(inState(file), '{');
 const eventually = <Value>(read: () => Value) => expect.poll(read, SELDOM);
-const pidOf = async (machine = mirror) => (await machine.status()).pid as number;
+const pidOf = async (machine: ScratchMirror = mirror) => (await machine.status()).pid as number;
 
-async function write(offset = 0, machine = mirror): Promise<void> {
+async function write(offset = 0, machine: ScratchMirror = mirror): Promise<void> {
   const client = await machine.connect();
   const block = randomBytes(BLOCK);
   block.copy(data, offset);
@@ -193,7 +194,7 @@ async function serveLegs(...flags: string[]): Promise<ServedLeg[]> {
   const serve = (leg: string) => new InProcessLeg(leg, [MIRRORCTL, 'leg', 'serve', leg, ...flags]);
   const servers = await Promise.all([a, b].map((leg) => serve(leg).start()));
   const uris = servers.map(({ uri }) => uri);
-  use(new InProcessMirror(mirror.directory, uris));
+  use(new UndetachedMirror(mirror.directory, uris));
   return servers;
 }
 
@@ -393,7 +394,7 @@ problem(
   'the state directory is full',
   async () => {
     const directory = smallFileSystem(MIB);
-    use(new InProcessMirror(mirror.directory, [a, b], path.join(directory, 'state')));
+    use(new UndetachedMirror(mirror.directory, [a, b], path.join(directory, 'state')));
     await start('', '--checksums');
     const filler = path.join(directory, 'filler');
     expect(() => fs.writeFileSync(filler, Buffer.alloc(MIB))).toThrow('ENOSPC');
@@ -571,7 +572,7 @@ testUnless(noLoopDevices ?? missing('mkfs.ext4'))(
       makeFile(path.join(mirror.directory, 'fs'), 8 * MIB, 'zero'),
       'ext4',
     );
-    use(new InProcessMirror(mirror.directory, [a, b], path.join(directory, 'state')));
+    use(new UndetachedMirror(mirror.directory, [a, b], path.join(directory, 'state')));
     await start();
     const pid = await pidOf();
     execFileSync('mount', ['-o', 'remount,abort', directory]);
