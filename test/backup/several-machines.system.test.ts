@@ -6,8 +6,8 @@ import { expect, onTestFinished, vi } from 'vitest';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { StoredMirror } from '../../src/store/etcd/stored-mirror.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
+import { InProcessLeg } from '../end-to-end/in-process-leg.ts';
 import { MIB, MIRRORCTL, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
-import { ServedLeg } from '../end-to-end/served-leg.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -27,7 +27,7 @@ async function twoMachines() {
   );
   const legs = await Promise.all(
     files.map((file) =>
-      new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start(),
+      new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri]).start(),
     ),
   );
   const [uris, data] = [legs.map(({ uri }) => uri), Buffer.alloc(SIZE)];

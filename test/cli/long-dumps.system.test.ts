@@ -4,15 +4,17 @@ import path from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { logBytes } from '../forensics/log/log-bytes.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { Bench } from './run-command.ts';
 
 const PROGRAM = path.join(import.meta.dirname, '../../dist/cli/start.js');
 const REGIONS = 800_000;
+const logOf = (regions: number, byte: number): Buffer =>
+  Buffer.concat([logBytes(regions, []).subarray(0, 1024), Buffer.alloc(128 << 10, byte)]);
 const cwd = scratchDirectory();
 for (const [name, byte] of Object.entries({ half: 0x55, dirty: 0 })) {
-  const header = logBytes(REGIONS, []).subarray(0, 1024);
-  fs.writeFileSync(path.join(cwd, name), Buffer.concat([header, Buffer.alloc(128 << 10, byte)]));
+  fs.writeFileSync(path.join(cwd, name), logOf(REGIONS, byte));
 }
 
 const md = Buffer.alloc(256 + REGIONS / 8, 0xaa).fill(0, 0, 256);
@@ -50,13 +52,15 @@ test('log restore needs a heap of at most 64 MiB', async () => {
 
 test('regions needs a heap of at most 24 MiB', async () => {
   const bench = new Bench();
-  bench.legs(REGIONS * 4096);
-  fs.copyFileSync(path.join(cwd, 'half'), bench.at('log'));
+  // It also lists the clean runs, so half of the regions give it as many runs as a dump has.
+  const regions = IS_SAMPLE ? REGIONS / 2 : REGIONS;
+  bench.legs(regions * 4096);
+  fs.writeFileSync(bench.at('log'), logOf(regions, 0x55));
   await bench.run('create', 'm', 'a.img', 'b.img', '--region-size', '4k', '--log', 'log');
   const env = { MIRRORCTL_STATE_DIR: bench.paths.stateDir };
   for (const flags of [[], ['--json']]) {
     const line = ['--max-old-space-size=24', PROGRAM, 'regions', 'm', ...flags];
     const { stdout } = await execa(process.execPath, line, { env });
-    expect(stdout.slice(-100)).toMatch(/799999\b.*nosync/);
+    expect(stdout.slice(-100)).toMatch(new RegExp(`${regions - 1}\\b.*nosync`));
   }
 });

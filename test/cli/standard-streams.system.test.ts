@@ -15,7 +15,8 @@ import path from 'node:path';
 import { execa } from 'execa';
 import koffi from 'koffi';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { MIB, MIRRORCTL, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { InProcessMirror } from '../end-to-end/in-process-mirror.ts';
+import { MIB, MIRRORCTL, makeFile, type ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { describeUnless, noMounts } from '../io/scratch-devices.ts';
 import { LOADER } from '../loader/options.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
@@ -32,7 +33,7 @@ const SCREENS = { tui: /^.*\bm\b[\s\S]*0\.img[\s\S]*quit.*$/, top: /^.*MiB\/s[\s
 /** The present health, and not the text of an event. */
 const DEGRADED = /(?<!is |was )DEGRADED(?![,…])/;
 
-const newMirror = () => ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+const newMirror = () => InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
 const until = (check: () => unknown) => vi.waitUntil(check, WAIT_LIMIT);
 
 async function activeMirror() {

@@ -8,6 +8,7 @@ import { expect, test } from 'vitest';
 import type { LegIndex } from '../../src/core/units.ts';
 import { byteCount, byteOffset, legIndex } from '../../src/core/units.ts';
 import type { Backend, IoError } from '../../src/io/backend.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { flush, read, run, runsOf, write, zero } from './operations.ts';
 
 export interface Subject {
@@ -104,7 +105,7 @@ function testData(name: string, create: () => Subject): void {
           assert(Buffer.from(bytesOf(leg).bytes).equals(expected[leg] as Uint8Array));
         }
       }),
-      { numRuns: 12 },
+      { numRuns: IS_SAMPLE ? 5 : 12 },
     );
   });
 

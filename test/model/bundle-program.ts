@@ -85,7 +85,8 @@ export async function bundleProgram(
     plugins: [{ name: 'patches', transform }],
     logLevel: 'silent',
   });
-  const { output } = await bundle.generate({ format: 'cjs', codeSplitting: false });
+  // By default, a further pass removes dead code, which takes a quarter of the time.
+  const { output } = await bundle.generate({ format: 'cjs', codeSplitting: false, minify: false });
   await bundle.close();
   for (const [{ text }, count] of uses) {
     if (count !== 1) throw new Error(`the sources contain this text ${count} times: ${text}`);

@@ -18,9 +18,17 @@ const SHRUNK_AND_GROWN = [
 /** Only the full run stops after each change. */
 const STEP = IS_SAMPLE ? 4 : 1;
 
+const unpatched = new Machine(await bundleProgram());
+
 /** Returns the first violation. The last history is one in which the job ends. */
-async function stopEverywhere(before: string[], stop: string, patches: Patch[] = [], step = STEP) {
-  const machine = new Machine(await bundleProgram(patches));
+async function stopEverywhere(
+  before: string[],
+  stop: string,
+  patches: Patch[],
+  step: number,
+  first = 0,
+) {
+  const machine = patches.length === 0 ? unpatched : new Machine(await bundleProgram(patches));
   const { crash } = Kernel.prototype;
   let wasStopped = false;
   const spy = vi.spyOn(Kernel.prototype, 'crash').mockImplementation(function (losesPower) {
@@ -28,7 +36,7 @@ async function stopEverywhere(before: string[], stop: string, patches: Patch[] =
     crash.call(this, losesPower);
   });
   onTestFinished(() => spy.mockRestore());
-  for (let changes = 0; ; changes += step) {
+  for (let changes = first; ; changes += step) {
     wasStopped = false;
     const [stopped, transcript] = [`${BACK_UP} --keep 1 | ${stop} ${changes}`, []];
     const outcome = await replay(
@@ -43,24 +51,28 @@ async function stopEverywhere(before: string[], stop: string, patches: Patch[] =
 }
 
 test.each([
-  ['the first backup', 'power-cut', CREATED],
-  ['a backup and two merges', 'crash', SHRUNK_AND_GROWN],
-  ['a backup and two merges', 'power-cut', SHRUNK_AND_GROWN],
-])('during %s, no %s leaves a wrong backup', async (_, stop, before) => {
-  expect(await stopEverywhere(before, stop)).toBeNull();
+  ['the first backup', 'power-cut', CREATED, STEP],
+  ['a backup and two merges', 'crash', SHRUNK_AND_GROWN, IS_SAMPLE ? 11 : 1],
+  ['a backup and two merges', 'power-cut', SHRUNK_AND_GROWN, STEP],
+])('during %s, no %s leaves a wrong backup', async (_, stop, before, step) => {
+  expect(await stopEverywhere(before, stop, [], step)).toBeNull();
 });
 
 test.each([
-  ['a backup gets its name before it is flushed', 'directory.flushAndStamp(increment.fd);'],
+  ['a backup gets its name before it is flushed', 'directory.flushAndStamp(increment.fd);', 0],
   [
     'the oldest backup stays during the merge',
     'if (parent !== null) directory.remove(parent.file);',
+    0,
   ],
   [
     'an increment is emptied before base.raw is flushed',
     'this.#directory.flushAndStamp(this.#base.fd, this.#options.isTouched);',
+    44,
   ],
-])('it is detected if %s', async (_, text) => {
-  const detect = (step) => stopEverywhere(SHRUNK_AND_GROWN, 'power-cut', [{ text, by: '' }], step);
-  expect((await detect(STEP)) ?? (await detect(1))).toMatch(/^backup: /);
+])('it is detected if %s', async (_, text, likely) => {
+  const detect = (step, first) =>
+    stopEverywhere(SHRUNK_AND_GROWN, 'power-cut', [{ text, by: '' }], step, first);
+  // The search begins at the change that is likely to show the bug.
+  expect((await detect(STEP, IS_SAMPLE ? likely : 0)) ?? (await detect(1, 0))).toMatch(/^backup: /);
 });

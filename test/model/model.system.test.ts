@@ -7,7 +7,7 @@ import { KNOWN_HISTORIES } from './known-histories.ts';
 import { Machine } from './machine/machine.ts';
 import { ACTIVATE } from './steps.ts';
 
-const SEEDS_PER_TEST = IS_SAMPLE ? 8 : 25;
+const SEEDS_PER_TEST = IS_SAMPLE ? 3 : 25;
 const FIRST_SEEDS = Array.from(
   { length: IS_SAMPLE ? 1 : 8 },
   (_, index) => 1 + index * SEEDS_PER_TEST,

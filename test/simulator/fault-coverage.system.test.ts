@@ -5,13 +5,20 @@ import { FAULTS, SITUATIONS } from '../../simulator/fault-coverage.ts';
 import { runSeed, SimulationTotals } from '../../simulator/run-seed.ts';
 import { NO_FAULTS } from '../../simulator/scenario.ts';
 import { replay, simulate } from '../../simulator/simulation.ts';
+import { IS_SAMPLE } from '../sample.ts';
 
 const SEEDS_MAX = 1_000;
+/** Together they have all conditions. They only shorten the search, which continues if they do not. */
+const LIKELY_SEEDS = [
+  1, 2, 3, 4, 5, 6, 8, 9, 11, 12, 20, 23, 27, 38, 50, 66, 69, 94, 116, 130, 196, 536,
+];
 const LENGTH = 150;
 
 test('every fault and situation occurs in the first 1,000 seeds', () => {
   const missing = new Set<Condition>([...FAULTS, ...SITUATIONS]);
-  for (let seed = 1; seed <= SEEDS_MAX && missing.size > 0; seed += 1) {
+  const all = Array.from({ length: SEEDS_MAX }, (_, index) => index + 1);
+  for (const seed of new Set([...(IS_SAMPLE ? LIKELY_SEEDS : []), ...all])) {
+    if (missing.size === 0) break;
     for (const condition of simulate({ seed, length: LENGTH }).conditions.keys())
       missing.delete(condition);
   }
@@ -34,7 +41,9 @@ test('events that are not possible are not counted', () => {
 
 test('totals add up the seeds and list conditions that never occurred', () => {
   const totals = new SimulationTotals();
-  const results = [1, 2, 3].map((seed) => runSeed({ seed, length: 20, crashes: true }));
+  const results = [1, 2, 3].map((seed) =>
+    runSeed({ seed, length: IS_SAMPLE ? 6 : 20, crashes: true }),
+  );
   for (const result of results) totals.add(result);
   expect(totals).toMatchObject({
     schedules: 3,

@@ -1,7 +1,9 @@
 /** Tests `mirrorctl sim`: the simulated geometry, the output, and that a seed can be repeated. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { CrashPointChecker } from '../../../simulator/crash-points.ts';
 import { byteCount } from '../../../src/core/units.ts';
 import { DiskLog } from '../../../src/engine/log/disk-log.ts';
+import { IS_SAMPLE } from '../../sample.ts';
 import { HOME } from '../../state-dir/example-definition.ts';
 import { Bench } from '../run-command.ts';
 
@@ -29,6 +31,16 @@ function plantCleanResume(): () => void {
   return () => Object.assign(DiskLog, { resume });
 }
 
+/** The crashes after each event take nearly all the time of a seed, and other tests repeat them. */
+function crashRarely(): void {
+  if (!IS_SAMPLE) return;
+  const { check } = CrashPointChecker.prototype;
+  const spy = vi.spyOn(CrashPointChecker.prototype, 'check').mockImplementation(function (mirror) {
+    return mirror.steps % 20 === 0 ? check.call(this, mirror) : null;
+  });
+  onTestFinished(() => spy.mockRestore());
+}
+
 describe('sim', () => {
   test('--seed runs one seed and prints a summary', async () => {
     const { code, out, aside } = await bench.run('sim', '--seed', '7', ...SMALL);
@@ -41,6 +53,7 @@ describe('sim', () => {
   });
 
   test('the same seed has the same result', async () => {
+    crashRarely();
     const runs = [];
     for (let time = 0; time < 2; time += 1) {
       runs.push((await bench.json('sim', '--seed', '7', ...SMALL)).document);
@@ -55,6 +68,7 @@ describe('sim', () => {
   });
 
   test('--json counts failures of the state file also under their earlier name', async () => {
+    crashRarely();
     let mishaps: Record<string, number> = {};
     for (let seed = 1; seed <= 100 && !('the state file fails' in mishaps); seed += 1) {
       ({ mishaps } = (await bench.json('sim', '--seed', `${seed}`, ...SMALL)).document);
@@ -64,12 +78,14 @@ describe('sim', () => {
   });
 
   test('--minutes runs consecutive seeds until the time is over', async () => {
+    crashRarely();
     // A millisecond passes between two seeds.
     const { out } = await bench.run('sim', '--seed', '7', '--minutes', '0.00002', ...SMALL);
     expect(out).toContain('\nseeds 7 to 8: runs: 2');
   });
 
   test('--like uses the geometry and policies of a mirror', async () => {
+    crashRarely();
     const third = { path: '/data/c.img', offsetBytes: byteCount(0) };
     bench.define({ ...HOME, legs: [...HOME.legs, third] });
     const { out } = await bench.run('sim', '--seed', '7', '--like', 'home');
@@ -77,6 +93,7 @@ describe('sim', () => {
   });
 
   test('an interruption ends the simulation with a summary', async () => {
+    crashRarely();
     bench.interruption.abort(new Error('interrupted'));
     await expect(bench.run('sim', ...SMALL)).resolves.toMatchObject({
       out: expect.stringContaining('runs: 1'),

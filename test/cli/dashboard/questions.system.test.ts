@@ -11,10 +11,10 @@ import { ScreenReader } from '../../../src/tui/screen-reader.ts';
 import { DEFAULT_THEME } from '../../../src/tui/theme.ts';
 import { secondsOfProcess } from '../../../src/tui/watch/mirror-watch.ts';
 import { EtcdCluster, noEtcd } from '../../cluster/etcd-cluster.ts';
+import { InProcessLeg } from '../../end-to-end/in-process-leg.ts';
 import { InProcessMirror } from '../../end-to-end/in-process-mirror.ts';
 import { noFuse } from '../../end-to-end/no-fuse.ts';
 import { KIB, MIB, MIRRORCTL, makeFile } from '../../end-to-end/scratch-mirror.ts';
-import { ServedLeg } from '../../end-to-end/served-leg.ts';
 import { damage, IO_ERROR } from '../../end-to-end/summed-mirror.ts';
 import { testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
@@ -160,7 +160,9 @@ const LOSSES: Record<string, [string, ((scene: Scene) => unknown)?]> = {
       const log = ['--log', etcd?.uri ?? ''];
       const files = [scene.at('a'), scene.at('b')];
       const servers = await Promise.all(
-        files.map((file) => new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, ...log]).start()),
+        files.map((file) =>
+          new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, ...log]).start(),
+        ),
       );
       await scene.do('remove', 'm');
       await scene.do('create', 'm', ...servers.map(({ uri }) => uri), ...log);

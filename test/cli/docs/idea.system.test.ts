@@ -2,6 +2,7 @@
 import { execa } from 'execa';
 import { expect, test, vi } from 'vitest';
 import { missing, testUnless } from '../../io/scratch-devices.ts';
+import { IS_SAMPLE } from '../../sample.ts';
 import { examplesOf, ROOT, readDocument } from './documents.ts';
 
 // The benchmark starts dozens of processes.
@@ -29,11 +30,12 @@ test('the page shows no other commands than these', () => {
 });
 
 test('npm run rules shows the harm of each missing rule within 80 columns', async () => {
-  const output = await run(RULES);
-  expect(numbersAfter('with all region rules', output)).toEqual([50, 0, 0, 0]);
+  const seeds = IS_SAMPLE ? 15 : 50;
+  const output = await run(IS_SAMPLE ? `${RULES} -- ${seeds}` : RULES);
+  expect(numbersAfter('with all region rules', output)).toEqual([seeds, 0, 0, 0]);
   expect(numbersAfter('without region rule 1', output)[1]).toBeGreaterThan(0);
   expect(numbersAfter('without region rule 2', output)[1]).toBeGreaterThan(0);
-  expect(numbersAfter('without region rule 3', output)[2]).toBeGreaterThan(25);
+  expect(numbersAfter('without region rule 3', output)[2]).toBeGreaterThan(seeds / 2);
   const [, race] = output.split(/^region rule \d broken/m);
   expect(race).toMatch(/reads leg \d for its copy.*writes (\d+) to leg.*acknowledged write \1\n/s);
   expect(output.split('\n').filter((line) => line.length > 80)).toEqual([]);
@@ -42,7 +44,9 @@ test('npm run rules shows the harm of each missing rule within 80 columns', asyn
 testUnless(missing('fio') ?? missing('etcd'))(
   'the first rule costs few writes of the log for 200 scattered writes',
   async () => {
-    const output = await run(`${COST} --quick --only 'disk|etcd$'`);
+    const output = await run(
+      `${COST} --quick --seconds ${IS_SAMPLE ? 0.3 : 1} --only 'disk|etcd$'`,
+    );
     const [withRule, without] = numbersAfter('etcd, QD1', output).slice(3);
     expect(withRule, output).toBeLessThan(100);
     expect(without, output).toBeLessThan(100);

@@ -92,14 +92,15 @@ const runSeed = async (seed: number, distort?: Distortion): Promise<SpareWorld> 
 };
 
 test('random histories keep all promises', { timeout: 600_000 }, async () => {
+  const seeds = IS_SAMPLE ? 10 : SEEDS;
   let takeovers = 0;
-  for (let seed = 1; seed <= SEEDS; seed += 1) {
+  for (let seed = 1; seed <= seeds; seed += 1) {
     const world = await runSeed(seed).catch((cause) => {
       throw new Error(`seed ${seed}`, { cause });
     });
     takeovers += world.used.length;
   }
-  expect(takeovers).toBeGreaterThan(SEEDS / 2);
+  expect(takeovers).toBeGreaterThan(seeds / 2);
 });
 
 describe('a planted bug is found:', () => {

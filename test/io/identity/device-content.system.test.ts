@@ -86,7 +86,9 @@ describe('content that blkid recognizes', () => {
     () => {
       const file = formatted('mkfs.xfs', '-q', '-f');
       const ext4 = formatted('mkfs.ext4', '-q');
-      const superblock = fs.readFileSync(ext4).subarray(1024, 2048);
+      const [source, superblock] = [fs.openSync(ext4, 'r'), Buffer.alloc(1024)];
+      fs.readSync(source, superblock, 0, 1024, 1024);
+      fs.closeSync(source);
       const fd = fs.openSync(file, 'r+');
       fs.writeSync(fd, superblock, 0, 1024, 1024);
       fs.closeSync(fd);

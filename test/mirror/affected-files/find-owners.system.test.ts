@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
+import { InProcessLeg } from '../../end-to-end/in-process-leg.ts';
 import { ScratchMirror } from '../../end-to-end/scratch-mirror.ts';
-import { ServedLeg } from '../../end-to-end/served-leg.ts';
 import {
   attachLoop,
   describeUnless,
@@ -130,7 +130,7 @@ describeUnless(noImageTools)('owners', () => {
   testUnless(noFuse)('with only remote legs, the export of the active mirror is read', async () => {
     const { mirror, a, b, create, photo } = twoDisks();
     overwrite(b, photo, DAMAGE);
-    const legs = await Promise.all([a, b].map((file) => new ServedLeg(file).start()));
+    const legs = await Promise.all([a, b].map((file) => new InProcessLeg(file).start()));
     await create(...legs.map(({ uri }) => uri));
     expect(await mirror.run('check', 'm')).toMatchObject({
       exitCode: 1,
