@@ -2,7 +2,8 @@
 import { expect } from 'vitest';
 
 function areEqualBuffers(one: unknown, other: unknown): true | undefined {
-  return (Buffer.isBuffer(one) && Buffer.isBuffer(other) && one.equals(other)) || undefined;
+  if (!(one instanceof Uint8Array && other instanceof Uint8Array)) return undefined;
+  return (one.constructor === other.constructor && Buffer.compare(one, other) === 0) || undefined;
 }
 
 expect.addEqualityTesters([areEqualBuffers]);

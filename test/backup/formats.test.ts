@@ -20,10 +20,11 @@ import { crc32 } from '../../src/io/block-sums.ts';
 import { changesHeader } from '../../src/schema/sums-header.ts';
 import { readSideFile } from '../../src/store/files/side-file.ts';
 import { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { UNIT } from './backed-up-mirror.ts';
 
-const RUNS = { numRuns: Number(process.env.MIRRORCTL_FUZZ_INPUTS ?? 150) };
+const RUNS = { numRuns: Number(process.env.MIRRORCTL_FUZZ_INPUTS ?? (IS_SAMPLE ? 50 : 150)) };
 const FIXTURE = path.join(import.meta.dirname, '../../fixtures/backups');
 const SIZE = 4 * UNIT + 512;
 const WATCHER = { interruption: new AbortController().signal, begin: () => () => {}, say() {} };

@@ -5,9 +5,11 @@
 
 import { statSync } from 'node:fs';
 import path from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
 import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
 
 const REGION = 64 * KIB;
@@ -32,7 +34,7 @@ async function newMirror(
   const legs = Array.from({ length: legCount }, (_, leg) =>
     makeFile(path.join(directory, `${leg}.img`), SIZE, content),
   );
-  const mirror = new ScratchMirror(directory, legs);
+  const mirror = new (IS_SAMPLE ? InProcessMirror : ScratchMirror)(directory, legs);
   await mirror.do('create', 'm', ...legs, '--region-size', '64k', '--yes', ...flags);
   return mirror;
 }
@@ -92,6 +94,8 @@ describe('a mirror from create to deactivate', () => {
 });
 
 describe('a mirror that is killed', () => {
+  beforeEach(needDaemonProcess);
+
   test('copies exactly the regions that were being written, and then the legs are equal', async () => {
     const mirror = await mirrorInSync();
     await mirror.activate();
@@ -137,6 +141,8 @@ describe('a mirror that is killed', () => {
 });
 
 describe('files in use', () => {
+  beforeEach(needDaemonProcess);
+
   test('a second activation is refused and names the process', async () => {
     const mirror = await scratchMirror();
     await mirror.activate();
@@ -163,6 +169,8 @@ describe('files in use', () => {
 });
 
 describe('SIGTERM', () => {
+  beforeEach(needDaemonProcess);
+
   test('deactivates the mirror and leaves its log clean', async () => {
     const mirror = await mirrorInSync();
     await mirror.activate();
@@ -178,6 +186,7 @@ describe('SIGTERM', () => {
 });
 
 test('deactivate names connected clients and disconnects them only with --yes', async () => {
+  needDaemonProcess();
   const mirror = await mirrorInSync();
   await mirror.activate();
   const client = await mirror.connect();
@@ -191,6 +200,7 @@ test('deactivate names connected clients and disconnects them only with --yes', 
 });
 
 test('a client that has just closed its connection does not prevent a deactivation', async () => {
+  needDaemonProcess();
   const mirror = await mirrorInSync();
   await mirror.activate();
   const client = await mirror.connect();

@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { InProcessMirror } from './in-process-mirror.ts';
 import { byteAt, KIB, MIB, ScratchMirror } from './scratch-mirror.ts';
@@ -46,7 +47,12 @@ const FATES = {
   },
 };
 
-test.each(Object.keys(FATES).flatMap((fate) => ['a b', 'b a'].map((legs) => [fate, legs])))(
+const ORDERS = ['a b', 'b a'];
+const CASES = Object.keys(FATES).flatMap((fate, at) =>
+  (IS_SAMPLE ? [ORDERS[at % 2]] : ORDERS).map((legs) => [fate, legs]),
+);
+
+test.each(CASES)(
   'activate and status name the offline leg as the source if a %s (legs %s)',
   async (fate, legs) => {
     const { mirror, file } = await withOfflineLeg(legs);

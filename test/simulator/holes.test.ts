@@ -56,9 +56,9 @@ test('the simulator detects block status that believes a truncated primary', () 
 test('the simulator detects a hole that is passed although a write has filled it meanwhile', () => {
   const bug = vi.spyOn(RegionHash.prototype, 'wasUnused').mockReturnValue(true);
   onTestFinished(() => bug.mockRestore());
-  const failures = Array.from(
-    { length: 30 },
-    (_, seed) => simulate({ seed, length: 150, overrides: thinScenario(seed) }).failure,
-  );
-  expect(failures).toContainEqual(expect.stringContaining('is in sync, but its legs differ'));
+  const detects = (seed: number) =>
+    simulate({ seed, length: 150, overrides: thinScenario(seed) }).failure?.includes(
+      'is in sync, but its legs differ',
+    );
+  expect([...Array(30).keys()].some(detects)).toBe(true);
 });

@@ -2,8 +2,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { execa } from 'execa';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import type { PtyOptions } from './terminal/pty-screen.ts';
 import { crash, environmentForCrash, PtyScreen } from './terminal/pty-screen.ts';
 
@@ -12,7 +12,7 @@ let directory = '';
 const screens: PtyScreen[] = [];
 
 const stateDirArguments = () => ['--state-dir', path.join(directory, 'state')];
-const mirrorctl = (...args: string[]) => execa(MIRRORCTL, [...args, ...stateDirArguments()]);
+const mirrorctl = (...args: string[]) => new ScratchMirror(directory, []).do(...args);
 
 function open(columns: number, rows: number, env: PtyOptions['env'] = {}): PtyScreen {
   const screen = new PtyScreen(MIRRORCTL, ['top', 'm', ...stateDirArguments()], {

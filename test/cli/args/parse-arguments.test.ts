@@ -5,6 +5,7 @@ import type { FlagTable } from '../../../src/cli/args/parse-arguments.ts';
 import { assignArguments, Flags, parseArguments } from '../../../src/cli/args/parse-arguments.ts';
 import type { Argument } from '../../../src/cli/command.ts';
 import { MirrorError } from '../../../src/core/errors.ts';
+import { IS_SAMPLE } from '../../sample.ts';
 
 const TABLE: FlagTable = {
   size: { value: 'required', metavar: 'SIZE', help: '' },
@@ -153,7 +154,7 @@ test('values and arguments are not changed', () => {
         assert.deepEqual(flags.values('listen'), listen);
       },
     ),
-    { numRuns: 500 },
+    { numRuns: IS_SAMPLE ? 150 : 500 },
   );
 });
 
@@ -182,7 +183,7 @@ test('any input is parsed or fails with USAGE', () => {
         assert.notEqual(error.hint, '');
       }
     }),
-    { numRuns: 500 },
+    { numRuns: IS_SAMPLE ? 150 : 500 },
   );
 });
 

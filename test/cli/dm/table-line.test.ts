@@ -13,6 +13,7 @@ import { MirrorError } from '../../../src/core/errors.ts';
 import { legIndex } from '../../../src/core/units.ts';
 import type { MirrorDefinition } from '../../../src/schema/definition.ts';
 import { DEFINITION_SCHEMA } from '../../../src/schema/definition.ts';
+import { IS_SAMPLE } from '../../sample.ts';
 
 const ORACLE = path.resolve(import.meta.dirname, '../../../fixtures/kernel-oracle');
 const oracle = (name: string) => readFileSync(path.join(ORACLE, name), 'utf8');
@@ -322,6 +323,6 @@ test('any text is parsed or fails with TABLE_MALFORMED', () => {
         assert(error instanceof MirrorError && error.code === 'TABLE_MALFORMED', String(error));
       }
     }),
-    { numRuns: 500 },
+    { numRuns: IS_SAMPLE ? 150 : 500 },
   );
 });

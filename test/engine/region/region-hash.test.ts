@@ -9,6 +9,7 @@ import { describe, expect, test } from 'vitest';
 import { InvariantBroken } from '../../../src/core/invariant.ts';
 import { regionIndex } from '../../../src/core/units.ts';
 import { RegionHash } from '../../../src/engine/region/region-hash.ts';
+import { IS_SAMPLE } from '../../sample.ts';
 import type { Step } from './mirror-model.ts';
 import { ACTIONS, MirrorModel, REGIONS } from './mirror-model.ts';
 
@@ -46,7 +47,7 @@ describe('random sequences', () => {
   test('the region hash behaves like the model', () => {
     fc.assert(
       fc.property(anySteps, (steps) => void run(steps)),
-      { numRuns: 3_000 },
+      { numRuns: IS_SAMPLE ? 600 : 3_000 },
     );
   });
 

@@ -14,6 +14,7 @@ import {
   sampledRegions,
 } from '../../../src/forensics/log/legs-against-log.ts';
 import { legFindings } from '../../../src/forensics/log/log-verify.ts';
+import { IS_SAMPLE } from '../../sample.ts';
 
 const SECTOR = 512;
 
@@ -114,7 +115,7 @@ describe('a comparison', () => {
           assert.equal(verdictOf(comparison.runs, region), expected(legs, clean, region));
         }
       }),
-      { numRuns: 300 },
+      { numRuns: IS_SAMPLE ? 100 : 300 },
     );
   });
 });

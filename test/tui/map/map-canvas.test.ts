@@ -11,6 +11,7 @@ import { COLUMNS_MIN } from '../../../src/tui/screen-layout.ts';
 import type { Rgb } from '../../../src/tui/theme.ts';
 import { DEFAULT_THEME, toHex } from '../../../src/tui/theme.ts';
 import { REGION_APPEARANCES, RegionMap } from '../../../src/tui/watch/region-states.ts';
+import { IS_SAMPLE } from '../../sample.ts';
 
 const TRUE_COLOUR = 16_777_216;
 const NOBODY = { changed: () => {} };
@@ -129,7 +130,7 @@ test.each([
           assert.ok(Math.abs(shown - real) <= 0.05, text);
         }
       }),
-      { numRuns: 100 },
+      { numRuns: IS_SAMPLE ? 20 : 100 },
     );
   },
 );

@@ -11,6 +11,9 @@ import { RegionMap } from '../../../src/tui/watch/region-states.ts';
 const TRUE_COLOUR = 16_777_216;
 const REGIONS = 16_000;
 const RECT = { x: 0, y: 0, width: 160, height: 51 };
+const FRAMES = [0, 1].map((frame) =>
+  Array.from({ length: REGIONS }, (_, region) => [region, 1, (region + frame) % 2]).flat(),
+);
 
 /** A map that changes in every dot ten times per second. */
 class ChangingMap {
@@ -35,9 +38,7 @@ class ChangingMap {
     const before = this.bytes;
     for (let frame = 0; frame < seconds * 10; frame += 1) {
       this.now += 0.1;
-      const states = Array.from({ length: REGIONS }, (_, region) => [
-        ...[region, 1, (region + frame) % 2],
-      ]).flat();
+      const states = FRAMES[frame % 2];
       const map = { version: 1, regionCount: REGIONS, states, writes: [], missing: [] };
       this.#regionMap.apply({ ...map, differing: [] }, this.now, this.view.canvas);
       this.view.paint();
