@@ -17,6 +17,9 @@ import { freePorts } from './free-ports.ts';
 export const noEtcd =
   spawnSync('etcd', ['--version']).status === 0 ? null : 'etcd is not installed (etcd-server)';
 
+/** Otherwise Go wakes a second thread for each request, and often collects a tiny heap. */
+const FRUGAL_GO = { GOMAXPROCS: '1', GOGC: '400' };
+
 export class EtcdCluster {
   /** HOST:PORT of each member. */
   readonly members: readonly string[];
@@ -75,7 +78,8 @@ export class EtcdCluster {
   }
 
   startMember(member: number): void {
-    this.#processes[member] = spawn('etcd', this.#commands[member] ?? [], { stdio: 'ignore' });
+    const env = { ...process.env, ...FRUGAL_GO };
+    this.#processes[member] = spawn('etcd', this.#commands[member] ?? [], { stdio: 'ignore', env });
   }
 
   /** Adds a member that does not vote, and returns its HOST:PORT. It may not listen yet. */
