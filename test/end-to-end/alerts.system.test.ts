@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { overwrite } from '../overwrite-file.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessMirror, needDaemonProcess, needOneDaemonProcess } from './in-process-mirror.ts';
 import { MIRRORCTL, memoryDirectory } from './scratch-mirror.ts';
 
 async function createMirror(legCount = 2) {
@@ -39,7 +39,7 @@ test('a second lost leg is a further alert, also behind a hook that hangs', asyn
 });
 
 test('a dead daemon is reported once and then daily, and the next one reports the crash', async () => {
-  needDaemonProcess();
+  needOneDaemonProcess();
   const { mirror, inbox, age, fileOf } = await createMirror();
   await mirror.activate();
   expect(await mirror.do('status', '--alert')).toBe('');
@@ -66,7 +66,7 @@ test('a dead daemon is reported once and then daily, and the next one reports th
 });
 
 test('the deactivation of a daemon that records nothing is no alert', async () => {
-  needDaemonProcess();
+  needOneDaemonProcess();
   const { mirror, inbox } = await createMirror();
   await mirror.activate();
   await mirror.kill();

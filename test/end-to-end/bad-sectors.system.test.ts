@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessMirror, needOneDaemonProcess } from './in-process-mirror.ts';
 import { KIB, MIB, makeFile } from './scratch-mirror.ts';
 
 const SECTOR = 4 * KIB;
@@ -33,7 +33,7 @@ test('with a bad sector on each leg in one region, all can be read and copied', 
 });
 
 test('a rebuild names what no leg can read, and ends when that is given up', async () => {
-  needDaemonProcess();
+  needOneDaemonProcess();
   const { mirror, data, file, contentOf } = await createMirror();
   await mirror.activate('--inject', bad(0, FIRST));
   await mirror.do('leg', 'fail', 'm', 'b.img');
@@ -58,6 +58,7 @@ test('a rebuild names what no leg can read, and ends when that is given up', asy
   await mirror.inSync();
   await mirror.kill();
   expect(await mirror.status()).toMatchObject({ health: 'degraded', lostRanges: ranges });
+  needOneDaemonProcess();
   const client = await mirror.serve();
   await expect(client.read(FIRST - 512, 1024)).rejects.toThrow();
   const after = FIRST + SECTOR;

@@ -6,7 +6,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessMirror, needDaemonProcess, needOneDaemonProcess } from './in-process-mirror.ts';
 import { byteAt, KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
@@ -44,7 +44,7 @@ beforeEach(async () => {
 
 describe('a check of an active mirror', () => {
   beforeEach(({ task }) => {
-    if (/crash|killed/.test(task.name)) needDaemonProcess();
+    if (/after a crash|killed/.test(task.name)) needOneDaemonProcess();
     return mirror.activate();
   });
 
@@ -84,6 +84,7 @@ describe('a check of an active mirror', () => {
     await check();
     await mirror.do('deactivate', 'm');
     expect(await differing()).toEqual([5, 1]);
+    needOneDaemonProcess();
     await mirror.activate();
     expect((await mirror.status()).mismatchedRegions).toBe(1);
     await mirror.kill();

@@ -14,16 +14,9 @@ import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessMirror, needOneDaemonProcess } from './in-process-mirror.ts';
 import { KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
-import {
-  BLOCK,
-  damage,
-  IO_ERROR,
-  killableSummedMirror,
-  SIZE,
-  summedMirror,
-} from './summed-mirror.ts';
+import { BLOCK, damage, IO_ERROR, SIZE, summedMirror } from './summed-mirror.ts';
 
 const covered = async (mirror: ScratchMirror) => (await mirror.status()).checksums?.coveredBytes;
 
@@ -48,8 +41,8 @@ test('a change of a leg is kept after --source and --accept-log', async () => {
 });
 
 test('checksums are discarded after a change of the log, and if they are an older copy', async () => {
-  needDaemonProcess();
-  const { mirror, sumsFile } = await killableSummedMirror(2);
+  const { mirror, sumsFile } = await summedMirror(2);
+  needOneDaemonProcess();
   await restart(mirror);
   await mirror.kill();
   const edited = await mirror.run('log', 'edit', 'm', '--set-dirty', '0', '--yes');
@@ -140,8 +133,8 @@ test('a lost write is healed, and so are different blocks of two legs in one reg
 });
 
 test('after a crash a torn block that matches no sum is taken from the primary, without an alarm', async () => {
-  needDaemonProcess();
-  const { mirror, data, legs, errors } = await killableSummedMirror(2);
+  const { mirror, data, legs, errors } = await summedMirror(2);
+  needOneDaemonProcess();
   const client = await restart(mirror);
   const half = Buffer.from(data.subarray(0, BLOCK / 2));
   await client.write(0, data.fill(9, 0, BLOCK).subarray(0, BLOCK));
@@ -156,8 +149,8 @@ test('after a crash a torn block that matches no sum is taken from the primary, 
 });
 
 test('after a crash the leg that matches the stored sum wins, also against the primary', async () => {
-  needDaemonProcess();
-  const { mirror, data, legs, errors } = await killableSummedMirror(2);
+  const { mirror, data, legs, errors } = await summedMirror(2);
+  needOneDaemonProcess();
   const client = await restart(mirror);
   await client.write(BLOCK, data.fill(9, BLOCK, 2 * BLOCK).subarray(BLOCK, 2 * BLOCK));
   await mirror.kill();
@@ -170,9 +163,9 @@ test('after a crash the leg that matches the stored sum wins, also against the p
 });
 
 test('after a crash that leg also wins if the primary cannot be written there', async () => {
-  needDaemonProcess();
-  const { mirror, data, legs } = await killableSummedMirror(2);
+  const { mirror, data, legs } = await summedMirror(2);
   const next = data.subarray(BLOCK, 2 * BLOCK);
+  needOneDaemonProcess();
   await (await restart(mirror)).write(BLOCK, next);
   await mirror.kill();
   damage(legs[0], 0);
@@ -184,8 +177,9 @@ test('after a crash that leg also wins if the primary cannot be written there', 
 });
 
 test('reads that race with writes, and writes that fail, cause no alarm', async () => {
+  const { mirror, errors } = await summedMirror(2);
   // The process of the test has too few threads for overlapping requests to a leg.
-  const { mirror, errors } = await killableSummedMirror(2);
+  needOneDaemonProcess();
   const client = await restart(mirror, '--inject', '0:read:delay=2');
   const requests = Array.from({ length: 200 }, (_, at) =>
     at % 2 === 0 ? client.write(0, Buffer.alloc(BLOCK, at)) : client.read(0, BLOCK),

@@ -8,9 +8,10 @@ import { missing, testUnless } from '../io/scratch-devices.ts';
 import { overwrite } from '../overwrite-file.ts';
 import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessLeg } from './in-process-leg.ts';
+import { InProcessMirror, needOneDaemonProcess } from './in-process-mirror.ts';
 import { KIB, MIRRORCTL } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import type { ServedLeg } from './served-leg.ts';
 
 vi.setConfig({ testTimeout: 600_000 });
 
@@ -54,7 +55,9 @@ class Machine extends InProcessMirror {
     const flags = log ? ['--log', log] : [];
     const files = [this.at('b'), this.at('a')];
     this.#servers = await Promise.all(
-      files.map((file) => new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, ...flags]).start()),
+      files.map((file) =>
+        new InProcessLeg(file, [MIRRORCTL, 'leg', 'serve', file, ...flags]).start(),
+      ),
     );
     return this.#servers.map(({ uri }) => uri).join(' ');
   }
@@ -190,7 +193,7 @@ test('a crash, marked regions and a mismatch are refused', async () => {
   const convert = `convert m --log ${ETCD}`;
   await m.type('log edit m --set-dirty 3 --yes');
   await m.refuses(convert, 'has regions that are not in sync');
-  needDaemonProcess();
+  needOneDaemonProcess();
   await m.activate();
   await m.kill();
   await m.refuses(convert, 'has crashed');

@@ -3,7 +3,7 @@ import { copyFileSync, renameSync, truncateSync, unlinkSync } from 'node:fs';
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessMirror, needDaemonProcess, needOneDaemonProcess } from './in-process-mirror.ts';
 import { byteAt, KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
@@ -89,7 +89,7 @@ describe('a missing leg', () => {
   });
 
   test('is replaced as the source by a leg that is in sync', async () => {
-    needDaemonProcess();
+    needOneDaemonProcess();
     await mirror.activate();
     await writeTo(4);
     await mirror.kill();
@@ -171,7 +171,7 @@ describe('a leg whose file was replaced', () => {
   beforeEach(() => mirrorThatRan(3));
 
   test('receives all regions, while the other legs stay in sync', async () => {
-    needDaemonProcess();
+    needOneDaemonProcess();
     unlinkSync(legs[1]);
     makeFile(legs[1], SIZE, 'random');
     expect(await plan('--yes')).toContain(
@@ -224,7 +224,7 @@ describe('an offline leg', () => {
   });
 
   test('is replaced as the primary', async () => {
-    needDaemonProcess();
+    needOneDaemonProcess();
     await mirror.activate();
     await writeTo(1);
     await mirror.do('leg', 'fail', 'm', '0');

@@ -7,7 +7,8 @@ import { expect } from 'vitest';
 import { growingDisk, noLoopDevices, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { KIB, MIB, MIRRORCTL, makeFile } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 
 const DISK = 4 * MIB;
@@ -25,7 +26,7 @@ for (const isActive of [false, true]) {
       const directory = scratchDirectory();
       const disks = [0, 1].map(() => growingDisk(directory, DISK));
       const legs = disks.map((disk) => disk.path);
-      const mirror = new ScratchMirror(directory, legs);
+      const mirror = new InProcessMirror(directory, legs);
       await mirror.do('create', 'm', ...legs, '--nosync');
       const writer = await mirror.serve();
       await writer.write(0, Buffer.alloc(KIB, 7));
@@ -61,7 +62,7 @@ testUnless(noLoopDevices)(
     symlinkSync(disk.path, link);
     const remote = await new ServedLeg(link).start();
     const legs = [remote.uri, makeFile(path.join(directory, 'b.img'), DISK, 'zero')];
-    const mirror = new ScratchMirror(directory, legs);
+    const mirror = new InProcessMirror(directory, legs);
     await mirror.do('create', 'm', ...legs, '--nosync', '--plain');
     await mirror.activate();
     await mirror.do('deactivate', 'm');

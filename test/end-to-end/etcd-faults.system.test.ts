@@ -8,7 +8,8 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { missing, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { MIB, MIRRORCTL, makeFile } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 
 const test = testUnless(noEtcd ?? missing('etcdctl'));
@@ -46,7 +47,7 @@ async function activeMirror(...flags) {
     }),
   );
   const uris = legs.map(({ uri }) => uri);
-  const mirror = new ScratchMirror(scratchDirectory(), uris);
+  const mirror = new InProcessMirror(scratchDirectory(), uris);
   await mirror.do('create', 'm', ...uris, '--log', etcd.uri, '--nosync');
   await mirror.activate(...flags);
   return { mirror, legs };

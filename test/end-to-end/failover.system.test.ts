@@ -6,11 +6,12 @@ import { expect, onTestFinished } from 'vitest';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { missing, testUnless } from '../io/scratch-devices.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { stopProcess } from '../stop-process.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { InProcessLeg } from './in-process-leg.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessMirror, needOneDaemonProcess } from './in-process-mirror.ts';
 import { byteAt, KIB, MIB, MIRRORCTL, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 import type { ServedLeg } from './served-leg.ts';
 import { WriteLoad } from './write-load.ts';
@@ -20,7 +21,9 @@ const SIZE = 8 * MIB;
 const BLOCK = 4 * KIB;
 const BLOCKS = 64;
 
-const etcd = noEtcd === null ? await EtcdCluster.start(3) : null;
+/** No test here disturbs a member of etcd. */
+const MEMBERS = IS_SAMPLE ? 1 : 3;
+const etcd = noEtcd === null ? await EtcdCluster.start(MEMBERS) : null;
 
 /** Two machines that know the same mirror `name`, and its legs. */
 async function createMirror() {
@@ -85,7 +88,7 @@ const contentOf = ({ file }: ServedLeg) => readFileSync(file);
 testUnless(noEtcd)('another machine continues after a deactivation', async () => {
   const { first, second, legs } = await createMirror();
   await first.activate();
-  const load = await WriteLoad.begin(await first.connect());
+  const load = await WriteLoad.beginSparse(await first.connect());
   await load.end();
   await first.do('deactivate', 'm');
   await second.activate();
@@ -99,7 +102,7 @@ testUnless(noEtcd)('another machine continues after a deactivation', async () =>
 testUnless(noEtcd)(
   'after a kill under load, another machine has all acknowledged data',
   async () => {
-    needDaemonProcess();
+    needOneDaemonProcess();
     const { first, second, legs } = await createMirror();
     await first.activate();
     const written = new AcknowledgedWrites(await first.connect());
@@ -118,7 +121,7 @@ testUnless(noEtcd)(
 );
 
 testUnless(noEtcd)('a machine that is alive keeps the mirror until it is taken over', async () => {
-  needDaemonProcess();
+  needOneDaemonProcess();
   const { first, second } = await createMirror();
   await first.activate();
   const { exitCode, stderr } = await second.run('activate', 'm', '--detach');
@@ -141,7 +144,7 @@ testUnless(noEtcd)('a machine that is alive keeps the mirror until it is taken o
 });
 
 testUnless(noEtcd)('a machine that was stopped for long changes nothing afterwards', async () => {
-  needDaemonProcess();
+  needOneDaemonProcess();
   const { first, second } = await createMirror();
   await first.activate();
   const written = new AcknowledgedWrites(await first.connect());

@@ -12,7 +12,7 @@ import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { missing, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessMirror, needDaemonProcess, needOneDaemonProcess } from './in-process-mirror.ts';
 import { byteAt, KIB, MIRRORCTL, memoryDirectory, type ScratchMirror } from './scratch-mirror.ts';
 
 const REGION = 512 * KIB;
@@ -102,7 +102,7 @@ describe('two legs in sync', () => {
   });
 
   test('the other leg becomes the primary when the primary fails writes, also after a crash', async () => {
-    needDaemonProcess();
+    needOneDaemonProcess();
     const client = await activate('0:write:eio');
     await client.write(AT, block(1));
     expect([await dm(), mirror.logBits(1)]).toEqual(['7/8 DA A', 'f7']);
@@ -275,7 +275,7 @@ describe('the log', () => {
 });
 
 test('reads are never answered by a leg that missed the write', async () => {
-  needDaemonProcess();
+  needOneDaemonProcess();
   mirror = await InProcessMirror.create(scratchDirectory(), 3, 'zero', '--nosync');
   const client = await activate(`1:write:eio@${AT}+${BLOCK}`, `0:write:eio@0+${BLOCK}`);
   await client.write(AT, block(1));

@@ -6,27 +6,47 @@
 import { syncBuiltinESMExports } from 'node:module';
 import v8 from 'node:v8';
 import { onTestFinished } from 'vitest';
+import { IS_SAMPLE } from '../sample.ts';
 import { type Ran, ScratchMirror } from './scratch-mirror.ts';
 
 /** As root, the daemon would execute the program again in place of the test. */
 const NOBODY = 65_534;
 
-let isProcessNeeded = false;
+/** The default of `--io-timeout`. */
+const LONG_LIMIT_SECONDS = 30;
+
+let processesNeeded = 0;
+
+function needProcesses(count: number): void {
+  processesNeeded = count;
+  onTestFinished(() => {
+    processesNeeded = 0;
+  });
+}
 
 /** Until the end of this test, each daemon gets a process of its own, which the test can kill. */
 export function needDaemonProcess(): void {
-  isProcessNeeded = true;
-  onTestFinished(() => {
-    isProcessNeeded = false;
-  });
+  needProcesses(Infinity);
+}
+
+/** The same for the next daemon only. In the full run, the later ones of this test get one too. */
+export function needOneDaemonProcess(): void {
+  needProcesses(IS_SAMPLE ? 1 : Infinity);
+}
+
+function hasShortLimit(words: readonly string[]): boolean {
+  const at = words.indexOf('--io-timeout');
+  return at >= 0 && !(IS_SAMPLE && Number(words[at + 1]) >= LONG_LIMIT_SECONDS);
 }
 
 export class InProcessMirror extends ScratchMirror {
   #ended: Promise<unknown> = Promise.resolve();
 
   override async activate(...words: string[]): Promise<void> {
+    const isProcessNeeded = processesNeeded > 0;
+    if (isProcessNeeded) processesNeeded -= 1;
     // Linux shares busy cores between sessions, so only a daemon with its own keeps a short limit.
-    if (isProcessNeeded || words.includes('--io-timeout')) return await super.activate(...words);
+    if (isProcessNeeded || hasShortLimit(words)) return await super.activate(...words);
     // The daemon tunes V8 for speed. Afterwards each new thread would compile Node.js's own modules.
     v8.setFlagsFromString = () => {};
     syncBuiltinESMExports();

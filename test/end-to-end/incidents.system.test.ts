@@ -8,9 +8,9 @@ import { noMounts, smallFileSystem, testUnless } from '../io/scratch-devices.ts'
 import { expectStepsOfText } from '../status/expect-steps.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { Inbox } from './alerted-mirror.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessMirror, needDaemonProcess, needOneDaemonProcess } from './in-process-mirror.ts';
 import { MIB, memoryDirectory, type ScratchMirror } from './scratch-mirror.ts';
-import { BLOCK, damage, killableSummedMirror, summedMirror } from './summed-mirror.ts';
+import { BLOCK, damage, summedMirror } from './summed-mirror.ts';
 
 const kindsOf = async (mirror: ScratchMirror): Promise<string[]> =>
   (await mirror.status()).incidents.map(({ kind, count }) => `${count} ${kind}`);
@@ -87,8 +87,8 @@ test('the status names a changed leg also if another one is missing', async () =
 });
 
 test('healed damage is an alert, and its count lasts through a crash until it is acknowledged', async () => {
-  needDaemonProcess();
-  const { mirror, client, legs, errors } = await killableSummedMirror(2);
+  needOneDaemonProcess();
+  const { mirror, client, legs, errors } = await summedMirror(2);
   const inbox = await addInbox(mirror);
   damage(legs[0], BLOCK);
   await client.read(BLOCK, BLOCK);

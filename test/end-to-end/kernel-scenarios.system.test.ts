@@ -9,9 +9,10 @@ import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessMirror, needDaemonProcess, needOneDaemonProcess } from './in-process-mirror.ts';
 import { byteAt, KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
@@ -262,10 +263,10 @@ describe('initial recovery', () => {
     expect([mirror.logBits(1), mirror.legsAreEqual()]).toEqual(['ff', true]);
   });
 
-  test('legs are equal in all regions that the log calls clean, after each of four kills', async () => {
-    needDaemonProcess();
+  test('legs are equal in all regions that the log calls clean, after each kill', async () => {
     mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random');
-    for (let life = 1; life <= 4; life += 1) {
+    for (let life = 1; life <= 4; life += IS_SAMPLE ? 3 : 1) {
+      needOneDaemonProcess();
       const client = await activate(`1:write:delay=${5 * life}`);
       const writes = [...Array(REGIONS).keys()].map((region) =>
         client.write(region * REGION, block(16 * life + region)),

@@ -6,7 +6,7 @@ import { copyFileSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
+import { InProcessMirror, needOneDaemonProcess } from './in-process-mirror.ts';
 import { byteAt, KIB, MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 const SIZE = 4 * MIB;
@@ -74,13 +74,13 @@ describe('a leg that is taken offline', () => {
   });
 
   test('stays offline after a deactivation and after a crash, until it is cleared', async () => {
-    needDaemonProcess();
     await mirror.activate();
     await mirror.do('leg', 'fail', 'm', legs[1]);
     await mirror.do('deactivate', 'm');
     expect(await stateOfLeg(1)).toBe('out');
     const { stderr } = await mirror.run('activate', 'm', '-n');
     expect(stderr).toMatch(/degraded: leg .*b\.img was taken offline by the administrator at 20/);
+    needOneDaemonProcess();
     await mirror.activate();
     await write(3, 7);
     await mirror.kill();

@@ -140,6 +140,8 @@ test.each([
   const file = path.join(mirror.stateDir, name);
   const bugs: string[] = [];
   for (const [place, text] of lengthened(fs.readFileSync(file, 'utf8'))) {
+    // Some file systems write a file to the disk at once if it was truncated.
+    fs.rmSync(file);
     fs.writeFileSync(file, text);
     for (const line of commands)
       bugs.push(...(await bugsOf(mirror, [...line.split(' '), 'm'], place)));

@@ -6,17 +6,17 @@ import { expect, test } from 'vitest';
 import { findDueCheck } from '../../src/daemon/check/scheduled-checks.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { InProcessMirror } from './in-process-mirror.ts';
-import { KIB, MIB, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needOneDaemonProcess } from './in-process-mirror.ts';
+import { KIB, MIB } from './scratch-mirror.ts';
 
 const BLOCK = 4 * KIB;
 const ROTTEN = 10 * BLOCK;
 
 /** An active mirror in which each byte is 1. */
-async function scene(names = 'a b', settings = '', Kind = InProcessMirror, creation = '') {
+async function scene(names = 'a b', settings = '', creation = '') {
   const directory = scratchDirectory();
   const file = (name) => path.join(directory, name);
-  const mirror = new Kind(directory, names.split(' ').map(file));
+  const mirror = new InProcessMirror(directory, names.split(' ').map(file));
   const m = {
     mirror,
     file,
@@ -67,10 +67,11 @@ test('equal legs are compared without a write, and get their checksums again', a
 });
 
 test('both versions of a block outlast a write beside it and a crash, until one is chosen', async () => {
-  const m = await scene('a b', 'checksums=on', ScratchMirror);
+  const m = await scene('a b', 'checksums=on');
   await m.loseState();
   m.rot('a');
   await m.do('import m a b');
+  needOneDaemonProcess();
   await m.start();
   await m.write(0);
   await m.mirror.kill();
@@ -249,7 +250,8 @@ test('a newer label counts on a leg that older state calls offline', async () =>
 });
 
 test('checksums that were put back in place after a crash are discarded', async () => {
-  const m = await scene('a b', 'checksums=on', ScratchMirror);
+  needOneDaemonProcess();
+  const m = await scene('a b', 'checksums=on');
   const sums = path.join(m.mirror.stateDir, 'm.sums');
   m.copy(sums, 'old');
   await m.mirror.kill();
@@ -276,6 +278,7 @@ test('import says that damage was known', async () => {
 /** Puts back a state directory that lacks the last write before a crash, and has the same generation. */
 async function restoreAfterCrash(m, prepare, flags = '-a') {
   await m.do('deactivate m');
+  needOneDaemonProcess();
   await m.start();
   await m.do(prepare);
   await m.write(MIB);
@@ -286,7 +289,7 @@ async function restoreAfterCrash(m, prepare, flags = '-a') {
 }
 
 test('a stale leg is neither read nor overwritten where a restored log calls it clean', async () => {
-  const m = await scene('a b', 'checksums=on read-policy=leg:1', ScratchMirror);
+  const m = await scene('a b', 'checksums=on read-policy=leg:1');
   await restoreAfterCrash(m, 'leg fail m b');
   await m.mirror.activate();
   await m.do('leg clear m b');
@@ -300,7 +303,7 @@ test('a stale leg is neither read nor overwritten where a restored log calls it 
 });
 
 test('a backup and a check find the writes that a restored log lacks', async () => {
-  const m = await scene('a b', 'backups=on read-policy=leg:0', ScratchMirror);
+  const m = await scene('a b', 'backups=on read-policy=leg:0');
   await restoreAfterCrash(m, 'backup create m series');
   m.rot('b');
   await m.start();
@@ -314,11 +317,12 @@ test('a backup and a check find the writes that a restored log lacks', async () 
 test.each(['-r', '-a'])(
   'a new name does not hide that cp %s has put an older log back',
   async (flags) => {
-    const m = await scene('a b', '', ScratchMirror);
+    const m = await scene('a b');
     await restoreAfterCrash(m, 'status m', flags);
     m.rot('b');
     await m.do('set m name=n');
     await m.do('set n name=m');
+    needOneDaemonProcess();
     await m.start();
     await expect.poll(() => m.mirror.status(), WAIT_LIMIT).toMatchObject({ mismatchedRegions: 1 });
     expect(m.versions()).toEqual([2, 9]);
@@ -340,7 +344,8 @@ test.each([
   ...Object.keys(LOSSES_OF_SUMS).map((loss) => [loss, '']),
   ['the sums are deleted', ' --log core --nosync --yes'],
 ])('a marked region is compared, not copied, if after a crash %s%s', async (loss, flags) => {
-  const m = await scene('a b', 'checksums=on', ScratchMirror, flags);
+  needOneDaemonProcess();
+  const m = await scene('a b', 'checksums=on', flags);
   await m.write(0);
   await m.mirror.kill();
   m.rot('a');
@@ -355,7 +360,8 @@ test.each([
 });
 
 test('a leg that has missed writes is recovered although a crash has cost the sums', async () => {
-  const m = await scene('a b', 'checksums=on', ScratchMirror);
+  needOneDaemonProcess();
+  const m = await scene('a b', 'checksums=on');
   await m.do('leg fail m b');
   await m.write(ROTTEN);
   await m.mirror.kill();
@@ -366,7 +372,8 @@ test('a leg that has missed writes is recovered although a crash has cost the su
 });
 
 test('neither a crash nor a new name passes for a restored log', async () => {
-  const m = await scene('a b', 'checksums=on', ScratchMirror);
+  needOneDaemonProcess();
+  const m = await scene('a b', 'checksums=on');
   await m.mirror.kill();
   await m.do('set m name=n');
   await m.do('set n name=m');

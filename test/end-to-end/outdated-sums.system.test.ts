@@ -6,9 +6,10 @@ import { expect, test } from 'vitest';
 import { byteCount } from '../../src/core/units.ts';
 import { closeDevices, openDevices } from '../../src/io/open/open-device.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { needOneDaemonProcess } from './in-process-mirror.ts';
 import type { ScratchMirror } from './scratch-mirror.ts';
 import { MIB } from './scratch-mirror.ts';
-import { BLOCK, killableSummedMirror } from './summed-mirror.ts';
+import { BLOCK, summedMirror } from './summed-mirror.ts';
 
 const NEWER = Buffer.alloc(BLOCK, 9);
 
@@ -21,10 +22,11 @@ async function expectNewer(mirror: ScratchMirror): Promise<void> {
 const sweep = (mirror: ScratchMirror) => mirror.do('leg', 'remove', 'm', '1', '--yes');
 
 test('a crash after an activation that could not open the sums', async () => {
-  const { mirror, sumsFile } = await killableSummedMirror(2);
+  const { mirror, sumsFile } = await summedMirror(2);
   await mirror.do('deactivate', 'm', '--yes');
   const whole = { offsetBytes: byteCount(0), lengthBytes: null };
   const locked = openDevices([{ role: 'log', path: sumsFile, access: 'read', ...whole }]);
+  needOneDaemonProcess();
   const client = await mirror.serve();
   closeDevices(locked);
   await client.write(0, NEWER);
@@ -35,8 +37,9 @@ test('a crash after an activation that could not open the sums', async () => {
 });
 
 test('a crash after a change of the legs while the sums could not be stored', async ({ skip }) => {
-  const { mirror } = await killableSummedMirror(2);
+  const { mirror } = await summedMirror(2);
   await mirror.do('deactivate', 'm', '--yes');
+  needOneDaemonProcess();
   const client = await mirror.serve();
   // Only the first block of each file can be written.
   const limit = ['--pid', String((await mirror.status()).pid), `--fsize=${BLOCK}`];
@@ -48,7 +51,8 @@ test('a crash after a change of the legs while the sums could not be stored', as
 });
 
 test('a state directory that is restored from a backup of the active mirror', async () => {
-  const { mirror } = await killableSummedMirror(2);
+  needOneDaemonProcess();
+  const { mirror } = await summedMirror(2);
   await sweep(mirror);
   const { stateDir } = mirror;
   cpSync(stateDir, `${stateDir}.backup`, { recursive: true, filter: (at) => !at.endsWith('/run') });
@@ -65,7 +69,7 @@ test('a state directory that is restored from a backup of the active mirror', as
 });
 
 test('sums that are replaced by a backup while the mirror is active', async () => {
-  const { mirror, client, sumsFile } = await killableSummedMirror(2);
+  const { mirror, client, sumsFile } = await summedMirror(2);
   await sweep(mirror);
   cpSync(sumsFile, `${sumsFile}.backup`);
   await client.write(0, NEWER);
@@ -75,7 +79,8 @@ test('sums that are replaced by a backup while the mirror is active', async () =
 });
 
 test('a mirror that is renamed after a crash keeps its sums, and their holes', async () => {
-  const { mirror, sumsFile } = await killableSummedMirror(2, ['--checksums', '--size', '16G']);
+  needOneDaemonProcess();
+  const { mirror, sumsFile } = await summedMirror(2, ['--checksums', '--size', '16G']);
   await sweep(mirror);
   await mirror.kill();
   rmSync(path.join(mirror.stateDir, 'm.clients'), { force: true });

@@ -71,7 +71,7 @@ describe('under a load of writes', () => {
     'a leg is replaced, no write fails, and the legs have all data (--io %s)',
     async (io) => {
       await mirror.activate('--io', io);
-      const load = await WriteLoad.begin(await mirror.connect());
+      const load = await WriteLoad.beginSparse(await mirror.connect());
       fresh('n');
       await mirror.do('recovery', 'pause', 'm');
       await mirror.do('leg', 'replace', 'm', at('a'), at('n'), '--yes');
@@ -93,7 +93,7 @@ describe('under a load of writes', () => {
 
   test('a leg is added, made the primary and removed, the log is reattached, and the legs have all data', async () => {
     await mirror.activate();
-    const load = await WriteLoad.begin(await mirror.connect());
+    const load = await WriteLoad.beginSparse(await mirror.connect());
     fresh('c');
     await mirror.do('leg', 'add', 'm', at('c'), '--yes');
     await mirror.inSync();
@@ -381,7 +381,7 @@ test.each(['m.state.json', 'm.json'])(
     await newMirror('ab');
     fresh('n');
     await mirror.activate();
-    const load = await WriteLoad.begin(await mirror.connect());
+    const load = await WriteLoad.beginSparse(await mirror.connect());
     const inTheWay = path.join(mirror.stateDir, `${file}.new`);
     mkdirSync(inTheWay);
     expect(await mirror.run('leg', 'add', 'm', 'n.img', '--yes')).toMatchObject(

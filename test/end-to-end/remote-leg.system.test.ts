@@ -14,16 +14,19 @@ import { LOADER } from '../loader/options.ts';
 import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
 import { InProcessMirror } from './in-process-mirror.ts';
 import { noNamespaces, OtherHost } from './other-host.ts';
 import { KIB, MIB, MIRRORCTL, makeFile, type ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import type { ServedLeg } from './served-leg.ts';
 import { WriteLoad } from './write-load.ts';
 
 const SIZE = 8 * MIB;
 const REGION = 64 * KIB;
-/** On a busy machine, a short interruption may last longer than a leg may be silent by default. */
 const RESTARTS = IS_SAMPLE ? 1 : 3;
+/** The second one meets the recovery from the first. */
+const POWER_FAILURES = IS_SAMPLE ? 2 : 3;
+/** On a busy machine, a short interruption may last longer than a leg may be silent by default. */
 const PATIENT = ['--io-timeout', '30'];
 const VOLATILE_SERVER = path.join(import.meta.dirname, '../legs/server/serve-volatile-leg.ts');
 
@@ -36,7 +39,7 @@ async function createMirror(wordsFor?: (file: string) => readonly string[]): Pro
   const directory = scratchDirectory();
   local = makeFile(path.join(directory, 'a.img'), SIZE, 'zero');
   const file = makeFile(path.join(directory, 'b.img'), SIZE, 'zero');
-  remote = await new ServedLeg(file, wordsFor?.(file)).start();
+  remote = await new InProcessLeg(file, wordsFor?.(file)).start();
   mirror = new InProcessMirror(directory, [local, remote.uri]);
   const flags = ['--region-size', '64k', '--nosync', '--plain'];
   await mirror.do('create', 'm', local, remote.uri, ...flags);
@@ -56,7 +59,7 @@ async function recoveredBytes(): Promise<number> {
 test('writes reach the remote leg, and the next activation recognizes it', async () => {
   await createMirror();
   await mirror.activate();
-  const load = await WriteLoad.begin(await mirror.connect());
+  const load = await WriteLoad.beginSparse(await mirror.connect());
   await load.end();
   await mirror.do('deactivate', 'm');
   expect(readFileSync(remote.file).equals(load.expected(SIZE))).toBe(true);
@@ -67,9 +70,10 @@ test('writes reach the remote leg, and the next activation recognizes it', async
 test.each(['SIGKILL', 'SIGTERM'] as const)(
   'no client notices that the leg server is ended by %s and started again',
   async (signal) => {
+    if (signal === 'SIGKILL') needServerProcess();
     await createMirror();
     await mirror.activate(...PATIENT);
-    const load = await WriteLoad.begin(await mirror.connect());
+    const load = await WriteLoad.beginSparse(await mirror.connect());
     for (let round = 0; round < RESTARTS; round += 1) {
       await remote.kill(signal);
       await remote.start();
@@ -87,6 +91,7 @@ test.each(['SIGKILL', 'SIGTERM'] as const)(
 );
 
 test('after an interruption longer than the time limit, the leg gets only what it missed', async () => {
+  needServerProcess();
   await createMirror();
   await interruptForLong(
     () => remote.kill(),
@@ -105,8 +110,8 @@ test('what the host of a leg loses in power failures is copied again', async () 
     `${file}.nbd`,
   ]);
   await mirror.activate(...PATIENT);
-  const load = await WriteLoad.begin(await mirror.connect());
-  for (let round = 0; round < 3; round += 1) {
+  const load = await WriteLoad.beginSparse(await mirror.connect());
+  for (let round = 0; round < POWER_FAILURES; round += 1) {
     await remote.kill();
     await remote.start();
     await load.round();
@@ -126,7 +131,7 @@ test.each([
 ])('a file that was %s while it was not served is not used without consent', async (_, change) => {
   await createMirror();
   await mirror.activate('--io-timeout', '2');
-  const load = await WriteLoad.begin(await mirror.connect());
+  const load = await WriteLoad.beginSparse(await mirror.connect());
   await load.round();
   await remote.kill('SIGTERM');
   change(remote.file);
@@ -143,6 +148,7 @@ test.each([
 });
 
 test('a leg that was unreachable at the activation returns by itself', async () => {
+  needServerProcess();
   await createMirror();
   await remote.kill();
   await mirror.activate();
@@ -169,6 +175,7 @@ test('a daemon answers while a change waits for a server that is silent', async 
 });
 
 test('status names a leg that is not connected, also within the time limit', async () => {
+  needServerProcess();
   await createMirror();
   await mirror.activate('--io-timeout', '600');
   await remote.kill();
@@ -181,7 +188,7 @@ test('status names a leg that is not connected, also within the time limit', asy
 testUnless(noNamespaces)('no client notices short interruptions of the network', async () => {
   const host = await createMirrorWithHost();
   await mirror.activate(...PATIENT);
-  const load = await WriteLoad.begin(await mirror.connect());
+  const load = await WriteLoad.beginSparse(await mirror.connect());
   for (let round = 0; round < RESTARTS; round += 1) {
     host.disconnect();
     // All blocks are written in turn, so all requests wait for the leg.
@@ -226,7 +233,7 @@ testUnless(missing('qemu-nbd') ?? missing('mkfs.ext4'))(
     const created = await mirror.run('create', 'm', local, uri, '--yes');
     expect(created.stderr).toContain(`leg ${uri} is on a server that stores no label`);
     await mirror.activate();
-    const load = await WriteLoad.begin(await mirror.connect());
+    const load = await WriteLoad.beginSparse(await mirror.connect());
     server.kill('SIGKILL');
     await once(server, 'exit');
     server = serve();

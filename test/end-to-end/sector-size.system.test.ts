@@ -10,10 +10,10 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { attachLoop, noLoopDevices, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { InProcessLeg } from './in-process-leg.ts';
 import { InProcessMirror } from './in-process-mirror.ts';
 import { noFuse } from './no-fuse.ts';
 import { MIB, MIRRORCTL, makeFile, type ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
 
 const withDisks = testUnless(noLoopDevices);
 
@@ -134,7 +134,7 @@ testUnless(noLoopDevices ?? noEtcd)(
     const { uri } = await EtcdCluster.start(1);
     const disks = [disk(4096), disk(4096)];
     const serve = (one: string) =>
-      new ServedLeg(file(), [MIRRORCTL, 'leg', 'serve', one, '--log', uri]).start();
+      new InProcessLeg(file(), [MIRRORCTL, 'leg', 'serve', one, '--log', uri]).start();
     const [first, second] = await Promise.all(disks.map(serve));
     const { legs } = await create([first.uri, second.uri], '--log', uri);
     const other = new InProcessMirror(scratchDirectory(), legs);

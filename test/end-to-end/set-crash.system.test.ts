@@ -1,15 +1,20 @@
-/** Kills `set` at each flush of a file or directory; strace injects the signal. */
+/** Kills `set` at flushes of files and directories; strace injects the signal. */
 import { execa, execaSync } from 'execa';
 import { expect, vi } from 'vitest';
 import { testUnless } from '../io/scratch-devices.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { MIRRORCTL, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { MIRRORCTL, type ScratchMirror } from './scratch-mirror.ts';
 
 vi.setConfig({ testTimeout: 600_000 });
 
 const STRACE = ['-o', '/dev/null', '-e', 'trace=fsync'];
 const noStrace = execaSync('strace', [...STRACE, 'true'], { reject: false }).failed;
 const test = testUnless(noStrace ? 'needs strace' : null);
+
+/** A rename treats a dozen files alike. The step is odd, because a file and its directory take turns. */
+const RENAME_STEP = IS_SAMPLE ? 7 : 1;
 
 /** False if the command has ended before its flush number `flush`. */
 async function isKilled(mirror: ScratchMirror, flush: number, words: string[]): Promise<boolean> {
@@ -24,7 +29,7 @@ async function isKilled(mirror: ScratchMirror, flush: number, words: string[]): 
 }
 
 test('settings in two files are all old or all new, also after a later change', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero');
   const read = async (): Promise<string> =>
     `${(await mirror.do('set', 'm')).match(/(?<=^(direct|read-policy) +)\S+/gm)}`;
   const seen = new Set<string>();
@@ -44,14 +49,15 @@ test('settings in two files are all old or all new, also after a later change', 
 });
 
 test('a mirror that is renamed has exactly one name, and all its files', async () => {
-  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'random');
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'random');
   await mirror.do('set', 'm', 'compare=on');
   await mirror.activate();
   await mirror.inSync();
   await mirror.do('deactivate', 'm');
   const events = await mirror.do('events', 'm');
   const seen = new Set<string>();
-  for (let flush = 1; await isKilled(mirror, flush, ['set', 'm', `name=n${flush}`]); flush += 1) {
+  const killAt = async (flush: number): Promise<boolean> => {
+    if (!(await isKilled(mirror, flush, ['set', 'm', `name=n${flush}`]))) return false;
     const { mirrors } = JSON.parse(await mirror.do('status', '--json'));
     expect(mirrors).toMatchObject([{ health: 'ok', inSyncRegions: 8 }]);
     const [{ name }] = mirrors;
@@ -63,6 +69,13 @@ test('a mirror that is renamed has exactly one name, and all its files', async (
     // Leftovers of the old name, as after `remove --keep-log`.
     await execa('sh', ['-c', 'rm -f m.*'], { cwd: mirror.stateDir });
     await mirror.do('set', `back${flush}`, 'name=m');
-  }
+    return true;
+  };
+  let flush = 1;
+  while ((await killAt(flush)) && !seen.has('n')) flush += RENAME_STEP;
+  // The name has changed within the last step, and each flush from there leaves another kind of state.
+  for (let back = 1; back < RENAME_STEP; back += 1) await killAt(flush - back);
+  flush += 1;
+  while (await killAt(flush)) flush += RENAME_STEP;
   expect([...seen]).toEqual(['m', 'n']);
 });

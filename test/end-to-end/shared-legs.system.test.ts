@@ -8,7 +8,8 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
-import { byteAt, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { byteAt, MIB, MIRRORCTL, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 import type { ServedLeg } from './served-leg.ts';
 
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
@@ -23,7 +24,7 @@ function serveLeg(name: string): Promise<ServedLeg> {
 async function createMirror() {
   await etcd?.clear();
   const [a, b] = await Promise.all([serveLeg('a'), serveLeg('b')]);
-  const mirror = new ScratchMirror(scratchDirectory(), [a.file, b.file]);
+  const mirror = new InProcessMirror(scratchDirectory(), [a.file, b.file]);
   await mirror.do('create', 'm', a.uri, b.uri, '--log', uri, '--region-size', '512k', '--nosync');
   return { a, b, mirror };
 }
@@ -31,14 +32,25 @@ async function createMirror() {
 /** Activates the mirror, reads a byte and writes another one. */
 async function use(mirror: ScratchMirror, value: number) {
   const notes = (await mirror.run('activate', 'm', '--detach')).stderr;
+  return { notes, read: await replaceByte(mirror, value, notes.includes('degraded')) };
+}
+
+/** No test reads the notes of this activation, so it needs no process. */
+async function useFirst(mirror: ScratchMirror): Promise<void> {
+  await mirror.activate();
+  await replaceByte(mirror, 1, false);
+}
+
+/** Returns the old byte, and deactivates the mirror. */
+async function replaceByte(mirror: ScratchMirror, value: number, isDegraded: boolean) {
   const client = await mirror.connect();
   const [read] = await client.read(0, 1);
   await client.write(0, Buffer.of(value));
   await client.flush();
   client.close();
-  if (!notes.includes('degraded')) await mirror.inSync();
+  if (!isDegraded) await mirror.inSync();
   await mirror.do('deactivate', 'm');
-  return { notes, read };
+  return read;
 }
 
 function copy(from: string, to: string): void {
@@ -47,9 +59,9 @@ function copy(from: string, to: string): void {
 }
 
 test('a backup of the primary is not read, and is repaired', async () => {
-  needServerProcess();
+  needServerProcess('a.img');
   const { a, mirror } = await createMirror();
-  await use(mirror, 1);
+  await useFirst(mirror);
   await a.kill();
   copy(a.file, `${a.file}.backup`);
   await a.start();
@@ -65,7 +77,7 @@ test('a backup of the primary is not read, and is repaired', async () => {
 
 test('legs that move to other hosts and exchange their addresses cost no copy', async () => {
   const { a, b, mirror } = await createMirror();
-  await use(mirror, 1);
+  await useFirst(mirror);
   await Promise.all([a.kill('SIGTERM'), b.kill('SIGTERM')]);
   copy(a.file, `${a.file}.moved`);
   copy(b.file, a.file);
@@ -79,9 +91,9 @@ test('legs that move to other hosts and exchange their addresses cost no copy', 
 });
 
 test('a copy of one leg in the place of the other harms neither, and asks', async () => {
-  needServerProcess();
+  needServerProcess('a.img');
   const { a, b, mirror } = await createMirror();
-  await use(mirror, 1);
+  await useFirst(mirror);
   await a.kill();
   copy(b.file, a.file);
   await a.start();
@@ -95,7 +107,7 @@ test('a copy of one leg in the place of the other harms neither, and asks', asyn
 
 test('a leg of a mirror that was never activated is refused to another one', async () => {
   const { b } = await createMirror();
-  const other = new ScratchMirror(scratchDirectory(), []);
+  const other = new InProcessMirror(scratchDirectory(), []);
   const c = await serveLeg('c');
   const { stderr } = await other.run('create', 'n', c.uri, b.uri, '--log', uri, '--yes');
   expect(stderr).toContain('belongs to mirror m [LEG_FOREIGN]');
@@ -107,7 +119,7 @@ test('of two machines that create one mirror, the later one leaves the labels al
   const stateDir = scratchDirectory();
   const options = basicOptions('m', [a.uri, b.uri], uri, stateDir);
   const later = await prepareCreation({ stateDir, runtimeDir: stateDir }, options);
-  const mirror = new ScratchMirror(scratchDirectory(), [a.file, b.file]);
+  const mirror = new InProcessMirror(scratchDirectory(), [a.file, b.file]);
   await mirror.do('create', 'm', a.uri, b.uri, '--log', uri, '--nosync');
   await expect(later.apply()).rejects.toMatchObject({ code: 'MIRROR_EXISTS' });
   expect((await mirror.run('activate', 'm', '-n')).stderr).toContain('nothing to copy');

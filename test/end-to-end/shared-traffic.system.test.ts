@@ -12,9 +12,10 @@ import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { startCountingProxy } from './counting-proxy.ts';
+import { InProcessLeg } from './in-process-leg.ts';
+import { InProcessMirror, needDaemonProcess } from './in-process-mirror.ts';
 import { noNamespaces } from './other-host.ts';
-import { byteAt, KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
-import { ServedLeg } from './served-leg.ts';
+import { byteAt, KIB, MIB, MIRRORCTL, makeFile } from './scratch-mirror.ts';
 
 const SIZE = 32 * MIB;
 const REGION = 16 * KIB;
@@ -23,21 +24,21 @@ const BLOCK = Buffer.alloc(4 * KIB, 7);
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
 const log = ['--log', etcd?.uri ?? ''];
 const newFile = (name) => path.join(scratchDirectory(), name);
-const newMachine = () => new ScratchMirror(scratchDirectory(), []);
+const newMachine = () => new InProcessMirror(scratchDirectory(), []);
 
 /** Serves the file behind a proxy that counts its traffic. `prefix`: the start of the command. */
 async function serve(file, prefix = []) {
   const [inner, outer] = [`${file}.in`, `${file}.out`];
   const words = [MIRRORCTL, 'leg', 'serve', file, ...log, '--listen', `unix:${inner}`];
-  const { uri } = await new ServedLeg(file, [...prefix, ...words]).start();
+  const { uri } = await new InProcessLeg(file, [...prefix, ...words]).start();
   const { takeBytes, close } = await startCountingProxy(outer, inner);
   onTestFinished(close);
   return { file, uri: uri.replace(inner, outer), takeBytes };
 }
 
-async function createMirror(prefixOfFirst = []) {
+async function createMirror(sizeBytes, prefixOfFirst = []) {
   await etcd.clear();
-  const [one, other] = [makeFile(newFile('a'), SIZE, 'random'), newFile('b')];
+  const [one, other] = [makeFile(newFile('a'), sizeBytes, 'random'), newFile('b')];
   copyFileSync(one, other);
   const [a, b] = await Promise.all([serve(one, prefixOfFirst), serve(other)]);
   const m = newMachine();
@@ -53,7 +54,8 @@ function writeEveryOtherRegion(client) {
 testUnless(noEtcd)(
   'after a death, kept extents are compared by digests, also where clients write',
   async () => {
-    const { a, b, m } = await createMirror();
+    needDaemonProcess();
+    const { a, b, m } = await createMirror(SIZE);
     const client = await m.serve();
     // The next engine must keep extents, too.
     await m.do('leg', 'set', 'm', '1', '--primary');
@@ -82,7 +84,14 @@ testUnless(noEtcd ?? noNamespaces)(
     const bootId = newFile('boot-id');
     writeFileSync(bootId, randomUUID());
     const script = 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"';
-    const { a: far, m } = await createMirror(['unshare', '--mount', 'sh', '-c', script, bootId]);
+    const { a: far, m } = await createMirror(2 * MIB, [
+      'unshare',
+      '--mount',
+      'sh',
+      '-c',
+      script,
+      bootId,
+    ]);
     const client = await m.serve();
     const readsFar = async () => {
       far.takeBytes();
@@ -129,7 +138,7 @@ testUnless(missing('fincore'))(
   async () => {
     const file = path.join(scratchDirectory('/var/tmp'), 'a');
     const words = [MIRRORCTL, 'leg', 'serve', file, '--size', '8M', '--direct'];
-    const uri = parseNbdUri((await new ServedLeg(file, words).start()).uri);
+    const uri = parseNbdUri((await new InProcessLeg(file, words).start()).uri);
     const client = await NbdClient.open(uri, uri.exportName, new AbortController().signal);
     onTestFinished(() => client.close());
     const parts = Array.from({ length: 100 }, (_, index) => Buffer.alloc(100, index + 1));

@@ -128,7 +128,7 @@ test('a machine without a daemon observes and controls all others', async () => 
 });
 
 test('the primary fails and returns, and regions that both machines write are recovered', async () => {
-  needServerProcess();
+  needServerProcess('a.img');
   const { a, b, first, second, load } = await shareMirror('--io-timeout', '3');
   await load.round();
   await a.kill();
@@ -240,7 +240,7 @@ test('a leg that was overwritten while it was not served is copied after `leg cl
 });
 
 test('an event reports that requests wait for the only complete leg', async () => {
-  needServerProcess();
+  needServerProcess('a.img');
   const { a, first } = await createMirror();
   await first.do('leg', 'fail', 'm', '1');
   await first.activate('--shared', '--io-timeout', '3');

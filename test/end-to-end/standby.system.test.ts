@@ -11,8 +11,9 @@ import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
+import { InProcessMirror, needOneDaemonProcess } from './in-process-mirror.ts';
 import { noFuse } from './no-fuse.ts';
-import { byteAt, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { byteAt, MIB, MIRRORCTL, makeFile } from './scratch-mirror.ts';
 
 const test = testUnless(noEtcd);
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
@@ -27,7 +28,7 @@ async function activeMirror() {
     }),
   );
   const uris = legs.map(({ uri }) => uri);
-  const [first, second] = [1, 2].map(() => new ScratchMirror(scratchDirectory(), uris));
+  const [first, second] = [1, 2].map(() => new InProcessMirror(scratchDirectory(), uris));
   await etcd.clear();
   await first.do('create', 'm', ...uris, '--log', etcd.uri, '--nosync');
   await second.do('import', 'm', etcd.uri);
@@ -111,6 +112,7 @@ test('`log dump` says that the log is in etcd, and names commands that show it',
 });
 
 test('`log dump` and the dashboard show the log in etcd after a crash and a deactivation', async () => {
+  needOneDaemonProcess();
   const { first } = await activeMirror();
   const client = await first.connect();
   await client.write(0, new Uint8Array(512));
@@ -130,7 +132,8 @@ test('`log dump` and the dashboard show the log in etcd after a crash and a deac
 });
 
 test('a standby names the leg that it waits for, and activates the mirror with it', async () => {
-  needServerProcess();
+  needServerProcess('a');
+  needOneDaemonProcess();
   const { first, second, legs } = await activeMirror();
   const { prints } = startActivation(second, '--standby');
   await prints('waiting until no other machine uses it');
@@ -172,7 +175,7 @@ test('`deactivate` ends an activation that waits for the session of another mach
 });
 
 test('--standby without etcd prints only its error', async () => {
-  const mirror = new ScratchMirror(scratchDirectory(), []);
+  const mirror = new InProcessMirror(scratchDirectory(), []);
   await mirror.do('create', 'm', 'a.img', 'b.img', '--size', '2M');
   const { stderr } = await mirror.run('activate', 'm', '--standby', '--detach');
   expect(stderr).toMatch(/^mirrorctl: --standby requires a log in etcd/);

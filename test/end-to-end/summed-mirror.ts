@@ -4,7 +4,7 @@ import path from 'node:path';
 import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { InProcessMirror } from './in-process-mirror.ts';
-import { KIB, MIB, ScratchMirror } from './scratch-mirror.ts';
+import { KIB, MIB } from './scratch-mirror.ts';
 
 export const BLOCK = 4 * KIB;
 export const SIZE = 4 * MIB;
@@ -16,21 +16,10 @@ export function damage(file: string, at: number, bytes: number | Uint8Array = 16
 }
 
 /** Reads use the primary, which is leg 0. `flags`: of `create`; a size there replaces `SIZE`. */
-export const summedMirror = (legCount: number, flags?: string[]) =>
-  createAndFill(InProcessMirror, legCount, flags);
-
-/** The same with daemons that are processes of their own. */
-export const killableSummedMirror = (legCount: number, flags?: string[]) =>
-  createAndFill(ScratchMirror, legCount, flags);
-
-async function createAndFill(
-  Kind: typeof ScratchMirror,
-  legCount: number,
-  flags = ['--checksums'],
-) {
+export async function summedMirror(legCount: number, flags = ['--checksums']) {
   const directory = scratchDirectory();
   const legs = Array.from({ length: legCount }, (_, leg) => path.join(directory, `${leg}.img`));
-  const mirror = new Kind(directory, legs);
+  const mirror = new InProcessMirror(directory, legs);
   const size = flags.includes('--size') ? [] : ['--size', String(SIZE)];
   await mirror.do('create', 'm', ...legs, ...size, '--read-policy', 'primary', ...flags);
   const client = await mirror.serve();

@@ -6,7 +6,8 @@ import { expect } from 'vitest';
 import { missing, testUnless } from '../io/scratch-devices.ts';
 import { Authority, noOpenssl } from '../nbd/certificates.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { byteAt, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { byteAt, MIB, makeFile } from './scratch-mirror.ts';
 
 const directory = scratchDirectory();
 const certificates = path.join(directory, 'pki');
@@ -37,7 +38,7 @@ for (const { by, flags, credentials, uriOf } of CLIENTS) {
   testUnless(noClients)(`with ${by}, qemu-io writes and libnbd reads`, async () => {
     const scratch = scratchDirectory();
     const legs = ['a', 'b'].map((leg) => makeFile(path.join(scratch, leg), MIB, 'zero'));
-    const mirror = new ScratchMirror(scratch, legs);
+    const mirror = new InProcessMirror(scratch, legs);
     await mirror.do('create', 'm', ...legs);
     await mirror.activate('--listen', 'tcp:localhost:0', ...flags);
     const { exports } = await mirror.status();

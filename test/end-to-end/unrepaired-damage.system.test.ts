@@ -3,8 +3,9 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, renameSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { WAIT_LIMIT } from '../wait-limit.ts';
+import { needOneDaemonProcess } from './in-process-mirror.ts';
 import { MIB } from './scratch-mirror.ts';
-import { BLOCK, damage, IO_ERROR, killableSummedMirror, summedMirror } from './summed-mirror.ts';
+import { BLOCK, damage, IO_ERROR, summedMirror } from './summed-mirror.ts';
 
 const SECTOR = 512;
 
@@ -158,7 +159,8 @@ test('leg-repair is reported for at most 32 regions in a row', async () => {
 });
 
 test('a crash does not cost the sum of a damaged block whose right leg is offline', async () => {
-  const { mirror, client, data, legs } = await killableSummedMirror(2);
+  needOneDaemonProcess();
+  const { mirror, client, data, legs } = await summedMirror(2);
   await mirror.do('leg', 'fail', 'm', '1');
   await client.write(BLOCK, data.subarray(BLOCK, 2 * BLOCK));
   await client.flush();

@@ -10,7 +10,8 @@ import { freePorts } from '../cluster/free-ports.ts';
 import { missing, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { byteAt, ScratchMirror } from './scratch-mirror.ts';
+import { InProcessMirror, needDaemonProcess, needOneDaemonProcess } from './in-process-mirror.ts';
+import { byteAt } from './scratch-mirror.ts';
 
 const block = (byte) => Buffer.alloc(4096, byte);
 const clientsFile = (mirror) => path.join(mirror.stateDir, 'm.clients');
@@ -18,7 +19,7 @@ const clientsFile = (mirror) => path.join(mirror.stateDir, 'm.clients');
 async function createMirror() {
   const directory = scratchDirectory();
   const legs = ['a.img', 'b.img'].map((leg) => path.join(directory, leg));
-  const mirror = new ScratchMirror(directory, legs);
+  const mirror = new InProcessMirror(directory, legs);
   await mirror.do('create', 'm', ...legs, '--size', '1M');
   return mirror;
 }
@@ -31,6 +32,8 @@ async function connect(mirror, address) {
 
 /** The client has written 1, and is still connected when the daemon ends. */
 async function leaveWaiting(mirror, ending, address) {
+  // Also without a kill: the daemon must record the pid of its client, and not its own.
+  needOneDaemonProcess();
   await mirror.activate(...(address ? ['--listen', `tcp:${address.host}:${address.port}`] : []));
   await (await connect(mirror, address)).write(0, block(1));
   await (ending === 'kill' ? mirror.kill() : mirror.do('deactivate', 'm', '--yes'));
@@ -63,6 +66,7 @@ test.each([['--source', '1', '--yes'], ['--accept-log']])(
     const { stderr } = await mirror.run('activate', 'm', '--dry-run', ...flags);
     expect(stderr).toContain(`(process ${process.pid}) fail, because others have written`);
     expect(readFileSync(clientsFile(mirror))).toEqual(recorded);
+    needOneDaemonProcess();
     await mirror.activate(...flags);
     await mirror.kill();
     await mirror.activate();
@@ -85,6 +89,7 @@ testUnless(missing('qemu-io'))(
     const mirror = await createMirror();
     const uri = `nbd+unix:///m?socket=${mirror.stateDir}/run/m.nbd`;
     await leaveWaiting(mirror, 'kill');
+    needOneDaemonProcess();
     await mirror.activate();
     await execa('qemu-io', ['-f', 'raw', '-c', 'read 0 4k', uri]);
     await (await connect(mirror)).write(0, block(2));
@@ -99,6 +104,7 @@ testUnless(missing('qemu-io'))(
 testUnless(missing('qemu-io'))(
   'a new client ends a waiting one by writing, also after a restart and on a second connection',
   async () => {
+    needDaemonProcess();
     const mirror = await createMirror();
     const options = `driver=nbd,path=${mirror.stateDir}/run/m.nbd,export=m,reconnect-delay=60`;
     await mirror.activate();

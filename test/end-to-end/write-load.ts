@@ -9,6 +9,8 @@ import { IS_SAMPLE } from '../sample.ts';
 const BLOCK = 4096;
 const BLOCKS = 1024;
 const AT_ONCE = 8;
+/** A sparse round writes one of this many blocks, and still reaches each region of 64 KiB twice. */
+const SPARSE_STEP = IS_SAMPLE ? 8 : 1;
 
 const PAUSE_MS = 40;
 
@@ -22,13 +24,15 @@ export async function pauseLoad(): Promise<void> {
 
 export class WriteLoad {
   readonly #client: NbdClient;
+  readonly #step: number;
   readonly #values = new Uint8Array(BLOCKS);
   #rounds = 0;
   #isEnding = false;
   #running: Promise<void>;
   #roundEnded = Promise.withResolvers<void>();
 
-  private constructor(client: NbdClient) {
+  private constructor(client: NbdClient, step: number) {
+    this.#step = step;
     this.#client = client;
     this.#running = this.#run();
     // `stop` reports the failure.
@@ -36,13 +40,18 @@ export class WriteLoad {
   }
 
   /** Resolves after the first round, when there is data to verify. */
-  static async begin(client: NbdClient): Promise<WriteLoad> {
-    const load = new WriteLoad(client);
+  static async begin(client: NbdClient, step = 1): Promise<WriteLoad> {
+    const load = new WriteLoad(client, step);
     await load.round();
     return load;
   }
 
-  /** Resolves when all blocks were written once more. */
+  /** For a test that needs requests in flight, but no particular blocks. */
+  static beginSparse(client: NbdClient): Promise<WriteLoad> {
+    return WriteLoad.begin(client, SPARSE_STEP);
+  }
+
+  /** Resolves when all blocks of a round were written once more. */
   async round(): Promise<void> {
     const wanted = this.#rounds + 2;
     while (this.#rounds < wanted) await Promise.race([this.#roundEnded.promise, this.#running]);
@@ -66,8 +75,10 @@ export class WriteLoad {
 
   async #run(): Promise<void> {
     while (!this.#isEnding) {
-      for (let index = 0; index < BLOCKS; index += AT_ONCE) {
-        await Promise.all(Array.from({ length: AT_ONCE }, (_, more) => this.#write(index + more)));
+      for (let index = 0; index < BLOCKS; index += AT_ONCE * this.#step) {
+        await Promise.all(
+          Array.from({ length: AT_ONCE }, (_, more) => this.#write(index + more * this.#step)),
+        );
       }
       this.#rounds += 1;
       this.#roundEnded.resolve();
