@@ -17,6 +17,13 @@ test('each combination that always runs exists', () => {
   expect(COMBINATIONS.map(nameOf)).toEqual(expect.arrayContaining(ALWAYS));
 });
 
+test('an activation right after a kill runs with servers, where it has failed', () => {
+  const scenarios = SCENARIOS.filter(({ name }) => name === 'create --on-log-failure');
+  expect(scenarios.flatMap(sampledCombinations).map(nameOf)).toContain(
+    'disk log, remote legs, inactive',
+  );
+});
+
 test('each scenario runs with each pair of its conditions, and meets each of its limits', () => {
   for (const scenario of SCENARIOS) {
     const limits = LIMITS.filter(({ command }) => command === scenario.name);

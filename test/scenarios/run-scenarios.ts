@@ -60,10 +60,11 @@ function declareTests(
   }
 }
 
-async function play({ name, run }: Scenario, scene: Scene, setting: Setting): Promise<void> {
+async function play(scenario: Scenario, scene: Scene, setting: Setting): Promise<void> {
+  const { name, replacesMirror, run } = scenario;
   let met: LimitMet | null = null;
   try {
-    await scene.prepare();
+    await scene.prepare(name, replacesMirror);
     await run(scene);
   } catch (error) {
     // A limit counts only for the command after which the scenario is named.
@@ -74,6 +75,8 @@ async function play({ name, run }: Scenario, scene: Scene, setting: Setting): Pr
   const where = `docs/limits.md, for ${met?.message ?? name}\n`;
   expect(met?.answer ?? null, where).toBe(listedAnswer(name, setting));
   if (listedAnswer('create', setting) === null) await scene.verify();
+  // The end of the test would also do it, but ignore a failure.
+  if (scene.is('inactive')) await scene.deactivate();
 }
 
 function isCommand(name: string, line: string): boolean {

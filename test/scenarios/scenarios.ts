@@ -24,6 +24,8 @@ export interface Scenario {
   readonly only?: string;
   /** Why it cannot run on this machine. */
   readonly unless?: string | null;
+  /** It begins by defining the mirror anew, so none has to be prepared for it. */
+  readonly replacesMirror?: boolean;
   run(scene: Scene): Promise<void>;
 }
 
@@ -31,6 +33,11 @@ const EPERM = /error 1$/;
 const EIO = /error 5$/;
 
 const scenario = (name: string, run: Scenario['run']): Scenario => ({ name, run });
+const creation = (name: string, run: Scenario['run']): Scenario => ({
+  name,
+  run,
+  replacesMirror: true,
+});
 const only = (condition: string, scenarios: readonly Scenario[]): Scenario[] =>
   scenarios.map((one) => ({ ...one, only: condition }));
 
@@ -100,7 +107,7 @@ const FAILURES = [
       await scene.write(5);
       const lost = scene.withClient((client) => client.zero(5 * REGION, 512)).catch(() => {});
       await expect.poll(() => scene.staleRegions(scene.legs[primary]), WAIT_LIMIT).toEqual([5]);
-      await scene.mirror.kill();
+      await scene.killDaemon();
       await lost;
       const before = Buffer.from(scene.data);
       scene.data.fill(0, 5 * REGION, 5 * REGION + 512);
@@ -539,23 +546,24 @@ const ACTIVATING = only('inactive', [
 
 const DEFINING = [
   ...only('inactive', [
-    scenario('create', async (scene) => {
+    creation('create', async (scene) => {
       await scene.remove();
       scene.overwrite(scene.legs[1], 0, randomBytes(scene.data.length));
       await scene.create('');
     }),
-    scenario('create --source --sync', async (scene) => {
+    creation('create --source --sync', async (scene) => {
       await scene.remove();
       scene.overwrite(scene.legs[0], 0, randomBytes(scene.data.length));
       await scene.create('--source 1 --sync');
     }),
-    scenario('create with one leg', async (scene) => {
+    creation('create with one leg', async (scene) => {
+      scene.needDaemonProcess();
       const [first, second] = scene.legs;
       scene.legs = [first];
       expect((await scene.create('')).stdout).toContain('nothing to copy');
       await scene.do('activate m --detach');
       await scene.write();
-      await scene.mirror.kill();
+      await scene.killDaemon();
       await scene.mirror.do(
         'activate',
         'm',
@@ -565,11 +573,11 @@ const DEFINING = [
       await scene.waitUntil('healthy');
       await scene.do(`leg add m ${second} --yes`);
     }),
-    scenario('create --nosync', async (scene) => {
+    creation('create --nosync', async (scene) => {
       await scene.create('--nosync');
       expect((await scene.do('activate m --detach')).stderr).toContain('nothing to copy');
     }),
-    scenario('create --read-only', async (scene) => {
+    creation('create --read-only', async (scene) => {
       await scene.create('--nosync --read-only');
       await scene.activate();
       await expect(scene.write()).rejects.toThrow(EPERM);
@@ -577,17 +585,17 @@ const DEFINING = [
       await scene.do('activate m --detach --read-write');
       await scene.deactivate();
     }),
-    scenario('create --read-policy', async (scene) => {
+    creation('create --read-policy', async (scene) => {
       await scene.create('--nosync --read-policy round-robin');
       await scene.activate();
       expect(await legsThatAreRead(scene)).toEqual([0, 1]);
     }),
-    scenario('create --sector-size', async (scene) => {
+    creation('create --sector-size', async (scene) => {
       await scene.create('--nosync --sector-size 4096');
       const { definition } = JSON.parse(await scene.mirror.do('show', 'm', '--json'));
       expect(definition.sectorBytes).toBe(4096);
     }),
-    scenario('create --no-handle-errors', async (scene) => {
+    creation('create --no-handle-errors', async (scene) => {
       await scene.create('--nosync --no-handle-errors');
       await scene.do('activate m --detach --inject 0:write:eio@0+512x1');
       await expect(scene.write(0)).rejects.toThrow(EIO);
@@ -595,7 +603,7 @@ const DEFINING = [
       await scene.write(0);
       await scene.deactivate();
     }),
-    scenario('create --hold-on-failure', async (scene) => {
+    creation('create --hold-on-failure', async (scene) => {
       await scene.create('--nosync --hold-on-failure');
       await scene.do('activate m --detach --inject 1:write:eio');
       const written = scene.write();
@@ -607,16 +615,17 @@ const DEFINING = [
       await scene.do('leg clear m 1');
     }),
     ...['--keep-log', '--on-log-failure readonly'].map((flags) =>
-      scenario(`create ${flags.split(' ')[0]}`, async (scene) => {
+      creation(`create ${flags.split(' ')[0]}`, async (scene) => {
+        scene.needDaemonProcess();
         await scene.create(`--nosync ${flags}`);
         await scene.verify();
         await scene.deactivate();
         await scene.do('activate m --detach --inject log:write:delay=0x2 --inject log:write:eio');
         await expect(scene.write()).rejects.toThrow(EIO);
-        await scene.mirror.kill();
+        await scene.killDaemon();
       }),
     ),
-    scenario('create --init-log', async (scene) => {
+    creation('create --init-log', async (scene) => {
       await scene.remove();
       writeFileSync(scene.mirror.logFile, randomBytes(4096));
       await scene

@@ -13,12 +13,14 @@ import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { findDaemon } from '../../src/state-dir/mirror-lock.ts';
 import type { EtcdCluster } from '../cluster/etcd-cluster.ts';
-import { InProcessMirror } from '../end-to-end/in-process-mirror.ts';
 import type { Ran } from '../end-to-end/scratch-mirror.ts';
 import { KIB, MIB, MIRRORCTL, makeFile } from '../end-to-end/scratch-mirror.ts';
 import { ServedLeg } from '../end-to-end/served-leg.ts';
+import { UndetachedMirror } from '../end-to-end/undetached-mirror.ts';
 import { overwrite } from '../overwrite-file.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
 import { answerOf, LimitMet } from './limits.ts';
 import type { Setting } from './setting.ts';
 import { holds } from './setting.ts';
@@ -48,7 +50,7 @@ export interface Etcd {
 export class Scene {
   /** Each command with each of its flags that any scene has run, such as `leg set --primary`. */
   static readonly used = new Set<string>();
-  readonly mirror = new InProcessMirror(scratchDirectory(), []);
+  readonly mirror = new UndetachedMirror(scratchDirectory(), []);
   /** What the export and all legs must contain. */
   data: Buffer = Buffer.alloc(0);
   /** The legs, as the last verification found them. */
@@ -66,6 +68,8 @@ export class Scene {
   #wasOverwritten = false;
   /** Created and activated without special options, so the next scenario can use it. */
   #isDefault = { create: false, activate: true };
+  /** False: `do` runs daemons in the process of the test, where they end with the scenario. */
+  #detaches = true;
   #writes = 0;
 
   constructor(setting: Setting, etcd: Etcd | null, hasChecksums = false) {
@@ -87,8 +91,13 @@ export class Scene {
   }
 
   /** Brings the mirror into the state in which each scenario begins. */
-  async prepare(): Promise<void> {
+  async prepare(name: string, replacesMirror = false): Promise<void> {
+    // `--detach` passes on the flags alike for all legs and local logs.
+    const testsDetach =
+      name.startsWith('activate') && (this.is('disk log, local legs') || this.is('etcd'));
+    this.#detaches = !IS_SAMPLE || this.is('active') || testsDetach;
     const isNew = this.#files.size === 0;
+    if (IS_SAMPLE && replacesMirror && !isNew) return await this.remove();
     if (isNew) await this.#makeLegs();
     if (!this.#isDefault.create) await this.create('--nosync');
     this.#isDefault.create = true;
@@ -96,6 +105,11 @@ export class Scene {
     if (this.hasChecksums) await this.#fillSums();
     if (this.is('inactive') || !this.#isDefault.activate) await this.deactivate();
     if (this.is('active')) await this.activate();
+  }
+
+  /** For the rest of the scenario, `do` starts daemons that can be killed. */
+  needDaemonProcess(): void {
+    this.#detaches = true;
   }
 
   /** A scenario proves nothing about blocks whose sum is unknown. */
@@ -140,7 +154,9 @@ export class Scene {
     this.#isDefault.create = false;
     if (!this.#exists()) return;
     await this.deactivate();
-    await this.do('remove m --yes');
+    this.#isVerified = false;
+    // The scenario `remove` has the dry run.
+    await (IS_SAMPLE ? this.mirror.do('remove', 'm', '--yes') : this.do('remove m --yes'));
   }
 
   /** Does nothing if the mirror is active. */
@@ -158,6 +174,15 @@ export class Scene {
 
   async deactivate(): Promise<void> {
     if (this.#isActive()) await this.mirror.do('deactivate', 'm', '--yes');
+  }
+
+  /** Without etcd, a server refuses the next daemon until it has seen the connections end. */
+  async killDaemon(): Promise<void> {
+    if (!this.is('disk log or core log, remote legs')) return await this.mirror.kill();
+    const scan = () => this.mirror.do('scan', ...this.legs, '--json');
+    expect(await scan()).toContain('in use by');
+    await this.mirror.kill();
+    await expect.poll(scan, WAIT_LIMIT).not.toContain('in use by');
   }
 
   /** Runs `action` with an active mirror, and deactivates it if it was inactive before. */
@@ -184,7 +209,9 @@ export class Scene {
       Scene.used.add(`${name} ${flag}`);
     }
     const predicted = changes ? await this.#dryRun(words) : null;
-    const ran = await this.mirror.run(...words);
+    const ran = await (this.#detaches
+      ? this.mirror.run(...words)
+      : this.mirror.runUndetached(...words));
     const answer = answerOf(ran);
     if (predicted !== null) {
       const both = `${line}: dry run\n${predicted.stderr}\nand command\n${ran.stderr}\n`;
