@@ -170,12 +170,26 @@ const WAYS: readonly Way[] = [
   },
 ];
 
-/** A core log differs from one on disk at the start, so the other ways repeat those with a disk log. */
-const WITH_CORE_LOG = /at the start|a write fails|its server dies/;
+/**
+ * Except in the full run, the ways take turns with the logs, so that each log loses a leg by an error,
+ * with its server, and at the start. Only there do the logs differ much. Default: a disk log.
+ */
+const SAMPLED_LOGS: Readonly<Record<string, readonly string[]>> = {
+  'it is full': ['core'],
+  'the primary fails': ['etcd'],
+  'it is taken offline': ['disk', 'etcd'],
+  // With etcd it is the server that notices it.
+  'it is renamed': ['disk', 'etcd'],
+  'the source is missing at the start': ['disk', 'core'],
+  'it is too small at the start': ['core'],
+  'its server dies': ['core'],
+  'the server of the primary dies': ['etcd'],
+  'its server is dead at the start': ['disk', 'etcd'],
+};
 
 /** All legs of a mirror in etcd have a server. */
 function appliesTo(log: string, { name, needs = 'server' }: Way): boolean {
-  if (log === 'core' && IS_SAMPLE) return WITH_CORE_LOG.test(name);
+  if (IS_SAMPLE) return (SAMPLED_LOGS[name] ?? ['disk']).includes(log);
   return log !== 'etcd' || needs === 'server';
 }
 
