@@ -107,7 +107,7 @@ const FAILURES = [
       await scene.write(5);
       const lost = scene.withClient((client) => client.zero(5 * REGION, 512)).catch(() => {});
       await expect.poll(() => scene.staleRegions(scene.legs[primary]), WAIT_LIMIT).toEqual([5]);
-      await scene.killDaemon();
+      await scene.mirror.kill();
       await lost;
       const before = Buffer.from(scene.data);
       scene.data.fill(0, 5 * REGION, 5 * REGION + 512);
@@ -563,7 +563,7 @@ const DEFINING = [
       expect((await scene.create('')).stdout).toContain('nothing to copy');
       await scene.do('activate m --detach');
       await scene.write();
-      await scene.killDaemon();
+      await scene.mirror.kill();
       await scene.mirror.do(
         'activate',
         'm',
@@ -622,7 +622,7 @@ const DEFINING = [
         await scene.deactivate();
         await scene.do('activate m --detach --inject log:write:delay=0x2 --inject log:write:eio');
         await expect(scene.write()).rejects.toThrow(EIO);
-        await scene.killDaemon();
+        await scene.mirror.kill();
       }),
     ),
     creation('create --init-log', async (scene) => {

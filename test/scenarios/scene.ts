@@ -20,7 +20,6 @@ import { UndetachedMirror } from '../end-to-end/undetached-mirror.ts';
 import { overwrite } from '../overwrite-file.ts';
 import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
-import { WAIT_LIMIT } from '../wait-limit.ts';
 import { answerOf, LimitMet } from './limits.ts';
 import type { Setting } from './setting.ts';
 import { holds } from './setting.ts';
@@ -174,15 +173,6 @@ export class Scene {
 
   async deactivate(): Promise<void> {
     if (this.#isActive()) await this.mirror.do('deactivate', 'm', '--yes');
-  }
-
-  /** Without etcd, a server refuses the next daemon until it has seen the connections end. */
-  async killDaemon(): Promise<void> {
-    if (!this.is('disk log or core log, remote legs')) return await this.mirror.kill();
-    const scan = () => this.mirror.do('scan', ...this.legs, '--json');
-    expect(await scan()).toContain('in use by');
-    await this.mirror.kill();
-    await expect.poll(scan, WAIT_LIMIT).not.toContain('in use by');
   }
 
   /** Runs `action` with an active mirror, and deactivates it if it was inactive before. */

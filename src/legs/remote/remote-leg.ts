@@ -15,9 +15,16 @@ import { type DeviceIdentity, readBootId } from '../../io/identity/device-identi
 import { whyTooLarge } from '../../io/open/file-size-limit.ts';
 import type { DeviceRequest, OpenDevice } from '../../io/open/open-device.ts';
 import { lockedError, missingDevice, tooSmallError } from '../../io/open/open-device.ts';
+import { pollUntil } from '../../io/timers.ts';
 import { formatNbdUri, parseNbdUri } from '../../schema/nbd-uri.ts';
 import type { HeldLeg, Leg, LegExtent, LegFacts } from '../leg.ts';
-import { copySamples, flushRemoteLeg, readRemoteLeg, writeRemoteLabel } from './ask-server.ts';
+import {
+  copySamples,
+  flushRemoteLeg,
+  type LegReport,
+  readRemoteLeg,
+  writeRemoteLabel,
+} from './ask-server.ts';
 
 export class RemoteLeg implements Leg {
   readonly #extent: LegExtent;
@@ -137,6 +144,9 @@ function foreignIdentity(uri: string, sizeBytes: number): string {
  */
 const OWNER = `${os.hostname()}.${process.pid}.${randomBytes(4).toString('hex')}`;
 
+/** The connections of a daemon that was killed end a moment after its process, and its requests later still. */
+const AWAIT_RELEASE = { everyMs: 100, pausesMsMax: 1_000 };
+
 /** What the engine worker needs to connect a leg; see `DeviceIdentity`. */
 export interface Admission extends Pick<DeviceIdentity, 'owner' | 'data' | 'medium'> {
   readonly sizeBytes: number;
@@ -149,10 +159,14 @@ export interface Admission extends Pick<DeviceIdentity, 'owner' | 'data' | 'medi
  * or LEG_TOO_SMALL.
  */
 export async function askForAdmission(request: DeviceRequest): Promise<Admission> {
-  const { sizeBytes, report } = await readRemoteLeg(request.path);
   // With a shared log, the server admits the machines that have a session.
-  const user = report?.id == null ? (report?.owner ?? OWNER) : OWNER;
-  if (request.access !== 'peek' && user !== OWNER) throw lockedError(request, user);
+  const userOf = (report: LegReport | null): string =>
+    request.access !== 'peek' && report?.id == null ? (report?.owner ?? OWNER) : OWNER;
+  const { sizeBytes, report } = await pollUntil(() => readRemoteLeg(request.path), {
+    ...AWAIT_RELEASE,
+    until: (read) => userOf(read.report) === OWNER,
+  });
+  if (userOf(report) !== OWNER) throw lockedError(request, userOf(report));
   if (request.offsetBytes + (request.lengthBytes ?? 1) > sizeBytes) {
     throw tooSmallError(request, sizeBytes);
   }
