@@ -16,6 +16,8 @@ import { type Servers, withServers } from './served-mirror.ts';
 const SIZE_GIB = 4;
 const THIN_BYTES = 2 * 2 ** 40;
 const SUSTAINED = ['write-qd1', 'write-qd32', 'commit', 'database'];
+/** `--only` also selects this column. */
+const TWO = 'two machines × one';
 const SCATTERED = 'scattered over 2 TiB';
 
 /** Each returns the URIs of its writers. */
@@ -30,8 +32,10 @@ const RATIOS = {
   'disk log × quorum': ['disk', 'quorum'],
   'etcd × quorum': ['etcd', 'quorum'],
   'etcd × disk log': ['etcd', 'disk'],
-  'two machines × one': ['two', 'etcd'],
+  [TWO]: ['two', 'etcd'],
 };
+const ratiosFor = (only: RegExp) =>
+  Object.entries(RATIOS).filter(([name]) => name !== TWO || only.test(TWO));
 
 interface Row {
   readonly name: string;
@@ -50,7 +54,7 @@ export function benchCluster(options: TurnOptions): Promise<string> {
       ...(await compare(sustained, path.join(directory, 'full'), makeFullLeg, options)),
       ...(await compare(scattered, path.join(directory, 'thin'), makeThinLeg, options)),
     ];
-    const head = ['load', 'quorum, a second', ...Object.keys(RATIOS)];
+    const head = ['load', 'quorum, a second', ...ratiosFor(only).map(([name]) => name)];
     const title = `Two remote legs of ${SIZE_GIB} GiB: median (lowest–highest round)`;
     return `### ${title}\n\n${table(head, rows)}`;
   });
@@ -70,12 +74,12 @@ async function compare(
   rows: readonly Row[],
   prefix: string,
   make: (file: string) => void,
-  { rounds, parent }: TurnOptions,
+  { rounds, parent, only }: TurnOptions,
 ): Promise<string[][]> {
   if (rows.length === 0) return [];
   const legs = [`${prefix}0.img`, `${prefix}1.img`];
   for (const leg of legs) make(leg);
-  const names = Object.keys(CONTENDERS);
+  const names = Object.keys(CONTENDERS).filter((name) => name !== 'two' || only.test(TWO));
   /** For each round and contender: the rate of each row. */
   const rates: Record<string, number[]>[] = [];
   for (let round = 0; round < rounds; round += 1) {
@@ -90,7 +94,7 @@ async function compare(
   }
   return rows.map(({ name }, row) => {
     const reference = rates.map(({ quorum }) => quorum[row]);
-    const ratios = Object.values(RATIOS).map(([one, other]) =>
+    const ratios = ratiosFor(only).map(([, [one, other]]) =>
       rates.map((round) => round[one][row] / round[other][row]),
     );
     return [name, withRange(reference, 0), ...ratios.map((each) => withRange(each, 2))];
