@@ -27,6 +27,9 @@ import {
 } from './transaction.ts';
 import { putWrote } from './writes-in-gap.ts';
 
+/** So many of the longest values fit into a request to etcd. */
+const MARKS_PER_TRANSACTION = 32;
+
 interface Death {
   /** A revision at which the session had ended. */
   readonly revision: number;
@@ -129,18 +132,26 @@ export class DeadNodes {
 /**
  * Takes regions out of the marks of an abandoned engine, which would otherwise become torn at each change
  * of the table. It runs before the session is replaced, because any node may remove it from then on.
- * A mark that has changed meanwhile stays as it is, which only costs a comparison.
+ * If a mark has changed meanwhile, those of its transaction stay as they are, which only costs a comparison.
  */
 export function* endIdleMarks({ owner, regions }: IdleMarks): Progress<void> {
   if (regions.length === 0) return;
   const idle = new Set(regions);
   const { entries } = yield* ask({ reads: [all('mark/')] });
-  for (const mark of entries.filter((entry) => entry.key.endsWith(`/${owner}`))) {
-    const value = formatRegions(parseRegions(mark.value).filter((region) => !idle.has(region)));
-    if (value === mark.value) continue;
-    const compares = [isUnchanged(mark)];
-    if (value === '') yield* ask({ compares, puts: [putWrote(owner)], deletes: [key(mark.key)] });
-    else yield* ask({ compares, puts: [{ key: mark.key, value }] });
+  const changes = entries
+    .filter((entry) => entry.key.endsWith(`/${owner}`))
+    .map((mark) => {
+      const used = parseRegions(mark.value).filter((region) => !idle.has(region));
+      return { mark, value: formatRegions(used) };
+    })
+    .filter(({ mark, value }) => value !== mark.value);
+  while (changes.length > 0) {
+    const batch = changes.splice(0, MARKS_PER_TRANSACTION);
+    const rests = batch.map(({ mark, value }) => ({ key: mark.key, value }));
+    const deletes = rests.filter(({ value }) => value === '').map((rest) => key(rest.key));
+    const wrote = deletes.length > 0 ? [putWrote(owner)] : [];
+    const puts = [...rests.filter(({ value }) => value !== ''), ...wrote];
+    yield* ask({ compares: batch.map(({ mark }) => isUnchanged(mark)), puts, deletes });
   }
 }
 

@@ -40,10 +40,18 @@
  * 0.1 drops that list, which only causes such a copy.
  */
 import type { RegionIndex } from '../../core/units.ts';
+import type { RunLegs } from '../../engine/log/dirty-log.ts';
 
 export const CHUNK_REGIONS = 4096;
 
 export const chunkOf = (region: RegionIndex): number => Math.floor(region / CHUNK_REGIONS);
+
+export function forEachRegion<Run extends RunLegs>(
+  runs: readonly Run[],
+  visit: (region: RegionIndex, run: Run) => void,
+): void {
+  for (const run of runs) for (let { region } = run; region < run.end; region++) visit(region, run);
+}
 
 interface ChunkTable {
   /** The identifiers of the legs. */
@@ -82,8 +90,9 @@ export class Chunk {
     const flags = new Uint16Array(Math.max(0, Math.min(CHUNK_REGIONS, regionCount - first)));
     const stored: StoredChunk = value === null ? {} : JSON.parse(value);
     const setFlag = (list: string | undefined, flag: number) => {
-      for (const region of parseRegions(list ?? '')) {
-        flags[region - first] = (flags[region - first] ?? 0) | flag;
+      for (const [from, last] of parseRuns(list ?? '')) {
+        for (let index = from - first; index <= last - first; index += 1)
+          flags[index] = (flags[index] ?? 0) | flag;
       }
     };
     for (const [leg, id] of legs.entries()) setFlag(stored.missing?.[id], 2 ** leg);
@@ -102,7 +111,7 @@ export class Chunk {
   }
 
   format(legs: readonly string[]): string {
-    const select = (flag: number) => this.#listWith(flag) || undefined;
+    const select = (flag: number) => listWith(this.#first, this.#flags, flag) || undefined;
     const claims = Map.groupBy(this.claims, ([, owner]) => owner);
     const stored: StoredChunk = {
       claims: textOf(
@@ -217,18 +226,6 @@ export class Chunk {
     return reclaimed.length === 0 ? changed : changed.concat(reclaimed).sort((a, b) => a - b);
   }
 
-  /** As `formatRegions`, without a list of thousands for each transaction of a recovery. */
-  #listWith(flag: number): string {
-    const flags = this.#flags;
-    const runs: string[] = [];
-    for (let index = 0; index < flags.length; index += 1) {
-      const from = index;
-      while (index < flags.length && ((flags[index] as number) & flag) !== 0) index += 1;
-      if (index > from) runs.push(formatRun(this.#first + from, this.#first + index - 1));
-    }
-    return runs.join(',');
-  }
-
   #flagsOf(region: RegionIndex): number {
     return this.#flags[region - this.#first] ?? 0;
   }
@@ -245,6 +242,32 @@ export class Chunk {
       if (isSelected(this.#flags[index] ?? 0, region)) regions.push(region);
     }
     return regions;
+  }
+}
+
+/** The value of `mark/CHUNK/NODE.T`. Kept extents and passed holes fill whole chunks, for which a `Set` is slow. */
+export class ChunkMarks {
+  size = 0;
+  readonly #first: number;
+  readonly #isMarked: Uint16Array;
+
+  constructor(number: number, { regionCount }: ChunkTable) {
+    this.#first = number * CHUNK_REGIONS;
+    this.#isMarked = new Uint16Array(Math.min(CHUNK_REGIONS, regionCount - this.#first));
+  }
+
+  add(region: RegionIndex): void {
+    if (this.#isMarked[region - this.#first] === 0) this.size += 1;
+    this.#isMarked[region - this.#first] = 1;
+  }
+
+  delete(region: RegionIndex): void {
+    if (this.#isMarked[region - this.#first] === 1) this.size -= 1;
+    this.#isMarked[region - this.#first] = 0;
+  }
+
+  format(): string {
+    return listWith(this.#first, this.#isMarked, 1);
   }
 }
 
@@ -286,11 +309,25 @@ export function formatRegions(regions: Iterable<RegionIndex>): string {
   return runs.join(',');
 }
 
+/** As `formatRegions` for those with `flag`, without a list of thousands for each transaction. */
+function listWith(first: number, flags: Uint16Array, flag: number): string {
+  const runs: string[] = [];
+  for (let index = 0; index < flags.length; index += 1) {
+    const from = index;
+    while (index < flags.length && ((flags[index] as number) & flag) !== 0) index += 1;
+    if (index > from) runs.push(formatRun(first + from, first + index - 1));
+  }
+  return runs.join(',');
+}
+
+function parseRuns(list: string): [first: number, last: number][] {
+  const runs = list === '' ? [] : list.split(',');
+  return runs.map((run) => [Number.parseInt(run, 10), Number(run.slice(run.indexOf('-') + 1))]);
+}
+
 export function parseRegions(list: string): RegionIndex[] {
   const regions: RegionIndex[] = [];
-  for (const run of list === '' ? [] : list.split(',')) {
-    const first = Number.parseInt(run, 10);
-    const last = Number(run.slice(run.indexOf('-') + 1));
+  for (const [first, last] of parseRuns(list)) {
     for (let region = first; region <= last; region += 1) regions.push(region as RegionIndex);
   }
   return regions;

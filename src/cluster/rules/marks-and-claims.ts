@@ -8,7 +8,13 @@
 
 import type { RegionIndex } from '../../core/units.ts';
 import type { LogEpoch, SharedChanges } from '../../engine/log/dirty-log.ts';
-import { CHUNK_REGIONS, chunkOf, formatRegions, parseRegions } from './keys-and-chunks.ts';
+import {
+  CHUNK_REGIONS,
+  ChunkMarks,
+  chunkOf,
+  forEachRegion,
+  parseRegions,
+} from './keys-and-chunks.ts';
 import type { Writes } from './log-view.ts';
 import type { NodeSession } from './node-session.ts';
 import { RECORDS } from './shared-damage.ts';
@@ -67,7 +73,7 @@ type LearnDamage = (answer: Answer, chunks: readonly number[]) => void;
 export class LogWriter {
   readonly #session: NodeSession;
   /** The marked regions of each chunk. */
-  readonly #marks = new Map<number, Set<RegionIndex>>();
+  readonly #marks = new Map<number, ChunkMarks>();
   /** `LogView.lastRestart` after the last write, and the epoch in which the node has learned of it. */
   #restart = { revision: 0, knownIn: 0 };
   readonly #learnDamage: LearnDamage;
@@ -178,10 +184,10 @@ export class LogWriter {
   #changeMarks(part: Part): Writes & { readonly endsMarks: boolean } {
     const { number, completes, clears } = part;
     const mayHaveWritten = this.#marks.has(number) || completes.length > 0;
-    const marks = this.#marks.get(number) ?? new Set();
+    const marks = this.#marks.get(number) ?? new ChunkMarks(number, this.#session.view.table);
     const countBefore = marks.size;
-    for (const { region } of completes) marks.add(region);
-    for (const { region } of clears) marks.delete(region);
+    forEachRegion(completes, (region) => marks.add(region));
+    forEachRegion(clears, (region) => marks.delete(region));
     for (const region of part.marks) marks.add(region);
     const mark = key(`mark/${number}/${this.#session.owner}`);
     if (marks.size === 0) {
@@ -190,7 +196,7 @@ export class LogWriter {
     }
     this.#marks.set(number, marks);
     const isSame = clears.length === 0 && marks.size === countBefore;
-    const puts = isSame ? [] : [{ key: mark.key, value: formatRegions(marks) }];
+    const puts = isSame ? [] : [{ key: mark.key, value: marks.format() }];
     return { compares: [], puts, deletes: [], endsMarks: false };
   }
 
@@ -201,11 +207,11 @@ export class LogWriter {
     for (const region of changes.releases) chunk.release(region, owner);
     const { revision, knownIn } = this.#restart;
     const validFrom = revision === view.lastRestart ? knownIn : Infinity;
-    for (const { region, outOfSync, since } of changes.completes) {
+    forEachRegion(changes.completes, (region, { outOfSync, since }) => {
       chunk.release(region, owner);
       if (since >= validFrom) chunk.recover(region, outOfSync);
-    }
-    for (const { region, outOfSync } of changes.clears) chunk.addMissing(region, outOfSync);
+    });
+    forEachRegion(changes.clears, (region, { outOfSync }) => chunk.addMissing(region, outOfSync));
     for (const region of changes.claims) chunk.claim(region, owner);
     return view.writesOf(number, chunk);
   }
@@ -223,7 +229,6 @@ export class LogWriter {
 export function regionsOf(changes: SharedChanges): RegionIndex[] {
   const { marks, clears, claims, releases, completes } = changes;
   const regions = marks.concat(claims, releases);
-  for (const { region } of clears) regions.push(region);
-  for (const { region } of completes) regions.push(region);
+  forEachRegion([...clears, ...completes], (region) => regions.push(region));
   return regions;
 }

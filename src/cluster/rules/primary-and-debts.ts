@@ -11,7 +11,7 @@ import { PRIMARY_MOVE_MS_MAX } from '../../core/time-limits.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { PersistentState } from '../../engine/effect.ts';
 import { has, type LegMask, legsOf, maskOf, NO_LEGS, without } from '../../engine/leg-mask.ts';
-import type { RegionLegs } from '../../engine/log/dirty-log.ts';
+import type { RunLegs } from '../../engine/log/dirty-log.ts';
 import {
   findRestartedLegs,
   putUnflushed,
@@ -19,7 +19,7 @@ import {
   restartedKey,
   unflushedKey,
 } from './flushed-writes.ts';
-import { chunkOf } from './keys-and-chunks.ts';
+import { chunkOf, forEachRegion } from './keys-and-chunks.ts';
 import { leasesIn, silenceMsOf, termsKeys } from './lease-times.ts';
 import { seenBy } from './leg-proof.ts';
 import { type NodeSession, putPrimary } from './node-session.ts';
@@ -77,12 +77,12 @@ export class StateRecord {
    * The log is about to learn of these copies. A leg that was behind then looks complete, although
    * the copies are only in its cache, so it needs a debt or the key `unflushed/LEG` before.
    */
-  *announceCopies(completes: readonly RegionLegs[]): Progress<void> {
+  *announceCopies(completes: readonly RunLegs[]): Progress<void> {
     const { view, legs } = this.#session;
     let recovered = 0;
-    for (const { region, outOfSync } of completes) {
+    forEachRegion(completes, (region, { outOfSync }) => {
       recovered |= view.chunk(chunkOf(region)).missing(region) & ~outOfSync;
-    }
+    });
     const uncovered = without(recovered as LegMask, this.#debts);
     const puts = legs.filter((_, leg) => has(uncovered, leg as LegIndex)).map(putUnflushed);
     if (puts.length > 0) yield* this.#session.commitSurely(() => ({ puts }));

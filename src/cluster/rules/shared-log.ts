@@ -29,15 +29,14 @@ import type {
   LogEpoch,
   LogTraits,
   LogWrite,
-  Recovered,
   RecoveredRun,
-  RegionLegs,
   RegionNews,
+  RunLegs,
   SharedChanges,
 } from '../../engine/log/dirty-log.ts';
 import { encodeLog } from '../../engine/log/disk-format.ts';
 import { RegionBitset } from '../../engine/log/region-bitset.ts';
-import { chunkOf } from './keys-and-chunks.ts';
+import { CHUNK_REGIONS, chunkOf } from './keys-and-chunks.ts';
 
 /** What the log says about a region. */
 export interface RegionFact extends Omit<RegionNews, 'isComplete'> {
@@ -72,7 +71,7 @@ export class SharedLog implements DirtyLog {
   readonly #clears = new WaitingClears();
   #newClaims = new Set<RegionIndex>();
   #releases = new Set<RegionIndex>();
-  #completes: Recovered[] = [];
+  #completes: RecoveredRun[] = [];
   #inFlight: SharedChanges | null = null;
   #clearsInFlight = new WaitingClears();
   #nextEpoch: LogEpoch = 1;
@@ -113,8 +112,7 @@ export class SharedLog implements DirtyLog {
     const epoch = this.#markOf(region);
     if (epoch === null) return;
     this.#set(region, null, (this.#outOfSync[region] ?? 0) | outOfSync);
-    if (!this.#newMarks.delete(region))
-      this.#clears.add({ region, outOfSync: outOfSync & ~unconfirmed, epoch });
+    if (!this.#newMarks.delete(region)) this.#clears.add(region, outOfSync & ~unconfirmed, epoch);
   }
 
   admits(region: RegionIndex): boolean {
@@ -136,16 +134,19 @@ export class SharedLog implements DirtyLog {
     if (this.#claims.get(region) !== 'granted') return;
     this.#claims.delete(region);
     const isCopied = ((this.#outOfSync[region] ?? 0) & ~outOfSync) !== 0;
-    if (isCopied) this.#recover({ region, outOfSync, since: this.#copying.get(region) ?? 0 });
+    const since = this.#copying.get(region) ?? 0;
+    if (isCopied) this.#recover({ region, end: region + 1, outOfSync, since });
     else this.#release(region);
   }
 
   pass(run: RecoveredRun): void {
     invariant(!this.traits.isUsedByOthers, 'only a claim keeps other nodes from writing');
-    const { outOfSync, since } = run;
     this.#passing.push({ ...run, epoch: this.#nextEpoch });
-    for (let { region } = run; region < run.end; region++)
-      this.#recover({ region, outOfSync, since });
+    for (let { region } = run; region < run.end; ) {
+      const end = Math.min(run.end, (chunkOf(region) + 1) * CHUNK_REGIONS);
+      this.#recover({ ...run, region, end });
+      region = end as RegionIndex;
+    }
   }
 
   owes(): 'nothing' | 'clears' | 'marks' {
@@ -243,15 +244,16 @@ export class SharedLog implements DirtyLog {
   }
 
   #isPassing(region: RegionIndex): boolean {
-    return this.#passing.some((run) => run.region <= region && region < run.end);
+    return this.#passing.some((run) => contains(run, region));
   }
 
-  #recover(recovered: Recovered): void {
-    const { region, outOfSync } = recovered;
-    this.#completes.push(recovered);
-    this.#clears.remove(region);
-    this.#newMarks.delete(region);
-    this.#set(region, 0, outOfSync);
+  #recover(run: RecoveredRun): void {
+    this.#completes.push(run);
+    for (let { region } = run; region < run.end; region++) {
+      this.#clears.remove(region);
+      this.#newMarks.delete(region);
+      this.#set(region, 0, run.outOfSync);
+    }
   }
 
   #release(region: RegionIndex): void {
@@ -260,7 +262,11 @@ export class SharedLog implements DirtyLog {
   }
 }
 
-export interface Clear extends RegionLegs {
+const contains = (run: RunLegs, region: RegionIndex): boolean =>
+  run.region <= region && region < run.end;
+
+interface Clear extends RunLegs {
+  end: number;
   /** The epoch of the mark. */
   readonly epoch: LogEpoch;
 }
@@ -271,27 +277,35 @@ export interface Clear extends RegionLegs {
  */
 class WaitingClears {
   /** The chunk that has waited longest is the first. None is empty. */
-  readonly #chunks = new Map<number, Map<RegionIndex, Clear>>();
+  readonly #chunks = new Map<number, Clear[]>();
 
   get isEmpty(): boolean {
     return this.#chunks.size === 0;
   }
 
   has(region: RegionIndex): boolean {
-    return this.#chunks.get(chunkOf(region))?.has(region) === true;
+    return this.#chunks.get(chunkOf(region))?.some((run) => contains(run, region)) === true;
   }
 
-  add(clear: Clear): void {
-    const number = chunkOf(clear.region);
-    this.#chunks.set(number, (this.#chunks.get(number) ?? new Map()).set(clear.region, clear));
+  add(region: RegionIndex, outOfSync: number, epoch: LogEpoch): void {
+    const runs = this.#chunks.get(chunkOf(region)) ?? [];
+    const last = runs.at(-1);
+    if (last === undefined) this.#chunks.set(chunkOf(region), runs);
+    if (last?.end === region && last.outOfSync === outOfSync && last.epoch === epoch) last.end += 1;
+    else runs.push({ region, end: region + 1, outOfSync, epoch });
   }
 
   remove(region: RegionIndex): Clear | undefined {
-    const clears = this.#chunks.get(chunkOf(region));
-    const clear = clears?.get(region);
-    clears?.delete(region);
-    if (clears?.size === 0) this.#chunks.delete(chunkOf(region));
-    return clear;
+    const runs = this.#chunks.get(chunkOf(region));
+    const run = runs?.find((one) => contains(one, region));
+    if (runs === undefined || run === undefined) return undefined;
+    const rests = [
+      { ...run, end: region },
+      { ...run, region: (region + 1) as RegionIndex },
+    ];
+    runs.splice(runs.indexOf(run), 1, ...rests.filter((rest) => rest.region < rest.end));
+    if (runs.length === 0) this.#chunks.delete(chunkOf(region));
+    return run;
   }
 
   /** Removes the clears in the chunks of `regions`, and in the `others` that have waited longest. */
@@ -312,8 +326,6 @@ class WaitingClears {
   }
 
   list(): Clear[] {
-    const list: Clear[] = [];
-    for (const clears of this.#chunks.values()) list.push(...clears.values());
-    return list;
+    return [...this.#chunks.values()].flat();
   }
 }

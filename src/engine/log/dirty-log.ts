@@ -28,7 +28,7 @@ import type { RegionCount, RegionIndex } from '../../core/units.ts';
 export type LogEpoch = number;
 
 /** A region, and the legs that are out of sync there, as a bit mask. */
-export interface RegionLegs {
+interface RegionLegs {
   readonly region: RegionIndex;
   readonly outOfSync: number;
 }
@@ -49,24 +49,24 @@ export function mayClear(outOfSync: RegionLegs['outOfSync']): boolean {
   return outOfSync === 0;
 }
 
-/** The result of a recovery. It counts only if the log has learned of no lost cache after the epoch `since`. */
-export interface Recovered extends RegionLegs {
-  readonly since: LogEpoch;
-}
-
-/** The same for the regions from `region` to before `end`. */
-export interface RecoveredRun extends Recovered {
+/** The same legs for the regions from `region` to before `end`. */
+export interface RunLegs extends RegionLegs {
   readonly end: number;
 }
 
-/** The changes of a shared log, which all take effect at the same time. */
+/** The result of a recovery. It counts only if the log has learned of no lost cache after the epoch `since`. */
+export interface RecoveredRun extends RunLegs {
+  readonly since: LogEpoch;
+}
+
+/** The changes of a shared log, which all take effect at the same time. No run leaves its chunk. */
 export interface SharedChanges {
   readonly marks: readonly RegionIndex[];
-  readonly clears: readonly RegionLegs[];
+  readonly clears: readonly RunLegs[];
   readonly claims: readonly RegionIndex[];
   /** Claims that end without a copy. */
   readonly releases: readonly RegionIndex[];
-  readonly completes: readonly Recovered[];
+  readonly completes: readonly RecoveredRun[];
 }
 
 /** Bytes of the log device that must be written, as views into the log's own image. */

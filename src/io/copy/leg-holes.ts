@@ -17,7 +17,7 @@ import { type CopyAccess, firstError, release, type Steps, together } from './co
 
 /** How far ahead the end of a run of data is searched, which saves the question for later pieces. */
 const LOOK_AHEAD_BYTES = 1024 * 1024 * 1024;
-/** The length of a request of NBD has 32 bits, and some servers read it with a sign. */
+/** Well within the 32 bits that the length of a request of NBD has. */
 const ASKED_BYTES_MAX = 2 ** 30;
 const QUESTIONS_MAX = 16;
 const RUNS_MAX = 4096;
