@@ -143,6 +143,8 @@ export const ADMIT_MS_MAX = 5_000;
 export const ADMIT_WITHOUT_ETCD_MS_MAX = 2_000;
 /** A node waits a little longer to be admitted, so that it gets the server's refusal. */
 export const ATTACH_MS_MAX = ADMIT_MS_MAX + 500;
+/** A leg that had stopped serving the dead machine delays a takeover so long. It is tried again later. */
+export const SILENT_LEG_MS_MAX = 300;
 /** A node that cannot record a new primary for this time ends its session, and joins again. */
 export const PRIMARY_MOVE_MS_MAX = 5_000;
 /**

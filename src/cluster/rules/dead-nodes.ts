@@ -1,7 +1,7 @@
 /**
  * Ends the marks and claims of dead nodes, once no leg serves them any more:
  *
- *   the session has ended ─▶ every leg has written `seen` since, or was silent (lease-times.ts)
+ *   the session has ended ─▶ every leg has written `seen` since, or was silent (silent-legs.ts)
  *                            ─▶ marked regions are torn ─▶ claims, debts and `seq` are deleted
  *
  * Several nodes may do this at the same time.
@@ -14,6 +14,7 @@ import { formatRegions, parseRegions } from './keys-and-chunks.ts';
 import { silenceMsOf, termsKeys } from './lease-times.ts';
 import { seenBy } from './leg-proof.ts';
 import type { IdleMarks, NodeSession } from './node-session.ts';
+import { barPolls } from './silent-legs.ts';
 import type { Answer, Progress } from './transaction.ts';
 import {
   all,
@@ -22,6 +23,7 @@ import {
   findAll,
   isUnchanged,
   key,
+  nodeOf,
   ownerOfSession,
   partOf,
 } from './transaction.ts';
@@ -39,6 +41,10 @@ interface Death {
 export class DeadNodes {
   /** The regions that have become torn in this session. */
   tornCount = 0;
+  /** The other nodes that this session has found dead. */
+  readonly others = new Set<string>();
+  /** The legs that were silent already before a death. */
+  readonly barred = new Set<string>();
   readonly #session: NodeSession;
   readonly #deaths = new Map<string, Death>();
 
@@ -60,23 +66,36 @@ export class DeadNodes {
   *removeCutOff(): Progress<string[]> {
     const terms = this.#session.legs.flatMap(termsKeys);
     const snapshot = yield* ask({ reads: [all('seq/'), all('sess/'), ...terms] });
+    this.#session.silentLegs.learn(snapshot, this.#session.legs, this.#session.now);
     const dead = deadOwners(snapshot);
     if (dead.includes(this.#session.owner)) yield* this.#session.stop('sessionLost');
     for (const owner of this.#deaths.keys()) if (!dead.includes(owner)) this.#deaths.delete(owner);
     const left: string[] = [];
     for (const owner of dead) {
-      if (this.#isCutOff(owner, snapshot)) yield* this.#remove(owner);
+      if (nodeOf(owner) !== this.#session.node) this.others.add(nodeOf(owner));
+      if (yield* this.#isCutOff(owner, snapshot)) yield* this.#remove(owner);
       else left.push(owner);
     }
     return left;
   }
 
-  #isCutOff(owner: string, snapshot: Answer): boolean {
-    const { now, legs } = this.#session;
+  *#isCutOff(owner: string, snapshot: Answer): Progress<boolean> {
+    const { now, legs, silentLegs } = this.#session;
     const death = this.#deaths.get(owner) ?? { revision: snapshot.revision, noticedAt: now };
     this.#deaths.set(owner, death);
-    const isSilent = (leg: string) => now - death.noticedAt >= silenceMsOf(snapshot, leg, owner);
-    return legs.every((leg) => seenBy(snapshot, leg) >= death.revision || isSilent(leg));
+    const limitOf = (leg: string): number => silenceMsOf(snapshot, leg, owner);
+    const open = legs.filter(
+      (leg) => seenBy(snapshot, leg) < death.revision && now - death.noticedAt < limitOf(leg),
+    );
+    if (open.some((leg) => silentLegs.silentMs(leg, now) < limitOf(leg))) return false;
+    for (const leg of open) {
+      const bar = barPolls(snapshot, leg);
+      const answer = bar && (yield* ask(bar));
+      if (!answer?.isCommitted) return false;
+      silentLegs.learnBar(answer, leg);
+      this.barred.add(leg);
+    }
+    return true;
   }
 
   *#remove(owner: string): Progress<void> {

@@ -108,8 +108,10 @@ export function trackFlushes(
   node: string,
   legs: readonly string[],
 ): Omit<Transaction, 'reads'> {
+  // The session of an earlier process of this node ends with the same transaction.
+  const hasEnded = (one: string): boolean => one === node || !find(snapshot, `sess/${one}`);
   const older = findAll(snapshot, TRACKERS.key)
-    .filter((entry) => entry.value !== TRACKS_FLUSHES && !find(snapshot, `sess/${partOf(entry)}`))
+    .filter((entry) => entry.value !== TRACKS_FLUSHES && hasEnded(partOf(entry)))
     .sort((one, other) => Number(partOf(other) === node) - Number(partOf(one) === node))
     .slice(0, OLDER_NODES_MAX);
   const nodes = new Set([node, ...older.map(partOf)]);

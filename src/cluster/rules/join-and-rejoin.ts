@@ -20,6 +20,7 @@ import {
   mayRejoin,
   type SessionOptions,
 } from './node-session.ts';
+import { SilentLegs } from './silent-legs.ts';
 
 export type Steps<Result> = Generator<unknown, Result, unknown>;
 
@@ -72,6 +73,7 @@ export class JoinLoop<Refusal> {
   readonly #node: string;
   readonly #mode: JoinMode;
   readonly #host: JoinHost<Refusal>;
+  readonly #silentLegs = new SilentLegs();
   /** The `id` of the current session. */
   #id: string | undefined;
   /** Undefined until an engine was abandoned. */
@@ -128,7 +130,8 @@ export class JoinLoop<Refusal> {
   *#join(mode: JoinMode, failed: readonly string[]): Steps<Joined<Refusal> | JoinFailure> {
     for (; ; yield* this.#host.pause()) {
       const options = { node: this.#node, mode, id: this.#host.newId(), replaces: this.#id };
-      const client = this.#host.createClient({ ...options, idleMarks: this.#idleMarks });
+      const earlier = { idleMarks: this.#idleMarks, silentLegs: this.#silentLegs };
+      const client = this.#host.createClient({ ...options, ...earlier });
       yield* this.#host.commitUntil(() => client.table !== null);
       const joined = yield* this.#load(client, options, failed);
       if (joined !== null) return joined;

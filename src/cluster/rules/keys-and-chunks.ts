@@ -7,6 +7,8 @@
  *   chosen              written when the administrator names the primary (near-primary.ts)
  *   sess/NODE           a node that uses the mirror; leased. Its revision is the token T
  *   alone               exists while a node uses the mirror exclusively; leased
+ *   next                the only standby that may join; leased
+ *   origins/NODE        tells the node from its clones (clones.ts)
  *   seq/NODE.T          number of transactions of the node, compared and written by each of them
  *   mark/CHUNK/NODE.T   regions that the node may be writing
  *   debt/LEG/NODE.T     the leg may lack acknowledged writes where the node has marks

@@ -22,6 +22,7 @@ import type { Input } from '../../engine/input.ts';
 import { has, type LegMask, NO_LEGS } from '../../engine/leg-mask.ts';
 import type { LogWrite, RegionNews } from '../../engine/log/dirty-log.ts';
 import { SyncMap } from '../../engine/trust/sync-map.ts';
+import { putOrigin } from './clones.ts';
 import { recordAddedRegions } from './create-and-change.ts';
 import { DeadNodes, endIdleMarks } from './dead-nodes.ts';
 import { OwedFlushes, RESTARTED } from './flushed-writes.ts';
@@ -50,6 +51,8 @@ export interface LogContents {
   readonly lossRevision: number;
   /** Whether others have written since the previous session of this node, unless this one replaces it. */
   readonly gap: Gap;
+  /** The other nodes that this client has found dead while it joined. */
+  readonly diedBefore: readonly string[];
   readonly log: SharedLog;
   readonly damage: SharedDamage;
   readonly mismatches: SharedMismatches;
@@ -130,6 +133,11 @@ export class LogClient {
   /** While joining: the node that is active, or that not every leg has cut off; or null. */
   get waitsFor(): string | null {
     return this.#session.waitsFor;
+  }
+
+  /** The legs that had stopped serving a dead node before its session ended. */
+  get silentLegs(): ReadonlySet<string> {
+    return this.#deadNodes.barred;
   }
 
   /** Names this session towards the legs. */
@@ -298,11 +306,12 @@ export class LogClient {
    * before it starts an engine.
    */
   *#writePresence(): Progress<void> {
-    const { node, owner, view } = this.#session;
+    const { node, owner, view, origin } = this.#session;
     this.#isFirstPresenceDue = false;
     this.#haveOthersWritten = false;
     if (this.#owesDamage) yield* this.#exchangeDamage();
-    const puts = [putPresent(owner, view.table), putReported(node)];
+    const origins = putOrigin(this.contents.snapshot, node, origin);
+    const puts = [putPresent(owner, view.table), putReported(node), ...origins];
     yield* this.#session.commitSurely(() => ({ puts }));
   }
 
@@ -368,7 +377,8 @@ export class LogClient {
       mismatches: new SharedMismatches(session, snapshot),
       flushes: new OwedFlushes(snapshot, legs),
       lossRevision: find(snapshot, 'loss')?.modRevision ?? 0,
-      gap: judgeGap(snapshot, session.node, session.view.table),
+      gap: judgeGap(snapshot, session.node, session.view.table, session.origin),
+      diedBefore: [...this.#deadNodes.others],
       log: new SharedLog(outOfSync.slice(), session.mode === 'shared'),
       createSyncMap: (memory) => createSyncMap(outOfSync, unconfirmed, legs.length, memory),
     };

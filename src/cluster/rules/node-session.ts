@@ -11,10 +11,13 @@
 import { invariant } from '../../core/invariant.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import type { LegMask } from '../../engine/leg-mask.ts';
+import { hasOtherOrigin, originOf } from './clones.ts';
 import { putUnflushed, RESTARTED, trackFlushes, UNFLUSHED } from './flushed-writes.ts';
+import { proofKeys } from './leg-proof.ts';
 import { LogView, type StoredTable } from './log-view.ts';
 import { RECORDS, TRACKERS } from './shared-damage.ts';
 import { MISMATCHES, REPORTERS } from './shared-mismatches.ts';
+import { SilentLegs } from './silent-legs.ts';
 import {
   type Answer,
   all,
@@ -24,6 +27,7 @@ import {
   type Entry,
   find,
   findAll,
+  isAsIn,
   isMissing,
   isUnchanged,
   type KeyRange,
@@ -42,7 +46,7 @@ import { GAP_KEYS } from './writes-in-gap.ts';
 export type JoinMode = 'exclusive' | 'takeOver' | 'standby' | 'shared';
 
 export interface SessionOptions {
-  /** Without `/`. Only one process of a node uses the mirror; an earlier one has ended. */
+  /** Without `/`. Only one process of a node uses the mirror; an earlier one has ended (clones.ts). */
   readonly node: string;
   /** Different for each session. */
   readonly id: string;
@@ -55,6 +59,8 @@ export interface SessionOptions {
   /** The legs on the machine of this node (near-primary.ts). */
   readonly nearLegs?: LegMask;
   readonly idleMarks?: IdleMarks | undefined;
+  /** What earlier sessions of this process have seen. */
+  readonly silentLegs?: SilentLegs;
 }
 
 /** What an abandoned engine of this process has only kept marked (`LogClient.idleRegions`). */
@@ -93,12 +99,19 @@ export const putPrimary = (stored: StoredPrimary): Put => ({
 /** See near-primary.ts. */
 export const CHOSEN: KeyRange = key('chosen');
 
+/**
+ * The node that gets the mirror next; leased. Other standbys do not join while it exists, and that node
+ * deletes it when it does. No data depends on it, and earlier versions ignore it.
+ */
+export const RESERVED: KeyRange = key('next');
+
 const POLL_INTERVAL = 200;
 const CONTENTS = [all('chunk/'), all('life/')];
 
 export class NodeSession {
   readonly view = new LogView();
   readonly mode: JoinMode;
+  readonly silentLegs: SilentLegs;
   /** The current time in milliseconds; the log client sets it. */
   now = 0;
   primary = 0 as LegIndex;
@@ -118,6 +131,11 @@ export class NodeSession {
   constructor(options: SessionOptions) {
     this.#options = options;
     this.mode = options.mode;
+    this.silentLegs = options.silentLegs ?? new SilentLegs();
+  }
+
+  get origin(): string | null {
+    return originOf(this.#options.id);
   }
 
   get owner(): string {
@@ -168,9 +186,10 @@ export class NodeSession {
 
   *#tryToJoin(): Progress<void> {
     const { node, id, replaces } = this.#options;
-    const snapshot = yield* ask({
-      reads: [key('table'), key('primary'), all('sess/'), key('alone'), TRACKERS],
-    });
+    const { legs } = this;
+    const reads = [key('table'), key('primary'), all('sess/'), key('alone'), RESERVED, TRACKERS];
+    const snapshot = yield* ask({ reads: [...reads, ...legs.flatMap(proofKeys)] });
+    this.silentLegs.learn(snapshot, legs, this.now);
     if (find(snapshot, 'table') === undefined) return yield* this.stop('noMirror');
     this.#learnTable(snapshot);
     const own = find(snapshot, `sess/${node}`);
@@ -183,32 +202,47 @@ export class NodeSession {
     }
   }
 
-  /** One step towards a new session. `own`: the session of an earlier process of this node. */
-  *#tryToOpen(snapshot: Answer, own: Entry | undefined): Progress<void> {
+  /** One step towards a new session. `namesake`: a session with the name of this node. */
+  *#tryToOpen(snapshot: Answer, namesake: Entry | undefined): Progress<void> {
     const { mode } = this;
+    const own = namesake && !hasOtherOrigin(namesake.value, this.origin) ? namesake : undefined;
     const sessions = findAll(snapshot, 'sess/');
-    const [other] = sessions;
     const ended = sessions.filter((session) => mode === 'takeOver' || session === own);
-    const isShared = mode === 'shared' && find(snapshot, 'alone') === undefined;
-    if (ended.length > 0) yield* ask(endSessions(ended));
-    else if (isShared || other === undefined) yield* ask(this.#openSession(snapshot));
-    else if (mode === 'standby') yield* this.waitFor(partOf(other));
+    const wasAlone = own !== undefined && find(snapshot, 'alone') !== undefined;
+    const rival = this.#findRival(snapshot);
+    if (wasAlone && mode !== 'shared') yield* ask(this.#openSession(snapshot, own));
+    else if (ended.length > 0) yield* ask(endSessions(ended));
+    else if (rival === undefined) yield* ask(this.#openSession(snapshot));
+    else if (mode === 'standby') yield* this.waitFor(rival);
     else {
-      this.waitsFor = partOf(other);
+      this.waitsFor = rival;
       yield* this.stop('isActive');
     }
   }
 
-  #openSession(snapshot: Answer): Partial<Transaction> {
+  /** The node that keeps this one from joining. */
+  #findRival(snapshot: Answer): string | undefined {
+    const { mode, node } = this;
+    const users = findAll(snapshot, 'sess/').map(partOf);
+    if (mode === 'shared' && find(snapshot, 'alone') === undefined)
+      return users.find((user) => user === node);
+    const next = find(snapshot, RESERVED.key)?.value;
+    return users[0] ?? (mode === 'standby' && next !== node ? next : undefined);
+  }
+
+  /** `replaced`: the only session, of an earlier process. No standby can take over in between. */
+  #openSession(snapshot: Answer, replaced?: Entry): Partial<Transaction> {
     const { node, mode, id } = this.#options;
     const session = { key: `sess/${node}`, value: id, isLeased: true };
     const alone = { key: 'alone', value: id, isLeased: true };
     const rivals = mode === 'shared' ? key(session.key) : all('sess/');
+    const isFree = replaced ? [isUnchanged(replaced)] : [key('alone'), rivals].map(isMissing);
+    const reservation = find(snapshot, RESERVED.key)?.value === node ? [RESERVED] : [];
     const { compares, puts, deletes } = trackFlushes(snapshot, node, this.legs);
     return {
-      compares: [isMissing(key('alone')), isMissing(rivals), ...compares],
+      compares: [...isFree, isAsIn(snapshot, RESERVED.key), ...compares],
       puts: [session, ...(mode === 'shared' ? [] : [alone]), ...puts],
-      deletes,
+      deletes: [...deletes, ...reservation],
     };
   }
 
@@ -236,7 +270,7 @@ export class NodeSession {
     const gapKeys = GAP_KEYS.filter((range) => CONTENTS.every((other) => other.key !== range.key));
     const others = [all('former/'), all('debt/'), key('loss'), RESTARTED, UNFLUSHED, CHOSEN];
     const damage = [RECORDS, TRACKERS, MISMATCHES, REPORTERS];
-    const reads = [...this.#identity, ...CONTENTS, ...others, ...damage, ...gapKeys];
+    const reads = [...this.#identity, ...CONTENTS, ...others, ...damage, ...gapKeys, key('alone')];
     return yield* this.commitSurely(() => ({ reads }));
   }
 

@@ -6,6 +6,7 @@
  * a mark, a claim, or `wrote/NODE`, which is written when they end. The gap begins at `present/NODE`: a
  * node writes that when its engine starts, and again when others have written during its session.
  */
+import { ORIGINS, wasUsedByClone } from './clones.ts';
 import { Chunk } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
 import type { Answer, Entry, KeyRange, Put } from './transaction.ts';
@@ -19,6 +20,7 @@ const PRESENT = all('present/');
 export const VERSION_KEYS: readonly KeyRange[] = ['sess/', EVENTS].map(all);
 export const GAP_KEYS: readonly KeyRange[] = [
   PRESENT,
+  ORIGINS,
   ...['wrote/', 'mark/', 'chunk/'].map(all),
   ...VERSION_KEYS,
 ];
@@ -34,7 +36,13 @@ export function putPresent(owner: string, { generation = '' }: StoredTable): Put
 }
 
 /** `snapshot` has read `GAP_KEYS`. Naming a source counts as a write; it begins another generation. */
-export function judgeGap(snapshot: Answer, node: string, { generation = '' }: StoredTable): Gap {
+export function judgeGap(
+  snapshot: Answer,
+  node: string,
+  { generation = '' }: StoredTable,
+  origin: string | null = null,
+): Gap {
+  if (wasUsedByClone(snapshot, node, origin)) return 'written';
   const present = find(snapshot, `present/${node}`);
   if (present === undefined) return 'unknown';
   const isInGap = ({ modRevision }: Entry): boolean => modRevision > present.modRevision;

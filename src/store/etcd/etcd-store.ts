@@ -27,7 +27,7 @@ import type {
 } from '../mirror-store.ts';
 import { changePolicies, prepareTableChange } from './change-shared-mirror.ts';
 import { examineSharedLegs, recognizeSharedLeg, type SharedLegs } from './examine-shared-legs.ts';
-import { nodeName } from './node-name.ts';
+import { nodeName, ownNodeIn } from './node-name.ts';
 import { NodesInEtcd } from './other-machines.ts';
 import { planFromLog, predictActivation } from './plan-from-log.ts';
 import { reportNodes, reportStandbys } from './report-nodes.ts';
@@ -93,7 +93,7 @@ export class EtcdStore implements MirrorStore {
       plan: accept({ ...plan, damage: readDamage(this.#paths, log, definition) }),
       mismatches: readMismatches(this.#paths, log, definition),
       primary: plan.primary,
-      nodes: reportNodes(log.nodes(), nodeName(this.#paths)),
+      nodes: reportNodes(log.nodes(), ownNodeIn(log.snapshot, this.#paths)),
       standbys: reportStandbys(log.standbys(), nodeName(this.#paths)),
       readCleanRegions: () => cleanRegionsOf(plan, copied),
       predict: (degraded) => {

@@ -14,7 +14,7 @@ import { describeSetBack, SET_BACK } from '../../cluster/rules/owner-name.ts';
 import { command, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
-import { ATTACH_MS_MAX } from '../../core/time-limits.ts';
+import { ATTACH_MS_MAX, SILENT_LEG_MS_MAX } from '../../core/time-limits.ts';
 import { legIndex } from '../../core/units.ts';
 import {
   type LegMask,
@@ -25,6 +25,7 @@ import {
   without,
 } from '../../engine/leg-mask.ts';
 import { missingDevice, type OpenDevice } from '../../io/open/open-device.ts';
+import { within } from '../../io/timers.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import { ADOPT, attachRemoteLeg, writeRemoteLabel } from '../../legs/remote/ask-server.ts';
 import { isOwnAddress } from '../../legs/remote/own-address.ts';
@@ -37,11 +38,13 @@ import type { StoredMirror } from './stored-mirror.ts';
 /**
  * A leg is missing if it is offline or does not admit `owner`. If legs have exchanged their
  * addresses, it commits a table that says so, which ends the session of the caller.
+ * `silent`: legs that the previous user of the mirror had lost already, and which must greet at once.
  */
 export async function attachLegs(
   stored: StoredMirror,
   table: StoredTable,
   owner: string,
+  silent: Promise<readonly string[]>,
 ): Promise<AttachedLegs<MirrorError>> {
   const definition = stored.definitionIn(table);
   const missing = findOfflineLegs(definition);
@@ -49,7 +52,12 @@ export async function attachLegs(
   // A tunnel gives the server of another machine an address of this one.
   let onOtherMachines = NO_LEGS;
   const attach = async (path: string, leg: number): Promise<void> => {
-    const examined = await examineRemoteLeg(path, ATTACH_MS_MAX);
+    const greeting = examineRemoteLeg(path, ATTACH_MS_MAX);
+    const limited = silent.then((legs) =>
+      legs.includes(table.legs[leg] ?? '') ? within(SILENT_LEG_MS_MAX, () => greeting) : greeting,
+    );
+    const examined = await Promise.race([greeting, limited]);
+    if (examined === null) throw silentError(path);
     if (examined.isOnOtherMachine) onOtherMachines = union(onOtherMachines, maskOf(legIndex(leg)));
     const facts = servedIn(examined);
     if (facts === null) throw unguardedError(path, etcdUriOf(definition) ?? '');
@@ -67,6 +75,11 @@ export async function attachLegs(
   const [atOwnAddresses] = await Promise.all([findOwnLegs(definition), ...attachments]);
   await followExchange(stored, table, locateLegs(table, served));
   return { missing, nearLegs: without(atOwnAddresses, onOtherMachines) };
+}
+
+function silentError(path: string): MirrorError {
+  const message = `leg ${path}: its server does not answer, and has stopped writing to etcd`;
+  return new MirrorError('LEG_UNREACHABLE', message, { path }, 'start its machine and its server');
 }
 
 /** The legs with an address of this machine that may become the primary, also if they are away now. */

@@ -18,7 +18,7 @@ import { sleep } from '../../io/timers.ts';
 import type { EventFile } from '../../state-dir/event-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import type { OtherMachines } from '../mirror-store.ts';
-import { hostOf, nodeName } from './node-name.ts';
+import { hostOf, nodeName, ownNodeIn } from './node-name.ts';
 import {
   ANSWER_KEY,
   packMessage,
@@ -34,7 +34,8 @@ const MAP_DELAY_MS = 500;
 export class NodesInEtcd implements OtherMachines {
   readonly #paths: StatePaths;
   readonly #name: string;
-  readonly #local: string;
+  /** See `ownNodeIn`. */
+  #local: string;
   readonly #stored: StoredMirror;
   readonly #closed = new AbortController();
 
@@ -47,6 +48,7 @@ export class NodesInEtcd implements OtherMachines {
 
   async findNodes(): Promise<string[]> {
     const { log } = await this.#stored.read();
+    this.#local = ownNodeIn(log.snapshot, this.#paths);
     const silent = [this.#local, ...log.standbys()];
     return log
       .nodes()

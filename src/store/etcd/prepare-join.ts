@@ -20,7 +20,7 @@ import type { PreparedActivation } from '../mirror-store.ts';
 import { ActiveEtcdStore } from './active-etcd-store.ts';
 import { allowWrites, resetSharedLog } from './change-shared-mirror.ts';
 import { examineSharedLegs } from './examine-shared-legs.ts';
-import { hostOf, nodeName } from './node-name.ts';
+import { hostOf, nodeName, nodeOrigin, ownNodeIn } from './node-name.ts';
 import { predictActivation } from './plan-from-log.ts';
 import { activeOn } from './report-wait.ts';
 import { activeError, SharedSession } from './shared-session.ts';
@@ -42,7 +42,7 @@ export async function prepareJoin(
   if (loss !== null && readOnly === true) {
     throw new MirrorError('USAGE', `with --source, ${loss}`, {}, 'omit --read-only or --source');
   }
-  const gap = source === null ? judgeGap(gapKeys, nodeName(paths), log.table) : 'written';
+  const gap = source === null ? judgeGap(gapKeys, nodeName(paths), log.table, nodeOrigin(paths)) : 'written';
   const clientsAfter = (after: Gap): KnownClients =>
     new KnownClients(paths, definition, readOnly ?? definition.readOnly, after);
   // Nobody can be asked when a standby takes over, and until then the other machine may write.
@@ -125,7 +125,7 @@ function predictOtherNodes(request: ActivationRequest, log: LogSummary): string[
 }
 
 function findOtherNodes({ paths }: ActivationRequest, log: LogSummary): NodeSummary[] {
-  return log.nodes().filter(({ node, isAlive }) => isAlive && node !== nodeName(paths));
+  return log.nodes().filter(({ node, isAlive }) => isAlive && node !== ownNodeIn(log.snapshot, paths));
 }
 
 function refuseOtherNodes(request: ActivationRequest, log: LogSummary): void {

@@ -7,6 +7,7 @@
 import { randomUUID } from 'node:crypto';
 import { findEtcdAccess } from '../../cluster/etcd/etcd-access.ts';
 import { restoreError, SessionClient } from '../../cluster/lease-client.ts';
+import { nameOrigin } from '../../cluster/rules/clones.ts';
 import type {
   AttachedLegs,
   Joined,
@@ -38,7 +39,7 @@ import type { EventFields } from '../../schema/event.ts';
 import { writeDefinition } from '../../state-dir/definition-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { noPrimaryError } from './examine-shared-legs.ts';
-import { hostOf, nodeName } from './node-name.ts';
+import { hostOf, nodeName, nodeOrigin } from './node-name.ts';
 import { attachLegs, devicesOf, refuseSetBack } from './open-shared-legs.ts';
 import { reportUntil } from './report-wait.ts';
 import { OtherNodes } from './serve-other-nodes.ts';
@@ -127,7 +128,10 @@ export class SharedSession {
 
   /** The revision from which other machines see this one. */
   get openedAt(): number {
-    return find(this.table.session.snapshot, `sess/${this.others.node}`)?.createRevision ?? 0;
+    const { snapshot } = this.table.session;
+    // A node that is alone takes over the keys of its previous process.
+    const alone = find(snapshot, 'alone')?.modRevision;
+    return alone ?? find(snapshot, `sess/${this.others.node}`)?.createRevision ?? 0;
   }
 
   /** The session of the engine worker has ended. Throws NODE_FENCED, and the errors of `open`. */
@@ -181,10 +185,11 @@ export class SharedSession {
   }
 
   #createJoinHost(): JoinHost<MirrorError> {
+    const origin = nodeOrigin(this.#paths);
     let node: SharedNode;
     return {
       now: () => performance.now(),
-      newId: () => sessionId(randomUUID(), this.client.leaseSeconds),
+      newId: () => sessionId(nameOrigin(origin, randomUUID()), this.client.leaseSeconds),
       createClient: (options) => {
         node = new SharedNode(this.client.port, options);
         this.joining = node.client;
@@ -207,9 +212,12 @@ export class SharedSession {
     owner: string,
   ): Promise<AttachedLegs<MirrorError>> {
     const definition = this.stored.definitionIn(stored);
+    const ready = node.runUntil(() => node.client.phase === 'ready');
+    // While the mirror waits for a leg, each gets its full time.
+    const silent = ready.then(() => (this.obstacle === null ? [...node.client.silentLegs] : []));
     const [attached] = await Promise.all([
-      attachLegs(this.stored, stored, ownerOf(stored, owner)),
-      node.runUntil(() => node.client.phase === 'ready'),
+      attachLegs(this.stored, stored, ownerOf(stored, owner), silent),
+      ready,
     ]);
     refuseSetBack(definition, stored, attached.missing);
     return attached;

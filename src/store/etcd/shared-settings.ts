@@ -19,7 +19,7 @@ import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isShared, overlay, type SettingPair } from '../../schema/settings/setting-rules.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { settingPairs } from '../../state-dir/settings-file.ts';
-import { hostOf, nodeName } from './node-name.ts';
+import { hostOf, ownNodeIn } from './node-name.ts';
 import { StoredMirror } from './stored-mirror.ts';
 
 /** Enough to try each of three members. */
@@ -57,7 +57,7 @@ async function readShared(paths: StatePaths, stored: StoredMirror): Promise<Shar
   // Without this record, the next backup only comes early.
   const backups = attempt(() => read('backups', backupsReader)?.series ?? []);
   const nodes = findAll(snapshot, 'sess/').map(partOf);
-  const other = nodes.find((node) => node !== nodeName(paths));
+  const other = nodes.find((node) => node !== ownNodeIn(snapshot, paths));
   return {
     snapshot,
     pairs: read('settings', settingsReader)?.values ?? [],

@@ -1,0 +1,39 @@
+/**
+ * Tells a machine from its clones, which have the same name of a node. Each session names its origin,
+ * which is the same for all processes of a node until its machine restarts.
+ *
+ * A session of another origin is that of a clone, or one from before a restart. It is treated as that of
+ * another machine: in the second case it ends with its lease.
+ */
+
+import { type Answer, all, find, type KeyRange, type Put } from './transaction.ts';
+
+export const ORIGINS: KeyRange = all('origins/');
+/** A machine that waits for longer than its clones take to restart so often misses their writes. */
+const ORIGINS_KEPT = 64;
+
+export const nameOrigin = (origin: string, unique: string): string => `${origin}@${unique}`;
+
+/** `id`: the value of `sess/NODE`. Null: mirrorctl 0.4.0 and earlier name no origin. */
+export const originOf = (id: string): string | null => /^(\w+)@/.exec(id)?.[1] ?? null;
+
+export function hasOtherOrigin(id: string, origin: string | null): boolean {
+  return originOf(id) !== null && originOf(id) !== origin;
+}
+
+/** The latest first. `snapshot` has read `ORIGINS`. */
+function originsIn(snapshot: Answer, node: string): string[] {
+  return find(snapshot, ORIGINS.key + node)?.value.split(' ') ?? [];
+}
+
+/** Written with `present/NODE`. */
+export function putOrigin(snapshot: Answer, node: string, origin: string | null): Put[] {
+  if (origin === null) return [];
+  const origins = [...new Set([origin, ...originsIn(snapshot, node)])].slice(0, ORIGINS_KEPT);
+  return [{ key: ORIGINS.key + node, value: origins.join(' ') }];
+}
+
+/** True if a clone has used the mirror since this machine did. */
+export function wasUsedByClone(snapshot: Answer, node: string, origin: string | null): boolean {
+  return origin !== null && originsIn(snapshot, node).indexOf(origin) > 0;
+}
