@@ -89,7 +89,7 @@ testUnless(noOpenssl)('with TLS, an address is checked, but not sent as a name',
     const read = (name: string) => readFileSync(path.join(directory, `${name}.pem`), 'utf8');
     const server = createSecureServer({ key: read('server-key'), cert: read('server-cert') });
     server.on('secureConnection', (socket) => names.push(String(socket.servername)));
-    const tls = { authority: read('ca-cert'), certificate: null, key: null };
+    const tls = { authority: path.join(directory, 'ca-cert.pem'), certificate: null, key: null };
     return { members: [await voter(server as unknown as Http2Server)], tls };
   };
   const [right, wrong] = [await start('127.0.0.1'), await start('127.0.0.2')];

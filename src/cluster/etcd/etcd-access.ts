@@ -1,6 +1,7 @@
 /** How to reach and use an etcd cluster: its URI, and the environment variables of etcdctl. */
 
 import { BlockList, isIP } from 'node:net';
+import { resolve } from 'node:path';
 import { MirrorError } from '../../core/errors.ts';
 import { readPemFile } from '../../io/open/read-bounded.ts';
 import { parseEtcdUri } from '../../schema/etcd-uri.ts';
@@ -9,7 +10,7 @@ import { parseEtcdUri } from '../../schema/etcd-uri.ts';
 export interface EtcdAccess {
   /** HOST:PORT of each member. */
   readonly members: readonly string[];
-  /** PEM texts; null: without TLS. */
+  /** The paths of PEM files, which are read for each connection; null: without TLS. */
   readonly tls: {
     /** Null: the authorities that Node.js trusts. */
     readonly authority: string | null;
@@ -28,9 +29,9 @@ type Environment = Readonly<Record<string, string | undefined>>;
 /** Throws USAGE or NOT_PERMITTED. */
 export function findEtcdAccess(uri: string, env: Environment): EtcdAccess {
   const members = parseEtcdUri(uri);
-  const authority = readKeyFile(env, 'ETCDCTL_CACERT');
-  const certificate = readKeyFile(env, 'ETCDCTL_CERT');
-  const key = readKeyFile(env, 'ETCDCTL_KEY');
+  const authority = findKeyFile(env, 'ETCDCTL_CACERT');
+  const certificate = findKeyFile(env, 'ETCDCTL_CERT');
+  const key = findKeyFile(env, 'ETCDCTL_KEY');
   const { ETCDCTL_USER = '', ETCDCTL_PASSWORD } = env;
   const [name, ...words] = ETCDCTL_USER.split(':');
   const password = ETCDCTL_PASSWORD ?? words.join(':');
@@ -41,11 +42,12 @@ export function findEtcdAccess(uri: string, env: Environment): EtcdAccess {
   };
 }
 
-function readKeyFile(env: Environment, variable: string): string | null {
+function findKeyFile(env: Environment, variable: string): string | null {
   const path = env[variable];
   if (!path) return null;
   try {
-    return readPemFile(path);
+    readPemFile(path);
+    return resolve(path);
   } catch (cause) {
     const message = `cannot read ${path}, the value of ${variable}: ${(cause as Error).message}`;
     throw new MirrorError('NOT_PERMITTED', message, { path }, 'correct the variable', cause);

@@ -15,6 +15,7 @@ import type { ChannelCredentials, ClientOptions, VerifyOptions } from '@grpc/grp
 import { Client, credentials, Metadata, status } from '@grpc/grpc-js';
 import { step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { readPemFile } from '../../io/open/read-bounded.ts';
 import { sleep } from '../../io/timers.ts';
 import { checkAnswer } from '../rules/stored-values.ts';
 import type {
@@ -26,8 +27,11 @@ import type {
   Transaction,
 } from '../rules/transaction.ts';
 import { type EtcdAccess, usesProxy } from './etcd-access.ts';
-import type { Answers, Call, KeyValue } from './etcd-messages.ts';
+import { type EtcdError, isTransient } from './etcd-errors.ts';
+import type { Answers, Call, KeyValue, ListedMember } from './etcd-messages.ts';
 import { DELETED, EQUAL, methodOf, TARGETS } from './etcd-messages.ts';
+
+export type { EtcdError };
 
 export interface CallLimits {
   /** How long the call is repeated; Infinity: until it is answered. */
@@ -53,26 +57,6 @@ const CHANNEL_OPTIONS: ClientOptions = {
   // One member's connection must not be reused for another client's in the same process.
   'grpc.use_local_subchannel_pool': 1,
 };
-
-/** The statuses of gRPC after which a call is repeated, although etcd may have carried it out. */
-const TRANSIENT: ReadonlySet<number> = new Set([
-  status.UNAVAILABLE,
-  status.DEADLINE_EXCEEDED,
-  status.CANCELLED,
-  status.UNKNOWN,
-  status.INTERNAL,
-  // The quota is used up, or etcd has too many requests.
-  status.RESOURCE_EXHAUSTED,
-]);
-
-/** A learner is a member that is being added. Before etcd 3.6 it answers with UNAVAILABLE. */
-const isTransient = ({ code, details = '' }: EtcdError): boolean =>
-  TRANSIENT.has(code) || details.includes('not supported for learner');
-
-export interface EtcdError extends Error {
-  readonly code: number;
-  readonly details: string;
-}
 
 export class EtcdClient {
   readonly #access: EtcdAccess;
@@ -104,6 +88,18 @@ export class EtcdClient {
     const answer = { isCommitted: succeeded, revision: header.revision, entries };
     checkAnswer(answer, transaction.reads, prefix);
     return answer;
+  }
+
+  get access(): EtcdAccess {
+    return this.#access;
+  }
+
+  get addresses(): readonly string[] {
+    return this.#access.members;
+  }
+
+  async listMembers(limits: CallLimits): Promise<readonly ListedMember[]> {
+    return (await this.call('MemberList', {}, limits)).members;
   }
 
   /** Removes the history up to this revision. */
@@ -317,7 +313,7 @@ function securityOf(tls: EtcdAccess['tls'], verify: VerifyOptions): ChannelCrede
 }
 
 function pem(text: string | null): Buffer | null {
-  return text === null ? null : Buffer.from(text);
+  return text === null ? null : Buffer.from(readPemFile(text));
 }
 
 function requestFor(

@@ -48,6 +48,18 @@ const PROTOCOL = `
     string cancel_reason = 6; repeated Event events = 11;
   }
 
+  message Member {
+    uint64 ID = 1; string name = 2; repeated string peerURLs = 3; repeated string clientURLs = 4; bool isLearner = 5;
+  }
+  message MemberListRequest {}
+  message MemberListResponse { ResponseHeader header = 1; repeated Member members = 2; }
+  message MemberAddRequest { repeated string peerURLs = 1; bool isLearner = 2; }
+  message MemberAddResponse { ResponseHeader header = 1; Member member = 2; repeated Member members = 3; }
+  message MemberRemoveRequest { uint64 ID = 1; }
+  message MemberRemoveResponse { ResponseHeader header = 1; repeated Member members = 2; }
+  message StatusRequest {}
+  message StatusResponse { ResponseHeader header = 1; string version = 2; uint64 leader = 4; }
+
   message AuthenticateRequest { string name = 1; string password = 2; }
   message AuthenticateResponse { ResponseHeader header = 1; string token = 2; }
 `;
@@ -68,7 +80,35 @@ export interface KeyValue {
 }
 
 export interface Header {
-  readonly header: { readonly revision: number };
+  readonly header: {
+    readonly revision: number;
+    readonly clusterId: number;
+    /** Grows with each election. */
+    readonly raftTerm: number;
+  };
+}
+
+/** Identifiers have 64 bits, so the answers about members have all numbers as decimal texts. */
+interface MemberHeader {
+  readonly header: {
+    readonly clusterId: string;
+    readonly memberId: string;
+    readonly raftTerm: string;
+  };
+}
+
+export interface ListedMember {
+  readonly ID: string;
+  /** Empty, like `clientURLs`, until the member has started for the first time. */
+  readonly name: string;
+  readonly peerURLs: readonly string[];
+  readonly clientURLs: readonly string[];
+  readonly isLearner: boolean;
+}
+
+/** HOST:PORT of a member's URL; null for a unix socket. */
+export function addressOfUrl(url: string): string | null {
+  return /^https?:\/\/([\w.:[\]-]+:\d+)$/.exec(url)?.[1] ?? null;
 }
 
 /** The answers of the calls, with the fields that mirrorctl uses. */
@@ -91,6 +131,10 @@ export interface Answers {
     readonly cancelReason: string;
     readonly events: readonly { readonly type: number; readonly kv: KeyValue }[];
   };
+  MemberList: MemberHeader & { readonly members: readonly ListedMember[] };
+  MemberAdd: Answers['MemberList'] & { readonly member: ListedMember };
+  MemberRemove: Answers['MemberList'];
+  Status: MemberHeader & { readonly version: string; readonly leader: string };
   Authenticate: Header & { readonly token: string };
 }
 export type Call = keyof Answers;
@@ -104,6 +148,10 @@ const SERVICES: Readonly<Record<Call, string>> = {
   LeaseKeepAlive: 'Lease',
   LeaseTimeToLive: 'Lease',
   Watch: 'Watch',
+  MemberList: 'Cluster',
+  MemberAdd: 'Cluster',
+  MemberRemove: 'Cluster',
+  Status: 'Maintenance',
   Authenticate: 'Auth',
 };
 
@@ -117,10 +165,11 @@ export function methodOf<Name extends Call>(name: Name): Method<Name> {
   const message = name === 'Compact' ? 'Compaction' : name;
   const request = root.lookupType(`${message}Request`);
   const response = root.lookupType(`${message}Response`);
+  const longs = SERVICES[name] === 'Cluster' || name === 'Status' ? String : Number;
   return {
     path: `/etcdserverpb.${SERVICES[name]}/${name}`,
     encode: (value) => request.encode(request.fromObject(value)).finish() as Buffer,
     decode: (bytes) =>
-      response.toObject(response.decode(bytes), { longs: Number, defaults: true }) as Answers[Name],
+      response.toObject(response.decode(bytes), { longs, defaults: true }) as Answers[Name],
   };
 }
