@@ -37,9 +37,10 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   daemon: [...CLUSTER, ...NBD, ...PARTS],
   store: [...CLUSTER, ...PARTS, 'daemon'],
   mirror: [...PARTS, 'backup', 'daemon', 'nbd', 'nbd/protocol', 'store'],
+  setup: [...PARTS, 'cluster', 'daemon', 'mirror', 'store'],
   'index.ts': [CONTROL, 'engine', 'forensics', 'mirror'],
   tui: [CONTROL, 'engine', 'forensics', 'status'],
-  cli: [...PARTS, SIMULATOR, 'backup', 'cluster', 'daemon', 'mirror', 'nbd', 'tui'],
+  cli: [...PARTS, SIMULATOR, 'backup', 'cluster', 'daemon', 'mirror', 'nbd', 'setup', 'tui'],
 };
 
 /** The compiler's list of modules without I/O; tsconfig files may have comments, JSON may not. */

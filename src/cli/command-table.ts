@@ -102,6 +102,22 @@ export const COMMANDS: readonly CommandEntry[] = [
     entry('backup restore', 'Write a backup to a file or disk', restore('backupRestore')),
     entry('backup rollback', 'Return a mirror to a backup', restore('backupRollback')),
   ]),
+  ...task('Set up several machines', [
+    entry('cluster init', 'Make the keys of a new cluster', cluster('clusterInit')),
+    entry('cluster join', 'Set up etcd and the legs on this machine', cluster('clusterJoin')),
+    entry(
+      'cluster enable',
+      'Let this machine serve a mirror, or stand by',
+      cluster('clusterEnable'),
+    ),
+    entry(
+      'cluster status',
+      'Show the machines, and which failures they survive',
+      () => import('./commands/cluster-status.ts'),
+    ),
+    entry('cluster replace', 'Replace a dead machine', cluster('clusterReplace')),
+    entry('cluster renew', 'Renew the certificate of this machine', cluster('clusterRenew')),
+  ]),
   ...task('Examine a dirty log', [
     entry('log dump', 'Print the contents of a dirty log', () => import('./commands/log-dump.ts')),
     entry('log verify', 'Check a dirty log for damage', () => import('./commands/log-verify.ts')),
@@ -179,6 +195,10 @@ function entry(
 
 function leg(name: keyof typeof import('./commands/leg.ts')): CommandEntry['load'] {
   return async () => ({ command: (await import('./commands/leg.ts'))[name] });
+}
+
+function cluster(name: keyof typeof import('./commands/cluster.ts')): CommandEntry['load'] {
+  return async () => ({ command: (await import('./commands/cluster.ts'))[name] });
 }
 
 function recovery(

@@ -63,6 +63,7 @@ export const EXIT_CODE_OF = {
   CHECK_UNKNOWN: EXIT.noInput,
   HOOK_UNKNOWN: EXIT.noInput,
   BACKUP_UNKNOWN: EXIT.noInput,
+  CLUSTER_UNKNOWN: EXIT.noInput,
 
   ENGINE_UNREACHABLE: EXIT.engineUnavailable,
   LOG_UNREACHABLE: EXIT.engineUnavailable,
@@ -87,6 +88,7 @@ export const EXIT_CODE_OF = {
   MOUNT_FAILED: EXIT.ioFailed,
   OUTPUT_FAILED: EXIT.ioFailed,
   BACKUP_FAILED: EXIT.ioFailed,
+  SETUP_FAILED: EXIT.ioFailed,
 
   MIRROR_ACTIVE: EXIT.tryAgain,
   MIRROR_BUSY: EXIT.tryAgain,
@@ -113,6 +115,8 @@ export const EXIT_CODE_OF = {
   LEG_FOREIGN: EXIT.badConfig,
   /** etcd was restored from a snapshot. */
   LOG_WENT_BACK: EXIT.badConfig,
+  /** A `cluster` command does not fit this machine, or the members of its cluster. */
+  SETUP_REFUSED: EXIT.badConfig,
 
   PROMISE_BROKEN: EXIT.invariantBroken,
 

@@ -68,6 +68,9 @@ export const FORMATS = {
   legReport: { schema: 'mirrorctl.leg-report/1', mayLackSchema: true },
   /** In the key `table`, for all keys of the mirror in etcd. */
   sharedLog: { schema: 'mirrorctl.shared-log/1', mayLackSchema: true },
+  /** /etc/mirrorctl/cluster.json */
+  machine: { schema: 'mirrorctl.machine/1' },
+  joinFile: { schema: 'mirrorctl.join/1' },
   /** Also the backup of a log. */
   logDump: { schema: 'mirrorctl.log/1' },
   receipt: { schema: 'mirrorctl.log-receipt/1' },

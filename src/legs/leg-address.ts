@@ -169,7 +169,7 @@ function remoteNames(uri: string): string[] {
   const servers =
     'path' in address
       ? [address.path, path.basename(address.path)]
-      : [address.host, `${address.host}:${address.port}`];
+      : [address.host, `${address.host}:${address.port}`, `${address.host}/${exportName}`];
   return [...servers, place, exportName, path.basename(exportName)];
 }
 

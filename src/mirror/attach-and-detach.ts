@@ -102,7 +102,7 @@ async function attachLater(mirror: MirrorAccess): Promise<void> {
   await startCommand(mirror, 'attach', []);
 }
 
-function findObstacle(): string | null {
+export function findObstacle(): string | null {
   // Does nothing if the driver is loaded or missing, or without root.
   spawnSync('modprobe', ['--quiet', 'nbd']);
   return checkDriver();

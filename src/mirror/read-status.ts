@@ -131,7 +131,10 @@ async function readShared(
 }
 
 /** A standby that waits for a leg has a session, but serves nothing. */
-export function isActiveElsewhere({ nodes, standbys = [] }: MirrorFacts): boolean {
+export function isActiveElsewhere({
+  nodes,
+  standbys = [],
+}: Pick<MirrorFacts, 'nodes' | 'standbys'>): boolean {
   const others = nodes.filter(({ alive, local }) => alive && !local);
   return others.some(({ node }) => standbys.every((one) => one.node !== node));
 }

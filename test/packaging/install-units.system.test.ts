@@ -28,6 +28,8 @@ testUnless(missing('systemd-analyze'))('systemd accepts the installed units', ()
     'verify',
     '--man=no',
     'mirrorctl-alert.timer',
+    'mirrorctl-etcd.service',
+    'mirrorctl-leg@1.service',
     ...UNITS.map((one) => one.replace('@', '@m')),
   ];
   const env = { ...process.env, SYSTEMD_UNIT_PATH: `${units}:` };

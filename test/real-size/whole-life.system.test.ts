@@ -12,7 +12,9 @@ import { IS_SAMPLE } from '../sample.ts';
 import { STEPS } from './steps.ts';
 import { GIB, ThinMirror, TIB } from './thin-mirror.ts';
 
-const WITHOUT_A_MIRROR = ['demo', 'completion', 'help'];
+/** They set up services, and touch no data themselves. */
+const SETUP = COMMANDS.map(({ name }) => name).filter((name) => name.startsWith('cluster '));
+const WITHOUT_A_MIRROR = [...SETUP, 'demo', 'completion', 'help'];
 const ODD_BYTES = 2_469_135 * 512;
 /** The one size of the sample lies beyond all limits of 32-bit numbers, and ends within a block. */
 const SIZES = IS_SAMPLE

@@ -13,6 +13,7 @@ const TESTED_ELSEWHERE = [
   / --(plain|progress|tui|no-tui|tls-certificates)$/,
   /^attach --(mount|when-active)$/,
   /^backup \w+ --(freeze|quiet)$/,
+  /^cluster /,
   /^create --mail$/,
   /^import --(lvm|lv|read-write)$/,
   /^log \w+ --(?!dry-run)/,

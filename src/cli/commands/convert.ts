@@ -6,6 +6,7 @@ import { LEG_COUNT_MAX } from '../../core/units.ts';
 import { parseLeg, refusePlainLegs } from '../../legs/leg-address.ts';
 import { parseLog } from '../../mirror/create/create-mirror.ts';
 import { logPlaceOf } from '../../schema/definition.ts';
+import { resolveHosts, setClusterLease } from '../../setup/legs-by-host.ts';
 import { MIRROR, PLAIN_FLAG } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { usageError } from '../args/parse-arguments.ts';
@@ -28,7 +29,7 @@ export const command: Command = {
     log: {
       metavar: 'URI|disk|PATH|core',
       completes: 'file',
-      help: 'the new log (required): etcd://HOST,…, disk for STATE_DIR/NAME.log, a file or device, or core',
+      help: 'the new log (required unless legs are named by host): etcd://HOST,…, disk for STATE_DIR/NAME.log, a file or device, or core',
     },
     plain: PLAIN_FLAG,
   },
@@ -56,9 +57,10 @@ export const command: Command = {
 
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
-    const place = flags.value('log');
+    const named = await resolveHosts(environment, input.all('LEG'));
+    const place = flags.value('log') ?? named.log;
     if (!place) throw usageError('missing option: --log', 'use --log etcd://HOST,… or --log disk');
-    const legs = input.all('LEG').map((word) => parseLeg(word, environment.cwd));
+    const legs = named.legs.map((word) => parseLeg(word, environment.cwd));
     refusePlainLegs(legs, flags.has('plain'));
     const dryRun = flags.has('dry-run');
     const { convertMirror } = await import('../../mirror/convert/convert-mirror.ts');
@@ -70,6 +72,7 @@ export const command: Command = {
     });
     const { definition, changed, loss, notes } = report;
     if (dryRun) foreseeLoss(environment, loss);
+    if (changed && !dryRun) await setClusterLease(mirror, definition);
     const done = dryRun ? 'would be converted' : 'converted';
     const lines = [
       `${mirror.name}: ${changed ? done : 'has this log already'}`,

@@ -27,9 +27,10 @@ import {
 } from '../../schema/definition.ts';
 import { readsFrom } from '../../schema/settings/setting-kinds.ts';
 import { isPolicy } from '../../schema/settings/setting-rules.ts';
+import { type NamedLegs, resolveHosts, setClusterLease } from '../../setup/legs-by-host.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { logIntentOf, PLAIN_FLAG } from '../args/common-arguments.ts';
-import { ownPathsFor } from '../args/find-mirror.ts';
+import { mirrorFor, ownPathsFor } from '../args/find-mirror.ts';
 import { warnWithoutEffect } from '../args/flags-without-effect.ts';
 import {
   conflict,
@@ -140,6 +141,7 @@ export const command: Command = {
   ],
   notes: [
     'Prints the definition and how much the first activation will copy, from which leg and why. The data on existing legs is not changed.',
+    'After `cluster join`, a leg can be named by its host. The log is then in the etcd of that cluster, and the lease is 3 seconds.',
     'Sizes: 512k, 2MiB, 1.5G (powers of 1024), 2048s (sectors), or bytes.',
   ],
 
@@ -148,7 +150,12 @@ export const command: Command = {
     const name = input.one('NAME');
     refuseExisting(paths, name);
     const legs = await legsFrom(environment, paths, name, input, flags);
-    const options = readCreateOptions(name, legs, flags, environment.cwd);
+    const options = readCreateOptions(
+      name,
+      await resolveHosts(environment, legs),
+      flags,
+      environment.cwd,
+    );
     await warnOfSlip(environment, flags, name, legs);
     const given = readSettingFlags(SETTING_FLAGS, flags, environment.cwd);
     const settings = given.filter(([key]) => !isPolicy(key));
@@ -168,6 +175,7 @@ export const command: Command = {
       await confirmLoss(environment, flags, loss);
       for (const warning of mirror.warnings) environment.printError(`${name}: ${warning}\n`);
       await mirror.apply();
+      await setClusterLease(mirrorFor(environment, flags, name), mirror.definition);
     }
     printNotes(environment, mirror.missingProtection, name);
     const document = { dryRun, schema: 'mirrorctl.create/1', ...documentOf(mirror) };
@@ -249,7 +257,7 @@ const TABLE_FLAGS = [
  */
 function readCreateOptions(
   name: string,
-  words: readonly string[],
+  named: NamedLegs,
   flags: Flags,
   cwd: string,
 ): CreateOptions {
@@ -257,14 +265,14 @@ function readCreateOptions(
   const table = flags.value('from-table');
   const options =
     table === null
-      ? optionsFromFlags(name, words, flags, cwd)
-      : optionsFromTable(table, words, flags, cwd);
+      ? optionsFromFlags(name, named, flags, cwd)
+      : optionsFromTable(table, named.legs, flags, cwd);
   const { legs, log } = options;
   refusePlainLegs(legs, flags.has('plain'));
   const source = flags.value('source');
   const logIntent = logIntentOf(flags);
   if (log.type !== 'disk' && logIntent !== null) {
-    throw conflict(`--${logIntent}-log`, `--log ${flags.value('log')}`);
+    throw conflict(`--${logIntent}-log`, `--log ${flags.value('log') ?? named.log}`);
   }
   return {
     ...options,
@@ -285,12 +293,12 @@ type ParsedOptions = Omit<
 
 function optionsFromFlags(
   name: string,
-  words: readonly string[],
+  { legs, log }: NamedLegs,
   flags: Flags,
   cwd: string,
 ): ParsedOptions {
   return {
-    ...basicOptions(name, words, flags.value('log'), cwd),
+    ...basicOptions(name, legs, flags.value('log') ?? log, cwd),
     sizeBytes: flags.size('size'),
     regionSizeBytes: flags.size('region-size'),
     syncIntent: syncIntentOf(flags),

@@ -9,6 +9,7 @@ import { resolveLeg } from '../../legs/leg-address.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import { formatPlace, isSameLeg, type MirrorDefinition } from '../../schema/definition.ts';
 import { isOnline } from '../../schema/status/mirror-status.ts';
+import { resolveHosts } from '../../setup/legs-by-host.ts';
 import { legWord } from '../../tui/actions/action.ts';
 import { baseName } from '../../tui/format-values.ts';
 import { MIRROR, PLAIN_FLAG } from '../args/common-arguments.ts';
@@ -28,7 +29,7 @@ const LEG: Argument = {
 
 const NEW_LEG: Argument = {
   name: 'NEW',
-  help: 'image file or block device, as PATH or PATH@OFFSET, or an NBD URI; on a terminal, default: chosen from a list',
+  help: 'image file or block device, as PATH or PATH@OFFSET, an NBD URI, or a host of the cluster; on a terminal, default: chosen from a list',
   min: 0,
   max: 1,
   completes: 'file',
@@ -118,7 +119,7 @@ export const legAdd: Command = {
   ],
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
-    const leg = input.optional('NEW') ?? (await chooseLeg(environment, mirror));
+    const leg = await newLeg(environment, mirror, input.optional('NEW'));
     const plain = flags.has('plain');
     const change = flags.has('spare') ? 'addSpare' : 'addLeg';
     return changeMirror(environment, flags, mirror, { change, leg, plain });
@@ -184,7 +185,7 @@ export const legReplace: Command = {
   ],
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
-    const by = input.optional('NEW') ?? (await chooseLeg(environment, mirror));
+    const by = await newLeg(environment, mirror, input.optional('NEW'));
     const [leg, plain] = [input.one('LEG'), flags.has('plain')];
     return changeMirror(environment, flags, mirror, { change: 'replaceLeg', leg, by, plain });
   },
@@ -231,6 +232,15 @@ function changeLeg(change: 'failLeg' | 'removeLeg'): Command['run'] {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     return changeMirror(environment, flags, mirror, { change, leg: input.one('LEG') });
   };
+}
+
+async function newLeg(
+  environment: Environment,
+  mirror: Mirror,
+  word: string | null,
+): Promise<string> {
+  if (word === null) return await chooseLeg(environment, mirror);
+  return (await resolveHosts(environment, [word])).legs[0] ?? word;
 }
 
 /** On a terminal the new leg may be chosen from a list. */

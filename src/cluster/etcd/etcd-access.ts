@@ -1,10 +1,11 @@
-/** How to reach and use an etcd cluster: its URI, and the environment variables of etcdctl. */
+/** How to reach and use an etcd cluster: its URI, and the keys of `cluster join` or the variables of etcdctl. */
 
 import { BlockList, isIP } from 'node:net';
 import { resolve } from 'node:path';
 import { MirrorError } from '../../core/errors.ts';
 import { readPemFile } from '../../io/open/read-bounded.ts';
 import { parseEtcdUri } from '../../schema/etcd-uri.ts';
+import { clusterOf, filesOf } from '../setup/machine-files.ts';
 
 /** Plain data, which can be sent to other threads. */
 export interface EtcdAccess {
@@ -29,6 +30,12 @@ type Environment = Readonly<Record<string, string | undefined>>;
 /** Throws USAGE or NOT_PERMITTED. */
 export function findEtcdAccess(uri: string, env: Environment): EtcdAccess {
   const members = parseEtcdUri(uri);
+  // The variables of a login may be meant for another etcd.
+  if (clusterOf(uri, env) !== null) {
+    const files = filesOf(env);
+    const tls = { authority: files.authority, certificate: files.identity, key: files.identity };
+    return { members, tls, user: null };
+  }
   const authority = findKeyFile(env, 'ETCDCTL_CACERT');
   const certificate = findKeyFile(env, 'ETCDCTL_CERT');
   const key = findKeyFile(env, 'ETCDCTL_KEY');

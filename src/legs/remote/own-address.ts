@@ -13,7 +13,7 @@ export async function isOwnAddress(uri: string): Promise<boolean> {
   return (await within(ATTACH_MS_MAX, ask)) === true;
 }
 
-async function isOwnHost(host: string): Promise<boolean> {
+export async function isOwnHost(host: string): Promise<boolean> {
   const own = Object.values(networkInterfaces()).flatMap((list = []) => list);
   const found = await lookup(host, { all: true });
   // Debian gives the name of a machine the address 127.0.1.1, which no interface lists.

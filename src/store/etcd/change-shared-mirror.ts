@@ -223,7 +223,7 @@ export async function resetSharedLog(
   throw new MirrorError('MIRROR_ACTIVE', message, {}, 'deactivate it on all machines');
 }
 
-function syncStateOf(log: LogSummary, { verdicts, missing }: SharedLegs): LegSyncState {
+export function syncStateOf(log: LogSummary, { verdicts, missing }: SharedLegs): LegSyncState {
   const ids = log.table.legs;
   const online = verdicts.flatMap((verdict, leg) =>
     verdict !== null && isProved(verdict) && !missing.has(leg) ? [legIndex(leg)] : [],

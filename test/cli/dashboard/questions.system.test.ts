@@ -239,6 +239,8 @@ const LOSSES: Record<string, [string, ((scene: Scene) => unknown)?]> = {
 };
 
 for (const { name, load } of COMMANDS) {
+  // These need several machines; test/setup/ has their questions.
+  if (name.startsWith('cluster ')) continue;
   if (!(await load()).command.losesData) continue;
   testUnless(UNMET[name] ?? null)(
     `${name} asks in the dashboard what it asks in a shell`,

@@ -47,6 +47,10 @@ const FILES: readonly (readonly [string, string])[] = [
 
 const ENVIRONMENT: readonly (readonly [string, string])[] = [
   ['MIRRORCTL_STATE_DIR', 'directory of the definitions, as with --state-dir'],
+  [
+    'MIRRORCTL_CONFIG_DIR',
+    'directory with the keys of the cluster, instead of /etc/mirrorctl; the units do not follow it',
+  ],
   ['MIRRORCTL_NODE', 'path of the Node.js to use'],
   ['NO_COLOR', 'if set, print without colors, as with --no-color'],
   ['MIRRORCTL_TUI', 'if set, and not to 0, no or off: activate opens the dashboard on a terminal'],

@@ -1,0 +1,208 @@
+/** The `mirrorctl cluster` commands that set up machines. Each one checks and plans first (src/setup/). */
+
+import path from 'node:path';
+import { DEFAULT_PORT, filesOf, PORT_RANGE } from '../../cluster/setup/machine-files.ts';
+import { formatStep } from '../../core/advice.ts';
+import { EXIT } from '../../core/errors.ts';
+import { printable } from '../../core/printable.ts';
+import { requireSystem, type SetupPlan, type Site } from '../../setup/this-machine.ts';
+import { MIRROR } from '../args/common-arguments.ts';
+import { ownPathsFor } from '../args/find-mirror.ts';
+import { type Flags, type Input, invalidFlag, usageError } from '../args/parse-arguments.ts';
+import { readSettingFlags, settingFlags } from '../args/setting-flags.ts';
+import type { Command } from '../command.ts';
+import type { Environment } from '../environment.ts';
+import { printAnswer } from '../output/print-answer.ts';
+import { changeMirror } from '../prompts/confirm-change.ts';
+import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
+
+/** The most that etcd recommends. */
+const HOST_COUNT_MAX = 7;
+
+export const clusterInit: Command = {
+  args: [
+    {
+      name: 'HOST',
+      help: 'name or address of each machine, including this one; at least three',
+      min: 1,
+      max: HOST_COUNT_MAX,
+      completes: 'nothing',
+    },
+  ],
+  flags: {
+    port: {
+      metavar: 'PORT',
+      help: `the first of the ports: two for etcd, then one for each leg of a machine; default ${DEFAULT_PORT}`,
+    },
+  },
+  changes: true,
+  examples: [
+    { words: 'mirrorctl cluster init host1 host2 host3', does: 'write a file for each machine' },
+  ],
+  notes: [
+    'Writes HOST.join for each machine into the working directory. Whoever has such a file can read and change all mirrors of the cluster.',
+  ],
+  run: carryOut(async (site, input, flags) => {
+    const given = flags.value('port') ?? String(DEFAULT_PORT);
+    const port = Number(given);
+    if (!/^\d+$/.test(given) || port < PORT_RANGE.min || port > PORT_RANGE.max) {
+      throw invalidFlag('port', given, `use a number from ${PORT_RANGE.min} to ${PORT_RANGE.max}`);
+    }
+    const { planInit } = await import('../../setup/init-cluster.ts');
+    return await planInit(site, input.all('HOST'), port);
+  }),
+};
+
+export const clusterJoin: Command = {
+  args: [
+    {
+      name: 'FILE',
+      help: 'the file for this machine, from `cluster init` or `cluster replace`; omit it to add legs later',
+      min: 0,
+      max: 1,
+      completes: 'file',
+    },
+  ],
+  flags: {
+    leg: {
+      metavar: 'PATH',
+      completes: 'file',
+      multiple: true,
+      help: 'serve this disk or image as a leg; each mirror needs its own',
+    },
+    size: { metavar: 'SIZE', help: 'create the images that do not exist, with this size' },
+  },
+  changes: true,
+  losesData: true,
+  dashboard: { usual: ['FILE', '--leg'] },
+  examples: [
+    {
+      words: 'mirrorctl cluster join host1.join --leg /dev/disk/by-id/DISK',
+      does: 'join with a leg',
+    },
+    { words: 'mirrorctl cluster join host3.join', does: 'join only to vote' },
+  ],
+  notes: [
+    'Installs the keys in /etc/mirrorctl, enables etcd and a server for each leg, and deletes FILE. The machine that has run `cluster init` joins first. If the command fails, repeat it.',
+    'Other commands then accept HOST for the first leg of a machine, and HOST/leg2 for its second.',
+    'With a file from `cluster replace`, the legs take the places of those of the dead machine, in the same order. The command asks before a disk with data is overwritten.',
+  ],
+  run: carryOut(async (site, input, flags) => {
+    const { caller } = site;
+    const file = input.optional('FILE');
+    const legs = flags.values('leg').map((leg) => path.resolve(caller.cwd, leg));
+    if (legs.length === 0 && flags.has('size'))
+      throw usageError('--size requires --leg', 'add --leg PATH');
+    if (legs.length === 0 && file === null) {
+      throw usageError(
+        'missing argument: FILE',
+        'give the file that `cluster init` has written for this machine',
+      );
+    }
+    // The answer of this command is one document.
+    const aside: Environment = { ...caller, print: caller.printError };
+    const { planJoin } = await import('../../setup/join-cluster.ts');
+    return await planJoin(site, {
+      file: file === null ? null : path.resolve(caller.cwd, file),
+      legs,
+      sizeBytes: flags.size('size'),
+      changeMirror: (mirror, change) => changeMirror(aside, flags, mirror, change),
+    });
+  }),
+};
+
+const ENABLE_SETTINGS = settingFlags(['mail']);
+
+export const clusterEnable: Command = {
+  args: [MIRROR],
+  flags: {
+    mount: {
+      metavar: 'DIR',
+      completes: 'directory',
+      help: 'write a unit that mounts the mirror on DIR, such as srv.mount for /srv, to be named in the setting run',
+    },
+    ...ENABLE_SETTINGS,
+  },
+  changes: true,
+  dashboard: { offers: () => [] },
+  examples: [
+    {
+      words: 'mirrorctl cluster enable m0 --mount /srv --mail root',
+      does: 'serve m0, or stand by',
+    },
+  ],
+  notes: [
+    'Imports the mirror, sets join=standby, and enables mirrorctl@NAME.service. The first machine gets the disk, and the others stand by. Make the file system before you name units to run.',
+  ],
+  run: carryOut(async (site, input, flags) => {
+    const { cwd } = site.caller;
+    const settings = readSettingFlags(ENABLE_SETTINGS, flags, cwd);
+    const { planEnable } = await import('../../setup/enable-mirror.ts');
+    return await planEnable(site, input.one('NAME'), flags.path('mount', cwd), settings);
+  }),
+};
+
+export const clusterReplace: Command = {
+  args: [
+    { name: 'HOST', help: 'the dead machine', min: 1, max: 1, completes: 'nothing' },
+    {
+      name: 'NEW',
+      help: 'name or address of the new machine; default: the same',
+      min: 0,
+      max: 1,
+      completes: 'nothing',
+    },
+  ],
+  flags: {},
+  changes: true,
+  losesData: true,
+  examples: [
+    { words: 'mirrorctl cluster replace host2', does: 'write host2.join for a new host2' },
+  ],
+  notes: [
+    'Run it on a machine that serves the mirrors, because the new one enables the same ones. More than half of the machines must run, and HOST must not. Its keys stay valid, so erase its disks.',
+  ],
+  run: carryOut(async (site, input) => {
+    const old = input.one('HOST');
+    const { planReplacement } = await import('../../setup/replace-machine.ts');
+    return await planReplacement(site, old, input.optional('NEW') ?? old);
+  }),
+};
+
+export const clusterRenew: Command = {
+  args: [],
+  flags: {},
+  changes: true,
+  examples: [{ words: 'mirrorctl cluster renew', does: 'renew the certificate of this machine' }],
+  notes: ['Nothing is restarted. It needs no other machine, and also works after the expiry.'],
+  run: carryOut(async (site) => (await import('../../setup/certificates.ts')).planRenewal(site)),
+};
+
+type Planner = (
+  site: Site & { readonly caller: Environment },
+  input: Input,
+  flags: Flags,
+) => Promise<SetupPlan>;
+
+function carryOut(makePlan: Planner): Command['run'] {
+  return async (environment, input, flags) => {
+    const site = {
+      files: filesOf(environment.env),
+      paths: ownPathsFor(environment, flags),
+      caller: environment,
+    };
+    requireSystem(site);
+    const { steps, loss = null, apply } = await makePlan(site, input, flags);
+    const dryRun = flags.has('dry-run');
+    if (dryRun) foreseeLoss(environment, loss);
+    else await confirmLoss(environment, flags, loss);
+    const next = dryRun ? [] : (await apply()).map(formatStep);
+    const lines = [
+      ...steps.map((one) => `${dryRun ? 'would' : 'done:'} ${one}`),
+      ...next.map((one, index) => `${index === 0 ? 'next:' : '     '} ${one}`),
+    ];
+    const document = { schema: 'mirrorctl.cluster-change/1', dryRun, steps, next };
+    printAnswer(environment, flags, document, lines.map(printable));
+    return EXIT.ok;
+  };
+}

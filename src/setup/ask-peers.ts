@@ -1,0 +1,56 @@
+/**
+ * Asks a member of etcd for all members, on the port of its peers. Unlike the port of clients, that
+ * one answers before the cluster has had a quorum.
+ *
+ * Source: etcd 3.4, etcdserver/cluster_util.go, where a new member asks the same way.
+ */
+
+import { once } from 'node:events';
+import { get } from 'node:https';
+import { text as readStream } from 'node:stream/consumers';
+import { hostIn, type Membership, peerUrlOf } from '../cluster/setup/machine-files.ts';
+import { listOf, object, readJson, text, withDefault } from '../core/json-reader.ts';
+
+const ANSWER_MS_MAX = 3000;
+
+export interface Peer {
+  readonly host: string;
+  /** It has been part of a quorum, so the others count on its data. */
+  readonly hasStarted: boolean;
+}
+
+export interface PeerAnswer {
+  /** Null: no answer. */
+  readonly peers: readonly Peer[] | null;
+  /** Why there is none. */
+  readonly reason: string;
+}
+
+const members = listOf(
+  object({ peerURLs: listOf(text, { min: 1 }), clientURLs: withDefault(listOf(text), []) }),
+);
+
+/** `authority` and `identity`: PEM texts. */
+export async function askPeer(
+  cluster: Membership,
+  host: string,
+  authority: string,
+  identity: string,
+): Promise<PeerAnswer> {
+  const signal = AbortSignal.timeout(ANSWER_MS_MAX);
+  try {
+    const options = { ca: authority, cert: identity, key: identity, agent: false, signal };
+    const request = get(`${peerUrlOf(cluster, host)}/members`, options);
+    // An error after the response also ends its stream, which reports it.
+    request.on('error', () => {});
+    const [response] = await once(request, 'response');
+    const peers = readJson(await readStream(response), members).map(({ peerURLs, clientURLs }) => ({
+      host: hostIn(peerURLs[0] ?? ''),
+      hasStarted: clientURLs.length > 0,
+    }));
+    return { peers, reason: '' };
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    return { peers: null, reason: `${host}: ${signal.aborted ? 'no answer' : (code ?? message)}` };
+  }
+}

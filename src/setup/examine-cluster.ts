@@ -1,0 +1,89 @@
+/** Asks the members of etcd and the servers of the legs, for `cluster status`. It needs no daemon. */
+
+import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
+import { ownCertificateExpiresMs } from '../cluster/etcd/etcd-members.ts';
+import { hostIn, type Membership } from '../cluster/setup/machine-files.ts';
+import { type Attention, step } from '../core/advice.ts';
+import { expected } from '../core/errors.ts';
+import { legIndex } from '../core/units.ts';
+import { syncStateOf } from '../store/etcd/change-shared-mirror.ts';
+import { examineSharedLegs } from '../store/etcd/examine-shared-legs.ts';
+import { hostOf } from '../store/etcd/node-name.ts';
+import {
+  examineHosts,
+  type HostedMember,
+  readMirrors,
+  type SharedMirror,
+  withEtcd,
+} from './cluster-etcd.ts';
+import {
+  judgeMachine,
+  judgeMirror,
+  type MachineReport,
+  type MirrorReport,
+  sparesOfEtcd,
+} from './judge-cluster.ts';
+import { readMachine, type Site } from './this-machine.ts';
+
+export interface ClusterReport {
+  readonly machines: readonly MachineReport[];
+  /** Null: they are unknown, because etcd has no quorum. */
+  readonly mirrors: readonly MirrorReport[] | null;
+  readonly problems: readonly Attention[];
+}
+
+const NO_QUORUM: Attention = {
+  status: 'this machine reaches no quorum of etcd, so its mirrors wait',
+  action: [step('more than half of all machines must have joined, and run')],
+};
+
+export function examineCluster(site: Site): Promise<ClusterReport> {
+  const { cluster } = readMachine(site);
+  return withEtcd(site, cluster, async (client) => {
+    const machines = await examineMachines(client, cluster);
+    const problems = machines.flatMap((one) => judgeMachine(one, site.caller.now().getTime()));
+    if (sparesOfEtcd(machines) < 0)
+      return { machines, mirrors: null, problems: [NO_QUORUM, ...problems] };
+    if (machines.length < cluster.hosts.length) {
+      const action = [step('repeat the `cluster replace` that was interrupted')];
+      problems.push({ status: `etcd has only ${machines.length} members`, action });
+    }
+    const mirrors = await Promise.all((await readMirrors(client, cluster)).map(examineMirror));
+    return { machines, mirrors, problems: [...problems, ...mirrors.flatMap(judgeMirror)] };
+  });
+}
+
+async function examineMachines(client: EtcdClient, cluster: Membership): Promise<MachineReport[]> {
+  const members = await examineHosts(client, cluster).catch((error: unknown) => {
+    if (!['LOG_UNREACHABLE', 'LOG_NO_QUORUM'].includes(expected(error).code)) throw error;
+    return null;
+  });
+  return (members?.map(({ host }) => host) ?? cluster.hosts).map((host) => {
+    const member = members?.find((one) => one.host === host);
+    const local = host === cluster.host;
+    const endsMs = local ? ownCertificateExpiresMs(client.access) : member?.certificateExpiresMs;
+    const certificateExpiresAt = endsMs ? new Date(endsMs).toISOString() : null;
+    return { host, local, etcd: roleOf(member), certificateExpiresAt };
+  });
+}
+
+function roleOf(member: HostedMember | undefined): MachineReport['etcd'] {
+  if (member?.answers) return member.isLeader ? 'leader' : 'follower';
+  return member?.hasStarted === false ? 'not-joined' : 'silent';
+}
+
+async function examineMirror({ log, definition }: SharedMirror): Promise<MirrorReport> {
+  const { online, inSync } = syncStateOf(log, await examineSharedLegs(log, definition));
+  const standbys = log.standbys();
+  const active = log.nodes().filter(({ isAlive, node }) => isAlive && !standbys.includes(node));
+  return {
+    name: definition.name,
+    active: active.map(({ node }) => hostOf(node)),
+    standbys: standbys.map(hostOf),
+    legs: definition.legs.map(({ path }, index) => {
+      const host = hostIn(path);
+      if (!online.includes(legIndex(index))) return { host, state: 'out' };
+      return { host, state: inSync.includes(legIndex(index)) ? 'in-sync' : 'behind' };
+    }),
+  };
+}

@@ -1,0 +1,165 @@
+/**
+ * Makes this machine a part of its cluster. After a failure, the same command continues.
+ *
+ *   all checks ─▶ keys ─▶ etcd ─▶ servers of the legs ─▶ mirrors of a dead machine ─▶ delete the file
+ */
+
+import { existsSync, readdirSync, realpathSync } from 'node:fs';
+import { isIP } from 'node:net';
+import path from 'node:path';
+import {
+  findMachine,
+  legPortOf,
+  type Machine,
+  type Membership,
+} from '../cluster/setup/machine-files.ts';
+import { type Advice, command, retry, step } from '../core/advice.ts';
+import { MirrorError } from '../core/errors.ts';
+import { type ByteCount, byteCount } from '../core/units.ts';
+import { refuseBackupFile } from '../io/identity/backup-files.ts';
+import { checkNewFiles, createFiles, type NewFile } from '../io/open/create-files.ts';
+import { closeDevices, type DeviceRequest, openDevices } from '../io/open/open-device.ts';
+import { removeQuietly, replaceFile } from '../state-dir/write-file.ts';
+import { type ChangeMirror, inheritMirrors } from './inherit-mirrors.ts';
+import { readJoinFile } from './join-file.ts';
+import { formatLegVariables, type OwnLeg, refuseUnwritablePath } from './service-files.ts';
+import { enableUnit, requireFreePort, requireUnits, tryListening } from './services.ts';
+import { askForAdmission, hasMemberData, installMember, startMember } from './start-member.ts';
+import {
+  alreadyMember,
+  isThisMachine,
+  readMachine,
+  type SetupPlan,
+  type Site,
+  writeMachine,
+} from './this-machine.ts';
+
+export interface JoinRequest {
+  /** Null: the machine has joined, and gets further legs. */
+  readonly file: string | null;
+  /** Absolute paths. */
+  readonly legs: readonly string[];
+  /** Of the images that do not exist yet. */
+  readonly sizeBytes: ByteCount | null;
+  readonly changeMirror: ChangeMirror;
+}
+
+export async function planJoin(site: Site, request: JoinRequest): Promise<SetupPlan> {
+  const joining = request.file === null ? null : readJoinFile(request.file);
+  const { cluster } = joining ?? readMachine(site);
+  const before = findMachine(site.files);
+  await requireUnits(site);
+  const listen = await checkMachine(cluster, before);
+  const known = before?.legs ?? [];
+  const paths = [...new Set([...known, ...request.legs.map(lastingNameOf)])];
+  const legs = paths.map((file, index): OwnLeg => ({ number: index + 1, path: file }));
+  const images = checkNewLegs(site, paths.slice(known.length), request.sizeBytes);
+  for (const { number } of legs.slice(known.length)) {
+    await requireFreePort(listen, legPortOf(cluster, number));
+  }
+  const isRepeated = before?.cluster.ticket === cluster.ticket && hasMemberData(site);
+  const start = joining === null || isRepeated ? null : await askForAdmission(site, joining);
+  return {
+    steps: [
+      ...(joining === null ? [] : [`install the keys of ${cluster.host}, and start etcd`]),
+      ...legs.map((leg) => `serve ${leg.path} as the leg ${legNameOf(cluster, leg)}`),
+      ...(joining?.replaces ? [`take the place of ${joining.replaces} in its mirrors`] : []),
+    ],
+    async apply() {
+      if (joining !== null && start !== null) await installMember(site, joining, start);
+      const machine: Machine = { cluster, legs: paths, mounts: before?.mounts ?? {} };
+      createFiles(images, () => writeMachine(site, machine));
+      if (joining !== null) await startMember(site);
+      for (const leg of legs) {
+        const file = path.join(site.files.directory, `leg${leg.number}.env`);
+        replaceFile(file, formatLegVariables(cluster, leg, listen));
+        await enableUnit(site, `mirrorctl-leg@${leg.number}`);
+      }
+      const next = joining?.replaces
+        ? await inheritMirrors(site, joining, request.changeMirror)
+        : CREATE;
+      if (request.file !== null) removeQuietly(request.file);
+      return next;
+    },
+  };
+}
+
+const CREATE: Advice = [
+  step('when all machines have joined: ', command`mirrorctl create NAME HOST HOST`),
+];
+
+function legNameOf({ host }: Membership, { number }: OwnLeg): string {
+  return number === 1 ? host : `${host}/leg${number}`;
+}
+
+const BY_ID = '/dev/disk/by-id';
+
+/** After the next boot, /dev/sdb may be another disk. */
+function lastingNameOf(file: string): string {
+  if (path.dirname(file) !== '/dev' || !existsSync(BY_ID)) return file;
+  // That link follows from the content, which all legs have.
+  const names = readdirSync(BY_ID).filter((name) => !name.startsWith('lvm-pv-'));
+  const links = names.sort().map((name) => path.join(BY_ID, name));
+  return links.find((link) => existsSync(link) && realpathSync(link) === file) ?? file;
+}
+
+/** Returns the address on which the servers listen. */
+async function checkMachine(
+  { id, host, port }: Membership,
+  before: Machine | null,
+): Promise<string> {
+  if (before !== null && (before.cluster.id !== id || before.cluster.host !== host)) {
+    throw alreadyMember(before);
+  }
+  if (!(await isThisMachine(host))) {
+    const message = `the file is for ${host}, and this machine does not have its address`;
+    throw new MirrorError('SETUP_REFUSED', message, { host }, 'give the file of this machine');
+  }
+  const listen = isIP(host) === 0 ? await findWildcard() : host;
+  if (before === null) {
+    await requireFreePort(listen, port);
+    await requireFreePort(listen, port + 1);
+  }
+  return listen;
+}
+
+async function findWildcard(): Promise<string> {
+  return (await tryListening('::', 0)) === null ? '::' : '0.0.0.0';
+}
+
+/** The service of a leg cannot write there, or the next boot empties it. */
+const UNFIT_DIRECTORY = /^\/(usr|boot|efi|etc|run)\//;
+
+/** Returns the images to create. Serving a leg does not change its data, so nothing is asked. */
+function checkNewLegs(site: Site, legs: readonly string[], sizeBytes: ByteCount | null): NewFile[] {
+  const images: NewFile[] = [];
+  const devices: DeviceRequest[] = [];
+  for (const file of legs) {
+    refuseUnwritablePath(file);
+    refuseBackupFile(file);
+    if (UNFIT_DIRECTORY.test(file)) {
+      const message = `leg ${file} is in a directory of the system`;
+      throw new MirrorError('USAGE', message, { path: file }, 'use a disk, or a file in /var/lib');
+    }
+    if (existsSync(file)) {
+      devices.push({
+        role: 'leg',
+        path: file,
+        access: 'write',
+        offsetBytes: byteCount(0),
+        lengthBytes: null,
+      });
+    } else if (sizeBytes === null) {
+      const hint = [step('check the path'), retry('to create an image', command`--size SIZE`)];
+      throw new MirrorError('LEG_NOT_FOUND', `leg ${file} does not exist`, { path: file }, hint);
+    } else {
+      images.push({ path: file, sizeBytes });
+    }
+  }
+  if (sizeBytes !== null && devices.length > 0 && images.length === 0) {
+    throw new MirrorError('USAGE', 'the leg exists, and is served as a whole', {}, 'omit --size');
+  }
+  closeDevices(openDevices(devices));
+  checkNewFiles(images, site.paths.stateDir);
+  return images;
+}

@@ -1,0 +1,99 @@
+/** Decides how many further failures of machines a cluster survives, and what needs attention. */
+
+import { type Attention, command, step } from '../core/advice.ts';
+import { joinFileName } from './join-file.ts';
+
+const CERTIFICATE_WARNING_MS = 30 * 24 * 3600 * 1000;
+
+export interface MachineReport {
+  readonly host: string;
+  readonly local: boolean;
+  readonly etcd: 'leader' | 'follower' | 'silent' | 'not-joined';
+  readonly certificateExpiresAt: string | null;
+}
+
+export interface MirrorReport {
+  readonly name: string;
+  /** The host names that these machines give themselves. */
+  readonly active: readonly string[];
+  readonly standbys: readonly string[];
+  readonly legs: readonly { readonly host: string; readonly state: 'in-sync' | 'behind' | 'out' }[];
+}
+
+/** Negative without a quorum. */
+export function sparesOfEtcd(machines: readonly MachineReport[]): number {
+  const answering = machines.filter(({ etcd }) => etcd === 'leader' || etcd === 'follower');
+  return answering.length - (Math.floor(machines.length / 2) + 1);
+}
+
+/** Negative if no complete leg answers. */
+export function sparesOfData({ legs }: MirrorReport): number {
+  return new Set(legs.filter(({ state }) => state === 'in-sync').map(({ host }) => host)).size - 1;
+}
+
+/** Negative if it is not served now. */
+export function sparesOfService(mirror: MirrorReport, machines: readonly MachineReport[]): number {
+  const { active, standbys } = mirror;
+  if (active.length === 0) return -1;
+  return Math.min(
+    sparesOfEtcd(machines),
+    sparesOfData(mirror),
+    active.length + standbys.length - 1,
+  );
+}
+
+export function judgeMachine(
+  { host, etcd, certificateExpiresAt }: MachineReport,
+  nowMs: number,
+): Attention[] {
+  const renew = command`mirrorctl cluster renew`;
+  const replace = command`mirrorctl cluster replace ${host}`;
+  if (
+    certificateExpiresAt !== null &&
+    Date.parse(certificateExpiresAt) - nowMs <= CERTIFICATE_WARNING_MS
+  ) {
+    const status = `the certificate of ${host} is valid until ${certificateExpiresAt.slice(0, 10)}`;
+    return [{ status, action: [step('there: ', renew)] }];
+  }
+  if (etcd === 'not-joined') {
+    const join = step('there: ', command`mirrorctl cluster join ${joinFileName(host)}`);
+    return [
+      { status: `${host} has not joined`, action: [join, step('for a new file: ', replace)] },
+    ];
+  }
+  if (etcd !== 'silent') return [];
+  const action = [
+    step('start the machine, or there: ', command`systemctl restart mirrorctl-etcd`),
+    step('if its certificate has expired, there: ', renew),
+    step('if it is lost: ', replace),
+  ];
+  return [{ status: `etcd on ${host} does not answer`, action }];
+}
+
+export function judgeMirror(mirror: MirrorReport): Attention[] {
+  const { name, active, standbys, legs } = mirror;
+  const show = step('', command`mirrorctl status ${name}`);
+  const problems: Attention[] = legs
+    .filter(({ state }) => state !== 'in-sync')
+    .map(({ host, state }) => ({
+      status: `the leg of ${name} on ${host} is ${state}`,
+      action: [show],
+    }));
+  if (problems.length === 0 && sparesOfData(mirror) < 1) {
+    const action = [step('', command`mirrorctl leg add ${name} HOST`)];
+    problems.push({ status: `only one machine has the data of ${name}`, action });
+  }
+  const enable = step(
+    'on each machine that is to serve it: ',
+    command`mirrorctl cluster enable ${name}`,
+  );
+  if (active.length === 0) {
+    problems.push({
+      status: `no machine serves ${name}`,
+      action: [standbys.length > 0 ? show : enable],
+    });
+  } else if (active.length + standbys.length < 2) {
+    problems.push({ status: `${name} has no standby`, action: [enable] });
+  }
+  return problems;
+}

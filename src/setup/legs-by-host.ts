@@ -1,0 +1,70 @@
+/** On a machine of a cluster, `host2` names the first leg of that machine, and `host2/leg2` its second. */
+
+import { existsSync } from 'node:fs';
+import path from 'node:path';
+import {
+  clusterOf,
+  filesOf,
+  findMachine,
+  isHost,
+  legUriOf,
+  logUriOf,
+  type MachineFiles,
+  type Membership,
+} from '../cluster/setup/machine-files.ts';
+import { attempt } from '../core/errors.ts';
+import type { Mirror } from '../mirror/mirror.ts';
+import type { MirrorDefinition } from '../schema/definition.ts';
+import { readText } from '../state-dir/json-file.ts';
+import type { Site } from './this-machine.ts';
+
+export interface NamedLegs {
+  /** With a URI in the place of each host. */
+  readonly legs: readonly string[];
+  /** The etcd of the cluster; null: no word names a host. */
+  readonly log: string | null;
+}
+
+export async function resolveHosts(
+  { env, cwd }: Pick<Site['caller'], 'env' | 'cwd'>,
+  words: readonly string[],
+): Promise<NamedLegs> {
+  const files = filesOf(env);
+  const found = attempt(() => findMachine(files));
+  // Other users than root have mirrors of their own, and no part in the cluster.
+  if (!found.ok && found.error.code !== 'NOT_PERMITTED') throw found.error;
+  if (!found.ok || found.value === null) return { legs: words, log: null };
+  const { cluster } = found.value;
+  const named = words.map((word) => {
+    const [, host = '', leg = '1'] = /^([^/]+)(?:\/leg([1-9]\d?))?$/.exec(word) ?? [];
+    return { word, host: host.toLowerCase(), leg: Number(leg) };
+  });
+  const mayBeNew = named.some(
+    ({ word, host }) =>
+      isHost(host) && !cluster.hosts.includes(host) && !existsSync(path.resolve(cwd, word)),
+  );
+  const hosts = [...cluster.hosts, ...(mayBeNew ? await askForHosts(files, cluster) : [])];
+  return {
+    legs: named.map(({ word, host, leg }) =>
+      hosts.includes(host) ? legUriOf(files, cluster, host, leg) : word,
+    ),
+    log: named.some(({ host }) => hosts.includes(host)) ? logUriOf(cluster) : null,
+  };
+}
+
+/** The machines of such a cluster are near each other, so they need less than the default. */
+const LEASE_SECONDS = 3;
+
+/** For a mirror whose log has just come to its place. */
+export async function setClusterLease(mirror: Mirror, { log }: MirrorDefinition): Promise<void> {
+  if (log.type !== 'etcd' || clusterOf(log.uri, mirror.caller.env) === null) return;
+  await mirror.set({ pairs: [['lease', String(LEASE_SECONDS)]], dryRun: false, confirm: () => {} });
+}
+
+/** The member on this machine also knows those that have joined later. */
+async function askForHosts(files: MachineFiles, cluster: Membership): Promise<string[]> {
+  const { askPeer } = await import('./ask-peers.ts');
+  const authority = readText(files.authority) ?? '';
+  const { peers } = await askPeer(cluster, cluster.host, authority, readText(files.identity) ?? '');
+  return (peers ?? []).map(({ host }) => host);
+}

@@ -1,0 +1,78 @@
+/** Installs the keys of a machine, and starts its member of etcd for the first time. */
+
+import { chmodSync, existsSync } from 'node:fs';
+import path from 'node:path';
+import { MirrorError } from '../core/errors.ts';
+import { pollUntil } from '../io/timers.ts';
+import { readText } from '../state-dir/json-file.ts';
+import { moveFile, removeFile, replaceFile } from '../state-dir/write-file.ts';
+import { admitMember, type FirstStart } from './admit-member.ts';
+import { askPeer, type PeerAnswer } from './ask-peers.ts';
+import { installIdentity } from './certificates.ts';
+import type { JoinFile } from './join-file.ts';
+import { formatEtcdVariables } from './service-files.ts';
+import { adviseOnUnit, ETCD_UNIT, enableUnit } from './services.ts';
+import { makeConfigDirectory, runProgram, type Site } from './this-machine.ts';
+
+/** The machines may run `cluster join` at the same time. */
+const FOUNDER_MS_MAX = 15_000;
+const START_MS_MAX = 60_000;
+const POLL_MS = 200;
+
+export const dataDirectoryOf = ({ paths }: Site): string => `${paths.stateDir}-etcd`;
+
+export function hasMemberData(site: Site): boolean {
+  return existsSync(path.join(dataDirectoryOf(site), 'member/wal'));
+}
+
+/** Changes nothing. Throws like `admitMember`. */
+export async function askForAdmission(
+  site: Site,
+  { cluster, authority, identity }: JoinFile,
+): Promise<FirstStart> {
+  await runProgram(site, 'etcd', ['--version']);
+  const isFounder = readText(site.files.founder) === cluster.id;
+  const others = cluster.hosts.filter((host) => host !== cluster.host);
+  const askAll = (): Promise<PeerAnswer[]> =>
+    Promise.all(others.map((host) => askPeer(cluster, host, authority.certificate, identity)));
+  const answers = await pollUntil(askAll, {
+    until: (all) => isFounder || all.some(({ peers }) => peers !== null),
+    everyMs: POLL_MS,
+    limitMs: FOUNDER_MS_MAX,
+    pausesMsMax: FOUNDER_MS_MAX,
+    sleep: site.caller.sleep,
+  });
+  return admitMember(cluster, answers, isFounder);
+}
+
+export async function installMember(
+  site: Site,
+  joining: JoinFile,
+  start: FirstStart,
+): Promise<void> {
+  const { files } = site;
+  const data = dataDirectoryOf(site);
+  await runProgram(site, 'systemd-sysusers', ['--inline', `u ${ETCD_UNIT} - "etcd of mirrorctl"`]);
+  await runProgram(site, 'systemctl', ['stop', ETCD_UNIT]);
+  // It is that of a former member, but may be the last copy of a log.
+  if (existsSync(data)) moveFile(data, `${data}.${site.caller.now().getTime()}`);
+  makeConfigDirectory(site);
+  replaceFile(files.authorityKey, joining.authority.key);
+  replaceFile(files.legKey, joining.legKey);
+  replaceFile(files.authority, joining.authority.certificate);
+  chmodSync(files.authority, 0o644);
+  await runProgram(site, 'chgrp', [ETCD_UNIT, files.authority]);
+  installIdentity(site, joining.identity);
+  replaceFile(files.etcd, formatEtcdVariables(files, joining.cluster, start, data));
+  replaceFile(files.firstStart, '');
+}
+
+/** Does not wait for a quorum, which needs the next machine. Throws SETUP_FAILED. */
+export async function startMember(site: Site): Promise<void> {
+  await enableUnit(site, ETCD_UNIT);
+  if (!(await pollUntil(() => hasMemberData(site), { everyMs: POLL_MS, limitMs: START_MS_MAX }))) {
+    throw new MirrorError('SETUP_FAILED', 'etcd has not started', {}, adviseOnUnit(ETCD_UNIT));
+  }
+  removeFile(site.files.firstStart);
+  removeFile(site.files.founder);
+}
