@@ -7,6 +7,7 @@ import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { status } from '@grpc/grpc-js';
 import { MirrorError } from '../core/errors.ts';
 import { invariant } from '../core/invariant.ts';
+import { ELECTION_MS } from '../core/time-limits.ts';
 import { sleep, whenLate, within } from '../io/timers.ts';
 import { prefixOf } from './etcd/etcd-access.ts';
 import { EtcdClient, type EtcdError, EtcdWatch } from './etcd/etcd-client.ts';
@@ -107,11 +108,11 @@ class Session {
     let problem: MirrorError | null = null;
     for (;;) {
       await sleep(PROBE_MS);
-      const probe = this.#client.commit(PROBE, this.#prefix, 0, { timeoutMs: PROBE_MS }).then(
+      const probe = this.#client.commit(PROBE, this.#prefix, 0, { timeoutMs: ELECTION_MS }).then(
         () => null,
         (error: unknown) => (error instanceof MirrorError ? error : SILENT),
       );
-      problem = await whenLate(probe, PROBE_MS, () => this.#report(problem ?? SILENT));
+      problem = await whenLate(probe, ELECTION_MS, () => this.#report(problem ?? SILENT));
       const [refusal = null] = this.#refusals.values();
       this.#report(problem ?? refusal);
     }

@@ -1,6 +1,6 @@
 /**
- * A client of an etcd cluster. A call is repeated, on one member after the other, until it is
- * answered or its time is over:
+ * A client of an etcd cluster. A call is repeated (repeated-call.ts) on a member that works
+ * (member-choice.ts), until it is answered or its time is over:
  *
  *   commit ─▶ member 1 ──no answer──▶ member 2 ──answer──▶ done
  *                 └─ may still process the transaction, later
@@ -9,14 +9,10 @@
  * (../rules/).
  */
 
-import { isIP } from 'node:net';
-import { checkServerIdentity } from 'node:tls';
-import type { ChannelCredentials, ClientOptions, VerifyOptions } from '@grpc/grpc-js';
-import { Client, credentials, Metadata, status } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
 import { step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
-import { readPemFile } from '../../io/open/read-bounded.ts';
-import { sleep } from '../../io/timers.ts';
+import { sleep, within } from '../../io/timers.ts';
 import { checkAnswer } from '../rules/stored-values.ts';
 import type {
   Answer,
@@ -26,10 +22,13 @@ import type {
   KeyRange,
   Transaction,
 } from '../rules/transaction.ts';
-import { type EtcdAccess, usesProxy } from './etcd-access.ts';
-import { type EtcdError, isTransient } from './etcd-errors.ts';
+import type { EtcdAccess } from './etcd-access.ts';
+import { type EtcdError, isTransient, isUnknownUser } from './etcd-errors.ts';
 import type { Answers, Call, KeyValue, ListedMember } from './etcd-messages.ts';
-import { DELETED, EQUAL, methodOf, TARGETS } from './etcd-messages.ts';
+import { DELETED, EQUAL, TARGETS } from './etcd-messages.ts';
+import { MemberChoice } from './member-choice.ts';
+import { CallGroup, MemberConnection } from './member-connection.ts';
+import { RepeatedCall } from './repeated-call.ts';
 
 export type { EtcdError };
 
@@ -37,38 +36,24 @@ export interface CallLimits {
   /** How long the call is repeated; Infinity: until it is answered. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
-  /** Called with the reason of each attempt that etcd has neither answered nor refused. */
+  /** Called again and again with the reason, while etcd neither answers nor refuses. */
   readonly onFailure?: (reason: string) => void;
 }
 
-/** After this time without an answer the next member is asked, and gets twice the time. */
-const ATTEMPT_MS = 1_000;
-const ATTEMPT_MS_MAX = 8_000;
-const RETRY_MS = 50;
 const EXPLAIN_MS = 5_000;
-
-const CHANNEL_OPTIONS: ClientOptions = {
-  'grpc.initial_reconnect_backoff_ms': 100,
-  'grpc.max_reconnect_backoff_ms': 1_000,
-  // Servers close connections on which pings arrive more often than every 5 s.
-  'grpc.keepalive_time_ms': 10_000,
-  'grpc.keepalive_timeout_ms': 5_000,
-  'grpc.max_receive_message_length': -1,
-  // One member's connection must not be reused for another client's in the same process.
-  'grpc.use_local_subchannel_pool': 1,
-};
+const LEARN_FIRST_MS = 1_000;
+const LEARN_EVERY_MS = 5_000;
 
 export class EtcdClient {
-  readonly #access: EtcdAccess;
-  readonly #clients: readonly Client[];
-  #current = 0;
-  #token: string | null = null;
-  #isClosed = false;
+  readonly access: EtcdAccess;
+  readonly #choice: MemberChoice;
+  readonly #closed = new AbortController();
 
+  /** Throws NOT_PERMITTED. */
   constructor(access: EtcdAccess) {
-    this.#access = access;
-    const { tls, members } = access;
-    this.#clients = members.map((member) => connectTo(member, tls));
+    this.access = access;
+    this.#choice = new MemberChoice(access);
+    void this.#followMembers();
   }
 
   /**
@@ -81,6 +66,7 @@ export class EtcdClient {
     lease: number,
     limits: CallLimits,
   ): Promise<Answer> {
+    this.#choice.probedKey = prefix;
     const request = requestFor(transaction, prefix, lease);
     const { header, succeeded, responses } = await this.call('Txn', request, limits);
     const found = responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
@@ -90,16 +76,27 @@ export class EtcdClient {
     return answer;
   }
 
-  get access(): EtcdAccess {
-    return this.#access;
-  }
-
+  /** HOST:PORT of the configured members, and of those that etcd has named. */
   get addresses(): readonly string[] {
-    return this.#access.members;
+    return this.#choice.all.map(({ address }) => address);
   }
 
   async listMembers(limits: CallLimits): Promise<readonly ListedMember[]> {
-    return (await this.call('MemberList', {}, limits)).members;
+    const answer = await this.call('MemberList', {}, limits);
+    this.#choice.learn(answer);
+    return answer.members;
+  }
+
+  /** Also while the client is idle, because all members that it knows may be replaced meanwhile. */
+  async #followMembers(): Promise<void> {
+    const pause = { ref: false, signal: this.#closed.signal };
+    await sleep(LEARN_FIRST_MS, pause);
+    while (!pause.signal.aborted) {
+      await this.listMembers({ timeoutMs: Infinity, signal: AbortSignal.timeout(LEARN_FIRST_MS) })
+        // The other calls report what is wrong.
+        .catch(() => {});
+      await sleep(LEARN_EVERY_MS, pause);
+    }
   }
 
   /** Removes the history up to this revision. */
@@ -122,33 +119,30 @@ export class EtcdClient {
     { timeoutMs, signal, onFailure }: CallLimits,
   ): Promise<Answers[Name]> {
     const end = performance.now() + timeoutMs;
-    for (let attemptMs = ATTEMPT_MS; ; attemptMs = Math.min(2 * attemptMs, ATTEMPT_MS_MAX)) {
-      const member = this.#current;
-      try {
-        return await this.#attempt(member, name, request, attemptMs);
-      } catch (error) {
-        this.#reportFailure(error as EtcdError, onFailure);
-        signal?.throwIfAborted();
-        if (this.#isClosed) throw new MirrorError('LOG_UNREACHABLE', 'etcd is no longer used');
-        this.#throwRefusal(error as EtcdError);
-        if (performance.now() >= end) throw await this.#explain(error as EtcdError);
-      }
-      this.leave(member);
-      await sleep(RETRY_MS);
+    let lastFailure: EtcdError | null = null;
+    const judge = (error: EtcdError): void => {
+      if (isTransient(error)) onFailure?.(isFull(error) ? FULL : this.#silence(error));
+      signal?.throwIfAborted();
+      this.#closed.signal.throwIfAborted();
+      this.#throwRefusal(error);
+      if (performance.now() < end) return;
+      lastFailure = error;
+      throw error;
+    };
+    try {
+      const answer = await new RepeatedCall(this.#choice, name, request, judge).run();
+      this.#choice.noteAnswer(answer);
+      return answer;
+    } catch (error) {
+      throw lastFailure === null ? error : await this.#explain(lastFailure);
     }
-  }
-
-  #reportFailure(error: EtcdError, onFailure: CallLimits['onFailure']): void {
-    if (isTransient(error)) onFailure?.(isFull(error) ? FULL : this.#silence(error));
   }
 
   /** Throws if etcd has refused the call; returns if the call can be repeated. */
   #throwRefusal(error: EtcdError): void {
     const { code, details } = error;
-    const isUnknown =
-      code === status.UNAUTHENTICATED || /user name is empty|auth store is old/.test(details);
-    const isExpired = isUnknown && this.#access.user !== null;
-    if (isExpired) this.#token = null;
+    const isUnknown = isUnknownUser(error);
+    const isExpired = isUnknown && this.access.user !== null;
     if (isExpired || isTransient(error)) return;
     const isDenied = code === status.PERMISSION_DENIED || /authentication/.test(details);
     if (!isDenied && !isUnknown) throw error;
@@ -156,89 +150,22 @@ export class EtcdClient {
     throw new MirrorError('NOT_PERMITTED', `etcd refuses the access: ${details}`, {}, hint, error);
   }
 
-  /** Uses another member from now on, unless that was already done. */
-  leave(member: number): void {
-    if (member !== this.#current) return;
-    this.#current = (member + 1) % this.#clients.length;
-    // A member that was restarted does not know the token.
-    this.#token = null;
+  /** Opens the stream of an `EtcdWatch`. It is cancelled when the client leaves its member. */
+  openWatch(request: object): ReturnType<MemberConnection['openWatch']> {
+    const { current, listeners } = this.#choice;
+    const stream = current.openWatch(request);
+    const follow = (): void => {
+      if (this.#choice.current !== current) stream.cancel();
+    };
+    listeners.add(follow);
+    stream.on('status', () => listeners.delete(follow));
+    return stream;
   }
 
-  /** Opens the stream of an `EtcdWatch` on the current member. */
-  async openWatch(request: object) {
-    const { path, encode, decode } = methodOf('Watch');
-    const member = this.#current;
-    const metadata = await this.#metadata(member, ATTEMPT_MS_MAX).catch((error: unknown) => {
-      this.leave(member);
-      throw error;
-    });
-    // Otherwise a member that is cut off from the others reports nothing, forever.
-    metadata.set('hasleader', 'true');
-    const client = this.#clients[member] as Client;
-    const stream = client.makeBidiStreamRequest(path, encode, decode, metadata);
-    stream.write(request);
-    return { stream, member };
-  }
-
-  /** Calls in progress fail with LOG_UNREACHABLE. */
+  /** Calls in progress fail with LOG_UNREACHABLE, unless they are answered within a second. */
   close(): void {
-    this.#isClosed = true;
-    for (const client of this.#clients) client.close();
-  }
-
-  async #attempt<Name extends Call>(
-    member: number,
-    name: Name,
-    request: object,
-    timeoutMs: number,
-  ): Promise<Answers[Name]> {
-    const metadata = await this.#metadata(member, timeoutMs);
-    return await this.#send(member, name, request, metadata, timeoutMs);
-  }
-
-  #send<Name extends Call>(
-    member: number,
-    name: Name,
-    request: object,
-    metadata: Metadata,
-    timeoutMs: number,
-  ): Promise<Answers[Name]> {
-    const client = this.#clients[member] as Client;
-    const { path, encode, decode } = methodOf(name);
-    const options = { deadline: Date.now() + timeoutMs };
-    const { promise, resolve, reject } = Promise.withResolvers<Answers[Name]>();
-    if (name === 'LeaseKeepAlive') {
-      const stream = client.makeBidiStreamRequest(path, encode, decode, metadata, options);
-      stream.on('data', resolve).on('error', reject);
-      stream.on('end', () => reject({ code: status.UNAVAILABLE }));
-      stream.end(request);
-    } else {
-      client.makeUnaryRequest(path, encode, decode, request, metadata, options, (error, answer) => {
-        if (error !== null) reject(error);
-        else resolve(answer as Answers[Name]);
-      });
-    }
-    return promise;
-  }
-
-  async #metadata(member: number, timeoutMs: number): Promise<Metadata> {
-    const metadata = new Metadata();
-    const { user } = this.#access;
-    if (user === null) return metadata;
-    this.#token ??= await this.#authenticate(member, user, timeoutMs);
-    if (this.#token !== '') metadata.set('token', this.#token);
-    return metadata;
-  }
-
-  /** Returns an empty token while etcd has no users. */
-  #authenticate(member: number, user: object, timeoutMs: number): Promise<string> {
-    return this.#send(member, 'Authenticate', user, new Metadata(), timeoutMs).then(
-      ({ token }) => token,
-      (error: Partial<EtcdError>) => {
-        if (error.details?.includes('authentication is not enabled')) return '';
-        throw error;
-      },
-    );
+    this.#closed.abort(new MirrorError('LOG_UNREACHABLE', 'etcd is no longer used'));
+    this.#choice.close();
   }
 
   /**
@@ -250,71 +177,51 @@ export class EtcdClient {
       const hint = 'etcdctl compact REVISION, etcdctl defrag --cluster, etcdctl alarm disarm';
       return new MirrorError('LOG_FULL', FULL, {}, hint);
     }
-    const { members } = this.#access;
-    const read = { key: Buffer.from('/'), serializable: true };
-    // With new connections, because a broken one is not repaired immediately.
-    const client = new EtcdClient({ ...this.#access, user: null });
-    const answers = await Promise.allSettled(
-      members.map((_, member) => client.#attempt(member, 'Range', read, EXPLAIN_MS)),
-    );
-    client.close();
-    const count = answers.filter(
-      (one) => one.status === 'fulfilled' || !isTransient(one.reason),
-    ).length;
+    const { members } = this.access;
+    const answers = await Promise.all(this.addresses.map((address) => this.#isRunning(address)));
+    // A member can have a configured and a learned address.
+    const count =
+      answers.slice(0, members.length).filter(Boolean).length || answers.filter(Boolean).length;
     if (count === 0) {
       const hint = [
         step('is it running? etcdctl endpoint health'),
         step('with TLS, set ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY'),
+        step('if etcd has moved, repeat `import` with its new address'),
       ];
       return new MirrorError('LOG_UNREACHABLE', this.#silence(error), {}, hint);
     }
-    const message = `${count} of ${members.length} etcd members answer, but they cannot decide`;
-    const hint = 'start the others: more than half of all members must run';
+    const message = `${count} of ${Math.max(count, members.length)} etcd members answer, but they cannot decide`;
+    const hint = 
+      count < members.length
+        ? 'start the others: more than half of all members must run'
+        : 'their disks or their network may be slow, or other members are down: etcdctl endpoint health --cluster';
     return new MirrorError('LOG_NO_QUORUM', message, { answering: count }, hint);
+  }
+
+  /** Uses a new connection, because a broken one is not repaired immediately. */
+  async #isRunning(address: string): Promise<boolean> {
+    const connection = new MemberConnection(address, { ...this.access, user: null });
+    const group = new CallGroup();
+    const answer = await within(EXPLAIN_MS, () =>
+      connection.send('Range', { key: Buffer.from('/'), serializable: true }, group).then(
+        () => true,
+        (error: EtcdError) => !isTransient(error),
+      ),
+    );
+    group.cancel();
+    connection.close();
+    return answer === true;
   }
 
   #silence({ details = '' }: EtcdError): string {
     const tls = /[\w /]*(certificate|alert|wrong version)[\w ']*/.exec(details)?.[0].trim();
-    return `no answer from etcd at ${this.#access.members.join(', ')}${tls ? `: ${tls}` : ''}`;
+    return `no answer from etcd at ${this.access.members.join(', ')}${tls ? `: ${tls}` : ''}`;
   }
 }
 
 const FULL = 'the database of etcd has reached its quota';
 const isFull = ({ details = '' }: EtcdError): boolean =>
   details.includes('database space exceeded');
-
-function connectTo(member: string, tls: EtcdAccess['tls']): Client {
-  const host = member.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
-  const port = Number(member.split(':').at(-1));
-  const options = {
-    ...CHANNEL_OPTIONS,
-    'grpc.enable_http_proxy': usesProxy(host, port, process.env) ? 1 : 0,
-  };
-  if (tls === null || isIP(host) === 0) return new Client(member, securityOf(tls, {}), options);
-  // grpc-js always sends a server name, and Node.js 25 refuses an address there, as RFC 6066 does.
-  const security = securityOf(tls, {
-    checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
-  });
-  return new Client(member, security, {
-    ...options,
-    'grpc.ssl_target_name_override': 'etcd.invalid',
-  });
-}
-
-function securityOf(tls: EtcdAccess['tls'], verify: VerifyOptions): ChannelCredentials {
-  if (tls === null) return credentials.createInsecure();
-  try {
-    return credentials.createSsl(pem(tls.authority), pem(tls.key), pem(tls.certificate), verify);
-  } catch (cause) {
-    const message = `the certificates for etcd cannot be used: ${(cause as Error).message}`;
-    const hint = 'set ETCDCTL_CERT to a certificate and ETCDCTL_KEY to its key';
-    throw new MirrorError('NOT_PERMITTED', message, {}, hint, cause);
-  }
-}
-
-function pem(text: string | null): Buffer | null {
-  return text === null ? null : Buffer.from(readPemFile(text));
-}
 
 function requestFor(
   { compares, puts, deletes, reads }: Transaction,
@@ -360,6 +267,7 @@ function entryOf({ key, value, createRevision, modRevision }: KeyValue, prefix: 
 }
 
 const WATCH_RETRY_MS = 100;
+const WATCH_CHECK_MS = 1_000;
 
 export interface WatchHandlers {
   /** All changes of one or more revisions. */
@@ -378,7 +286,7 @@ export class EtcdWatch {
   readonly #prefix: string;
   readonly #handlers: WatchHandlers;
   #revision: number;
-  #isClosed = false;
+  readonly #closed = new AbortController();
   #cancel: (() => void) | null = null;
 
   /** Begins after `revision`. */
@@ -391,36 +299,50 @@ export class EtcdWatch {
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#closed.abort();
     this.#cancel?.();
   }
 
   async #run(): Promise<void> {
-    while (!this.#isClosed) {
-      const range = rangeOf({ key: '', isPrefix: true }, this.#prefix);
-      const createRequest = { ...range, startRevision: this.#revision + 1 };
-      const opened = await this.#client.openWatch({ createRequest }).catch(() => null);
-      if (opened !== null) {
-        const { stream, member } = opened;
-        this.#cancel = () => stream.cancel();
-        if (this.#isClosed) stream.cancel();
-        await new Promise<void>((resolve) => {
-          stream.on('data', (answer: Answers['Watch']) => this.#handle(answer));
-          stream.on('error', () => resolve());
-          stream.on('end', () => resolve());
-        });
-        if (!this.#isClosed) this.#client.leave(member);
-      }
-      if (!this.#isClosed) await sleep(WATCH_RETRY_MS);
+    const { signal } = this.#closed;
+    while (!signal.aborted) {
+      // The transactions of the caller report what is wrong.
+      await this.#followMember().catch(() => {});
+      this.#cancel?.();
+      await sleep(WATCH_RETRY_MS, { signal });
+    }
+  }
+
+  /**
+   * Resolves when the stream has ended. A member whose disk hangs keeps it open and reports nothing,
+   * so reads go with it, which make the client leave such a member.
+   */
+  async #followMember(): Promise<void> {
+    const { signal } = this.#closed;
+    const range = rangeOf({ key: '', isPrefix: true }, this.#prefix);
+    const read = () =>
+      this.#client.call('Range', { key: range.key }, { timeoutMs: Infinity, signal });
+    await read();
+    if (signal.aborted) return;
+    const createRequest = { ...range, startRevision: this.#revision + 1 };
+    const stream = this.#client.openWatch({ createRequest });
+    const ended = new AbortController();
+    this.#cancel = () => stream.cancel();
+    stream.on('data', (answer: Answers['Watch']) => this.#handle(answer));
+    stream.on('error', () => ended.abort()).on('end', () => ended.abort());
+    for (;;) {
+      await sleep(WATCH_CHECK_MS, { signal: ended.signal });
+      if (ended.signal.aborted) return;
+      await read();
     }
   }
 
   #handle({ canceled, compactRevision, events }: Answers['Watch']): void {
-    if (this.#isClosed) return;
+    if (this.#closed.signal.aborted) return;
     if (canceled) {
       this.#cancel?.();
       if (compactRevision === 0) return;
-      this.#isClosed = true;
+      this.#closed.abort();
       this.#handlers.compacted();
       return;
     }

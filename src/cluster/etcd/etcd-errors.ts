@@ -25,3 +25,8 @@ export interface EtcdError extends Error {
 /** The call had no token, or one that has expired or that a restarted member does not know. */
 export const isUnknownUser = ({ code, details }: EtcdError): boolean =>
   code === status.UNAUTHENTICATED || /user name is empty|auth store is old/.test(details);
+
+export function unavailable(details: string): EtcdError {
+  return Object.assign(new Error(details), { code: status.UNAVAILABLE, details });
+}
+

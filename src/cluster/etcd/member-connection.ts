@@ -17,13 +17,12 @@ import {
   credentials,
   experimental,
   Metadata,
-  status,
 } from '@grpc/grpc-js';
 import { MirrorError } from '../../core/errors.ts';
 import { readPemFile } from '../../io/open/read-bounded.ts';
 import { lookUpHost } from '../../io/sockets/look-up-host.ts';
 import { type EtcdAccess, usesProxy } from './etcd-access.ts';
-import { type EtcdError, isUnknownUser } from './etcd-errors.ts';
+import { type EtcdError, isUnknownUser, unavailable } from './etcd-errors.ts';
 import { type Answers, type Call, methodOf } from './etcd-messages.ts';
 
 /** etcd gives a call up by itself after 5 s and two election timeouts. */
@@ -43,7 +42,6 @@ const CHANNEL_OPTIONS: ClientOptions = {
   'grpc.use_local_subchannel_pool': 1,
 };
 
-export type WatchStream = ClientDuplexStream<object, Answers['Watch']>;
 /** The calls in flight that somebody will cancel. */
 export class CallGroup {
   isCancelled = false;
@@ -92,7 +90,7 @@ export class MemberConnection {
   }
 
   /** Uses the token of the previous call. */
-  openWatch(request: object): WatchStream {
+  openWatch(request: object): ClientDuplexStream<object, Answers['Watch']> {
     const { path, encode, decode } = methodOf('Watch');
     const metadata = this.#metadata();
     // Otherwise a member that is cut off from the others reports nothing, forever.
@@ -163,10 +161,6 @@ export class MemberConnection {
     this.#client ??= createClient(this.address, this.#security);
     return this.#client;
   }
-}
-
-function unavailable(details: string): EtcdError {
-  return Object.assign(new Error(details), { code: status.UNAVAILABLE, details });
 }
 
 /** `host` has no brackets. */

@@ -68,6 +68,8 @@ export interface NodeFenceOptions {
   nameActivation(): string;
 }
 
+const LATE_POLLS_MAX = 3;
+
 export class NodeFence {
   readonly #options: NodeFenceOptions;
   readonly #sequence = new TransactionSequence(this.#run());
@@ -77,6 +79,8 @@ export class NodeFence {
   #outdated: ReadonlySet<string> = new Set();
   /** The beginning of the last complete poll. */
   #polledAt = Number.NEGATIVE_INFINITY;
+  /** How many polls in a row have taken so long that they admit no node. */
+  #latePolls = 0;
   #isPollWanted = false;
   #isCutOff = false;
   #seen: number;
@@ -103,6 +107,11 @@ export class NodeFence {
   /** The log has lost changes. Only the administrator can say which leg is right. */
   get isSetBack(): boolean {
     return this.#isSetBack;
+  }
+
+  /** etcd answers, but too slowly for the leases of the nodes. */
+  get isTooSlow(): boolean {
+    return this.#generations !== null && this.#latePolls >= LATE_POLLS_MAX;
   }
 
   /** Why the leg is not served; another object after each poll. Null: it was not refused. */
@@ -169,7 +178,10 @@ export class NodeFence {
   *#serve(generations: LegGenerations): Progress<void> {
     this.#generations = generations;
     while (!generations.hasBegun) yield null;
-    while (yield* this.#poll(generations)) yield* this.#pause(this.#pollInterval);
+    // The validity counts from the beginning of a poll, so a slow one is followed by the next at once.
+    for (let beganAt = this.#now; yield* this.#poll(generations); beganAt = this.#now) {
+      yield* this.#pause(this.#pollInterval - (this.#now - beganAt));
+    }
     this.#generations = null;
     this.#members = new Map();
   }
@@ -217,6 +229,8 @@ export class NodeFence {
     this.#seen = snapshot.revision;
     this.#primary = stored.leg;
     this.#polledAt = beganAt;
+    const isLate = this.#members.size > 0 && ![...this.#members.keys()].some((owner) => this.admits(owner, this.#now));
+    this.#latePolls = isLate ? this.#latePolls + 1 : 0;
     return true;
   }
 

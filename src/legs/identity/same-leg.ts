@@ -7,7 +7,7 @@
  *
  * Identities on different hosts are not compared, because cloned machines have equal ones.
  */
-import { lookup } from 'node:dns/promises';
+import { lookUpHost } from '../../io/sockets/look-up-host.ts';
 import os from 'node:os';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { compareMedia } from '../../engine/identity/judge-leg.ts';
@@ -75,8 +75,7 @@ export async function refuseSameLeg(
 
 /** None if the name cannot be resolved; connecting to it reports that. */
 async function addressesOf(host: string): Promise<string[]> {
-  const found = await lookup(host, { all: true }).catch(() => []);
-  return found.map(({ address }) => address);
+  return [...(await lookUpHost(host).catch(() => []))];
 }
 
 function socketAt(path: string): string[] {

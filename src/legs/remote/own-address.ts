@@ -1,5 +1,5 @@
 /** Tells whether requests to a remote leg stay on this machine. */
-import { lookup } from 'node:dns/promises';
+import { lookUpHost } from '../../io/sockets/look-up-host.ts';
 import { networkInterfaces } from 'node:os';
 import { ATTACH_MS_MAX } from '../../core/time-limits.ts';
 import { within } from '../../io/timers.ts';
@@ -15,9 +15,9 @@ export async function isOwnAddress(uri: string): Promise<boolean> {
 
 export async function isOwnHost(host: string): Promise<boolean> {
   const own = Object.values(networkInterfaces()).flatMap((list = []) => list);
-  const found = await lookup(host, { all: true });
+  const found = await lookUpHost(host);
   // Debian gives the name of a machine the address 127.0.1.1, which no interface lists.
   return found.some(
-    ({ address }) => address.startsWith('127.') || own.some((one) => one.address === address),
+    (address) => address.startsWith('127.') || own.some((one) => one.address === address),
   );
 }

@@ -42,6 +42,8 @@ interface Attachment {
 export interface OwnerGuard {
   admits(owner: string): boolean;
   admitsRead(owner: string): boolean;
+  /** True if the owner has a session, but the poll of etcd is late. Then `retry` is called soon. */
+  defers(owner: string, retry: () => void): boolean;
   /** Called for each request of an admitted owner that is no read. */
   noteUse(): void;
   whenKnown(owner: string): Promise<void>;
@@ -174,19 +176,21 @@ export class LegExports implements ExportSet {
    * since its last poll of etcd.
    */
   #guarded(owner: string, client: ExportClient, guard: OwnerGuard): NbdExport {
-    return this.#withSubmit(
-      (request) => {
-        const isRead = request.verb === 'read';
-        if (!(isRead ? guard.admitsRead(owner) : guard.admits(owner))) {
-          request.done('shuttingDown');
-          client.disconnect();
-          return;
-        }
+    const refuse = (request: BlockRequest): void => {
+      request.done('shuttingDown');
+      client.disconnect();
+    };
+    const submit = (request: BlockRequest): void => {
+      const isRead = request.verb === 'read';
+      if (isRead ? guard.admitsRead(owner) : guard.admits(owner)) {
         if (!isRead) guard.noteUse();
         this.#data.submit(request);
-      },
-      () => guard.admitsRead(owner),
-    );
+        return;
+      }
+      const retry = (): void => (client.usesExport ? submit(request) : refuse(request));
+      if (!guard.defers(owner, retry)) refuse(request);
+    };
+    return this.#withSubmit(submit, () => guard.admitsRead(owner));
   }
 
   /** A client that may not read is told that all is data, so that it tries to read. */

@@ -21,7 +21,7 @@ import {
 } from '../../cluster/rules/owner-name.ts';
 import type { Answer, Transaction } from '../../cluster/rules/transaction.ts';
 import { isAsIn, key, NOTHING } from '../../cluster/rules/transaction.ts';
-import { ADMIT_MS_MAX, ADMIT_WITHOUT_ETCD_MS_MAX } from '../../core/time-limits.ts';
+import { ADMIT_MS_MAX, ADMIT_WITHOUT_ETCD_MS_MAX, ELECTION_MS } from '../../core/time-limits.ts';
 import type { FoundLeg } from '../../engine/identity/judge-leg.ts';
 import { every, sleep } from '../../io/timers.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
@@ -33,6 +33,7 @@ const RETRY_MS = 1_000;
 const RECORD_MS = 10_000;
 /** Without the stamp, the leg is still recognized by its file or disk. */
 const END_MS_MAX = 1_000;
+const TOO_SLOW = `${NO_ETCD}: a read and a write there take more than half of the lease`;
 
 interface LegGuardHost {
   examine(): FoundLeg;
@@ -82,6 +83,8 @@ export class LegGuard {
   #labelWrite: Promise<void> = Promise.resolve();
   /** `NODE.T` by owner, so that no request has to take the name of its owner apart. */
   #members: ReadonlyMap<string, string> = new Map();
+  /** Requests that wait for the next complete poll, in their order. */
+  readonly #deferred: (() => void)[] = [];
 
   constructor(client: EtcdClient, options: GuardOptions, host: LegGuardHost) {
     this.#client = client;
@@ -96,6 +99,17 @@ export class LegGuard {
 
   admitsRead(owner: string): boolean {
     return this.#fence?.admitsRead(this.#members.get(owner) ?? '', performance.now()) === true;
+  }
+
+  defers(owner: string, retry: () => void): boolean {
+    const isPolling = this.#problem === null && this.#fence?.isSetBack === false;
+    if (!isPolling || !this.#members.has(owner) || this.admits(owner)) return false;
+    this.#deferred.push(retry);
+    return true;
+  }
+
+  #retryDeferred(): void {
+    for (const retry of this.#deferred.splice(0)) retry();
   }
 
   noteUse(): void {
@@ -156,14 +170,16 @@ export class LegGuard {
     transaction: Transaction,
     signal = this.#closed.signal,
   ): Promise<Answer | null> {
-    const lateAt = performance.now() + ADMIT_WITHOUT_ETCD_MS_MAX;
+    // Nodes that are connected wait for an election or a slow etcd. A new one needs the reason soon.
+    const patienceMs = this.#members.size > 0 ? ELECTION_MS : ADMIT_WITHOUT_ETCD_MS_MAX;
+    const lateAt = performance.now() + patienceMs;
     const onFailure = (reason: string): void => {
       if (performance.now() >= lateAt) this.#setProblem(`${NO_ETCD}: ${reason}`);
     };
     try {
       const limits = { timeoutMs: Infinity, signal, onFailure };
       const answer = await this.#client.commit(transaction, prefixOf(nameOf(mirror)), 0, limits);
-      this.#setProblem(null);
+      this.#setProblem(this.#fence?.isTooSlow ? TOO_SLOW : null);
       return answer;
     } catch (error) {
       if (!signal.aborted) this.#setProblem(`${NO_ETCD}: ${(error as Error).message}`);
@@ -188,6 +204,7 @@ export class LegGuard {
     this.#mirror = '';
     this.#fence = null;
     this.#members = new Map();
+    this.#retryDeferred();
   }
 
   /** The latest revision of the log that the leg has seen; undefined if no node has used it yet. */
@@ -206,6 +223,7 @@ export class LegGuard {
     clearInterval(this.#timer);
     this.#closed.abort();
     this.#fence = null;
+    this.#retryDeferred();
     const stamp = await settle(async () => {
       await this.#labelWrite;
       if (generations !== null) await this.#writeLabel(generations, Infinity);
@@ -279,6 +297,7 @@ export class LegGuard {
     this.#members = new Map(
       [...fence.members.keys()].map((node) => [`${this.#mirror}:${node}`, node]),
     );
+    this.#retryDeferred();
     // Idle clients, too, learn that the leg cannot be used: they connect again and are refused.
     const mayStay = (owner: string): boolean =>
       this.#problem === null ? this.#members.has(owner) : this.admits(owner);

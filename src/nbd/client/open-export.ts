@@ -8,6 +8,7 @@
 import { createConnection, type Socket } from 'node:net';
 import { concatBytes, latin1Bytes } from '../../core/bytes.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { connectToHost } from '../../io/sockets/connect-to-host.ts';
 import type { NbdAddress, NbdUri } from '../../schema/nbd-uri.ts';
 import { u16, u32 } from '../protocol/big-endian.ts';
 import {
@@ -28,6 +29,7 @@ const GREETING_BYTES = 18;
 const OPTION_REPLY_BYTES = 20;
 const REPLY_BYTES_MAX = 64 * 1024;
 const GREETING_MS_MAX = 10_000;
+const TOO_LATE = 'no answer within the time limit';
 
 /** A socket on which the server expects requests. Paused, so that no byte is lost. */
 export interface OpenExport {
@@ -92,10 +94,16 @@ export async function openExport(
   signal?: AbortSignal,
   wishes: ExportWishes = {},
 ): Promise<OpenExport> {
-  const plain = createConnection({ ...address, noDelay: true, keepAlive: true });
+  const failed = (cause: unknown): never => {
+    throw clientFailed(signal?.aborted ? TOO_LATE : describe(cause), cause);
+  };
+  const plain =
+    'path' in address
+      ? createConnection(address)
+      : await connectToHost(address, { signal }).catch(failed);
   // An error between two steps would otherwise end the process; the next step notices the end.
   plain.on('error', () => {});
-  const stop = () => plain.destroy(clientFailed('no answer within the time limit'));
+  const stop = () => plain.destroy(clientFailed(TOO_LATE));
   signal?.addEventListener('abort', stop);
   if (signal?.aborted) stop();
   try {
@@ -123,7 +131,18 @@ export function leaveExport({ socket }: OpenExport): void {
 
 /** Calls `greeted` if an NBD server answers at `address`, and leaves it in order. */
 export function awaitGreeting(address: NbdAddress, greeted: () => void): void {
-  const socket = createConnection({ ...address, noDelay: true, timeout: GREETING_MS_MAX }).unref();
+  if ('path' in address) {
+    greetAndLeave(createConnection(address).unref(), greeted);
+    return;
+  }
+  connectToHost(address, { signal: AbortSignal.timeout(GREETING_MS_MAX), ref: false }).then(
+    (socket) => greetAndLeave(socket, greeted),
+    () => {},
+  );
+}
+
+function greetAndLeave(socket: Socket, greeted: () => void): void {
+  socket.setTimeout(GREETING_MS_MAX);
   socket.on('error', () => {}).on('timeout', () => socket.destroy());
   const handshake = new Handshake(socket);
   const leave = (): void => {
