@@ -47,6 +47,8 @@ export interface FoundLabel {
   readonly label: LegLabel;
   /** The state directory has this mirror. */
   readonly isKnown: boolean;
+  /** Its server has `--log`, so only a mirror with a log in etcd can use it. */
+  readonly needsEtcd?: true;
 }
 
 /** Holds no data, and nothing uses it. */
@@ -158,8 +160,9 @@ async function examine(
 }
 
 async function labelOf(leg: Leg): Promise<Omit<FoundLabel, 'isKnown'>[]> {
-  const label = (await leg.examine()).found?.label;
-  return label ? [{ offsetBytes: 0, label }] : [];
+  const { found, guard } = await leg.examine();
+  const label = found?.label;
+  return label ? [{ offsetBytes: 0, label, ...(guard && { needsEtcd: true }) }] : [];
 }
 
 function labelsOf(device: PeekedDevice): Omit<FoundLabel, 'isKnown'>[] {
@@ -222,6 +225,8 @@ export interface UnknownMirror extends Pick<LegLabel, 'name' | 'sizeBytes'> {
   readonly leftOut: readonly LeftOutLeg[];
   /** The labels do not say which leg is current, so `import` refuses them. */
   readonly unordered?: true;
+  /** See `FoundLabel`. */
+  readonly needsEtcd?: true;
 }
 
 interface UnknownLeg {
@@ -262,7 +267,8 @@ function describeMirror(found: readonly LabelledLeg[]): UnknownMirror[] {
   const { name, sizeBytes, mirror: uuid, legs: uuids } = source.label;
   const newest = (found[0] as LabelledLeg).label;
   const members = found.filter(({ label }) => uuids.includes(label.leg));
-  const unordered = areUnordered(members.map(({ label }) => label));
+  const needsEtcd = members.some((leg) => leg.needsEtcd);
+  const unordered = needsEtcd || areUnordered(members.map(({ label }) => label));
   const legs: UnknownLeg[] = [];
   const leftOut: LeftOutLeg[] = [];
   for (const copies of Map.groupBy(members, ({ label }) => label.leg).values()) {
@@ -289,6 +295,7 @@ function describeMirror(found: readonly LabelledLeg[]): UnknownMirror[] {
       legs,
       leftOut,
       ...(unordered && { unordered }),
+      ...(needsEtcd && { needsEtcd }),
     },
   ];
 }

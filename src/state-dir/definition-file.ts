@@ -97,3 +97,10 @@ export function writeDefinition(paths: StatePaths, definition: MirrorDefinition)
   if (existsSync(renamed)) removeFile(renamed);
   announceDisks([...before, ...definition.legs].map(({ path }) => path));
 }
+
+/** Stores a daemon's definition from etcd. `import` may have given etcd another address since its start. */
+export function copyDefinition(paths: StatePaths, definition: MirrorDefinition): void {
+  const stored = findValidDefinition(paths, definition.name);
+  const isSame = stored?.uuid === definition.uuid && stored.log.type === 'etcd';
+  writeDefinition(paths, isSame ? { ...definition, log: stored.log } : definition);
+}

@@ -10,6 +10,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import type { EtcdAccess } from '../../src/cluster/etcd/etcd-access.ts';
 import { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
 import { EtcdLease, findLeaseMsMax } from '../../src/cluster/etcd/etcd-lease.ts';
+import { ownCertificateExpiresMs } from '../../src/cluster/etcd/etcd-members.ts';
 import { methodOf } from '../../src/cluster/etcd/etcd-messages.ts';
 import { missing, testUnless } from '../io/scratch-devices.ts';
 import { Authority, noOpenssl } from '../nbd/certificates.ts';
@@ -104,4 +105,22 @@ testUnless(noEtcd)('a dead machine is waited for as long as etcd grants a lease'
   const lease = await EtcdLease.grant(client, 3, LIMITS);
   expect(lease.seconds).toBe(21);
   await lease.revoke(LIMITS);
+});
+
+testUnless(noOpenssl)('a client uses its certificate as soon as it is renewed', async () => {
+  const authority = new Authority(path.join(scratchDirectory(), 'ca'));
+  authority.sign('server').sign('client', 'localhost', true);
+  const file = (name: string) => path.join(authority.directory, `${name}.pem`);
+  const [key, cert, ca] = ['server-key', 'server-cert', 'ca-cert'].map((name) =>
+    readFileSync(file(name)),
+  );
+  const server = createSecureServer({ key, cert, ca, requestCert: true });
+  const address = (await voter(server as unknown as Http2Server)).replace('127.0.0.1', 'localhost');
+  const tls = { authority: file('ca-cert'), certificate: file('client-cert'), key: file('client-key') };
+  const endMs = () => ownCertificateExpiresMs({ members: [], tls, user: null });
+  expect(endMs()).toBeLessThanOrEqual(Date.now());
+  const called = call([address], tls);
+  authority.sign('client');
+  await expect(called).rejects.toThrow('reached');
+  expect(endMs()).toBeGreaterThan(Date.now());
 });

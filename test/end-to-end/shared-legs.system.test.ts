@@ -124,3 +124,36 @@ test('of two machines that create one mirror, the later one leaves the labels al
   await expect(later.apply()).rejects.toMatchObject({ code: 'MIRROR_EXISTS' });
   expect((await mirror.run('activate', 'm', '-n')).stderr).toContain('nothing to copy');
 });
+
+test('`import` gives an active mirror another address of etcd, which its daemon keeps', async () => {
+  const { mirror } = await createMirror();
+  await mirror.activate();
+  const moved = uri.replace('127.0.0.1', 'localhost');
+  await mirror.do('import', 'm', moved, '--dry-run');
+  await mirror.do('import', 'm', moved);
+  await mirror.do('leg', 'fail', 'm', '1', '--yes');
+  await mirror.do('deactivate', 'm');
+  expect((await mirror.run('import', 'm', moved)).stderr).toContain('remove m --keep-log');
+  await mirror.do('import', 'm', uri);
+});
+
+test('the advice to free a leg keeps the log of the other machines', async () => {
+  const { a, b, mirror } = await createMirror();
+  const { stderr } = await mirror.run('create', 'other', a.uri, b.uri, '--log', uri);
+  expect(stderr).toContain('mirrorctl remove m --keep-log');
+});
+
+test('after etcd has lost its data, the advice leads back to the mirror', async () => {
+  const { a, b, mirror } = await createMirror();
+  await useFirst(mirror);
+  await etcd?.clear();
+  const { stderr } = await mirror.run('activate', 'm', '--dry-run');
+  const advised = /mirrorctl (create .*)LEG/.exec(stderr)?.[1] ?? stderr;
+  await mirror.do('events', 'm');
+  await mirror.do('remove', 'm', '--keep-log');
+  expect(await mirror.do('scan', a.uri, b.uri)).toContain('--log URI');
+  expect((await mirror.run('import', 'm', a.uri, b.uri)).stderr).toContain('--log URI');
+  await mirror.do(...`${advised}0 --yes`.replaceAll("'", '').split(' '));
+  await mirror.activate();
+  expect(await replaceByte(mirror, 2, false)).toBe(1);
+});

@@ -18,7 +18,8 @@ import { importMirror, refuseExisting } from '../../mirror/create/create-mirror.
 import { prepareImport } from '../../mirror/create/import-labels.ts';
 import { prepareLvmImport } from '../../mirror/create/import-lvm.ts';
 import { isEtcdUri } from '../../schema/etcd-uri.ts';
-import type { StatePaths } from '../../state-dir/paths.ts';
+import { findValidDefinition } from '../../state-dir/definition-file.ts';
+import { isMirrorName, type StatePaths } from '../../state-dir/paths.ts';
 import { PLAIN_FLAG } from '../args/common-arguments.ts';
 import { ownPathsFor } from '../args/find-mirror.ts';
 import { warnWithoutEffect } from '../args/flags-without-effect.ts';
@@ -74,6 +75,7 @@ export const command: Command = {
   ],
   notes: [
     'Each leg has a label that names its mirror and tells which legs are the newest. The first activation compares these, and overwrites the others, so the command asks if there are any. It refuses a leg that is in use. Checksums and backups are switched on again if they were on; `status` names the other protections that were. `scan` finds the legs and prints the command.',
+    'If etcd has other members or addresses now, repeat the command with them on each machine. The mirror may be active, and keeps its settings.',
     'With --lvm, reads LVM’s metadata, maps each leg to PATH@OFFSET and copies the log to the state directory. The physical volumes are not changed.',
     'Each leg of an LVM mirror must be one contiguous range of one physical volume.',
     'One good leg is enough: omit disks that are dead. A leg or log that LVM recorded as failed is not read.',
@@ -84,9 +86,9 @@ export const command: Command = {
   async run(environment, input, flags) {
     const name = input.one('NAME');
     const paths = ownPathsFor(environment, flags);
-    refuseExisting(paths, name);
     const [first = ''] = input.all('LEG');
     if (isEtcdUri(first)) return importShared(environment, paths, name, input.one('LEG'), flags);
+    refuseExisting(paths, name);
     if (!flags.has('lvm')) return importLegs(environment, paths, name, input.all('LEG'), flags);
     return importLvm(environment, paths, name, input.all('LEG'), flags);
   },
@@ -101,13 +103,17 @@ async function importShared(
   flags: Flags,
 ): Promise<ExitCode> {
   const dryRun = flags.has('dry-run');
+  const isKnown = isMirrorName(name) && findValidDefinition(paths, name) !== null;
+  const next = isKnown
+    ? 'at their next start, give the servers of the legs this address with --log, too'
+    : `next: mirrorctl activate ${name}`;
   const definition = await importMirror(paths, name, uri, dryRun);
   warnWithoutEffect(environment, 'import', flags, definition);
   const lines = [
     `${name}: ${formatBytes(definition.sizeBytes)}`,
     ...definition.legs.map(({ path: leg }, index) => `  leg ${index}: ${leg}`),
     `  log: ${uri}`,
-    dryRun ? 'dry run: nothing was changed' : `next: mirrorctl activate ${name}`,
+    dryRun ? 'dry run: nothing was changed' : next,
   ];
   const document = { schema: 'mirrorctl.import/1', definition, dryRun };
   printAnswer(environment, flags, document, lines.map(printable));

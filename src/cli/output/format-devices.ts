@@ -67,6 +67,7 @@ export function formatUnknownMirror({
   legCount,
   sizeBytes,
   unordered,
+  needsEtcd,
 }: UnknownMirror): string[] {
   const words = legs.map((leg) => quoted(formatPlace(leg)));
   const count = legs.length + leftOut.length;
@@ -81,7 +82,7 @@ export function formatUnknownMirror({
     ),
     ...leftOut.map((leg) => `  ${formatPlace(leg)} is left out: ${leg.reason}`),
     unordered
-      ? `the labels do not say which leg is current; if the log is in etcd: mirrorctl import ${name} URI; otherwise copy from the last primary: mirrorctl create ${name} ${words.join(' ')} --size ${sizeBytes} --source LEG`
+      ? `the labels do not say which leg is current; if the log is in etcd: mirrorctl import ${name} URI; otherwise copy from the last primary: mirrorctl create ${name} ${words.join(' ')} --size ${sizeBytes} --source LEG${needsEtcd ? ' --log URI' : ''}`
       : `${lead}: mirrorctl import ${name} ${words.join(' ')}`,
   ].map(printable);
 }

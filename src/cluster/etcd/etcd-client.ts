@@ -118,13 +118,15 @@ export class EtcdClient {
     request: object,
     { timeoutMs, signal, onFailure }: CallLimits,
   ): Promise<Answers[Name]> {
-    const end = performance.now() + timeoutMs;
+    let end = performance.now() + timeoutMs;
     let lastFailure: EtcdError | null = null;
     const judge = (error: EtcdError): void => {
       if (isTransient(error)) onFailure?.(isFull(error) ? FULL : this.#silence(error));
       signal?.throwIfAborted();
       this.#closed.signal.throwIfAborted();
       this.#throwRefusal(error);
+      // The resolver has a time limit of its own.
+      if (this.#choice.current.awaitsName) end = performance.now() + timeoutMs;
       if (performance.now() < end) return;
       lastFailure = error;
       throw error;

@@ -58,6 +58,8 @@ export class MemberConnection {
   readonly address: string;
   /** The end of the member's certificate; known after a call of `Status` with TLS. */
   certificateExpiresMs: number | null = null;
+  /** True until the resolver has answered for the first time. */
+  awaitsName = false;
   readonly #access: EtcdAccess;
   #security: ChannelCredentials;
   #client: Client | null = null;
@@ -71,6 +73,16 @@ export class MemberConnection {
     this.address = address;
     this.#access = access;
     this.#security = readCredentials(address, access.tls);
+    void this.#rememberName();
+  }
+
+  /** The name server may fail together with the member that is in use. */
+  async #rememberName(): Promise<void> {
+    const { host, port } = splitAddress(this.address);
+    if (usesProxy(host, port, process.env)) return;
+    this.awaitsName = true;
+    await lookUpHost(host).catch(() => {});
+    this.awaitsName = false;
   }
 
   /** Sends a call once. Rejects with an `EtcdError`. */

@@ -53,6 +53,8 @@ export async function refuseLegsInUse(paths: StatePaths, definition: Devices): P
     const mirror = shared.mirror.name;
     const message = `${role} ${path} is in use: it is ${shared.role} ${shared.path} of mirror ${mirror}`;
     const place = { path: shared.path, offsetBytes: byteCount(shared.offsetBytes) };
+    // Other machines need the log in etcd.
+    const keepLog = shared.mirror.log.type === 'etcd' ? ['--keep-log'] : [];
     const hint =
       shared.role === 'spare'
         ? [
@@ -61,7 +63,7 @@ export async function refuseLegsInUse(paths: StatePaths, definition: Devices): P
           ]
         : [
             step(`choose another ${role}`),
-            step('to free it: ', command`mirrorctl remove ${mirror}`),
+            step('to free it: ', command`mirrorctl remove ${mirror} ${keepLog}`),
           ];
     throw new MirrorError('LEG_GIVEN_TWICE', message, { path, mirror }, hint);
   }

@@ -1,9 +1,16 @@
-/** Tells whether requests to a remote leg stay on this machine. */
+/** Looks up the hosts of remote legs, and tells whether requests to one stay on this machine. */
 import { lookUpHost } from '../../io/sockets/look-up-host.ts';
 import { networkInterfaces } from 'node:os';
-import { ATTACH_MS_MAX } from '../../core/time-limits.ts';
+import { ATTACH_MS_MAX, SERVER_CALL_MS_MAX } from '../../core/time-limits.ts';
 import { within } from '../../io/timers.ts';
 import { parseNbdUri } from '../../schema/nbd-uri.ts';
+
+/** Afterwards a slow or dead name server does not count towards the time limits of these legs. */
+export async function rememberAddresses(uris: readonly string[]): Promise<void> {
+  const addresses = uris.map((uri) => parseNbdUri(uri).address);
+  const hosts = addresses.flatMap((address) => ('host' in address ? [address.host] : []));
+  await within(SERVER_CALL_MS_MAX, () => Promise.allSettled(hosts.map(lookUpHost)));
+}
 
 /** False also if that cannot be found out. */
 export async function isOwnAddress(uri: string): Promise<boolean> {

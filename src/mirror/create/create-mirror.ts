@@ -17,7 +17,7 @@ import { isEtcdUri } from '../../schema/etcd-uri.ts';
 import type { SettingPair } from '../../schema/settings/setting-rules.ts';
 import { initialSettings, overlay, refuseUnfit } from '../../schema/settings/setting-rules.ts';
 import { findDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
-import { lockMirror } from '../../state-dir/mirror-lock.ts';
+import { findDaemon, lockMirror } from '../../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { checkMirrorName, filePath } from '../../state-dir/paths.ts';
 import { writeSettings } from '../../state-dir/settings-file.ts';
@@ -112,17 +112,33 @@ function findForgotten(
   return formatLastCopies(definition, answer);
 }
 
-/** Copies the definition of a mirror from the etcd at `uri`. */
+/** Copies the definition of a mirror from the etcd at `uri`, also if it is known with another address. */
 export async function importMirror(
   paths: StatePaths,
   name: string,
   uri: string,
   dryRun: boolean,
 ): Promise<MirrorDefinition> {
-  refuseExisting(paths, name);
+  checkMirrorName(name);
+  const known = findDefinition(paths, name);
+  if (known?.log.type !== 'etcd' || known.log.uri === uri) refuseExisting(paths, name);
   const definition = await fetchDefinition(name, uri);
-  if (!dryRun) await whileNew(paths, name, () => writeNewMirror(paths, definition));
+  if (known?.uuid !== definition.uuid) refuseExisting(paths, name);
+  if (dryRun) return definition;
+  if (known === null) await whileNew(paths, name, () => writeNewMirror(paths, definition));
+  else storeAddress(paths, definition);
   return definition;
+}
+
+/** A daemon has the lock, but keeps the address that it finds in the file. */
+function storeAddress(paths: StatePaths, definition: MirrorDefinition): void {
+  const { name } = definition;
+  const lock = findDaemon(paths, name) === null ? lockMirror(paths, name, 'change') : null;
+  try {
+    writeDefinition(paths, definition);
+  } finally {
+    lock?.release();
+  }
 }
 
 /** The definition is last, because with it the mirror exists. The caller has locked the name. */

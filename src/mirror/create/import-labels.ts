@@ -221,14 +221,17 @@ function refuseShared(name: string, legs: readonly LabelledLeg[]): void {
   const guarded = legs.find(({ isGuarded }) => isGuarded);
   if (guarded === undefined && !areUnordered(legs.map(({ label }) => label))) return;
   const { name: known, sizeBytes } = (legs.toSorted(byPrecedence)[0] as LabelledLeg).label;
+  const places = legs.map(({ leg }) => formatPlace(leg));
   const message = guarded
     ? `${guarded.leg.path} is served with --log, so the log of ${known} is in etcd`
     : `the labels of ${known} do not say which leg is current, as with a log in etcd`;
   throw new MirrorError('USAGE', message, {}, [
     step('if etcd has the mirror, give its address: ', command`mirrorctl import ${known} URI`),
     step(
-      'otherwise, with all legs and without --log on their servers, copy from the last primary: ',
-      command`mirrorctl create ${name} ${legs.map(({ leg }) => formatPlace(leg))} --size ${sizeBytes} --source LEG`,
+      'otherwise, with all legs, copy from the last primary: ',
+      guarded
+        ? command`mirrorctl create ${name} ${places} --size ${sizeBytes} --log URI --source LEG`
+        : command`mirrorctl create ${name} ${places} --size ${sizeBytes} --source LEG`,
     ),
   ]);
 }

@@ -30,7 +30,7 @@ import { findOfflineLegs } from '../../legs/open-legs.ts';
 import { BACKED_UP_BYTES_MAX } from '../../schema/backup.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
-import { writeDefinition } from '../../state-dir/definition-file.ts';
+import { copyDefinition } from '../../state-dir/definition-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { sharedUseError } from '../../status/backup-problem.ts';
 import type { Obstacle, StoreStatus } from '../../status/observation.ts';
@@ -244,7 +244,7 @@ export class ActiveEtcdStore implements ActiveStore {
   /** The file is only a copy, so the mirror continues without it. */
   #copyDefinition(): void {
     try {
-      writeDefinition(this.request.paths, this.table.definition);
+      copyDefinition(this.request.paths, this.table.definition);
     } catch (error) {
       if (!(error instanceof MirrorError)) throw error;
       this.#host.report(notice('changed', 'warning', error.message));

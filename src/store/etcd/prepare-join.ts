@@ -25,6 +25,7 @@ import { predictActivation } from './plan-from-log.ts';
 import { activeOn } from './report-wait.ts';
 import { activeError, SharedSession } from './shared-session.ts';
 import { storeEarlierVotes } from './stored-damage.ts';
+import { rememberAddresses } from '../../legs/remote/own-address.ts';
 import { StoredMirror } from './stored-mirror.ts';
 
 export async function prepareJoin(
@@ -71,6 +72,7 @@ async function acquire(
       ? storeEarlierVotes(request.paths, stored)
       : resetSharedLog(stored, source, wait),
   );
+  await rememberAddresses(known.legs.map(({ path }) => path));
   const session = await SharedSession.open(known, request, wait);
   try {
     const [missingLeg] = session.table.missing.values();

@@ -36,7 +36,7 @@ import type { AvailableDevices } from '../../legs/open-legs.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { etcdUriOf } from '../../schema/etcd-uri.ts';
 import type { EventFields } from '../../schema/event.ts';
-import { writeDefinition } from '../../state-dir/definition-file.ts';
+import { copyDefinition } from '../../state-dir/definition-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { noPrimaryError } from './examine-shared-legs.ts';
 import { hostOf, nodeName, nodeOrigin } from './node-name.ts';
@@ -101,7 +101,7 @@ export class SharedSession {
       const first = session.#join(session.#loop.joinFirst(leaseMs));
       const joined = Promise.race([first, ...refused]);
       session.table = await reportUntil(joined, session, wait);
-      writeDefinition(paths, session.table.definition);
+      copyDefinition(paths, session.table.definition);
     } catch (error) {
       await session.close();
       throw error;

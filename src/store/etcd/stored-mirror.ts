@@ -23,7 +23,7 @@ import {
   key,
   NOTHING,
 } from '../../cluster/rules/transaction.ts';
-import { command, step } from '../../core/advice.ts';
+import { type Advice, command, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { FORMATS } from '../../core/format-versions.ts';
 import { JsonFault, readJson } from '../../core/json-reader.ts';
@@ -47,7 +47,7 @@ const CALL_MS_MAX = 10_000;
 export const CONVERTED = key('converted');
 
 /** Without `uuid`, any mirror of this name is accepted. */
-type KnownMirror = Pick<MirrorDefinition, 'name' | 'log'> & { readonly uuid?: string };
+type KnownMirror = Pick<MirrorDefinition, 'name' | 'log'> & Partial<MirrorDefinition>;
 
 export class StoredMirror {
   readonly #known: KnownMirror;
@@ -122,10 +122,28 @@ export class StoredMirror {
             moved ? 'to forget it here: ' : 'here, too: ',
             command`mirrorctl remove ${name} --keep-log`,
           ),
+          ...(moved ? [] : this.#adviseAfterLoss()),
         ]
       : (moved ?? 'create it first');
     const message = `no mirror ${name} in ${this.#uri}`;
     return new MirrorError('MIRROR_UNKNOWN', message, { mirror: name }, hint);
+  }
+
+  /** An etcd that has lost its data looks the same as one from which the mirror was removed. */
+  #adviseAfterLoss(): Advice {
+    const { name, legs, sizeBytes } = this.#known;
+    if (legs === undefined || sizeBytes === undefined) return [];
+    const places = legs.map(({ path }) => path);
+    return [
+      step(
+        'but if etcd has lost its data, first find the last primary on each machine: ',
+        command`mirrorctl events ${name}`,
+      ),
+      step(
+        'then remove it as above, and copy from that leg: ',
+        command`mirrorctl create ${name} ${places} --size ${sizeBytes} --log ${this.#uri} --source LEG`,
+      ),
+    ];
   }
 
   /** Throws CLUSTER_FOREIGN. */

@@ -37,6 +37,26 @@ describe('a leg', () => {
     expect(scene.keys('seen/')).not.toEqual(before);
   });
 
+  test('polls a slow etcd without pauses, and tells when that admits nobody', () => {
+    const { owner } = scene.join('host1').client;
+    const fence = startFence('a');
+    scene.now += 1_000;
+    const poll = (transactionMs: number) => {
+      for (const step of ['read', 'write']) {
+        const transaction = fence.take(scene.now);
+        const answer = transaction && scene.etcd.commit(transaction, '');
+        if (!answer) throw new Error(`the ${step} is delayed`);
+        scene.now += transactionMs;
+        fence.ended(answer, scene.now);
+        fence.cutOff();
+      }
+      if (fence.isTooSlow) return 'too slow';
+      return fence.admits(owner, scene.now) ? 'serves' : 'waits';
+    };
+    const states = [2_400, 2_500, 2_500, 2_500, 2_400].map(poll);
+    expect(states).toEqual(['serves', 'waits', 'waits', 'too slow', 'serves']);
+  });
+
   test('serves nobody once etcd was set back', () => {
     const { owner } = scene.join('host1').client;
     const fence = startFence('a');

@@ -127,6 +127,7 @@ describe('a leg with a guard', () => {
   const guard = {
     admits: (owner: string) => sessions.has(owner),
     admitsRead: (owner: string) => sessions.has(owner),
+    defers: () => false,
     noteUse: () => {},
     whenKnown: async () => {},
     refusalOf: (owner: string) => `${owner} has no session in etcd for a mirror with this leg`,
@@ -169,6 +170,29 @@ describe('a leg with a guard', () => {
     new Client(`m0/${first}/1`).disconnect();
     expect(new Client(`m0/${second}/1`).answer).toBe('data');
     expect(new Client(`m0/${first}/2`).answer).toBe('later');
+  });
+
+  test.each([
+    ['carries it out after the poll', () => sessions.add(first), 'ok'],
+    ['refuses it if the session has ended', () => {}, 'shuttingDown'],
+    [
+      'refuses it if the node has connected again',
+      () => sessions.add(first) && new Client(`m0/${first}/2`),
+      'shuttingDown',
+    ],
+  ])('defers a request while its poll is late, and %s', async (_, meanwhile, outcome) => {
+    const retries: (() => void)[] = [];
+    exports.guard = { ...guard, defers: (_owner, retry) => retries.push(retry) === 1 };
+    sessions.add(first);
+    const client = new Client(`m0/${first}/1`);
+    sessions.clear();
+    const outcomes: string[] = [];
+    const done = (one: string) => void outcomes.push(one);
+    client.found?.submit({ ...REQUEST_DEFAULTS, verb: 'flush', offset: 0, length: 0, done });
+    expect([outcomes, client.usesExport]).toEqual([[], true]);
+    meanwhile();
+    retries[0]?.();
+    await expect.poll(() => outcomes).toEqual([outcome]);
   });
 
   test('closes the connection when a request comes after the last look was too long ago', () => {
