@@ -116,7 +116,11 @@ testUnless(noOpenssl)('a client uses its certificate as soon as it is renewed', 
   );
   const server = createSecureServer({ key, cert, ca, requestCert: true });
   const address = (await voter(server as unknown as Http2Server)).replace('127.0.0.1', 'localhost');
-  const tls = { authority: file('ca-cert'), certificate: file('client-cert'), key: file('client-key') };
+  const tls = {
+    authority: file('ca-cert'),
+    certificate: file('client-cert'),
+    key: file('client-key'),
+  };
   const endMs = () => ownCertificateExpiresMs({ members: [], tls, user: null });
   expect(endMs()).toBeLessThanOrEqual(Date.now());
   const called = call([address], tls);

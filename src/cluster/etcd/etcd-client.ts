@@ -92,9 +92,9 @@ export class EtcdClient {
     const pause = { ref: false, signal: this.#closed.signal };
     await sleep(LEARN_FIRST_MS, pause);
     while (!pause.signal.aborted) {
-      await this.listMembers({ timeoutMs: Infinity, signal: AbortSignal.timeout(LEARN_FIRST_MS) })
-        // The other calls report what is wrong.
-        .catch(() => {});
+      const limits = { timeoutMs: Infinity, signal: AbortSignal.timeout(LEARN_EVERY_MS) };
+      // The other calls report what is wrong.
+      await this.listMembers(limits).catch(() => {});
       await sleep(LEARN_EVERY_MS, pause);
     }
   }
@@ -193,7 +193,7 @@ export class EtcdClient {
       return new MirrorError('LOG_UNREACHABLE', this.#silence(error), {}, hint);
     }
     const message = `${count} of ${Math.max(count, members.length)} etcd members answer, but they cannot decide`;
-    const hint = 
+    const hint =
       count < members.length
         ? 'start the others: more than half of all members must run'
         : 'their disks or their network may be slow, or other members are down: etcdctl endpoint health --cluster';

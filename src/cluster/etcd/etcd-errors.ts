@@ -29,4 +29,3 @@ export const isUnknownUser = ({ code, details }: EtcdError): boolean =>
 export function unavailable(details: string): EtcdError {
   return Object.assign(new Error(details), { code: status.UNAVAILABLE, details });
 }
-

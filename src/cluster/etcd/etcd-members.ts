@@ -34,7 +34,10 @@ interface Finding {
 
 const EXAMINE_MS = 3_000;
 
-/** Needs no quorum. A silent member makes it take `limitMs`. Throws as `EtcdClient.call` does. */
+/**
+ * Needs a quorum only to log a user in. A silent member makes it take `limitMs`. Throws as
+ * `EtcdClient.call` does.
+ */
 export async function examineMembers(
   client: EtcdClient,
   limitMs: number = EXAMINE_MS,

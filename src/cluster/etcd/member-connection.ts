@@ -4,20 +4,14 @@
  */
 
 import { isIP } from 'node:net';
-import { checkServerIdentity } from 'node:tls';
+import { checkServerIdentity, createSecureContext, type SecureContext } from 'node:tls';
 import type {
   ChannelCredentials,
   ClientDuplexStream,
   ClientOptions,
   ClientUnaryCall,
 } from '@grpc/grpc-js';
-import {
-  Client,
-  connectivityState,
-  credentials,
-  experimental,
-  Metadata,
-} from '@grpc/grpc-js';
+import { Client, connectivityState, credentials, experimental, Metadata } from '@grpc/grpc-js';
 import { MirrorError } from '../../core/errors.ts';
 import { readPemFile } from '../../io/open/read-bounded.ts';
 import { lookUpHost } from '../../io/sockets/look-up-host.ts';
@@ -42,6 +36,13 @@ const CHANNEL_OPTIONS: ClientOptions = {
   'grpc.use_local_subchannel_pool': 1,
 };
 
+/** The connections of one client share their tokens, because each costs etcd a hash and a write. */
+const tokensByAccess = new WeakMap<EtcdAccess, Map<string, string>>();
+
+type TlsFiles = NonNullable<EtcdAccess['tls']>;
+/** For the moment in which the files are being replaced, and do not fit together. */
+const lastContexts = new WeakMap<TlsFiles, SecureContext>();
+
 /** The calls in flight that somebody will cancel. */
 export class CallGroup {
   isCancelled = false;
@@ -64,8 +65,8 @@ export class MemberConnection {
   #security: ChannelCredentials;
   #client: Client | null = null;
   #openedAt = performance.now();
-  /** Empty while etcd has no users. */
-  #token: string | null = null;
+  /** By address; a token is empty while etcd has no users. */
+  readonly #tokens: Map<string, string>;
   #isClosed = false;
 
   /** Connects at the first call. Throws NOT_PERMITTED. */
@@ -73,6 +74,8 @@ export class MemberConnection {
     this.address = address;
     this.#access = access;
     this.#security = readCredentials(address, access.tls);
+    this.#tokens = tokensByAccess.get(access) ?? new Map();
+    tokensByAccess.set(access, this.#tokens);
     void this.#rememberName();
   }
 
@@ -92,11 +95,13 @@ export class MemberConnection {
     group: CallGroup,
   ): Promise<Answers[Name]> {
     const { user } = this.#access;
-    if (user !== null) this.#token ??= await this.#authenticate(user, group);
+    if (user !== null && !this.#tokens.has(this.address)) {
+      this.#tokens.set(this.address, await this.#authenticate(user, group));
+    }
     try {
       return await this.#send(name, request, group);
     } catch (error) {
-      if (isUnknownUser(error as EtcdError)) this.#token = null;
+      if (isUnknownUser(error as EtcdError)) this.#tokens.delete(this.address);
       throw error;
     }
   }
@@ -143,7 +148,8 @@ export class MemberConnection {
 
   #metadata(): Metadata {
     const metadata = new Metadata();
-    if (this.#token) metadata.set('token', this.#token);
+    const token = this.#tokens.get(this.address);
+    if (token) metadata.set('token', token);
     return metadata;
   }
 
@@ -164,11 +170,7 @@ export class MemberConnection {
       this.#client?.close();
       this.#client = null;
       this.#openedAt = performance.now();
-      try {
-        this.#security = readCredentials(this.address, this.#access.tls);
-      } catch {
-        // The files are being replaced. The previous certificates may still be valid.
-      }
+      this.#security = readCredentials(this.address, this.#access.tls);
     }
     this.#client ??= createClient(this.address, this.#security);
     return this.#client;
@@ -195,13 +197,24 @@ function createClient(address: string, security: ChannelCredentials): Client {
 function readCredentials(address: string, tls: EtcdAccess['tls']): ChannelCredentials {
   if (tls === null) return credentials.createInsecure();
   const { host } = splitAddress(address);
-  const read = (file: string | null): Buffer | null =>
-    file === null ? null : Buffer.from(readPemFile(file));
+  return credentials.createFromSecureContext(readContext(tls), {
+    checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
+  });
+}
+
+/** Throws NOT_PERMITTED, unless the files could be used before. */
+function readContext(tls: TlsFiles): SecureContext {
   try {
-    return credentials.createSsl(read(tls.authority), read(tls.key), read(tls.certificate), {
-      checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
-    });
+    const [ca, cert, key] = [tls.authority, tls.certificate, tls.key].map((file) =>
+      file === null ? undefined : Buffer.from(readPemFile(file)),
+    );
+    if (!cert !== !key) throw new Error('a certificate and its key must be given together');
+    const context = createSecureContext({ ca, cert, key });
+    lastContexts.set(tls, context);
+    return context;
   } catch (cause) {
+    const last = lastContexts.get(tls);
+    if (last !== undefined) return last;
     const message = `the certificates for etcd cannot be used: ${(cause as Error).message}`;
     const hint = 'set ETCDCTL_CERT to a certificate and ETCDCTL_KEY to its key';
     throw new MirrorError('NOT_PERMITTED', message, {}, hint, cause);

@@ -229,7 +229,9 @@ export class NodeFence {
     this.#seen = snapshot.revision;
     this.#primary = stored.leg;
     this.#polledAt = beganAt;
-    const isLate = this.#members.size > 0 && ![...this.#members.keys()].some((owner) => this.admits(owner, this.#now));
+    const isLate =
+      this.#members.size > 0 &&
+      ![...this.#members.keys()].some((owner) => this.admits(owner, this.#now));
     this.#latePolls = isLate ? this.#latePolls + 1 : 0;
     return true;
   }

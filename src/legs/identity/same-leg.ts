@@ -7,12 +7,13 @@
  *
  * Identities on different hosts are not compared, because cloned machines have equal ones.
  */
-import { lookUpHost } from '../../io/sockets/look-up-host.ts';
+
 import os from 'node:os';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { compareMedia } from '../../engine/identity/judge-leg.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { legIdentity } from '../../io/identity/leg-identity.ts';
+import { lookUpHost } from '../../io/sockets/look-up-host.ts';
 import { isNbdUri, parseNbdUri } from '../../schema/nbd-uri.ts';
 import { isLoopback } from '../leg-address.ts';
 import { readRemoteLeg } from '../remote/ask-server.ts';

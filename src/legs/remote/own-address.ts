@@ -1,7 +1,8 @@
 /** Looks up the hosts of remote legs, and tells whether requests to one stay on this machine. */
-import { lookUpHost } from '../../io/sockets/look-up-host.ts';
+
 import { networkInterfaces } from 'node:os';
 import { ATTACH_MS_MAX, SERVER_CALL_MS_MAX } from '../../core/time-limits.ts';
+import { lookUpHost } from '../../io/sockets/look-up-host.ts';
 import { within } from '../../io/timers.ts';
 import { parseNbdUri } from '../../schema/nbd-uri.ts';
 

@@ -13,6 +13,7 @@ import { KnownClients } from '../../daemon/known-clients.ts';
 import { findLegIndex } from '../../engine/changes/change-rules.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
+import { rememberAddresses } from '../../legs/remote/own-address.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { describeActivation } from '../describe-activation.ts';
@@ -25,7 +26,6 @@ import { predictActivation } from './plan-from-log.ts';
 import { activeOn } from './report-wait.ts';
 import { activeError, SharedSession } from './shared-session.ts';
 import { storeEarlierVotes } from './stored-damage.ts';
-import { rememberAddresses } from '../../legs/remote/own-address.ts';
 import { StoredMirror } from './stored-mirror.ts';
 
 export async function prepareJoin(
@@ -43,7 +43,8 @@ export async function prepareJoin(
   if (loss !== null && readOnly === true) {
     throw new MirrorError('USAGE', `with --source, ${loss}`, {}, 'omit --read-only or --source');
   }
-  const gap = source === null ? judgeGap(gapKeys, nodeName(paths), log.table, nodeOrigin(paths)) : 'written';
+  const gap =
+    source === null ? judgeGap(gapKeys, nodeName(paths), log.table, nodeOrigin(paths)) : 'written';
   const clientsAfter = (after: Gap): KnownClients =>
     new KnownClients(paths, definition, readOnly ?? definition.readOnly, after);
   // Nobody can be asked when a standby takes over, and until then the other machine may write.
@@ -127,7 +128,9 @@ function predictOtherNodes(request: ActivationRequest, log: LogSummary): string[
 }
 
 function findOtherNodes({ paths }: ActivationRequest, log: LogSummary): NodeSummary[] {
-  return log.nodes().filter(({ node, isAlive }) => isAlive && node !== ownNodeIn(log.snapshot, paths));
+  return log
+    .nodes()
+    .filter(({ node, isAlive }) => isAlive && node !== ownNodeIn(log.snapshot, paths));
 }
 
 function refuseOtherNodes(request: ActivationRequest, log: LogSummary): void {

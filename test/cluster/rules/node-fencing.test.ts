@@ -41,15 +41,17 @@ describe('a leg', () => {
     const { owner } = scene.join('host1').client;
     const fence = startFence('a');
     scene.now += 1_000;
+    const commit = (transactionMs: number) => {
+      const transaction = fence.take(scene.now);
+      const answer = transaction && scene.etcd.commit(transaction, '');
+      if (!answer) throw new Error('the fence pauses');
+      scene.now += transactionMs;
+      fence.ended(answer, scene.now);
+    };
     const poll = (transactionMs: number) => {
-      for (const step of ['read', 'write']) {
-        const transaction = fence.take(scene.now);
-        const answer = transaction && scene.etcd.commit(transaction, '');
-        if (!answer) throw new Error(`the ${step} is delayed`);
-        scene.now += transactionMs;
-        fence.ended(answer, scene.now);
-        fence.cutOff();
-      }
+      commit(transactionMs);
+      fence.cutOff();
+      commit(transactionMs);
       if (fence.isTooSlow) return 'too slow';
       return fence.admits(owner, scene.now) ? 'serves' : 'waits';
     };
