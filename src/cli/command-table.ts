@@ -38,6 +38,7 @@ export const COMMANDS: readonly CommandEntry[] = [
       () => import('./commands/attach.ts'),
     ),
     entry('detach', 'Undo attach', () => import('./commands/detach.ts')),
+    entry('move', 'Hand a mirror over to a standby', () => import('./commands/move.ts')),
     entry('wait', 'Wait for a mirror to reach a state', () => import('./commands/wait.ts')),
   ]),
   ...task('Observe a mirror', [

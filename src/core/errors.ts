@@ -67,6 +67,7 @@ export const EXIT_CODE_OF = {
 
   ENGINE_UNREACHABLE: EXIT.engineUnavailable,
   LOG_UNREACHABLE: EXIT.engineUnavailable,
+  NO_STANDBY: EXIT.engineUnavailable,
   NOT_ATTACHED: EXIT.engineUnavailable,
 
   CANNOT_CREATE: EXIT.cannotCreate,
@@ -85,6 +86,7 @@ export const EXIT_CODE_OF = {
   IO_UNAVAILABLE: EXIT.notPermitted,
   LISTEN_FAILED: EXIT.ioFailed,
   NBD_CLIENT_FAILED: EXIT.ioFailed,
+  UNIT_FAILED: EXIT.ioFailed,
   MOUNT_FAILED: EXIT.ioFailed,
   OUTPUT_FAILED: EXIT.ioFailed,
   BACKUP_FAILED: EXIT.ioFailed,

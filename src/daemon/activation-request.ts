@@ -16,13 +16,20 @@ import type { LiveSettings } from './live-settings.ts';
  */
 export type DegradedMode = 'no' | 'auto' | 'yes';
 
+/** What a process keeps when it hands the mirror over, and waits for its next turn. */
+interface Turns {
+  /** The activation that has just ended was handed over. */
+  standsByAgain: boolean;
+  /** When it has last stepped down because its units failed. */
+  failedAtMs: number;
+}
+
 export interface ActivationRequest {
   readonly paths: StatePaths;
   readonly name: string;
   readonly listen: readonly ListenAddress[];
   readonly mode: JoinMode;
-  /** Of the session in etcd, if it was chosen. */
-  readonly leaseSeconds?: number | undefined;
+  readonly turns: Turns;
   /** Null: as in the definition. */
   readonly readOnly: boolean | null;
   readonly io: IoOptions;
@@ -56,7 +63,7 @@ export function requestFromSettings(
     settings,
     listen: listen.length > 0 ? listen : [{ unix: filePath(paths, name, 'nbdSocket') }],
     mode: current.join,
-    leaseSeconds: settings.pairs.some(([key]) => key === 'lease') ? current.lease : undefined,
+    turns: { standsByAgain: false, failedAtMs: -Infinity },
     degraded: current.degraded,
     io: {
       backend: current.io,

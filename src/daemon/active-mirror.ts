@@ -176,11 +176,19 @@ class ActiveMirror {
   }
 
   /** Deactivates the mirror. Further calls wait for the same deactivation. */
-  stop(): Promise<DeactivationReport> {
+  stop(isSignal = false): Promise<DeactivationReport> {
     this.spares.close();
     this.#failOn(this.#activeStore.stopWaiting());
-    this.#badLegs ??= this.#findBadLegs().finally(() => this.#worker.post({ kind: 'stop' }));
+    this.#badLegs ??= this.#prepareStop(isSignal).finally(() =>
+      this.#worker.post({ kind: 'stop' }),
+    );
     return this.stopped;
+  }
+
+  async #prepareStop(isSignal: boolean): Promise<readonly string[]> {
+    const reserved = this.#activeStore.succession?.awaitRestart(isSignal);
+    const [badLegs] = await Promise.all([this.#findBadLegs(), reserved]);
+    return badLegs;
   }
 
   async #findBadLegs(): Promise<readonly string[]> {
@@ -214,6 +222,7 @@ class ActiveMirror {
       },
       report: (what) => this.#report(what),
       recordHistory: (event) => this.#history?.handleEvent({ event }),
+      stop: () => void this.stop(),
       fail: (error) => this.#fail(error),
     };
   }

@@ -21,7 +21,12 @@ import type { EngineSnapshot, StoreStatus } from '../status/observation.ts';
 import type { ActivationRequest } from './activation-request.ts';
 import type { ActiveTable } from './active-table.ts';
 import type { ChangePlan, ChangeRequest } from './control/protocol/change-plan.ts';
-import type { ControlAnswer, ControlRequest } from './control/protocol/messages.ts';
+import type {
+  ControlAnswer,
+  ControlRequest,
+  MovePlan,
+  MoveRequest,
+} from './control/protocol/messages.ts';
 import type { RegionFacts } from './control/protocol/region-facts.ts';
 import type { Notice } from './events/event-text.ts';
 import type { KnownClients } from './known-clients.ts';
@@ -45,6 +50,8 @@ export interface ActiveStore {
   readonly fixedSource: LegIndex | null;
   /** The regions that other machines had marked at the last `readStatus`; null: there are none. */
   readonly markedByOthers: readonly number[] | null;
+  /** From `start` on, if other machines can take the mirror over. */
+  readonly succession?: Succession;
 
   /** Called once. Null: the mirror has no checksums. */
   takeSums(): EngineStart['sums'];
@@ -92,6 +99,18 @@ export interface ActiveStore {
   release(): Promise<void>;
 }
 
+/** Decides which machine has the mirror next. */
+export interface Succession {
+  /** Resolves when the disk is removed, and the deactivation has begun. */
+  move(request: MoveRequest): Promise<MovePlan>;
+  /** False if the units of `run` are still starting after a second. Throws UNIT_FAILED. */
+  awaitUnits(): Promise<boolean>;
+  /** Ends the daemon without waiting for requests. */
+  stepDown(cause: string): void;
+  /** Before a deactivation: if programs use the mirror, lets the standbys wait for the next daemon. */
+  awaitRestart(isSignal: boolean): Promise<void>;
+}
+
 /** The active mirror, as its store uses it. */
 export interface StoreHost {
   /** Resolves when clients are served. */
@@ -116,6 +135,8 @@ export interface StoreHost {
   report(notice: Notice): void;
   /** Records the log in its history, as after this event of the engine. */
   recordHistory(event: MirrorEvent['event']): void;
+  /** Begins the deactivation. */
+  stop(): void;
   /** Ends the mirror with this error. */
   fail(error: unknown): void;
 }

@@ -105,9 +105,7 @@ export class RequestHandler {
       case 'why':
         return { why: await this.#explainRegion(request.region) };
       case 'check':
-        return {
-          check: this.#reload.check.reportAt(await this.#worker.run({ command: 'snapshot' })),
-        };
+        return await this.#reportCheck();
       case 'startCheck':
       case 'pauseCheck':
       case 'resumeCheck':
@@ -116,12 +114,32 @@ export class RequestHandler {
         return await this.#controlCheck(request);
       case 'change':
         return await this.#change(request, request.dryRun);
-      case 'deactivate': {
-        if (!request.confirmed) await this.#refuseLoss();
-        const { outOfSync, logClean, badLegs } = await this.#mirror.stop();
-        return { deactivated: true, outOfSyncRegions: outOfSync, logClean, badLegs };
-      }
+      case 'deactivate':
+        return await this.#deactivate(request.confirmed);
+      case 'move':
+      case 'awaitUnits':
+      case 'stepDown':
+        return await this.#askSuccession(request);
     }
+  }
+
+  async #deactivate(confirmed: boolean): Promise<ControlAnswer> {
+    if (!confirmed) await this.#refuseLoss();
+    const { outOfSync, logClean, badLegs } = await this.#mirror.stop();
+    return { deactivated: true, outOfSyncRegions: outOfSync, logClean, badLegs };
+  }
+
+  async #askSuccession(request: ControlRequest): Promise<ControlAnswer> {
+    const { succession } = this.#activeStore;
+    if (succession === undefined) throw new MirrorError('USAGE', 'the log is not in etcd');
+    if (request.ask === 'move') return { move: await succession.move(request) };
+    if (request.ask !== 'stepDown') return { started: await succession.awaitUnits() };
+    succession.stepDown(request.cause);
+    return { done: true };
+  }
+
+  async #reportCheck(): Promise<ControlAnswer> {
+    return { check: this.#reload.check.reportAt(await this.#worker.run({ command: 'snapshot' })) };
   }
 
   async #tellMonitor(request: ControlRequest): Promise<ControlAnswer> {

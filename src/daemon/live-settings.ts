@@ -76,9 +76,16 @@ export class LiveSettings {
     await this.#apply();
   }
 
+  /** Before the mirror is active: takes those of the values in etcd that need a restart. */
+  shareAtStart(pairs: readonly SettingPair[]): void {
+    this.#shared = pairs.filter(needsRestart);
+    this.current = settingsOf(this.pairs);
+  }
+
   /** Takes the values in etcd. `reload` waits until they are carried out. */
   share(pairs: readonly SettingPair[]): void {
-    this.#shared = pairs;
+    const live = pairs.filter((pair) => !needsRestart(pair));
+    this.#shared = [...this.#shared.filter(needsRestart), ...live];
     this.#sharing = Promise.all([this.#sharing, this.#apply().catch(expected)]);
   }
 

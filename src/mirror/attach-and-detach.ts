@@ -8,21 +8,21 @@
  */
 
 import { execFile, spawnSync } from 'node:child_process';
-import { closeSync, constants, openSync, rmSync, statSync } from 'node:fs';
+import { rmSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import { attachedPath, devicePath, isStarting, kernelName } from '../daemon/attach/attacher.ts';
+import { findHolder } from '../daemon/attach/find-holder.ts';
 import {
   checkDriver,
   disconnectKernelDevice,
   findKernelDevice,
 } from '../daemon/attach/kernel-device.ts';
-import type { DeviceIdentity } from '../io/identity/device-identity.ts';
 import { deviceNumber, identityOf, readSysfs, statOf } from '../io/identity/device-identity.ts';
-import { describeHolder, findMountPoint, loopDevicesOver } from '../io/open/device-holders.ts';
+import { findMountPoint } from '../io/open/device-holders.ts';
 import { pollUntil } from '../io/timers.ts';
 import type { AttachedDevice, ConnectedClient } from '../schema/status/mirror-status.ts';
 import {
@@ -37,6 +37,7 @@ import { filePath, refuseForeignState } from '../state-dir/paths.ts';
 import { refuseUnfinishedRollback } from '../state-dir/rollback-file.ts';
 import { type PlannedActivation, planActivation, startCommand } from './activate-mirror.ts';
 import { ANSWER_MS_MAX, refuseWaiting } from './daemon-connection.ts';
+import { startFollower } from './follow-mirror.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
 export interface PlannedAttachment extends AttachedDevice {
@@ -65,7 +66,7 @@ export async function prepareAttachment(
 ): Promise<PlannedAttachment> {
   const { paths, name, caller } = mirror;
   if (!whenActive) await refuseWaiting(mirror);
-  readDefinition(paths, name);
+  const { log } = readDefinition(paths, name);
   refuseForeignState(paths);
   refuseUnfinishedRollback(paths, name);
   const obstacle = findObstacle();
@@ -75,6 +76,11 @@ export async function prepareAttachment(
   };
   checkMount(name, wanted, obstacle);
   if (readAttachment(paths, name) === null) refuseForeignDevice(name);
+  if (whenActive && log.type === 'etcd' && mirror.isActiveHere()) {
+    const isDeferred = await isStarting(paths, name);
+    const apply = (): Promise<void> => startFollower(mirror, !isDeferred);
+    return { ...wanted, activation: null, obstacle, isDeferred, apply };
+  }
   if (whenActive && !hasDevice(mirror) && (await isStarting(paths, name))) {
     const apply = (): Promise<void> => attachLater(mirror);
     return { ...wanted, activation: null, obstacle, isDeferred: true, apply };
@@ -100,6 +106,15 @@ async function attachLater(mirror: MirrorAccess): Promise<void> {
   if (findDaemon(paths, name, 'attach') !== null) return;
   removeAttachment(paths, name);
   await startCommand(mirror, 'attach', []);
+}
+
+/** For `attach --follow`. Throws USAGE or MIRROR_BUSY. */
+export function prepareToFollow({ paths, name }: MirrorAccess): void {
+  if (readDefinition(paths, name).log.type !== 'etcd') {
+    const message = `${name} stays on this machine: its log is not in etcd`;
+    throw new MirrorError('USAGE', message, {}, 'omit --follow');
+  }
+  if (findObstacle() === null && readAttachment(paths, name) === null) refuseForeignDevice(name);
 }
 
 export function findObstacle(): string | null {
@@ -150,6 +165,9 @@ async function attach(
   const { paths, name } = mirror;
   // The activation may have found that out.
   refuseStale(mirror);
+  // An attacher that waits for the activation records the disk itself.
+  if (readAttachment(paths, name) === null && findDaemon(paths, name, 'attach') !== null)
+    await startFollower(mirror, true);
   const before = readAttachment(paths, name);
   const fresh = { device, mountPoint: null, attachedAt: Date.now() };
   const done = { ...(before ?? fresh), activated: activated || !!before?.activated };
@@ -169,7 +187,7 @@ async function attach(
   }
 }
 
-/** The attacher checks every second whether its device is still connected. */
+/** The attacher checks regularly whether its device is still connected. */
 const ATTACHER_MS_MAX = 10_000;
 /** The daemon notices immediately that the device has closed its connection. */
 const CLIENTS_MS_MAX = 2000;
@@ -221,7 +239,7 @@ function prepareCancellation(mirror: MirrorAccess): PlannedDetachment {
     attachment: { device, mountPoint: null, activated: false },
     loss: null,
     apply: async () => {
-      process.kill(pid, 'SIGKILL');
+      process.kill(pid, 'SIGTERM');
       await awaitAttacherEnd(mirror);
       return null;
     },
@@ -242,7 +260,7 @@ async function awaitAttacherEnd({ paths, name, caller }: MirrorAccess): Promise<
  */
 async function detach(
   mirror: MirrorAccess,
-  { device, mountPoint }: Attachment,
+  { device, mountPoint, units }: Attachment,
   isActive: boolean,
 ): Promise<void> {
   const { paths, name } = mirror;
@@ -254,6 +272,9 @@ async function detach(
   const isFuseFile = path.basename(device) === path.basename(filePath(paths, name, 'fuseDisk'));
   if (!isFuseFile) disconnect(name, device, isActive);
   else if (isMountedFile(device)) await runMount(UNMOUNT_HINT, 'fusermount3', '-u', device);
+  // It would provide the next disk.
+  const follower = units && findDaemon(paths, name, 'attach')?.pid;
+  if (follower) process.kill(follower, 'SIGTERM');
   if (!isActive) await unmount();
   await awaitAttacherEnd(mirror);
   rmSync(device, { force: true });
@@ -282,24 +303,6 @@ function disconnect(name: string, device: string, isActive: boolean): void {
     throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, 'stop using it first');
   }
   if (index !== null) disconnectKernelDevice(index);
-}
-
-function findHolder(device: string, identity: DeviceIdentity): string | null {
-  const holder = describeHolder(identity);
-  if (holder !== null) return holder;
-  const [loop] = loopDevicesOver(identity);
-  if (loop !== undefined) return `used by ${loop}`;
-  return isClaimed(device) ? 'probably mounted in a container, or unmounted with --lazy' : null;
-}
-
-/** The kernel refuses O_EXCL while the device or a partition is mounted in any namespace (open(2)). */
-function isClaimed(device: string): boolean {
-  try {
-    closeSync(openSync(device, constants.O_RDONLY | constants.O_EXCL));
-    return false;
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EBUSY';
-  }
 }
 
 /** The NBD driver shows the process that has connected a device. */

@@ -392,6 +392,7 @@ function report(
   }
   const needsRestart = ({ key, source }: SettingState): boolean => {
     if (daemon === 'earlier' && source === 'stored' && !isPolicy(key)) return true;
+    if (daemon === 'standby' && requireSetting(key).isShared) return false;
     const isChanged = changes.some((one) => one.key === key && one.before !== one.after);
     return daemon !== 'none' && isChanged && requireSetting(key).needsRestart === true;
   };

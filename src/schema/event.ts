@@ -19,6 +19,10 @@ export const EVENT_NAMES = [
   'deactivated',
   /** Another machine can use the mirror now, so this one has ended. */
   'cut-off',
+  /** This machine has passed the mirror to a standby, after `move`. */
+  'handed-over',
+  /** This machine has given the mirror up, because it cannot provide the service. */
+  'stepped-down',
   /** Another machine has deactivated the mirror, has died, or was cut off. */
   'node-left',
   /** This machine had lost its session, but nothing was written meanwhile, so it continues. */

@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { FORMATS } from '../core/format-versions.ts';
 import type { ValueOf } from '../core/json-reader.ts';
-import { count, flag, nullable, object, optional, text } from '../core/json-reader.ts';
+import { count, flag, listOf, nullable, object, optional, text } from '../core/json-reader.ts';
 import { record } from './json-file.ts';
 import type { StatePaths } from './paths.ts';
 
@@ -22,8 +22,17 @@ const attachment = object({
   stale: optional(flag),
   /** In milliseconds since 1970; tells the device from that of an earlier `attach`. */
   attachedAt: optional(count),
+  /** Only with `attach --follow`: the units of `run` that may be running. */
+  units: optional(listOf(text)),
+  /** Likewise, once the disk is there: all units have started. */
+  started: optional(flag),
+  /** Why they do not run, as a sentence. */
+  failure: optional(text),
 });
-export type Attachment = Omit<ValueOf<typeof attachment>, 'bootId' | 'stale' | 'attachedAt'> & {
+export type Attachment = Pick<ValueOf<typeof attachment>, 'device' | 'mountPoint' | 'activated'> & {
+  readonly units?: readonly string[];
+  readonly started?: boolean;
+  readonly failure?: string | undefined;
   readonly attachedAt?: number;
   readonly stale?: true;
 };
@@ -38,13 +47,16 @@ const attachmentRecord = record({
 export function readAttachment(paths: StatePaths, name: string): Attachment | null {
   const found = attachmentRecord.read(paths, name);
   if (found?.bootId !== bootId()) return null;
-  const { device, mountPoint, activated, stale, attachedAt } = found;
+  const { device, mountPoint, activated, stale, attachedAt, units, started, failure } = found;
   return {
     device,
     mountPoint,
     activated,
     ...(stale && { stale }),
     ...(attachedAt && { attachedAt }),
+    ...(units && { units }),
+    ...(started !== undefined && { started }),
+    ...(failure && { failure }),
   };
 }
 

@@ -3,9 +3,11 @@
  *
  * To kill the engine often, it runs outside of the machine, where it starts faster.
  */
+
 import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { beforeAll, expect, onTestFinished, vi } from 'vitest';
+import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { freePorts } from '../cluster/free-ports.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { IS_SAMPLE } from '../sample.ts';
@@ -18,7 +20,8 @@ import {
   runInMachine,
   TEST_LIMIT_MS,
 } from './kernel-machine.ts';
-import { KIB, MIB, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from './scratch-mirror.ts';
+import { ServedLeg } from './served-leg.ts';
 
 // The machine is emulated.
 vi.setConfig({ testTimeout: TEST_LIMIT_MS });
@@ -91,6 +94,65 @@ dmesg | grep -E 'I/O error, dev nbd|EXT4-fs error' && echo FAILED
 echo ENDED
 `;
 
+/** The unit of `run` in the guest, which has no systemd. */
+const MOUNT_UNIT = `
+case $verb in
+start) mount -t ext4 /dev/mirrorctl/c /srv ;;
+stop) umount /srv ;;
+esac
+`;
+
+/** The guest loses its network, and with it etcd and the leg on this computer, while it writes. */
+const STEP_DOWN = (etcdPort: string, legPort: number) => `
+modprobe virtio_net
+ifconfig eth0 10.0.2.15 netmask 255.255.255.0 up
+await() { until "$@"; do kill -0 $attacher || cut_power; usleep 300000; done; }
+has_said() { [ "$(grep -c "$2" /tmp/attacher)" = $1 ]; }
+cp /r/srv.mount /r/tmp
+run create c nbd://10.0.2.2:${legPort}/leg --log etcd://10.0.2.2:${etcdPort} --plain --yes || cut_power
+run activate c --detach || cut_power
+UNITS=/tmp chroot /r /bin/node /mirrorctl/dist/cli/start.js attach c --follow --state-dir /tmp/state 2>/tmp/attacher &
+attacher=$!
+await test -e /dev/mirrorctl/c
+mkfs.ext4 -q /dev/mirrorctl/c
+run set c run=srv.mount
+await has_said 1 started
+echo COMMITTED | dd of=/r/srv/early conv=fsync status=none
+daemon=$(cut -d' ' -f1 /r/tmp/state/c.lock)
+ifconfig eth0 down
+dd if=/dev/zero of=/r/srv/late bs=64k count=1 conv=fsync 2>/dev/null || echo REFUSED
+await has_said 1 'has stepped down'
+grep -q /r/srv /proc/mounts || [ -e /dev/mirrorctl/c ] || echo REMOVED
+echo inactive >/r/tmp/srv.mount.state
+await test ! -e /proc/$daemon
+ifconfig eth0 up
+run activate c --detach || cut_power
+await has_said 2 started
+cat /r/srv/early
+kill $attacher
+wait $attacher
+cat /tmp/attacher
+ls /dev/mirrorctl
+`;
+
+/** etcd grants leases of one and a half election timeouts, so none ends while the emulator is slow. */
+const SLOW_ELECTIONS = ['--election-timeout', '50000'];
+const etcd = (noMachine ?? noEtcd) === null ? await EtcdCluster.start(1, SLOW_ELECTIONS) : null;
+
+/** Returns the script of the guest. */
+async function prepareStepDown(directory: string): Promise<string> {
+  const [port = 0] = await freePorts(1);
+  const file = makeFile(path.join(directory, 'leg'), 8 * MIB, 'zero');
+  const options = ['--log', etcd.uri, '--plain', '--listen', `tcp:127.0.0.1:${port}`];
+  await new ServedLeg(file, [MIRRORCTL, 'leg', 'serve', file, ...options]).start();
+  return STEP_DOWN(etcd.members[0].split(':')[1], port);
+}
+
+function expectStepDown(said: string): void {
+  expect(said).toMatch(/REFUSED\nREMOVED\n.*COMMITTED\n/s);
+  expect(said).toMatch(/stepping down: etcd has not confirmed.*c: stopped srv.mount$/s);
+}
+
 const SPARE = `
 import { openMirror } from '/mirrorctl/dist/index.js';
 const mirror = await openMirror('m', { stateDir: '/tmp/state' });
@@ -114,20 +176,25 @@ beforeAll(async () => {
   if (noMachine !== null) return;
   const files = {
     'spare.mjs': SPARE,
+    'srv.mount': MOUNT_UNIT,
+    'bin/systemctl': readFileSync(new URL('../tools/systemctl-stand-in', import.meta.url), 'utf8'),
     'keep.mjs': KEEP_DEVICE,
     'mirrorctl/kernel-device.js': await bundle('daemon/attach/kernel-device.ts'),
   };
-  root = makeRoot(scratchDirectory(), files, ['mount', 'umount', 'resize2fs', 'fio']);
+  root = makeRoot(scratchDirectory(), files, ['sh', 'mount', 'umount', 'resize2fs', 'fio']);
 }, TEST_LIMIT_MS);
 
-testUnless(noMachine)(
-  'attach mounts a mirror that has its sector size, outlives its engine but not --source, grows, and gets a spare for a pulled disk',
+testUnless(noMachine ?? noEtcd)(
+  'attach mounts a mirror that has its sector size, outlives its engine but not --source, grows, and gets a spare for a pulled disk; a machine steps down while a write hangs',
   async () => {
     const directory = scratchDirectory();
     const legs = ['b', 'c', 'd'].map((leg) =>
       makeFile(path.join(directory, leg), 2 * SIZE, 'zero'),
     );
-    const said = await runInMachine(directory, COMMANDS, [root, ...legs], { countsTime: true });
+    const script = `${COMMANDS}echo CUT; run detach m; run deactivate m${await prepareStepDown(directory)}`;
+    const options = { countsTime: true, hasNetwork: true };
+    const output = await runInMachine(directory, script, [root, ...legs], options);
+    const [said = '', afterCut = ''] = output.split('\nCUT\n');
     expect(said).toContain('SECTOR 4096');
     expect(said).toContain('m is attached as /dev/mirrorctl/m, mounted on /mnt\n');
     expect(said).toContain('  device: /dev/mirrorctl/m, mounted on /mnt\n');
@@ -147,6 +214,7 @@ testUnless(noMachine)(
     expect(growing).not.toContain('FAILED');
     const [kept, , spare] = legs.map((leg) => readFileSync(leg).subarray(0, GROWN_SIZE));
     expect(spare.equals(kept)).toBe(true);
+    expectStepDown(afterCut);
   },
 );
 

@@ -8,7 +8,13 @@ import { missing, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 
 const INSTALL = path.resolve(import.meta.dirname, '../../packaging/install-units');
-const UNITS = ['mirrorctl@.service', 'mirrorctl-disks@.service', 'mirrorctl-alert.service'];
+const UNITS = [
+  'mirrorctl@.service',
+  'mirrorctl-disks@.service',
+  'mirrorctl-alert.service',
+  'mirrorctl-run@.service',
+  'mirrorctl-address@.service',
+];
 
 function install(): string {
   const root = scratchDirectory();

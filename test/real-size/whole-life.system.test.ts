@@ -15,6 +15,8 @@ import { GIB, ThinMirror, TIB } from './thin-mirror.ts';
 /** They set up services, and touch no data themselves. */
 const SETUP = COMMANDS.map(({ name }) => name).filter((name) => name.startsWith('cluster '));
 const WITHOUT_A_MIRROR = [...SETUP, 'demo', 'completion', 'help'];
+/** It only causes a deactivation and an activation. */
+const WITHOUT_DATA = ['move'];
 const ODD_BYTES = 2_469_135 * 512;
 /** The one size of the sample lies beyond all limits of 32-bit numbers, and ends within a block. */
 const SIZES = IS_SAMPLE
@@ -23,7 +25,11 @@ const SIZES = IS_SAMPLE
 const LIFE_MS_MAX = 1_200_000;
 
 test('each command has a step', () => {
-  const covered = new Set([...STEPS.map(([command]) => command), ...WITHOUT_A_MIRROR]);
+  const covered = new Set([
+    ...STEPS.map(([command]) => command),
+    ...WITHOUT_A_MIRROR,
+    ...WITHOUT_DATA,
+  ]);
   expect(covered).toEqual(new Set(COMMANDS.map(({ name }) => name)));
 });
 

@@ -7,6 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
+import { hostname } from 'node:os';
 import path from 'node:path';
 import { expect } from 'vitest';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
@@ -69,11 +70,16 @@ const USING = [
     await scene.do('set m --reset hold-on-failure=');
     expect(await policy()).toBe(false);
   }),
-  ...['read-policy=round-robin', 'join=shared', 'keep-marked=1GiB'].map((setting) => {
-    const [key] = setting.split('=');
-    return scenario(`set ${key}`, async (scene) => {
-      await scene.do(`set m ${setting}`).finally(() => scene.mirror.do('set', 'm', `${key}=`));
-    });
+  ...['read-policy=round-robin', 'join=shared', 'keep-marked=1GiB', 'run=srv.mount'].map(
+    (setting) => {
+      const [key] = setting.split('=');
+      return scenario(`set ${key}`, async (scene) => {
+        await scene.do(`set m ${setting}`).finally(() => scene.mirror.do('set', 'm', `${key}=`));
+      });
+    },
+  ),
+  scenario('move', async (scene) => {
+    expect((await scene.json(`move m ${hostname()}`)).moves).toBe(false);
   }),
   scenario('set name', async (scene) => {
     await scene.do('set m name=other');

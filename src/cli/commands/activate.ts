@@ -136,7 +136,7 @@ export const command: Command = {
     'After a timeout, a leg gets no further requests until the old one has completed; the other legs stay in use.',
     'In a FAULT, LEG is a leg or log; OP is read, write, flush, zero or any; KIND is eio, enospc, hang or delay=MS. The first fault that matches a request applies. `status` lists injected faults.',
     `EVENT is any, or one of ${HOOK_EVENTS.join(', ')}. COMMAND can use the variables MIRRORCTL_EVENT, MIRRORCTL_MIRROR, MIRRORCTL_TIME, MIRRORCTL_TEXT and the fields of the event, such as MIRRORCTL_LEG, MIRRORCTL_PATH and MIRRORCTL_REGION. Commands run one at a time, for at most a minute each, and never delay the mirror. At most 64 wait; further ones are dropped, except for health-changed, whose own commands wait for no others. A command that fails or is dropped causes the event hook-failed.`,
-    'SIGTERM and SIGINT deactivate the mirror as `deactivate` does. They also end an activation that still waits.',
+    'SIGTERM and SIGINT deactivate the mirror as `deactivate` does. They also end an activation that still waits. If programs use a mirror in etcd, its standbys then wait 15 seconds for a restart.',
   ],
 
   async run(environment, input, flags, table) {
@@ -163,7 +163,7 @@ export const command: Command = {
         restartAsIoFlusher();
         lockCode();
       }
-      return await activate(environment, mirror, request, flags, {
+      return await activateInTurns(environment, mirror, request, flags, {
         dashboardTable,
         parent,
         onServing,
@@ -242,6 +242,25 @@ interface ServeOptions {
   readonly parent: DaemonParent | null;
   /** Called when the control socket listens; from then on the daemon sends its own alerts. */
   onServing(): void;
+}
+
+/** After it has handed the mirror over, the process waits as a standby. */
+async function activateInTurns(
+  environment: Environment,
+  mirror: Mirror,
+  first: ActivationRequest,
+  flags: Flags,
+  options: ServeOptions,
+): Promise<ExitCode> {
+  const { turns } = first;
+  let exitCode = await activate(environment, mirror, first, flags, options);
+  while (turns.standsByAgain && !environment.interruption().aborted) {
+    turns.standsByAgain = false;
+    const given = await requestFrom(environment, mirror, flags, null);
+    const next: ActivationRequest = { ...given, turns, mode: 'standby', source: null };
+    exitCode = await activate(environment, mirror, next, flags, { ...options, parent: null });
+  }
+  return exitCode;
 }
 
 async function activate(
@@ -340,7 +359,7 @@ async function serve(
   const mirror = await activateMirror(activeStore, ({ text }) =>
     foreground.say(`${name}: ${printable(text)}\n`),
   );
-  const stop = () => void mirror.stop();
+  const stop = () => void mirror.stop(true);
   interruption.addEventListener('abort', stop, { once: true });
   let control: ControlServer | null = null;
   try {
@@ -366,6 +385,7 @@ async function serve(
     foreground.begin(mirror, dashboardTable);
     await mirror.stopped;
   } finally {
+    interruption.removeEventListener('abort', stop);
     if (control === null) mirror.monitor.stop(null);
     const stopped = mirror.stop().catch(() => {});
     const restored = foreground.end();

@@ -8,7 +8,11 @@ import { printable, quoted } from '../../core/printable.ts';
 import { keepAttached } from '../../daemon/attach/attacher.ts';
 import { type DaemonParent, findParent } from '../../daemon/process/background-process.ts';
 import { findMountPoint } from '../../io/open/device-holders.ts';
-import type { PlannedAttachment } from '../../mirror/attach-and-detach.ts';
+import { restartAsIoFlusher } from '../../io/syscalls/io-flusher.ts';
+import { type PlannedAttachment, prepareToFollow } from '../../mirror/attach-and-detach.ts';
+import { followMirror } from '../../mirror/follow-mirror.ts';
+import type { Mirror } from '../../mirror/mirror.ts';
+import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { formatAttached } from '../../status/format-peers.ts';
 import { MIRROR } from '../args/common-arguments.ts';
@@ -16,6 +20,7 @@ import { mirrorFor } from '../args/find-mirror.ts';
 import { type Flags, refuseTogether } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
+import { announceStandby } from '../output/announce-serving.ts';
 import { printAnswer, printNotes } from '../output/print-answer.ts';
 import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 
@@ -28,7 +33,10 @@ export const command: Command = {
       help: 'mount the file system of the mirror on DIR',
     },
     'when-active': {
-      help: 'if an activation waits, such as a standby: return now, and attach the mirror when it is served',
+      help: 'if an activation waits, such as a standby: return now, and attach the mirror when it is served; with a log in etcd, start --follow in the background',
+    },
+    follow: {
+      help: 'with a log in etcd: until Ctrl-C, provide the disk and start the units of the setting run whenever this machine has the mirror',
     },
   },
   changes: true,
@@ -36,6 +44,7 @@ export const command: Command = {
   dashboard: {
     label: 'Attach and mount',
     usual: ['--mount'],
+    never: ['--follow'],
     offers: ({ attached }) => [!attached?.mountPoint && { rank: 'often' }],
   },
   examples: [
@@ -50,9 +59,11 @@ export const command: Command = {
 
   async run(environment, input, flags) {
     refuseTogether(flags, 'mount', 'when-active');
+    refuseTogether(flags, 'follow', 'mount', 'when-active', 'dry-run');
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const { paths, name } = mirror;
     const parent = findParent(paths, name, 'attach');
+    if (flags.has('follow')) return await follow(environment, mirror, parent);
     if (parent !== null) return await runAttacher(paths, name, parent);
     const planned = await mirror.prepareAttachment({
       directory: flags.value('mount'),
@@ -68,10 +79,7 @@ export const command: Command = {
       await confirmLoss(environment, flags, loss);
       await planned.apply((notes) => printNotes(environment, notes));
     } else if (loss !== null) printNotes(environment, [loss], name);
-    if (obstacle !== null && !flags.has('json')) {
-      const note = `${obstacle}, so nbdfuse provides a file instead of a block device`;
-      printNotes(environment, [`${note}; \`mount -o loop\` (root) or \`fuse2fs\` mounts it`], name);
-    }
+    explainFile(environment, flags, name, obstacle);
     const activates = activation !== null;
     const document = { mirror: name, activates, device, mountPoint, deferred, dryRun };
     printAnswer(environment, flags, document, [formatPlan(name, planned, dryRun)]);
@@ -79,6 +87,18 @@ export const command: Command = {
     return EXIT.ok;
   },
 };
+
+function explainFile(
+  environment: Environment,
+  flags: Flags,
+  name: string,
+  obstacle: string | null,
+): void {
+  if (obstacle !== null && !flags.has('json')) {
+    const note = `${obstacle}, so nbdfuse provides a file instead of a block device`;
+    printNotes(environment, [`${note}; \`mount -o loop\` (root) or \`fuse2fs\` mounts it`], name);
+  }
+}
 
 /** Only for a person: a service attaches the mirror at each boot. */
 function adviseOnMount(
@@ -94,6 +114,27 @@ function adviseOnMount(
     `only if it holds no data yet: mkfs.ext4 ${quoted(device)}`,
     `to mount it: ${obstacle === null ? `mirrorctl attach ${name} --mount` : mountFile} DIR`,
   ]);
+}
+
+async function follow(
+  environment: Environment,
+  mirror: Mirror,
+  parent: DaemonParent | null,
+): Promise<ExitCode> {
+  const { paths, name } = mirror;
+  if (parent === null) {
+    prepareToFollow(mirror);
+    if (environment.uid === 0) restartAsIoFlusher();
+  }
+  const lock = parent?.lock ?? lockMirror(paths, name, 'attach');
+  parent?.reportServing({ exports: [], notes: [] });
+  announceStandby(environment);
+  try {
+    await followMirror(mirror, (text) => printNotes(environment, [text], name));
+    return EXIT.ok;
+  } finally {
+    lock.release();
+  }
 }
 
 async function runAttacher(

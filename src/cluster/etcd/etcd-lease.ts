@@ -22,6 +22,23 @@ export async function findLeaseMsMax(client: EtcdClient, limits: CallLimits): Pr
   return LEASE_MS_MAX + 1000 * Math.max(0, TTL - LEASE_SECONDS_DEFAULT);
 }
 
+/** A lease that nothing renews. */
+export async function grantLease(
+  client: EtcdClient,
+  seconds: number,
+  limits: CallLimits,
+): Promise<{ readonly id: number; readonly TTL: number }> {
+  const id = randomInt(1, ID_MAX);
+  const { TTL } = await client
+    .call('LeaseGrant', { TTL: seconds, ID: id }, limits)
+    .catch((error: EtcdError) => {
+      if (error.code !== status.FAILED_PRECONDITION) throw error;
+      // The answer of an earlier attempt was lost.
+      return client.call('LeaseKeepAlive', { ID: id }, limits);
+    });
+  return { id, TTL };
+}
+
 export class EtcdLease {
   readonly id: number;
   /** The time that etcd has granted: at least one and a half of its election timeouts. */
@@ -32,14 +49,7 @@ export class EtcdLease {
   readonly #stop = new AbortController();
 
   static async grant(client: EtcdClient, seconds: number, limits: CallLimits): Promise<EtcdLease> {
-    const id = randomInt(1, ID_MAX);
-    const { TTL } = await client
-      .call('LeaseGrant', { TTL: seconds, ID: id }, limits)
-      .catch((error: EtcdError) => {
-        if (error.code !== status.FAILED_PRECONDITION) throw error;
-        // The answer of an earlier attempt was lost.
-        return client.call('LeaseKeepAlive', { ID: id }, limits);
-      });
+    const { id, TTL } = await grantLease(client, seconds, limits);
     return new EtcdLease(client, id, Math.max(seconds, TTL));
   }
 

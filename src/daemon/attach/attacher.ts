@@ -6,7 +6,7 @@
  *
  * Both wait while the mirror is not active, and end if others have written meanwhile: then programs
  * get errors until `detach`. If this process is killed, the block device remains; `attach` then takes
- * it over.
+ * it over. With a log in etcd, promoter.ts can provide one device after the other.
  */
 
 import { once } from 'node:events';
@@ -71,16 +71,18 @@ export async function keepAttached(
   }
 }
 
-async function keepDevice(
+/** Returns when the device is removed. Once `isGivenUp`, its requests fail. */
+export async function keepDevice(
   paths: StatePaths,
   name: string,
   obstacle: string | null,
   isReady: () => void,
+  isGivenUp: () => boolean = () => false,
 ): Promise<void> {
   const device = attachedPath(paths, name, obstacle);
   const located = locateSockets(paths, name);
   const address = { path: filePath(located, name, 'nbdSocket') };
-  const mustEnd = (): boolean => endsAsStale(paths, name);
+  const mustEnd = (): boolean => isGivenUp() || endsAsStale(paths, name);
   if (obstacle !== null) {
     const hint = `read ${quoted(filePath(located, name, 'messages'))}`;
     return await keepFuseFile(device, address, name, isReady, mustEnd, hint);
@@ -128,7 +130,7 @@ function endsAsStale(paths: StatePaths, name: string): boolean {
 }
 
 /** udev may have made the link. */
-function link(device: string, target: string): void {
+export function link(device: string, target: string): void {
   const isLink = lstatSync(device, { throwIfNoEntry: false })?.isSymbolicLink();
   if (isLink && readlinkSync(device) === target) return;
   mkdirSync(path.dirname(device), { recursive: true });

@@ -47,6 +47,7 @@ const DATAGRAM_BYTES_MAX = 16 * 1024;
 
 export const RECONNECT_SECONDS_MAX = 24 * 60 * 60;
 export const RECONNECT_EVERY_MS = 200;
+const ROUNDS_PER_SIZE_CHECK = 5;
 const ASK_MS_MAX = 2_000;
 /**
  * Requests in flight when the connection was lost are sent again after this time. It does not limit
@@ -99,21 +100,29 @@ export async function keepKernelDevice(
   wantedBytes: () => number | null,
 ): Promise<void> {
   const driver = new Driver();
-  const existing = findKernelDevice(name);
-  const index = existing ?? (await connect(driver, name, address, exportName));
-  connected(index);
-  // If a device that is taken over still has its connection, it ignores the new one.
-  let isLost = existing !== null;
-  while (nameOf(`nbd${index}`) === name) {
-    if (mustEnd()) return await end(name, index);
-    if (isLost) {
-      isLost = !(await reconnect(driver, name, index, address, exportName, connected));
-      continue;
+  try {
+    const existing = findKernelDevice(name);
+    const index = existing ?? (await connect(driver, name, address, exportName));
+    connected(index);
+    // If a device that is taken over still has its connection, it ignores the new one.
+    let isLost = existing !== null;
+    let rounds = 0;
+    while (nameOf(`nbd${index}`) === name) {
+      if (mustEnd()) return await end(name, index);
+      if (isLost) {
+        isLost = !(await reconnect(driver, name, index, address, exportName, connected));
+        continue;
+      }
+      await sleep(RECONNECT_EVERY_MS);
+      isLost = driver.hasLost(index);
+      // `wantedBytes` reads files.
+      rounds += 1;
+      const isDue = !isLost && rounds % ROUNDS_PER_SIZE_CHECK === 0;
+      const isSmaller = isDue && kernelDeviceBytes(index) < (wantedBytes() ?? 0);
+      if (isSmaller) await grow(driver, name, index, address, exportName);
     }
-    // Blocks this process, which has nothing else to do.
-    isLost = driver.waitForLoss(index);
-    const isSmaller = !isLost && kernelDeviceBytes(index) < (wantedBytes() ?? 0);
-    if (isSmaller) await grow(driver, name, index, address, exportName);
+  } finally {
+    driver.close();
   }
 }
 
@@ -239,8 +248,8 @@ class Driver {
       const { id, multicastGroup } = familyOf(this.#send(encodeFamilyRequest()));
       this.#family = id;
       this.#setOption(SOL_NETLINK, NETLINK_ADD_MEMBERSHIP, Uint32Array.of(multicastGroup));
-      // One second.
-      this.#setOption(SOL_SOCKET, SO_RCVTIMEO, BigUint64Array.of(1n, 0n));
+      // One microsecond. The driver has answered a request when the write returns.
+      this.#setOption(SOL_SOCKET, SO_RCVTIMEO, BigUint64Array.of(0n, 1n));
     } catch (error) {
       this.close();
       throw error;
@@ -258,10 +267,10 @@ class Driver {
     }
   }
 
-  /** Waits up to a second for the notice that the device has lost its connection. */
-  waitForLoss(index: number): boolean {
+  /** True if a notice has come that the device has lost its connection. */
+  hasLost(index: number): boolean {
     try {
-      if (!this.#lost.has(index)) this.#receive();
+      while (!this.#lost.has(index)) this.#receive();
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       // Notices are missing; to reconnect without need does no harm.

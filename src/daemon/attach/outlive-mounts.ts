@@ -9,16 +9,21 @@ import { readSysfs } from '../../io/identity/device-identity.ts';
 
 /** The line of systemd in /proc/PID/cgroup. */
 const UNIT = /^(?:0:|\d+:name=systemd):.*\/([^/]+\.(?:scope|service))$/m;
-const OWN_UNIT = /^mirrorctl(@|-\d+\.scope$)/;
+const OWN_UNIT = /^mirrorctl(@|-run@|-\d+\.scope$)/;
 const SYSTEMD = ['org.freedesktop.systemd1', '/org/freedesktop/systemd1'];
 const ANSWER_MS_MAX = 30_000;
+
+/** The service or scope of a process; undefined without systemd. */
+export function unitOf(pid: number): string | undefined {
+  return UNIT.exec(readSysfs(`/proc/${pid}/cgroup`) ?? '')?.[1];
+}
 
 /**
  * Does nothing without systemd. `isOfAttach`: `attach` has started the process; any other one stays in
  * its service, which may want to stop it.
  */
 export function outliveMounts(pid: number, description: string, isOfAttach: boolean): void {
-  const [, unit] = UNIT.exec(readSysfs(`/proc/${pid}/cgroup`) ?? '') ?? [];
+  const unit = unitOf(pid);
   if (unit === undefined || OWN_UNIT.test(unit)) return;
   if (unit.endsWith('.service') && (!isOfAttach || endsWithout(unit, pid))) return;
   const properties = [

@@ -246,3 +246,21 @@ export const shellCommand: Kind<string> = {
   metavar: 'COMMAND',
   choices: [],
 };
+
+/** systemd.unit(5), without templates. No name is an option or a pattern for systemctl. */
+const UNIT_NAME =
+  /^\w[\w:.\\-]{0,120}(@[\w:.\\@-]{1,120})?\.(service|mount|socket|target|timer|path)$/;
+const UNITS_MAX = 32;
+
+export const unitNames: Kind<readonly string[]> = {
+  parse: (text) => {
+    const list = text === 'none' ? [] : text.split(',', UNITS_MAX + 1).map((one) => one.trim());
+    const isValid = list.length <= UNITS_MAX && list.every((one) => UNIT_NAME.test(one));
+    return isValid && new Set(list).size === list.length ? list : undefined;
+  },
+  format: (list) => list.join(',') || 'none',
+  values:
+    'whole names of different units with commas between them, such as srv.mount,postgresql.service, or none',
+  metavar: 'UNITS',
+  choices: ['none'],
+};

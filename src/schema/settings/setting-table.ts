@@ -27,6 +27,7 @@ import {
   socketMode,
   speedLimit,
   timeLimit,
+  unitNames,
 } from './setting-kinds.ts';
 
 /** What a row may look at before it refuses a value. */
@@ -45,7 +46,7 @@ export interface Setting<Value = unknown> extends Kind<Value> {
   readonly help: string;
   /** An active mirror keeps the value with which it was activated. */
   readonly needsRestart?: true;
-  /** With a log in etcd, all machines follow one value. Never for a command, or with `needsRestart`. */
+  /** With a log in etcd, all machines follow one value. Never for a command. */
   readonly isShared?: true;
   /** The command with a flag of this name: `create` stores it, `activate` overrides it once. */
   readonly flagOf?: 'activate' | 'create';
@@ -253,7 +254,20 @@ export const SETTINGS = {
   lease: row(leaseSeconds, {
     ...AT_ACTIVATION,
     default: LEASE_SECONDS.max,
+    isShared: true,
     help: `with a log in etcd: let other machines take over when this one has not answered for SECS seconds, from ${LEASE_SECONDS.min} to ${LEASE_SECONDS.max}; default ${LEASE_SECONDS.max}`,
+  }),
+  run: row(unitNames, {
+    default: [],
+    help: 'with a log in etcd: start these units of systemd, in this order, on the machine whose service has the mirror',
+    isShared: true,
+    refuse: (units, { log }) => {
+      if (units.length > 0 && log.type !== 'etcd') return 'it requires a log in etcd';
+      const own = units.find((unit) => /^mirrorctl(@|-run@|-leg@|-etcd\.|-cluster\.)/.test(unit));
+      return own === undefined ? null : `${own} must also run on a standby`;
+    },
+    withoutEffect: (others) =>
+      others.get('join') === 'shared' ? 'no units are started in shared use' : null,
   }),
 } as const;
 

@@ -37,6 +37,7 @@ import type { Obstacle, StoreStatus } from '../../status/observation.ts';
 import { describeActivation } from '../describe-activation.ts';
 import { finishReplacement, prepareTableChange } from './change-shared-mirror.ts';
 import { SettingsFollower } from './follow-settings.ts';
+import { HandOver } from './hand-over.ts';
 import { ONLY_FLUSHED, planFromLog } from './plan-from-log.ts';
 import {
   problemNotice,
@@ -65,6 +66,7 @@ export class ActiveEtcdStore implements ActiveStore {
   readonly lock: MirrorLock;
   /** Set by `start`. */
   #host!: StoreHost;
+  succession?: HandOver;
   #firstSettings: Promise<void> | null = null;
   #rejoining: Promise<void> | null = null;
 
@@ -128,6 +130,8 @@ export class ActiveEtcdStore implements ActiveStore {
   start(host: StoreHost): EngineStart['shared'] {
     const { client, others, openedAt, table } = this.#session;
     this.#host = host;
+    this.succession = new HandOver(this.request, this.#session, host);
+    this.succession.run().catch(host.fail);
     client.port.onProblem = (problem) => host.report(problemNotice(problem));
     this.#firstSettings = this.readSharedSettings().catch(host.fail);
     others.serve(host, openedAt).catch(host.fail);
@@ -260,17 +264,17 @@ export class ActiveEtcdStore implements ActiveStore {
 
   async release(): Promise<void> {
     closeDevices(this.table.devices);
+    this.succession?.close();
     this.#follower.close();
     await this.#session.close();
     this.lock.release();
   }
 }
 
-function describeLease(
-  { name, leaseSeconds }: ActivationRequest,
-  { client }: SharedSession,
-): string[] {
-  if (leaseSeconds === undefined || client.leaseSeconds === leaseSeconds) return [];
+function describeLease({ name, settings }: ActivationRequest, { client }: SharedSession): string[] {
+  const leaseSeconds = settings.current.lease;
+  const isChosen = settings.pairs.some(([key]) => key === 'lease');
+  if (!isChosen || client.leaseSeconds === leaseSeconds) return [];
   const granted = `the lease lasts ${client.leaseSeconds} seconds, not ${leaseSeconds}`;
   return [`${name}: ${granted}: etcd grants at least 1.5 times its --election-timeout`];
 }

@@ -2,6 +2,7 @@
  * Prepares the activation of a mirror whose log is in etcd. That only reads: the session begins with
  * `acquire`, which may cut off other machines and replace the primary.
  */
+
 import type { LogSummary, NodeSummary } from '../../cluster/rules/log-summary.ts';
 import { find } from '../../cluster/rules/transaction.ts';
 import { GAP_KEYS, type Gap, judgeGap } from '../../cluster/rules/writes-in-gap.ts';
@@ -24,7 +25,8 @@ import { examineSharedLegs } from './examine-shared-legs.ts';
 import { hostOf, nodeName, nodeOrigin, ownNodeIn } from './node-name.ts';
 import { predictActivation } from './plan-from-log.ts';
 import { activeOn } from './report-wait.ts';
-import { activeError, SharedSession } from './shared-session.ts';
+import { activeError } from './shared-session.ts';
+import { openSession } from './stand-by.ts';
 import { storeEarlierVotes } from './stored-damage.ts';
 import { StoredMirror } from './stored-mirror.ts';
 
@@ -74,7 +76,7 @@ async function acquire(
       : resetSharedLog(stored, source, wait),
   );
   await rememberAddresses(known.legs.map(({ path }) => path));
-  const session = await SharedSession.open(known, request, wait);
+  const session = await openSession(known, request, wait);
   try {
     const [missingLeg] = session.table.missing.values();
     if (degraded === 'no' && missingLeg !== undefined) throw missingLeg;

@@ -158,6 +158,7 @@ export class OtherNodes {
         'backupStarted',
         'backupEnded',
         'rollback',
+        'stepDown',
       ];
       if (local.includes(request.ask)) {
         throw new MirrorError(
@@ -175,7 +176,9 @@ export class OtherNodes {
       const malformed = new MirrorError('CONTROL_REQUEST_MALFORMED', String(error));
       line = encodeError(error instanceof MirrorError ? error : malformed);
     }
-    await this.#put({ key: ANSWER_KEY, value: packMessage(id, line) });
+    const answered = this.#put({ key: ANSWER_KEY, value: packMessage(id, line) });
+    // `close` follows the answer to `move`.
+    this.#published = this.#published.then(() => answered);
   }
 
   /** `status` shows why etcd cannot be written, so the error is not reported here. */

@@ -17,7 +17,7 @@ import type {
   Steps,
 } from '../../cluster/rules/join-and-rejoin.ts';
 import { JoinLoop } from '../../cluster/rules/join-and-rejoin.ts';
-import { LEASE_SECONDS_DEFAULT, sessionId } from '../../cluster/rules/lease-times.ts';
+import { sessionId } from '../../cluster/rules/lease-times.ts';
 import type { LogClient, LogContents } from '../../cluster/rules/log-client.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
 import type { JoinMode } from '../../cluster/rules/node-session.ts';
@@ -86,9 +86,11 @@ export class SharedSession {
    */
   static async open(
     known: MirrorDefinition,
-    { paths, mode, leaseSeconds = LEASE_SECONDS_DEFAULT }: ActivationRequest,
+    { paths, mode, settings }: ActivationRequest,
     wait: ActivationWait,
+    standBy: (session: SharedSession) => Promise<never>,
   ): Promise<SharedSession> {
+    const leaseSeconds = settings.current.lease;
     const access = findEtcdAccess(etcdUriOf(known) ?? '', process.env);
     const client = await SessionClient.open({ access, name: known.name, leaseSeconds });
     const session = new SharedSession(paths, known, mode, client);
@@ -97,9 +99,9 @@ export class SharedSession {
       await session.stored.read();
       const leaseMs = await session.stored.leaseMsMax();
       wait.signal.throwIfAborted();
-      const refused = mode === 'standby' ? [] : [whenRefused(client)];
+      const givenUp = mode === 'standby' ? standBy(session) : whenRefused(client);
       const first = session.#join(session.#loop.joinFirst(leaseMs));
-      const joined = Promise.race([first, ...refused]);
+      const joined = Promise.race([first, givenUp]);
       session.table = await reportUntil(joined, session, wait);
       copyDefinition(paths, session.table.definition);
     } catch (error) {

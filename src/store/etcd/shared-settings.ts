@@ -9,8 +9,9 @@
 
 import { prefixOf } from '../../cluster/etcd/etcd-access.ts';
 import { invalidValue } from '../../cluster/rules/stored-values.ts';
+import { PLACE_KEYS } from '../../cluster/rules/succession.ts';
 import type { Answer } from '../../cluster/rules/transaction.ts';
-import { all, find, findAll, isAsIn, key, partOf } from '../../cluster/rules/transaction.ts';
+import { find, findAll, isAsIn, key, partOf } from '../../cluster/rules/transaction.ts';
 import { attempt } from '../../core/errors.ts';
 import { FORMATS, versioned } from '../../core/format-versions.ts';
 import { JsonFault, object, type Reader, readJson } from '../../core/json-reader.ts';
@@ -24,7 +25,7 @@ import { StoredMirror } from './stored-mirror.ts';
 
 /** Enough to try each of three members. */
 const LOOK_MS_MAX = 3_000;
-const READS = [key('settings'), key('backups'), key('alone'), all('sess/')];
+const READS = [key('settings'), key('backups'), ...PLACE_KEYS];
 const settingsReader = versioned(FORMATS.settings, object({ values: settingPairs }));
 const backupsReader = versioned(FORMATS.backupRecord, backupRecord);
 
@@ -44,7 +45,7 @@ export function fetchShared(paths: StatePaths, known: MirrorDefinition): Promise
   return StoredMirror.with(known, (stored) => readShared(paths, stored), LOOK_MS_MAX);
 }
 
-async function readShared(paths: StatePaths, stored: StoredMirror): Promise<SharedFacts> {
+export async function readShared(paths: StatePaths, stored: StoredMirror): Promise<SharedFacts> {
   const snapshot = await stored.commit({ reads: READS });
   const read = <Value>(name: string, reader: Reader<Value>): Value | undefined => {
     const entry = find(snapshot, name);

@@ -7,7 +7,7 @@
 
 import { findEtcdAccess, prefixOf } from '../../cluster/etcd/etcd-access.ts';
 import { EtcdClient, EtcdWatch, type WatchHandlers } from '../../cluster/etcd/etcd-client.ts';
-import { findLeaseMsMax } from '../../cluster/etcd/etcd-lease.ts';
+import { findLeaseMsMax, grantLease } from '../../cluster/etcd/etcd-lease.ts';
 import { createMirror } from '../../cluster/rules/create-and-change.ts';
 import { sharedLabel, uuidOf } from '../../cluster/rules/leg-proof.ts';
 import { LogSummary, SUMMARY_KEYS } from '../../cluster/rules/log-summary.ts';
@@ -79,6 +79,18 @@ export class StoredMirror {
   ): Promise<Answer> {
     const limits = { timeoutMs: this.#timeoutMs, ...(signal && { signal }) };
     return this.#client.commit({ ...NOTHING, ...transaction }, prefixOf(name), 0, limits);
+  }
+
+  /** Its leased keys end after `seconds`, whatever becomes of this process. */
+  async commitLeased(seconds: number, transaction: Partial<Transaction>): Promise<Answer> {
+    const limits = { timeoutMs: this.#timeoutMs };
+    const { id } = await grantLease(this.#client, seconds, limits);
+    return await this.#client.commit(
+      { ...NOTHING, ...transaction },
+      prefixOf(this.name),
+      id,
+      limits,
+    );
   }
 
   /** How long the session of a dead machine can last. */

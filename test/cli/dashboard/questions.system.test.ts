@@ -21,7 +21,12 @@ import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
-const UNMET: Record<string, string | null> = { attach: noFuse, detach: noFuse, convert: noEtcd };
+const UNMET: Record<string, string | null> = {
+  attach: noFuse,
+  detach: noFuse,
+  convert: noEtcd,
+  move: noEtcd,
+};
 
 class Scene extends InProcessMirror {
   static async with(...words: string[]) {
@@ -167,6 +172,25 @@ const LOSSES: Record<string, [string, ((scene: Scene) => unknown)?]> = {
       await scene.do('remove', 'm');
       await scene.do('create', 'm', ...servers.map(({ uri }) => uri), ...log);
       await Promise.all(servers.map((server) => server.kill('SIGTERM')));
+    },
+  ],
+  move: [
+    'm',
+    async (scene) => {
+      const file = scene.at('a');
+      await scene.do('remove', 'm');
+      await etcd.clear();
+      onTestFinished(() => etcd.clear());
+      const words = [MIRRORCTL, 'leg', 'serve', file, '--log', etcd.uri];
+      const { uri } = await new InProcessLeg(file, words).start();
+      await scene.do('create', 'm', uri, '--log', etcd.uri);
+      const client = await scene.serve();
+      onTestFinished(() => client.close());
+      const standby = new InProcessMirror(scratchDirectory(), []);
+      await standby.do('import', 'm', etcd.uri);
+      // It never takes over, so this fails at the end of the test.
+      standby.activate('--standby').catch(() => {});
+      await vi.waitUntil(async () => (await scene.status()).standbys.length, WAIT_LIMIT);
     },
   ],
   remove: ['m', (scene) => scene.leaveStaleLeg()],

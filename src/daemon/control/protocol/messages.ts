@@ -139,6 +139,11 @@ const controlRequest = tagged('ask', {
   resumeCheck: object({ ask: oneOf('resumeCheck') }),
   throttleCheck: object({ ask: oneOf('throttleCheck'), throttle }),
   stopCheck: object({ ask: oneOf('stopCheck') }),
+  /** Hands the mirror over. `host`: of a standby, or the name of its node; null: any. */
+  move: object({ ask: oneOf('move'), host: nullable(text), confirmed: flag, dryRun: flag }),
+  awaitUnits: object({ ask: oneOf('awaitUnits') }),
+  /** From the attacher, which has given its disk up. */
+  stepDown: object({ ask: oneOf('stepDown'), cause: text }),
   /** Answered when the log is clean. No answer if the process dies before. */
   deactivate: object({
     ask: oneOf('deactivate'),
@@ -148,6 +153,21 @@ const controlRequest = tagged('ask', {
 });
 export type ControlRequest = ValueOf<typeof controlRequest>;
 export type CheckRequest = Extract<ControlRequest, { readonly ask: `${string}Check` }>;
+export type MoveRequest = Extract<ControlRequest, { readonly ask: 'move' }>;
+
+const movePlan = object({
+  /** The names of the hosts. */
+  from: text,
+  to: text,
+  /** The node of `to`. */
+  node: text,
+  /** That node has the mirror already. */
+  isThere: flag,
+  units: listOf(text),
+  /** The clients that are disconnected, as a sentence. */
+  loss: nullable(text),
+});
+export type MovePlan = ValueOf<typeof movePlan>;
 
 /** `count` consecutive regions from `first` on that have the same state. */
 const regionRun = object({ first: count, count, state: regionState });
@@ -177,6 +197,8 @@ const ANSWERS = {
   check: object({ check: nullable(checkReport) }),
   /** The only answer of an activation that still waits. */
   waiting: object({ waiting: waitingActivation }),
+  move: object({ move: movePlan }),
+  started: object({ started: flag }),
   done: object({ done: oneOf(true) }),
   /** `logClean` false: some regions in sync are still marked and will be copied. */
   deactivated: object({

@@ -1,0 +1,251 @@
+/**
+ * The daemon's part in passing an active mirror to a standby:
+ *
+ *   write `next` ─▶ the attacher stops the units, removes the disk ─▶ deactivate ─▶ stand by
+ *                   └─ the disk is in use: it deletes `next`, and the mirror stays
+ *
+ * `move` asks for that. The daemon does it by itself if the units cannot run here.
+ */
+
+import { RESERVED } from '../../cluster/rules/node-session.ts';
+import { PLACE_KEYS, placeOf } from '../../cluster/rules/succession.ts';
+import { find } from '../../cluster/rules/transaction.ts';
+import { command, step } from '../../core/advice.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
+import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import type { StoreHost, Succession } from '../../daemon/active-store.ts';
+import type { MovePlan, MoveRequest } from '../../daemon/control/protocol/messages.ts';
+import { type Notice, notice } from '../../daemon/events/event-text.ts';
+import { every, pollUntil, within } from '../../io/timers.ts';
+import { type Attachment, readAttachment } from '../../state-dir/attachment-file.ts';
+import { findDaemon } from '../../state-dir/mirror-lock.ts';
+import { formatDisconnection } from '../../status/format-peers.ts';
+import { giveWay } from './give-way.ts';
+import { hostOf } from './node-name.ts';
+import { reserve } from './read-place.ts';
+import type { SharedSession } from './shared-session.ts';
+
+const LOOK_EVERY_MS = 1_000;
+const DISK_POLL_MS = 20;
+/** The machine that has just handed the mirror over needs a moment to become a standby. */
+const STANDBY_WAIT = { everyMs: 250, limitMs: 2_000 } as const;
+const RESERVE_MS_MAX = 3_000;
+/** The attacher of a machine that has just started may need this long to provide the disk. */
+const DISK_MS_MAX = 30_000;
+/** Units that fail on each machine must not keep the mirror moving. */
+const STEP_DOWN_PAUSE_MS = 300_000;
+
+export class HandOver implements Succession {
+  readonly #request: ActivationRequest;
+  readonly #session: SharedSession;
+  readonly #host: StoreHost;
+  #phase: 'serving' | 'leaving' | 'ended' = 'serving';
+  #lastFailure: string | null = null;
+  #hadDiskAtMs = performance.now();
+
+  constructor(request: ActivationRequest, session: SharedSession, host: StoreHost) {
+    this.#request = request;
+    this.#session = session;
+    this.#host = host;
+  }
+
+  /** Steps down when that is due. Runs until `close`. */
+  async run(): Promise<void> {
+    await this.#host.serving;
+    const goesOn = (): boolean => this.#phase !== 'ended' && this.#request.mode !== 'shared';
+    // The status reports an etcd or a file that cannot be used.
+    await every(LOOK_EVERY_MS, goesOn, () => this.#look().catch(expected));
+  }
+
+  close(): void {
+    this.#phase = 'ended';
+  }
+
+  async #look(): Promise<void> {
+    const { stored, others } = this.#session;
+    const cause = this.#findFailure();
+    // One more round lets `move` learn of the failure.
+    const isNew = cause !== this.#lastFailure;
+    this.#lastFailure = cause;
+    if (isNew || others.standbys.length === 0) return;
+    const successor = (await this.#lacksPrimary()) ? await giveWay(stored, others.node) : null;
+    if (successor !== null)
+      return this.stepDown(`it reaches no leg, and ${hostOf(successor)} does`);
+    const { turns } = this.#request;
+    if (cause === null || performance.now() - turns.failedAtMs < STEP_DOWN_PAUSE_MS) return;
+    const { node, to, loss } = await this.#plan(null);
+    if (loss !== null) return;
+    turns.failedAtMs = performance.now();
+    await this.#leave(node, notice('stepped-down', 'bad', `stepped down for ${to}: ${cause}`));
+  }
+
+  async #lacksPrimary(): Promise<boolean> {
+    if (this.#session.obstacle !== null) return true;
+    const { legs, primary } = await this.#host.snapshot();
+    const connection = legs[primary]?.connection;
+    return connection?.connected !== true || connection.problem !== null;
+  }
+
+  /** Why this machine does not provide the service; null: it does, or there is none. */
+  #findFailure(): string | null {
+    const attachment = this.#attachment;
+    if (attachment?.failure !== undefined) return attachment.failure;
+    const isFollowed = attachment?.units !== undefined;
+    const needsDisk = isFollowed || this.#request.settings.current.run.length > 0;
+    if (!needsDisk || (isFollowed && this.#hasDisk)) this.#hadDiskAtMs = performance.now();
+    return performance.now() - this.#hadDiskAtMs < DISK_MS_MAX ? null : 'it has no disk that works';
+  }
+
+  get #attachment(): Attachment | null {
+    return readAttachment(this.#request.paths, this.#request.name);
+  }
+
+  get #attacherPid(): number | null {
+    return findDaemon(this.#request.paths, this.#request.name, 'attach')?.pid ?? null;
+  }
+
+  get #hasDisk(): boolean {
+    const attachment = this.#attachment;
+    return attachment !== null && !attachment.stale;
+  }
+
+  stepDown(cause: string): void {
+    const mirror = this.#request.name;
+    const message = `${hostOf(this.#session.others.node)} has stepped down from ${mirror}: ${cause}`;
+    const hint = [step('to wait for it again: ', command`mirrorctl activate ${mirror} --standby`)];
+    this.close();
+    this.#host.report(notice('stepped-down', 'bad', `stepped down: ${cause}`));
+    this.#host.fail(new MirrorError('NODE_FENCED', message, { mirror }, hint));
+  }
+
+  async awaitRestart(isSignal: boolean): Promise<void> {
+    const wasServing = this.#phase === 'serving';
+    this.close();
+    if (!wasServing) return;
+    const { stored, others } = this.#session;
+    const reserveIfUsed = async (): Promise<void> => {
+      // The service ends the attacher first, unless it restarts.
+      const isUsed = this.#hasDisk
+        ? this.#attacherPid !== null
+        : isSignal && (await this.#host.snapshot()).clients.length > 0;
+      if (!isUsed) return;
+      const snapshot = await stored.commit({ reads: PLACE_KEYS });
+      if (placeOf(snapshot, others.node) === 'here') await reserve(stored, snapshot, others.node);
+    };
+    await within(RESERVE_MS_MAX, () => reserveIfUsed().catch(expected));
+  }
+
+  async move({ host, confirmed, dryRun }: MoveRequest): Promise<MovePlan> {
+    const plan = await this.#plan(host);
+    const { node, to, loss } = plan;
+    if (dryRun || plan.isThere) return plan;
+    if (loss !== null && !confirmed) {
+      throw new MirrorError('CONFIRMATION_NEEDED', loss, {}, 'to confirm, add --yes');
+    }
+    await this.#leave(node, notice('handed-over', 'plain', `handed over to ${to}`, { host: to }));
+    return plan;
+  }
+
+  /** `wanted`: the name of a host or node; null: any standby. */
+  async #plan(wanted: string | null): Promise<MovePlan> {
+    const { name, mode, settings } = this.#request;
+    const own = this.#session.others.node;
+    const from = hostOf(own);
+    if (mode === 'shared') {
+      const hint = 'activate it on the other machine with --shared, then deactivate it here';
+      throw new MirrorError('USAGE', `${name} is in shared use, so it cannot move`, {}, hint);
+    }
+    let standbys: string[] = [];
+    const findSuccessor = async (): Promise<string | undefined> => {
+      standbys = (await this.#session.stored.read()).log.standbys().filter((one) => one !== own);
+      return wanted === null ? standbys[0] : findNode([...standbys, own], wanted);
+    };
+    const node = await pollUntil(findSuccessor, STANDBY_WAIT);
+    if (node === undefined) throw noStandbyError(name, wanted, standbys);
+    const isThere = node === own;
+    const loss = isThere ? null : await this.#findLoss(from);
+    return { from, to: hostOf(node), node, isThere, units: settings.current.run, loss };
+  }
+
+  /** Throws MIRROR_BUSY if nothing would remove the disk. */
+  async #findLoss(host: string): Promise<string | null> {
+    const { name } = this.#request;
+    const attacher = this.#attacherPid;
+    if (this.#hasDisk && (attacher === null || this.#attachment?.units === undefined)) {
+      const hint = [step('stop using its disk, then there: ', command`mirrorctl detach ${name}`)];
+      throw new MirrorError('MIRROR_BUSY', `${name} is attached by hand on ${host}`, {}, hint);
+    }
+    const { clients } = await this.#host.snapshot();
+    const others = clients.filter(({ pid }) => pid === null || pid !== attacher);
+    return others.length === 0 ? null : formatDisconnection(name, others);
+  }
+
+  async #leave(node: string, what: Notice): Promise<void> {
+    const { name, turns } = this.#request;
+    if (this.#phase !== 'serving') {
+      throw new MirrorError('MIRROR_BUSY', `${name} is moving or stopping`, {}, 'try again');
+    }
+    this.#phase = 'leaving';
+    try {
+      await this.#reserveUntilDetached(node);
+    } catch (error) {
+      if (this.#phase === 'leaving') this.#phase = 'serving';
+      throw error;
+    }
+    // A deactivation may have begun meanwhile.
+    turns.standsByAgain = this.#phase === 'leaving';
+    this.#host.report(what);
+    this.#host.stop();
+  }
+
+  /** Units may take longer to stop than a reservation lasts, so it is renewed. */
+  async #reserveUntilDetached(node: string): Promise<void> {
+    const { stored, others } = this.#session;
+    const { name } = this.#request;
+    let snapshot = await stored.commit({ reads: PLACE_KEYS });
+    do {
+      await reserve(stored, snapshot, node);
+      const limits = { everyMs: DISK_POLL_MS, limitMs: LOOK_EVERY_MS };
+      if (await pollUntil(() => !this.#hasDisk, limits)) return;
+      snapshot = await stored.commit({ reads: PLACE_KEYS });
+    } while (find(snapshot, RESERVED.key)?.value === node && this.#attacherPid !== null);
+    const message = `${name} stays on ${hostOf(others.node)}: its disk is in use there`;
+    const hint = 'stop what uses the disk and unmount it, or name these units in the setting run';
+    throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
+  }
+
+  async awaitUnits(): Promise<boolean> {
+    const { name } = this.#request;
+    const isSettled = (): boolean => !!this.#attachment?.started || this.#findFailure() !== null;
+    const hasNone = this.#attacherPid === null && this.#request.settings.current.run.length === 0;
+    if (hasNone) return true;
+    const settled = await pollUntil(isSettled, { everyMs: DISK_POLL_MS, limitMs: LOOK_EVERY_MS });
+    const failure = this.#findFailure();
+    if (failure === null) return settled;
+    const message = `${name} has moved to ${hostOf(this.#session.others.node)}, but ${failure}`;
+    const hint = [step('see why there: ', command`journalctl -u ${`mirrorctl-run@${name}`}`)];
+    throw new MirrorError('UNIT_FAILED', message, { mirror: name }, hint);
+  }
+}
+
+/** A host may be named with or without its domain. */
+function findNode(nodes: readonly string[], wanted: string): string | undefined {
+  const shortName = (host: string): string => host.toLowerCase().split('.')[0] ?? '';
+  return (
+    nodes.find((node) => node === wanted || hostOf(node) === wanted) ??
+    nodes.find((node) => shortName(hostOf(node)) === shortName(wanted))
+  );
+}
+
+function noStandbyError(
+  mirror: string,
+  wanted: string | null,
+  standbys: readonly string[],
+): MirrorError {
+  const message = `${mirror} has no standby${wanted === null ? '' : ` on ${wanted}`}`;
+  const hint =
+    standbys.length > 0
+      ? `name one of ${standbys.map(hostOf).join(', ')}`
+      : `start one on another machine: its service with join=standby, or \`activate --standby\``;
+  return new MirrorError('NO_STANDBY', message, { mirror }, hint);
+}

@@ -1,0 +1,64 @@
+/**
+ * Opens the session of an activation with the lease that all machines share. A standby begins its wait
+ * again when that setting changes, and after it has given way to one that reaches the legs.
+ */
+
+import { expected, MirrorError } from '../../core/errors.ts';
+import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import type { ActivationWait } from '../../daemon/control-sockets.ts';
+import { sleep } from '../../io/timers.ts';
+import type { MirrorDefinition } from '../../schema/definition.ts';
+import { giveWay, offerToSucceed } from './give-way.ts';
+import { SharedSession } from './shared-session.ts';
+import { readShared } from './shared-settings.ts';
+import { StoredMirror } from './stored-mirror.ts';
+
+const LOOK_EVERY_MS = 1_000;
+
+class WaitsAgain extends Error {}
+
+/** Throws like `SharedSession.open`. */
+export async function openSession(
+  known: MirrorDefinition,
+  request: ActivationRequest,
+  wait: ActivationWait,
+): Promise<SharedSession> {
+  // The active mirror reports settings that cannot be read.
+  const shared = await StoredMirror.with(known, (stored) =>
+    readShared(request.paths, stored).catch(expected),
+  );
+  if (!(shared instanceof MirrorError)) request.settings.shareAtStart(shared.pairs);
+  for (;;) {
+    const ended = new AbortController();
+    const meanwhile = (session: SharedSession): Promise<never> =>
+      standBy(session, request, ended.signal);
+    try {
+      return await SharedSession.open(known, request, wait, meanwhile);
+    } catch (error) {
+      if (!(error instanceof WaitsAgain)) throw error;
+    } finally {
+      ended.abort();
+    }
+  }
+}
+
+async function standBy(
+  session: SharedSession,
+  { paths, settings }: ActivationRequest,
+  signal: AbortSignal,
+): Promise<never> {
+  const { stored, others } = session;
+  const { lease } = settings.current;
+  const mustBeginAgain = async (): Promise<boolean> => {
+    if (session.obstacle !== null) return (await giveWay(stored, others.node)) !== null;
+    await offerToSucceed(stored, others.node);
+    const { pairs, otherHost } = await readShared(paths, stored);
+    if (!signal.aborted && otherHost !== null) settings.shareAtStart(pairs);
+    return settings.current.lease !== lease;
+  };
+  for (;;) {
+    await sleep(LOOK_EVERY_MS, { signal });
+    signal.throwIfAborted();
+    if ((await mustBeginAgain().catch(expected)) === true) throw new WaitsAgain();
+  }
+}
