@@ -28,7 +28,7 @@ import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { withOwnSockets } from '../../src/state-dir/paths.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import '../built-threads.ts';
+import '../loader/built-threads.cjs';
 
 const BUILT = path.resolve(import.meta.dirname, '../../dist/cli/chunks');
 const { COMMANDS }: typeof import('../../src/cli/command-table.ts') = await import(

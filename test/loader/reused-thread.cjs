@@ -1,10 +1,13 @@
-/** The thread of built-threads.ts: runs one bundle again and again, each time with new variables. */
+/** The thread of built-threads.cjs: runs one bundle again and again, each time with new variables. */
 const { readFileSync } = require('node:fs');
 const { createRequire } = require('node:module');
 const os = require('node:os');
 const path = require('node:path');
 const { compileFunction } = require('node:vm');
 const threads = require('node:worker_threads');
+
+// The engine starts the copy workers.
+require('./built-threads.cjs');
 
 const { parentPort: control, workerData: filename } = threads;
 const parameters = ['exports', 'require', '__filename', '__dirname'];

@@ -1,39 +1,40 @@
 /**
  * Starts the threads of a built daemon that runs in the process of a test. To start a thread takes
  * longer than the rest of an activation, so one that has ended its work waits for the next daemon
- * (loader/reused-thread.cjs). One that fails or is terminated ends as usual.
+ * (reused-thread.cjs). One that fails or is terminated ends as usual.
  */
-import { EventEmitter } from 'node:events';
-import { syncBuiltinESMExports } from 'node:module';
-import path from 'node:path';
-import { fileURLToPath } from 'node:url';
-import threads from 'node:worker_threads';
+const { EventEmitter } = require('node:events');
+const { syncBuiltinESMExports } = require('node:module');
+const path = require('node:path');
+const { fileURLToPath } = require('node:url');
+const threads = require('node:worker_threads');
 
 const { Worker } = threads;
-const REUSED_THREAD = path.join(import.meta.dirname, 'loader/reused-thread.cjs');
+const REUSED_THREAD = path.join(__dirname, 'reused-thread.cjs');
 
 /** By the name of their bundle. */
-const idleThreads = new Map<string, threads.Worker[]>([
+const idleThreads = new Map([
   ['engine-worker.js', []],
   ['copy-worker.js', []],
   ['command-thread.cjs', []],
 ]);
 
 class ReusedWorker extends EventEmitter {
-  readonly #port: threads.MessagePort;
+  #port;
   /** Null when the bundle has ended, or is being terminated. */
-  #thread: threads.Worker | null;
+  #thread;
 
-  constructor(entry: URL, options: threads.WorkerOptions, idle: threads.Worker[]) {
+  constructor(entry, options, idle) {
     super();
     const { workerData, transferList = [], ...rest } = options;
     const thread =
       idle.pop() ?? new Worker(REUSED_THREAD, { ...rest, workerData: fileURLToPath(entry) });
     const { port1, port2 } = new threads.MessageChannel();
     this.#thread = thread;
+    thread.ref();
     this.#port = port1.on('message', (message) => this.emit('message', message));
-    const fail = (error: Error): boolean => this.emit('error', error);
-    const exit = (code: number): void => this.#exit(code);
+    const fail = (error) => this.emit('error', error);
+    const exit = (code) => this.#exit(code);
     thread.on('error', fail).on('exit', exit);
     thread.once('message', () => {
       if (this.#thread === null) return;
@@ -45,24 +46,24 @@ class ReusedWorker extends EventEmitter {
   }
 
   /** As in Node.js, all messages arrive before the exit. */
-  #exit(code: number): void {
+  #exit(code) {
     this.#thread = null;
     const next = () => threads.receiveMessageOnPort(this.#port);
     for (let left = next(); left !== undefined; left = next()) this.emit('message', left.message);
     this.emit('exit', code);
   }
 
-  postMessage(...all: Parameters<threads.MessagePort['postMessage']>): void {
+  postMessage(...all) {
     this.#port.postMessage(...all);
   }
 
-  async terminate(): Promise<void> {
+  async terminate() {
     const thread = this.#thread;
     this.#thread = null;
     await thread?.terminate();
   }
 
-  unref(): void {
+  unref() {
     this.#port.unref();
     this.#thread?.unref();
   }
