@@ -24,7 +24,7 @@
  *   cluster-thin   a new leg and a check of 2 TiB of holes, with a log in etcd
  *   etcd-marks  random writes all over 1 TiB: three members of etcd against a log on a disk
  *   first-rule  writes during recovery, with and without the first region rule
- *   failover    from kill -9 to the first write of a standby, by the lease
+ *   failover    from a silent machine to the first write of a standby, by the lease
  *   scale       1 GiB to 16 TiB, 1 to 64 connections, two million regions
  *   crowd       a thousand connections, and a client that does not read
  *   screen      CPU use of the dashboard, and its effect on clients
@@ -166,7 +166,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<string> | Promise<void>>> 
       IN_MEMORY,
       tmpdir(),
     ),
-  failover: () => benchFailover(rounds, IN_MEMORY),
+  failover: () => benchFailover(rounds, IN_MEMORY, local.only),
   scale: () => benchScale(rounds, IN_MEMORY),
   crowd: () => benchCrowd(seconds, IN_MEMORY),
   screen: () => benchScreen(rounds, seconds, IN_MEMORY),

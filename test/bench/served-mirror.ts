@@ -3,6 +3,7 @@ import type { ChildProcess } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import path from 'node:path';
+import { pollUntil } from '../../src/io/timers.ts';
 import { freePorts } from '../cluster/free-ports.ts';
 import { inScratch, MIRRORCTL, mirrorctl, startServer, stopServer } from './scratch.ts';
 
@@ -50,6 +51,20 @@ export class Servers {
       this.#members.push(spawn('etcd', words, { stdio: 'ignore' }));
     }
     return `etcd://${clients.join(',')}`;
+  }
+
+  /** Waits for a leader. */
+  listMembers() {
+    const examine = async (process: ChildProcess) => {
+      const url = process.spawnargs[process.spawnargs.indexOf('--listen-client-urls') + 1];
+      const metrics = await fetch(`${url}/metrics`).then((answer) => answer.text(), String);
+      const isLeader = metrics.includes('\netcd_server_is_leader 1');
+      return { process, address: new URL(url).host, isLeader };
+    };
+    return pollUntil(() => Promise.all(this.#members.map(examine)), {
+      everyMs: 200,
+      until: (members) => members.some(({ isLeader }) => isLeader),
+    });
   }
 
   /** The state directory of the machine. */
