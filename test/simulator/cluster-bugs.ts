@@ -9,7 +9,12 @@ import type { RegionIndex } from '../../src/core/units.ts';
 import type { Engine } from '../../src/engine/engine.ts';
 import { legsOf, union } from '../../src/engine/leg-mask.ts';
 import type { RegionNews } from '../../src/engine/log/dirty-log.ts';
-import { flushWithoutLeg, keepVersions, losePrimary } from '../cluster/simulator/disasters.ts';
+import {
+  flushWithoutLeg,
+  keepVersions,
+  losePrimary,
+  wakeDuringTakeover,
+} from '../cluster/simulator/disasters.ts';
 import type { ClusterOptions, SimulatedCluster } from '../cluster/simulator/simulated-cluster.ts';
 import type { SimulatedNode } from '../cluster/simulator/simulated-node.ts';
 import type { ExpectsViolation } from './violations.ts';
@@ -241,6 +246,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'region claimed although another node has marked it',
+    firstSeed: 60,
     isRare: true,
     violations: ['node writes during a copy'],
     isShared: true,
@@ -315,6 +321,7 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
   },
   {
     name: 'late transaction of a leg not recognized',
+    firstSeed: 440,
     violations: ['nodes do not settle'],
     isRare: true,
     isShared: false,
@@ -387,6 +394,18 @@ export const CLUSTER_BUGS: readonly ClusterBug[] = [
     changeNode: ({ contents }) => {
       contents.mismatches.protect = (fact) => fact;
     },
+  },
+  {
+    name: 'earlier silence of a leg counts although its poll can still complete',
+    violations: ['dead node admitted'],
+    isShared: false,
+    history: wakeDuringTakeover,
+    changeTransaction: (transaction, from) => ({
+      ...transaction,
+      puts: transaction.puts.filter(
+        ({ key }) => !/^(seen|label)\//.test(key) || key.endsWith(from),
+      ),
+    }),
   },
   {
     name: 'leg that has lost only its cache cannot take over',

@@ -1,7 +1,12 @@
 /** Runs several nodes on one log in the simulator. `npm run soak -- --clusters N` runs more seeds. */
 
 import { expect, test } from 'vitest';
-import { flushWithoutLeg, keepVersions, losePrimary } from '../cluster/simulator/disasters.ts';
+import {
+  flushWithoutLeg,
+  keepVersions,
+  losePrimary,
+  wakeDuringTakeover,
+} from '../cluster/simulator/disasters.ts';
 import type { ClusterOptions } from '../cluster/simulator/simulated-cluster.ts';
 import { SimulatedCluster } from '../cluster/simulator/simulated-cluster.ts';
 import type { SimulatedNode } from '../cluster/simulator/simulated-node.ts';
@@ -42,6 +47,12 @@ test.each([
 ])('%s', (_, history) => {
   for (let seed = 1; seed <= SEEDS / 2; seed += 1) {
     history(new SimulatedCluster({ seed, isShared: seed % 3 === 0, legCount: 2 + (seed % 2) }));
+  }
+});
+
+test('a leg that wakes during a takeover neither delays it nor serves the dead node', () => {
+  for (let seed = 1; seed <= SEEDS / 2; seed += 1) {
+    wakeDuringTakeover(new SimulatedCluster({ seed, isShared: false }));
   }
 });
 

@@ -41,14 +41,15 @@ interface Death {
 export class DeadNodes {
   /** The regions that have become torn in this session. */
   tornCount = 0;
-  /** The other nodes that this session has found dead. */
-  readonly others = new Set<string>();
+  /** The other nodes that this process has found dead. */
+  readonly others: Set<string>;
   /** The legs that were silent already before a death. */
   readonly barred = new Set<string>();
   readonly #session: NodeSession;
   readonly #deaths = new Map<string, Death>();
 
-  constructor(session: NodeSession) {
+  constructor(session: NodeSession, others = new Set<string>()) {
+    this.others = others;
     this.#session = session;
   }
 

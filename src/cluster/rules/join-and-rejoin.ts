@@ -73,7 +73,7 @@ export class JoinLoop<Refusal> {
   readonly #node: string;
   readonly #mode: JoinMode;
   readonly #host: JoinHost<Refusal>;
-  readonly #silentLegs = new SilentLegs();
+  readonly #seen = { silentLegs: new SilentLegs(), foundDead: new Set<string>() };
   /** The `id` of the current session. */
   #id: string | undefined;
   /** Undefined until an engine was abandoned. */
@@ -130,7 +130,7 @@ export class JoinLoop<Refusal> {
   *#join(mode: JoinMode, failed: readonly string[]): Steps<Joined<Refusal> | JoinFailure> {
     for (; ; yield* this.#host.pause()) {
       const options = { node: this.#node, mode, id: this.#host.newId(), replaces: this.#id };
-      const earlier = { idleMarks: this.#idleMarks, silentLegs: this.#silentLegs };
+      const earlier = { idleMarks: this.#idleMarks, ...this.#seen };
       const client = this.#host.createClient({ ...options, ...earlier });
       yield* this.#host.commitUntil(() => client.table !== null);
       const joined = yield* this.#load(client, options, failed);

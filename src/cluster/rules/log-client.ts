@@ -51,7 +51,7 @@ export interface LogContents {
   readonly lossRevision: number;
   /** Whether others have written since the previous session of this node, unless this one replaces it. */
   readonly gap: Gap;
-  /** The other nodes that this client has found dead while it joined. */
+  /** The other nodes that this process has found dead while it joined. */
   readonly diedBefore: readonly string[];
   readonly log: SharedLog;
   readonly damage: SharedDamage;
@@ -99,7 +99,7 @@ export class LogClient {
   constructor(options: SessionOptions, snapshot?: Answer) {
     this.#session = new NodeSession(options);
     this.#idleMarks = options.idleMarks;
-    this.#deadNodes = new DeadNodes(this.#session);
+    this.#deadNodes = new DeadNodes(this.#session, options.foundDead);
     this.#writer = new LogWriter(this.#session, (answer, chunks) => {
       this.contents.damage.learn(answer);
       this.contents.mismatches.learn(answer, chunks);

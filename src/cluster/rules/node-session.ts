@@ -61,6 +61,7 @@ export interface SessionOptions {
   readonly idleMarks?: IdleMarks | undefined;
   /** What earlier sessions of this process have seen. */
   readonly silentLegs?: SilentLegs;
+  readonly foundDead?: Set<string>;
 }
 
 /** What an abandoned engine of this process has only kept marked (`LogClient.idleRegions`). */

@@ -52,12 +52,8 @@ export async function attachLegs(
   // A tunnel gives the server of another machine an address of this one.
   let onOtherMachines = NO_LEGS;
   const attach = async (path: string, leg: number): Promise<void> => {
-    const greeting = examineRemoteLeg(path, ATTACH_MS_MAX);
-    const limited = silent.then((legs) =>
-      legs.includes(table.legs[leg] ?? '') ? within(SILENT_LEG_MS_MAX, () => greeting) : greeting,
-    );
-    const examined = await Promise.race([greeting, limited]);
-    if (examined === null) throw silentError(path);
+    const isSilent = silent.then((legs) => legs.some((id) => id === table.legs[leg]));
+    const examined = await greet(path, isSilent);
     if (examined.isOnOtherMachine) onOtherMachines = union(onOtherMachines, maskOf(legIndex(leg)));
     const facts = servedIn(examined);
     if (facts === null) throw unguardedError(path, etcdUriOf(definition) ?? '');
@@ -77,9 +73,18 @@ export async function attachLegs(
   return { missing, nearLegs: without(atOwnAddresses, onOtherMachines) };
 }
 
-function silentError(path: string): MirrorError {
+async function greet(
+  path: string,
+  isSilent: Promise<boolean>,
+): ReturnType<typeof examineRemoteLeg> {
+  const greeting = examineRemoteLeg(path, ATTACH_MS_MAX);
+  const limited = isSilent.then((is) =>
+    is ? within(SILENT_LEG_MS_MAX, () => greeting) : greeting,
+  );
+  const examined = await Promise.race([greeting, limited]);
+  if (examined !== null) return examined;
   const message = `leg ${path}: its server does not answer, and has stopped writing to etcd`;
-  return new MirrorError('LEG_UNREACHABLE', message, { path }, 'start its machine and its server');
+  throw new MirrorError('LEG_UNREACHABLE', message, { path }, 'start its machine and its server');
 }
 
 /** The legs with an address of this machine that may become the primary, also if they are away now. */

@@ -27,6 +27,8 @@ export class LogScene {
   now = 0;
   /** What the server of each leg has. */
   readonly media: Record<string, FoundLeg> = {};
+  /** Of the sessions from now on; see clones.ts. */
+  origin = '';
   #clients = 0;
   #starts = 0;
 
@@ -47,7 +49,7 @@ export class LogScene {
 
   join(node: string, mode: JoinMode = 'exclusive', leaseSeconds = LEASE_SECONDS_DEFAULT): LogNode {
     this.#clients += 1;
-    const id = sessionId(`lease${this.#clients}`, leaseSeconds);
+    const id = sessionId(`${this.origin}lease${this.#clients}`, leaseSeconds);
     const client = new LogClient({ node, id, mode });
     const joined = new LogNode(this, client, id);
     joined.run();

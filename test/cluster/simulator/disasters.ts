@@ -17,6 +17,8 @@ const PAUSE_STEPS = [20, 60, 200];
 const SERVICE_MS_MAX = 150_000;
 /** Enough for a node to activate the mirror, if a leg lets it. */
 const ACTIVATION_MS = 25_000;
+/** Less than a poll is valid. */
+const TAKEOVER_MS = 2_000;
 
 /**
  * While a leg works that has every flushed write, no request fails and no flushed write is lost.
@@ -105,6 +107,32 @@ export function keepVersions(cluster: SimulatedCluster): void {
   cluster.runRandomly(FAULT_STEPS);
   cluster.endFaults();
   cluster.work(FAULT_STEPS / 2);
+}
+
+/**
+ * A standby does not wait again for a leg that is silent already, and that leg still serves no dead node.
+ *
+ *   the leg is silent ─▶ it reads the sessions ─▶ the lease ends ─▶ the standby removes the node
+ *     ─▶ the leg completes its poll
+ */
+export function wakeDuringTakeover(cluster: SimulatedCluster): void {
+  const { network, legs, checker } = cluster;
+  cluster.run(0);
+  const primary = primaryOf(cluster);
+  const silent = legs.find((leg) => leg !== primary);
+  cluster.takeAway(silent, FOREVER);
+  cluster.rest(ACTIVATION_MS);
+  silent.fence.ended(network.etcd.commit(silent.fence.take(network.now), ''), network.now);
+  const [dead] = cluster.expireServers();
+  cluster.rest(TAKEOVER_MS, TAKEOVER_MS / 8);
+  if (network.etcd.value(`seq/${dead}`) !== null) violate(`the standby waits for ${silent.id}`);
+  silent.upAt = 0;
+  silent.runFence(network);
+  while (!network.isQuiet) {
+    network.deliver();
+    checker.checkAdmission(dead, primary.index, undefined);
+  }
+  cluster.run(0);
 }
 
 function crash(cluster: SimulatedCluster): void {

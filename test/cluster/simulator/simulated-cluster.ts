@@ -141,8 +141,8 @@ export class SimulatedCluster {
   }
 
   /** Lets time pass without requests. */
-  rest(ms: number): void {
-    for (let left = ms; left > 0; left -= SETTLE_STEP) this.#runInOrder(() => this.#check());
+  rest(ms: number, stepMs = SETTLE_STEP): void {
+    for (let left = ms; left > 0; left -= stepMs) this.#runInOrder(() => this.#check(), stepMs);
   }
 
   /** All legs lose their cache, and start again at once. */
@@ -158,6 +158,17 @@ export class SimulatedCluster {
 
   killNodes(): void {
     for (const daemon of this.#running) daemon.end('killed');
+  }
+
+  /** Kills the nodes that serve, and ends their leases. Returns the names of their sessions. */
+  expireServers(): string[] {
+    return this.#running
+      .filter(({ isServing }) => isServing)
+      .map((daemon) => {
+        daemon.end('killed');
+        this.network.etcd.expire(daemon.lease);
+        return daemon.node.client.owner;
+      });
   }
 
   /** The leg is unreachable until `upAt`. */
@@ -187,8 +198,8 @@ export class SimulatedCluster {
     }
   }
 
-  #runInOrder(afterEach: () => void): void {
-    this.#passTime(SETTLE_STEP);
+  #runInOrder(afterEach: () => void, stepMs = SETTLE_STEP): void {
+    this.#passTime(stepMs);
     for (let left = 200; left > 0 && !this.network.isQuiet; left -= 1) {
       this.network.deliver();
       afterEach();
