@@ -15,6 +15,17 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Mirror {{ $labels.mirror }} should be active, but has no daemon'
+      - alert: MirrorAtRisk
+        expr: mirrorctl_risk == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} is at risk: {{ $labels.risk }}; run mirrorctl status'
+      - alert: MirrorTakenOver
+        expr: mirrorctl_takeovers > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} was taken over; run mirrorctl status'
       - alert: MirrorCheckOverdue
         expr: time() - mirrorctl_check_due_timestamp_seconds > 3 * 86400 and mirrorctl_active == 1
         labels: { severity: warning }

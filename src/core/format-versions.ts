@@ -55,8 +55,8 @@ export const FORMATS = {
   backupRecord: { schema: 'mirrorctl.backups/1' },
   event: { schema: 'mirrorctl.event/1', mayLackSchema: true },
   health: { schema: 'mirrorctl.health/1' },
-  /** Version 1 lacks the incident `protection`. */
-  trouble: { schema: 'mirrorctl.trouble/2', migrations: { 1: keepAsIs } },
+  /** Version 1 lacks the incident `protection`, and version 2 `takeover` and `risk`. */
+  trouble: { schema: 'mirrorctl.trouble/3', migrations: { 1: keepAsIs, 2: keepAsIs } },
   historyRecord: { schema: 'mirrorctl.history/1', mayLackSchema: true },
   attachment: { schema: 'mirrorctl.attachment/1', mayLackSchema: true },
   clients: { schema: 'mirrorctl.clients/1' },

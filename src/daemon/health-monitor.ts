@@ -27,6 +27,7 @@ import {
   findDueCheck,
   isCompleteCheck,
 } from './check/scheduled-checks.ts';
+import { ClusterWatch } from './cluster-watch.ts';
 import type { ControlAnswer, ControlRequest } from './control/protocol/messages.ts';
 import { conditionOf, isLossOfLeg, withNews, withoutDaemon } from './events/alert-text.ts';
 import type { Alerts } from './events/alerts.ts';
@@ -49,6 +50,7 @@ export class HealthMonitor {
   readonly alerts: Alerts;
   readonly incidents: Incidents;
   readonly backups: BackupJobs;
+  readonly cluster: ClusterWatch;
   readonly #activeStore: ActiveStore;
   readonly #host: MonitorHost;
   readonly #rule = new AlertRule();
@@ -67,6 +69,9 @@ export class HealthMonitor {
     this.#activeStore = activeStore;
     this.alerts = alerts;
     this.incidents = new Incidents(alerts.trouble);
+    // A mirror whose log has left etcd has no risks any more.
+    const last = activeStore.table.definition.log.type === 'etcd' ? alerts.file.read().alert : null;
+    this.cluster = new ClusterWatch(last?.problems ?? [], activeStore.request.mode === 'standby');
     this.#host = host;
     this.backups = new BackupJobs(activeStore, host.report);
     this.#turn = new CheckTurn(activeStore);
@@ -101,6 +106,7 @@ export class HealthMonitor {
   }
 
   noteOthersEvents(events: readonly EngineEvent[]): void {
+    if (events.length > 0) this.cluster.noteOtherMachine();
     for (const { at, fields } of events.filter(isCompleteCheck)) {
       const { node } = fields;
       this.#checkedElsewhere.set(node, Date.parse(at));
@@ -110,6 +116,7 @@ export class HealthMonitor {
   /** Throws STATE_WRITE_FAILED. */
   acknowledge(): void {
     this.incidents.acknowledge();
+    this.cluster.acknowledge();
     this.backups.file.acknowledge(this.backups.describe()?.directory);
   }
 
@@ -196,6 +203,7 @@ export class HealthMonitor {
     this.#hadStoreProblem = status.recordErrors.length > 0 || status.inSyncRegions === null;
     this.alerts.file.restore();
     this.alerts.trouble.restore();
+    for (const what of this.cluster.takeNotices()) this.#host.report(what);
     this.#judge(status, false);
     // Views are served only when `set` has applied `backups=on`.
     if (!this.#activeStore.request.settings.isApplying) this.backups.poll();

@@ -115,6 +115,11 @@ export class KnownClients {
     return port2;
   }
 
+  /** The disk of `attach` is connected. */
+  get hasAttachedDevice(): boolean {
+    return [...this.#connections.values()].some(({ pid }) => pid === ATTACHED_DEVICE);
+  }
+
   /** Null also while the rollback is running. */
   get interruptedRollback(): MirrorError | null {
     if (this.#connections.has(this.#rollbackId)) return null;

@@ -3,6 +3,7 @@
 import { regionCount } from '../core/units.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { buildStatus } from '../status/build-status.ts';
+import { findDeadDisk } from '../status/disk-problem.ts';
 import type {
   ActiveObservation,
   EngineSnapshot,
@@ -75,7 +76,7 @@ export class StatusReader {
     const store = known ?? (await this.#activeStore.readStatus());
     const areLegsFull = await this.#mirror.fullLegs.areFull();
     const { table, findings, snapshot } = await this.#readTable();
-    const { request, isReadOnly } = this.#activeStore;
+    const { request, isReadOnly, clients } = this.#activeStore;
     const { check } = this.#reload;
     // A deactivation also pauses recovery, but then no command should resume it.
     const paused = snapshot.recovery.paused && !this.#mirror.isStopping;
@@ -90,6 +91,8 @@ export class StatusReader {
         exports: this.#mirror.exports,
         readOnly: isReadOnly,
         store,
+        risks: this.#mirror.monitor.cluster.look(store),
+        deadDisk: findDeadDisk(request.paths, request.name, clients.hasAttachedDevice),
         areLegsFull,
         injectedFaults: request.io.faults.map(({ text }) => text),
         check: report,

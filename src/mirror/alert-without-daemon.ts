@@ -10,6 +10,7 @@ import { Alerts } from '../daemon/events/alerts.ts';
 import { EventHooks, HOOK_LIMITS } from '../daemon/events/event-hooks.ts';
 import { EventLog } from '../daemon/events/event-log.ts';
 import { type Notice, notice } from '../daemon/events/event-text.ts';
+import { sleep } from '../io/timers.ts';
 import { findAlertReason } from '../schema/alert-rule.ts';
 import type { Hook } from '../schema/settings/setting-table.ts';
 import { stepsOrText } from '../schema/status/advice-step.ts';
@@ -27,6 +28,8 @@ import type { MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
 
 const ASK_EVERY_MS = 500;
+/** The pause doubles, because a standby asks for the status through etcd. */
+const STANDBY_PAUSE_MS = { first: 1_000, max: 16_000 } as const;
 /** A daemon may try many alerts, but a hook that hangs is tried with only two of them. */
 const DELIVERY_MS_MAX = 3 * HOOK_LIMITS.runMsMax;
 
@@ -110,6 +113,23 @@ export async function reportFailedActivation(
   const action = needsTerminal ? [step('', activate([]))] : withRetriesAs(error.advice, activate);
   const condition = withoutDaemon(`it cannot be activated: ${error.message}`, action);
   await Promise.all([sendIfDue(mirror, alerts, condition), alerts.close()]);
+}
+
+/** Sends the alerts of a standby (standby-condition.ts) until `signal` aborts. */
+export async function alertAsStandby(
+  mirror: MirrorAccess,
+  currentHooks: () => readonly Hook[],
+  signal: AbortSignal,
+): Promise<void> {
+  const { findStandbyCondition } = await import('./standby-condition.ts');
+  const file = new HealthFile(mirror.paths, mirror.name);
+  for (let pauseMs: number = STANDBY_PAUSE_MS.first; !signal.aborted; pauseMs *= 2) {
+    pauseMs = Math.min(pauseMs, STANDBY_PAUSE_MS.max);
+    await sleep(pauseMs, { ref: false, signal });
+    const found = signal.aborted ? null : await findStandbyCondition(mirror, file.read().alert);
+    if (found === null || signal.aborted) continue;
+    await sendIfDue(mirror, openAlerts(mirror, currentHooks()), found);
+  }
 }
 
 /**

@@ -20,6 +20,7 @@ import { examineDaemon, findDaemon } from '../state-dir/mirror-lock.ts';
 import { findEnabledService, servicesIn, withServiceCommands } from '../state-dir/service-unit.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import { describeBackups, withSeries } from '../status/backup-schedule.ts';
+import { findDeadDisk } from '../status/disk-problem.ts';
 import type { MonitorFacts } from '../status/observation.ts';
 import { keysOf } from '../status/unknown-facts.ts';
 import type { SharedFacts } from '../store/etcd/shared-settings.ts';
@@ -43,8 +44,17 @@ export async function readStatus(
   );
   const service = findEnabledService(paths, name);
   const shouldBeActive = new HealthFile(paths, name).shouldBeActive(service !== null);
-  const status = { ...withServiceAdvice(mirror, known), shouldBeActive, service, waiting };
-  return { ...status, attached: readAttached(mirror) };
+  const status = withServiceAdvice(mirror, withOwnDisk(mirror, known));
+  return { ...status, shouldBeActive, service, waiting, attached: readAttached(mirror) };
+}
+
+/** Neither the store nor the daemon of another machine knows that the disk of this one has ended. */
+export function withOwnDisk({ paths, name }: MirrorAccess, status: MirrorStatus): MirrorStatus {
+  const dead = status.health === 'ok' ? findDeadDisk(paths, name, true) : null;
+  if (dead === null) return status;
+  const attention = { status: dead.status, action: formatAdvice(dead.action) };
+  const advice = describeAdvice(dead.action);
+  return { ...status, health: 'degraded', problems: ['disk-dead'], attention, advice };
 }
 
 export function readAttached({ paths, name }: MirrorAccess): ObservedStatus['attached'] {

@@ -4,15 +4,17 @@
  *
  *   the health differs from the last alert, or there is a new problem ─ settles ─▶ change
  *   not healthy at an activation ──────────────────────────────────── settles ─▶ change
- *   not healthy for a day ─────────────────────────────────────────────────────▶ reminder
+ *   a risk has ended ──────────────────────────────────────────────── settles ─▶ change
+ *   not healthy, or at risk, for a day ────────────────────────────────────────▶ reminder
  *
  * A failure takes several steps, such as a timeout and the move of the primary. They make one alert,
  * because a difference must last for a moment.
  */
 import type { Alert, ReportedHealth } from './health-record.ts';
+import { isKeyOfRisk } from './status/cluster-status.ts';
 
 export const REMIND_EVERY_MS = 24 * 3_600_000;
-const SETTLE_MS = { problem: 1_000, health: 2_000, unknown: 15_000 } as const;
+const SETTLE_MS = { problem: 1_000, health: 2_000, passing: 10_000, unknown: 15_000 } as const;
 /** A leg that fails again within this time, before it is in sync, has not failed anew. */
 const RELAPSE_MS = 60_000;
 /** After so many recoveries within this time, the next one must last for that time. */
@@ -24,6 +26,8 @@ export interface HealthSample {
   readonly problems: readonly string[];
   /** The names for legs that work, but are not in sync yet. */
   readonly healing: readonly string[];
+  /** Requests wait for etcd or for a connection, as they do during an election. */
+  readonly mayPass?: boolean;
 }
 
 export type AlertReason = 'change' | 'reminder';
@@ -38,18 +42,21 @@ export function findAlertReason(
   const isNew = problems.some((problem) => last?.problems.includes(problem) !== true);
   if (isNew || health !== (last?.health ?? 'ok')) return 'change';
   if (last === null) return null;
+  if (last.problems.some((one) => isKeyOfRisk(one) && !problems.includes(one))) return 'change';
+  const lasts = health !== 'ok' || problems.some(isKeyOfRisk);
   // Also if the clock was set back that far, which would otherwise delay the next alert.
-  return health !== 'ok' && Math.abs(nowMs - last.atMs) >= REMIND_EVERY_MS ? 'reminder' : null;
+  return lasts && Math.abs(nowMs - last.atMs) >= REMIND_EVERY_MS ? 'reminder' : null;
 }
 
 function settleMs(
-  { health, problems }: HealthSample,
+  { health, problems, mayPass }: HealthSample,
   known: readonly string[],
   isLast: boolean,
 ): number {
   const isNew = problems.some((problem) => !known.includes(problem));
   if (isLast && (isNew || health === 'ok')) return 0;
   if (isNew) return SETTLE_MS.problem;
+  if (mayPass) return SETTLE_MS.passing;
   return health === 'unknown' ? SETTLE_MS.unknown : SETTLE_MS.health;
 }
 
@@ -79,7 +86,8 @@ export class AlertRule {
     const reason = isBadStart ? 'change' : findAlertReason(last, seen, nowMs);
     if (reason === 'change') {
       const known = isBadStart ? [] : (last?.problems ?? []);
-      if (!this.#hasSettled(seen, settleMs(seen, known, isLast), nowMs)) return null;
+      const isRecovery = seen.health === 'ok' && seen.problems.every((one) => known.includes(one));
+      if (!this.#hasSettled(isRecovery, settleMs(seen, known, isLast), nowMs)) return null;
     }
     if (reason !== null) this.#ended.clear();
     this.#isAtStart = false;
@@ -87,10 +95,10 @@ export class AlertRule {
     return reason;
   }
 
-  #hasSettled({ health }: HealthSample, waitMs: number, nowMs: number): boolean {
+  #hasSettled(isRecovery: boolean, waitMs: number, nowMs: number): boolean {
     this.#differsSinceMs = Math.min(this.#differsSinceMs ?? nowMs, nowMs);
     const lastedMs = nowMs - this.#differsSinceMs;
-    if (lastedMs < waitMs || health !== 'ok') return lastedMs >= waitMs;
+    if (lastedMs < waitMs || !isRecovery) return lastedMs >= waitMs;
     if (lastedMs >= FLAPPING.ms) this.#recoveriesMs = [];
     if (this.#recoveriesMs.length >= FLAPPING.count) return false;
     this.#recoveriesMs = [...this.#recoveriesMs.filter((at) => nowMs - at < FLAPPING.ms), nowMs];
@@ -104,7 +112,8 @@ export class AlertRule {
     for (const problem of isSure ? last.problems : []) {
       const isRecent = nowMs - (this.#lastSeenMs.get(problem) ?? 0) < RELAPSE_MS;
       const lasts = problems.includes(problem) || (healing.includes(problem) && isRecent);
-      if (!lasts) this.#ended.add(problem);
+      // The end of a risk needs an alert of its own.
+      if (!lasts && !isKeyOfRisk(problem)) this.#ended.add(problem);
     }
     return last.problems.filter((problem) => !this.#ended.has(problem));
   }

@@ -25,6 +25,11 @@ export const EVENT_NAMES = [
   'stepped-down',
   /** Another machine has deactivated the mirror, has died, or was cut off. */
   'node-left',
+  /** This machine has activated the mirror after another one has died or was cut off. */
+  'took-over',
+  /** See status/cluster-risks.ts. */
+  'risk-found',
+  'risk-ended',
   /** This machine had lost its session, but nothing was written meanwhile, so it continues. */
   'rejoined',
   /** Others have written while a client was waiting for the mirror, so its requests fail. */

@@ -18,8 +18,10 @@ const INCIDENT = {
     'spare-used',
     'spare-unusable',
     'protection',
+    'takeover',
+    'risk',
   ),
-  /** Of the leg or spare, or the name of a protection; null: it concerns the mirror. */
+  /** Of the leg or spare, or the name of a protection or risk; null: it concerns the mirror. */
   path: nullable(text),
   /** How often it has occurred; for `checksums`, the number of blocks. */
   count,
@@ -75,6 +77,8 @@ export function describeTrouble({ incidents, undelivered }: TroubleRecord): {
 }
 
 const UNDELIVERED_MAX = 64;
+/** Each takeover is reported, but machines that keep dying must not flood the mail. */
+const TAKEOVER_PAUSE_MS = 5 * 60_000;
 const QUICK_RETRIES_MS = 20 * 60_000;
 
 /** Adds an incident, or adds its count to an earlier one of the same kind and path. */
@@ -85,13 +89,14 @@ export function withIncident(known: readonly StoredIncident[], next: Incident): 
   return [...others, { ...next, count: before + next.count, alertedCount, alertedAtMs }];
 }
 
-/** These also change the health, so they are part of an alert already. */
-const CHANGES_HEALTH: readonly Incident['kind'][] = ['leg', 'sectors', 'vote'];
+/** These also change the health or the risks, so they are part of an alert already. */
+const CHANGES_HEALTH: readonly Incident['kind'][] = ['leg', 'sectors', 'vote', 'risk'];
 
 /** A daemon that crashes each second must not send as many mails: the count must double, or a day pass. */
 export function needsAlert(one: StoredIncident, nowMs: number): boolean {
   if (CHANGES_HEALTH.includes(one.kind) || one.count === one.alertedCount) return false;
-  return one.count >= 2 * one.alertedCount || Math.abs(nowMs - one.alertedAtMs) >= REMIND_EVERY_MS;
+  const pauseMs = one.kind === 'takeover' ? TAKEOVER_PAUSE_MS : REMIND_EVERY_MS;
+  return one.count >= 2 * one.alertedCount || Math.abs(nowMs - one.alertedAtMs) >= pauseMs;
 }
 
 /** `the previous daemon has crashed (3 times)` */

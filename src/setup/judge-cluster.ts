@@ -1,9 +1,8 @@
 /** Decides how many further failures of machines a cluster survives, and what needs attention. */
 
 import { type Attention, command, step } from '../core/advice.ts';
+import { CERTIFICATE_WARNING_MS } from '../status/cluster-risks.ts';
 import { joinFileName } from './join-file.ts';
-
-const CERTIFICATE_WARNING_MS = 30 * 24 * 3600 * 1000;
 
 export interface MachineReport {
   readonly host: string;

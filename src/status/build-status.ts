@@ -6,7 +6,7 @@
 import { checkStatusOf, countUncompared } from '../schema/check-report.ts';
 import { logPlaceOf } from '../schema/definition.ts';
 import type { LegStatus, LogStatus, MirrorStatus } from '../schema/status/mirror-status.ts';
-import { LOG_STATE_OF_LETTER } from '../schema/status/mirror-status.ts';
+import { LOG_STATE_OF_LETTER, NO_RECOVERY } from '../schema/status/mirror-status.ts';
 import { describeTrouble, type Incident } from '../schema/trouble-record.ts';
 import type { EngineSnapshot, Observation, ObservedLeg } from './observation.ts';
 import { diagnose } from './problems.ts';
@@ -54,6 +54,8 @@ export function buildStatus(seen: Observation): MirrorStatus {
     clients: unknown.includes('clients') ? null : (engine?.clients ?? []),
     nodes: seen.nodes,
     standbys: seen.standbys,
+    etcd: seen.source === 'daemon' ? (seen.store.etcd ?? null) : null,
+    risks: seen.source === 'daemon' ? seen.risks : [],
     io: seen.io,
     attention,
     advice,
@@ -88,14 +90,6 @@ function logOf({ definition: { log }, log: { letter, cause } }: Observation): Lo
     cause,
   };
 }
-
-const NO_RECOVERY = {
-  active: false,
-  paused: false,
-  bytesPerSecond: null,
-  etaSeconds: null,
-  throttle: null,
-};
 
 function recoveryOf(seen: Observation, engine: EngineSnapshot | null): MirrorStatus['recovery'] {
   const regions = { doneRegions: (engine ?? seen).inSyncRegions, totalRegions: seen.regionCount };

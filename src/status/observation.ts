@@ -6,7 +6,7 @@
  *   the store, if no daemon answers ────── mirror/inactive-status.ts ┘
  */
 
-import type { Advice } from '../core/advice.ts';
+import type { Advice, Attention } from '../core/advice.ts';
 import type { ByteRanges } from '../core/byte-ranges.ts';
 import type { MirrorError, Result } from '../core/errors.ts';
 import type { LegIndex } from '../core/units.ts';
@@ -19,6 +19,7 @@ import type { PathTarget } from '../legs/identity/path-watch.ts';
 import type { CheckReport, CheckTally } from '../schema/check-report.ts';
 import type { LegDamage } from '../schema/damage-record.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
+import type { EtcdStatus, Risk } from '../schema/status/cluster-status.ts';
 import type { EngineView } from '../schema/status/engine-counters.ts';
 import type {
   ConnectedClient,
@@ -133,6 +134,8 @@ export interface StoreStatus {
   readonly isReloading: boolean;
   readonly nodes: readonly NodeStatus[];
   readonly standbys: readonly Standby[];
+  /** Null: unknown. */
+  readonly etcd?: EtcdStatus | null;
   /** The number of regions that any machine has marked; null: the engine knows. */
   readonly markedRegions: number | null;
   /** Marked by a machine whose writes an offline leg has missed. The engine learns that later. */
@@ -191,6 +194,9 @@ export interface DaemonFacts extends BasicFacts, Findings, Pick<MirrorStatus, 'p
   /** The errors of missing legs, by leg index. */
   readonly missing: ReadonlyMap<number, MirrorError>;
   readonly store: StoreStatus;
+  readonly risks: readonly Risk[];
+  /** See disk-problem.ts. */
+  readonly deadDisk: Attention | null;
   readonly view: EngineView;
 }
 

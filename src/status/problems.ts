@@ -16,6 +16,7 @@ import { describeAdvice } from '../schema/status/advice-step.ts';
 import type { Health, MirrorStatus } from '../schema/status/mirror-status.ts';
 import { backupAttention, findBackupProblem } from './backup-problem.ts';
 import { lostAttention } from './bytes-problem.ts';
+import { adviseOnRisks } from './cluster-risks.ts';
 import { actionForSilentDaemon } from './daemon-problem.ts';
 import { adviseOnHeldLeg, whileLegIsAway, withHeldLegs } from './damage-advice.ts';
 import { noSumsAttention, sumsFailedAttention } from './damage-problem.ts';
@@ -203,6 +204,14 @@ export const PROBLEMS: readonly Problem[] = [
       areAllDeleted(seen.engine.inSync, seen.targets) ? deletedAttention(seen) : null,
   },
   {
+    id: 'disk-dead',
+    meaning: 'The mirror works, but the disk of `attach` has ended, or a unit of `run` has failed.',
+    source: 'daemon',
+    health: 'degraded',
+    keepsAdvice: true,
+    find: ({ deadDisk }) => deadDisk,
+  },
+  {
     id: 'leg-held',
     meaning:
       'A leg has missed writes where the legs differed or were not compared, so recovery leaves it alone.',
@@ -239,9 +248,10 @@ export const PROBLEMS: readonly Problem[] = [
   },
   {
     id: 'leg-disconnected',
-    meaning: 'A remote leg is not connected, and counts as good until its time limit has passed.',
+    meaning:
+      'A remote leg is not connected, and requests wait for it until its time limit has passed.',
     source: 'daemon',
-    health: 'ok',
+    health: 'degraded',
     find: connectionAttention,
   },
   {
@@ -382,6 +392,12 @@ export const PROBLEMS: readonly Problem[] = [
     health: 'degraded',
     find: (seen) => findBackupProblem(seen, 'overdue'),
   },
+  riskRow(
+    'etcd-member-dead',
+    'A member of etcd is down. Requests wait if half of all members are.',
+  ),
+  riskRow('no-standby', 'The mirror has lost its last standby.'),
+  riskRow('certificate-expires', 'A certificate for etcd expires within 30 days, or has expired.'),
   {
     id: 'blocks-healed',
     meaning: 'Blocks of a leg have failed their checksums, and all of them are repaired.',
@@ -417,6 +433,15 @@ export const PROBLEMS: readonly Problem[] = [
     find: (seen) => findBackupProblem(seen, 'manual'),
   },
 ];
+
+/** See cluster-risks.ts. */
+function riskRow(id: string, meaning: string): Problem {
+  const find = ({ definition, risks }: ActiveObservation): Attention | null => {
+    const found = risks.find((one) => one.id === id);
+    return found ? { status: found.text, action: adviseOnRisks(definition.name, [found]) } : null;
+  };
+  return { id, meaning, source: 'daemon', health: 'ok', keepsAdvice: true, find };
+}
 
 const SEVERITY: Readonly<Record<Health, number>> = { ok: 0, unknown: 1, degraded: 2, failed: 3 };
 

@@ -10,8 +10,8 @@ import type { InactiveObservation, Observation } from './observation.ts';
 const KEYS_OF = {
   daemon: ['activity', 'recovery', 'takeover', 'healedRanges', 'exports', 'clients'],
   localDaemon: ['backup.running', 'hooks.runningSeconds'],
-  otherMachine: ['checkSchedule.everySeconds', 'checkSchedule.lastCompleteAt'],
-  etcd: ['active', 'nodes', 'standbys', 'checkSchedule.lastCompleteAt'],
+  otherMachine: ['risks', 'checkSchedule.everySeconds', 'checkSchedule.lastCompleteAt'],
+  etcd: ['active', 'nodes', 'standbys', 'risks', 'checkSchedule.lastCompleteAt'],
   plan: ['lostRanges', 'legs.damage'],
   sums: ['checksums.coveredBytes'],
   // The files of the state directory.

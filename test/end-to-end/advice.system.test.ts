@@ -35,7 +35,13 @@ import { UndetachedMirror } from './undetached-mirror.ts';
 const SIZE = 2 * MIB;
 const BLOCK = 4 * KIB;
 /** Rows whose advice another test follows. */
-const TESTED_ELSEWHERE = ['legs-full'];
+const TESTED_ELSEWHERE = [
+  'legs-full',
+  'disk-dead',
+  'etcd-member-dead',
+  'no-standby',
+  'certificate-expires',
+];
 
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
 

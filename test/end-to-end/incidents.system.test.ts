@@ -182,7 +182,7 @@ test('a leg that is being filled says so', async () => {
   expect(await mirror.do('status', 'm')).toMatch(/1\.img +alive .* being filled: [\d.]+ %/);
 });
 
-test('the first version of NAME.trouble is read', async () => {
+test('versions 1 and 3 of NAME.trouble are read', async () => {
   const mirror = await InProcessMirror.create(memoryDirectory(), 2, 'zero');
   const file = path.join(mirror.stateDir, 'm.trouble');
   copyFileSync(path.join(import.meta.dirname, '../../fixtures/trouble/trouble-1.json'), file);
@@ -191,4 +191,6 @@ test('the first version of NAME.trouble is read', async () => {
   await mirror.do('status', '--alert');
   expect(inbox.lines).toEqual([expect.stringMatching(/^degraded mirror m on nas is DEGRADED/)]);
   expect(JSON.parse(readFileSync(file, 'utf8')).undelivered).toEqual([]);
+  copyFileSync(path.join(import.meta.dirname, '../../fixtures/trouble/trouble-3.json'), file);
+  expect(await kindsOf(mirror)).toEqual(['1 takeover', '1 risk']);
 });

@@ -181,6 +181,7 @@ test('status names a leg that is not connected, also within the time limit', asy
   await remote.kill();
   const attention = async () => (await mirror.status()).attention.status;
   await expect.poll(attention, WAIT_LIMIT).toContain(`leg ${remote.uri} is not connected`);
+  expect((await mirror.status()).health).toBe('degraded');
   await remote.start();
   await expect.poll(attention, WAIT_LIMIT).toBe('');
 });

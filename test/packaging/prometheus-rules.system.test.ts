@@ -25,6 +25,8 @@ const MIRRORS = {
   unspared: { spares: [{ path: '/b', offsetBytes: 0, state: 'missing' }] },
   unsaved: { backup: { failures: [{}], overdue: false, lastFailure: null } },
   late: { backup: { failures: [], overdue: true, lastFailure: null } },
+  risky: { log: { type: 'etcd' }, risks: [{ id: 'no-standby', subject: '' }] },
+  moved: { log: { type: 'etcd' }, incidents: [{ kind: 'takeover', count: 1 }] },
   mute: { hooks: [{ failure: { at: '', reason: 'exit code 1' } }] },
 };
 
@@ -49,6 +51,8 @@ testUnless(missing('promtool'))('each rule fires for its mirror, and for no othe
     'alertname="MirrorSpareUnusable",mirror="unspared"',
     'alertname="MirrorBackupFailed",mirror="unsaved"',
     'alertname="MirrorBackupOverdue",mirror="late"',
+    'alertname="MirrorAtRisk",mirror="risky"',
+    'alertname="MirrorTakenOver",mirror="moved"',
     'alertname="MirrorMetricsStale"',
   ].map((labels) => ({ labels: `{${labels}}`, value: 1 }));
   const expr = 'sum by (alertname, mirror) (ALERTS{alertstate="firing"})';

@@ -93,3 +93,25 @@ test('a clock that is set back does not end the reminders', () => {
   daemon.nowMs -= 365 * DAY;
   expect(daemon.sees(without('b'), 1.5 * DAY)).toEqual(Array(2).fill('reminder degraded'));
 });
+
+test('requests that wait during an election are no alert, but a longer wait is', () => {
+  const daemon = new Daemon();
+  const waiting: HealthSample = { ...OK, health: 'failed', mayPass: true };
+  daemon.sees(OK, MINUTE);
+  expect([...daemon.sees(waiting, 8 * SECOND), ...daemon.sees(OK, MINUTE)]).toEqual([]);
+  expect(daemon.sees(waiting, 11 * SECOND)).toEqual(['change failed']);
+});
+
+test.each([OK, without('b')])(
+  'a risk has reminders and an all-clear while the health is $health',
+  (rest) => {
+    const daemon = new Daemon();
+    const atRisk = { ...rest, problems: [...rest.problems, 'risk no-standby '] };
+    daemon.sees(rest, MINUTE);
+    expect(daemon.sees(atRisk, 1.5 * DAY)).toEqual([
+      `change ${rest.health}`,
+      `reminder ${rest.health}`,
+    ]);
+    expect(daemon.sees(rest, MINUTE)).toEqual([`change ${rest.health}`]);
+  },
+);

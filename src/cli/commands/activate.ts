@@ -292,7 +292,7 @@ async function activate(
     // this one replaces may still have the address.
     if (request.mode !== 'standby' && request.mode !== 'takeOver')
       await tryAddresses(request.listen);
-    acquired = await acquire(environment, request, prepared, options.parent);
+    acquired = await acquire(environment, mirror, request, prepared, options.parent);
   } catch (error) {
     prepared.close();
     throw error;
@@ -322,6 +322,7 @@ interface Acquired {
 /** Null if a signal or `deactivate` has ended the activation while it waited. */
 async function acquire(
   environment: Environment,
+  mirror: Mirror,
   request: ActivationRequest,
   prepared: Awaited<ReturnType<Mirror['prepareActivation']>>,
   parent: DaemonParent | null,
@@ -332,6 +333,11 @@ async function acquire(
     parent?.reportWaiting(note);
     if (request.mode === 'standby') announceStandby(environment);
   });
+  const waited = new AbortController();
+  if (request.mode === 'standby' && request.readOnly !== true) {
+    const { alertAsStandby } = await import('../../mirror/alert-without-daemon.ts');
+    alertAsStandby(mirror, () => request.settings.current.hooks, waited.signal).catch(expected);
+  }
   try {
     return { activeStore: await prepared.acquire(wait), interruption: wait.signal };
   } catch (error) {
@@ -339,6 +345,7 @@ async function acquire(
     parent?.reportFailure(error);
     return null;
   } finally {
+    waited.abort();
     await wait.close();
   }
 }

@@ -9,6 +9,7 @@ import { parseSeconds } from '../../core/sizes.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import { WAIT_STATES, type WaitState } from '../../mirror/wait-until.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
+import { findWeakness } from '../../status/redundancy.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { type Flags, invalidFlag, usageError } from '../args/parse-arguments.ts';
@@ -24,7 +25,7 @@ export const command: Command = {
   flags: {
     until: {
       choices: WAIT_STATES,
-      help: 'state to wait for: in-sync (all regions), idle (no recovery or check), or healthy (in sync, all legs alive)',
+      help: 'state to wait for: in-sync (all regions), idle (no recovery or check), healthy (in sync, all legs alive and connected), or redundant (healthy, and it would survive the next failure)',
     },
     timeout: { metavar: 'SECS', help: 'fail after SECS seconds' },
     ...PROGRESS_FLAG,
@@ -38,7 +39,9 @@ export const command: Command = {
       does: 'wait at most a minute',
     },
   ],
-  notes: [],
+  notes: [
+    'With a log in etcd, redundant also needs a standby or shared use, and at least three members of etcd, all of which answer. That wait continues while no machine serves the mirror.',
+  ],
   exitCodes: { [EXIT.ok]: 'the mirror has reached the state', [EXIT.tryAgain]: 'timeout' },
 
   async run(environment, input, flags) {
@@ -68,7 +71,8 @@ async function waitUntil(
   // On a terminal, a bar shows the recovery that needs no command.
   let explained = environment.stderrIsTerminal ? '' : null;
   await mirror.wait(until, (status) => {
-    const { reason, action } = findObstacle(status, until);
+    const isOnlyWeak = until === 'redundant' && status.health === 'ok';
+    const { reason, action } = isOnlyWeak ? explainWeakness(status) : findObstacle(status, until);
     if (action !== explained)
       progress.explain(`${name}: waiting until it is ${until}; ${printable(reason)}\n`);
     explained = action;
@@ -92,7 +96,9 @@ function findObstacle(
   if ((until !== 'idle' || isStalled) && attention.action !== '') {
     return { reason: `${attention.status}: ${attention.action}`, action: attention.action };
   }
-  if (status.inSyncRegions === null) return { reason: attention.status, action: '' };
+  if (status.inSyncRegions === null || status.problems.includes('leg-disconnected')) {
+    return { reason: attention.status, action: '' };
+  }
   if (activity === 'paused') {
     const action = `mirrorctl recovery resume ${name}`;
     return { reason: `recovery is paused: ${action}`, action };
@@ -104,6 +110,12 @@ function findObstacle(
       : `recovery: ${formatRecovery(status)}`,
     action: '',
   };
+}
+
+/** Each new reason is printed, like a new action. */
+function explainWeakness(status: MirrorStatus): ReturnType<typeof findObstacle> {
+  const reason = findWeakness(status) ?? 'the members of etcd are being asked';
+  return { reason, action: reason };
 }
 
 /** Shows how much is in sync while nothing is copied. */

@@ -23,6 +23,7 @@ import {
   type ObservedStatus,
   type UnknownKey,
 } from '../../schema/status/mirror-status.ts';
+import { findWeakness } from '../../status/redundancy.ts';
 
 type Labels = Readonly<Record<string, string>>;
 /** Null: unknown, and left out. */
@@ -51,6 +52,7 @@ export function formatMetrics(listed: readonly Listed[]): string {
     ...backupMetrics(mirrors),
     ...legMetrics(mirrors),
     spareMetric(mirrors),
+    ...clusterMetrics(mirrors.filter(({ log }) => log.type === 'etcd')),
   ];
   return [...metrics.flatMap(metricLines), '# EOF', ''].join('\n');
 }
@@ -63,6 +65,8 @@ function haveToWait({ problems }: ObservedStatus): boolean {
 const KEY_OF_METRIC: Readonly<Partial<Record<string, UnknownKey>>> = {
   should_be_active: 'shouldBeActive',
   lost_bytes: 'lostRanges',
+  standbys: 'standbys',
+  takeovers: 'incidents',
   checksummed_bytes: 'checksums.coveredBytes',
   failed_hooks: 'hooks.failure',
   backup_failed: 'backup.failures',
@@ -215,6 +219,48 @@ function spareMetric(mirrors: readonly MirrorStatus[]): Metric {
     }),
   );
   return { name: 'spare_ready', help: '1 if the spare can replace a leg', samples };
+}
+
+function clusterMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
+  const metric = (name: string, help: string, read: (one: MirrorStatus) => Sample[1]): Metric => ({
+    name,
+    help,
+    samples: mirrors.map((status) => sampleOf(name, status, read(status))),
+  });
+  const risks = mirrors.flatMap(({ name: mirror, risks: found }) =>
+    found.map(({ id, subject }): Sample => [{ mirror, risk: id, subject }, true]),
+  );
+  const members = mirrors.flatMap(({ name: mirror, etcd }) =>
+    (etcd?.members ?? []).map(
+      ({ name, address, answers }): Sample => [{ mirror, member: name, address }, answers],
+    ),
+  );
+  return [
+    metric(
+      'redundant',
+      '1 if the mirror would survive the next failure',
+      (status) => findWeakness(status) === null,
+    ),
+    metric('standbys', 'Machines that wait to take over', ({ standbys }) => standbys.length),
+    metric(
+      'takeovers',
+      'Takeovers and step-downs of this machine that are not acknowledged',
+      ({ incidents }) => incidents.find(({ kind }) => kind === 'takeover')?.count ?? 0,
+    ),
+    metric(
+      'certificate_expiry_timestamp_seconds',
+      'When the first certificate for etcd expires',
+      firstExpirySeconds,
+    ),
+    { name: 'etcd_member_up', help: '1 if the member of etcd answers', samples: members },
+    { name: 'risk', help: '1 for each risk that the status lists', samples: risks },
+  ];
+}
+
+function firstExpirySeconds({ etcd }: MirrorStatus): number | null {
+  const owners = etcd === null ? [] : [etcd, ...etcd.members];
+  const times = owners.flatMap(({ certificateExpiresAt }) => certificateExpiresAt ?? []);
+  return times.length === 0 ? null : Math.floor(Math.min(...times.map(Date.parse)) / 1000);
 }
 
 function metricLines({ name, help, samples }: Metric): string[] {

@@ -72,6 +72,7 @@ export function formatStatus(status: ObservedStatus): string[] {
     labelled('state', formatState(status)),
     ...(attention.status === '' ? [] : [labelled('status', attention.status)]),
     ...(attention.action === '' ? [] : [labelled('action', attention.action)]),
+    ...riskLines(status),
     ...waitingLines(status),
     ...deadDaemonLines(status),
     ...incidentLines(status),
@@ -122,6 +123,11 @@ function labelled(label: string, text: string): string {
 /** For a line that is otherwise left out when there is nothing to report. */
 function unknownLines(status: MirrorStatus, key: UnknownKey, label: string = key): string[] {
   return isUnknown(status, key) ? [labelled(label, 'unknown')] : [];
+}
+
+function riskLines({ risks, attention }: MirrorStatus): string[] {
+  const further = risks.filter(({ text }) => !attention.status.includes(text));
+  return further.map(({ text }) => labelled('risk', text));
 }
 
 function waitingLines({ waiting }: ObservedStatus): string[] {
@@ -209,12 +215,13 @@ function formatHook({ event, command, runningSeconds, failure }: HookStatus): st
   return `${event}${states.length === 0 ? '' : ` (${states.join('; ')})`}: ${mailSettingOf(command) ?? command}`;
 }
 
-function formatState({ active, health, activity, pid, nodes, log }: MirrorStatus): string {
+function formatState({ active, health, activity, pid, nodes, log, risks }: MirrorStatus): string {
+  const atRisk = health === 'ok' && risks.length > 0 ? ', at risk' : '';
   const doing = activity === 'idle' ? '' : `, ${activity}`;
   const elsewhere = nodes.length === 0 ? '' : ', active on other machines';
   const here = log.type === 'etcd' && log.letter === 'U' ? ' on this machine' : '';
   const where = active ? (pid === null ? elsewhere : ` (process ${pid})`) : `, not active${here}`;
-  return `${health.toUpperCase()}${doing}${where}`;
+  return `${health.toUpperCase()}${atRisk}${doing}${where}`;
 }
 
 export function formatRecovery({ recovery, sizeBytes }: MirrorStatus): string {

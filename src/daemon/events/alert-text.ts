@@ -6,10 +6,12 @@ import { printable } from '../../core/printable.ts';
 import type { AlertReason, HealthSample } from '../../schema/alert-rule.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import type { Alert, ReportedHealth } from '../../schema/health-record.ts';
+import { isKeyOfRisk, keyOfRisk, risksAmong } from '../../schema/status/cluster-status.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { formatTakeover } from '../../schema/status/spare-status.ts';
 import { formatIncident, type Incident } from '../../schema/trouble-record.ts';
 import { backupProblems } from '../../status/backup-problem.ts';
+import { adviseOnRisks, formatAllClear } from '../../status/cluster-risks.ts';
 import { type Notice, notice } from './event-text.ts';
 
 export interface Condition extends HealthSample {
@@ -32,6 +34,7 @@ export function isLossOfLeg({ event }: EngineEvent): boolean {
 }
 
 const FAILS_WRITES = ['legs-full', 'writes-blocked'];
+const MAY_PASS = ['requests-wait', 'leg-disconnected'];
 
 /** What is wrong besides the legs: by the name of the problem, its description. */
 function otherProblems(status: MirrorStatus): (readonly [string, string])[] {
@@ -49,6 +52,7 @@ function otherProblems(status: MirrorStatus): (readonly [string, string])[] {
       'writes',
       status.problems.some((id) => FAILS_WRITES.includes(id)) ? status.attention.status : null,
     ],
+    ['disk', status.problems.includes('disk-dead') ? status.attention.status : null],
     ['records', recordErrors[0] ?? null],
   ] as const;
   return found.flatMap(([name, text]) => (text === null ? [] : [[name, text] as const]));
@@ -56,6 +60,29 @@ function otherProblems(status: MirrorStatus): (readonly [string, string])[] {
 
 /** `losses`: the texts of recent events for which `isLossOfLeg` holds, by the path of the leg. */
 export function conditionOf(status: MirrorStatus, losses: ReadonlyMap<string, string>): Condition {
+  const { name, risks, problems } = status;
+  const condition = conditionOfData(status, losses);
+  const texts = risks.map(({ text }) => text).filter((text) => !condition.cause.includes(text));
+  const causes =
+    condition.health === 'ok' ? [...texts, condition.cause] : [condition.cause, ...texts];
+  return {
+    ...condition,
+    problems: [...condition.problems, ...risks.map(keyOfRisk)],
+    mayPass: MAY_PASS.includes(problems[0] ?? ''),
+    cause: causes.join('; '),
+    action: [...condition.action, ...adviseOnRisks(name, risks)],
+  };
+}
+
+/** Adds which risks have ended. `alerted`: the problems of the previous alert. */
+export function withAllClears(condition: Condition, alerted: readonly string[]): Condition {
+  // Without a daemon the risks are unknown.
+  if (condition.problems.includes('daemon')) return condition;
+  const ended = risksAmong(alerted.filter((problem) => !condition.problems.includes(problem)));
+  return { ...condition, cause: [...ended.map(formatAllClear), condition.cause].join('; ') };
+}
+
+function conditionOfData(status: MirrorStatus, losses: ReadonlyMap<string, string>): Condition {
   const { health, legs, attention, takeover } = status;
   const backups = backupProblems(status.name, status);
   if (health === 'ok' && losses.size === 0) {
@@ -119,16 +146,26 @@ type AlertWords = Pick<Alert, 'health' | 'text' | 'fields'>;
 
 const NEXT_STEP = '. Next step: ';
 
+const stateOf = (health: ReportedHealth, problems: readonly string[]): string =>
+  health === 'ok' && problems.some(isKeyOfRisk) ? 'AT RISK' : health.toUpperCase();
+
 /** One line, so that it can be the subject of a mail. */
 export function wordAlert(
   mirror: string,
-  { health, cause, action: advice }: Pick<Condition, 'health' | 'cause' | 'action'>,
+  {
+    health,
+    cause,
+    action: advice,
+    problems = [],
+  }: Pick<Condition, 'health' | 'cause' | 'action'> & Partial<Condition>,
   previous: ReportedHealth,
   reason: AlertReason | 'incident' | 'test',
+  previousProblems: readonly string[] = [],
 ): AlertWords {
-  const [host, now] = [hostname(), health.toUpperCase()];
+  const host = hostname();
+  const [now, before] = [stateOf(health, problems), stateOf(previous, previousProblems)];
   const same = reason === 'incident' ? `is ${now} after an incident` : `is still ${now}`;
-  const state = previous === health ? same : `is ${now}, was ${previous.toUpperCase()}`;
+  const state = before === now ? same : `is ${now}, was ${before}`;
   const head = `mirror ${mirror} on ${host}${reason === 'test' ? '' : ` ${state}`}`;
   const action = formatAdvice(advice);
   const text = `${head}: ${cause}${action === '' ? '' : NEXT_STEP + action}`;

@@ -21,6 +21,7 @@ import {
   alertNotice,
   type Condition,
   summaryOf,
+  withAllClears,
   withCurrentName,
   wordAlert,
 } from './alert-text.ts';
@@ -52,8 +53,9 @@ export class Alerts {
   ): Promise<SentAlert[]> {
     const { paths, name } = this.file;
     const action = withServiceCommands(condition.action, servicesIn(paths));
-    const previous = this.file.read().alert?.health ?? 'ok';
-    const words = { ...wordAlert(name, { ...condition, action }, previous, reason), atMs: nowMs };
+    const { health: previous = 'ok', problems = [] } = this.file.read().alert ?? {};
+    const told = withAllClears({ ...condition, action }, problems);
+    const words = { ...wordAlert(name, told, previous, reason, problems), atMs: nowMs };
     const hasHooks = this.hooks.alertCommands.length > 0;
     this.#keepEarlierVersionsAlert();
     this.#latestAdvice = action;

@@ -14,6 +14,9 @@ import { countBlocks } from '../../status/damage-problem.ts';
 
 const KIND_OF_EVENT: Partial<Record<EventName, Incident['kind']>> = {
   crashed: 'crash',
+  'took-over': 'takeover',
+  'stepped-down': 'takeover',
+  'risk-found': 'risk',
   degraded: 'leg',
   'leg-failed': 'leg',
   'leg-timeout': 'leg',
@@ -41,12 +44,13 @@ export class Incidents {
   }
 
   noteEvent({ event, at, text, fields }: EngineEvent): void {
-    const { path, spare = path, regions } = fields;
+    const { path, spare = path, regions, risk, subject } = fields;
+    const place = risk === undefined ? spare : `${risk} ${subject}`.trim();
     const isUnconfirmed = event === 'primary-moved' && regions !== undefined;
     const kind = isUnconfirmed ? 'leg' : KIND_OF_EVENT[event];
     // A read-only activation cannot record that it has reported a crash. The next other one does.
     if (kind === undefined || (kind === 'crash' && this.#file.isReadOnly)) return;
-    this.#add({ kind, path: spare === undefined ? null : String(spare), count: 1, at, text });
+    this.#add({ kind, path: place === undefined ? null : String(place), count: 1, at, text });
   }
 
   /** The events about damaged blocks are limited in number, so the counts come from the status. */

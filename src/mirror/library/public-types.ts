@@ -93,7 +93,10 @@ export interface Mirror {
   readLog(): Promise<LogDump>;
 
   /** Resolves when the active mirror has reached the state. */
-  wait(until: 'in-sync' | 'idle' | 'healthy', options?: Options<Abortable>): Promise<void>;
+  wait(
+    until: 'in-sync' | 'idle' | 'healthy' | 'redundant',
+    options?: Options<Abortable>,
+  ): Promise<void>;
 
   /** Starts a daemon, which outlives this process. Resolves when clients can connect. */
   activate(options?: ActivateOptions): Promise<{

@@ -25,6 +25,7 @@ import { doubtedBytes, type LegDamage } from '../damage-record.ts';
 import { throttle } from '../throttle.ts';
 import { incident } from '../trouble-record.ts';
 import { adviceSteps, stepsOrText } from './advice-step.ts';
+import { etcdStatus, risk } from './cluster-status.ts';
 import { checkSchedule, hookStatus } from './hooks-and-schedule.ts';
 import { spareStatus, takeoverStatus } from './spare-status.ts';
 
@@ -197,6 +198,15 @@ const recoveryStatus = object({
   throttle,
 });
 
+/** Without an engine. */
+export const NO_RECOVERY = {
+  active: false,
+  paused: false,
+  bytesPerSecond: null,
+  etaSeconds: null,
+  throttle: null,
+};
+
 /** The counts are those of this session. */
 const checksumStatus = object({
   /** The bytes of the mirror that have a checksum. */
@@ -329,6 +339,10 @@ const reportedStatus = object({
   /** Empty unless the log is in etcd. */
   nodes: withDefault(listOf(nodeStatus), []),
   standbys: withDefault(listOf(standby), []),
+  /** Null: the log is elsewhere, or no daemon has examined etcd. */
+  etcd: withDefault(nullable(etcdStatus), null),
+  /** Found by the daemon. They do not count for the health. */
+  risks: withDefault(listOf(risk), []),
   io: ioStatus,
   /** The problem and the next step; both empty if there is none. */
   attention: object({ status: text, action: text }),

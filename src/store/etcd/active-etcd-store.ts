@@ -38,6 +38,7 @@ import { describeActivation } from '../describe-activation.ts';
 import { finishReplacement, prepareTableChange } from './change-shared-mirror.ts';
 import { SettingsFollower } from './follow-settings.ts';
 import { HandOver } from './hand-over.ts';
+import { MemberWatch } from './member-watch.ts';
 import { ONLY_FLUSHED, planFromLog } from './plan-from-log.ts';
 import {
   problemNotice,
@@ -45,6 +46,7 @@ import {
   reportMarks,
   reportNodes,
   reportStandbys,
+  takeoverNotices,
   withUsers,
 } from './report-nodes.ts';
 import type { SharedSession } from './shared-session.ts';
@@ -63,6 +65,9 @@ export class ActiveEtcdStore implements ActiveStore {
   table: ActiveTable;
   readonly #session: SharedSession;
   readonly #follower: SettingsFollower;
+  readonly #members: MemberWatch;
+  /** Reported when the mirror begins to serve. */
+  readonly #takeovers: Notice[];
   readonly lock: MirrorLock;
   /** Set by `start`. */
   #host!: StoreHost;
@@ -94,6 +99,8 @@ export class ActiveEtcdStore implements ActiveStore {
     this.table = createTable({ definition, devices, missing: findOfflineLegs(definition) });
     this.#session = session;
     this.#follower = new SettingsFollower(request, session.stored, this.isReadOnly);
+    this.#members = new MemberWatch(session.stored, definition);
+    this.#takeovers = takeoverNotices(contents);
     this.lock = lock;
   }
 
@@ -141,6 +148,7 @@ export class ActiveEtcdStore implements ActiveStore {
   /** The log has all facts. */
   async begin(): Promise<void> {
     await this.#firstSettings;
+    for (const what of this.#takeovers.splice(0)) this.#host.report(what);
   }
 
   async readSharedSettings(): Promise<void> {
@@ -169,6 +177,7 @@ export class ActiveEtcdStore implements ActiveStore {
       isReloading: wasRejoining || this.#rejoining !== null,
       nodes: reportNodes(nodes, others.node),
       standbys: reportStandbys(nodes.length === 0 ? [] : others.standbys, others.node),
+      etcd: nodes.length === 0 ? null : this.#members.read(others.completeLegs),
       ...reportMarks(nodes),
     };
   }

@@ -72,6 +72,15 @@ export function withUsers(
   };
 }
 
+/** A machine that joins in shared use replaces no other. */
+export function takeoverNotices({ diedBefore, isShared }: SharedTable['contents']): Notice[] {
+  return (isShared ? [] : diedBefore.map(hostOf)).map((host) =>
+    notice('took-over', 'warning', `taken over from ${host}, which has died or was cut off`, {
+      host,
+    }),
+  );
+}
+
 export function problemNotice(problem: Pick<MirrorError, 'message'> | null): Notice {
   return problem === null
     ? notice('log-reattached', 'good', 'dirty log: etcd can be written again')

@@ -16,6 +16,8 @@ import type { WaitCause } from '../../schema/status/mirror-status.ts';
 import { hostOf } from './node-name.ts';
 
 const POLL_MS = 250;
+/** The key ends with the lease, which a standby can lose without noticing. */
+const LIST_EVERY_MS = 2_000;
 
 /** See `SharedSession`. */
 interface JoiningSession {
@@ -23,7 +25,7 @@ interface JoiningSession {
   readonly others: { readonly node: string };
   readonly client: SessionClient;
   readonly obstacle: MirrorError | null;
-  readonly joining: Pick<LogClient, 'waitsFor' | 'table'> | null;
+  readonly joining: Pick<LogClient, 'waitsFor' | 'table' | 'end'> | null;
 }
 
 /** Resolves like `joined`. Throws the reason of `wait.signal`; the caller then closes the session. */
@@ -33,11 +35,18 @@ export async function reportUntil<Value>(
   wait: ActivationWait,
 ): Promise<Value> {
   const listing = key(`${STANDBY_KEYS.key}${session.others.node}/${randomUUID()}`);
+  /** Null: it was never listed. */
+  let nextListMs: number | null = null;
   const list = (value: string, compares: readonly Compare[]): void => {
     const puts = [{ ...listing, value, isLeased: true }];
-    session.client.port.commit({ ...NOTHING, compares, puts }, () => {});
+    const { joining } = session;
+    nextListMs = Infinity;
+    session.client.port.commit({ ...NOTHING, compares, puts }, (answer) => {
+      nextListMs = answer === null ? 0 : performance.now() + LIST_EVERY_MS;
+      // The next attempt to join takes another lease.
+      if (answer === null && joining?.table === null) joining.end('sessionLost');
+    });
   };
-  let listed: string | null = null;
   // Not a race in each round: `joined` would keep all of them, and a standby waits for months.
   const ended = new AbortController();
   const end = (): void => ended.abort();
@@ -47,16 +56,14 @@ export async function reportUntil<Value>(
     if (ended.signal.aborted) {
       const value = await joined;
       // The key stays, so that a transaction that etcd processes late cannot create it again.
-      if (listed !== null) list('', []);
+      if (nextListMs !== null) list('', []);
       return value;
     }
     wait.signal.throwIfAborted();
     const cause = findCause(session);
     if (cause === null) continue;
-    // Again after each change, because the key ends with the lease.
-    if (session.mode === 'standby' && cause.kind !== listed) {
+    if (session.mode === 'standby' && performance.now() >= (nextListMs ?? 0)) {
       list('waiting', [isMissing(listing)]);
-      listed = cause.kind;
     }
     await wait.report(cause);
   }

@@ -49,6 +49,8 @@ export class OtherNodes {
   marked: readonly number[] = [];
   /** The nodes that waited as a standby then. */
   standbys: readonly string[] = [];
+  /** The number of legs that had all acknowledged writes then. */
+  completeLegs = 0;
   readonly #stored: StoredMirror;
   /** Of the latest requests, because etcd may process a transaction twice. */
   #answeredIds: readonly string[] = [];
@@ -106,6 +108,7 @@ export class OtherNodes {
     });
     const found = read?.log.nodes() ?? [];
     this.standbys = read?.log.standbys() ?? [];
+    this.completeLegs = read?.log.table.legs.filter((leg) => read.log.isComplete(leg)).length ?? 0;
     this.marked = marksOf(found.filter(({ node }) => node !== this.node));
     return found;
   }
@@ -169,8 +172,9 @@ export class OtherNodes {
         );
       }
       const answer = await host.answer(request);
+      // Earlier versions would refuse a status with a kind of incident that they do not know.
       line = encodeAnswer(
-        'status' in answer ? { status: { ...answer.status, hooks: null } } : answer,
+        'status' in answer ? { status: { ...answer.status, hooks: null, incidents: [] } } : answer,
       );
     } catch (error) {
       const malformed = new MirrorError('CONTROL_REQUEST_MALFORMED', String(error));

@@ -72,7 +72,7 @@ export class SharedSession {
   /** Called when the first `obstacle` of a new session appears. */
   onObstacle: (message: string, leg: EventFields) => void = () => {};
   /** The latest attempt to join. */
-  joining: Pick<LogClient, 'waitsFor' | 'table'> | null = null;
+  joining: Pick<LogClient, 'waitsFor' | 'table' | 'end'> | null = null;
   /** False: `obstacle` is thrown instead. */
   #waitsForPrimary: boolean;
   readonly #paths: StatePaths;

@@ -8,6 +8,7 @@
 import { findEtcdAccess, prefixOf } from '../../cluster/etcd/etcd-access.ts';
 import { EtcdClient, EtcdWatch, type WatchHandlers } from '../../cluster/etcd/etcd-client.ts';
 import { findLeaseMsMax, grantLease } from '../../cluster/etcd/etcd-lease.ts';
+import { type EtcdMember, examineMembers } from '../../cluster/etcd/etcd-members.ts';
 import { createMirror } from '../../cluster/rules/create-and-change.ts';
 import { sharedLabel, uuidOf } from '../../cluster/rules/leg-proof.ts';
 import { LogSummary, SUMMARY_KEYS } from '../../cluster/rules/log-summary.ts';
@@ -96,6 +97,10 @@ export class StoredMirror {
   /** How long the session of a dead machine can last. */
   leaseMsMax(): Promise<number> {
     return findLeaseMsMax(this.#client, { timeoutMs: this.#timeoutMs }).catch(() => LEASE_MS_MAX);
+  }
+
+  examineMembers(): Promise<EtcdMember[]> {
+    return examineMembers(this.#client);
   }
 
   get name(): string {

@@ -9,7 +9,7 @@ import { quoted } from '../../core/printable.ts';
 import type { ControlAnswer, ControlRequest } from '../../daemon/control/protocol/messages.ts';
 import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import type { LogDump } from '../../forensics/log/log-dump.ts';
-import { type MirrorStatus, NO_IO } from '../../schema/status/mirror-status.ts';
+import { type MirrorStatus, NO_IO, NO_RECOVERY } from '../../schema/status/mirror-status.ts';
 import type { Source } from './mirror-watch.ts';
 
 /** Throws LOG_MAGIC_MISSING if the log has no valid header. */
@@ -83,15 +83,7 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     recoverableRegions: dirty,
     legs: [],
     log: { type: 'disk', path: dump.path, state: 'alive', letter: 'A', cause: null },
-    recovery: {
-      active: false,
-      paused: false,
-      doneRegions: regionCount - dirty,
-      totalRegions: regionCount,
-      bytesPerSecond: null,
-      etaSeconds: null,
-      throttle: null,
-    },
+    recovery: { ...NO_RECOVERY, doneRegions: regionCount - dirty, totalRegions: regionCount },
     check: null,
     checkSchedule: null,
     backup: null,
@@ -111,6 +103,8 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     clients: [],
     nodes: [],
     standbys: [],
+    etcd: null,
+    risks: [],
     io: NO_IO,
     advice: [],
     attention: { status: `at the next activation, Linux ${dump.kernelOnResume}`, action: '' },

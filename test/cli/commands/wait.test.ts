@@ -155,7 +155,7 @@ test('a deactivation ends the command', async () => {
 });
 
 test.each([
-  [['wait', 'home'], 64, 'missing --until [USAGE]; add --until in-sync|idle|healthy'],
+  [['wait', 'home'], 64, 'missing --until [USAGE]; add --until in-sync|idle|healthy|redundant'],
   [['wait', 'home', '--until', 'done'], 64, 'invalid --until: done'],
   [['wait', 'home', '--until', 'idle', '--timeout', 'soon'], 64, 'invalid --timeout: soon'],
   [['wait', 'home', '--until', 'idle', '--timeout', '1e3'], 64, 'invalid --timeout: 1e3'],

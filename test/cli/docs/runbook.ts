@@ -147,6 +147,26 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   },
   'writes-unconfirmed': { says: 'not all legs have confirmed', remedy: 'Wait.' },
   'file-unreadable-while-active': { remedy: 'Proceed as for `file-unreadable`.' },
+  'disk-dead': {
+    says: 'does not work',
+    remedy:
+      'On the machine that `status` names, stop the programs that use the disk and unmount it. Then run `mirrorctl detach m0` and `mirrorctl attach m0`. For a unit, remove the cause that `journalctl --unit mirrorctl-run@m0` shows.',
+  },
+  'etcd-member-dead': {
+    says: 'does not answer',
+    remedy:
+      'Start etcd on that machine, or replace the member. Until then, restart no other machine of [the cluster](cluster.md).',
+  },
+  'no-standby': {
+    says: 'no standby waits',
+    remedy:
+      'Run `systemctl start mirrorctl@m0` on the other machine. To do without one, activate the mirror with `join=exclusive`, and run `mirrorctl acknowledge m0`.',
+  },
+  'certificate-expires': {
+    says: 'must be renewed',
+    remedy:
+      'Run `mirrorctl cluster renew` on that machine. With your own etcd, replace the files of the certificate or of its authority.',
+  },
   'blocks-healed': {
     says: 'all of that damage is repaired',
     remedy: 'If it happens again, run `mirrorctl leg replace m0 LEG NEW`.',

@@ -68,6 +68,8 @@ export const RUNNING: MirrorStatus = {
   clients: [{ address: null, pid: 4712, command: 'qemu-nbd' }],
   nodes: [],
   standbys: [],
+  etcd: null,
+  risks: [],
   io: {
     backend: 'uring',
     backendReason: 'the kernel offers io_uring',

@@ -211,6 +211,8 @@ test('a status without one of its keys is refused, except those that older daemo
     'recoverableRegions',
     'spares',
     'standbys',
+    'etcd',
+    'risks',
     'takeover',
     'uncomparedRegions',
     'undeliveredAlerts',

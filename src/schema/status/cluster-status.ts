@@ -1,0 +1,57 @@
+/** The parts of a status that say whether a mirror with a log in etcd would survive the next failure. */
+
+import {
+  count,
+  flag,
+  listOf,
+  nullable,
+  object,
+  text,
+  type ValueOf,
+} from '../../core/json-reader.ts';
+
+const member = object({
+  name: text,
+  /** HOST:PORT */
+  address: text,
+  answers: flag,
+  /** A learner is being added, and does not vote yet. */
+  learner: flag,
+  /** RFC 3339; null: it has no certificate, or does not answer. */
+  certificateExpiresAt: nullable(text),
+});
+export type MemberStatus = ValueOf<typeof member>;
+
+/** etcd as the daemon sees it. */
+export const etcdStatus = object({
+  members: listOf(member),
+  /** The time since the daemon began to ask the members. */
+  ageMs: count,
+  /** Of the certificate with which the daemon uses etcd; null: it has none. */
+  certificateExpiresAt: nullable(text),
+  /** The legs of which the shared log says that they have all writes. Only they can take over. */
+  completeLegs: count,
+});
+export type EtcdStatus = ValueOf<typeof etcdStatus>;
+
+/** Something that leaves the mirror working, but can stop it later; see status/cluster-risks.ts. */
+export const risk = object({
+  /** The id of its problem. */
+  id: text,
+  /** The member or machine that it concerns; empty: the mirror. */
+  subject: text,
+  text,
+});
+export type Risk = ValueOf<typeof risk>;
+
+/** The name of a risk among the problems of an alert. */
+export const keyOfRisk = ({ id, subject }: Omit<Risk, 'text'>): string => `risk ${id} ${subject}`;
+
+export const isKeyOfRisk = (problem: string): boolean => problem.startsWith('risk ');
+
+export function risksAmong(problems: readonly string[]): Omit<Risk, 'text'>[] {
+  return problems.filter(isKeyOfRisk).map((key) => {
+    const [, id = '', ...subject] = key.split(' ');
+    return { id, subject: subject.join(' ') };
+  });
+}

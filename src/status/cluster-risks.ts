@@ -1,0 +1,133 @@
+/**
+ * Finds the risks of a mirror with a log in etcd: what leaves it working, but can stop it later.
+ *
+ *   found ─ lasts for `LASTS_MS` ─▶ a risk ─ seen to be over ─▶ its all-clear
+ *
+ * While etcd does not answer, no risk begins and none ends.
+ */
+
+import { type Advice, command, step } from '../core/advice.ts';
+import { toTheSecond } from '../core/sizes.ts';
+import {
+  type EtcdStatus,
+  keyOfRisk,
+  type MemberStatus,
+  type Risk,
+  risksAmong,
+} from '../schema/status/cluster-status.ts';
+
+/** An election, the restart of a member and a handover to the standby take less. */
+const LASTS_MS = 8_000;
+export const CERTIFICATE_WARNING_MS = 30 * 86_400_000;
+
+interface RiskWords {
+  found(subject: string): string;
+  ended(subject: string): string;
+  action(mirror: string): Advice;
+}
+
+const WORDS: Readonly<Record<string, RiskWords>> = {
+  'etcd-member-dead': {
+    found: (member) => `${member} does not answer`,
+    ended: (member) => `${member} answers again, or was removed`,
+    action: () => [
+      step('start etcd on that machine, or replace the member'),
+      step(
+        'if mirrorctl has set up the cluster, this names the commands: ',
+        command`mirrorctl cluster status`,
+      ),
+    ],
+  },
+  'no-standby': {
+    found: () => 'no standby waits, so no machine would take over',
+    ended: () => 'a standby is no longer missing',
+    action: (mirror) => [
+      step('on the other machine: ', command`systemctl start ${`mirrorctl@${mirror}`}`),
+      step('without that service, activate the mirror there with --standby'),
+    ],
+  },
+  'certificate-expires': {
+    found: (owner) => `the certificate of ${owner} must be renewed`,
+    ended: (owner) => `the certificate of ${owner} was replaced`,
+    action: () => [
+      step(
+        'if mirrorctl has set up the cluster, on that machine: ',
+        command`mirrorctl cluster renew`,
+      ),
+      step('otherwise replace the files of the certificate'),
+    ],
+  },
+};
+
+/** A later version may have reported a risk that this one does not know. */
+function riskOf(id: string, subject: string, detail = ''): Risk {
+  return { id, subject, text: `${WORDS[id]?.found(subject) ?? id}${detail}` };
+}
+
+export function formatAllClear({ id, subject }: Omit<Risk, 'text'>): string {
+  return WORDS[id]?.ended(subject) ?? `${id} is no longer watched`;
+}
+
+export function adviseOnRisks(mirror: string, risks: readonly Risk[]): Advice {
+  return [...new Set(risks.map(({ id }) => id))].flatMap((id) => WORDS[id]?.action(mirror) ?? []);
+}
+
+export const formatMember = ({ name, address }: MemberStatus): string =>
+  name === '' ? `etcd member ${address}` : `etcd member ${name} (${address})`;
+
+export function findCertificateRisks(
+  owner: string,
+  expiresAt: string | null,
+  nowMs: number,
+): Risk[] {
+  if (expiresAt === null || Date.parse(expiresAt) - nowMs > CERTIFICATE_WARNING_MS) return [];
+  return [riskOf('certificate-expires', owner, `: it is valid until ${toTheSecond(expiresAt)}`)];
+}
+
+export interface ClusterFacts {
+  readonly etcd: EtcdStatus;
+  /** The machine to which `etcd.certificateExpiresAt` belongs. */
+  readonly host: string;
+  readonly lacksStandby: boolean;
+}
+
+export class RiskWatch {
+  current: readonly Risk[];
+  #foundSinceMs = new Map<string, number>();
+
+  /** `alerted`: the problems of the last alert. Its risks last until they are seen to be over. */
+  constructor(alerted: readonly string[]) {
+    this.current = risksAmong(alerted).map(({ id, subject }) => riskOf(id, subject));
+  }
+
+  /** Null: the facts are unknown. */
+  look(facts: ClusterFacts | null, nowMs: number): readonly Risk[] {
+    const found = facts === null ? [] : this.#find(facts, nowMs);
+    const sinceMs = (key: string): number => Math.min(this.#foundSinceMs.get(key) ?? nowMs, nowMs);
+    this.#foundSinceMs = new Map(found.map(keyOfRisk).map((key) => [key, sinceMs(key)]));
+    const known = this.current.map(keyOfRisk);
+    const counts = (key: string): boolean =>
+      known.includes(key) || nowMs - sinceMs(key) >= LASTS_MS;
+    if (facts !== null) this.current = found.filter((one) => counts(keyOfRisk(one)));
+    return this.current;
+  }
+
+  #find({ etcd, host, lacksStandby }: ClusterFacts, nowMs: number): Risk[] {
+    const ofMembers = etcd.members.flatMap((member) => {
+      const name = formatMember(member);
+      // A member that shows no certificate now has not renewed it.
+      const ofCertificate =
+        member.certificateExpiresAt === null
+          ? this.current.filter(
+              ({ id, subject }) => id === 'certificate-expires' && subject === name,
+            )
+          : findCertificateRisks(name, member.certificateExpiresAt, nowMs);
+      return member.answers ? ofCertificate : [riskOf('etcd-member-dead', name), ...ofCertificate];
+    });
+    return [
+      ...ofMembers,
+      ...(lacksStandby ? [riskOf('no-standby', '')] : []),
+      ...findCertificateRisks(host, etcd.certificateExpiresAt, nowMs),
+    ];
+  }
+}
