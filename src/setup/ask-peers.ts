@@ -8,8 +8,9 @@
 import { once } from 'node:events';
 import { get } from 'node:https';
 import { text as readStream } from 'node:stream/consumers';
-import { hostIn, type Membership, peerUrlOf } from '../cluster/setup/machine-files.ts';
+import { hostIn, type MachineFiles, type Membership, peerUrlOf } from '../cluster/setup/machine-files.ts';
 import { listOf, object, readJson, text, withDefault } from '../core/json-reader.ts';
+import { readText } from '../state-dir/json-file.ts';
 
 const ANSWER_MS_MAX = 3000;
 
@@ -29,6 +30,12 @@ export interface PeerAnswer {
 const members = listOf(
   object({ peerURLs: listOf(text, { min: 1 }), clientURLs: withDefault(listOf(text), []) }),
 );
+
+/** With the keys of a machine that has joined. Null: no answer. */
+export async function askAsMember(files: MachineFiles, cluster: Membership, host: string): Promise<readonly Peer[] | null> {
+  const authority = readText(files.authority) ?? '';
+  return (await askPeer(cluster, host, authority, readText(files.identity) ?? '')).peers;
+}
 
 /** `authority` and `identity`: PEM texts. */
 export async function askPeer(

@@ -9,6 +9,7 @@ import { legIndex } from '../core/units.ts';
 import { syncStateOf } from '../store/etcd/change-shared-mirror.ts';
 import { examineSharedLegs } from '../store/etcd/examine-shared-legs.ts';
 import { hostOf } from '../store/etcd/node-name.ts';
+import { askAsMember } from './ask-peers.ts';
 import {
   examineHosts,
   type HostedMember,
@@ -40,7 +41,7 @@ const NO_QUORUM: Attention = {
 export function examineCluster(site: Site): Promise<ClusterReport> {
   const { cluster } = readMachine(site);
   return withEtcd(site, cluster, async (client) => {
-    const machines = await examineMachines(client, cluster);
+    const machines = await examineMachines(site, client, cluster);
     const problems = machines.flatMap((one) => judgeMachine(one, site.caller.now().getTime()));
     if (sparesOfEtcd(machines) < 0)
       return { machines, mirrors: null, problems: [NO_QUORUM, ...problems] };
@@ -53,23 +54,33 @@ export function examineCluster(site: Site): Promise<ClusterReport> {
   });
 }
 
-async function examineMachines(client: EtcdClient, cluster: Membership): Promise<MachineReport[]> {
-  const members = await examineHosts(client, cluster).catch((error: unknown) => {
-    if (!['LOG_UNREACHABLE', 'LOG_NO_QUORUM'].includes(expected(error).code)) throw error;
-    return null;
-  });
-  return (members?.map(({ host }) => host) ?? cluster.hosts).map((host) => {
-    const member = members?.find((one) => one.host === host);
+async function examineMachines(site: Site, client: EtcdClient, cluster: Membership): Promise<MachineReport[]> {
+  const report = (host: string, etcd: Role, seenMs: number | null): MachineReport => {
     const local = host === cluster.host;
-    const endsMs = local ? ownCertificateExpiresMs(client.access) : member?.certificateExpiresMs;
-    const certificateExpiresAt = endsMs ? new Date(endsMs).toISOString() : null;
-    return { host, local, etcd: roleOf(member), certificateExpiresAt };
+    const endsMs = local ? ownCertificateExpiresMs(client.access) : seenMs;
+    return { host, local, etcd, certificateExpiresAt: endsMs === null ? null : new Date(endsMs).toISOString() };
+  };
+  try {
+    const members = await examineHosts(client, cluster);
+    return members.map((one) => report(one.host, roleOf(one), one.certificateExpiresMs));
+  } catch (error) {
+    if (!['LOG_UNREACHABLE', 'LOG_NO_QUORUM'].includes(expected(error).code)) throw error;
+  }
+  // A member that has had no quorum since its start answers only its peers.
+  const own = await askAsMember(site.files, cluster, cluster.host);
+  const peers = own ?? cluster.hosts.map((host) => ({ host, hasStarted: true }));
+  const reports = peers.map(async ({ host, hasStarted }) => {
+    if ((await askAsMember(site.files, cluster, host)) !== null) return report(host, 'waiting', null);
+    return report(host, hasStarted ? 'silent' : 'not-joined', null);
   });
+  return (await Promise.all(reports)).sort((one, other) => one.host.localeCompare(other.host));
 }
 
-function roleOf(member: HostedMember | undefined): MachineReport['etcd'] {
-  if (member?.answers) return member.isLeader ? 'leader' : 'follower';
-  return member?.hasStarted === false ? 'not-joined' : 'silent';
+type Role = MachineReport['etcd'];
+
+function roleOf({ answers, isLeader, hasStarted }: HostedMember): Role {
+  if (answers) return isLeader ? 'leader' : 'follower';
+  return hasStarted ? 'silent' : 'not-joined';
 }
 
 async function examineMirror({ log, definition }: SharedMirror): Promise<MirrorReport> {

@@ -7,7 +7,8 @@ import { joinFileName } from './join-file.ts';
 export interface MachineReport {
   readonly host: string;
   readonly local: boolean;
-  readonly etcd: 'leader' | 'follower' | 'silent' | 'not-joined';
+  /** `waiting`: it runs, and waits for a quorum. */
+  readonly etcd: 'leader' | 'follower' | 'waiting' | 'silent' | 'not-joined';
   readonly certificateExpiresAt: string | null;
 }
 

@@ -15,7 +15,6 @@ import {
 import { attempt } from '../core/errors.ts';
 import type { Mirror } from '../mirror/mirror.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
-import { readText } from '../state-dir/json-file.ts';
 import type { Site } from './this-machine.ts';
 
 export interface NamedLegs {
@@ -63,8 +62,7 @@ export async function setClusterLease(mirror: Mirror, { log }: MirrorDefinition)
 
 /** The member on this machine also knows those that have joined later. */
 async function askForHosts(files: MachineFiles, cluster: Membership): Promise<string[]> {
-  const { askPeer } = await import('./ask-peers.ts');
-  const authority = readText(files.authority) ?? '';
-  const { peers } = await askPeer(cluster, cluster.host, authority, readText(files.identity) ?? '');
+  const { askAsMember } = await import('./ask-peers.ts');
+  const peers = await askAsMember(files, cluster, cluster.host);
   return (peers ?? []).map(({ host }) => host);
 }

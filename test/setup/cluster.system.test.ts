@@ -18,7 +18,7 @@ const statusOf = async (machine: LoopbackMachine) =>
 const errorOf = async (machine: LoopbackMachine, ...words: string[]) =>
   (await machine.json('cluster', ...words)).document.error;
 const awaitStatus = (machine: LoopbackMachine, status: object) =>
-  expect.poll(() => statusOf(machine), WAIT_LIMIT).toMatchObject(status);
+  expect.poll(() => statusOf(machine), { ...WAIT_LIMIT, interval: 1000 }).toMatchObject(status);
 
 async function joinMachines(): Promise<LoopbackMachine[]> {
   const [one, two, three] = await initMachines();
@@ -128,13 +128,14 @@ describeUnless(missing('etcd') ?? missing('openssl') ?? missing('systemd-escape'
       expect((await errorOf(two, 'join', two.joinFile)).code).toBe('LOG_UNREACHABLE');
       const copy = readFileSync(one.at(one.joinFile));
       await one.do('cluster', 'join', one.joinFile);
+      const machines = ['waiting', 'not-joined', 'not-joined'].map((etcd) => ({ etcd }));
+      await awaitStatus(one, { machines, mirrors: null });
       await one.kill();
       rmSync(one.at('state-etcd'), { recursive: true });
       const start = execa('systemctl', ['enable', 'mirrorctl-etcd'], { env: one.env });
       await expect(start).rejects.toThrow(`mirrorctl cluster replace ${one.host}`);
       writeFileSync(one.at(one.joinFile), copy);
       expect((await errorOf(one, 'join', one.joinFile)).code).toBe('LOG_UNREACHABLE');
-      expect(await statusOf(one)).toMatchObject({ etcdSurvives: -2, mirrors: null });
     });
 
     test('is not changed by bad input or a dry run, and no error shows a key', async () => {

@@ -111,7 +111,7 @@ export const clusterJoin: Command = {
   }),
 };
 
-const ENABLE_SETTINGS = settingFlags(['mail']);
+const ENABLE_SETTINGS = settingFlags(['mail', 'run']);
 
 export const clusterEnable: Command = {
   args: [MIRROR],
