@@ -8,7 +8,12 @@
 import { once } from 'node:events';
 import { get } from 'node:https';
 import { text as readStream } from 'node:stream/consumers';
-import { hostIn, type MachineFiles, type Membership, peerUrlOf } from '../cluster/setup/machine-files.ts';
+import {
+  hostIn,
+  type MachineFiles,
+  type Membership,
+  peerUrlOf,
+} from '../cluster/setup/machine-files.ts';
 import { listOf, object, readJson, text, withDefault } from '../core/json-reader.ts';
 import { readText } from '../state-dir/json-file.ts';
 
@@ -32,7 +37,11 @@ const members = listOf(
 );
 
 /** With the keys of a machine that has joined. Null: no answer. */
-export async function askAsMember(files: MachineFiles, cluster: Membership, host: string): Promise<readonly Peer[] | null> {
+export async function askAsMember(
+  files: MachineFiles,
+  cluster: Membership,
+  host: string,
+): Promise<readonly Peer[] | null> {
   const authority = readText(files.authority) ?? '';
   return (await askPeer(cluster, host, authority, readText(files.identity) ?? '')).peers;
 }

@@ -54,11 +54,20 @@ export function examineCluster(site: Site): Promise<ClusterReport> {
   });
 }
 
-async function examineMachines(site: Site, client: EtcdClient, cluster: Membership): Promise<MachineReport[]> {
+async function examineMachines(
+  site: Site,
+  client: EtcdClient,
+  cluster: Membership,
+): Promise<MachineReport[]> {
   const report = (host: string, etcd: Role, seenMs: number | null): MachineReport => {
     const local = host === cluster.host;
     const endsMs = local ? ownCertificateExpiresMs(client.access) : seenMs;
-    return { host, local, etcd, certificateExpiresAt: endsMs === null ? null : new Date(endsMs).toISOString() };
+    return {
+      host,
+      local,
+      etcd,
+      certificateExpiresAt: endsMs === null ? null : new Date(endsMs).toISOString(),
+    };
   };
   try {
     const members = await examineHosts(client, cluster);
@@ -70,7 +79,8 @@ async function examineMachines(site: Site, client: EtcdClient, cluster: Membersh
   const own = await askAsMember(site.files, cluster, cluster.host);
   const peers = own ?? cluster.hosts.map((host) => ({ host, hasStarted: true }));
   const reports = peers.map(async ({ host, hasStarted }) => {
-    if ((await askAsMember(site.files, cluster, host)) !== null) return report(host, 'waiting', null);
+    if ((await askAsMember(site.files, cluster, host)) !== null)
+      return report(host, 'waiting', null);
     return report(host, hasStarted ? 'silent' : 'not-joined', null);
   });
   return (await Promise.all(reports)).sort((one, other) => one.host.localeCompare(other.host));

@@ -51,18 +51,21 @@ export async function planJoin(site: Site, request: JoinRequest): Promise<SetupP
   await requireUnits(site);
   const listen = await checkMachine(cluster, before);
   const known = before?.legs ?? [];
-  const paths = [...new Set([...known, ...request.legs.map(lastingNameOf)])];
+  const given = request.legs.map(lastingNameOf);
+  const paths = [...new Set([...known, ...given])];
   const legs = paths.map((file, index): OwnLeg => ({ number: index + 1, path: file }));
   const images = checkNewLegs(site, paths.slice(known.length), request.sizeBytes);
   for (const { number } of legs.slice(known.length)) {
     await requireFreePort(listen, legPortOf(cluster, number));
   }
+  // The others are left as they are: their disks may have died.
+  const served = legs.filter((leg) => given.includes(leg.path));
   const isRepeated = before?.cluster.ticket === cluster.ticket && hasMemberData(site);
   const start = joining === null || isRepeated ? null : await askForAdmission(site, joining);
   return {
     steps: [
       ...(joining === null ? [] : [`install the keys of ${cluster.host}, and start etcd`]),
-      ...legs.map((leg) => `serve ${leg.path} as the leg ${legNameOf(cluster, leg)}`),
+      ...served.map((leg) => `serve ${leg.path} as the leg ${legNameOf(cluster, leg)}`),
       ...(joining?.replaces ? [`take the place of ${joining.replaces} in its mirrors`] : []),
     ],
     async apply() {
@@ -70,7 +73,7 @@ export async function planJoin(site: Site, request: JoinRequest): Promise<SetupP
       const machine: Machine = { cluster, legs: paths, mounts: before?.mounts ?? {} };
       createFiles(images, () => writeMachine(site, machine));
       if (joining !== null) await startMember(site);
-      for (const leg of legs) {
+      for (const leg of served) {
         const file = path.join(site.files.directory, `leg${leg.number}.env`);
         replaceFile(file, formatLegVariables(cluster, leg, listen));
         await enableUnit(site, `mirrorctl-leg@${leg.number}`);

@@ -80,6 +80,19 @@ async function expectCopy(witness: LoopbackMachine, fresh: LoopbackMachine): Pro
   expect(readFileSync(fresh.at(LEG)).equals(DATA)).toBe(true);
 }
 
+/** The machine has lost only its member of etcd. */
+async function expectReturnWithLeg(
+  survivor: LoopbackMachine,
+  machine: LoopbackMachine,
+): Promise<void> {
+  await machine.kill('etcd.pid');
+  await survivor.do('cluster', 'replace', machine.host, '--yes');
+  machine.fetchFile(survivor);
+  await machine.do('cluster', 'join', machine.joinFile);
+  expect(readdirSync(machine.directory)).toContainEqual(expect.stringMatching(/^state-etcd\./));
+  await expectCopy(survivor, machine);
+}
+
 describeUnless(missing('etcd') ?? missing('openssl') ?? missing('systemd-escape'))(
   'a cluster',
   () => {
@@ -107,6 +120,8 @@ describeUnless(missing('etcd') ?? missing('openssl') ?? missing('systemd-escape'
       same.fetchFile(one);
       await same.do('cluster', 'join', same.joinFile, '--leg', LEG, '--size', '4M');
       await expectCopy(three, same);
+
+      await expectReturnWithLeg(one, same);
 
       await same.kill();
       const four = new LoopbackMachine(4);

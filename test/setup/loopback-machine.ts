@@ -49,8 +49,8 @@ export class LoopbackMachine extends Bench {
     copyFileSync(from.at(this.joinFile), this.at(this.joinFile));
   }
 
-  async kill(): Promise<void> {
-    for (const file of readdirSync(this.directory).filter((one) => one.endsWith('.pid'))) {
+  async kill(ending = '.pid'): Promise<void> {
+    for (const file of readdirSync(this.directory).filter((one) => one.endsWith(ending))) {
       const pid = Number(readFileSync(this.at(file), 'utf8'));
       const hasEnded = () => !/\) [^Z]/.test(readSysfs(`/proc/${pid}/stat`) ?? '');
       if (!hasEnded()) process.kill(pid, 'SIGKILL');

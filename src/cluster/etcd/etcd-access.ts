@@ -20,6 +20,8 @@ export interface EtcdAccess {
     readonly key: string | null;
   } | null;
   readonly user: { readonly name: string; readonly password: string } | null;
+  /** `cluster join` has set it up, so the variables of etcdctl do not apply. */
+  readonly isOfCluster?: true;
 }
 
 /** What all keys of a mirror begin with. */
@@ -34,7 +36,7 @@ export function findEtcdAccess(uri: string, env: Environment): EtcdAccess {
   if (clusterOf(uri, env) !== null) {
     const files = filesOf(env);
     const tls = { authority: files.authority, certificate: files.identity, key: files.identity };
-    return { members, tls, user: null };
+    return { members, tls, user: null, isOfCluster: true };
   }
   const authority = findKeyFile(env, 'ETCDCTL_CACERT');
   const certificate = findKeyFile(env, 'ETCDCTL_CERT');

@@ -10,7 +10,7 @@
  */
 
 import { status } from '@grpc/grpc-js';
-import { step } from '../../core/advice.ts';
+import { command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { sleep, within } from '../../io/timers.ts';
 import { checkAnswer } from '../rules/stored-values.ts';
@@ -190,7 +190,8 @@ export class EtcdClient {
         step('with TLS, set ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY'),
         step('if etcd has moved, repeat `import` with its new address'),
       ];
-      return new MirrorError('LOG_UNREACHABLE', this.#silence(error), {}, hint);
+      const way = this.access.isOfCluster ? [step('', command`mirrorctl cluster status`)] : hint;
+      return new MirrorError('LOG_UNREACHABLE', this.#silence(error), {}, way);
     }
     const message = `${count} of ${Math.max(count, members.length)} etcd members answer, but they cannot decide`;
     const hint =
