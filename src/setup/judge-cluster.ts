@@ -1,7 +1,7 @@
 /** Decides how many further failures of machines a cluster survives, and what needs attention. */
 
 import { type Attention, command, step } from '../core/advice.ts';
-import { CERTIFICATE_WARNING_MS, CERTIFICATE_WARNING_MS } from '../status/cluster-risks.ts';
+import { CERTIFICATE_WARNING_MS } from '../status/cluster-risks.ts';
 import { joinFileName } from './join-file.ts';
 
 export interface MachineReport {
