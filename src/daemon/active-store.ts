@@ -101,6 +101,8 @@ export interface ActiveStore {
 
 /** Decides which machine has the mirror next. */
 export interface Succession {
+  /** Why this machine does not provide the service; null: it does, or there is none. */
+  readonly failure: string | null;
   /** Resolves when the disk is removed, and the deactivation has begun. */
   move(request: MoveRequest): Promise<MovePlan>;
   /** False if the units of `run` are still starting after a second. Throws UNIT_FAILED. */

@@ -3,7 +3,7 @@
 import { regionCount } from '../core/units.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { buildStatus } from '../status/build-status.ts';
-import { findDeadDisk } from '../status/disk-problem.ts';
+import { findDeadDisk, findMissingService } from '../status/disk-problem.ts';
 import type {
   ActiveObservation,
   EngineSnapshot,
@@ -92,7 +92,9 @@ export class StatusReader {
         readOnly: isReadOnly,
         store,
         risks: this.#mirror.monitor.cluster.look(store),
-        deadDisk: findDeadDisk(request.paths, request.name, clients.hasAttachedDevice),
+        deadDisk:
+          findDeadDisk(request.paths, request.name, clients.hasAttachedDevice) ??
+          findMissingService(request.name, this.#activeStore.succession?.failure),
         areLegsFull,
         injectedFaults: request.io.faults.map(({ text }) => text),
         check: report,

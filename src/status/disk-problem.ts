@@ -42,3 +42,13 @@ export function findDeadDisk(
   if (findDaemon(paths, name, 'attach') !== null) return null;
   return { status: `${head}: its attacher has ended`, action: [step('there: ', attach)] };
 }
+
+/** For units of `run` that nothing starts. `failure`: as the daemon has found it. */
+export function findMissingService(name: string, failure: string | null = null): Attention | null {
+  if (failure === null) return null;
+  const attach = command`mirrorctl attach ${name} --when-active`;
+  return {
+    status: `the service on ${hostname()} does not work: ${failure}`,
+    action: [step('detach it if it was attached by hand, then there: ', attach)],
+  };
+}

@@ -136,7 +136,7 @@ ls /dev/mirrorctl
 `;
 
 /** etcd grants leases of one and a half election timeouts, so none ends while the emulator is slow. */
-const SLOW_ELECTIONS = ['--election-timeout', '50000'];
+const SLOW_ELECTIONS = ['--election-timeout', '30000'];
 const etcd = (noMachine ?? noEtcd) === null ? await EtcdCluster.start(1, SLOW_ELECTIONS) : null;
 
 /** Returns the script of the guest. */

@@ -176,6 +176,14 @@ testUnless(
   await expect.poll(waitsFor, WAIT_LIMIT).toBe('machine');
 });
 
+test('a mirror whose units nothing starts is not healthy', async () => {
+  const { one } = await twoMachines();
+  await one.do('set', 'm', 'run=a.mount');
+  await one.activate();
+  const attention = async () => (await one.status()).attention.status;
+  await expect.poll(attention, { ...WAIT_LIMIT, interval: 2_000 }).toContain('no attacher');
+});
+
 test('`run` takes only names of units', async () => {
   const { one } = await twoMachines();
   const wrong = ['postgresql', '--all.service', '*.service', 'a@.service', 'a.mount,a.mount'];

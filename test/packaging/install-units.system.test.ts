@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { chownSync, readFileSync, writeFileSync } from 'node:fs';
+import { chownSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
@@ -70,3 +70,24 @@ testUnless(missing('systemd-analyze'))(
     expect((await wait('/dev/absent', '0')).exitCode).toBe(0);
   },
 );
+
+testUnless(missing('systemd-escape'))('only a mirror in etcd is ordered after etcd', async () => {
+  const root = install();
+  const generator = readFileSync(
+    `${root}/etc/systemd/system-generators/mirrorctl-generator`,
+    'utf8',
+  );
+  for (const type of ['etcd', 'disk']) {
+    writeFileSync(`${root}/${type}.json`, JSON.stringify({ log: { type } }, null, 2));
+  }
+  mkdirSync(`${root}/multi-user.target.wants`);
+  writeFileSync(`${root}/multi-user.target.wants/mirrorctl-leg@1.service`, '');
+  await execa('bash', ['-s', root], {
+    input: generator.replaceAll(/^(state|units)=.*/gm, `$1=${root}`),
+  });
+  const order = (name: string) => `${root}/mirrorctl@${name}.service.d/cluster.conf`;
+  expect(readFileSync(order('etcd'), 'utf8')).toContain(
+    'After=etcd.service\nAfter=mirrorctl-leg@1.service',
+  );
+  expect(existsSync(order('disk'))).toBe(false);
+});

@@ -26,8 +26,10 @@ export function runTool(
   signal?: AbortSignal,
 ): Promise<Outcome> {
   if (signal?.aborted) return Promise.resolve({ output: '', failure: 'interrupted' });
+  // systemctl would report its own errors as those of this service.
+  const env = { ...process.env, NOTIFY_SOCKET: undefined };
   return new Promise((resolve) => {
-    execFile(program, words, { signal }, (error, output, messages) => {
+    execFile(program, words, { env, signal }, (error, output, messages) => {
       resolve({ output, failure: error && (messages.split('\n')[0] || error.message) });
     });
   });

@@ -36,11 +36,11 @@ const DISK_MS_MAX = 30_000;
 const STEP_DOWN_PAUSE_MS = 300_000;
 
 export class HandOver implements Succession {
+  failure: string | null = null;
   readonly #request: ActivationRequest;
   readonly #session: SharedSession;
   readonly #host: StoreHost;
   #phase: 'serving' | 'leaving' | 'ended' = 'serving';
-  #lastFailure: string | null = null;
   #hadDiskAtMs = performance.now();
 
   constructor(request: ActivationRequest, session: SharedSession, host: StoreHost) {
@@ -65,8 +65,8 @@ export class HandOver implements Succession {
     const { stored, others } = this.#session;
     const cause = this.#findFailure();
     // One more round lets `move` learn of the failure.
-    const isNew = cause !== this.#lastFailure;
-    this.#lastFailure = cause;
+    const isNew = cause !== this.failure;
+    this.failure = cause;
     if (isNew || others.standbys.length === 0) return;
     const successor = (await this.#lacksPrimary()) ? await giveWay(stored, others.node) : null;
     if (successor !== null)
@@ -86,14 +86,15 @@ export class HandOver implements Succession {
     return connection?.connected !== true || connection.problem !== null;
   }
 
-  /** Why this machine does not provide the service; null: it does, or there is none. */
   #findFailure(): string | null {
     const attachment = this.#attachment;
     if (attachment?.failure !== undefined) return attachment.failure;
     const isFollowed = attachment?.units !== undefined;
     const needsDisk = isFollowed || this.#request.settings.current.run.length > 0;
     if (!needsDisk || (isFollowed && this.#hasDisk)) this.#hadDiskAtMs = performance.now();
-    return performance.now() - this.#hadDiskAtMs < DISK_MS_MAX ? null : 'it has no disk that works';
+    return performance.now() - this.#hadDiskAtMs < DISK_MS_MAX
+      ? null
+      : 'no attacher provides a disk that follows the mirror';
   }
 
   get #attachment(): Attachment | null {
@@ -112,7 +113,10 @@ export class HandOver implements Succession {
   stepDown(cause: string): void {
     const mirror = this.#request.name;
     const message = `${hostOf(this.#session.others.node)} has stepped down from ${mirror}: ${cause}`;
-    const hint = [step('to wait for it again: ', command`mirrorctl activate ${mirror} --standby`)];
+    const hint = [
+      step('its service makes it a standby again'),
+      step('without the service: ', command`mirrorctl activate ${mirror} --standby --detach`),
+    ];
     this.close();
     this.#host.report(notice('stepped-down', 'bad', `stepped down: ${cause}`));
     this.#host.fail(new MirrorError('NODE_FENCED', message, { mirror }, hint));
