@@ -99,7 +99,8 @@ describeUnless(missing('etcd') ?? missing('openssl') ?? missing('systemd-escape'
     test('is set up, renewed, and gets new machines under an old and a new name', async () => {
       const [one, two, three] = await joinMachines();
       await expectSecrecy(one);
-      await one.do('create', 'm', one.host, `${two.host}/leg1`);
+      const created = await one.do('create', 'm', one.host, `${two.host}/leg1`);
+      expect(created).toContain('mirrorctl cluster enable m');
       await one.do('activate', 'm', '--detach', '--lease', '10');
       onTestFinished(async () => void (await one.run('deactivate', 'm', '--yes')));
       await expectCopy(three, two);

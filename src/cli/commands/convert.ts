@@ -11,6 +11,7 @@ import { MIRROR, PLAIN_FLAG } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { usageError } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
+import { formatNextStep } from '../output/format-new-mirror.ts';
 import { printAnswer } from '../output/print-answer.ts';
 import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 
@@ -82,7 +83,7 @@ export const command: Command = {
       ),
       `  log: ${logPlaceOf(definition.log) ?? 'core'}`,
       ...(loss === null ? notes : [loss, ...notes]),
-      dryRun ? 'dry run: nothing was changed' : `next: mirrorctl activate ${mirror.name}`,
+      dryRun ? 'dry run: nothing was changed' : formatNextStep(definition),
     ];
     printAnswer(
       environment,

@@ -1,9 +1,10 @@
 /** Describes a new mirror, for `create` and `import`. */
 
+import { clusterOf } from '../../cluster/setup/machine-files.ts';
 import { formatBytes, formatRegions } from '../../core/sizes.ts';
 import { describePlan } from '../../engine/activation/activation-plan.ts';
 import type { NewMirror } from '../../mirror/create/plan-mirror.ts';
-import { logPlaceOf } from '../../schema/definition.ts';
+import { logPlaceOf, type MirrorDefinition } from '../../schema/definition.ts';
 import { LACKS } from '../../status/leg-problem.ts';
 
 /** The keys that describe the new mirror with `--json`. */
@@ -13,6 +14,13 @@ export function documentOf({ definition, makes, firstActivation }: NewMirror) {
     ...{ definition, makes },
     firstActivation: { copyRegions, copyBytes, source: sourcePath, reason },
   };
+}
+
+/** As the store does, it finds the cluster through the environment of the process. */
+export function formatNextStep({ name, log }: MirrorDefinition): string {
+  return log.type === 'etcd' && clusterOf(log.uri, process.env) !== null
+    ? `next, on each machine that is to serve it: mirrorctl cluster enable ${name}`
+    : `next: mirrorctl activate ${name}`;
 }
 
 /** Lines: the legs, the log, and what the first activation does. */
@@ -42,6 +50,6 @@ export function formatMirror(
     ...notes,
     ...(cut === null ? [] : [cut]),
     ...losses.map(({ text }) => text),
-    ...(dryRun ? [] : [`next: mirrorctl activate ${name}`]),
+    ...(dryRun ? [] : [formatNextStep(definition)]),
   ];
 }
