@@ -59,8 +59,9 @@ export type HostedMember = EtcdMember & { readonly host: string; readonly hasSta
 export async function examineHosts(
   client: EtcdClient,
   { port }: Membership,
+  limitMs?: number,
 ): Promise<HostedMember[]> {
-  return (await examineMembers(client))
+  return (await examineMembers(client, limitMs))
     .map((member) => ({
       ...member,
       host: hostIn(`https://${member.address}`),

@@ -28,6 +28,9 @@ import {
 } from './join-file.ts';
 import { isThisMachine, readMachine, type SetupPlan, type Site } from './this-machine.ts';
 
+/** A machine that is only busy must not be taken for dead. */
+const SILENCE_MS = 15_000;
+
 export async function planReplacement(
   site: Site,
   oldWord: string,
@@ -40,7 +43,9 @@ export async function planReplacement(
   // It refuses a mistyped name.
   await isThisMachine(host);
   if (!isEarlierJoinFile(site.caller.cwd, cluster, host)) checkNewJoinFile(site.caller.cwd, host);
-  const members = await withEtcd(site, cluster, (client) => examineHosts(client, cluster));
+  const members = await withEtcd(site, cluster, (client) =>
+    examineHosts(client, cluster, SILENCE_MS),
+  );
   const leaving = findLeaving(cluster, members, old, host);
   const hosts = [...members.filter((one) => one !== leaving).map((one) => one.host), host];
   const authority = readAuthority(site);
