@@ -69,6 +69,7 @@ jobs:
           - npm-package
           - debian-container
           - debian-machine
+          - three-machines
     steps:
       - uses: actions/checkout@v4
         with:

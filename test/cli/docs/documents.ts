@@ -13,7 +13,7 @@ export const PAGES: readonly string[] = readdirSync(path.join(ROOT, 'docs'))
   .map((name) => `docs/${name}`);
 
 export interface Step {
-  /** `host1` for the prompts `host1$` and `host1#`; empty for `$` and `#`. */
+  /** `host1` for the prompts `host1$` and `host1#`, likewise `all` and `both`; empty for `$` and `#`. */
   readonly host: string;
   /** With its continuation lines and its here-document. */
   readonly command: string;
@@ -21,7 +21,7 @@ export interface Step {
   readonly output: string;
 }
 
-const PROMPT = /^(host\d+)?[$#] /gm;
+const PROMPT = /^(host\d+|all|both)?[$#] /gm;
 const COMMAND = /^(?:.*<<(\w+)\n[\s\S]*?\n\1$|(?:.*[\\|]\n)*.*)/m;
 
 /** The steps of each code block that has prompts. In other languages, `#` starts a comment. */
