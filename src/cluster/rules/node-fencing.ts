@@ -81,6 +81,8 @@ export class NodeFence {
   #polledAt = Number.NEGATIVE_INFINITY;
   /** How many polls in a row have taken so long that they admit no node. */
   #latePolls = 0;
+  /** What the write of a slow poll has read. With it, the next poll needs only one transaction. */
+  #readAhead: Answer | null = null;
   #isPollWanted = false;
   #isCutOff = false;
   #seen: number;
@@ -202,7 +204,9 @@ export class NodeFence {
     const { leg } = this.#options;
     const seen = `seen/${leg}`;
     const reads = [all('sess/'), all('seq/'), key('table'), key('primary'), ...proofKeys(leg)];
-    const snapshot = yield* ask({ reads });
+    const earlier = this.#readAhead;
+    this.#readAhead = null;
+    const snapshot = earlier ?? (yield* ask({ reads }));
     const [table, primary] = [tableIn(snapshot), find(snapshot, 'primary')];
     if (table === null || primary === undefined) return false;
     this.#compareSeen(snapshot);
@@ -216,7 +220,9 @@ export class NodeFence {
     this.#outdated = new Set(stored.leg === leg ? [] : outdated.map(partOf));
     this.#isCutOff = false;
     while (!this.#isCutOff) yield null;
-    const { isCommitted } = yield* ask({
+    const readsAgain = earlier !== null || this.#latePolls > 0 || this.#isSlow(beganAt);
+    const answer = yield* ask({
+      reads: readsAgain ? reads : [],
       compares: [seen, labelKey(leg).key].map((name) => isAsIn(snapshot, name)),
       puts: [
         { key: seen, value: String(snapshot.revision) },
@@ -225,15 +231,25 @@ export class NodeFence {
       ],
     });
     // Otherwise an earlier attempt was committed; the next poll finds its value.
-    if (!isCommitted) return true;
+    if (!answer.isCommitted) return true;
     this.#seen = snapshot.revision;
     this.#primary = stored.leg;
+    if (readsAgain && this.#isSlow(beganAt)) this.#readAhead = answer;
+    // A poll is complete only with sessions that it has read after its own beginning.
+    if (earlier === null || admissionIn(earlier) === admissionIn(answer)) this.#completePoll(beganAt);
+    return true;
+  }
+
+  #isSlow(beganAt: number): boolean {
+    return this.#now - beganAt >= this.#pollInterval;
+  }
+
+  #completePoll(beganAt: number): void {
     this.#polledAt = beganAt;
     const isLate =
       this.#members.size > 0 &&
       ![...this.#members.keys()].some((owner) => this.admits(owner, this.#now));
     this.#latePolls = isLate ? this.#latePolls + 1 : 0;
-    return true;
   }
 
   #compareSeen(snapshot: Answer): void {
@@ -257,6 +273,12 @@ export class NodeFence {
     const compares = ['table', labelKey(leg).key].map((name) => isAsIn(snapshot, name));
     return (yield* ask({ compares, puts: [generations.put] })).isCommitted ? generations : null;
   }
+}
+
+/** The versions of the keys that decide whom a leg serves. */
+function admissionIn(snapshot: Answer): string {
+  const entries = ['sess/', 'table', 'primary'].flatMap((prefix) => findAll(snapshot, prefix));
+  return entries.map((entry) => `${entry.key}@${entry.modRevision}`).join(' ');
 }
 
 function* recordLoss(loss: LegLoss, verdict: Verdict): Progress<LossOutcome> {

@@ -33,7 +33,7 @@ const RETRY_MS = 1_000;
 const RECORD_MS = 10_000;
 /** Without the stamp, the leg is still recognized by its file or disk. */
 const END_MS_MAX = 1_000;
-const TOO_SLOW = `${NO_ETCD}: a read and a write there take more than half of the lease`;
+const TOO_SLOW = `${NO_ETCD}: a write there takes more than half of the lease`;
 
 interface LegGuardHost {
   examine(): FoundLeg;

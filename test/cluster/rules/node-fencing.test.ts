@@ -14,6 +14,25 @@ function startFence(leg: string, incarnation = 'first'): NodeFence {
   return fence;
 }
 
+function commitSlowly(fence: NodeFence, transactionMs: number): void {
+  let transaction = fence.take(scene.now);
+  fence.cutOff();
+  transaction ??= fence.take(scene.now);
+  const answer = transaction && scene.etcd.commit(transaction, '');
+  if (!answer) throw new Error('the fence pauses');
+  scene.now += transactionMs;
+  fence.ended(answer, scene.now);
+}
+
+/** Its last poll has taken four seconds. */
+function startSlowFence(): NodeFence {
+  const fence = startFence('a');
+  scene.now += 1_000;
+  commitSlowly(fence, 2_000);
+  commitSlowly(fence, 2_000);
+  return fence;
+}
+
 describe('a leg', () => {
   test('serves nodes with a session, until it has not reached etcd for 5 seconds', () => {
     const { owner } = scene.join('host1').client;
@@ -37,26 +56,24 @@ describe('a leg', () => {
     expect(scene.keys('seen/')).not.toEqual(before);
   });
 
-  test('polls a slow etcd without pauses, and tells when that admits nobody', () => {
+  test('polls a slow etcd in one transaction, and tells when that admits nobody', () => {
     const { owner } = scene.join('host1').client;
-    const fence = startFence('a');
-    scene.now += 1_000;
-    const commit = (transactionMs: number) => {
-      const transaction = fence.take(scene.now);
-      const answer = transaction && scene.etcd.commit(transaction, '');
-      if (!answer) throw new Error('the fence pauses');
-      scene.now += transactionMs;
-      fence.ended(answer, scene.now);
-    };
-    const poll = (transactionMs: number) => {
-      commit(transactionMs);
-      fence.cutOff();
-      commit(transactionMs);
+    const fence = startSlowFence();
+    const states = [4_999, 5_000, 5_000, 5_000, 4_999].map((transactionMs) => {
+      commitSlowly(fence, transactionMs);
       if (fence.isTooSlow) return 'too slow';
       return fence.admits(owner, scene.now) ? 'serves' : 'waits';
-    };
-    const states = [2_400, 2_500, 2_500, 2_500, 2_400].map(poll);
+    });
     expect(states).toEqual(['serves', 'waits', 'waits', 'too slow', 'serves']);
+  });
+
+  test('does not count such a poll for a node that has died since the previous one', () => {
+    const node = scene.join('host1');
+    const { owner } = node.client;
+    const fence = startSlowFence();
+    node.die();
+    commitSlowly(fence, 2_000);
+    expect(fence.admits(owner, scene.now)).toBe(false);
   });
 
   test('serves nobody once etcd was set back', () => {
