@@ -70,6 +70,7 @@ export function formatUnknownMirror({
   needsEtcd,
 }: UnknownMirror): string[] {
   const words = legs.map((leg) => quoted(formatPlace(leg)));
+  if (needsEtcd) words.push('--log', 'URI');
   const count = legs.length + leftOut.length;
   const found =
     legCount === 1 ? 'its only leg was found' : `${count} of its ${legCount} legs were found`;
@@ -82,7 +83,7 @@ export function formatUnknownMirror({
     ),
     ...leftOut.map((leg) => `  ${formatPlace(leg)} is left out: ${leg.reason}`),
     unordered
-      ? `the labels do not say which leg is current; if the log is in etcd: mirrorctl import ${name} URI; otherwise copy from the last primary: mirrorctl create ${name} ${words.join(' ')} --size ${sizeBytes} --source LEG${needsEtcd ? ' --log URI' : ''}`
+      ? `the labels do not say which leg is current; if the log is in etcd: mirrorctl import ${name} URI; otherwise copy from the last primary: mirrorctl create ${name} ${words.join(' ')} --size ${sizeBytes} --source LEG`
       : `${lead}: mirrorctl import ${name} ${words.join(' ')}`,
   ].map(printable);
 }

@@ -212,15 +212,10 @@ export class NodeFence {
     this.#compareSeen(snapshot);
     if (!generations.learn(snapshot, table)) return false;
     const stored: StoredPrimary = JSON.parse(primary.value);
-    this.#members = leasesIn(snapshot);
-    // Each transaction of a node proves that it knows the primary.
-    const outdated = findAll(snapshot, 'seq/').filter(
-      (seq) => seq.modRevision < primary.modRevision,
-    );
-    this.#outdated = new Set(stored.leg === leg ? [] : outdated.map(partOf));
+    this.#learnNodes(snapshot, primary, stored.leg === leg);
     this.#isCutOff = false;
     while (!this.#isCutOff) yield null;
-    const readsAgain = earlier !== null || this.#latePolls > 0 || this.#isSlow(beganAt);
+    const readsAgain = earlier !== null || this.#isSlow(beganAt);
     const answer = yield* ask({
       reads: readsAgain ? reads : [],
       compares: [seen, labelKey(leg).key].map((name) => isAsIn(snapshot, name)),
@@ -236,8 +231,18 @@ export class NodeFence {
     this.#primary = stored.leg;
     if (readsAgain && this.#isSlow(beganAt)) this.#readAhead = answer;
     // A poll is complete only with sessions that it has read after its own beginning.
-    if (earlier === null || admissionIn(earlier) === admissionIn(answer)) this.#completePoll(beganAt);
+    if (earlier === null || admissionIn(earlier) === admissionIn(answer))
+      this.#completePoll(beganAt);
     return true;
+  }
+
+  #learnNodes(snapshot: Answer, primary: Entry, isPrimary: boolean): void {
+    this.#members = leasesIn(snapshot);
+    // Each transaction of a node proves that it knows the primary.
+    const outdated = findAll(snapshot, 'seq/').filter(
+      (seq) => seq.modRevision < primary.modRevision,
+    );
+    this.#outdated = new Set(isPrimary ? [] : outdated.map(partOf));
   }
 
   #isSlow(beganAt: number): boolean {
