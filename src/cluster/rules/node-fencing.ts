@@ -182,7 +182,7 @@ export class NodeFence {
     while (!generations.hasBegun) yield null;
     // The validity counts from the beginning of a poll, so a slow one is followed by the next at once.
     for (let beganAt = this.#now; yield* this.#poll(generations); beganAt = this.#now) {
-      yield* this.#pause(this.#pollInterval - (this.#now - beganAt));
+      if (!this.#isSlow(beganAt)) yield* this.#pause(this.#pollInterval);
     }
     this.#generations = null;
     this.#members = new Map();

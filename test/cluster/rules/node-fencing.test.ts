@@ -15,9 +15,8 @@ function startFence(leg: string, incarnation = 'first'): NodeFence {
 }
 
 function commitSlowly(fence: NodeFence, transactionMs: number): void {
-  let transaction = fence.take(scene.now);
   fence.cutOff();
-  transaction ??= fence.take(scene.now);
+  const transaction = fence.take(scene.now);
   const answer = transaction && scene.etcd.commit(transaction, '');
   if (!answer) throw new Error('the fence pauses');
   scene.now += transactionMs;
