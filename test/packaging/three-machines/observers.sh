@@ -26,11 +26,12 @@ END
 
 # runs_service HOST: true if it has a process of the database, or the address. It starts no process.
 runs_service() {
-  local group first populated
+  local group first populated addresses=
   read -r group <"$1/root.cgroup" || return 1
-  read -r _ populated <"$group/payload/system.slice/system-postgresql.slice/cgroup.events" && ((populated)) && return
   read -r first <"$group/payload/init.scope/cgroup.procs" || return 1
-  local addresses=
+  # A machine that has not joined runs the empty database of Debian's package.
+  [ -e "/proc/$first/root/etc/mirrorctl/cluster.json" ] || return 1
+  read -r _ populated <"$group/payload/system.slice/system-postgresql.slice/cgroup.events" && ((populated)) && return
   read -r -d '' addresses <"/proc/$first/net/fib_trie" || true
   [[ $addresses == *"$ADDRESS"* ]]
 } 2>/dev/null
