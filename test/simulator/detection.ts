@@ -60,9 +60,18 @@ export function detectInCluster(bug: ClusterBug, seeds: number): number | null {
   return null;
 }
 
+/** The seeds of the bugs are known for legs that pause after each poll, as those of 0.4.0 do. */
+export function clusterForBug(options: ClusterOptions): SimulatedCluster {
+  const changeLeg: ClusterOptions['changeLeg'] = (leg) => {
+    leg.fence.isSlow = () => false;
+    options.changeLeg?.(leg);
+  };
+  return new SimulatedCluster({ ...options, changeLeg });
+}
+
 function failureOf(options: ClusterOptions, { history }: ClusterBug): string | null {
   try {
-    const cluster = new SimulatedCluster(options);
+    const cluster = clusterForBug(options);
     if (history === undefined) cluster.run(CLUSTER_LENGTH);
     else history(cluster);
     return null;

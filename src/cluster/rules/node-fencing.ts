@@ -182,7 +182,7 @@ export class NodeFence {
     while (!generations.hasBegun) yield null;
     // The validity counts from the beginning of a poll, so a slow one is followed by the next at once.
     for (let beganAt = this.#now; yield* this.#poll(generations); beganAt = this.#now) {
-      if (!this.#isSlow(beganAt)) yield* this.#pause(this.#pollInterval);
+      if (!this.isSlow(beganAt)) yield* this.#pause(this.#pollInterval);
     }
     this.#generations = null;
     this.#members = new Map();
@@ -215,7 +215,7 @@ export class NodeFence {
     this.#learnNodes(snapshot, primary, stored.leg === leg);
     this.#isCutOff = false;
     while (!this.#isCutOff) yield null;
-    const readsAgain = earlier !== null || this.#isSlow(beganAt);
+    const readsAgain = earlier !== null || this.isSlow(beganAt);
     const answer = yield* ask({
       reads: readsAgain ? reads : [],
       compares: [seen, labelKey(leg).key].map((name) => isAsIn(snapshot, name)),
@@ -229,7 +229,7 @@ export class NodeFence {
     if (!answer.isCommitted) return true;
     this.#seen = snapshot.revision;
     this.#primary = stored.leg;
-    if (readsAgain && this.#isSlow(beganAt)) this.#readAhead = answer;
+    if (readsAgain && this.isSlow(beganAt)) this.#readAhead = answer;
     // A poll is complete only with sessions that it has read after its own beginning.
     if (earlier === null || admissionIn(earlier) === admissionIn(answer))
       this.#completePoll(beganAt);
@@ -245,7 +245,8 @@ export class NodeFence {
     this.#outdated = new Set(isPrimary ? [] : outdated.map(partOf));
   }
 
-  #isSlow(beganAt: number): boolean {
+  /** True if the poll that began then has used up the pause before the next one. */
+  isSlow(beganAt: number): boolean {
     return this.#now - beganAt >= this.#pollInterval;
   }
 
