@@ -1,4 +1,4 @@
-/** Asks the members of etcd and the servers of the legs, for `cluster status`. It needs no daemon. */
+/** Asks the members of etcd, the servers of the legs and the active daemons, for `cluster status`. */
 
 import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
 import { ownCertificateExpiresMs } from '../cluster/etcd/etcd-members.ts';
@@ -9,10 +9,13 @@ import { legIndex } from '../core/units.ts';
 import { syncStateOf } from '../store/etcd/change-shared-mirror.ts';
 import { examineSharedLegs } from '../store/etcd/examine-shared-legs.ts';
 import { hostOf } from '../store/etcd/node-name.ts';
+import { askNode } from '../store/etcd/other-machines.ts';
+import { StoredMirror } from '../store/etcd/stored-mirror.ts';
 import { askAsMember } from './ask-peers.ts';
 import {
   examineHosts,
   type HostedMember,
+  LIMITS,
   readMirrors,
   type SharedMirror,
   withEtcd,
@@ -99,6 +102,7 @@ async function examineMirror({ log, definition }: SharedMirror): Promise<MirrorR
   const active = log.nodes().filter(({ isAlive, node }) => isAlive && !standbys.includes(node));
   return {
     name: definition.name,
+    ...(await askForHealth(definition, active[0]?.node)),
     active: active.map(({ node }) => hostOf(node)),
     standbys: standbys.map(hostOf),
     legs: definition.legs.map(({ path }, index) => {
@@ -107,4 +111,22 @@ async function examineMirror({ log, definition }: SharedMirror): Promise<MirrorR
       return { host, state: inSync.includes(legIndex(index)) ? 'in-sync' : 'behind' };
     }),
   };
+}
+
+/** Only the active machine knows whether its disk works. */
+async function askForHealth(
+  definition: SharedMirror['definition'],
+  node: string | undefined,
+): Promise<Pick<MirrorReport, 'health' | 'cause'>> {
+  if (node === undefined) return { health: 'unknown', cause: 'it is not active' };
+  const { signal } = new AbortController();
+  try {
+    const answer = await StoredMirror.with(definition, (stored) =>
+      askNode(stored, node, { ask: 'status' }, LIMITS.timeoutMs, signal),
+    );
+    if (!('status' in answer)) return { health: 'unknown', cause: 'its daemon has sent no status' };
+    return { health: answer.status.health, cause: answer.status.attention.status };
+  } catch (error) {
+    return { health: 'unknown', cause: expected(error).message };
+  }
 }

@@ -1,6 +1,7 @@
 /** Decides how many further failures of machines a cluster survives, and what needs attention. */
 
 import { type Attention, command, step } from '../core/advice.ts';
+import type { Health } from '../schema/status/mirror-status.ts';
 import { CERTIFICATE_WARNING_MS } from '../status/cluster-risks.ts';
 import { joinFileName } from './join-file.ts';
 
@@ -14,6 +15,9 @@ export interface MachineReport {
 
 export interface MirrorReport {
   readonly name: string;
+  /** As the active machine reports them. */
+  readonly health: Health;
+  readonly cause: string;
   /** The host names that these machines give themselves. */
   readonly active: readonly string[];
   readonly standbys: readonly string[];
@@ -34,7 +38,7 @@ export function sparesOfData({ legs }: MirrorReport): number {
 /** Negative if it is not served now. */
 export function sparesOfService(mirror: MirrorReport, machines: readonly MachineReport[]): number {
   const { active, standbys } = mirror;
-  if (active.length === 0) return -1;
+  if (active.length === 0 || mirror.health === 'failed') return -1;
   return Math.min(
     sparesOfEtcd(machines),
     sparesOfData(mirror),
@@ -71,8 +75,8 @@ export function judgeMachine(
 }
 
 export function judgeMirror(mirror: MirrorReport): Attention[] {
-  const { name, active, standbys, legs } = mirror;
-  const show = step('', command`mirrorctl status ${name}`);
+  const { name, health, cause, active, standbys, legs } = mirror;
+  const show = step('where it is enabled: ', command`mirrorctl status ${name}`);
   const problems: Attention[] = legs
     .filter(({ state }) => state !== 'in-sync')
     .map(({ host, state }) => ({
@@ -95,5 +99,7 @@ export function judgeMirror(mirror: MirrorReport): Attention[] {
   } else if (active.length + standbys.length < 2) {
     problems.push({ status: `${name} has no standby`, action: [enable] });
   }
-  return problems;
+  const isExplained = active.length === 0 || (health === 'degraded' && problems.length > 0);
+  if (health === 'ok' || isExplained) return problems;
+  return [{ status: `${name}: ${cause}`, action: [show] }, ...problems];
 }

@@ -7,6 +7,7 @@ import { connect } from 'node:tls';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { describeUnless, missing } from '../io/scratch-devices.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { initMachines, LoopbackMachine, PORT } from './loopback-machine.ts';
 
@@ -104,6 +105,7 @@ describeUnless(missing('etcd') ?? missing('openssl') ?? missing('systemd-escape'
       await one.do('activate', 'm', '--detach', '--lease', '10');
       onTestFinished(async () => void (await one.run('deactivate', 'm', '--yes')));
       await expectCopy(three, two);
+      await awaitStatus(three, { mirrors: [{ health: 'ok' }] });
       await expectRenewal(one);
       await expectEnabling(two);
       expect((await errorOf(one, 'replace', two.host)).message).toContain('still answers');
@@ -122,7 +124,7 @@ describeUnless(missing('etcd') ?? missing('openssl') ?? missing('systemd-escape'
       await same.do('cluster', 'join', same.joinFile, '--leg', LEG, '--size', '4M');
       await expectCopy(three, same);
 
-      await expectReturnWithLeg(one, same);
+      if (!IS_SAMPLE) await expectReturnWithLeg(one, same);
 
       await same.kill();
       const four = new LoopbackMachine(4);

@@ -54,6 +54,8 @@ test('an empty member is refused if any machine has seen it run, also on the fir
 const UP: MachineReport = { host: 'a', local: false, etcd: 'follower', certificateExpiresAt: null };
 const SERVED: MirrorReport = {
   name: 'm',
+  health: 'ok',
+  cause: '',
   active: ['a'],
   standbys: ['b'],
   legs: ['a', 'b'].map((host) => ({ host, state: 'in-sync' })),
@@ -66,6 +68,12 @@ test('a service survives a failure only with a spare member, leg and standby', (
     expect(sparesOfService({ ...SERVED, ...change }, [UP, UP, UP])).toBe(0);
     expect(judgeMirror({ ...SERVED, ...change })).toHaveLength(1);
   }
+});
+
+test('a mirror whose disk is dead is a problem, although all machines and legs answer', () => {
+  const dead: MirrorReport = { ...SERVED, health: 'failed', cause: 'its disk is dead' };
+  expect(judgeMirror(dead)).toMatchObject([{ status: 'm: its disk is dead' }]);
+  expect(sparesOfService(dead, [UP, UP, UP])).toBe(-1);
 });
 
 test('a certificate needs attention in its last 30 days', () => {

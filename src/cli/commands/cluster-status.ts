@@ -17,7 +17,7 @@ export const command: Command = {
   changes: false,
   examples: [{ words: 'mirrorctl cluster status', does: 'show whether a machine may fail now' }],
   notes: [
-    'Shows each machine with its member of etcd and its certificate, and each mirror with its legs and standbys. For damage, checks and units, see `status`.',
+    'Shows each machine with its member of etcd and its certificate, and each mirror with its legs and standbys. For the details of a mirror, see `status`.',
   ],
   exitCodes: { [EXIT.findings]: 'the cluster needs attention' },
 

@@ -87,7 +87,7 @@ export class NodesInEtcd implements OtherMachines {
  * `signal` ends the wait for the answer. Throws the daemon's error, ENGINE_UNREACHABLE, or an error of
  * `StoredMirror`.
  */
-async function askNode(
+export async function askNode(
   stored: StoredMirror,
   node: string,
   request: ControlRequest,
