@@ -19,7 +19,7 @@ const FOUNDER_MS_MAX = 15_000;
 const START_MS_MAX = 60_000;
 const POLL_MS = 200;
 
-export const dataDirectoryOf = ({ paths }: Site): string => `${paths.stateDir}-etcd`;
+const dataDirectoryOf = ({ paths }: Site): string => `${paths.stateDir}-etcd`;
 
 export function hasMemberData(site: Site): boolean {
   return existsSync(path.join(dataDirectoryOf(site), 'member/wal'));
