@@ -132,7 +132,6 @@ cat /r/srv/early
 kill $attacher
 wait $attacher
 cat /tmp/attacher
-ls /dev/mirrorctl
 `;
 
 /** etcd grants leases of one and a half election timeouts, so none ends while the emulator is slow. */

@@ -18,6 +18,10 @@ list() { ip -oneline address show scope global | awk '{ print $2, $4 }' | sort |
 sent() { awk '$1 == "near:" { print $11 }' /proc/net/dev; }
 until ip link show near | grep -q 'state UP'; do sleep 0.05; done
 for address in 192.0.2.100 192.0.2.100 2001:db8::100; do "$0" add $address; done
+ip address delete 192.0.2.100/25 dev near
+"$0" keep 192.0.2.100 &
+until list | grep -q 192.0.2.100; do sleep 0.2; done
+kill $!
 list
 [ "$(sent)" = 0 ] || echo announced
 for address in 192.0.2.1 192.0.2.200 host; do "$0" add $address 2>&1 | cut -d ';' -f 1; done
@@ -26,7 +30,7 @@ list
 `;
 
 testUnless(missing('ip') ?? noNetwork)(
-  'a floating address finds its network and is announced, and the address of the machine stays',
+  'a floating address finds its network, is announced and put back, and the address of the machine stays',
   async () => {
     const { stdout } = await execa('unshare', ['--net', 'bash', '-ec', SCENE, SCRIPT]);
     expect(stdout.split('\n')).toEqual([

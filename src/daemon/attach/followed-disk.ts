@@ -88,7 +88,7 @@ export class FollowedDisk {
     this.update({ stale: true, started: false });
   }
 
-  /** Kills the programs that keep the file system of a disk that has ended, and unmounts it. */
+  /** Kills the programs that keep the file system of the disk busy, and unmounts it. */
   async unmountByForce(): Promise<void> {
     // Another mirror may have the number of the device now.
     if (!this.#isFile && this.#isGone) return;

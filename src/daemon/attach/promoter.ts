@@ -22,7 +22,14 @@ import { filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { askDaemon } from '../control/client.ts';
 import { isStarting } from './attacher.ts';
 import { FollowedDisk } from './followed-disk.ts';
-import { endUnits, findFailedUnit, orderUnits, startUnits, stopUnits } from './run-units.ts';
+import {
+  endUnits,
+  findActiveUnits,
+  findFailedUnit,
+  orderUnits,
+  startUnits,
+  stopUnits,
+} from './run-units.ts';
 
 const TICK_MS = 100;
 const ASK_ETCD_EVERY_MS = 250;
@@ -59,7 +66,7 @@ export interface PromoterOptions {
 
 const UNKNOWN: Placement = { place: 'nowhere', units: [], leaseSeconds: LEASE_SECONDS.max };
 
-/** Returns after `signal`, or when the mirror is removed. Throws if this machine cannot provide a disk. */
+/** Returns after `signal`, or when the mirror is removed. Without units, throws if there can be no disk. */
 export async function promote(options: PromoterOptions): Promise<void> {
   const { paths, name, places, signal } = options;
   const isServed = async (): Promise<boolean> =>
@@ -76,9 +83,11 @@ export async function promote(options: PromoterOptions): Promise<void> {
     const daemon = findDaemon(paths, name)?.pid;
     const error = await new Promotion(options, found).run().catch(expected);
     if (error === undefined) continue;
+    options.say(error.message);
     // A daemon that is just ending refuses the connection.
     await sleep(DAEMON_ANSWER_MS_MAX, { signal });
-    if (findDaemon(paths, name)?.pid === daemon && (await isServed())) throw error;
+    const isFinal = found.units.length === 0 && findDaemon(paths, name)?.pid === daemon;
+    if (isFinal && (await isServed())) throw error;
   }
 }
 
@@ -191,16 +200,24 @@ class Promotion {
     const stopped = this.#units.slice(first);
     await stopUnits(stopped, this.#lost.signal);
     if (this.#lost.signal.aborted || stopped.length === 0) return;
-    this.#units = this.#units.slice(0, first);
+    const busy = await findActiveUnits(stopped);
+    this.#units = [...this.#units.slice(0, first), ...busy];
     this.#disk.update({ units: this.#units, started: false });
-    this.#options.say(`stopped ${stopped.toReversed().join(', ')}`);
+    const done = `stopped ${stopped.toReversed().join(', ')}`;
+    this.#options.say(busy.length === 0 ? done : `cannot stop ${busy.join(', ')}`);
   }
 
   async #release(): Promise<boolean> {
     this.#applied = null;
     await this.#stopFrom(0);
     if (this.#lost.signal.aborted) return false;
-    return await pollUntil(() => this.#disk.remove(), { everyMs: TICK_MS, limitMs: CLOSE_MS_MAX });
+    // Only `move` can be refused.
+    const mustLeave = this.#hasFailed || this.#options.signal.aborted;
+    const remove = async (): Promise<boolean> => {
+      if (mustLeave && this.#units.length > 0) await this.#disk.unmountByForce();
+      return await this.#disk.remove();
+    };
+    return await pollUntil(remove, { everyMs: TICK_MS, limitMs: CLOSE_MS_MAX });
   }
 
   async #stepDown(cause: string): Promise<void> {

@@ -85,7 +85,12 @@ export async function startUnits(
   return await findFailedUnit(units);
 }
 
-/** Stops the last one first. */
+export async function findActiveUnits(units: readonly string[]): Promise<string[]> {
+  const states = await show('ActiveState', units);
+  return units.filter((_, index) => states[index] === 'active');
+}
+
+/** Stops the last one first. A mount that is busy stays. */
 export async function stopUnits(units: readonly string[], signal?: AbortSignal): Promise<void> {
   for (const group of (await withParts(units)).reverse()) await systemctl(['stop'], group, signal);
 }

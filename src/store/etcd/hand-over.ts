@@ -14,6 +14,7 @@ import { command, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { StoreHost, Succession } from '../../daemon/active-store.ts';
+import { unitOf } from '../../daemon/attach/outlive-mounts.ts';
 import type { MovePlan, MoveRequest } from '../../daemon/control/protocol/messages.ts';
 import { type Notice, notice } from '../../daemon/events/event-text.ts';
 import { every, pollUntil, within } from '../../io/timers.ts';
@@ -67,6 +68,7 @@ export class HandOver implements Succession {
     // One more round lets `move` learn of the failure.
     const isNew = cause !== this.failure;
     this.failure = cause;
+    if (cause !== null && this.#needsRestart) return this.stepDown(cause);
     if (isNew || others.standbys.length === 0) return;
     const successor = (await this.#lacksPrimary()) ? await giveWay(stored, others.node) : null;
     if (successor !== null)
@@ -77,6 +79,12 @@ export class HandOver implements Succession {
     if (loss !== null) return;
     turns.failedAtMs = performance.now();
     await this.#leave(node, notice('stepped-down', 'bad', `stepped down for ${to}: ${cause}`));
+  }
+
+  /** Only a start of the service starts an attacher. Without one, this machine is no useful standby. */
+  get #needsRestart(): boolean {
+    const isService = unitOf(process.pid) === `mirrorctl@${this.#request.name}.service`;
+    return isService && this.#attacherPid === null;
   }
 
   async #lacksPrimary(): Promise<boolean> {

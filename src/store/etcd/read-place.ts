@@ -1,15 +1,16 @@
 /** Tells the attacher where the mirror is, and writes the key `next` for it and for the daemon. */
 
+import { originOf } from '../../cluster/rules/clones.ts';
 import { leasesIn } from '../../cluster/rules/lease-times.ts';
 import { RESERVED } from '../../cluster/rules/node-session.ts';
 import { PLACE_KEYS, placeOf } from '../../cluster/rules/succession.ts';
-import { type Answer, isAsIn } from '../../cluster/rules/transaction.ts';
+import { type Answer, findAll, isAsIn, partOf } from '../../cluster/rules/transaction.ts';
 import { RESERVATION_SECONDS } from '../../core/time-limits.ts';
 import type { Placement, PlaceReader } from '../../daemon/attach/promoter.ts';
 import { settingsOf, withShared } from '../../schema/settings/setting-rules.ts';
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
-import { nodeName, ownNodeIn } from './node-name.ts';
+import { nodeOrigin, ownNodeIn } from './node-name.ts';
 import { readShared } from './shared-settings.ts';
 import type { StoredMirror } from './stored-mirror.ts';
 
@@ -30,19 +31,26 @@ export class PlaceInEtcd implements PlaceReader {
     this.#stored = stored;
   }
 
+  /** The daemon keeps its name when the host gets another one. */
+  #nodeIn(snapshot: Answer): string {
+    const origin = nodeOrigin(this.#paths);
+    const own = findAll(snapshot, 'sess/').find(({ value }) => originOf(value) === origin);
+    return own === undefined ? ownNodeIn(snapshot, this.#paths) : partOf(own);
+  }
+
   async read(): Promise<Placement> {
     const { snapshot, pairs } = await readShared(this.#paths, this.#stored);
     const { run, lease } = settingsOf(withShared([], pairs));
     const [leaseSeconds = lease] = leasesIn(snapshot).values();
-    return { place: placeOf(snapshot, ownNodeIn(snapshot, this.#paths)), units: run, leaseSeconds };
+    return { place: placeOf(snapshot, this.#nodeIn(snapshot)), units: run, leaseSeconds };
   }
 
   async awaitRestart(): Promise<void> {
     const snapshot = await this.#stored.commit({ reads: PLACE_KEYS });
-    const isHere = placeOf(snapshot, ownNodeIn(snapshot, this.#paths)) === 'here';
+    const isHere = placeOf(snapshot, this.#nodeIn(snapshot)) === 'here';
     // Otherwise the session may be that of the next daemon, and nothing would end the reservation.
     const isDead = findDaemon(this.#paths, this.#stored.name) === null;
-    if (isHere && isDead) await reserve(this.#stored, snapshot, nodeName(this.#paths));
+    if (isHere && isDead) await reserve(this.#stored, snapshot, this.#nodeIn(snapshot));
   }
 
   async cancelMove(): Promise<void> {
