@@ -7,11 +7,12 @@
 
 import { violationMessage } from '../../simulator/simulation.ts';
 import { violate } from '../../simulator/violation.ts';
-import { SimulatedCluster } from '../cluster/simulator/simulated-cluster.ts';
+import type { SimulatedCluster } from '../cluster/simulator/simulated-cluster.ts';
 import { REGION_BLOCKS } from '../cluster/simulator/simulated-leg.ts';
 import type { SimulatedNode } from '../cluster/simulator/simulated-node.ts';
 import type { ClusterBug } from './cluster-bugs.ts';
 import { CLUSTER_BUGS } from './cluster-bugs.ts';
+import { clusterForBug } from './detection.ts';
 import { RegionTimeline } from './region-timeline.ts';
 import { isExpected } from './violations.ts';
 
@@ -55,7 +56,7 @@ function slowDownReads(node: SimulatedNode, { network }: SimulatedCluster): void
 
 /** Without the checks that would end a run before its harm shows on the legs. */
 function createCluster(seed: number, bug: ClusterBug | null): [SimulatedCluster, RegionTimeline] {
-  const cluster: SimulatedCluster = new SimulatedCluster({
+  const cluster: SimulatedCluster = clusterForBug({
     seed,
     isShared: true,
     hasBusyRecovery: true,
