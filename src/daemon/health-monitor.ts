@@ -175,7 +175,14 @@ export class HealthMonitor {
     const cause = `its daemon has ended: ${known?.message ?? String(error)}`;
     const activate = step('', command`mirrorctl activate ${name} --detach`);
     const condition = withoutDaemon(cause, known?.hint ? known.advice : [activate]);
-    void this.alerts.send(condition, 'change', Date.now());
+    // Otherwise the next activation would report them, which on a standby can be months later.
+    const nowMs = Date.now();
+    void this.alerts.send(
+      withNews(name, condition, this.incidents.findNews(nowMs)),
+      'change',
+      nowMs,
+    );
+    this.incidents.recordAlert(nowMs);
   }
 
   #begin(): void {

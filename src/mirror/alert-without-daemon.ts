@@ -23,7 +23,7 @@ import { findDaemon } from '../state-dir/mirror-lock.ts';
 import { refuseForeignState } from '../state-dir/paths.ts';
 import { findEnabledService } from '../state-dir/service-unit.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
-import { ANSWER_MS_MAX, isServedHere } from './daemon-connection.ts';
+import { ANSWER_MS_MAX, askWaiting, isServedHere } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
 
@@ -115,18 +115,24 @@ export async function reportFailedActivation(
   await Promise.all([sendIfDue(mirror, alerts, condition), alerts.close()]);
 }
 
+/** Loads the client of etcd only for a standby. */
+async function lookAsStandby(mirror: MirrorAccess, file: HealthFile): Promise<Condition | null> {
+  if ((await askWaiting(mirror))?.standby !== true) return null;
+  const { findStandbyCondition } = await import('./standby-condition.ts');
+  return await findStandbyCondition(mirror, file.read().alert);
+}
+
 /** Sends the alerts of a standby (standby-condition.ts) until `signal` aborts. */
 export async function alertAsStandby(
   mirror: MirrorAccess,
   currentHooks: () => readonly Hook[],
   signal: AbortSignal,
 ): Promise<void> {
-  const { findStandbyCondition } = await import('./standby-condition.ts');
   const file = new HealthFile(mirror.paths, mirror.name);
   for (let pauseMs: number = STANDBY_PAUSE_MS.first; !signal.aborted; pauseMs *= 2) {
     pauseMs = Math.min(pauseMs, STANDBY_PAUSE_MS.max);
     await sleep(pauseMs, { ref: false, signal });
-    const found = signal.aborted ? null : await findStandbyCondition(mirror, file.read().alert);
+    const found = signal.aborted ? null : await lookAsStandby(mirror, file);
     if (found === null || signal.aborted) continue;
     await sendIfDue(mirror, openAlerts(mirror, currentHooks()), found);
   }
@@ -148,8 +154,9 @@ export async function sendDueAlerts(
   const status = file.read().shouldBeActive ? await readStatus(mirror).catch(expected) : null;
   // Read again, because a deactivation may have been in progress.
   const { shouldBeActive, isOpen } = file.read();
-  const condition =
+  const missing =
     status && shouldBeActive ? explainMissingDaemon(mirror.name, status, isOpen) : null;
+  const condition = missing ?? (await lookAsStandby(mirror, file));
   return (condition && (await sendIfDue(mirror, alerts, condition))) ?? (await alerts.retry());
 }
 

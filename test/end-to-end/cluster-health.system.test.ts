@@ -135,6 +135,16 @@ testUnless(noEtcd ?? noFuse)(
   },
 );
 
+test('a machine that has the mirror, but no disk for its units, is not healthy', async () => {
+  const [first] = await twoMachines();
+  const inbox = Inbox.of(first);
+  await first.do('set', 'm', 'run=srv.mount');
+  await first.activate();
+  await receives(inbox, /^degraded .*the service on \S+ does not work: it has no disk/m);
+  await first.do('deactivate', 'm');
+  expect(inbox.healths.at(-1)).toBe('degraded');
+});
+
 /** Returns its URI. */
 async function startEtcdWithTls(directory: string): Promise<string> {
   const [port, peerPort] = await freePorts(2);
@@ -167,11 +177,11 @@ testUnless(noEtcd ?? noOpenssl)(
     const inbox = Inbox.of(first);
     await first.activate();
     await receives(inbox, /AT RISK.*certificate of etcd member.*; the certificate of \S+ must be/);
-    for (const [file, signer] of [
-      ['ca-cert.pem', ['-signkey', 'ca-key.pem']],
-      ['server-cert.pem', ['-CA', 'ca-cert.pem', '-CAkey', 'ca-key.pem']],
+    for (const [file, options] of [
+      ['ca-cert.pem', '-in ca-cert.pem -signkey ca-key.pem'],
+      ['server-cert.pem', '-req -in request -extfile names -CA ca-cert.pem -CAkey ca-key.pem'],
     ] as const) {
-      await execa('openssl', ['x509', '-in', file, '-out', 'new', '-days', '90', ...signer], {
+      await execa('openssl', ['x509', '-out', 'new', '-days', '90', ...options.split(' ')], {
         cwd: directory,
       });
       await rename(path.join(directory, 'new'), path.join(directory, file));
