@@ -55,7 +55,7 @@ export const FORMATS = {
   backupRecord: { schema: 'mirrorctl.backups/1' },
   event: { schema: 'mirrorctl.event/1', mayLackSchema: true },
   health: { schema: 'mirrorctl.health/1' },
-  /** Version 1 lacks the incident `protection`, and version 2 `takeover` and `risk`. */
+  /** Version 1 lacks the incident `protection`, and version 2 `takeover`, `step-down` and `risk`. */
   trouble: { schema: 'mirrorctl.trouble/3', migrations: { 1: keepAsIs, 2: keepAsIs } },
   historyRecord: { schema: 'mirrorctl.history/1', mayLackSchema: true },
   attachment: { schema: 'mirrorctl.attachment/1', mayLackSchema: true },

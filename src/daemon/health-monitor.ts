@@ -31,7 +31,7 @@ import { ClusterWatch } from './cluster-watch.ts';
 import type { ControlAnswer, ControlRequest } from './control/protocol/messages.ts';
 import { conditionOf, isLossOfLeg, withNews, withoutDaemon } from './events/alert-text.ts';
 import type { Alerts } from './events/alerts.ts';
-import { type Notice, notice } from './events/event-text.ts';
+import { CRASHED, type Notice } from './events/event-text.ts';
 import { Incidents } from './events/incidents.ts';
 
 const TICK_MS = 250;
@@ -232,9 +232,3 @@ export class HealthMonitor {
     this.incidents.recordAlert(nowMs);
   }
 }
-
-const CRASHED = notice(
-  'crashed',
-  'warning',
-  'the previous daemon was not deactivated: it has crashed or was killed, or the machine has stopped',
-);

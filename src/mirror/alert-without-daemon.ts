@@ -9,7 +9,8 @@ import { type Condition, conditionOf, withoutDaemon } from '../daemon/events/ale
 import { Alerts } from '../daemon/events/alerts.ts';
 import { EventHooks, HOOK_LIMITS } from '../daemon/events/event-hooks.ts';
 import { EventLog } from '../daemon/events/event-log.ts';
-import { type Notice, notice } from '../daemon/events/event-text.ts';
+import { CRASHED, type Notice, notice } from '../daemon/events/event-text.ts';
+import { Incidents } from '../daemon/events/incidents.ts';
 import { sleep } from '../io/timers.ts';
 import { findAlertReason } from '../schema/alert-rule.ts';
 import type { Hook } from '../schema/settings/setting-table.ts';
@@ -115,6 +116,28 @@ export async function reportFailedActivation(
   await Promise.all([sendIfDue(mirror, alerts, condition), alerts.close()]);
 }
 
+/**
+ * The next activation would report the crash of the previous daemon, perhaps months later. It needs
+ * no alert, because the machine that has taken over has sent one.
+ */
+async function recordCrash(
+  mirror: MirrorAccess,
+  hooks: readonly Hook[],
+  signal: AbortSignal,
+): Promise<void> {
+  const status = await readStatus(mirror).catch(expected);
+  if (status instanceof MirrorError || signal.aborted) return;
+  if (status.waiting === null || !status.active) return;
+  const alerts = openAlerts(mirror, hooks);
+  const incidents = new Incidents(alerts.trouble);
+  new EventLog(mirror.paths, mirror.name, false, (event) => {
+    alerts.hooks.run(event);
+    incidents.noteEvent(event);
+  }).record(CRASHED);
+  incidents.recordAlert(mirror.caller.now().getTime());
+  alerts.file.update({ isOpen: false });
+}
+
 /** Loads the client of etcd only for a standby. */
 async function lookAsStandby(mirror: MirrorAccess, file: HealthFile): Promise<Condition | null> {
   if ((await askWaiting(mirror))?.standby !== true) return null;
@@ -132,6 +155,7 @@ export async function alertAsStandby(
   for (let pauseMs: number = STANDBY_PAUSE_MS.first; !signal.aborted; pauseMs *= 2) {
     pauseMs = Math.min(pauseMs, STANDBY_PAUSE_MS.max);
     await sleep(pauseMs, { ref: false, signal });
+    if (file.read().isOpen && !signal.aborted) await recordCrash(mirror, currentHooks(), signal);
     const found = signal.aborted ? null : await lookAsStandby(mirror, file);
     if (found === null || signal.aborted) continue;
     await sendIfDue(mirror, openAlerts(mirror, currentHooks()), found);

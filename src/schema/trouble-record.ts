@@ -19,6 +19,7 @@ const INCIDENT = {
     'spare-unusable',
     'protection',
     'takeover',
+    'step-down',
     'risk',
   ),
   /** Of the leg or spare, or the name of a protection or risk; null: it concerns the mirror. */
@@ -78,7 +79,7 @@ export function describeTrouble({ incidents, undelivered }: TroubleRecord): {
 
 const UNDELIVERED_MAX = 64;
 /** Each takeover is reported, but machines that keep dying must not flood the mail. */
-const TAKEOVER_PAUSE_MS = 5 * 60_000;
+const TAKEOVERS = { withoutPause: 10, pauseMs: 5 * 60_000 } as const;
 const QUICK_RETRIES_MS = 20 * 60_000;
 
 /** Adds an incident, or adds its count to an earlier one of the same kind and path. */
@@ -95,7 +96,9 @@ const CHANGES_HEALTH: readonly Incident['kind'][] = ['leg', 'sectors', 'vote', '
 /** A daemon that crashes each second must not send as many mails: the count must double, or a day pass. */
 export function needsAlert(one: StoredIncident, nowMs: number): boolean {
   if (CHANGES_HEALTH.includes(one.kind) || one.count === one.alertedCount) return false;
-  const pauseMs = one.kind === 'takeover' ? TAKEOVER_PAUSE_MS : REMIND_EVERY_MS;
+  const hasMoved = one.kind === 'takeover' || one.kind === 'step-down';
+  if (hasMoved && one.count <= TAKEOVERS.withoutPause) return true;
+  const pauseMs = hasMoved ? TAKEOVERS.pauseMs : REMIND_EVERY_MS;
   return one.count >= 2 * one.alertedCount || Math.abs(nowMs - one.alertedAtMs) >= pauseMs;
 }
 

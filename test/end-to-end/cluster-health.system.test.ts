@@ -102,6 +102,9 @@ test('a takeover is an alert, and the dead machine gives its all-clear as a stan
 
   startStandby(first);
   await receives(ofFirst, /^ok .* is OK, was \w+: this machine is a standby/m);
+  await expect
+    .poll(async () => (await first.status()).incidents, SELDOM)
+    .toContainEqual(expect.objectContaining({ kind: 'crash' }));
 });
 
 testUnless(noEtcd ?? noFuse)(
@@ -140,7 +143,7 @@ test('a machine that has the mirror, but no disk for its units, is not healthy',
   const inbox = Inbox.of(first);
   await first.do('set', 'm', 'run=srv.mount');
   await first.activate();
-  await receives(inbox, /^degraded .*the service on \S+ does not work: it has no disk/m);
+  await receives(inbox, /^degraded .*the service on \S+ does not work: no attacher/m);
   await first.do('deactivate', 'm');
   expect(inbox.healths.at(-1)).toBe('degraded');
 });

@@ -6,6 +6,7 @@ import {
   type MemberStatus,
 } from '../../src/schema/status/cluster-status.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
+import { needsAlert } from '../../src/schema/trouble-record.ts';
 import { type ClusterFacts, RiskWatch } from '../../src/status/cluster-risks.ts';
 import { NOTHING_TO_ADD } from '../../src/status/observation.ts';
 import { findWeakness } from '../../src/status/redundancy.ts';
@@ -111,3 +112,17 @@ test.each<[string | null, Partial<MirrorStatus>]>([
     words && expect.stringContaining(words),
   );
 });
+
+test.each([
+  [3, 0, true],
+  [11, 0, false],
+  [11, 5, true],
+])(
+  'takeover number %i, %i minutes after the last alert, needs one: %s',
+  (count, minutes, isDue) => {
+    const incident = { kind: 'takeover', path: null, count, at: '', text: '' } as const;
+    expect(
+      needsAlert({ ...incident, alertedCount: count - 1, alertedAtMs: 0 }, minutes * 60_000),
+    ).toBe(isDue);
+  },
+);

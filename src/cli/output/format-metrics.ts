@@ -244,7 +244,7 @@ function clusterMetrics(mirrors: readonly MirrorStatus[]): Metric[] {
     metric('standbys', 'Machines that wait to take over', ({ standbys }) => standbys.length),
     metric(
       'takeovers',
-      'Takeovers and step-downs of this machine that are not acknowledged',
+      'Takeovers by this machine that are not acknowledged',
       ({ incidents }) => incidents.find(({ kind }) => kind === 'takeover')?.count ?? 0,
     ),
     metric(

@@ -294,6 +294,12 @@ export function stateFailedNotice({ message, hint, facts }: MirrorError): Notice
   return notice('state-failed', 'bad', `state file: ${message}`, fields);
 }
 
+export const CRASHED = notice(
+  'crashed',
+  'warning',
+  'the previous daemon was not deactivated: it has crashed or was killed, or the machine has stopped',
+);
+
 export const STATE_WRITTEN = notice('state-written', 'good', 'state file: writable again');
 
 export function reconnectedNotice(

@@ -15,7 +15,7 @@ import { countBlocks } from '../../status/damage-problem.ts';
 const KIND_OF_EVENT: Partial<Record<EventName, Incident['kind']>> = {
   crashed: 'crash',
   'took-over': 'takeover',
-  'stepped-down': 'takeover',
+  'stepped-down': 'step-down',
   'risk-found': 'risk',
   degraded: 'leg',
   'leg-failed': 'leg',
