@@ -303,11 +303,15 @@ problem(
     needServerProcess();
     const servers = await inEtcd();
     await activate('--shared');
-    const other = await otherMachine('--shared', '--lease', '4');
+    const other = await otherMachine('--shared');
+    const { node } = (await other.status()).nodes.find(({ local }) => local);
     const pid = await pidOf(other);
     await write(0, other);
     process.kill(pid, 'SIGKILL');
     for (const server of servers) server.signal('SIGSTOP');
+    // The session ends now, because the silence of the servers would count during its lease.
+    const ended = { compares: [], puts: [], deletes: [{ key: `sess/${node}` }], reads: [] };
+    await etcd.connect().commit(ended, '/mirrorctl/m/', 0, { timeoutMs: SELDOM.timeout });
     return () => servers.map((server) => server.signal('SIGCONT'));
   },
   noEtcd,
