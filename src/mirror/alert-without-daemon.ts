@@ -29,8 +29,8 @@ import type { MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
 
 const ASK_EVERY_MS = 500;
-/** The pause doubles, because a standby asks for the status through etcd. */
-const STANDBY_PAUSE_MS = { first: 1_000, max: 16_000 } as const;
+/** The pause doubles, because a standby asks for the status through etcd. The first must not slow a restart. */
+const STANDBY_PAUSE_MS = { first: 2_000, max: 16_000 } as const;
 /** A daemon may try many alerts, but a hook that hangs is tried with only two of them. */
 const DELIVERY_MS_MAX = 3 * HOOK_LIMITS.runMsMax;
 
