@@ -243,7 +243,7 @@ describe.each(['disk', 'core', 'etcd'])(
 );
 
 testUnless(noEtcd)(
-  'a machine that takes over knows the last check, and only the one that is cut off alerts',
+  'a machine that takes over knows the last check, and each of the two alerts once',
   async () => {
     needDaemonProcess();
     const { mirror: first } = await create('etcd', WAYS[0] as Way);
@@ -264,6 +264,7 @@ testUnless(noEtcd)(
     expect(Date.parse((await lastCheck(second)) ?? '')).toBeGreaterThanOrEqual(checkedMs);
     await expect.poll(async () => (await first.status()).pid, WAIT_LIMIT).toBeNull();
     await first.do('status', '--alert');
-    expect([here.healths, there.healths]).toEqual([['failed'], []]);
+    expect(await there.until(1)).toContain('taken over from');
+    expect([here.healths, there.healths]).toEqual([['failed'], ['ok']]);
   },
 );
