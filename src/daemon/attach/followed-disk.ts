@@ -97,9 +97,7 @@ export class FollowedDisk {
     const loops = this.#isFile ? (await runTool('losetup', words)).output : null;
     for (const device of loops?.split('\n') ?? [this.#device]) {
       const mountPoint = findMountPoint(device);
-      if (mountPoint === null) continue;
-      await runTool('fuser', ['--kill', '--mount', device]);
-      await runTool('umount', [mountPoint]);
+      if (mountPoint !== null) await unmount(device, mountPoint);
     }
   }
 
@@ -126,4 +124,11 @@ export class FollowedDisk {
     const identity = stat && identityOf(stat);
     return identity === null || findHolder(this.#device, identity) === null;
   }
+}
+
+async function unmount(device: string, mountPoint: string): Promise<void> {
+  const killed = await runTool('fuser', ['--kill', '--mount', device]);
+  const { failure } = await runTool('umount', [mountPoint]);
+  // Without fuser the programs stay. Their mount must go, or the next turn would take it for its own.
+  if (failure !== null && killed.failure !== null) await runTool('umount', ['--lazy', mountPoint]);
 }
