@@ -56,6 +56,12 @@ test('a leg that wakes during a takeover neither delays it nor serves the dead n
   }
 });
 
+test('a primary that has failed takes over again if its successor is gone', () => {
+  const shortcuts = { keepsExtents: true, passesHoles: false, hasNearLegs: true };
+  const options = { seed: 721_700_849, isShared: true, hasPowerFailures: true, shortcuts };
+  expect(() => losePrimary(new SimulatedCluster(options))).not.toThrow();
+});
+
 test('no fault overwrites a version of a known mismatch', () => {
   for (let seed = 1; seed <= SEEDS / 2; seed += 1) {
     keepVersions(

@@ -353,6 +353,9 @@ export class LogClient {
     // The debts of a node that has died meanwhile would keep legs from becoming the primary.
     if (unusable.length > 0) yield* this.#deadNodes.removeCutOff();
     yield* this.#state.replacePrimary(unusable);
+    // A leg that has failed and is complete again is better than a successor that is gone.
+    if (this.#failedLegs.some((leg) => !this.#absentLegs.includes(leg)))
+      yield* this.#state.replacePrimary(this.#absentLegs);
     const snapshot = yield* this.#session.readLog();
     if (yield* this.#state.admitRestartedLegs(snapshot, this.#absentLegs)) return;
     if (yield* this.#near.moveAtStart(snapshot, unusable, this.#deadNodes.tornCount)) return;
