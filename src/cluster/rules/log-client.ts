@@ -136,7 +136,7 @@ export class LogClient {
   }
 
   /** The legs that had stopped serving a dead node before its session ended. */
-  get silentLegs(): ReadonlySet<string> {
+  get barredLegs(): ReadonlySet<string> {
     return this.#deadNodes.barred;
   }
 

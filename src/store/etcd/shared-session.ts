@@ -216,7 +216,7 @@ export class SharedSession {
     const definition = this.stored.definitionIn(stored);
     const ready = node.runUntil(() => node.client.phase === 'ready');
     // While the mirror waits for a leg, each gets its full time.
-    const silent = ready.then(() => (this.obstacle === null ? [...node.client.silentLegs] : []));
+    const silent = ready.then(() => (this.obstacle === null ? [...node.client.barredLegs] : []));
     const [attached] = await Promise.all([
       attachLegs(this.stored, stored, ownerOf(stored, owner), silent),
       ready,
