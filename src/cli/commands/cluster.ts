@@ -40,7 +40,7 @@ export const clusterInit: Command = {
     { words: 'mirrorctl cluster init host1 host2 host3', does: 'write a file for each machine' },
   ],
   notes: [
-    'Writes HOST.join for each machine into the working directory. Whoever has such a file can read and change all mirrors of the cluster.',
+    'Writes HOST.join for each machine into the working directory. Anyone with such a file can read and change all mirrors of the cluster.',
   ],
   run: carryOut(async (site, input, flags) => {
     const given = flags.value('port') ?? String(DEFAULT_PORT);
