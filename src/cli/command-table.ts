@@ -100,8 +100,16 @@ export const COMMANDS: readonly CommandEntry[] = [
     entry('backup list', 'List the backups in a directory', backup('backupList')),
     entry('backup verify', 'Check backups for damage', backup('backupVerify')),
     entry('backup prune', 'Remove old backups', () => import('./commands/backup-prune.ts')),
-    entry('backup restore', 'Write a backup to a file or disk', restore('backupRestore')),
-    entry('backup rollback', 'Return a mirror to a backup', restore('backupRollback')),
+    entry(
+      'backup restore',
+      'Write a backup to a file or disk',
+      () => import('./commands/backup-restore.ts'),
+    ),
+    entry(
+      'backup rollback',
+      'Return a mirror to a backup',
+      () => import('./commands/backup-rollback.ts'),
+    ),
   ]),
   ...task('Set up several machines', [
     entry('cluster init', 'Make the keys of a new cluster', cluster('clusterInit')),
@@ -206,10 +214,6 @@ function recovery(
   name: Extract<keyof typeof import('./commands/recovery.ts'), `recovery${string}`>,
 ): CommandEntry['load'] {
   return async () => ({ command: (await import('./commands/recovery.ts'))[name] });
-}
-
-function restore(name: keyof typeof import('./commands/backup-restore.ts')): CommandEntry['load'] {
-  return async () => ({ command: (await import('./commands/backup-restore.ts'))[name] });
 }
 
 function backup(name: keyof typeof import('./commands/backup.ts')): CommandEntry['load'] {

@@ -1,4 +1,4 @@
-/** `mirrorctl backup restore` and `backup rollback`: write a backup to a file, a disk or a mirror. */
+/** `mirrorctl backup restore`: writes a backup to a file or a disk. */
 
 import path from 'node:path';
 import { withDirectory } from '../../backup/backup-directory.ts';
@@ -6,17 +6,16 @@ import { nameOf } from '../../backup/backup-series.ts';
 import { chooseBackup, type RestoreWishes } from '../../backup/restore-backup.ts';
 import { planDisk } from '../../backup/restore-disk.ts';
 import { planFile } from '../../backup/restore-file.ts';
-import { formatLocalTime } from '../../backup/restore-time.ts';
-import { command, formatStep, step } from '../../core/advice.ts';
+import { formatStep, step, command as typed } from '../../core/advice.ts';
 import { type ByteRanges, endOf } from '../../core/byte-ranges.ts';
 import { EXIT, type ExitCode } from '../../core/errors.ts';
-import { printable, quoted } from '../../core/printable.ts';
+import { printable } from '../../core/printable.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { identityAt } from '../../io/identity/device-identity.ts';
 import { refuseFileOfMirror } from '../../mirror/backup-source.ts';
 import { listMirrors } from '../../state-dir/definition-file.ts';
-import { BACKUP_DIRECTORY, MIRROR } from '../args/common-arguments.ts';
-import { mirrorFor, ownPathsFor } from '../args/find-mirror.ts';
+import { BACKUP_DIRECTORY } from '../args/common-arguments.ts';
+import { ownPathsFor } from '../args/find-mirror.ts';
 import type { Flags, FlagTable } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
@@ -25,7 +24,7 @@ import { PROGRESS_FLAG } from '../output/progress.ts';
 import { watchJob } from '../output/watch-backup.ts';
 import { foreseeLoss } from '../prompts/confirm-loss.ts';
 
-const FLAGS: FlagTable = {
+export const FLAGS: FlagTable = {
   at: {
     metavar: 'BACKUP',
     help: "a name from `backup list`, or the last backup until a local time such as 2027-01-26, 'yesterday 18:00' or '3 days ago'; default: the newest",
@@ -33,14 +32,14 @@ const FLAGS: FlagTable = {
   partial: { help: 'of a damaged backup, restore all that is intact, and list the rest' },
   ...PROGRESS_FLAG,
 };
-const EXIT_CODES = { [EXIT.findings]: 'with --partial: some bytes are damaged' };
+export const EXIT_CODES = { [EXIT.findings]: 'with --partial: some bytes are damaged' };
 
-const readWishes = (flags: Flags): RestoreWishes => ({
+export const readWishes = (flags: Flags): RestoreWishes => ({
   at: flags.value('at'),
   isPartial: flags.has('partial'),
 });
 
-export const backupRestore: Command = {
+export const command: Command = {
   args: [
     BACKUP_DIRECTORY,
     { name: 'FILE', help: 'the new image, or a disk', min: 1, max: 1, completes: 'file' },
@@ -94,66 +93,14 @@ export const backupRestore: Command = {
 };
 
 function formatNext(file: string, sectorBytes: number | null, sizeBytes: number | false): string {
-  const sectors = sectorBytes === null ? [] : command`--sector-size ${sectorBytes}`;
-  const size = sizeBytes === false ? [] : command`--size ${sizeBytes}`;
+  const sectors = sectorBytes === null ? [] : typed`--sector-size ${sectorBytes}`;
+  const size = sizeBytes === false ? [] : typed`--size ${sizeBytes}`;
   return formatStep(
-    step('next: ', command`mirrorctl create NAME ${file} NEW-LEG ${sectors} ${size}`),
+    step('next: ', typed`mirrorctl create NAME ${file} NEW-LEG ${sectors} ${size}`),
   );
 }
 
-export const backupRollback: Command = {
-  args: [MIRROR, BACKUP_DIRECTORY],
-  flags: {
-    'backup-first': {
-      help: 'add the present data to DIR first, and remove no backup; a terminal offers that',
-    },
-    ...FLAGS,
-  },
-  changes: true,
-  losesData: true,
-  dashboard: {
-    label: 'Roll back to a backup',
-    usual: ['--at', '--backup-first'],
-    offers: ({ active }) => [active && { rank: 'last' }],
-  },
-  examples: [
-    {
-      words: 'mirrorctl backup rollback m0 /backup/m0 --at yesterday --backup-first',
-      does: 'keep the present data, and return to that of yesterday',
-    },
-  ],
-  notes: [
-    'The mirror must be active, detached and without clients. The backup is verified first, and only what differs is written. After an interruption, clients are refused until the command is repeated.',
-  ],
-  exitCodes: EXIT_CODES,
-
-  async run(environment, input, flags) {
-    const mirror = mirrorFor(environment, flags, input.one('NAME'));
-    const [directory, dryRun] = [
-      path.resolve(environment.cwd, input.one('DIR')),
-      flags.has('dry-run'),
-    ];
-    const offer = async (): Promise<boolean> =>
-      /^\s*y/i.test(await environment.prompt('Back up the present data first? [y/N] '));
-    const asks = environment.canAsk && !dryRun && !flags.has('yes');
-    const backsUp = flags.has('backup-first') || (asks && offer);
-    const request = { ...readWishes(flags), directory, dryRun, backsUp };
-    const job = { name: 'backup-rollback', subject: mirror.name };
-    const done = await watchJob(environment, flags, job, (watcher) =>
-      mirror.rollBack(request, watcher),
-    );
-    if (dryRun) foreseeLoss(environment, printable(done.loss));
-    const result = `${mirror.name}: rolled back to ${done.backup} (${formatLocalTime(new Date(done.at))} local time), wrote ${formatBytes(done.writtenBytes)}`;
-    const lines = dryRun ? [done.loss, 'dry run: nothing was changed'] : [result];
-    if (done.savedAs !== null)
-      lines.push(
-        `undo: mirrorctl backup rollback ${mirror.name} ${quoted(directory)} --at ${quoted(done.savedAs)}`,
-      );
-    return report(environment, flags, { schema: 'mirrorctl.backup-rollback/1', ...done }, lines);
-  },
-};
-
-function report(
+export function report(
   environment: Environment,
   flags: Flags,
   document: { readonly schema: string; readonly damagedRanges: ByteRanges },
