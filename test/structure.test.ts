@@ -2,6 +2,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
+import { getSystemErrorMap } from 'node:util';
 import { expect, test } from 'vitest';
 
 const SRC = path.resolve(import.meta.dirname, '../src');
@@ -133,6 +134,30 @@ test('only io/timers.ts turns a timer into a promise', () => {
     ({ name, lines }) => folderOf(name) !== 'tui' && lines.some((line) => sleeps.test(line)),
   );
   expect(found.map(({ name }) => name)).toEqual([]);
+});
+
+test('only io-error.ts names system errors, because Node.js lacks some names', () => {
+  // mirrorctl calls the first one EOPNOTSUPP, and Node.js 20 lacks the others.
+  const named = [...getSystemErrorMap().values()].map(([name]) => name);
+  const safe = named.filter((name) => !['ENOTSUP', 'ENOEXEC', 'EDQUOT'].includes(name));
+  const patterns = [
+    /getSystemError/g,
+    /{[^{}]*\bcode\b[^{}]*}(?:: | = \w+ as |, [^=\n]*= \[\w+ as )NodeJS\.ErrnoException/g,
+    /(?:ErrnoException[^)\n]*\)\??|\bcause)\.code(?! [!=]== (?:undefined|'))/g,
+  ];
+  const found = files
+    .filter(({ name }) => name !== 'io/syscalls/io-error.ts')
+    .flatMap(({ name, lines }) => {
+      const text = lines.join('\n');
+      const compared = [...text.matchAll(/\.code [!=]== '(E[A-Z0-9]+)'/g)];
+      // In other files, `cause` is a MirrorError.
+      const raw = text.includes('ErrnoException') ? patterns : patterns.slice(0, 1);
+      return [
+        ...raw.flatMap((pattern) => text.match(pattern) ?? []),
+        ...compared.filter(([, code]) => !safe.includes(code)).map(([all]) => all),
+      ].map((use) => `src/${name}: use codeOf or formatCause instead of ${use}`);
+    });
+  expect(found).toEqual([]);
 });
 
 /** The modules of the engine worker that contain calls that block, and what these calls are for. */

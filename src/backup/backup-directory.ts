@@ -18,7 +18,7 @@ import { fileSystemOf } from '../io/open/device-properties.ts';
 import { lockFile, WRITERS_ONLY } from '../io/open/file-locks.ts';
 import { LARGER_FILES, whyTooLarge } from '../io/open/file-size-limit.ts';
 import { syncDirectory, writeAt } from '../io/syscalls/file-calls.ts';
-import { isMediumError, isNoSpace } from '../io/syscalls/io-error.ts';
+import { codeOf, isMediumError, isNoSpace } from '../io/syscalls/io-error.ts';
 import { reasonOf } from '../state-dir/file-errors.ts';
 import { removeQuietly } from '../state-dir/write-file.ts';
 import type { Backup, FoundFile, LostBackup, UsableBackup } from './backup-series.ts';
@@ -56,8 +56,7 @@ export function nextTime(now: number, taken: readonly number[], step: number): n
   return next;
 }
 
-export const isFullDisk = (cause: unknown): boolean =>
-  isNoSpace((cause as NodeJS.ErrnoException).code ?? null);
+export const isFullDisk = (cause: unknown): boolean => isNoSpace(codeOf(cause));
 
 /** Closes all files afterwards. An error of the system becomes BACKUP_FAILED. */
 export async function withDirectory<Result>(
@@ -87,10 +86,12 @@ export function withLockedDirectory<Result>(
 
 /** Returns other errors as they are. */
 export function fileFailed(place: string, cause: unknown): unknown {
-  const { errno, code = '', path: file = place } = cause as NodeJS.ErrnoException;
+  const { errno, path: file = place } = cause as NodeJS.ErrnoException;
   if (errno === undefined) return cause;
+  const code = codeOf(cause);
   let remedy = 'check the path, its permissions and its disk';
-  if (isNoSpace(code)) remedy = 'free space there';
+  if (code === 'ENOSPC') remedy = 'free space there';
+  if (code === 'EDQUOT') remedy = 'free space there or raise the quota';
   if (code === 'EFBIG') remedy = `use ${LARGER_FILES}`;
   const message = `cannot use ${file}: ${reasonOf(cause)}`;
   const facts = { path: file, errno: code };
@@ -185,10 +186,8 @@ export class BackupDirectory {
       const hasTables = image.hasRightSize && (!checksTables || image.checkTables());
       return { file, image, hasHeader: first !== null, hasTables };
     } catch (fault) {
-      const { code = '' } = fault as NodeJS.ErrnoException;
-      const isForeign = code === 'EACCES' && Number.isNaN(timeOf(file));
-      if (isForeign || isMediumError({ code, message: '' }))
-        return `${file} cannot be read: ${reasonOf(fault)}`;
+      const isForeign = codeOf(fault) === 'EACCES' && Number.isNaN(timeOf(file));
+      if (isForeign || isMediumError(fault)) return `${file} cannot be read: ${reasonOf(fault)}`;
       if (!(fault instanceof LaterVersion)) throw fault;
       const facts = { path: this.pathOf(file) };
       throw new MirrorError(

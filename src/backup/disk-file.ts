@@ -3,7 +3,6 @@
  * that has failed, and they return an unreadable sector as a result instead of an error.
  */
 import fs from 'node:fs';
-import os from 'node:os';
 import { byteCount } from '../core/units.ts';
 import { END_OF_DEVICE, type IoError } from '../io/backend.ts';
 import { type ReadCalls, readUncached } from '../io/files/uncached-reads.ts';
@@ -14,7 +13,7 @@ import {
   withNode,
   writeAt,
 } from '../io/syscalls/file-calls.ts';
-import { isMediumError } from '../io/syscalls/io-error.ts';
+import { isMediumError, systemErrorOf } from '../io/syscalls/io-error.ts';
 
 const BLOCK_BYTES = byteCount(4096);
 /** 4 MiB of clusters. */
@@ -109,7 +108,6 @@ export class DiskFile {
     into.fill(0, failure === null ? length : 0);
     if (failure === null) return true;
     if (isMediumError(failure) || failure.code === END_OF_DEVICE) return false;
-    const errno = -os.constants.errno[failure.code as 'EIO'];
-    throw Object.assign(new Error(failure.message), { code: failure.code, errno, syscall: 'read' });
+    throw systemErrorOf(failure);
   }
 }

@@ -26,7 +26,7 @@ export async function mendChain(directory: BackupDirectory, watcher: JobWatcher)
       watcher.say(`${flaw}; ${file} is intact, and has a new header`);
     } catch (cause) {
       // The next backup then does without this file.
-      if (!isMediumError(cause as Error & { code: string })) throw cause;
+      if (!isMediumError(cause)) throw cause;
     }
   }
   directory.load('read');

@@ -7,9 +7,11 @@
  * Node.js itself blocks the thread while a terminal takes no output. It does so with a pipe too,
  * once a child process has inherited it: libuv then clears O_NONBLOCK, which both processes share.
  */
+
 import { closeSync, constants, fstatSync, fsyncSync, openSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { isatty } from 'node:tty';
+import { codeOf } from '../io/syscalls/io-error.ts';
 
 type OutputStream = NodeJS.WriteStream & {
   readonly fd: number;
@@ -189,8 +191,7 @@ function dropBrokenStreams(): void {
       else if (fd === 2) fsyncSync(fd);
     } catch (error) {
       // Terminals and pipes have nothing to flush.
-      const { code = '' } = error as NodeJS.ErrnoException;
-      if (!['EINVAL', 'EBADF'].includes(code)) replaceWithNull(fd);
+      if (!['EINVAL', 'EBADF'].includes(codeOf(error))) replaceWithNull(fd);
     }
   }
 }

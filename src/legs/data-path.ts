@@ -7,12 +7,12 @@
  * Both implement the same interfaces with the same order of results and the same errors.
  */
 
-import { getSystemErrorName } from 'node:util';
 import { MirrorError } from '../core/errors.ts';
 import type { Backend } from '../io/backend.ts';
 import { FsBackend } from '../io/files/fs-backend.ts';
 import type { InjectedFault } from '../io/injected-faults.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
+import { errnoName } from '../io/syscalls/io-error.ts';
 import { type RingCalls, ringCalls } from '../io/syscalls/io-uring-calls.ts';
 import { NativeMemory } from '../io/syscalls/native-memory.ts';
 import { IoUring } from '../io/uring/io-uring.ts';
@@ -117,7 +117,7 @@ function openRingPath(calls: RingCalls | null, direct: boolean): DataPath | stri
 }
 
 function explainErrno(errno: number): string {
-  const name = getSystemErrorName(errno);
+  const name = errnoName(errno);
   if (name === 'EINVAL') return 'this kernel is older than Linux 6.1';
   if (name === 'EPERM') return 'not permitted (kernel.io_uring_disabled, or a sandbox)';
   return name === 'ENOSYS' ? 'not supported by this kernel' : `error ${name}`;

@@ -22,7 +22,7 @@ import { blockDeviceSize } from '../io/open/device-properties.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
 import { acceptsWrites, deviceAnswers, peekDevice, staysSilent } from '../io/open/probe-device.ts';
 import { flushAside } from '../io/open/side-flush.ts';
-import { formatErrno } from '../io/syscalls/io-error.ts';
+import { codeOf, formatCause, formatErrno } from '../io/syscalls/io-error.ts';
 import { decodeLabel, type LegLabel } from '../schema/leg-label.ts';
 import type { HeldLeg, Leg, LegExtent, LegFacts } from './leg.ts';
 
@@ -83,9 +83,9 @@ export class HeldLocalLeg implements HeldLeg {
     try {
       return recognizeDevice(this.#range);
     } catch (cause) {
-      const [{ code, errno }, { path }] = [cause as NodeJS.ErrnoException, this.#device];
+      const [{ errno }, { path }] = [cause as NodeJS.ErrnoException, this.#device];
       if (errno === undefined) throw cause;
-      const message = `leg ${path} cannot be read: ${formatErrno(code)}`;
+      const message = `leg ${path} cannot be read: ${formatCause(cause)}`;
       throw new MirrorError('LEG_UNUSABLE', message, { path }, '', cause);
     }
   }
@@ -165,7 +165,7 @@ function findSize(path: string): number {
   try {
     stat = fs.statSync(path, { bigint: true });
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
+    const code = codeOf(cause);
     const fault = code === 'ENOENT' ? 'does not exist' : `is not accessible: ${formatErrno(code)}`;
     throw new MirrorError('LEG_NOT_FOUND', `leg ${path} ${fault}`, { path }, '', cause);
   }

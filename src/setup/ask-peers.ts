@@ -15,6 +15,7 @@ import {
   peerUrlOf,
 } from '../cluster/setup/machine-files.ts';
 import { listOf, object, readJson, text, withDefault } from '../core/json-reader.ts';
+import { codeOf, formatCause } from '../io/syscalls/io-error.ts';
 import { readText } from '../state-dir/json-file.ts';
 
 const ANSWER_MS_MAX = 3000;
@@ -66,7 +67,7 @@ export async function askPeer(
     }));
     return { peers, reason: '' };
   } catch (cause) {
-    const { code, message } = cause as NodeJS.ErrnoException;
-    return { peers: null, reason: `${host}: ${signal.aborted ? 'no answer' : (code ?? message)}` };
+    const reason = codeOf(cause) || formatCause(cause);
+    return { peers: null, reason: `${host}: ${signal.aborted ? 'no answer' : reason}` };
   }
 }

@@ -12,6 +12,7 @@ import {
 import { type Advice, command, retry, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import { FORMATS } from '../core/format-versions.ts';
+import { codeOf } from '../io/syscalls/io-error.ts';
 import { isOwnHost } from '../legs/remote/own-address.ts';
 import type { MirrorAccess } from '../mirror/mirror-access.ts';
 import { cannotWrite } from '../state-dir/file-errors.ts';
@@ -97,7 +98,7 @@ export async function runProgram(
   try {
     return (await promisify(execFile)(program, words, { env: caller.env })).stdout;
   } catch (cause) {
-    const { code, stderr = '' } = cause as NodeJS.ErrnoException & { readonly stderr?: string };
+    const [code, { stderr = '' }] = [codeOf(cause), cause as { readonly stderr?: string }];
     if (code === 'ENOENT') {
       const install = [step('', command`apt install ${PACKAGES[program]}`)];
       throw new MirrorError('SETUP_FAILED', `${program} is not installed`, { program }, install);

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { type Advice, retry } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
-import { formatErrno } from '../io/syscalls/io-error.ts';
+import { codeOf, formatCause } from '../io/syscalls/io-error.ts';
 
 export type FileError = MirrorError<'REGISTRY_INVALID' | 'NOT_PERMITTED'>;
 
@@ -33,37 +33,27 @@ export function cannotWrite(file: string, verb: string, cause: unknown): MirrorE
 
 /** For example `no space left on device (ENOSPC)`. */
 export function reasonOf(cause: unknown): string {
-  const { errno, code, message } = cause as NodeJS.ErrnoException;
-  if (errno === undefined) return message;
   // The kernel's text for a link that is not followed, "too many symbolic links", is misleading.
-  return code === 'ELOOP' ? 'it is a symbolic link (ELOOP)' : formatErrno(code);
+  return codeOf(cause) === 'ELOOP' ? 'it is a symbolic link (ELOOP)' : formatCause(cause);
 }
 
 function details(file: string, cause: unknown, hint: string) {
-  const {
-    code: errno = 'unknown',
-    path: opened,
-    dest,
-  } = cause as NodeJS.ErrnoException & {
-    readonly dest?: string;
-  };
+  const { path: opened, dest } = cause as { readonly path?: string; readonly dest?: string };
+  const errno = codeOf(cause) || 'unknown';
   // A file is replaced by writing and renaming another one.
   const culprit = dest ?? opened ?? file;
   return [{ path: file, errno }, HINTS[errno]?.(culprit) ?? hint, cause] as const;
 }
 
-const freeSpace = (file: string) => [
-  retry(`free space on the file system of ${quoted(path.dirname(file))} (df shows it)`),
-];
-
 const HINTS: Readonly<Record<string, (file: string) => string | Advice>> = {
-  ENOSPC: freeSpace,
-  EDQUOT: freeSpace,
+  ENOSPC: (file) => [
+    retry(`free space on the file system of ${quoted(path.dirname(file))} (df shows it)`),
+  ],
+  EDQUOT: (file) => [retry(`free space in ${quoted(path.dirname(file))} or raise its quota`)],
   ELOOP: (file) => `remove the link ${quoted(file)}`,
   EISDIR: (file) => `remove the directory ${quoted(file)}`,
 };
 
 function isNotPermitted(cause: unknown): boolean {
-  const { code } = cause as NodeJS.ErrnoException;
-  return code === 'EACCES' || code === 'EPERM';
+  return ['EACCES', 'EPERM'].includes(codeOf(cause));
 }

@@ -11,6 +11,7 @@
  * file after a crash does no harm. A child process that inherits the descriptor has the lock, too:
  * `activate --detach` locks the mirror and passes the lock to the daemon.
  */
+
 import {
   closeSync,
   constants,
@@ -26,6 +27,7 @@ import { invariant } from '../core/invariant.ts';
 import { readSysfs, statOf } from '../io/identity/device-identity.ts';
 import { namesIn } from '../io/open/device-holders.ts';
 import { checkLocking, isLockedElsewhere, lockFile } from '../io/open/file-locks.ts';
+import { errnoName } from '../io/syscalls/io-error.ts';
 import { cannotWrite } from './file-errors.ts';
 import { readText } from './json-file.ts';
 import { checkMirrorName, filePath, makeStateDirectory, type StatePaths } from './paths.ts';
@@ -273,8 +275,8 @@ export function examineDaemon(name: string, pid: number | null): DaemonProcess {
 }
 
 function cannotLock(file: string, outcome: number): MirrorError {
-  const errno = Object.entries(os.constants.errno).find(([, value]) => value === -outcome)?.[0];
-  const facts = { path: file, errno: errno ?? -outcome };
+  const errno = errnoName(outcome);
+  const facts = { path: file, errno };
   const missing = checkLocking();
   const message = `cannot lock ${file}: ${missing?.reason ?? errno}`;
   const hint =

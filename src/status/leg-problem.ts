@@ -280,6 +280,8 @@ export function actionAfterFailure(place: LegPlace, code: string | null): Advice
       ),
     ];
   }
+  if (code === 'EDQUOT')
+    return [step(`free space for ${quoted(path)} or raise its quota`), ...retry];
   if (isNoSpace(code)) return [step(`free space for ${quoted(path)}`), ...retry];
   if (NOT_WRITABLE.includes(code ?? '')) return [step(`make ${quoted(path)} writable`), ...retry];
   return [step(`check ${quoted(path)}`), ...retry, ...orReplace(place)];

@@ -21,7 +21,7 @@ import { statOf } from '../io/identity/device-identity.ts';
 import { LARGER_FILES, whyTooLarge } from '../io/open/file-size-limit.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
 import { flushAsideSync } from '../io/open/side-flush.ts';
-import { formatErrno } from '../io/syscalls/io-error.ts';
+import { formatCause } from '../io/syscalls/io-error.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 
 export interface LogGrowth {
@@ -104,8 +104,7 @@ function growFile(device: OpenDevice, sizeBytes: number, keepsTime = false): voi
       if (keepsTime) restoreTime(fd, before);
     });
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
-    const message = `cannot extend ${path} to ${sizeBytes} bytes: ${formatErrno(code)}`;
+    const message = `cannot extend ${path} to ${sizeBytes} bytes: ${formatCause(cause)}`;
     const hint = 'check that the file system supports files of this size';
     throw new MirrorError('LEG_WRITE_FAILED', message, { path, sizeBytes }, hint, cause);
   }
@@ -162,8 +161,7 @@ export function growLog(device: OpenDevice, growth: LogGrowth): void {
     flushAsideSync(device, () => fs.writeSync(device.fd, written, 0, image.length, 0));
   } catch (cause) {
     const { path } = device;
-    const { code } = cause as NodeJS.ErrnoException;
-    const message = `cannot write ${path}: ${formatErrno(code)}`;
+    const message = `cannot write ${path}: ${formatCause(cause)}`;
     throw new MirrorError('LOG_WRITE_FAILED', message, { path }, 'the mirror is unchanged', cause);
   }
 }

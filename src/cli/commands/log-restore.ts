@@ -8,6 +8,7 @@ import { describeFault, JsonFault, readEditedJson } from '../../core/json-reader
 import { restoredLog } from '../../forensics/log/log-dump.ts';
 import { writeNewFile } from '../../io/open/create-files.ts';
 import { readDocument } from '../../io/open/read-bounded.ts';
+import { codeOf, formatCause } from '../../io/syscalls/io-error.ts';
 import type { Command } from '../command.ts';
 import { changeLog } from '../log/change-log.ts';
 import { readLogBytes } from '../log/log-input.ts';
@@ -75,9 +76,9 @@ function readDump(file: string): Uint8Array {
   try {
     source = readDocument(file);
   } catch (cause) {
-    const { code, message } = cause as NodeJS.ErrnoException;
-    const kind = code === 'EACCES' ? 'NOT_PERMITTED' : 'LOG_NOT_FOUND';
-    throw new MirrorError(kind, `cannot read ${file}: ${message}`, { path: file }, '', cause);
+    const message = `cannot read ${file}: ${formatCause(cause)}`;
+    const kind = codeOf(cause) === 'EACCES' ? 'NOT_PERMITTED' : 'LOG_NOT_FOUND';
+    throw new MirrorError(kind, message, { path: file }, '', cause);
   }
   try {
     return readEditedJson(source, restoredLog);

@@ -17,6 +17,7 @@ import { scanLog } from '../../forensics/log/log-dump.ts';
 import { type LogExcerpt, NO_FACTS } from '../../forensics/log/log-excerpt.ts';
 import { refuseBackupFile } from '../../io/identity/backup-files.ts';
 import { closeDevices, type OpenDevice, openDevices } from '../../io/open/open-device.ts';
+import { codeOf, formatCause } from '../../io/syscalls/io-error.ts';
 import { findSumsOfLog, type SumsOfLog } from '../../mirror/inactive-sums.ts';
 import { formatPlace } from '../../schema/definition.ts';
 import { refuseForeignState } from '../../state-dir/paths.ts';
@@ -178,12 +179,11 @@ function writeBackup(environment: Environment, { place, excerpt }: LogChange): s
       }
       return file;
     } catch (cause) {
-      const { code, message } = cause as NodeJS.ErrnoException;
-      if (code === 'EEXIST') continue;
+      if (codeOf(cause) === 'EEXIST') continue;
       const hint = 'nothing was changed; run the command in a writable directory';
       throw new MirrorError(
         'CANNOT_CREATE',
-        `cannot create the backup ${file}: ${message}`,
+        `cannot create the backup ${file}: ${formatCause(cause)}`,
         {},
         hint,
         cause,
@@ -205,7 +205,7 @@ function writeRanges(
     }
     fs.fdatasyncSync(fd);
   } catch (cause) {
-    const message = `cannot write ${shown}: ${(cause as Error).message}`;
+    const message = `cannot write ${shown}: ${formatCause(cause)}`;
     const hint = 'the log may be partly written; restore it from the backup';
     throw new MirrorError('LOG_WRITE_FAILED', message, { path: shown }, hint, cause);
   }

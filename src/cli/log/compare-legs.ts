@@ -26,6 +26,7 @@ import type { ExaminedLog, MirrorFacts } from '../../forensics/log/log-excerpt.t
 import type { CopyLeg } from '../../io/copy/copy-access.ts';
 import { closeDevices, type OpenDevice } from '../../io/open/open-device.ts';
 import { readDocument } from '../../io/open/read-bounded.ts';
+import { codeOf, formatCause } from '../../io/syscalls/io-error.ts';
 import { lockForReading, openInactiveLegs, scanLegs } from '../../legs/inactive-legs.ts';
 import { parseLeg } from '../../legs/leg-address.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../../schema/definition.ts';
@@ -262,11 +263,10 @@ function findReceipt(file: string): VerifyReceipt | null {
   try {
     source = readDocument(file);
   } catch (cause) {
-    const { code, message } = cause as NodeJS.ErrnoException;
-    if (code === 'ENOENT') return null;
+    if (codeOf(cause) === 'ENOENT') return null;
     throw new MirrorError(
       'USAGE',
-      `cannot read the receipt ${file}: ${message}`,
+      `cannot read the receipt ${file}: ${formatCause(cause)}`,
       {},
       'give another file, which need not exist',
       cause,

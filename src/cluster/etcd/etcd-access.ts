@@ -4,6 +4,7 @@ import { BlockList, isIP } from 'node:net';
 import { resolve } from 'node:path';
 import { MirrorError } from '../../core/errors.ts';
 import { readPemFile } from '../../io/open/read-bounded.ts';
+import { formatCause } from '../../io/syscalls/io-error.ts';
 import { parseEtcdUri } from '../../schema/etcd-uri.ts';
 import { clusterOf, filesOf } from '../setup/machine-files.ts';
 
@@ -58,7 +59,7 @@ function findKeyFile(env: Environment, variable: string): string | null {
     readPemFile(path);
     return resolve(path);
   } catch (cause) {
-    const message = `cannot read ${path}, the value of ${variable}: ${(cause as Error).message}`;
+    const message = `cannot read ${path}, the value of ${variable}: ${formatCause(cause)}`;
     throw new MirrorError('NOT_PERMITTED', message, { path }, 'correct the variable', cause);
   }
 }

@@ -24,6 +24,7 @@ import {
   type ValueOf,
 } from '../../core/json-reader.ts';
 import { readDocument } from '../../io/open/read-bounded.ts';
+import { codeOf, formatCause } from '../../io/syscalls/io-error.ts';
 import { parseEtcdUri } from '../../schema/etcd-uri.ts';
 
 export const CONFIG_DIRECTORY = '/etc/mirrorctl';
@@ -111,8 +112,8 @@ export function readSetupFile<Value>(file: string, reader: Reader<Value>, hint: 
       const way = cause instanceof LaterVersion ? HINT_UPGRADE : hint;
       throw new MirrorError('REGISTRY_INVALID', describeFault(file, cause), facts, way);
     }
-    const { code, message: reason } = cause as NodeJS.ErrnoException;
-    const message = `cannot read ${file}: ${code === 'ENOENT' ? 'it does not exist' : reason}`;
+    const code = codeOf(cause);
+    const message = `cannot read ${file}: ${code === 'ENOENT' ? 'it does not exist' : formatCause(cause)}`;
     if (code === 'EACCES') throw new MirrorError('NOT_PERMITTED', message, facts, 'run it as root');
     throw new MirrorError('REGISTRY_INVALID', message, facts, hint);
   }

@@ -10,12 +10,11 @@
  * Source: Linux 6.12 drivers/block/nbd.c.
  */
 import { closeSync, readdirSync, readFileSync, readSync, writeFileSync, writeSync } from 'node:fs';
-import { getSystemErrorName } from 'node:util';
 import { MirrorError } from '../../core/errors.ts';
 import { invariant } from '../../core/invariant.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import { readSysfs } from '../../io/identity/device-identity.ts';
-import { formatErrno } from '../../io/syscalls/io-error.ts';
+import { codeOf, errnoName, formatCause } from '../../io/syscalls/io-error.ts';
 import { libc } from '../../io/syscalls/libc.ts';
 import { pollUntil, sleep } from '../../io/timers.ts';
 import { openExport } from '../../nbd/client/open-export.ts';
@@ -261,7 +260,7 @@ class Driver {
     try {
       return indexOf(this.#send(encodeDeviceRequest(this.#family, request)));
     } catch (cause) {
-      const reason = formatErrno((cause as NodeJS.ErrnoException).code);
+      const reason = formatCause(cause);
       const message = `the kernel's nbd driver refused to ${request.command} a device: ${reason}`;
       throw new MirrorError('IO_UNAVAILABLE', message, {}, 'dmesg shows why', cause);
     }
@@ -272,7 +271,7 @@ class Driver {
     try {
       while (!this.#lost.has(index)) this.#receive();
     } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
+      const code = codeOf(error);
       // Notices are missing; to reconnect without need does no harm.
       if (code === 'ENOBUFS') return true;
       // EINTR: the process was stopped or frozen; a socket with a time limit is not read again.
@@ -321,7 +320,7 @@ function checked(call: string, result: number): number {
 
 /** Like the errors of Node.js, `errno` is negative. */
 function systemError(call: string, errno: number): NodeJS.ErrnoException {
-  const code = getSystemErrorName(-errno);
+  const code = errnoName(-errno);
   return Object.assign(new Error(`${call}: ${code}`), { errno: -errno, code });
 }
 

@@ -7,6 +7,7 @@ import { createConnection, type Socket } from 'node:net';
 import path from 'node:path';
 import { command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { codeOf } from '../../io/syscalls/io-error.ts';
 import { LineBuffer } from './line-buffer.ts';
 import type { ControlAnswer, ControlRequest } from './protocol/messages.ts';
 import { CONTROL_ANSWER_BYTES_MAX, decodeAnswer, encodeRequest } from './protocol/messages.ts';
@@ -150,7 +151,7 @@ function noAnswer(socketPath: string, reason: string): MirrorError {
 
 function connectionError(socketPath: string, cause: NodeJS.ErrnoException): MirrorError {
   const mirror = mirrorOf(socketPath);
-  const { code = 'unknown error' } = cause;
+  const code = codeOf(cause) || 'unknown error';
   if (code === 'EACCES' || code === 'EPERM') {
     const message = `no permission to control ${mirror}`;
     const hint = 'run the command as the user who activated the mirror';

@@ -12,9 +12,11 @@
  * `idleMsMax` is disconnected, as is one whose line is too long; more than `CLIENTS_MAX`
  * connections are refused. The time limit does not apply while the handler runs.
  */
+
 import { createServer, type Server, type Socket } from 'node:net';
 import { MirrorError } from '../../core/errors.ts';
 import { listenOnUnixSocket, type SocketFile } from '../../io/sockets/unix-socket.ts';
+import { codeOf } from '../../io/syscalls/io-error.ts';
 import { LineBuffer, LineTooLong } from './line-buffer.ts';
 import type { ControlAnswer, ControlRequest } from './protocol/messages.ts';
 import {
@@ -160,7 +162,7 @@ async function listen(server: Server, socketPath: string): Promise<SocketFile> {
 }
 
 function listenError(socketPath: string, cause: unknown): MirrorError {
-  const errno = (cause as NodeJS.ErrnoException).code ?? 'unknown';
+  const errno = codeOf(cause) || 'unknown';
   const message = `cannot listen on ${socketPath}: ${errno}`;
   const hint = 'check the permissions of its directory';
   return new MirrorError('LISTEN_FAILED', message, { path: socketPath, errno }, hint, cause);

@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { areZeroes } from '../../io/block-digests.ts';
 import { ConcurrencyLimit } from '../../io/files/concurrency-limit.ts';
-import { formatErrno } from '../../io/syscalls/io-error.ts';
+import { formatCause } from '../../io/syscalls/io-error.ts';
 
 /** The part of the mirror that one file covers. A mirror can be larger than a file of ext4. */
 const PART_BYTES = 1024 ** 4;
@@ -121,7 +121,7 @@ export class ScratchFile {
       call((error) => {
         THREADS.leave();
         this.#calls -= 1;
-        if (error) this.#failure ??= `backup-scratch cannot be used: ${formatErrno(error.code)}`;
+        if (error) this.#failure ??= `backup-scratch cannot be used: ${formatCause(error)}`;
         if (this.#failure !== null) this.close();
         done(this.#failure);
       }),

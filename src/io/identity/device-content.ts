@@ -17,7 +17,7 @@ import { areZeroes } from '../block-digests.ts';
 import { holeLength } from '../files/allocation.ts';
 import { fileSystemOf } from '../open/device-properties.ts';
 import { seekData } from '../syscalls/file-calls.ts';
-import { formatErrno } from '../syscalls/io-error.ts';
+import { formatCause } from '../syscalls/io-error.ts';
 import { pathOfDescriptor } from './device-identity.ts';
 
 /** Also as `mirrorctl leg serve` reports it. */
@@ -47,8 +47,7 @@ export function readContent(place: string, range: DeviceExtent, blkid = 'blkid')
       return known ?? { kind: hasData(fd, range) ? 'data' : 'empty' };
     });
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
-    return { kind: 'undetermined', reason: `cannot be read: ${formatErrno(code)}` };
+    return { kind: 'undetermined', reason: `cannot be read: ${formatCause(cause)}` };
   }
 }
 

@@ -8,6 +8,7 @@ import path from 'node:path';
 import { MirrorError } from '../../core/errors.ts';
 import type { ByteCount } from '../../core/units.ts';
 import { syncDirectory } from '../syscalls/file-calls.ts';
+import { codeOf, formatCause } from '../syscalls/io-error.ts';
 import { LARGER_FILES, whyTooLarge } from './file-size-limit.ts';
 
 export interface NewFile {
@@ -56,7 +57,7 @@ function realPathOf(file: string, directory: string): string {
     isDeviceDirectory = isBelow && fs.statSync(real).dev === fs.statSync(DEVICES).dev;
     if (!isDeviceDirectory) fs.accessSync(real, fs.constants.W_OK | fs.constants.X_OK);
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
+    const code = codeOf(cause);
     const facts = { path: file };
     if (code === 'ENOENT' || code === 'ENOTDIR') {
       const message = `cannot create ${file}: its directory does not exist`;
@@ -117,7 +118,7 @@ const REASONS: Readonly<Record<string, readonly [why: string, hint: string]>> = 
   EEXIST: ['it already exists', 'use another path, or omit --size to use the existing file'],
   ENOENT: ['its directory does not exist', 'create the directory first'],
   ENOSPC: ['the file system is full', 'free some space, or use another path'],
-  EDQUOT: ['your quota is exceeded', 'free some space, or use another path'],
+  EDQUOT: ['the quota is exceeded', 'free some space, raise the quota, or use another path'],
   EFBIG: ['the file system does not support files of that size', HINT_TOO_LARGE],
 };
 
@@ -127,7 +128,7 @@ function cannotCreate(file: string, sizeBytes: number, cause: NodeJS.ErrnoExcept
     const hint = 'use a directory that you may write to';
     return new MirrorError('NOT_PERMITTED', `not permitted to create ${file}`, facts, hint, cause);
   }
-  const [why, hint] = REASONS[cause.code ?? ''] ?? [cause.message, ''];
+  const [why, hint] = REASONS[codeOf(cause)] ?? [formatCause(cause), ''];
   return new MirrorError('CANNOT_CREATE', `cannot create ${file}: ${why}`, facts, hint, cause);
 }
 
@@ -148,8 +149,8 @@ export function writeNewFile(
     }
     return file;
   } catch (cause) {
-    const { code, message } = cause as NodeJS.ErrnoException;
-    const why = code === 'EEXIST' ? 'it already exists' : message;
+    const code = codeOf(cause);
+    const why = code === 'EEXIST' ? 'it already exists' : formatCause(cause);
     const hint = code === 'EEXIST' ? 'use another name, or delete the file first' : '';
     throw new MirrorError(
       'CANNOT_CREATE',

@@ -20,7 +20,6 @@
 import type { BigIntStats } from 'node:fs';
 import fs from 'node:fs';
 import os from 'node:os';
-import { getSystemErrorName } from 'node:util';
 import { command, retry, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { invariant } from '../../core/invariant.ts';
@@ -39,7 +38,7 @@ import {
   pathOfDescriptor,
 } from '../identity/device-identity.ts';
 import { ENOSYS, EOPNOTSUPP, preadNowait } from '../syscalls/file-calls.ts';
-import { errnoText, formatErrno } from '../syscalls/io-error.ts';
+import { codeOf, errnoName, errnoText, formatCause } from '../syscalls/io-error.ts';
 import { describeHolder, loopDevicesOver, THIS_PROCESS } from './device-holders.ts';
 import type { DeviceSpace, FileSystemTraits } from './device-properties.ts';
 import {
@@ -269,8 +268,7 @@ function convertErrors<Value>(
   try {
     return step();
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
-    if (code === 'EBUSY' && identity !== null) {
+    if (codeOf(cause) === 'EBUSY' && identity !== null) {
       throw lockedError(request, describeHolder(identity));
     }
     throw openError(request, cause as NodeJS.ErrnoException);
@@ -334,7 +332,7 @@ export const CHECK_PATH = step('check the path');
 
 function openError(request: DeviceRequest, cause: NodeJS.ErrnoException): MirrorError {
   const { path, role, offsetBytes, lengthBytes } = request;
-  switch (cause.code) {
+  switch (codeOf(cause)) {
     case 'ENOENT':
     case 'ENOTDIR': {
       const size = lengthBytes === null ? command`SIZE` : offsetBytes + lengthBytes;
@@ -355,7 +353,7 @@ function openError(request: DeviceRequest, cause: NodeJS.ErrnoException): Mirror
     case 'ENFILE':
     case 'ENOMEM': {
       // Not an error of the device, so a mirror must not continue without it.
-      const message = `this process cannot open ${name(request)}: ${formatErrno(cause.code)}`;
+      const message = `this process cannot open ${name(request)}: ${formatCause(cause)}`;
       const hint = [retry('raise the limit of open files (ulimit -n) or free memory')];
       return new MirrorError('IO_UNAVAILABLE', message, { path }, hint, cause);
     }
@@ -375,7 +373,7 @@ function openError(request: DeviceRequest, cause: NodeJS.ErrnoException): Mirror
       return new MirrorError('NOT_PERMITTED', message, { path }, hint, cause);
     }
     default: {
-      const message = `cannot open ${name(request)}: ${cause.message}`;
+      const message = `cannot open ${name(request)}: ${formatCause(cause)}`;
       return new MirrorError(ERROR_CODES[role].unusable, message, { path }, '', cause);
     }
   }
@@ -420,7 +418,7 @@ function lockError(request: DeviceRequest, errno: number): MirrorError {
   return new MirrorError(
     ERROR_CODES[request.role].unusable,
     `cannot lock ${name(request)}: ${missing?.reason ?? errnoText(errno)}`,
-    { path: request.path, errno: getSystemErrorName(errno) },
+    { path: request.path, errno: errnoName(errno) },
     missing?.hint ?? 'use a file system that supports file locks',
   );
 }
@@ -429,7 +427,7 @@ function sizeError(request: DeviceRequest, errno: number): MirrorError {
   return new MirrorError(
     ERROR_CODES[request.role].unusable,
     `cannot determine the size of ${name(request)}: ${errnoText(errno)}`,
-    { path: request.path, errno: getSystemErrorName(errno) },
+    { path: request.path, errno: errnoName(errno) },
   );
 }
 

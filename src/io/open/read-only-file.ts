@@ -11,6 +11,7 @@ import { MirrorError } from '../../core/errors.ts';
 import { type ByteCount, byteCount, SECTOR_BYTES } from '../../core/units.ts';
 import { holeLength } from '../files/allocation.ts';
 import { pathOfDescriptor } from '../identity/device-identity.ts';
+import { codeOf, formatCause } from '../syscalls/io-error.ts';
 import { blockDeviceSize, type FileSystemTraits, fileSystemOf } from './device-properties.ts';
 import { readBounded } from './read-bounded.ts';
 
@@ -146,8 +147,8 @@ function convertErrors<Value>(path: string, step: () => Value): Value {
   try {
     return step();
   } catch (cause) {
-    const { code, message } = cause as NodeJS.ErrnoException;
-    const facts = { path, errno: code ?? '' };
+    const code = codeOf(cause);
+    const facts = { path, errno: code };
     if (code === 'ENOENT' || code === 'ENOTDIR') {
       throw new MirrorError(
         'LOG_NOT_FOUND',
@@ -161,7 +162,7 @@ function convertErrors<Value>(path: string, step: () => Value): Value {
       const hint = 'run as a user who is allowed to read it';
       throw new MirrorError('NOT_PERMITTED', `not permitted to read ${path}`, facts, hint, cause);
     }
-    throw unreadable(path, message, cause);
+    throw unreadable(path, formatCause(cause), cause);
   }
 }
 

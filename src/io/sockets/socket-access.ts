@@ -1,4 +1,5 @@
 /** Opens unix sockets, which unix-socket.ts creates for their owner only, to other users. */
+
 import { spawnSync } from 'node:child_process';
 import {
   chmodSync,
@@ -13,6 +14,7 @@ import {
 import path from 'node:path';
 import { MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
+import { codeOf, formatCause } from '../syscalls/io-error.ts';
 
 /** open(2); Node.js has no name for it. */
 export const O_PATH = 0o10000000;
@@ -49,8 +51,7 @@ export function setSocketAccess(socketPath: string, gid: number | null, mode: nu
     }
     chmodSync(opened, mode);
   } catch (cause) {
-    const { code, message: reason } = cause as NodeJS.ErrnoException;
-    const message = `cannot set the group and mode of ${socketPath}: ${code ?? reason}`;
+    const message = `cannot set the group and mode of ${socketPath}: ${codeOf(cause) || formatCause(cause)}`;
     const hint = 'use a group of the daemon, or activate the mirror again';
     throw new MirrorError('LISTEN_FAILED', message, { path: socketPath }, hint, cause);
   } finally {
@@ -64,8 +65,8 @@ export function findClosedDirectory(socketPath: string, gid: number | null): str
     return findClosedMode(socketPath, gid);
   } catch (cause) {
     // The end of the user's last session deletes XDG_RUNTIME_DIR, for example.
-    const { code } = cause as NodeJS.ErrnoException;
-    if (code === undefined) throw cause;
+    const code = codeOf(cause);
+    if (code === '') throw cause;
     return `clients cannot reach ${socketPath}: ${code}; restore its directory, and activate the mirror again`;
   }
 }

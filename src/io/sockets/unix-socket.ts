@@ -12,6 +12,7 @@
  * When the server is closed, Node.js removes the path it was bound to. That path no longer exists,
  * and its random name prevents that another user directs the removal to a file of their choice.
  */
+
 import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
@@ -34,6 +35,7 @@ import { lstat } from 'node:fs/promises';
 import { connect, createServer, type ListenOptions, type Server } from 'node:net';
 import path from 'node:path';
 import { MirrorError } from '../../core/errors.ts';
+import { codeOf } from '../syscalls/io-error.ts';
 import { every } from '../timers.ts';
 import { O_PATH, setSocketAccess } from './socket-access.ts';
 
@@ -100,7 +102,7 @@ export class SocketFile {
   async #restore(): Promise<void> {
     const error = await lstat(this.#path).then(
       () => null,
-      ({ code }: NodeJS.ErrnoException) => code,
+      (cause) => codeOf(cause),
     );
     if (error !== 'ENOENT' || this.#held === null) return;
     const { gid, mode } = fstatSync(this.#held.socket);
@@ -231,8 +233,8 @@ function probe(socketPath: string): Promise<'stale' | 'inUse' | 'other'> {
       client.destroy();
       resolve('inUse');
     });
-    client.once('error', ({ code }: NodeJS.ErrnoException) => {
-      resolve(code === 'ECONNREFUSED' ? 'stale' : 'inUse');
+    client.once('error', (error) => {
+      resolve(codeOf(error) === 'ECONNREFUSED' ? 'stale' : 'inUse');
     });
   });
 }

@@ -1,27 +1,50 @@
 /**
- * Creates an `IoError` from an error number or an error of Node. The engine decides by the code,
- * the symbolic errno; the message names the device and the operation. `formatErrno` explains a code
- * to administrators.
+ * The one place that gives system errors their names and texts. It goes by their numbers, because
+ * Node.js calls those that libuv lacks `UNKNOWN` or `Unknown system error -122`.
+ *
+ * The engine decides by the code of an `IoError`, the symbolic errno; its message names the device and
+ * the operation. `formatErrno` explains a code to administrators.
  */
 import os from 'node:os';
-import { getSystemErrorMap, getSystemErrorName } from 'node:util';
+import { getSystemErrorMap } from 'node:util';
 import type { IoError } from '../backend.ts';
 
-/** Node.js builds this map at each call, and a failed leg can cause thousands of errors a second. */
-let errnoTexts: ReturnType<typeof getSystemErrorMap> | null = null;
+/**
+ * Errors of storage that libuv lacks in Node.js 20, and EOPNOTSUPP, which it calls ENOTSUP.
+ * Source: Linux UAPI asm-generic/errno.h.
+ */
+const OWN_ERRORS = new Map<number, readonly [name: string, text: string]>([
+  [-37, ['ENOLCK', 'no locks available']],
+  [-52, ['EBADE', 'invalid exchange']],
+  [-67, ['ENOLINK', 'link has been severed']],
+  [-74, ['EBADMSG', 'bad message']],
+  [-95, ['EOPNOTSUPP', 'operation not supported']],
+  [-116, ['ESTALE', 'stale file handle']],
+  [-117, ['EUCLEAN', 'structure needs cleaning']],
+  [-122, ['EDQUOT', 'disk quota exceeded']],
+  [-123, ['ENOMEDIUM', 'no medium found']],
+  [-126, ['ENOKEY', 'required key not available']],
+  [-127, ['EKEYEXPIRED', 'key has expired']],
+]);
+const ERRORS = new Map([...getSystemErrorMap(), ...OWN_ERRORS]);
 
 /** `errno`: negative, as returned by the functions of file-calls.ts. */
-export function ioErrorOfErrno(errno: number, attempt: string): IoError {
-  const name = getSystemErrorName(errno);
-  // libuv uses ENOTSUP for the same number, the kernel and the rest of mirrorctl EOPNOTSUPP.
-  const code = name === 'ENOTSUP' ? 'EOPNOTSUPP' : name;
-  return ioError(code, `${attempt}: ${errnoText(errno)}`);
+export function errnoName(errno: number): string {
+  const isIt = ([, number]: [string, number]): boolean => number === -errno;
+  const found = ERRORS.get(errno) ?? Object.entries(os.constants.errno).find(isIt);
+  return found?.[0] ?? `errno ${-errno}`;
 }
 
-/** libuv's text for a negative `errno`. Node.js 20 lacks `util.getSystemErrorMessage`. */
-export function errnoText(errno: number): string {
-  errnoTexts ??= getSystemErrorMap();
-  return errnoTexts.get(errno)?.[1] ?? `Unknown system error ${errno}`;
+export const errnoText = (errno: number): string => ERRORS.get(errno)?.[1] ?? errnoName(errno);
+
+/** The code of anything that Node.js has thrown; empty if it has none. */
+export function codeOf(cause: unknown): string {
+  const { errno = 0, code = '' } = cause as NodeJS.ErrnoException;
+  return OWN_ERRORS.has(errno) || /^unknown/i.test(code) ? errnoName(errno) : code;
+}
+
+export function ioErrorOfErrno(errno: number, attempt: string): IoError {
+  return ioError(errnoName(errno), `${attempt}: ${errnoText(errno)}`);
 }
 
 /** `cause`: an error of Node's `fs`. */
@@ -35,26 +58,36 @@ export function ioError(code: string, message: string): IoError {
   return { code, message };
 }
 
+/** For callers that throw as Node.js does. */
+export function systemErrorOf({ code, message }: IoError): NodeJS.ErrnoException {
+  const [errno = -os.constants.errno.EIO] = [...ERRORS].find(([, [name]]) => name === code) ?? [];
+  return Object.assign(new Error(message), { code, errno });
+}
+
 export function isNoSpace(code: string | null): boolean {
   return code === 'ENOSPC' || code === 'EDQUOT';
 }
 
-/** More precise for storage than the texts of the C library. */
+/** The last ones are more precise for storage than the texts of libuv. */
 const ERRNO_TEXTS: Readonly<Record<string, string>> = {
+  ...Object.fromEntries(ERRORS.values()),
   EIO: 'I/O error',
   ETIMEDOUT: 'no response within the time limit',
-  EDQUOT: 'disk quota exceeded',
   EOF: 'it was shortened while in use',
 };
 
 /** `no space left on device (ENOSPC)` */
 export function formatErrno(code = 'unknown error'): string {
-  const number = (os.constants.errno as Readonly<Record<string, number>>)[code];
-  const text = ERRNO_TEXTS[code] ?? (number === undefined ? null : errnoText(-number));
-  return text == null ? code : `${text} (${code})`;
+  return Object.hasOwn(ERRNO_TEXTS, code) ? `${ERRNO_TEXTS[code]} (${code})` : code;
+}
+
+/** As `formatErrno`; the message, if it is no error of the system. */
+export function formatCause(cause: unknown): string {
+  const { errno, message } = cause as NodeJS.ErrnoException;
+  return errno === undefined ? message : formatErrno(codeOf(cause));
 }
 
 /** What disks, dm-integrity and file systems with checksums answer for data that they have lost. */
 const MEDIUM_ERRORS = ['EIO', 'ENODATA', 'EILSEQ', 'EBADMSG', 'EUCLEAN'];
 
-export const isMediumError = ({ code }: IoError): boolean => MEDIUM_ERRORS.includes(code);
+export const isMediumError = (error: unknown): boolean => MEDIUM_ERRORS.includes(codeOf(error));

@@ -37,7 +37,7 @@ import { diskProgressOf, readFileSpace } from '../../io/open/device-properties.t
 import { enableDirectIo } from '../../io/open/direct-io.ts';
 import { announceDisks } from '../../io/open/notify-udev.ts';
 import { closeDevices, type OpenDevice, openDevices } from '../../io/open/open-device.ts';
-import { formatErrno } from '../../io/syscalls/io-error.ts';
+import { formatCause } from '../../io/syscalls/io-error.ts';
 import { within } from '../../io/timers.ts';
 import type { RingLeg } from '../../io/uring/ring-backend.ts';
 import { REQUEST_DEFAULTS } from '../../nbd/server/nbd-export.ts';
@@ -388,10 +388,9 @@ function prepareServedSize(
   try {
     return fitToDevice(isKnown ? before : null, device, wantedBytes);
   } catch (cause) {
-    const { code, errno } = cause as NodeJS.ErrnoException;
-    if (errno === undefined) throw cause;
+    if ((cause as NodeJS.ErrnoException).errno === undefined) throw cause;
     const { path } = device;
-    const message = `cannot read or move the label of ${path}: ${formatErrno(code)}`;
+    const message = `cannot read or move the label of ${path}: ${formatCause(cause)}`;
     throw new MirrorError('LEG_WRITE_FAILED', message, { path }, 'check the disk', cause);
   }
 }

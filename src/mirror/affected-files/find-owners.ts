@@ -11,7 +11,7 @@ import type { ByteRange } from '../../core/byte-ranges.ts';
 import { formatCount } from '../../core/sizes.ts';
 import { pathWithSbin } from '../../io/identity/device-content.ts';
 import { pathAnswers } from '../../io/open/probe-device.ts';
-import { formatErrno } from '../../io/syscalls/io-error.ts';
+import { formatCause } from '../../io/syscalls/io-error.ts';
 import { pollUntil, whenLate } from '../../io/timers.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
@@ -134,8 +134,8 @@ function legSource({ path, offsetBytes }: LegStatus): Source {
   const open = async (): Promise<OpenedData> => {
     if (!(await pathAnswers(path))) throw new LookupFailure(`leg ${path} does not answer`);
     const { O_RDONLY, O_NONBLOCK } = fs.constants;
-    return await fs.promises.open(path, O_RDONLY | O_NONBLOCK).catch(({ code }) => {
-      throw new LookupFailure(`cannot open leg ${path}: ${formatErrno(code)}`);
+    return await fs.promises.open(path, O_RDONLY | O_NONBLOCK).catch((cause) => {
+      throw new LookupFailure(`cannot open leg ${path}: ${formatCause(cause)}`);
     });
   };
   return { offsetBytes, open };

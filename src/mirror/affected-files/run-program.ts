@@ -1,6 +1,8 @@
 /** Runs a program that examines a mirror, and does not wait for it beyond a time limit. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { codeOf, formatCause } from '../../io/syscalls/io-error.ts';
 
 export interface Programs {
   /** The directories of the programs, as in PATH. */
@@ -65,8 +67,8 @@ export async function runProgram(
     for (const stream of child.stdio) stream?.destroy();
     child.unref();
     if (limit.aborted) throw new LookupFailure((limit.reason as Error).message);
-    const { code, message } = error as NodeJS.ErrnoException;
-    if (code !== 'ENOENT') throw new LookupFailure(`cannot run ${program}: ${message}`);
+    if (codeOf(error) !== 'ENOENT')
+      throw new LookupFailure(`cannot run ${program}: ${formatCause(error)}`);
     throw new LookupFailure(`${program} is not installed (Debian: ${PACKAGES[program]})`);
   }
 }

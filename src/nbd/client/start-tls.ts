@@ -20,6 +20,7 @@ import path from 'node:path';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { MirrorError } from '../../core/errors.ts';
 import { readPemFile, readTextFile } from '../../io/open/read-bounded.ts';
+import { codeOf, formatCause } from '../../io/syscalls/io-error.ts';
 import type { NbdTlsOptions } from '../../schema/nbd-uri.ts';
 import {
   describeKeyFault,
@@ -124,7 +125,7 @@ function byKey(file: string, user: string | null): Credentials {
       Object.keys(socket.getPeerCertificate()).length > 0 ? hasCertificate() : null,
     explain: (error, { authorizationError }) => {
       if (authorizationError != null) return hasCertificate();
-      const { code = '' } = error as NodeJS.ErrnoException;
+      const code = codeOf(error);
       const wrong = `the key of ${identity} is wrong`;
       if (WRONG_KEY.test(code)) return failed(`${wrong}: the server has another one`, error);
       const either = `${wrong}, or the server does not know that user`;
@@ -158,7 +159,7 @@ function readWith<Content>(read: (file: string) => Content, file: string): Conte
   try {
     return read(file);
   } catch (cause) {
-    const message = `cannot read ${file}: ${(cause as Error).message}`;
+    const message = `cannot read ${file}: ${formatCause(cause)}`;
     throw new MirrorError('NOT_PERMITTED', message, { path: file }, '', cause);
   }
 }

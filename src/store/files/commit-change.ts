@@ -16,7 +16,7 @@ import { pathOfDescriptor, statOf } from '../../io/identity/device-identity.ts';
 import { fitLabel, type LegRange, losesLabel } from '../../io/identity/label-storage.ts';
 import { legIdentity, legStamp } from '../../io/identity/leg-identity.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
-import { formatErrno } from '../../io/syscalls/io-error.ts';
+import { formatCause } from '../../io/syscalls/io-error.ts';
 import { isSameLeg, type LegDefinition, type MirrorDefinition } from '../../schema/definition.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { writeDefinition } from '../../state-dir/definition-file.ts';
@@ -98,9 +98,8 @@ function onDisk<Value>({ path }: Disk, step: () => Value): Value {
   try {
     return step();
   } catch (cause) {
-    const { code, errno } = cause as NodeJS.ErrnoException;
-    if (errno === undefined) throw cause;
-    const message = `cannot move the label of ${path}: ${formatErrno(code)}`;
+    if ((cause as NodeJS.ErrnoException).errno === undefined) throw cause;
+    const message = `cannot move the label of ${path}: ${formatCause(cause)}`;
     throw new MirrorError('LEG_WRITE_FAILED', message, { path }, 'the size is unchanged', cause);
   }
 }

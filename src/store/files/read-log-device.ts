@@ -6,7 +6,7 @@ import { RegionGeometry } from '../../core/region-geometry.ts';
 import type { LogImage } from '../../engine/activation/activation-plan.ts';
 import { logImageBytes } from '../../engine/log/disk-format.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
-import { formatErrno } from '../../io/syscalls/io-error.ts';
+import { formatCause } from '../../io/syscalls/io-error.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 
 /** Throws LOG_READ_FAILED. */
@@ -22,11 +22,10 @@ export function readLogArea(
       count = readSync(fd, bytes, filled, bytes.length - filled, filled);
     }
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
     const hint = 'make it readable, then try again';
     throw new MirrorError(
       'LOG_READ_FAILED',
-      `cannot read ${path}: ${formatErrno(code)}`,
+      `cannot read ${path}: ${formatCause(cause)}`,
       { path },
       hint,
       cause,
