@@ -2,14 +2,14 @@
 
 import { type Advice, command, retry, step } from '../core/advice.ts';
 import { type ByteRange, type ByteRanges, between, bytesIn, endOf } from '../core/byte-ranges.ts';
-import { MirrorError } from '../core/errors.ts';
+import { attempt, MirrorError } from '../core/errors.ts';
+import { formatLocalTime, parseMoment } from '../io/local-time.ts';
 import { pageAlignedBuffer } from '../io/syscalls/file-calls.ts';
 import type { BackupDirectory } from './backup-directory.ts';
 import { type Backup, nameOf, timeOf, type UsableBackup } from './backup-series.ts';
 import { NewSums, pageOf, sumOf } from './cluster-sums.ts';
 import type { JobWatcher } from './job-watcher.ts';
 import { CLUSTER_BYTES, clustersIn } from './qcow2-format.ts';
-import { formatLocalTime, parseLatestTime } from './restore-time.ts';
 import { explainDamage, readBackup } from './verify-backups.ts';
 
 export interface RestoreWishes {
@@ -54,17 +54,24 @@ export function chooseBackup(
 }
 
 function findAt({ backups, path }: BackupDirectory, at: string, now: Date): Backup {
-  const latestMs = parseLatestTime(at, now);
-  const earlier = backups.filter((backup) => msOf(backup) <= latestMs);
-  const found =
-    backups.find((backup) => nameOf(backup) === nameOf({ file: at })) ??
-    earlier.sort((one, other) => msOf(one) - msOf(other)).at(-1);
+  const named = backups.find((backup) => nameOf(backup) === nameOf({ file: at }));
+  if (named !== undefined) return named;
+  const unknown = (lack: string): MirrorError =>
+    new MirrorError('BACKUP_UNKNOWN', `no backup in ${path} ${lack}`, { path }, [
+      step('to see the names: ', command`mirrorctl backup list ${path}`),
+    ]);
+  // The name of a backup that is gone does not stand for an older one.
+  if (/^\s*\d{8}T\d{6}Z/i.test(at)) throw unknown(`has the name ${at}`);
+  const latest = attempt(() => parseMoment(at, now, 'last'));
+  if (!latest.ok) {
+    const examples = `2027-01-26, 'yesterday 18:00 +01:00' or '3 days ago'`;
+    const { reason } = latest.error.facts;
+    throw unknown(`has the name ${at}, and it is no time such as ${examples}: ${reason}`);
+  }
+  const earlier = backups.filter((backup) => msOf(backup) <= latest.value.getTime());
+  const found = earlier.sort((one, other) => msOf(one) - msOf(other)).at(-1);
   if (found !== undefined) return found;
-  const lack = Number.isNaN(latestMs)
-    ? `has the name ${at}, and it is no time such as 2027-01-26, 'yesterday 18:00' or '3 days ago'`
-    : `was made until ${formatLocalTime(new Date(latestMs))} local time`;
-  const hint = [step('to see the names: ', command`mirrorctl backup list ${path}`)];
-  throw new MirrorError('BACKUP_UNKNOWN', `no backup in ${path} ${lack}`, { path }, hint);
+  throw unknown(`was made until ${formatLocalTime(latest.value)} local time`);
 }
 
 /** Continues a question, if the target has another sector size. */

@@ -60,27 +60,43 @@ function malformed(text: string, name: string, reason: string, hint: string): Mi
   return new MirrorError('SIZE_MALFORMED', `${name} '${text}' ${reason}`, { value: text }, hint);
 }
 
-const UNIT_SECONDS: Readonly<Record<string, number>> = {
-  ms: 0.001,
-  s: 1,
-  sec: 1,
-  m: 60,
-  min: 60,
-  h: 3600,
-  d: 24 * 3600,
-  w: 7 * 24 * 3600,
-};
-const DURATION_PART = /(\d{1,9}(?:\.\d+)?) ?(ms|sec|min|[smhdw]) ?/gy;
+const DAY_SECONDS = 24 * 3600;
+const TIME_UNITS: readonly (readonly [names: RegExp, seconds: number])[] = [
+  [/^(ms|milliseconds?)$/i, 0.001],
+  [/^(s|secs?|seconds?)$/i, 1],
+  [/^m$/, 60],
+  [/^(mins?|minutes?)$/i, 60],
+  [/^(h|hrs?|hours?)$/i, 3600],
+  [/^(d|days?)$/i, DAY_SECONDS],
+  [/^(w|weeks?)$/i, 7 * DAY_SECONDS],
+  [/^(mo|months?)$/i, 30 * DAY_SECONDS],
+  [/^(y|years?)$/i, 365 * DAY_SECONDS],
+];
+const DURATION_PART = /(\d{1,9}(?:\.\d+)?) ?([a-z]+) ?/giy;
 
-/** Returns the seconds of `500ms`, `30s`, `5m`, `1h30m` or a number of `unitSeconds`; else NaN. */
-export function parseSeconds(text: string, unitSeconds = 1): number {
-  if (/^\d{1,9}(\.\d+)?$/.test(text)) return Number(text) * unitSeconds;
+/**
+ * Returns the seconds of `500ms`, `1h30m`, `2 weeks`, `daily`, `every month` or a number of
+ * `unitSeconds`; else NaN. A month has 30 days, and a year 365.
+ */
+export function parseSeconds(given: string, unitSeconds = 1): number {
+  if (/^\d{1,9}(\.\d+)?$/.test(given)) return Number(given) * unitSeconds;
+  const text = given
+    .replace(/^daily$/i, '1d')
+    .replace(/^(hour|week|month|year)ly$/i, '1$1')
+    .replace(/^every (?=\d)/i, '')
+    .replace(/^every (?=[a-z])/i, '1');
   const parts = [...text.matchAll(DURATION_PART)];
   if (text === '' || parts.map(([part]) => part).join('') !== text) return Number.NaN;
-  return parts.reduce(
-    (sum, [, count, unit = '']) => sum + Number(count) * (UNIT_SECONDS[unit] ?? Number.NaN),
-    0,
-  );
+  const secondsOf = (unit = ''): number =>
+    TIME_UNITS.find(([names]) => names.test(unit))?.[1] ?? Number.NaN;
+  return parts.reduce((sum, [, count, unit]) => sum + Number(count) * secondsOf(unit), 0);
+}
+
+/** Why `parseSeconds` refuses a period that looks valid; null for any other text. */
+export function explainPeriod(text: string): string | null {
+  return /^(every )?(\d[\d. a-z]*)?\d ?M( ?\d.*)?$/.test(text)
+    ? 'M could mean minutes (m) or months (mo)'
+    : null;
 }
 
 /** `1,234,567`. `toLocaleString` would load Intl, which delays each command. */

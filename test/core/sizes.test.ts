@@ -186,6 +186,27 @@ test('parseSeconds adds up hours, minutes and seconds', () => {
   ]);
 });
 
+test.each([
+  ['1m', 60],
+  ['5 Minutes', 300],
+  ['hourly', 3600],
+  ['1 hour 30 minutes', 5400],
+  ['daily', 86_400],
+  ['every day', 86_400],
+  ['Weekly', 7 * 86_400],
+  ['every 2 weeks', 14 * 86_400],
+  ['1mo', 30 * 86_400],
+  ['1 month', 30 * 86_400],
+  ['monthly', 30 * 86_400],
+  ['yearly', 365 * 86_400],
+  ...['1M', 'every', 'every 2', 'dayly', 'daily 2h', '2 weeks ago'].map((text) => [
+    text,
+    Number.NaN,
+  ]),
+])('parseSeconds reads %j as %d', (text, seconds) => {
+  expect(parseSeconds(text)).toBe(seconds);
+});
+
 test('parseSeconds returns NaN if any other character is in a duration', () => {
   fc.assert(
     fc.property(fc.nat(5), fc.constantFrom(...'-+xeM:,\n'), (at, other) => {

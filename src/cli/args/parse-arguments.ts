@@ -153,7 +153,10 @@ export function readFlag(words: readonly string[], table: FlagTable): ReadFlag {
   }
   if (attached !== undefined) return { name, value: checkValue(attached, name, flag), taken: 1 };
   if (valueKindOf(flag) === 'optional') {
-    const isValue = next !== undefined && (/^\d+$/.test(next) || !Number.isNaN(parseSeconds(next)));
+    // A word such as `daily` is the name of a mirror.
+    const isPeriod = (word: string): boolean =>
+      /^\d/.test(word) && !Number.isNaN(parseSeconds(word));
+    const isValue = next !== undefined && (/^\d+$/.test(next) || isPeriod(next));
     return isValue ? { name, value: next, taken: 2 } : { name, value: '', taken: 1 };
   }
   if (next === undefined || isFlag(next)) throw missingValue(name, flag);

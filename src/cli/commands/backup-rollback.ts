@@ -1,9 +1,9 @@
 /** `mirrorctl backup rollback`: gives a mirror the data of a backup. */
 
 import path from 'node:path';
-import { formatLocalTime } from '../../backup/restore-time.ts';
 import { printable, quoted } from '../../core/printable.ts';
 import { formatBytes } from '../../core/sizes.ts';
+import { formatLocalTime } from '../../io/local-time.ts';
 import { BACKUP_DIRECTORY, MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';

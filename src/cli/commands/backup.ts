@@ -11,7 +11,7 @@ import { type Verdict, verifyBackups } from '../../backup/verify-backups.ts';
 import { type Advice, command, formatStep, step } from '../../core/advice.ts';
 import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
-import { formatBytes, formatPeriod, parseSeconds } from '../../core/sizes.ts';
+import { explainPeriod, formatBytes, formatPeriod, parseSeconds } from '../../core/sizes.ts';
 import { reportVerification } from '../../mirror/back-up.ts';
 import { findValidDefinition, listMirrors } from '../../state-dir/definition-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
@@ -101,9 +101,10 @@ function readWithin(flags: Flags): number | null {
   const word = flags.value('within');
   const seconds = word === null ? null : parseSeconds(word, Number.NaN);
   if (!Number.isNaN(seconds)) return seconds;
+  const cause = explainPeriod(word ?? '');
   throw new MirrorError(
     'USAGE',
-    `invalid --within: ${word}`,
+    `invalid --within: ${word}${cause ? `: ${cause}` : ''}`,
     {},
     'use a time with its unit, such as 36h or 7d',
   );

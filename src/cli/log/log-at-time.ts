@@ -4,10 +4,10 @@
 
 import { MirrorError } from '../../core/errors.ts';
 import { describeSkipped } from '../../core/json-lines.ts';
-import { parseSeconds } from '../../core/sizes.ts';
 import { byteCount, SECTOR_BYTES } from '../../core/units.ts';
 import { encodeLog } from '../../engine/log/disk-format.ts';
 import { type HistoryRecord, type LogHistory, recordAt } from '../../forensics/log/log-history.ts';
+import { parseMoment } from '../../io/local-time.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
 import { decodeBits, readHistory } from '../../state-dir/history-file.ts';
@@ -117,53 +117,10 @@ function chooseRecord(
     if (record !== undefined) return record;
     throw new MirrorError('LOG_NOT_FOUND', `no record ${when} of ${name}`, { mirror: name }, hint);
   }
-  const found = recordAt(records, parseTime(when, now).toISOString());
+  const found = recordAt(records, parseMoment(when, now, 'first').toISOString());
   if (found !== null) return found;
   const [first] = records;
   const begins = first === undefined ? 'is empty' : `begins at ${first.at}`;
   const message = `the history of ${name} ${begins}`;
   throw new MirrorError('LOG_NOT_FOUND', message, { mirror: name, when }, hint);
-}
-
-/**
- * Parses a time in the past. Throws USAGE.
- *
- *   2026-11-22T16:00:00Z  2026-11-22 16:00  2026-11-22      local time unless a zone is given
- *   16:00  16:00:30  today  yesterday                       local time; a day starts at midnight
- *   -90s  2h  -1h30m  3d ago  -1w  now                      before now
- */
-export function parseTime(word: string, now: Date): Date {
-  const found = parseRelativeTime(word, now) ?? parseTimeOfDay(word, now) ?? parseDate(word);
-  if (found !== null && !Number.isNaN(found.getTime())) return found;
-  const hint = 'use for example 2026-11-22T16:00:00Z, 2026-11-22, 16:00, -2h, today or yesterday';
-  throw usageError(`invalid time: ${word}`, hint);
-}
-
-function parseRelativeTime(word: string, now: Date): Date | null {
-  if (word === 'now') return now;
-  const duration = word.replace(/^-| ago$/, '');
-  // A number without a unit is that of a record.
-  if (!/[a-z]$/.test(duration)) return null;
-  const seconds = parseSeconds(duration);
-  return Number.isNaN(seconds) ? null : new Date(now.getTime() - 1000 * seconds);
-}
-
-function parseTimeOfDay(word: string, now: Date): Date | null {
-  const [, hours, minutes, seconds = '0'] = /^(\d\d?):(\d\d)(?::(\d\d))?$/.exec(word) ?? [];
-  const isTime = hours !== undefined && Number(hours) < 24;
-  const daysBack = ['today', 'yesterday'].indexOf(word);
-  if (!isTime && daysBack < 0) return null;
-  const day = new Date(now);
-  day.setDate(day.getDate() - Math.max(0, daysBack));
-  day.setHours(Number(hours ?? 0), Number(minutes ?? 0), Number(isTime ? seconds : 0), 0);
-  return day;
-}
-
-/** Accepts fewer forms than `new Date()`, which reads many strings in surprising ways. */
-function parseDate(word: string): Date | null {
-  const form = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?)?$/i;
-  const [, date, time = '00:00', zone = ''] = form.exec(word) ?? [];
-  // `Date` takes February 30 for a day in March.
-  if (date === undefined || new Date(date).getUTCDate() !== Number(date.slice(-2))) return null;
-  return new Date(`${date}T${time}${zone.toUpperCase()}`);
 }

@@ -1,6 +1,6 @@
 /** The kinds of values that settings have: how each is parsed, written and described. */
 import { attempt } from '../../core/errors.ts';
-import { parseSeconds, parseSize } from '../../core/sizes.ts';
+import { explainPeriod, parseSeconds, parseSize } from '../../core/sizes.ts';
 import { LEASE_SECONDS } from '../../core/time-limits.ts';
 import type { ReadPolicy } from '../definition.ts';
 import { parseThrottle, type Throttle } from '../throttle.ts';
@@ -8,6 +8,8 @@ import { parseThrottle, type Throttle } from '../throttle.ts';
 export interface Kind<Value> {
   /** Undefined: the text is invalid. */
   parse(text: string): Value | undefined;
+  /** Why `parse` refuses a text that looks valid. */
+  explain?(text: string): string | null;
   /** A text that `parse` reads as the same value. */
   format(value: Value): string;
   /** The valid values; follows "use". */
@@ -88,7 +90,8 @@ const PERIOD_MS_MAX = 3650 * 86_400_000;
 /** In milliseconds; null: off. A unit is required, because 30 could mean seconds or days. */
 export function periodOrOff(minMs: number, choices: readonly string[]): Kind<number | null> {
   return orWord('off', {
-    parse: (text) => (/[a-z]$/.test(text) ? parseMs(text, minMs, PERIOD_MS_MAX) : undefined),
+    parse: (text) => (/[a-z]$/i.test(text) ? parseMs(text, minMs, PERIOD_MS_MAX) : undefined),
+    explain: explainPeriod,
     format: formatMs,
     values: `a time with a unit from ${formatMs(minMs)} to ${formatMs(PERIOD_MS_MAX)}, such as ${choices[0]}`,
     metavar: 'TIME',

@@ -61,7 +61,9 @@ export function checkSetting(
   const setting = requireSetting(key);
   const value = setting.parse(text);
   if (value === undefined) {
-    throw new MirrorError('USAGE', `invalid ${label}: ${text}`, { key }, `use ${setting.values}`);
+    const cause = setting.explain?.(text);
+    const message = `invalid ${label}: ${text}${cause ? `: ${cause}` : ''}`;
+    throw new MirrorError('USAGE', message, { key }, `use ${setting.values}`);
   }
   return [key, setting.format(setting.withPaths?.(value, resolve) ?? value)];
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Flags } from '../../../src/cli/args/parse-arguments.ts';
-import { parseTime } from '../../../src/cli/log/log-at-time.ts';
+import { parseMoment } from '../../../src/io/local-time.ts';
 import { findLeg, parseLeg, refusePlainLegs } from '../../../src/legs/leg-address.ts';
 import { Bench } from '../run-command.ts';
 
@@ -75,8 +75,8 @@ test.each([
   ['9:05:07', new Date(2026, 10, 22, 9, 5, 7)],
   ['today', new Date(2026, 10, 22)],
   ['yesterday', new Date(2026, 10, 21)],
-])('parseTime accepts %s', (word, moment) => {
-  expect(parseTime(word, NOW)).toEqual(moment);
+])('--at of a log accepts %s', (word, moment) => {
+  expect(parseMoment(word, NOW, 'first')).toEqual(moment);
 });
 
 test.each([
@@ -86,15 +86,15 @@ test.each([
   '2 ago',
   '-1w2',
   '2026-02-30',
-  '-2y',
+  '-2M',
   'tomorrow',
   '25:00',
   '12',
   '2026-13-01',
-  '11/22/2026',
+  '11/12/2026',
   'T16:00',
-])('parseTime refuses %j', (word) => {
-  expect(() => parseTime(word, NOW)).toThrow(
+])('--at of a log refuses %j', (word) => {
+  expect(() => parseMoment(word, NOW, 'first')).toThrow(
     expect.objectContaining({ code: 'USAGE', hint: expect.stringContaining('-2h') }),
   );
 });

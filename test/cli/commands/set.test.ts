@@ -76,6 +76,7 @@ test.each([
   ['on.leg-faild=true', /did you mean leg-failed\? events: any, /],
   ['direct', /missing value: direct .*on or off/],
   ['direct=maybe', /invalid direct: maybe .*use on or off/],
+  ['check-every=1M', /M could mean minutes \(m\) or months \(mo\)/],
   ['check-every=30', /use a time with a unit .* or off/],
   ['io=aio', /use auto, uring, fs/],
   ['read-policy=leg:2', /the legs are leg:0 to leg:1/],
