@@ -24,6 +24,7 @@ import { invariant } from '../../core/invariant.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { byteCount } from '../../core/units.ts';
 import { askDaemon } from '../../daemon/control/client.ts';
+import { pollUntil } from '../../io/timers.ts';
 import { isEngineMissing } from '../../mirror/daemon-connection.ts';
 import { Mirror } from '../../mirror/mirror.ts';
 import type { AllowedCheck } from '../../mirror/mirror-access.ts';
@@ -61,6 +62,8 @@ const BATCH_PAUSE_MS = 20;
 /** How long the mirror is healthy before a leg is damaged, and before one fails. */
 const HEALTHY_MS = 4_000;
 const STOP_MS = 60_000;
+/** After a slow flush, the next sweep of the log is up to a minute later. */
+const SWEEP_MS_MAX = 90_000;
 const FAILING_LEG = 1;
 /** Offsets of damaged blocks: those of the first leg are read by a client, the others by a check. */
 const READ_DAMAGE = [40, 41].map((at) => at * MIB);
@@ -231,8 +234,16 @@ class Demo {
       path.join(this.#directory, 'backups'),
       path.join(this.#directory, 'restored.img'),
     ];
-    await this.#command('set', NAME, 'backups=on');
+    // After a crash all marked regions count as changed, and the random writes have marked every one.
+    // On a slow disk they would stay marked for a minute.
+    await this.#command('set', NAME, 'backups=on', 'keep-marked=0');
     await this.#command('backup', 'create', NAME, backups);
+    await pollUntil(() => this.#status(), {
+      until: ({ dirtyRegions, keptRegions }) => !dirtyRegions && !keptRegions,
+      everyMs: POLL_EVERY_MS,
+      pausesMsMax: SWEEP_MS_MAX,
+      sleep: this.#environment.sleep,
+    });
     this.#say('writing a few more blocks, then killing the daemon with SIGKILL');
     await workload.writeBatch();
     await workload.flush();
