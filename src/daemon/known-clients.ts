@@ -19,7 +19,7 @@ import {
   isSameClient,
   needsQuestion,
 } from '../schema/waiting-clients.ts';
-import { type Attachment, readAttachment, writeAttachment } from '../state-dir/attachment-file.ts';
+import { type Attachment, readAttachment, updateAttachment } from '../state-dir/attachment-file.ts';
 import {
   findAttachedClient,
   findStartTicks,
@@ -55,8 +55,7 @@ export class KnownClients {
     this.#paths = paths;
     this.#mirror = mirror;
     this.#isWritten = gap === 'written' || isDoubtful;
-    const attachment = this.#isWritten ? readAttachment(paths, mirror.name) : null;
-    this.#staleAttachment = attachment && { ...attachment, stale: true };
+    this.#staleAttachment = this.#isWritten ? readAttachment(paths, mirror.name) : null;
     this.#isKept = !isReadOnly || file !== null;
     this.#clients = afterGap(file?.clients ?? [], this.#isWritten);
   }
@@ -90,8 +89,7 @@ export class KnownClients {
    * `question`. Throws STATE_WRITE_FAILED.
    */
   commit(): void {
-    if (this.#staleAttachment)
-      writeAttachment(this.#paths, this.#mirror.name, this.#staleAttachment);
+    if (this.#staleAttachment) updateAttachment(this.#paths, this.#mirror.name, { stale: true });
     this.#clients = this.#clients.filter((client) => !needsQuestion(client));
     if (this.#isWritten) this.#write();
   }

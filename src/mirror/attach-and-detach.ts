@@ -27,9 +27,10 @@ import { pollUntil } from '../io/timers.ts';
 import type { AttachedDevice, ConnectedClient } from '../schema/status/mirror-status.ts';
 import {
   type Attachment,
+  changeAttachment,
   readAttachment,
   removeAttachment,
-  writeAttachment,
+  updateAttachment,
 } from '../state-dir/attachment-file.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
 import { findDaemon } from '../state-dir/mirror-lock.ts';
@@ -170,8 +171,10 @@ async function attach(
     await startFollower(mirror, true);
   const before = readAttachment(paths, name);
   const fresh = { device, mountPoint: null, attachedAt: Date.now() };
-  const done = { ...(before ?? fresh), activated: activated || !!before?.activated };
-  writeAttachment(paths, name, done);
+  changeAttachment(paths, name, (stored) => ({
+    ...(stored ?? fresh),
+    activated: activated || !!stored?.activated,
+  }));
   try {
     // If the attacher was killed, a new one takes the device over.
     if (findDaemon(paths, name, 'attach') === null) await startCommand(mirror, 'attach', []);
@@ -183,7 +186,7 @@ async function attach(
     const hint = `if it has no file system yet: mkfs.ext4 ${quoted(device)}`;
     // With this option, systemd unmounts it before it stops the service of the mirror, or the network.
     await runMount(hint, 'mount', '-o', '_netdev', device, mountPoint);
-    writeAttachment(paths, name, { ...done, mountPoint });
+    updateAttachment(paths, name, { mountPoint });
   }
 }
 

@@ -7,7 +7,7 @@ import { unitOf } from '../daemon/attach/outlive-mounts.ts';
 import { promote } from '../daemon/attach/promoter.ts';
 import { runTool } from '../daemon/attach/run-units.ts';
 import { pollUntil } from '../io/timers.ts';
-import { readAttachment, writeAttachment } from '../state-dir/attachment-file.ts';
+import { changeAttachment, readAttachment } from '../state-dir/attachment-file.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
 import { findDaemon } from '../state-dir/mirror-lock.ts';
 import { filePath } from '../state-dir/paths.ts';
@@ -38,12 +38,12 @@ export async function startFollower(mirror: MirrorAccess, awaitsDisk: boolean): 
   const { paths, name } = mirror;
   const isRunning = (): boolean => findDaemon(paths, name, 'attach') !== null;
   const isService = unitOf(process.pid) === `mirrorctl@${name}.service`;
-  const earlier = isRunning() ? null : readAttachment(paths, name);
-  if (earlier !== null) {
+  changeAttachment(paths, name, (earlier) => {
+    if (earlier === null || isRunning()) return null;
     // The disk of an attacher that was killed is not ready until the next one says so.
     const { started: _, units = [], ...rest } = earlier;
-    writeAttachment(paths, name, { ...rest, units });
-  }
+    return { ...rest, units };
+  });
   if (!isRunning() && isService) await runTool('systemctl', ['start', runUnitOf(name)]);
   // Also if the units of an earlier version are installed.
   if (!isRunning()) await startCommand(mirror, 'attach', ['--follow']);

@@ -1,9 +1,10 @@
 /**
  * Reads and writes STATE_DIR/NAME.attached: what `attach` has done for a mirror. `detach` undoes
- * exactly that.
+ * exactly that. Commands, the attacher and the daemon all write it, so each changes only its own keys.
  */
 
 import { readFileSync } from 'node:fs';
+import { attempt } from '../core/errors.ts';
 import { FORMATS } from '../core/format-versions.ts';
 import type { ValueOf } from '../core/json-reader.ts';
 import { count, flag, listOf, nullable, object, optional, text } from '../core/json-reader.ts';
@@ -60,12 +61,30 @@ export function readAttachment(paths: StatePaths, name: string): Attachment | nu
   };
 }
 
-export function writeAttachment(paths: StatePaths, name: string, done: Attachment): void {
-  attachmentRecord.write(paths, name, { bootId: bootId(), ...done });
+/** `change` gets what is stored while no other process can write. If it returns null, that stays. */
+export function changeAttachment(
+  paths: StatePaths,
+  name: string,
+  change: (stored: Attachment | null) => Attachment | null,
+): void {
+  attachmentRecord.change(paths, name, () => {
+    const next = change(readAttachment(paths, name));
+    return next && { bootId: bootId(), ...next };
+  });
+}
+
+/** Does nothing if the mirror is not attached. */
+export function updateAttachment(paths: StatePaths, name: string, keys: Partial<Attachment>): void {
+  changeAttachment(paths, name, (stored) => stored && { ...stored, ...keys });
 }
 
 export function removeAttachment(paths: StatePaths, name: string): void {
-  attachmentRecord.remove(paths, name);
+  const remove = (): null => {
+    attachmentRecord.remove(paths, name);
+    return null;
+  };
+  // In turn, or a change in progress would bring it back. A full disk may have no room for the lock.
+  if (!attempt(() => attachmentRecord.change(paths, name, remove)).ok) remove();
 }
 
 /** Linux chooses another one at each start of the system. */

@@ -13,7 +13,7 @@ import { quoted } from '../core/printable.ts';
 import { decodeText, readBounded } from '../io/open/read-bounded.ts';
 import { cannotRead, type FileError } from './file-errors.ts';
 import { type FileKind, filePath, type StatePaths } from './paths.ts';
-import { removeFile, replaceFile } from './write-file.ts';
+import { changeFile, removeFile, replaceFile } from './write-file.ts';
 
 const { O_RDONLY, O_NOFOLLOW } = constants;
 /** The largest files that mirrorctl writes there have a few MiB. */
@@ -38,6 +38,8 @@ export interface JsonRecord<Value> {
   read(paths: StatePaths, name: string, readDocument?: Reader<Value | null>): Value | null;
   /** Adds the key `schema`. Durable when it returns. Throws STATE_WRITE_FAILED. */
   write(paths: StatePaths, name: string, document: object, mtimeSeconds?: number): void;
+  /** Like `write`, for a document that depends on the stored one; see `changeFile`. */
+  change(paths: StatePaths, name: string, makeDocument: () => object | null): void;
   /** Durable when it returns. Throws STATE_WRITE_FAILED. */
   remove(paths: StatePaths, name: string): void;
 }
@@ -45,6 +47,8 @@ export interface JsonRecord<Value> {
 export function record<Value>(options: RecordOptions<Value>): JsonRecord<Value> {
   const { kind, format, isIndented, hasCommands } = options;
   const anyVersion = versioned(format, options.reader);
+  const textOf = (document: object): string =>
+    `${JSON.stringify({ schema: format.schema, ...document }, null, isIndented && 2)}\n`;
   return {
     read(paths, name, reader = anyVersion) {
       const file = filePath(paths, name, kind);
@@ -57,8 +61,13 @@ export function record<Value>(options: RecordOptions<Value>): JsonRecord<Value> 
       }
     },
     write(paths, name, document, mtimeSeconds) {
-      const text = JSON.stringify({ schema: format.schema, ...document }, null, isIndented && 2);
-      replaceFile(filePath(paths, name, kind), `${text}\n`, mtimeSeconds);
+      replaceFile(filePath(paths, name, kind), textOf(document), mtimeSeconds);
+    },
+    change(paths, name, makeDocument) {
+      changeFile(filePath(paths, name, kind), () => {
+        const document = makeDocument();
+        return document && textOf(document);
+      });
     },
     remove: (paths, name) => removeFile(filePath(paths, name, kind)),
   };

@@ -2,12 +2,12 @@
  * Writes the files of the state directory: replaces a file atomically, removes it, or appends a
  * line.
  *
- *   replace:  write FILE.new ─▶ fsync ─▶ rename over FILE ─▶ fsync directory
+ *   replace:  lock FILE.new ─▶ write it ─▶ fsync ─▶ rename over FILE ─▶ fsync directory
  *
  * After a crash at any point FILE has either its old content or the new one. A full disk fails the
  * write or the fsync, before the rename, so the old file stays. A FILE.new left by a crash is
- * overwritten the next time. The caller has locked the mirror, so no other process writes the same
- * FILE.new.
+ * overwritten the next time. Some files have several writers, such as a command, the daemon and the
+ * attacher. They take turns by the lock on FILE.new.
  *
  * All functions are synchronous: the state file must be on disk before a write is acknowledged.
  * None writes through a symbolic link, through which another user could direct root to any file.
@@ -19,7 +19,9 @@ import {
   copyFileSync,
   fstatSync,
   fsyncSync,
+  ftruncateSync,
   futimesSync,
+  lstatSync,
   openSync,
   readSync,
   renameSync,
@@ -27,25 +29,69 @@ import {
   unlinkSync,
   writeFileSync,
 } from 'node:fs';
+import os from 'node:os';
 import path from 'node:path';
+import { MirrorError } from '../core/errors.ts';
+import { lockFile } from '../io/open/file-locks.ts';
 import { syncDirectory } from '../io/syscalls/file-calls.ts';
 import { cannotWrite } from './file-errors.ts';
 
 const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC, O_APPEND } = constants;
 const { O_NOFOLLOW } = constants;
 const NEWLINE = 0x0a;
+const PAUSE_MS = 5;
+/** Only a writer that is stopped, or whose disk hangs, takes this long. */
+const TURN_MS_MAX = 30_000;
 
 /** Durable when it returns. Throws STATE_WRITE_FAILED. */
 export function replaceFile(file: string, text: string, mtimeSeconds?: number): void {
+  changeFile(file, () => text, mtimeSeconds);
+}
+
+/**
+ * Like `replaceFile`, but no other writer comes between `makeText` and the replacement. So `makeText`
+ * may read the file, or remove it. If it returns null, nothing is written.
+ */
+export function changeFile(
+  file: string,
+  makeText: () => string | null,
+  mtimeSeconds?: number,
+): void {
   const fresh = `${file}.new`;
+  let fd: number | null = null;
+  let isRenamed = false;
   try {
-    writeDurably(fresh, text, mtimeSeconds);
+    fd = openInTurn(fresh);
+    const text = makeText();
+    if (text === null) return;
+    writeDurably(fd, text, mtimeSeconds);
     renameSync(fresh, file);
+    isRenamed = true;
     syncDirectory(path.dirname(file));
   } catch (cause) {
-    removeQuietly(fresh);
-    throw cannotWrite(file, 'write', cause);
+    throw cause instanceof MirrorError ? cause : cannotWrite(file, 'write', cause);
+  } finally {
+    // After the rename, that name belongs to the next writer.
+    if (fd !== null && !isRenamed) removeQuietly(fresh);
+    if (fd !== null) closeSync(fd);
   }
+}
+
+/** Where there are no locks, no mirror can be active, so the file is opened without one. */
+function openInTurn(fresh: string): number {
+  for (let waitedMs = 0; waitedMs < TURN_MS_MAX; waitedMs += PAUSE_MS) {
+    const fd = openSync(fresh, O_WRONLY | O_CREAT | O_NOFOLLOW, 0o600);
+    if (lockFile(fd, 'write') !== -os.constants.errno.EAGAIN) {
+      // The previous writer may have renamed or removed it since it was opened.
+      const named = lstatSync(fresh, { bigint: true, throwIfNoEntry: false });
+      if (named?.ino === fstatSync(fd, { bigint: true }).ino) return fd;
+    }
+    closeSync(fd);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE_MS);
+  }
+  const hint = 'continue or end that process, then try again';
+  const message = `cannot write ${fresh}: another process has locked it`;
+  throw new MirrorError('STATE_WRITE_FAILED', message, { path: fresh, errno: 'EAGAIN' }, hint);
 }
 
 /** `target` must not exist. Durable when it returns. Throws STATE_WRITE_FAILED. */
@@ -127,15 +173,11 @@ function setTimes(fd: number, seconds: number): void {
   }
 }
 
-function writeDurably(file: string, text: string, mtimeSeconds?: number): void {
-  const fd = openSync(file, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW, 0o600);
-  try {
-    writeFileSync(fd, text);
-    if (mtimeSeconds !== undefined) setTimes(fd, mtimeSeconds);
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
-  }
+function writeDurably(fd: number, text: string, mtimeSeconds?: number): void {
+  if (fstatSync(fd).size > 0) ftruncateSync(fd, 0);
+  writeFileSync(fd, text);
+  if (mtimeSeconds !== undefined) setTimes(fd, mtimeSeconds);
+  fsyncSync(fd);
 }
 
 /** For a file that does no harm if it stays. */

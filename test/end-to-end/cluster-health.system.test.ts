@@ -4,7 +4,7 @@ import { rename, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, vi } from 'vitest';
-import { readAttachment, writeAttachment } from '../../src/state-dir/attachment-file.ts';
+import { updateAttachment } from '../../src/state-dir/attachment-file.ts';
 import { findDaemon } from '../../src/state-dir/mirror-lock.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { freePorts } from '../cluster/free-ports.ts';
@@ -128,8 +128,7 @@ testUnless(noEtcd ?? noFuse)(
     await first.do('wait', 'm', '--until', 'healthy');
 
     // As if it had been attached long ago.
-    const attachment = readAttachment(paths, 'm');
-    if (attachment !== null) writeAttachment(paths, 'm', { ...attachment, attachedAt: 1 });
+    updateAttachment(paths, 'm', { attachedAt: 1 });
     process.kill(findDaemon(paths, 'm', 'attach')?.pid as number, 'SIGKILL');
     await expect.poll(() => first.status(), SELDOM).toMatchObject(dead);
     await followAdvice(first);

@@ -15,7 +15,7 @@ import path from 'node:path';
 import { execa, execaSync } from 'execa';
 import { expect, onTestFinished } from 'vitest';
 import { NO_HEALTH_RECORD } from '../../src/schema/health-record.ts';
-import { writeAttachment } from '../../src/state-dir/attachment-file.ts';
+import { changeAttachment } from '../../src/state-dir/attachment-file.ts';
 import { withOwnSockets } from '../../src/state-dir/paths.ts';
 import { missing, noMounts, testUnless } from '../io/scratch-devices.ts';
 import { expectStepsOfText } from '../status/expect-steps.ts';
@@ -126,7 +126,11 @@ testUnless(reasonAgainst('true'))(
     await mirror.inSync();
     const [device, record] = [`${mirror.directory}/empty`, `${mirror.stateDir}/m.attached`];
     writeFileSync(device, '');
-    writeAttachment(withOwnSockets(mirror), 'm', { device, mountPoint: null, activated: false });
+    changeAttachment(withOwnSockets(mirror), 'm', () => ({
+      device,
+      mountPoint: null,
+      activated: false,
+    }));
     for (const one of [mirror.stateDir, record]) chownSync(one, UID, GID);
     const files = readdirSync(mirror.directory);
     const refuse = async (line: string): Promise<void> => {

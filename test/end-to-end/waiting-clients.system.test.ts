@@ -4,7 +4,7 @@ import path from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
-import { writeAttachment } from '../../src/state-dir/attachment-file.ts';
+import { changeAttachment } from '../../src/state-dir/attachment-file.ts';
 import { lockMirror } from '../../src/state-dir/mirror-lock.ts';
 import { freePorts } from '../cluster/free-ports.ts';
 import { missing, testUnless } from '../io/scratch-devices.ts';
@@ -169,7 +169,7 @@ testUnless(missing('qemu-io'))(
     const mirror = await createMirror();
     const paths = { stateDir: mirror.stateDir, runtimeDir: path.join(mirror.stateDir, 'run') };
     const attachment = { device: '/dev/mirrorctl/m', mountPoint: null, activated: false };
-    writeAttachment(paths, 'm', { ...attachment, attachedAt: 1 });
+    changeAttachment(paths, 'm', () => ({ ...attachment, attachedAt: 1 }));
     // With this lock the process of the test plays the attacher.
     const lock = lockMirror(paths, 'm', 'attach');
     onTestFinished(() => lock.release());
@@ -182,7 +182,7 @@ testUnless(missing('qemu-io'))(
     await execa('qemu-io', ['-f', 'raw', '-c', 'write -P 3 0 4k', uri]);
     await expectRefused(mirror, 3);
     expect(await mirror.do('events', 'm')).toContain('/dev/mirrorctl/m ends');
-    writeAttachment(paths, 'm', { ...attachment, attachedAt: 2 });
+    changeAttachment(paths, 'm', () => ({ ...attachment, attachedAt: 2 }));
     await (await connect(mirror)).write(0, block(4));
   },
 );

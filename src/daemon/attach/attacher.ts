@@ -18,9 +18,10 @@ import { quoted } from '../../core/printable.ts';
 import { pollUntil } from '../../io/timers.ts';
 import { ATTACHED_DEVICE } from '../../schema/waiting-clients.ts';
 import {
+  changeAttachment,
   readAttachment,
   removeAttachment,
-  writeAttachment,
+  updateAttachment,
 } from '../../state-dir/attachment-file.ts';
 import { readClients } from '../../state-dir/clients-file.ts';
 import { findValidDefinition } from '../../state-dir/definition-file.ts';
@@ -62,7 +63,7 @@ export async function keepAttached(
   await pollUntil(async () => !(await isStarting(paths, name)), { everyMs: RECONNECT_EVERY_MS });
   if (findDaemon(paths, name) === null) return;
   const fresh = { device, mountPoint: null, activated: false, attachedAt: Date.now() };
-  writeAttachment(paths, name, readAttachment(paths, name) ?? fresh);
+  changeAttachment(paths, name, (stored) => stored ?? fresh);
   try {
     await keepDevice(paths, name, obstacle, isReady);
   } catch (error) {
@@ -120,7 +121,7 @@ function endsAsStale(paths: StatePaths, name: string): boolean {
     if (attachment === null || attachment.stale) return attachment !== null;
     const known = readClients(paths, name)?.clients.find(({ pid }) => pid === ATTACHED_DEVICE);
     if (known?.state !== 'stale') return false;
-    writeAttachment(paths, name, { ...attachment, stale: true });
+    updateAttachment(paths, name, { stale: true });
     return true;
   } catch (error) {
     // The activation reports a file that cannot be read, and the daemon refuses a stale client.

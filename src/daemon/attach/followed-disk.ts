@@ -6,9 +6,10 @@ import { identityOf, statOf } from '../../io/identity/device-identity.ts';
 import { findMountPoint } from '../../io/open/device-holders.ts';
 import {
   type Attachment,
+  changeAttachment,
   readAttachment,
   removeAttachment,
-  writeAttachment,
+  updateAttachment,
 } from '../../state-dir/attachment-file.ts';
 import { type StatePaths, SYSTEM_PATHS } from '../../state-dir/paths.ts';
 import { attachedPath, devicePath, keepDevice, kernelName, link } from './attacher.ts';
@@ -48,8 +49,7 @@ export class FollowedDisk {
 
   /** Units must stop also if the state directory is full, so this does not fail. */
   update(change: Partial<Attachment>): void {
-    const { record } = this;
-    if (record) attempt(() => writeAttachment(this.#paths, this.#name, { ...record, ...change }));
+    attempt(() => updateAttachment(this.#paths, this.#name, change));
   }
 
   get isDead(): boolean {
@@ -65,7 +65,7 @@ export class FollowedDisk {
     const earlier = this.record;
     if (earlier !== null && (this.#isFile || findKernelDevice(kernelName(name)) === null)) return;
     const fresh = { device, mountPoint: null, activated: false, attachedAt: Date.now() };
-    writeAttachment(paths, name, { units: [], ...(earlier ?? fresh) });
+    changeAttachment(paths, name, () => ({ units: [], ...(this.record ?? fresh) }));
     const ready = Promise.withResolvers<void>();
     const kept = keepDevice(paths, name, this.#obstacle, ready.resolve, () => this.#mustEnd);
     this.#isGone = false;

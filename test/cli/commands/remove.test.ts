@@ -2,7 +2,7 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { legIndex } from '../../../src/core/units.ts';
 import type { LegRecord, StateFile } from '../../../src/schema/recorded-state.ts';
-import { writeAttachment } from '../../../src/state-dir/attachment-file.ts';
+import { changeAttachment } from '../../../src/state-dir/attachment-file.ts';
 import { readDefinition } from '../../../src/state-dir/definition-file.ts';
 import { writeStateFile } from '../../../src/state-dir/state-file.ts';
 import { RUNNING } from '../../schema/status/mirror-status-example.ts';
@@ -158,7 +158,7 @@ test('remove fails for an unknown mirror and for a damaged definition', async ()
 test('a mirror that is attached is not removed', async () => {
   const bench = await benchWithMirror();
   const attachment = { device: '/dev/mirrorctl/m0', mountPoint: null, activated: false };
-  writeAttachment(bench.paths, 'm0', attachment);
+  changeAttachment(bench.paths, 'm0', () => attachment);
   const { code, aside } = await bench.run('remove', 'm0');
   expect([code, aside]).toEqual([75, expect.stringContaining('m0 is attached [MIRROR_BUSY]')]);
   expect(existsSync(bench.at('state/m0.json'))).toBe(true);

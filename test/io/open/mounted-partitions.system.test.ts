@@ -7,7 +7,7 @@ import { expect } from 'vitest';
 import { identityAt } from '../../../src/io/identity/device-identity.ts';
 import { describeHolder } from '../../../src/io/open/device-holders.ts';
 import { listDisks } from '../../../src/legs/scan-storage.ts';
-import { writeAttachment } from '../../../src/state-dir/attachment-file.ts';
+import { changeAttachment } from '../../../src/state-dir/attachment-file.ts';
 import { ScratchMirror } from '../../end-to-end/scratch-mirror.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
@@ -58,7 +58,7 @@ async function attachedAs(disk: string): Promise<ScratchMirror> {
   const device = path.join(directory, 'device');
   symlinkSync(disk, device);
   const paths = { stateDir: mirror.stateDir, runtimeDir: path.join(mirror.stateDir, 'run') };
-  writeAttachment(paths, 'm', { device, mountPoint: null, activated: false });
+  changeAttachment(paths, 'm', () => ({ device, mountPoint: null, activated: false }));
   return mirror;
 }
 
