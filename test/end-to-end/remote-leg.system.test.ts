@@ -3,13 +3,18 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { createConnection, createServer } from 'node:net';
 import path from 'node:path';
+import { pipeline } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { askDaemon } from '../../src/daemon/control/client.ts';
+import { readRemoteLeg } from '../../src/legs/remote/ask-server.ts';
+import { askForAdmission } from '../../src/legs/remote/remote-leg.ts';
+import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { parseNbdUri } from '../../src/schema/nbd-uri.ts';
 import { COUNTERS } from '../../src/schema/status/engine-counters.ts';
-import { missing, testUnless } from '../io/scratch-devices.ts';
+import { legAt, missing, testUnless } from '../io/scratch-devices.ts';
 import { LOADER } from '../loader/options.ts';
 import { IS_SAMPLE } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
@@ -65,6 +70,30 @@ test('writes reach the remote leg, and the next activation recognizes it', async
   expect(readFileSync(remote.file).equals(load.expected(SIZE))).toBe(true);
   expect(legsAreEqual()).toBe(true);
   expect((await mirror.run('activate', 'm', '--dry-run')).stderr).toContain('nothing to copy');
+});
+
+test('a leg is locked while another daemon uses it, but not because its server sees a kill late', async () => {
+  await createMirror();
+  const uri = parseNbdUri(remote.uri);
+  const other = await NbdClient.open(uri, `${uri.exportName}/other/0`);
+  await expect(askForAdmission(legAt(remote.uri))).rejects.toMatchObject({ code: 'LEG_LOCKED' });
+
+  // The connection of the other daemon ends only after the server has given its first answer.
+  const socket = new URL(remote.uri).searchParams.get('socket') ?? '';
+  const late = path.join(scratchDirectory(), 'late');
+  const owner = async () => (await readRemoteLeg(remote.uri)).report?.owner;
+  let questions = 0;
+  const relay = createServer(async (client) => {
+    questions += 1;
+    if (questions === 2) {
+      other.close();
+      await vi.waitUntil(async () => (await owner()) !== 'other', WAIT_LIMIT);
+    }
+    pipeline(client, createConnection(socket), client, () => {});
+  }).listen(late);
+  onTestFinished(() => void relay.close());
+  const admitted = askForAdmission(legAt(remote.uri.replace(socket, late)));
+  await expect(admitted).resolves.toMatchObject({ sizeBytes: SIZE });
 });
 
 test.each(['SIGKILL', 'SIGTERM'] as const)(
