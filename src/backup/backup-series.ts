@@ -50,6 +50,12 @@ export const timeOf = (file: string): number =>
 export const fileAt = (seconds: number): string =>
   `${new Date(seconds * 1000).toISOString().replaceAll(/[-:]|\.\d+/g, '')}.qcow2`;
 
+/** The seconds from the oldest backup to the newest. */
+export function spanOf(backups: readonly { readonly file: string }[]): number {
+  const times = backups.map(({ file }) => timeOf(file)).filter((time) => time >= 0);
+  return times.length === 0 ? 0 : Math.max(...times) - Math.min(...times);
+}
+
 export const isRenamed = ({ file }: FoundFile): boolean => Number.isNaN(timeOf(file));
 
 /** In version 1 the names increase, so that of the backing file gives the order. */

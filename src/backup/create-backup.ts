@@ -1,7 +1,7 @@
 /**
  * Adds a backup to a directory:
  *
- *   lock ─▶ mend ─▶ plan ─▶ ask ─▶ look for damage ─▶ copy one moment ─▶ name it ─▶ prune
+ *   lock ─▶ mend ─▶ plan ─▶ ask ─▶ look for damage ─▶ copy one moment ─▶ judge ─▶ name it ─▶ prune
  *
  * The first backup is copied into base.raw, so a job that is killed keeps its progress. A later one
  * changes no earlier data until it has its name.
@@ -10,10 +10,13 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { command, step } from '../core/advice.ts';
-import { MirrorError } from '../core/errors.ts';
+import { expected, MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import { formatBytes } from '../core/sizes.ts';
+import { findBreak } from '../engine/changes/last-backup.ts';
 import { syncDirectory } from '../io/syscalls/file-calls.ts';
+import type { ViewDescription } from '../schema/backup.ts';
+import type { BackupHistory } from '../schema/backup-record.ts';
 import type { BackupDirectory } from './backup-directory.ts';
 import {
   DAMAGE_FOUND,
@@ -24,17 +27,25 @@ import {
   withDirectory,
   withLockedDirectory,
 } from './backup-directory.ts';
-import { fileAt, isUsable, nameOf, seqOf, timeOf } from './backup-series.ts';
+import { fileAt, isUsable, nameOf, seqOf, spanOf, timeOf } from './backup-series.ts';
+import { recordBreak } from './broken-line.ts';
 import { formatTotal, NewSums, sumOf } from './cluster-sums.ts';
 import { copyMoment, type Moment } from './copy-moment.ts';
 import type { FreezeCommands } from './freeze-commands.ts';
-import type { BackupFacts, RawImage } from './images.ts';
+import type { BackupFacts, NewIncrement, RawImage } from './images.ts';
 import type { JobWatcher } from './job-watcher.ts';
 import { mendChain } from './mend-chain.ts';
 import { type BackupPlan, type BackupWishes, KEEP, planBackup, UNFINISHED } from './plan-backup.ts';
-import { findDamagedData, findMerged, planPrune, pruneBackups } from './prune-backups.ts';
+import {
+  findDamagedData,
+  findMerged,
+  planPrune,
+  pruneBackups,
+  questionsOf,
+} from './prune-backups.ts';
 import { BASE, CLUSTER_BYTES } from './qcow2-format.ts';
 import { explainDamage, readBackup, verifyBackups } from './verify-backups.ts';
+import { describeView } from './view-client.ts';
 import { type CopyOptions, type CopyTarget, ViewCopier } from './view-copier.ts';
 
 export interface BackupRequest extends BackupWishes, CopyOptions {
@@ -55,6 +66,7 @@ interface NewBackup {
 export interface BackupResult extends NewBackup {
   readonly plan: BackupPlan;
   readonly backups: number;
+  readonly history: BackupHistory;
   readonly removed: readonly string[];
   /** Why old backups were not removed. */
   readonly pruneError: MirrorError | null;
@@ -63,8 +75,8 @@ export interface BackupResult extends NewBackup {
 export interface BackupPreview {
   readonly plan: BackupPlan;
   readonly removed: readonly string[];
-  /** See `PrunePlan`. */
-  readonly doubt: string | null;
+  /** Why the removal would need an answer. */
+  readonly doubts: readonly string[];
 }
 
 export function previewBackup(request: BackupRequest, watcher: JobWatcher): Promise<BackupPreview> {
@@ -72,8 +84,11 @@ export function previewBackup(request: BackupRequest, watcher: JobWatcher): Prom
     fs.accessSync(path.dirname(directory.path));
     directory.load('read');
     const plan = await planBackup(directory, request, watcher);
-    const { removed, doubt } = await planPrune(directory, plan.keep - 1, watcher);
-    return { plan, removed, doubt };
+    const prune = await planPrune(directory, plan.keep - 1, watcher);
+    const isRemoving = prune.removed.length > 0;
+    const lineBreak =
+      prune.lineBreak ?? (isRemoving ? explainBreak(plan, plan.facts, false) : null);
+    return { plan, removed: prune.removed, doubts: questionsOf({ ...prune, lineBreak }) };
   });
 }
 
@@ -125,7 +140,9 @@ async function addAndPrune(
     },
   );
   const removed = before.filter(({ file }) => !directory.has(file)).map(nameOf);
-  return { ...made, plan, removed, pruneError, backups: before.length + 1 - removed.length };
+  const left = [...before.filter(({ file }) => directory.has(file)), made];
+  const history = { keep: plan.keep, spanSeconds: spanOf(left) };
+  return { ...made, plan, removed, pruneError, backups: left.length, history };
 }
 
 function adviseToPrune({ path: place, chain }: BackupDirectory, cause: unknown): unknown {
@@ -184,7 +201,9 @@ async function addBackup(
   const note = previous?.image.header.note;
   const job = { ...request, facts, copier, watcher };
   const moment = await copyMoment(job, note?.checkpoint ?? null, isFull);
-  const findings = findDamage(plan, copier, finding);
+  const answer = await askAgain(request, plan, watcher);
+  const doubts = recordDoubt(directory, plan, answer, increment, watcher);
+  const findings = [...findDamage(plan, copier, finding), ...doubts];
   const times = fs.readdirSync(directory.path).map(timeOf);
   const file = fileAt(nextTime(moment.at, times, 1));
   const known = {
@@ -202,6 +221,50 @@ async function addBackup(
   directory.remove(UNFINISHED);
   if (hadRecord) directory.remove(DAMAGE_FOUND);
   return { file, findings, storedBytes, readBytes: copier.readBytes };
+}
+
+/** After the copy, because reading a block may show that it is damaged. */
+async function askAgain(
+  { source }: BackupRequest,
+  { previous, facts }: BackupPlan,
+  { interruption }: JobWatcher,
+): Promise<ViewDescription> {
+  if (previous === null) return facts;
+  const since = previous.image.header.note.checkpoint;
+  const answer = await describeView(source, { kind: 'live', since, interruption }).catch(expected);
+  interruption.throwIfAborted();
+  if (!(answer instanceof MirrorError)) return answer;
+  return { ...facts, doubt: facts.doubt ?? 'the mirror did not answer at the end of the job' };
+}
+
+/** Returns the findings: a doubt that the job's own reads have raised is damage that it has found. */
+function recordDoubt(
+  directory: BackupDirectory,
+  plan: BackupPlan,
+  answer: ViewDescription,
+  increment: NewIncrement,
+  watcher: JobWatcher,
+): string[] {
+  const lineBreak = explainBreak(plan, answer, plan.isFull && increment.isUnchanged);
+  if (lineBreak === null) return [];
+  recordBreak(directory, lineBreak);
+  if (answer.doubt !== plan.facts.doubt) return [lineBreak];
+  watcher.say(`${lineBreak}; old backups are removed only after a question`);
+  return [];
+}
+
+/** Null also for the backup of another mirror, which the administrator has agreed to give up. */
+function explainBreak(
+  { previous, facts }: BackupPlan,
+  answer: ViewDescription,
+  areEqual: boolean,
+): string | null {
+  if (previous?.image.header.note.uuid !== facts.uuid) return null;
+  const hasShrunk = facts.sizeBytes < previous.image.sizeBytes;
+  const cause = findBreak({ answer, hasShrunk, areEqual });
+  return (
+    cause && `the backups after ${nameOf(previous)} may lack data that it has, because ${cause}`
+  );
 }
 
 function continueSeries(

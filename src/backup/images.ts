@@ -278,6 +278,11 @@ export class NewIncrement extends Increment implements WritableImage {
     if (table[entry] !== ZEROES) this.file.write((table[entry] as number) * CLUSTER_BYTES, data);
   }
 
+  /** It reads as the image below it. */
+  get isUnchanged(): boolean {
+    return this.#tables.size === 0;
+  }
+
   /** Writes all but the data. Does not flush. */
   finish(backing: string, facts: BackupFacts, sums: Iterable<Uint8Array>): void {
     const { fd, sizeBytes } = this;

@@ -11,6 +11,7 @@ import type { BackupDirectory } from './backup-directory.ts';
 import { DAMAGE_FOUND, EMPTIED, isFullDisk, PART } from './backup-directory.ts';
 import type { Backup, UsableBackup } from './backup-series.ts';
 import { isEmpty, isUsable, nameOf, troubleOf } from './backup-series.ts';
+import { LINE_BROKEN, readBreak } from './broken-line.ts';
 import type { JobWatcher } from './job-watcher.ts';
 import {
   failingDisk,
@@ -30,6 +31,8 @@ export interface PrunePlan {
   readonly intactAside: readonly string[];
   /** Why nothing is removed without a question: an older backup may have the last right copy. */
   readonly doubt: string | null;
+  /** Likewise, if any is to be removed: a backup has not continued the one before it. */
+  readonly lineBreak: string | null;
   /** Planning has found damage, which is not recorded yet. */
   readonly hasNewDamage: boolean;
   readonly hasWork: boolean;
@@ -50,7 +53,8 @@ export async function planPrune(
   const aside = doubt === null ? [] : findAside(directory);
   const verdicts = await verifyBackups(null, aside, watcher);
   const intactAside = aside.filter((_, at) => verdicts[at]?.fault === null).map(nameOf);
-  return { keep, removed, intactAside, doubt, hasNewDamage: damage !== null, hasWork };
+  const lineBreak = removed.length > 0 ? readBreak(directory) : null;
+  return { keep, removed, intactAside, doubt, lineBreak, hasNewDamage: damage !== null, hasWork };
 }
 
 const findAside = ({ backups, chain }: BackupDirectory): UsableBackup[] =>
@@ -98,9 +102,14 @@ function findDoubt(directory: BackupDirectory): string | null {
   return chain.at(-1)?.image.header.note.foundDamage ? 'a backup job has found damage' : null;
 }
 
-export function lossOf({ doubt, removed, intactAside }: PrunePlan): string | null {
-  if (doubt === null) return null;
-  const loss = `${doubt}; removing ${removed.join(', ') || 'old backups'} could lose good data`;
+/** Why the plan needs an answer. */
+export const questionsOf = ({ doubt, lineBreak }: PrunePlan): string[] =>
+  [doubt, lineBreak].filter((text) => text !== null);
+
+export function lossOf(plan: PrunePlan): string | null {
+  const [causes, { removed, intactAside }] = [questionsOf(plan), plan];
+  if (causes.length === 0) return null;
+  const loss = `${causes.join('; ')}; removing ${removed.join(', ') || 'old backups'} could lose good data`;
   if (intactAside.length === 0) return loss;
   return `${loss}; ${intactAside.join(', ')} can still be restored, but cannot be kept with --keep`;
 }
@@ -119,6 +128,7 @@ export async function pruneBackups(
   if (loss !== null) await watcher.confirm(loss);
   if (plan.hasWork) await removeSurplus(directory, plan, watcher);
   if (loss === null) return;
+  if (plan.lineBreak !== null) directory.remove(LINE_BROKEN);
   directory.load('read');
   const newest = directory.chain.at(-1);
   if (!newest?.image.header.note.foundDamage) return;

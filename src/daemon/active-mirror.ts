@@ -265,6 +265,9 @@ class ActiveMirror {
         return this.fullLegs.end();
       case 'viewEnded':
         return this.#report(viewEndedNotice(message.cause));
+      case 'lineChanged':
+        this.monitor.backups.file.storeLine(message.line);
+        return this.#activeStore.shareBackups?.();
       case 'reconnected':
         return this.#events.record(reconnectedNotice(message, this.definition));
       case 'deviceUnused':
@@ -381,7 +384,7 @@ function engineStart(
     ...ports,
     sums: activeStore.takeSums(),
     changes: activeStore.takeChanges?.() ?? null,
-    views: viewsStart(request),
+    views: viewsStart(activeStore),
     stateFileSystem: stateDir && deviceNumber(stateDir.dev),
     listen,
     readOnly,
@@ -392,7 +395,7 @@ function engineStart(
   };
 }
 
-function viewsStart(request: ActivationRequest): EngineStart['views'] {
+function viewsStart({ request, backupLine }: ActiveStore): EngineStart['views'] {
   const { paths, settings } = request;
   const found = attempt(() =>
     listenAddresses(settings.current, () => findCertificates(process.env), 'backup-listen'),
@@ -403,6 +406,7 @@ function viewsStart(request: ActivationRequest): EngineStart['views'] {
     failure: found.ok ? null : found.error.message,
     scratch: settings.current['backup-scratch'] ?? paths.stateDir,
     rollbackFile: filePath(paths, request.name, 'rollback'),
+    line: backupLine,
   };
 }
 

@@ -13,6 +13,7 @@ import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
 import type { LegSyncState } from '../engine/changes/change-rules.ts';
 import type { MirrorEvent, PersistentState } from '../engine/effect.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
+import type { BackupLine } from '../schema/backup-line.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { OtherUse } from '../schema/recorded-state.ts';
@@ -44,6 +45,8 @@ export interface ActiveStore {
   readonly lock: Pick<MirrorLock, 'isInPlace' | 'renew'>;
   /** Judged by what was written since the previous activation on this machine. */
   readonly clients: KnownClients;
+  /** As it is at the start of this activation. */
+  readonly backupLine: BackupLine;
   /** The legs without which the engine starts. Some may return by themselves. */
   readonly missingAtStart: ReadonlyMap<number, MirrorError>;
   /** The only leg that a repair may copy from, while other machines read it; null: any leg. */
@@ -75,6 +78,8 @@ export interface ActiveStore {
   readStatus(): Promise<StoreStatus>;
   /** Gives `request.settings` those that the store has for all machines. Resolves within seconds. */
   readSharedSettings?(): Promise<void>;
+  /** The line in NAME.backups has changed, and the next machine must know it. */
+  shareBackups?(): void;
   /** The definition of a table that the store still waits to load; null: there is none, or it is unknown. */
   readNextDefinition?(): Promise<MirrorDefinition | null>;
   /** Adds what other machines do in the region. */

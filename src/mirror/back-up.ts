@@ -74,8 +74,13 @@ export async function backUp(
     const request = requestFor(mirror, job, shared);
     await tellDaemon(mirror, { ask: 'backupStarted', pid: process.pid, directory });
     const result = await runJob(mirror.paths, request, watcher, shared);
-    const { previous } = result.plan;
-    const made = { name: nameOf(result), previous: previous && nameOf(previous), startedMs };
+    const [{ previous }, { history }] = [result.plan, result];
+    const made = {
+      name: nameOf(result),
+      previous: previous && nameOf(previous),
+      startedMs,
+      history,
+    };
     const message = result.findings.concat(result.pruneError?.message ?? []).join('; ');
     const failure = message === '' ? null : { message, advice: [] };
     report = { directory, task: failure === null ? 'create' : 'prune', made, failure };

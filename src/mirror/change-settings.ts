@@ -16,6 +16,7 @@ import { findCertificates, listenAddresses } from '../daemon/listen-addresses.ts
 import { findLastCopies } from '../engine/changes/last-copy.ts';
 import { findGroup } from '../io/sockets/socket-access.ts';
 import { pollUntil } from '../io/timers.ts';
+import { joinLosses } from '../legs/examine-legs.ts';
 import type { MirrorDefinition, Policies } from '../schema/definition.ts';
 import { findProtections } from '../schema/settings/protections.ts';
 import type { SettingState, SettingsReport } from '../schema/settings/setting-report.ts';
@@ -48,6 +49,7 @@ import { sharedUseError } from '../status/backup-problem.ts';
 import { formatLossOfSums, refuseUnnamedLoss } from '../status/damage-advice.ts';
 import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import type { PreparedPolicies } from '../store/mirror-store.ts';
+import { findShorterHistory } from './backup-history.ts';
 import { refuseUnfitDirectories } from './backup-source.ts';
 import { ANSWER_MS_MAX, askWaiting } from './daemon-connection.ts';
 import { readCopies, withHints } from './find-last-copies.ts';
@@ -92,12 +94,7 @@ export async function changeSettings(
   try {
     const plan = await planSettings(mirror, given, change.resets === true);
     const { changes, after } = plan;
-    const loss = await findLoss(mirror, changes);
-    if (change.dryRun) change.foresee?.(loss);
-    if (loss !== null && !change.dryRun) {
-      await change.confirm(loss);
-      refuseUnnamedLoss(await findLoss(mirror, changes), loss);
-    }
+    const losses = await confirmLosses(mirror, change, plan);
     const policies = changes.filter(({ key, before, after }) => isPolicy(key) && before !== after);
     const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
     if (policies.length > 0) prepared = await preparePolicies(mirror, changed);
@@ -108,13 +105,7 @@ export async function changeSettings(
       return {
         settings,
         changes,
-        warnings: [
-          ...(loss === null ? [] : [loss]),
-          ...unused,
-          ...findSharedKeys(plan),
-          ...ofLabels,
-          ...warnings,
-        ],
+        warnings: [...losses, ...unused, ...findSharedKeys(plan), ...ofLabels, ...warnings],
       };
     };
     if (change.dryRun) return reportWith(predict(daemon, changes));
@@ -162,6 +153,23 @@ async function labelProtections(
     (leg) =>
       `${leg} keeps its label, because it is not as the mirror left it; until the next activation, an import of it lacks this change`,
   );
+}
+
+/** Returns them as warnings. */
+async function confirmLosses(
+  mirror: MirrorAccess,
+  change: SettingsChange,
+  { before, after, changes }: SettingsPlan,
+): Promise<string[]> {
+  const history = await findShorterHistory(mirror, settingsOf(before), settingsOf(after));
+  const ofSums = await findLoss(mirror, changes);
+  const loss = joinLosses(ofSums, history?.needsAnswer ? history.text : null);
+  if (change.dryRun) change.foresee?.(loss);
+  if (loss !== null && !change.dryRun) {
+    await change.confirm(loss);
+    refuseUnnamedLoss(await findLoss(mirror, changes), loss);
+  }
+  return [ofSums, history?.text ?? null].filter((text) => text !== null);
 }
 
 async function findLoss(
@@ -240,7 +248,8 @@ interface SettingsPlan {
   readonly definition: MirrorDefinition;
   /** The stored settings of this machine, before the change. */
   readonly local: readonly SettingPair[];
-  /** All settings after the change, including the policies of the definition. */
+  /** All settings before and after the change, including the policies of the definition. */
+  readonly before: readonly SettingPair[];
   readonly after: readonly SettingPair[];
   readonly changes: SettingsReport['changes'];
 }
@@ -274,7 +283,7 @@ async function planSettings(
     before: textOf(before, key),
     after: textOf(after, key),
   }));
-  return { definition, local, after, changes };
+  return { definition, local, before, after, changes };
 }
 
 /** Refuses what would let the next activation fail, as far as `keys` are the cause. */

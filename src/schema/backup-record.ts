@@ -4,17 +4,34 @@
  */
 
 import type { ValueOf } from '../core/json-reader.ts';
-import { amount, count, flag, listOf, nullable, object, oneOf, text } from '../core/json-reader.ts';
+import {
+  amount,
+  count,
+  flag,
+  listOf,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  text,
+} from '../core/json-reader.ts';
+import { backupLine } from './backup-line.ts';
 import { adviceSteps } from './status/advice-step.ts';
 
 /** `prune`: the backup was made, but its job has found damage or could not remove old ones. */
 const task = oneOf('create', 'prune', 'verify');
 
+/** The number of backups that a directory keeps, and the time from its oldest one to its newest. */
+const history = object({ keep: count, spanSeconds: count });
+export type BackupHistory = ValueOf<typeof history>;
+
 export const backupReport = object({
   directory: text,
   task,
   /** `previous`: the backup that it continues. */
-  made: nullable(object({ name: text, previous: nullable(text), startedMs: count })),
+  made: nullable(
+    object({ name: text, previous: nullable(text), startedMs: count, history: optional(history) }),
+  ),
   /** Null: all went well. */
   failure: nullable(object({ message: text, advice: adviceSteps })),
 });
@@ -36,13 +53,21 @@ export const backupRecord = object({
   uuid: nullable(text),
   /** The newest backup of each series, the latest last. Disks that take turns have one each. */
   series: listOf(
-    object({ directory: text, name: text, startedMs: count, endedMs: count, verifiedMs: count }),
+    object({
+      directory: text,
+      name: text,
+      startedMs: count,
+      endedMs: count,
+      verifiedMs: count,
+      history: optional(history),
+    }),
   ),
   /** Those that no success has followed. */
   failures: listOf(failure),
   lastFailure: nullable(failure),
   /** The first start of a scheduled job that has made no backup yet. */
   pending: nullable(object({ directory: text, sinceMs: count })),
+  line: optional(backupLine),
 });
 export type BackupRecord = ValueOf<typeof backupRecord>;
 
@@ -52,6 +77,7 @@ export const NO_BACKUPS: BackupRecord = {
   failures: [],
   lastFailure: null,
   pending: null,
+  line: undefined,
 };
 
 export const backupStatus = object({

@@ -28,6 +28,11 @@ export const viewDescription = versioned(
     changedBytes: count,
     /** The mirror knows of a mismatch or other damage that is not repaired. */
     legsDiffer: flag,
+    /**
+     * Why the data may not have come from the checkpoint in the name of the export; continues
+     * "because …". Null: it has. Absent: the daemon is that of mirrorctl 0.4 or earlier.
+     */
+    doubt: optional(nullable(text)),
     /** Why the daemon has last ended a view; continues "because …". */
     lastEnd: nullable(text),
   }),

@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { attempt } from '../core/errors.ts';
 import { FORMATS } from '../core/format-versions.ts';
+import { type BackupLine, NO_LINE } from '../schema/backup-line.ts';
 import { type BackupRecord, backupRecord, NO_BACKUPS } from '../schema/backup-record.ts';
 import { type HealthRecord, healthRecord, NO_HEALTH_RECORD } from '../schema/health-record.ts';
 import { findProtections } from '../schema/settings/protections.ts';
@@ -125,6 +126,17 @@ export class HealthFile extends FileOrMemory<HealthRecord> {
 export class BackupFile extends FileOrMemory<BackupRecord> {
   constructor(paths: StatePaths, name: string, isReadOnly = false) {
     super(BACKUPS, NO_BACKUPS, paths, name, isReadOnly);
+  }
+
+  get line(): BackupLine {
+    return this.read().line ?? NO_LINE;
+  }
+
+  /** A mirror that has no checkpoint, neither here nor in its record of changes, has no line to break. */
+  storeLine(line: BackupLine): void {
+    const hasRuns = line.runs.length + this.line.runs.length > 0;
+    if (hasRuns || (line.doubt !== null && existsSync(filePath(this.paths, this.name, 'changes'))))
+      this.update({ line });
   }
 
   /** The failures in `scheduled` count for the health, so only a success ends them. */

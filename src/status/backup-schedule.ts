@@ -27,7 +27,7 @@ export function withReport(known: BackupRecord, report: BackupReport, nowMs: num
   const failed = report.failure && { directory, task, at, ...inRow, ...report.failure };
   const others = known.failures.filter((one) => !isReplaced(one));
   return {
-    uuid: known.uuid,
+    ...known,
     series: seriesAfter(known, report, nowMs).slice(-ENTRIES_MAX),
     failures: others.concat(failed ?? []).slice(-ENTRIES_MAX),
     lastFailure: failed ?? known.lastFailure,
@@ -45,10 +45,10 @@ function seriesAfter(
     return series.map((one) => (one === here.at(-1) ? { ...one, verifiedMs: nowMs } : one));
   }
   if (made === null) return series;
-  const { name, previous, startedMs } = made;
+  const { name, previous, startedMs, history } = made;
   const continued = here.findLast((one) => one.name === previous);
   const verifiedMs = previous === null ? nowMs : (continued?.verifiedMs ?? 0);
-  const newest = { directory, name, startedMs, endedMs: nowMs, verifiedMs };
+  const newest = { directory, name, startedMs, endedMs: nowMs, verifiedMs, history };
   return [...series.filter((one) => one !== continued), newest];
 }
 

@@ -44,7 +44,7 @@ testUnless(missing('qemu-img'))(
       m.data = Buffer.from(await client.read(0, size));
       client.close();
       await m.write(size - 512, 512);
-      expect(await m.backUp('--keep=2')).toMatchObject({
+      expect(await m.backUp('--keep=2', '--yes')).toMatchObject({
         exitCode: 0,
         full: true,
         sizeBytes: size,

@@ -137,6 +137,24 @@ test('no checkpoint or view outlives a session, and the next backup stores what 
   expect(await a.do('list')).toContain('m-restored');
 });
 
+test('the line of backups follows the mirror to the next machine, and so does its break', async () => {
+  const { a, b, files } = await twoMachines();
+  await a.do('set m backups=on');
+  await a.mirror.activate();
+  await a.backUp('--keep', '1');
+  await a.do('deactivate m');
+  await b.mirror.activate();
+  await b.write(0);
+  expect(await b.backUp()).toMatchObject({ exitCode: 0, backups: 1 });
+  await b.do('deactivate m');
+  flipByte(files[1], UNIT);
+  await a.mirror.activate('--source', '1', '--yes');
+  await a.do('deactivate m');
+  await b.mirror.activate('--yes');
+  const warnings = [expect.stringContaining('--source')];
+  expect(await b.backUp()).toMatchObject({ exitCode: 1, backups: 2, warnings });
+});
+
 test('a machine that cannot know whether it was cut off opens no view', async () => {
   const { a } = await twoMachines();
   await a.do('set m backups=on');

@@ -9,7 +9,7 @@ import { findMissingDisk } from '../../backup/missing-disk.ts';
 import { type BackupPlan, KEEP } from '../../backup/plan-backup.ts';
 import { BASE } from '../../backup/qcow2-format.ts';
 import { attempt, EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
-import { printable } from '../../core/printable.ts';
+import { printable, quoted } from '../../core/printable.ts';
 import { formatBytes, formatDuration, parseSize } from '../../core/sizes.ts';
 import { type LocalBackup, runJob } from '../../mirror/back-up.ts';
 import { isNbdUri, parseNbdUri } from '../../schema/nbd-uri.ts';
@@ -79,7 +79,7 @@ export const command: Command = withQuiet({
   notes: [
     'For daily backups, `set NAME backup-to=DIR` is enough. A directory that had backups and is empty now is used only after a question.',
     'The mirror must be active, with `set NAME backups=on`. Each backup is one moment of it, in a qcow2 file that qemu-img can also restore.',
-    'If the directory or the mirror has damage, the backup is made, but old ones are removed only after a question.',
+    'If the directory or the mirror has damage, or the mirror may have lost data since the previous backup, the backup is made, but old ones are removed only after a question.',
   ],
   exitCodes: {
     [EXIT.findings]: 'the backup was made, but damage was found or old backups were not removed',
@@ -104,7 +104,7 @@ export const command: Command = withQuiet({
         lines.map((line) => printable(`${common.mirror}: ${line}`)),
       );
     if (!('file' in result)) {
-      const questions = [result.missingDisk, result.plan.loss, result.doubt].filter(
+      const questions = [result.missingDisk, result.plan.loss, ...result.doubts].filter(
         (text) => text !== null,
       );
       foreseeLoss(environment, result.missingDisk && printable(result.missingDisk));
@@ -120,7 +120,8 @@ export const command: Command = withQuiet({
     const { readBytes, storedBytes, backups, findings, pruneError } = result;
     const file = path.join(request.directory, result.file);
     const seconds = (environment.now().getTime() - startedMs) / 1000;
-    const warnings = pruneError === null ? [] : [formatKept(pruneError)];
+    const again = `mirrorctl backup create ${quoted(input.one('NAME'))} ${quoted(request.directory)} --yes`;
+    const warnings = pruneError === null ? [] : [formatKept(pruneError, again)];
     const keys = {
       backup: nameOf(result),
       file,
@@ -241,11 +242,11 @@ function formatResult(
   return `backup ${file} has ${formatBytes(storedBytes)}${place}, took ${formatDuration(seconds)}; ${count}${removal}`;
 }
 
-function formatKept({ code, message, hint }: MirrorError): string {
+function formatKept({ code, message, hint }: MirrorError, again: string): string {
   if (hint === '') return 'old backups are kept';
   const next =
     code === 'CONFIRMATION_NEEDED'
-      ? '`backup verify` lists damaged backups, and a backup with --yes resumes the removal'
+      ? `\`backup verify\` lists damaged backups; when you have restored what you need from old ones: ${again}`
       : hint;
   return `the removal of old backups is paused: ${message}; ${next}`;
 }

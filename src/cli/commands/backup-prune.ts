@@ -6,7 +6,13 @@ import { withDirectory, withLockedDirectory } from '../../backup/backup-director
 import type { JobWatcher } from '../../backup/job-watcher.ts';
 import { mendChain } from '../../backup/mend-chain.ts';
 import { KEEP, refuseWithoutBase } from '../../backup/plan-backup.ts';
-import { lossOf, type PrunePlan, planPrune, pruneBackups } from '../../backup/prune-backups.ts';
+import {
+  lossOf,
+  type PrunePlan,
+  planPrune,
+  pruneBackups,
+  questionsOf,
+} from '../../backup/prune-backups.ts';
 import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { findMirrorDamage } from '../../mirror/back-up.ts';
@@ -40,7 +46,7 @@ export const command: Command = withQuiet({
     },
   ],
   notes: [
-    'It needs no mirror, works on a full disk, and continues a removal that was interrupted. It asks first while damage is known in the directory or the mirror.',
+    'It needs no mirror, works on a full disk, and continues a removal that was interrupted. It asks first while damage is known in the directory or the mirror, or if a backup has not continued the one before it.',
   ],
 
   async run(environment, input, flags): Promise<ExitCode> {
@@ -57,7 +63,7 @@ export const command: Command = withQuiet({
       ),
     );
     const { keep, removed, backups } = plan;
-    const questions = dryRun && plan.hasWork && plan.doubt !== null ? [plan.doubt] : [];
+    const questions = dryRun && plan.hasWork ? questionsOf(plan) : [];
     const lines = [
       `${dryRun ? 'would remove' : 'removed'} ${removed.join(', ') || 'no backup'}; ${backups} kept`,
       ...questions.map((text) => `would ask, because ${text}`),

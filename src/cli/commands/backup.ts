@@ -5,6 +5,7 @@ import type { BackupDirectory } from '../../backup/backup-directory.ts';
 import { DAMAGE_FOUND, withDirectory } from '../../backup/backup-directory.ts';
 import type { Backup, UsableBackup } from '../../backup/backup-series.ts';
 import { chainOf, isUsable, nameOf, timeOf } from '../../backup/backup-series.ts';
+import { readBreak } from '../../backup/broken-line.ts';
 import { KEEP } from '../../backup/plan-backup.ts';
 import { BASE } from '../../backup/qcow2-format.ts';
 import { type Verdict, verifyBackups } from '../../backup/verify-backups.ts';
@@ -80,13 +81,16 @@ export const backupList: Command = {
       [['BACKUP', 'AGE', 'SIZE', 'STORED'], ...rows],
       ['left', 'right', 'right', 'right', 'left'],
     );
+    const lineBreak = readBreak(directory);
     const document = {
       schema: 'mirrorctl.backup-list/1',
       directory: directory.path,
       backups,
       late,
+      lineBreak,
     };
     printAnswer(environment, flags, document, lines);
+    if (lineBreak !== null) printNotes(environment, [lineBreak], directory.path);
     if (late)
       printNotes(
         environment,

@@ -12,8 +12,10 @@ import { InvariantBroken } from '../../core/invariant.ts';
 import { type PlannedStart, plannedStartOf } from '../../engine/activation/engine-options.ts';
 import type { MirrorEvent, PersistentState } from '../../engine/effect.ts';
 import { within } from '../../io/timers.ts';
+import { NO_LINE } from '../../schema/backup-line.ts';
 import type { CheckReport } from '../../schema/check-report.ts';
 import { writeCheckReport } from '../../state-dir/check-file.ts';
+import { BackupFile } from '../../state-dir/health-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import type { EngineSnapshot } from '../../status/observation.ts';
 import { type ActiveTable, workerPartOf } from '../active-table.ts';
@@ -25,6 +27,7 @@ import { ActiveCheck } from './active-check.ts';
 import type { CheckOptions } from './check-recorder.ts';
 
 const POLL_EVERY_MS = 100;
+const NO_VIEWS = { isOn: false, listen: [], failure: null, rollbackFile: '', line: NO_LINE };
 
 /** The caller has locked the mirror and opened its devices. */
 export interface CheckedMirror extends Pick<EngineStart, 'sums' | 'io' | 'readOnly'> {
@@ -97,7 +100,7 @@ class CheckRun {
       ...{ listen: [], gate: new MessageChannel().port2, shared: null },
       ...{ stateFileSystem: null, throttle: null },
       changes: mirror.changes ?? null,
-      views: { isOn: false, listen: [], failure: null, scratch: paths.stateDir, rollbackFile: '' },
+      views: { ...NO_VIEWS, scratch: paths.stateDir },
     };
     this.#worker = new WorkerClient(start, {
       message: (message) => void this.#handleMessage(message).catch(this.#failed.reject),
@@ -179,6 +182,10 @@ class CheckRun {
       }
       case 'event':
         return this.#handleEvent(message.event, message.failure);
+      case 'lineChanged': {
+        const { paths, table, keepsReport } = this.#mirror;
+        return new BackupFile(paths, table.definition.name, !keepsReport).storeLine(message.line);
+      }
       case 'stopped':
         this.#stopReport = message;
     }

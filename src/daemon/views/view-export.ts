@@ -26,6 +26,7 @@ interface ViewParts extends Pick<Viewer, 'since' | 'isFrozen'> {
   readonly gate: ViewGate<BlockRequest>;
   readonly buffers: PayloadPool;
   readonly scratch: ScratchFile;
+  readonly reportOpen: (view: View) => void;
   readonly reportEnd: (cause: string) => void;
 }
 
@@ -51,6 +52,7 @@ export class ViewExport implements NbdExport, Viewer {
 
   opened(view: View): void {
     this.view = view;
+    this.#parts.reportOpen(view);
     this.#parts.client.retry();
   }
 

@@ -113,6 +113,7 @@ class EngineWorker {
       ...{ mirror: this.#export, path, table: () => this.#table },
       tickSoon: () => this.#clock.schedule(0),
       reportEnd: (cause) => this.#post({ kind: 'viewEnded', cause }),
+      reportLine: (line) => this.#post({ kind: 'lineChanged', line }),
     });
     const exports = gateClients(this.#views.mirror, start.gate);
     this.#listener = new NbdListener(exports, countConnections, path.transports);
@@ -142,6 +143,7 @@ class EngineWorker {
   }
 
   #postEvent(event: MirrorEvent): void {
+    this.#views.noteEvent(event);
     const { remoteLegs, failures, writers } = this.#legs;
     const connection = ('leg' in event && remoteLegs.statusOf(event.leg)) || null;
     const writtenBy = ('leg' in event && writers[event.leg]) || null;
@@ -268,6 +270,9 @@ class EngineWorker {
         this.#views.isOn = command.isOn;
         if (command.isOn) await this.#views.listen();
         else await this.#views.close('the size or the setting has changed');
+        break;
+      case 'setLine':
+        this.#views.setLine(command.line);
         break;
       case 'setScratch':
         this.#views.scratch = command.directory;

@@ -39,6 +39,7 @@ import type { RegionDetails } from '../../engine/region/region-details.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
+import type { BackupLine } from '../../schema/backup-line.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { Settings } from '../../schema/settings/setting-table.ts';
 import type { LegConnection } from '../../schema/status/mirror-status.ts';
@@ -70,6 +71,7 @@ export interface ViewsStart {
   readonly scratch: string;
   /** No view opens while it exists. */
   readonly rollbackFile: string;
+  readonly line: BackupLine;
 }
 
 export interface EngineStart extends ActivationStart {
@@ -155,6 +157,7 @@ export type EngineCommand =
   | { readonly command: 'throttleCheck'; readonly throttle: Throttle }
   | { readonly command: 'stopCheck' }
   | { readonly command: 'serveViews'; readonly isOn: boolean }
+  | { readonly command: 'setLine'; readonly line: BackupLine }
   | { readonly command: 'setScratch'; readonly directory: string }
   /** Those of the blocks that have failed their checksums. */
   | { readonly command: 'resetErrorCounts' };
@@ -230,6 +233,7 @@ export type FromWorker =
   /** The last such write, or a part of it, has succeeded now. */
   | { readonly kind: 'spaceFound' }
   | { readonly kind: 'viewEnded'; readonly cause: string }
+  | { readonly kind: 'lineChanged'; readonly line: BackupLine }
   /** The server of a remote leg is connected again after an interruption. */
   | {
       readonly kind: 'reconnected';

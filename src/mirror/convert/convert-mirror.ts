@@ -22,13 +22,19 @@ import {
   unfinishedError,
 } from '../../state-dir/conversion-file.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
+import { BackupFile } from '../../state-dir/health-file.ts';
 import { lockMirror, type MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { checkMirrorName, filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { refuseUnfinishedRollback } from '../../state-dir/rollback-file.ts';
 import { readStoredSettings, writeSettings } from '../../state-dir/settings-file.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
 import { isCommitted, relabelLegs } from '../../store/etcd/convert-shared-log.ts';
-import { fetchShared, shareSettings } from '../../store/etcd/shared-settings.ts';
+import {
+  fetchShared,
+  shareBackups,
+  shareSettings,
+  takeBackups,
+} from '../../store/etcd/shared-settings.ts';
 import { StoredMirror } from '../../store/etcd/stored-mirror.ts';
 import { lockSettings } from '../change-settings.ts';
 import { logDefinitionOf, newLogFile } from '../create/plan-mirror.ts';
@@ -140,6 +146,7 @@ async function carryOut(paths: StatePaths, plan: ConversionPlan): Promise<void> 
     if (from.log.type === 'etcd') {
       const { pairs } = await fetchShared(paths, from);
       writeSettings(paths, from, withShared(readStoredSettings(paths, from), pairs));
+      await takeBackups(new BackupFile(paths, from.name), stored);
     }
     await plan.commit(stored);
     if (!(await isCommitted(stored, plan))) return false;
@@ -188,6 +195,7 @@ async function finish(
   if (to.log.type === 'etcd') {
     await relabelLegs(stored);
     await shareSettings(paths, stored, pairs);
+    await shareBackups(stored, new BackupFile(paths, name).read());
     removeFile(filePath(paths, name, 'stateFile'));
   }
   for (const { log } of [from, to]) if (log.type === 'disk' && log.ours) removeFile(log.path);

@@ -28,6 +28,7 @@ import { closeDevices } from '../../io/open/open-device.ts';
 import { within } from '../../io/timers.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import { BACKED_UP_BYTES_MAX } from '../../schema/backup.ts';
+import type { BackupLine } from '../../schema/backup-line.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import { copyDefinition } from '../../state-dir/definition-file.ts';
@@ -59,6 +60,7 @@ export class ActiveEtcdStore implements ActiveStore {
   readonly request: ActivationRequest;
   readonly plan: ActivationPlan;
   readonly clients: KnownClients;
+  readonly backupLine: BackupLine;
   readonly notes: readonly string[];
   readonly isReadOnly: boolean;
   readonly missingAtStart: ActiveTable['missing'];
@@ -75,7 +77,12 @@ export class ActiveEtcdStore implements ActiveStore {
   #firstSettings: Promise<void> | null = null;
   #rejoining: Promise<void> | null = null;
 
-  constructor(request: ActivationRequest, session: SharedSession, lock: MirrorLock) {
+  constructor(
+    request: ActivationRequest,
+    session: SharedSession,
+    lock: MirrorLock,
+    backupLine: BackupLine,
+  ) {
     const { definition, devices, missing, contents } = session.table;
     const { log, primary, hasLostPrimary } = contents;
     const plan = planFromLog(definition, primary, log.regionCount - log.cleanCount());
@@ -84,6 +91,7 @@ export class ActiveEtcdStore implements ActiveStore {
     const { allLegs, legsBehind } = contents.createSyncMap();
     const complete = legsOf(without(allLegs, legsBehind)).filter((leg) => !missing.has(leg));
     this.request = request;
+    this.backupLine = backupLine;
     this.plan = {
       ...plan,
       damage: contents.damage.loaded,
@@ -155,12 +163,16 @@ export class ActiveEtcdStore implements ActiveStore {
     await within(SETTINGS_WAIT_MS, this.#follower.refresh, { ref: false });
   }
 
+  shareBackups(): void {
+    this.#follower.storeBackups();
+  }
+
   async writeState(): Promise<boolean> {
     return true;
   }
 
   recorded(event: EngineEvent): void {
-    if (event.event.startsWith('backup-')) this.#follower.storeSeries();
+    if (event.event.startsWith('backup-')) this.shareBackups();
     this.#session.others.publish(event);
   }
 

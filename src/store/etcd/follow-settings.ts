@@ -2,12 +2,10 @@
 
 import type { EtcdWatch } from '../../cluster/etcd/etcd-client.ts';
 import { MirrorError } from '../../core/errors.ts';
-import { FORMATS } from '../../core/format-versions.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
-import { NO_BACKUPS } from '../../schema/backup-record.ts';
 import { BackupFile } from '../../state-dir/health-file.ts';
 import { withSeries } from '../../status/backup-schedule.ts';
-import { shareSettings } from './shared-settings.ts';
+import { shareBackups, shareSettings } from './shared-settings.ts';
 import type { StoredMirror } from './stored-mirror.ts';
 
 const RETRY_MS = 2_000;
@@ -21,6 +19,7 @@ export class SettingsFollower {
   #watch: EtcdWatch | null = null;
   #retry: NodeJS.Timeout | undefined;
   #reading: Promise<void> = Promise.resolve();
+  #storing: Promise<void> = Promise.resolve();
   #isClosed = false;
 
   constructor(request: ActivationRequest, stored: StoredMirror, isReadOnly: boolean) {
@@ -53,16 +52,14 @@ export class SettingsFollower {
     this.#watch = this.#stored.watch('settings', found.snapshot.revision, handlers);
     this.#file.update(withSeries(this.#file.read(), found.series));
     settings.share(found.pairs);
-    if (found.series.length === 0) this.storeSeries();
+    if (found.series.length === 0 && this.#file.read().series.length > 0) this.storeBackups();
   }
 
-  /** If this fails, the next machine only makes its first backup early. */
-  storeSeries(): void {
-    const { uuid, series } = this.#file.read();
-    if (series.length === 0) return;
-    const { schema } = FORMATS.backupRecord;
-    const value = JSON.stringify({ schema, ...NO_BACKUPS, uuid, series });
-    this.#stored.commit({ puts: [{ key: 'backups', value }] }).catch(() => {});
+  /** Tries until etcd has the record, or the mirror ends. */
+  storeBackups(): void {
+    this.#storing = this.#storing
+      .then(() => (this.#isClosed ? undefined : shareBackups(this.#stored, this.#file.read())))
+      .catch(() => void setTimeout(() => this.storeBackups(), RETRY_MS).unref());
   }
 
   close(): void {

@@ -2,7 +2,7 @@
  * What follows a mirror from one machine to the next, besides its log:
  *
  *   settings   the values of the rows with `isShared`, in the format of NAME.settings
- *   backups    the newest backup of each series, in the format of NAME.backups
+ *   backups    the newest backup of each series and the line of checkpoints, in the format of NAME.backups
  *
  * A machine's own value of such a setting counts until etcd has one. `shareSettings` stores it there.
  */
@@ -15,11 +15,14 @@ import { find, findAll, isAsIn, key, partOf } from '../../cluster/rules/transact
 import { attempt } from '../../core/errors.ts';
 import { FORMATS, versioned } from '../../core/format-versions.ts';
 import { JsonFault, object, type Reader, readJson } from '../../core/json-reader.ts';
-import { type BackupRecord, backupRecord } from '../../schema/backup-record.ts';
+import type { BackupLine } from '../../schema/backup-line.ts';
+import { type BackupRecord, backupRecord, NO_BACKUPS } from '../../schema/backup-record.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isShared, overlay, type SettingPair } from '../../schema/settings/setting-rules.ts';
+import type { BackupFile } from '../../state-dir/health-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { settingPairs } from '../../state-dir/settings-file.ts';
+import { withSeries } from '../../status/backup-schedule.ts';
 import { hostOf, ownNodeIn } from './node-name.ts';
 import { StoredMirror } from './stored-mirror.ts';
 
@@ -34,6 +37,7 @@ export interface SharedFacts {
   /** Also those of later versions; see `withShared`. */
   readonly pairs: readonly SettingPair[];
   readonly series: BackupRecord['series'];
+  readonly line: BackupRecord['line'];
   /** The mirror is active with `--shared`. */
   readonly isInSharedUse: boolean;
   /** Another machine on which it is active. */
@@ -55,17 +59,37 @@ export async function readShared(paths: StatePaths, stored: StoredMirror): Promi
       throw fault instanceof JsonFault ? invalidValue(prefixOf(stored.name), name, fault) : fault;
     }
   };
-  // Without this record, the next backup only comes early.
-  const backups = attempt(() => read('backups', backupsReader)?.series ?? []);
+  // Without this record, the next backup only comes early, and asks before it removes others.
+  const found = attempt(() => read('backups', backupsReader));
+  const { series, line } = (found.ok && found.value) || NO_BACKUPS;
   const nodes = findAll(snapshot, 'sess/').map(partOf);
   const other = nodes.find((node) => node !== ownNodeIn(snapshot, paths));
   return {
     snapshot,
     pairs: read('settings', settingsReader)?.values ?? [],
-    series: backups.ok ? backups.value : [],
+    series,
+    line,
     isInSharedUse: nodes.length > 0 && find(snapshot, 'alone') === undefined,
     otherHost: other === undefined ? null : hostOf(other),
   };
+}
+
+/** Copies what etcd knows of backups into `file`, and returns the line. */
+export async function takeBackups(file: BackupFile, stored: StoredMirror): Promise<BackupLine> {
+  const { series, line = file.line } = await readShared(file.paths, stored);
+  file.update(withSeries(file.read(), series));
+  file.storeLine(line);
+  return line;
+}
+
+export async function shareBackups(
+  stored: StoredMirror,
+  { uuid, series, line }: BackupRecord,
+): Promise<void> {
+  if (series.length === 0 && line === undefined) return;
+  const { schema } = FORMATS.backupRecord;
+  const value = JSON.stringify({ schema, ...NO_BACKUPS, uuid, series, line });
+  await stored.commit({ puts: [{ key: 'backups', value }] });
 }
 
 /** Of the shared settings, stores those in `changed`, and those in `own` for which etcd has no value. */

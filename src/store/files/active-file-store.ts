@@ -17,6 +17,7 @@ import type { RecordWrites } from '../../engine/activation/record-order.ts';
 import type { PersistentState } from '../../engine/effect.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { every, sleep } from '../../io/timers.ts';
+import type { BackupLine } from '../../schema/backup-line.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import { type OtherUse, onceCompleteLegs, withOtherUse } from '../../schema/recorded-state.ts';
@@ -35,6 +36,7 @@ export class ActiveFileStore implements ActiveStore {
   readonly request: ActivationRequest;
   readonly plan: ActivationPlan;
   readonly clients: KnownClients;
+  readonly backupLine: BackupLine;
   readonly notes = [];
   readonly isReadOnly: boolean;
   readonly missingAtStart: ActiveTable['missing'];
@@ -55,10 +57,12 @@ export class ActiveFileStore implements ActiveStore {
     files: StateAndLabels,
     clients: KnownClients,
     lock: MirrorLock,
+    backupLine: BackupLine,
   ) {
     this.request = request;
     this.plan = plan;
     this.clients = clients;
+    this.backupLine = backupLine;
     this.isReadOnly = files.isReadOnly;
     this.missingAtStart = files.table.missing;
     this.#files = files;

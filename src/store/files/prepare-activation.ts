@@ -17,6 +17,7 @@ import type { ActivationPlan, PlanInput } from '../../engine/activation/activati
 import { hasOwnLabel, planActivation } from '../../engine/activation/activation-plan.ts';
 import { createStateFile } from '../../engine/activation/record-order.ts';
 import { findLegIndex } from '../../engine/changes/change-rules.ts';
+import { lineAtActivation } from '../../engine/changes/last-backup.ts';
 import { type Answer, findLastCopies, recordedCopies } from '../../engine/changes/last-copy.ts';
 import type { FoundLeg } from '../../engine/identity/judge-leg.ts';
 import { recordLostData } from '../../engine/identity/recognize-legs.ts';
@@ -36,10 +37,12 @@ import {
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import type { OpenedDevices } from '../../legs/open-legs.ts';
 import { closeLeg, deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
+import type { BackupLine } from '../../schema/backup-line.ts';
 import { type MirrorDefinition, withLegOnline } from '../../schema/definition.ts';
 import { nameActivation } from '../../schema/lineage.ts';
 import { readClients } from '../../state-dir/clients-file.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
+import { BackupFile } from '../../state-dir/health-file.ts';
 import { isOfLaterVersion } from '../../state-dir/json-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
@@ -104,6 +107,7 @@ export async function prepareActivation(
       acquire: async () => {
         clients.commit();
         comparison?.store();
+        const line = carryLine(request, input, isReadOnly);
         const table = createTable({ definition, devices, missing });
         const activation = nameActivation(new Date().toISOString(), randomUUID());
         const planned = createStateFile(definition, plan, input.found, randomUUID, activation);
@@ -115,7 +119,7 @@ export async function prepareActivation(
         changes.open(input, activation);
         await files.open(plan, answer);
         const compared = withComparison(request, plan, input);
-        return new ActiveFileStore(compared, plan, files, clients, lock);
+        return new ActiveFileStore(compared, plan, files, clients, lock, line);
       },
       close: () => {
         closeDevices(devices);
@@ -126,6 +130,19 @@ export async function prepareActivation(
     closeDevices(devices);
     throw withMoveHint(error, definition);
   }
+}
+
+/** A break is stored before the state file forgets its cause. */
+function carryLine(
+  { paths, name }: ActivationRequest,
+  { source, definition }: PlanInput,
+  isReadOnly: boolean,
+): BackupLine {
+  const file = new BackupFile(paths, name, isReadOnly);
+  const options = { hasSource: source !== null, acceptsLog: definition.logIntent === 'accept' };
+  const line = lineAtActivation(file.line, options);
+  file.storeLine(line);
+  return line;
 }
 
 /** Legs that were written while the mirror was inactive are refused without one of these options. */

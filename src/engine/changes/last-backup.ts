@@ -1,0 +1,115 @@
+/**
+ * Decides whether a job may remove old backups. It may only if its new backup continues the previous
+ * one, because otherwise an old backup may be the last copy of data that the mirror has lost.
+ *
+ *   the mirror    adds each checkpoint to its line, and begins a new line when its data is in doubt
+ *   the job       asks whether the checkpoint of the previous backup is in that line
+ *
+ * So whatever the mirror does not know of counts as a break, too: the backups of a clone, and those made
+ * after the copy from which a machine was restored.
+ */
+import { formatPeriod } from '../../core/sizes.ts';
+import type { ViewDescription } from '../../schema/backup.ts';
+import type { BackupLine } from '../../schema/backup-line.ts';
+import type { BackupHistory } from '../../schema/backup-record.ts';
+import type { MirrorEvent } from '../effect.ts';
+
+/** An activation adds at most a few. A directory that is not used during so many causes one question. */
+const RUNS_MAX = 256;
+
+function parseCheckpoint(checkpoint: string | null): { era: number; tag: string } {
+  const [era, tag = ''] = (checkpoint ?? '').split('-');
+  return { era: Number(era), tag };
+}
+
+function isInLine({ runs }: BackupLine, checkpoint: string | null): boolean {
+  const { era, tag } = parseCheckpoint(checkpoint);
+  return runs.some((run) => run.tag === tag && run.first <= era && era <= run.last);
+}
+
+export function withCheckpoint(line: BackupLine, checkpoint: string | null): BackupLine {
+  if (checkpoint === null || isInLine(line, checkpoint)) return line;
+  const { era, tag } = parseCheckpoint(checkpoint);
+  const continued = line.runs.find((run) => run.tag === tag && run.last === era - 1);
+  const others = line.runs.filter((run) => run !== continued);
+  const runs = [...others, { tag, first: continued?.first ?? era, last: era }];
+  return { ...line, runs: runs.slice(-RUNS_MAX) };
+}
+
+/** `doubt` continues "because …". */
+export const brokenBy = (doubt: string): BackupLine => ({ runs: [], doubt });
+
+/** Both options declare data right of which the mirror has no proof. */
+export function lineAtActivation(
+  line: BackupLine,
+  { hasSource, acceptsLog }: { readonly hasSource: boolean; readonly acceptsLog: boolean },
+): BackupLine {
+  if (hasSource) return brokenBy('the mirror was activated with --source');
+  return acceptsLog ? brokenBy('the mirror was activated with --accept-log') : line;
+}
+
+/**
+ * The line after an event that shows that the mirror may have lost data; null for other events. A repair
+ * does not mend the line, because it may copy the wrong leg.
+ */
+export function lineAfter(event: MirrorEvent): BackupLine | null {
+  switch (event.event) {
+    case 'mismatch':
+      return brokenBy('a check has found that the legs differ');
+    case 'bytesUnreadable':
+    case 'bytesLost':
+      return brokenBy('no leg could read some bytes');
+    case 'damage':
+      return event.damage.some(({ rightLegs }) => rightLegs.length === 0)
+        ? brokenBy('a block has failed its checksum on all legs')
+        : null;
+    default:
+      return null;
+  }
+}
+
+/**
+ * The mirror's answer: why its data may not have come from `checkpoint`; null: it has. `hasEra`: the
+ * record of changes knows the checkpoint, which is the only proof for one of mirrorctl 0.4.
+ */
+export function findDoubtSince(
+  line: BackupLine,
+  checkpoint: string | null,
+  hasEra: boolean,
+): string | null {
+  if (isInLine(line, checkpoint)) return null;
+  if (line.doubt !== null) return line.doubt;
+  return hasEra
+    ? null
+    : 'the mirror does not know that backup, as after an import, a restore or cloning of its machine';
+}
+
+export interface Succession {
+  /** What the mirror has said of the previous backup, after the new one was read. */
+  readonly answer: Pick<ViewDescription, 'doubt' | 'isIncremental'>;
+  readonly hasShrunk: boolean;
+  /** The job has compared everything, and found no difference. */
+  readonly areEqual: boolean;
+}
+
+/** Why a new backup does not continue the previous one; continues "because …". Null: it does. */
+export function findBreak({ answer, hasShrunk, areEqual }: Succession): string | null {
+  if (hasShrunk) return 'the mirror has shrunk';
+  if (areEqual) return null;
+  if (answer.doubt !== undefined) return answer.doubt;
+  return answer.isIncremental
+    ? null
+    : 'the daemon of an earlier mirrorctl cannot tell what has happened since';
+}
+
+/** Retention is a count, so the period decides how far backups reach back. Null: it removes none early. */
+export function findLossOfHistory(
+  directory: string,
+  { keep, spanSeconds }: BackupHistory,
+  everySeconds: number,
+): string | null {
+  if (spanSeconds <= keep * everySeconds) return null;
+  const kept = keep === 1 ? 'one backup' : `${keep} backups`;
+  const [future, present] = [formatPeriod(keep * everySeconds), formatPeriod(spanSeconds)];
+  return `${directory} keeps ${kept}, so its history will cover at most ${future} instead of ${present}, and older backups will be removed`;
+}

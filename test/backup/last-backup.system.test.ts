@@ -1,0 +1,159 @@
+/** A job removes an old backup only if the new one continues it. */
+
+import fs from 'node:fs';
+import { expect, test } from 'vitest';
+import { createBackup } from '../../src/backup/create-backup.ts';
+import { MIB } from '../end-to-end/scratch-mirror.ts';
+import { BackedUpMirror, flipByte, UNIT } from './backed-up-mirror.ts';
+
+const LEGS = ['a.img', 'b.img'];
+
+async function withOneBackup(options = {}) {
+  const m = await BackedUpMirror.start({ bytes: MIB, ...options });
+  await m.backUp('--keep', '1');
+  return m;
+}
+
+async function restart(m, between = async () => {}, ...flags) {
+  await m.do('deactivate m');
+  await between();
+  await m.mirror.activate(...flags);
+}
+
+function blankLegs(m) {
+  for (const leg of LEGS) {
+    fs.rmSync(m.at(leg));
+    fs.writeFileSync(m.at(leg), Buffer.alloc(m.data.length));
+  }
+}
+
+/** Two jobs keep all backups, and the command that they print lets the removal go on. */
+async function expectKept(m, cause, source = 'm') {
+  const [last] = m.names;
+  expect((await m.backUpFrom(source, '-n')).questions).toEqual([expect.stringMatching(cause)]);
+  const jobs = [await m.backUpFrom(source), await m.backUpFrom(source)];
+  for (const job of jobs) {
+    expect(job).toMatchObject({
+      exitCode: 1,
+      removed: [],
+      warnings: [expect.stringMatching(cause)],
+    });
+  }
+  expect((await m.run('backup prune backups')).stderr).toMatch(cause);
+  await m.expectRestorable([last]);
+  const [, line] = /old ones: mirrorctl (.*)$/.exec(jobs[1].warnings[0]);
+  await m.do(line.replaceAll("'", ''));
+  expect(await m.backUpFrom(source)).toMatchObject({ exitCode: 0, backups: 1 });
+}
+
+test.each(['name', 'URI'])(
+  'after an activation from a blank leg, a job by %s keeps all',
+  async (by) => {
+    const m = await withOneBackup();
+    await restart(m, () => blankLegs(m), '--source', '0', '--yes');
+    await restart(m);
+    await expectKept(m, /--source/, by === 'URI' ? m.uriOf('') : 'm');
+  },
+);
+
+test('a break is said at once, and fails a job only when that would remove a backup', async () => {
+  const m = await BackedUpMirror.start({ bytes: MIB });
+  await m.backUp('--keep', '2');
+  await restart(m, () => blankLegs(m), '--source', '0', '--yes');
+  expect(await m.backUp()).toMatchObject({
+    exitCode: 0,
+    stderr: expect.stringContaining('may lack'),
+  });
+  expect((await m.run('backup list backups')).stderr).toContain(`after ${m.names[0]} may lack`);
+  expect(await m.backUp()).toMatchObject({ exitCode: 1, backups: 3 });
+});
+
+test('a machine that was restored from an older copy keeps the later backup', async () => {
+  const m = await withOneBackup();
+  const record = m.at('state/m.backups');
+  const older = fs.readFileSync(record);
+  await m.write(0);
+  await m.backUp();
+  await restart(m, async () => {
+    fs.writeFileSync(record, older);
+    fs.rmSync(m.at('state/m.changes'));
+  });
+  await m.write(0);
+  await expectKept(m, /does not know that backup/);
+});
+
+test('a block that fails its checksum on all legs is a finding of the job that reads it', async () => {
+  const m = await withOneBackup({ settings: ['checksums=on'] });
+  await m.do('check m');
+  for (const leg of LEGS) flipByte(m.at(leg), UNIT + 8192);
+  await m.write(UNIT);
+  const job = await m.backUp();
+  expect(job).toMatchObject({ exitCode: 1, removed: [] });
+  expect(job.findings).toEqual([expect.stringContaining('failed its checksum on all legs')]);
+  await m.expectRestorable([m.names[0]]);
+});
+
+test.each(['active', 'inactive'])(
+  'a repair of an %s mirror may have chosen the wrong leg',
+  async (state) => {
+    const m = await withOneBackup();
+    flipByte(m.at('a.img'), 0);
+    const repair = () => m.run('check m --repair --from 0 --yes');
+    await (state === 'active' ? repair() : restart(m, repair));
+    await expectKept(m, /legs differ/);
+  },
+);
+
+test('a mirror that has shrunk keeps its larger backup', async () => {
+  const m = await withOneBackup();
+  await restart(m, () => m.do('resize m 512k --yes'));
+  await expectKept(m, /shrunk/);
+});
+
+test('whatever only makes a job compare everything does not stop the removal', async () => {
+  const m = await withOneBackup({ flags: ['--log', 'core'] });
+  const steps = [
+    () => restart(m),
+    () => m.do('leg add m c.img'),
+    () => m.do('set m backups=off').then(() => m.do('set m backups=on')),
+    () => m.do('wait m --until in-sync').then(() => m.do('resize m 2M --grow-legs')),
+  ];
+  for (const step of steps) {
+    await step();
+    await m.write(0);
+    expect(await m.backUp(), String(step)).toMatchObject({ exitCode: 0, full: true, backups: 1 });
+  }
+});
+
+test('equal data proves that a backup continues the previous one', async () => {
+  const m = await withOneBackup();
+  await restart(m, undefined, '--source', '1', '--yes');
+  expect(await m.backUp()).toMatchObject({ exitCode: 0, full: true, backups: 1 });
+});
+
+test('a shorter period says how much history it costs, and asks', async () => {
+  const m = await BackedUpMirror.start({ bytes: MIB });
+  const silent = { interruption: new AbortController().signal, begin: () => () => {}, say() {} };
+  for (const days of [20, 10, 0]) {
+    const source = { address: { path: m.socket }, tls: null };
+    const now = () => new Date(Date.now() - days * 86_400_000);
+    const commands = { before: null, after: null, env: {} };
+    const job = { source, now, commands, keep: 3, isFull: false, bytesPerSecond: null };
+    await createBackup({ ...job, directory: m.directory }, silent);
+  }
+  await m.do('deactivate m');
+  const refused = await m.run('set m backup-to=backups backup-every=1m');
+  expect(refused.stderr).toMatch(/at most 3 minutes instead of 20 days.*--yes/s);
+  expect(await m.do('set m')).not.toContain(m.directory);
+  expect((await m.run('set m backup-to=backups')).stderr).toContain('3 days instead of 20 days');
+  expect(await m.run('set m backup-every=10d')).toMatchObject({ exitCode: 0, stderr: '' });
+  expect(await m.run('set m backup-every=7d')).toMatchObject({ exitCode: 0, stderr: '' });
+  expect((await m.run('set m backup-every=')).stderr).toContain('--yes');
+  await m.do('set m backup-every=off');
+  await m.mirror.activate();
+  await m.backUp();
+  await m.do('deactivate m');
+  fs.renameSync(m.directory, m.at('unmounted'));
+  expect((await m.run('set m backup-every=1h')).stderr).toContain('3 hours instead of 10 days');
+  await m.do('set m backup-every=1h --yes');
+});
