@@ -24,7 +24,14 @@ import type { Pass, ViewCopier } from './view-copier.ts';
 const PAUSES_MS = [100, 400, 1_000, 2_500, 6_000, 10_000, 10_000, 10_000, 20_000];
 const VIEWS_MAX = 8;
 
-export interface MomentJob {
+export interface MomentListener {
+  /** The directory has base.raw, and nothing is copied yet. */
+  beforeCopy?(): void;
+  /** Gets the sentences on how the freeze has differed from what was asked. */
+  afterCopy?(notes: readonly string[]): void;
+}
+
+export interface MomentJob extends MomentListener {
   readonly source: ViewSource;
   readonly commands: FreezeCommands;
   /** What the server has said before the job began. */
@@ -47,6 +54,7 @@ export async function copyMoment(
   isFull: boolean,
 ): Promise<Moment> {
   const { interruption } = job.watcher;
+  job.beforeCopy?.();
   let since = await copyLive(job, previous, { isFull, cursor: 0 });
   since = await catchUp(job, since, isFull ? job.facts.sizeBytes : job.facts.changedBytes);
   for (let views = 1; ; views += 1) {
@@ -116,11 +124,12 @@ async function pauseAfter(
 async function copyFrozen(job: MomentJob, since: string | null): Promise<Moment> {
   let view: ViewClient | undefined;
   try {
-    await whileFrozen(job.commands, async () => {
+    const notes = await whileFrozen(job.commands, async () => {
       view = await open(job, 'view', since);
     });
     const [frozen, at] = [view as ViewClient, Math.floor(job.now().getTime() / 1000)];
     await job.copier.copy(frozen, { isFull: false, cursor: 0 }, 'copying the last changes');
+    job.afterCopy?.(notes);
     return { checkpoint: frozen.facts.checkpoint, at };
   } finally {
     view?.close();

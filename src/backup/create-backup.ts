@@ -30,7 +30,7 @@ import {
 import { fileAt, isUsable, nameOf, seqOf, spanOf, timeOf } from './backup-series.ts';
 import { recordBreak } from './broken-line.ts';
 import { formatTotal, NewSums, sumOf } from './cluster-sums.ts';
-import { copyMoment, type Moment } from './copy-moment.ts';
+import { copyMoment, type Moment, type MomentListener } from './copy-moment.ts';
 import type { FreezeCommands } from './freeze-commands.ts';
 import type { BackupFacts, NewIncrement, RawImage } from './images.ts';
 import type { JobWatcher } from './job-watcher.ts';
@@ -48,7 +48,7 @@ import { explainDamage, readBackup, verifyBackups } from './verify-backups.ts';
 import { describeView } from './view-client.ts';
 import { type CopyOptions, type CopyTarget, ViewCopier } from './view-copier.ts';
 
-export interface BackupRequest extends BackupWishes, CopyOptions {
+export interface BackupRequest extends BackupWishes, CopyOptions, MomentListener {
   readonly directory: string;
   readonly commands: FreezeCommands;
   /** False: no backup is removed, so the job can run beside a reader of the directory. */

@@ -1,7 +1,8 @@
 /**
  * Runs `--before`, `--freeze` and `--after` around the opening of a view. One shell in a session of its
  * own does all that, so that a file system is thawed even if the job is killed or stopped. If that shell
- * is killed, the job starts another one for the last two steps.
+ * is killed, the job starts another one for the last two steps. If both are killed, the daemon or the
+ * next job thaws (state-dir/frozen-marks.ts).
  *
  *   wait for other jobs ─▶ --before ─▶ freeze ─▶ the job opens its view ─▶ thaw ─▶ --after
  */
@@ -13,13 +14,16 @@ import { attempt, MirrorError } from '../core/errors.ts';
 import { statOf } from '../io/identity/device-identity.ts';
 import { findMountedDevice } from '../io/open/device-holders.ts';
 import { O_PATH } from '../io/sockets/socket-access.ts';
-import { makeStateDirectory, type StatePaths } from '../state-dir/paths.ts';
+import { markPrefix, THAW_FUNCTIONS } from '../state-dir/frozen-marks.ts';
+import { makeDirectory, makeStateDirectory, type StatePaths } from '../state-dir/paths.ts';
 
 export interface FreezeCommands {
   readonly before: string | null;
   readonly after: string | null;
   /** A mount point. */
   readonly freeze?: string | null;
+  /** Replaces `freeze`. It is asked at the moment of the backup, which can be days after its start. */
+  findFreeze?(): { readonly freeze: string | null; readonly notes: readonly string[] };
   /** The jobs of this state directory take turns, because each would thaw the others. */
   readonly turnsIn?: StatePaths;
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -31,36 +35,56 @@ const FROZEN_SECONDS_MAX = 30;
 const STUCK_MS = 15_000;
 /** The exit code of timeout(1). */
 const LATE = 124;
+/** In place of the exit code of the freeze: the file system was frozen when `--before` had ended. */
+const FROZEN_BEFORE = 300;
 
 /**
  * Prints the exit codes of `--before` and the freeze, and later those of the wait and `--after`. The job
  * ends the wait by closing the input.
  *
  * The output of the commands is kept in memory until the end, because the job's own may go to a file
- * that is frozen. fsfreeze exits with 1 if it has frozen nothing. cron's PATH lacks its directory.
+ * that is frozen. fsfreeze exits with 1 if it has frozen nothing.
  * timeout holds the output open as descriptor 6, so that the job waits for a command that outlives the shell.
+ * fsfreeze also keeps the lock, descriptor 9, so that nobody thaws before the freeze has taken effect.
+ * Only an attempt to freeze tells whether another program has done so.
  */
 const SCRIPT = `trap : HUP INT PIPE TERM
-PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
-before=$1 after=$2 mount=$3 turns=$4 left=$5 frozen=0
-shift 5
-run() { timeout -k 5 ${RUN_SECONDS_MAX} sh -c 'exec "$@" 6>&-' sh "$@" 6>&1 </dev/null >&2 7<&- 8>&- 9<&-; }
+${THAW_FUNCTIONS}
+before=$1 after=$2 mount=$3 turns=$4 marks=$5 left=$6 frozen=0
+shift 6
+limited() { timeout -k 5 ${RUN_SECONDS_MAX} sh -c 'exec "$@" 6>&-' sh "$@" 6>&1 </dev/null >&2 7<&- 8>&-; }
+run() { limited "$@" 9<&-; }
 tell() { echo "$@" 2>/dev/null; }
-thaw() { (trap '' HUP INT TERM; fsfreeze -u "$1"); }
-if [ -z "$MIRRORCTL_FREEZING" ] && [ -r "$turns" ]; then exec 9<"$turns"; flock 9; fi
+mark() { [ -z "$marks" ] || ln -sfn "$(realpath -- "$2")" "$marks-$$-$1"; } 2>/dev/null
+unmark() { [ -z "$marks" ] || rm -f "$marks-$$-$1"; } 2>/dev/null
+is_frozen() { said=$(LC_ALL=C fsfreeze -f "$1" 2>&1) && thaw "$1"; case $said in *busy) ;; *) false; esac; }
+if [ -z "$MIRRORCTL_FREEZING" ] && [ -r "$turns" ]; then exec 9<"$turns"; flock 9 && thaw_left "$marks"; fi
 export MIRRORCTL_FREEZING=1
 exec 8>&2 7</dev/null
 if kept=$(mktemp -p /dev/shm 2>/dev/null); then exec 7<"$kept" 2>"$kept"; rm "$kept"; fi
 [ -z "$left" ] || thaw "$left" 2>/dev/null
+n=0; for place; do
+  shift; mark $((n += 1)) "$place"
+  if [ -n "$before" ] && is_frozen "$place"; then unmark $n; else set -- "$@" "$place"; fi
+done
 run sh -c "$before"; began=$?
 [ $began = 0 ] || mount=
-[ -z "$mount" ] || { run fsfreeze -f "$mount"; frozen=$?; }
+if [ -n "$mount" ]; then
+  mark 0 "$mount"
+  limited fsfreeze -f "$mount" 2>/dev/null; frozen=$?
+  if [ $frozen = 1 ]; then
+    if is_frozen "$mount" && [ -n "$before" ]; then frozen=${FROZEN_BEFORE}; else echo "$said" >&2; fi
+    unmark 0; mount=
+  fi
+fi
 tell $began $frozen
-timeout ${FROZEN_SECONDS_MAX} cat; waited=$?
-[ -z "$mount" ] || [ $frozen = 1 ] || thaw "$mount" || waited=1
+timeout ${FROZEN_SECONDS_MAX} cat 9<&-; waited=$?
+[ -z "$mount" ] || thaw "$mount" || waited=1
+unmark 0
 tell $waited
 run sh -c "$after"; tell $?
-for mount; do thaw "$mount" 2>/dev/null; done
+for place; do thaw "$place" 2>/dev/null; done
+while [ $n -gt 0 ]; do unmark $n; n=$((n - 1)); done
 exec 9<&-
 cat <&7 >&8`;
 
@@ -105,14 +129,35 @@ export function refuseFreezing(
   }
 }
 
-/** Throws BACKUP_FAILED if a command fails, or else the error of `open`. */
+/**
+ * Returns sentences on how the freeze has differed from what was asked. Throws USAGE, BACKUP_FAILED if
+ * a command fails, or else the error of `open`.
+ */
 export async function whileFrozen(
   commands: FreezeCommands,
   open: () => Promise<void>,
-): Promise<void> {
-  const { before, after, freeze = null, turnsIn, env } = commands;
-  if ((before ?? after ?? freeze) === null) return await open();
-  if (turnsIn !== undefined) attempt(() => makeStateDirectory(turnsIn));
+): Promise<readonly string[]> {
+  const { freeze = null, notes } = commands.findFreeze?.() ?? {
+    freeze: commands.freeze,
+    notes: [],
+  };
+  // fsfreeze would take an empty mount point for the file system around it.
+  refuseFreezing({ before: null, freeze }, []);
+  if ((commands.before ?? commands.after ?? freeze) === null) await open();
+  else if (await runShell({ ...commands, freeze }, open))
+    return [...notes, `${freeze} was already frozen after --before, so the job did not freeze it`];
+  return notes;
+}
+
+/** True: the shell has left the freeze to `--before`. */
+async function runShell(commands: FreezeCommands, open: () => Promise<void>): Promise<boolean> {
+  const { freeze = null, turnsIn, env } = commands;
+  if (turnsIn !== undefined) {
+    attempt(() => {
+      makeStateDirectory(turnsIn);
+      makeDirectory(turnsIn.runtimeDir);
+    });
+  }
   const words = wordsFor(commands, commands, null);
   const shell = spawn('sh', words, { env, stdio: ['pipe', 'pipe', 'inherit'], detached: true });
   const closed = once(shell, 'close');
@@ -123,13 +168,14 @@ export async function whileFrozen(
   const codeAt = (word: number): number => Number.parseInt(printed.split(/\s/)[word] ?? '', 10);
   await Promise.race([once(shell.stdout, 'data'), closed]);
   const frozenAtMs = performance.now();
-  const [opened] = await Promise.allSettled([codeAt(0) === 0 && codeAt(1) === 0 && open()]);
+  const isReady = [0, FROZEN_BEFORE].includes(codeAt(1));
+  const [opened] = await Promise.allSettled([codeAt(0) === 0 && isReady && open()]);
   const wasStuck = performance.now() - frozenAtMs > STUCK_MS;
   shell.stdin.destroy();
   await closed;
   if (shell.signalCode !== null) throw await finishKilled(commands, codeAt);
   if (codeAt(0) !== 0) throw failed('--before', codeAt(0));
-  if (codeAt(1) !== 0) {
+  if (!isReady) {
     throw failed('--freeze', codeAt(1), [
       step('run the job as root, while no other program freezes that file system'),
       step('if it was left frozen: ', command`fsfreeze -u ${String(freeze)}`),
@@ -137,7 +183,7 @@ export async function whileFrozen(
   }
   if (codeAt(3) !== 0) throw failed('--after', codeAt(3));
   if (opened.status === 'rejected' && !wasStuck) throw opened.reason;
-  if (opened.status === 'fulfilled' && codeAt(2) === 0) return;
+  if (opened.status === 'fulfilled' && codeAt(2) === 0) return codeAt(1) === FROZEN_BEFORE;
   const message = 'the freeze may have ended before the view was open, so no backup was made';
   const hint = 'freeze neither the state directory nor the file system of a leg, then try again';
   throw new MirrorError('BACKUP_FAILED', message, {}, hint);
@@ -149,7 +195,8 @@ function wordsFor(
   steps: Partial<FreezeCommands>,
   leftFrozen: string | null,
 ): string[] {
-  const given = [steps.before, steps.after, steps.freeze, turnsIn?.stateDir, leftFrozen];
+  const marks = turnsIn && markPrefix(turnsIn);
+  const given = [steps.before, steps.after, steps.freeze, turnsIn?.stateDir, marks, leftFrozen];
   return ['-c', SCRIPT, 'freeze', ...given.map((word) => word ?? ''), ...frozenBy(before)];
 }
 
@@ -160,7 +207,7 @@ async function finishKilled(
 ): Promise<MirrorError> {
   const { after, freeze = null, env } = commands;
   const hasBegunAfter = !Number.isNaN(codeAt(2));
-  const isThawed = hasBegunAfter || codeAt(0) > 0 || codeAt(1) === 1;
+  const isThawed = hasBegunAfter || codeAt(0) > 0 || [1, FROZEN_BEFORE].includes(codeAt(1));
   const words = wordsFor(commands, hasBegunAfter ? {} : { after }, isThawed ? null : freeze);
   const shell = spawn('sh', words, { env, stdio: ['ignore', 'ignore', 'inherit'], detached: true });
   await once(shell, 'close');

@@ -1,18 +1,23 @@
 /**
  * Tells a new directory of backups from one whose disk is not mounted. The state directory lists all
- * that have had backups, also on a host that only fetches them and has no mirror.
+ * that have had backups, also on a host that only fetches them and has no mirror. It also lists those
+ * that `set` has claimed, which show their lock file until they have a backup.
  */
 
 import fs from 'node:fs';
 import path from 'node:path';
 import { attempt } from '../core/errors.ts';
 import { namesIn } from '../io/open/device-holders.ts';
+import { syncDirectory } from '../io/syscalls/file-calls.ts';
 import { readText } from '../state-dir/json-file.ts';
 import { makeStateDirectory, type StatePaths } from '../state-dir/paths.ts';
 import { appendLine } from '../state-dir/write-file.ts';
+import type { BackupDirectory } from './backup-directory.ts';
 import { BASE } from './qcow2-format.ts';
 
-/** Each line is a path as a JSON string. */
+const CLAIMED = 'claimed ';
+
+/** Each line is a path as a JSON string, which may follow CLAIMED. */
 const listIn = ({ stateDir }: StatePaths): string => path.join(stateDir, '.backup-directories');
 
 function readList(paths: StatePaths): string[] {
@@ -34,28 +39,53 @@ const linesOf = (directory: string): string[] =>
 const hasBackups = (directory: string): boolean =>
   namesIn(directory).some((file) => file === BASE || file.endsWith('.qcow2'));
 
-/** A backup does not depend on a state directory that can be written. */
+/** Durable when it returns. A backup does not depend on a state directory that can be written. */
 export function rememberDirectory(paths: StatePaths, directory: string): void {
-  if (!hasBackups(directory)) return;
+  if (hasBackups(directory)) addLines(paths, linesOf(directory));
+}
+
+/** Makes the directory, so that its first job can tell it from an empty mount point. */
+export function claimDirectory(paths: StatePaths, directory: BackupDirectory): void {
+  const place = directory.path;
+  if (hasBackups(place)) {
+    rememberDirectory(paths, place);
+    return;
+  }
+  fs.mkdirSync(place, { mode: 0o700, recursive: true });
+  directory.open('.lock', 'create');
+  for (const one of [place, path.dirname(place)]) syncDirectory(one);
+  addLines(
+    paths,
+    linesOf(place).map((line) => CLAIMED + line),
+  );
+}
+
+function addLines(paths: StatePaths, lines: readonly string[]): void {
   const known = readList(paths);
-  for (const line of linesOf(directory).filter((one) => !known.includes(one))) {
+  for (const line of lines.filter((one) => !known.includes(one))) {
     attempt(() => {
       makeStateDirectory(paths);
-      appendLine(listIn(paths), `${line}\n`);
+      appendLine(listIn(paths), `${line}\n`, 'durable');
     });
   }
 }
 
 /**
  * What the administrator must accept before a job writes there; null: nothing. `elsewhere`: the
- * directories in which other machines have made backups.
+ * directories in which other machines have made backups. `isClaimed`: `set` may have run on one of them.
  */
 export function findMissingDisk(
   paths: StatePaths,
   directory: string,
   elsewhere: readonly string[] = [],
+  isClaimed = false,
 ): string | null {
   const known = [...readList(paths), ...elsewhere.map((one) => JSON.stringify(one))];
-  if (hasBackups(directory) || !linesOf(directory).some((one) => known.includes(one))) return null;
-  return `${directory} had backups and shows none now, so its disk may not be mounted, and a new series could fill another disk`;
+  if (hasBackups(directory)) return null;
+  const isListed = (prefix: string): boolean =>
+    linesOf(directory).some((one) => known.includes(prefix + one));
+  const risk = 'so its disk may not be mounted, and a new series could fill another disk';
+  if (isListed('')) return `${directory} had backups and shows none now, ${risk}`;
+  if (!(isClaimed || isListed(CLAIMED)) || namesIn(directory).includes('.lock')) return null;
+  return `${directory} is not the directory that was there when backup-to was set, ${risk}`;
 }

@@ -84,7 +84,10 @@ function refuseTooMany({ path, backups }: BackupDirectory): void {
   ]);
 }
 
-function findLoss(directory: BackupDirectory, { uuid, mirror }: ViewFacts): string | null {
+export function findLoss(
+  directory: BackupDirectory,
+  { uuid, mirror }: Pick<ViewFacts, 'uuid' | 'mirror'>,
+): string | null {
   const { path, backups, base, chain } = directory;
   if (backups.length === 0 && base !== null && !directory.has(UNFINISHED)) {
     return `${directory.pathOf(BASE)} belongs to no backup, and will be overwritten where it differs from ${mirror}`;

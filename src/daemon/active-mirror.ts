@@ -32,6 +32,7 @@ import { workerPartOf } from './active-table.ts';
 import { RequestHandler } from './answer-requests.ts';
 import { followEngineSettings } from './apply-settings.ts';
 import type { ControlAnswer, ControlRequest } from './control/protocol/messages.ts';
+import { secondSocket } from './control-sockets.ts';
 import { Alerts } from './events/alerts.ts';
 import { DamageEvents } from './events/damage-events.ts';
 import { EventHooks } from './events/event-hooks.ts';
@@ -403,6 +404,7 @@ function viewsStart({ request, backupLine }: ActiveStore): EngineStart['views'] 
   return {
     isOn: settings.current.backups,
     listen: withSocket(request, 'backupSocket', found.ok ? found.value : []),
+    secondSocket: secondSocket(paths, request.name, 'backupSocket'),
     failure: found.ok ? null : found.error.message,
     scratch: settings.current['backup-scratch'] ?? paths.stateDir,
     rollbackFile: filePath(paths, request.name, 'rollback'),

@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { EXIT } from '../core/errors.ts';
 import type { BackupReport, BackupStatus } from '../schema/backup-record.ts';
 import { formatBackupFailure } from '../schema/backup-record.ts';
+import { hasFrozenMarks, markPrefix, THAW_FUNCTIONS } from '../state-dir/frozen-marks.ts';
 import { BackupFile } from '../state-dir/health-file.ts';
 import { filePath, withOwnSockets } from '../state-dir/paths.ts';
 import { describeBackups, withReport } from '../status/backup-schedule.ts';
@@ -20,6 +21,9 @@ import { nodeArguments } from './process/background-process.ts';
 const RUN_MS_MAX = 24 * 24 * 3_600_000;
 /** While another process uses the directory. */
 const BUSY_PAUSE_MS = 20_000;
+/** After an activation. Network disks are mounted later in a boot, and systemd gives each 90 s. */
+const MOUNT_MS_MAX = 120_000;
+const THAW_MS_MAX = 300_000;
 const SETTINGS = ['backups', 'backup-to', 'backup-every', 'backup-freeze'] as const;
 
 interface ScheduledJob {
@@ -36,10 +40,12 @@ export function recordBackup(file: BackupFile, report: BackupReport, nowMs: numb
   const { directory, task, made } = report;
   const fields = { directory, task, ...(made && { backup: made.name }) };
   const failure = report.failure && record.lastFailure;
-  if (failure !== null) return notice('backup-failed', 'bad', formatBackupFailure(failure), fields);
+  const noted = (text: string): string => [text, ...(made?.notes ?? [])].join('; ');
+  if (failure !== null)
+    return notice('backup-failed', 'bad', noted(formatBackupFailure(failure)), fields);
   return made === null
     ? notice('backup-verified', 'good', `the backups in ${directory} are intact`, fields)
-    : notice('backup-made', 'good', `backup ${made.name} was made in ${directory}`, fields);
+    : notice('backup-made', 'good', noted(`backup ${made.name} was made in ${directory}`), fields);
 }
 
 export class BackupJobs {
@@ -52,6 +58,9 @@ export class BackupJobs {
   #lastTask: ScheduledJob['task'] | null = null;
   #sinceMs = Date.now();
   #busyAtMs = -Infinity;
+  /** Until then a job waits for its disk. Null: the mirror does not serve yet. */
+  #mountedByMs: number | null = null;
+  #isThawing = false;
 
   constructor(activeStore: ActiveStore, report: (notice: Notice) => void) {
     const { paths, name, settings } = activeStore.request;
@@ -61,6 +70,7 @@ export class BackupJobs {
     settings.onChange((current, before) => {
       if (SETTINGS.every((key) => current[key] === before[key])) return;
       this.#sinceMs = Date.now();
+      this.#mountedByMs &&= 0;
       this.file.update({ pending: null });
       if (!current.backups || current['backup-to'] !== before['backup-to']) this.cancel();
     });
@@ -94,6 +104,9 @@ export class BackupJobs {
   /** Notices jobs that have died, and starts what is due. */
   poll(): void {
     this.file.restore();
+    void this.#thawLeft();
+    const everyMs = this.#activeStore.request.settings.current['backup-every'] ?? Infinity;
+    this.#mountedByMs ??= performance.now() + Math.min(MOUNT_MS_MAX, everyMs);
     for (const [pid, directory] of this.#announced) {
       if (existsSync(`/proc/${pid}`)) continue;
       this.noteEnd(pid, failed('create', directory, 'its process was killed'));
@@ -117,6 +130,27 @@ export class BackupJobs {
   cancel(): void {
     this.#scheduled?.hook.kill();
     this.#forgetScheduled();
+  }
+
+  /** While the shell of a job lives, it has the lock. The sandbox of the service cannot thaw. */
+  async #thawLeft(): Promise<void> {
+    const { paths } = this.#activeStore.request;
+    if (this.#isThawing || !hasFrozenMarks(paths)) return;
+    const [turns, marks] = [paths.stateDir, markPrefix(paths)].map(shellWord);
+    const command = `${THAW_FUNCTIONS}\nexec 9<${turns}; flock -n 9 && thaw_left ${marks}`;
+    this.#isThawing = true;
+    await new HookProcess({ command, env: process.env, runMsMax: THAW_MS_MAX, keepsOutput: false })
+      .ended;
+    this.#isThawing = false;
+  }
+
+  /** A shell command. If the disk stays missing, the job then fails and says so. */
+  #awaitDisk(directory: string): string {
+    const seconds = Math.ceil(((this.#mountedByMs ?? 0) - performance.now()) / 1000);
+    const hadBackups = this.file.read().series.some((one) => one.directory === directory);
+    const signs = hadBackups ? ['base.raw'] : ['base.raw', '.lock'];
+    const tests = signs.map((file) => `[ -e ${shellWord(`${directory}/${file}`)} ]`);
+    return `n=${seconds}; until [ $((n -= 1)) -lt 0 ] || ${tests.join(' || ')}; do sleep 1; done`;
   }
 
   #forgetScheduled(): void {
@@ -155,7 +189,7 @@ export class BackupJobs {
       ...(isNamed ? ['--state-dir', paths.stateDir] : []),
     ];
     return new HookProcess({
-      command: `exec ${words.map(shellWord).join(' ')} --quiet`,
+      command: `${this.#awaitDisk(directory)}; exec ${words.map(shellWord).join(' ')} --quiet`,
       env: process.env,
       runMsMax: RUN_MS_MAX,
       keepsOutput: true,

@@ -16,20 +16,28 @@ import { type ControlHandler, type ControlServer, serveControl } from './control
 
 /**
  * XDG_RUNTIME_DIR is deleted when the user's last session ends, and the daemon may outlive it. So a
- * daemon in that directory also listens in its state directory.
- *
- * Throws like `serveControl`, but not for the second socket, whose path may be too long.
+ * daemon in that directory also listens in its state directory. Null: it needs or has no such place.
  */
+export function secondSocket(
+  paths: StatePaths,
+  name: string,
+  kind: 'controlSocket' | 'backupSocket',
+): string | null {
+  const own = withOwnSockets(paths);
+  const isNeeded = own.runtimeDir !== paths.runtimeDir && process.geteuid?.() !== 0;
+  return isNeeded && attempt(() => makeRuntimeDirectory(own)).ok ? filePath(own, name, kind) : null;
+}
+
+/** Throws like `serveControl`, but not for the second socket, whose path may be too long. */
 export async function serveControlSockets(
   paths: StatePaths,
   name: string,
   handler: ControlHandler,
 ): Promise<ControlServer> {
   const first = await serveControl(filePath(paths, name, 'controlSocket'), handler);
-  const own = withOwnSockets(paths);
-  const needsSecond = own.runtimeDir !== paths.runtimeDir && process.geteuid?.() !== 0;
-  if (!needsSecond || !attempt(() => makeRuntimeDirectory(own)).ok) return first;
-  const second = await serveControl(filePath(own, name, 'controlSocket'), handler).catch(expected);
+  const socket = secondSocket(paths, name, 'controlSocket');
+  if (socket === null) return first;
+  const second = await serveControl(socket, handler).catch(expected);
   if (second instanceof MirrorError) return first;
   return { close: async () => void (await Promise.all([first.close(), second.close()])) };
 }

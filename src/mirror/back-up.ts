@@ -1,11 +1,12 @@
 /** Runs a backup job for a mirror of this machine, and tells the mirror how jobs have ended. */
 
+import path from 'node:path';
 import { nameOf } from '../backup/backup-series.ts';
 import type { BackupPreview, BackupRequest, BackupResult } from '../backup/create-backup.ts';
 import { createBackup, previewBackup } from '../backup/create-backup.ts';
-import { isMountPoint, refuseFreezing } from '../backup/freeze-commands.ts';
 import type { JobWatcher } from '../backup/job-watcher.ts';
 import { findMissingDisk, realPlace, rememberDirectory } from '../backup/missing-disk.ts';
+import { BASE } from '../backup/qcow2-format.ts';
 import { command, retry, step } from '../core/advice.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
 import { recordBackup } from '../daemon/backup-jobs.ts';
@@ -18,13 +19,20 @@ import { findUnfinishedRollback } from '../state-dir/rollback-file.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import { alertWithoutDaemon } from './alert-without-daemon.ts';
-import { filesNeededBy, findBackupSource, refuseOnMirror } from './backup-source.ts';
+import { chooseFreeze, findBackupSource, refuseOnMirror } from './backup-source.ts';
 import { ANSWER_MS_MAX } from './daemon-connection.ts';
 import type { AllowedRequest, MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
 import { findShared } from './shared-settings.ts';
 
+const PUT_OFF = 'old backups are being read, so the next job removes them';
+
 export type LocalBackup = Omit<BackupRequest, 'source' | 'isRemote'>;
+
+export interface JobResult extends BackupResult {
+  /** Sentences on how the freeze has differed from what was asked. They are no failure. */
+  readonly notes: readonly string[];
+}
 
 /** For a mirror of any machine. `paths`: those of this one; null: it has none. */
 export async function runJob(
@@ -32,16 +40,33 @@ export async function runJob(
   request: BackupRequest,
   watcher: JobWatcher,
   shared: SharedFacts | null = null,
+): Promise<JobResult> {
+  let notes: readonly string[] = [];
+  const afterCopy = (said: readonly string[]): void => {
+    notes = said;
+    for (const note of notes) watcher.say(note);
+  };
+  const job = { ...request, afterCopy };
+  const result = await (paths === null
+    ? createBackup(job, watcher)
+    : createOnKnownDisk(paths, job, watcher, shared));
+  return { ...result, notes };
+}
+
+async function createOnKnownDisk(
+  paths: StatePaths,
+  request: BackupRequest,
+  watcher: JobWatcher,
+  shared: SharedFacts | null,
 ): Promise<BackupResult> {
-  if (paths === null) return await createBackup(request, watcher);
   const { directory } = request;
   const elsewhere = shared?.series.map((one) => one.directory);
-  const missing = findMissingDisk(paths, directory, elsewhere);
+  const isClaimed = new Map(shared?.pairs).get('backup-to') === directory;
+  const missing = findMissingDisk(paths, directory, elsewhere, isClaimed);
   if (missing !== null) await watcher.confirm(missing).catch(adviseMounting);
   const commands = { ...request.commands, turnsIn: paths };
-  return await createBackup({ ...request, commands }, watcher).finally(() =>
-    rememberDirectory(paths, directory),
-  );
+  const beforeCopy = (): void => rememberDirectory(paths, directory);
+  return await createBackup({ ...request, commands, beforeCopy }, watcher);
 }
 
 function adviseMounting(cause: unknown): never {
@@ -62,7 +87,7 @@ export async function backUp(
   mirror: MirrorAccess,
   job: LocalBackup,
   watcher: JobWatcher,
-): Promise<BackupResult> {
+): Promise<JobResult> {
   readDefinition(mirror.paths, mirror.name);
   const shared = await findShared(mirror).catch(expected);
   const pairs = shared instanceof MirrorError ? [] : shared?.pairs;
@@ -75,13 +100,16 @@ export async function backUp(
     await tellDaemon(mirror, { ask: 'backupStarted', pid: process.pid, directory });
     const result = await runJob(mirror.paths, request, watcher, shared);
     const [{ previous }, { history }] = [result.plan, result];
+    const isPutOff = isInUse(result.pruneError, path.join(job.directory, BASE));
     const made = {
       name: nameOf(result),
       previous: previous && nameOf(previous),
       startedMs,
       history,
+      notes: result.notes.concat(isPutOff ? PUT_OFF : []),
     };
-    const message = result.findings.concat(result.pruneError?.message ?? []).join('; ');
+    const pruneError = isPutOff ? null : result.pruneError;
+    const message = result.findings.concat(pruneError?.message ?? []).join('; ');
     const failure = message === '' ? null : { message, advice: [] };
     report = { directory, task: failure === null ? 'create' : 'prune', made, failure };
     return result;
@@ -106,13 +134,16 @@ function requestFor(
     readDefinition(mirror.paths, mirror.name),
     shared?.pairs,
   );
-  const stored = job.commands.before === null ? settings['backup-freeze'] : null;
-  // A file system that is not mounted is clean without being frozen.
-  const freeze = job.commands.freeze ?? (stored !== null && isMountPoint(stored) ? stored : null);
-  const commands = { ...job.commands, freeze };
-  refuseFreezing(commands, filesNeededBy(mirror));
-  return { ...job, commands, source, isRemote: false };
+  const findFreeze = () => chooseFreeze(mirror, job.commands, settings['backup-freeze']);
+  // So that it refuses before the first pass, too.
+  findFreeze();
+  return { ...job, commands: { ...job.commands, findFreeze }, source, isRemote: false };
 }
+
+const isInUse = (error: MirrorError | null, file: string): boolean => {
+  const { path: used } = error?.facts ?? {};
+  return error?.code === 'MIRROR_BUSY' && used === file && error.message.includes('in use');
+};
 
 /** Null: the user has mistyped, declined or pressed Ctrl-C, or another job or machine does the work. */
 function describeFailure(
@@ -123,11 +154,11 @@ function describeFailure(
 ): BackupReport['failure'] {
   if (!(error instanceof MirrorError)) return { message: String(error), advice: [] };
   const { code, message, hint } = error;
-  const { signal, path, host } = error.facts;
+  const { signal, host } = error.facts;
   if (code === 'ENGINE_UNREACHABLE' && host !== undefined) return null;
   if (code === 'USAGE' && !isKnownDirectory) return null;
   if ((code === 'CONFIRMATION_NEEDED' && hint === '') || signal === 'SIGINT') return null;
-  if (code === 'MIRROR_BUSY' && path === directory && message.includes('in use')) return null;
+  if (isInUse(error, directory)) return null;
   // The status reports that itself. Stored advice to roll back would outlast the rollback.
   if (findUnfinishedRollback(paths, name)) return null;
   // A status has no command line to which an option could be added.

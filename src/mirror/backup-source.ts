@@ -2,11 +2,16 @@
 
 import fs from 'node:fs';
 import path from 'node:path';
-import { refuseFreezing } from '../backup/freeze-commands.ts';
+import { type FreezeCommands, isMountPoint, refuseFreezing } from '../backup/freeze-commands.ts';
 import { command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import { deviceNumber, identityAt, statOf } from '../io/identity/device-identity.ts';
-import { disksHolding } from '../io/open/device-holders.ts';
+import {
+  disksHolding,
+  findMountPoint,
+  loopDevicesOver,
+  namesIn,
+} from '../io/open/device-holders.ts';
 import { O_PATH } from '../io/sockets/socket-access.ts';
 import { overlaps, rangesInUse } from '../legs/identity/legs-in-use.ts';
 import { logPlaceOf } from '../schema/definition.ts';
@@ -14,7 +19,8 @@ import type { NbdUri } from '../schema/nbd-uri.ts';
 import type { Settings } from '../schema/settings/setting-table.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
 import { listMirrors, readDefinition } from '../state-dir/definition-file.ts';
-import { filePath, type StatePaths } from '../state-dir/paths.ts';
+import { locateSockets } from '../state-dir/locate-daemon.ts';
+import { filePath, type StatePaths, withOwnSockets } from '../state-dir/paths.ts';
 import { refuseUnfinishedRollback } from '../state-dir/rollback-file.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import { sharedUseError } from '../status/backup-problem.ts';
@@ -28,7 +34,7 @@ export function findBackupSource(
 ): Pick<NbdUri, 'address' | 'tls'> {
   const { paths, name } = mirror;
   const definition = readDefinition(paths, name);
-  const [socket, facts] = [filePath(paths, name, 'backupSocket'), { mirror: name }];
+  const facts = { mirror: name };
   if (shared?.isInSharedUse) throw sharedUseError(name);
   if (shared?.otherHost) {
     const host = shared.otherHost;
@@ -50,7 +56,11 @@ export function findBackupSource(
     const hint = [step('', command`mirrorctl activate ${name} --detach`)];
     throw new MirrorError('ENGINE_UNREACHABLE', `${name} is not active`, facts, hint);
   }
-  if (fs.existsSync(socket)) return { address: { path: socket }, tls: null };
+  // The end of the last login deletes the first one.
+  const socket = [locateSockets(paths, name), withOwnSockets(paths)]
+    .map((one) => filePath(one, name, 'backupSocket'))
+    .find((file) => fs.existsSync(file));
+  if (socket !== undefined) return { address: { path: socket }, tls: null };
   const hint = `activate it again if it is read-only or was started before an upgrade; otherwise: mirrorctl status ${name}`;
   throw new MirrorError(
     'ENGINE_UNREACHABLE',
@@ -85,9 +95,32 @@ function isBareMountPoint(device: string): boolean {
 }
 
 /** Those that its daemon must be able to write while a view opens. */
-export function filesNeededBy({ paths, name }: MirrorAccess): string[] {
+function filesNeededBy({ paths, name }: MirrorAccess): string[] {
   const { legs, log } = readDefinition(paths, name);
   return [paths.stateDir, ...legs.map((leg) => leg.path)].concat(logPlaceOf(log) ?? []);
+}
+
+/** What a job is to freeze now, and what it must say about `stored`, the setting. Throws USAGE. */
+export function chooseFreeze(
+  mirror: MirrorAccess,
+  { before, freeze: given = null }: FreezeCommands,
+  stored: string | null,
+): { freeze: string | null; notes: string[] } {
+  const isMounted = stored === null || isMountPoint(stored);
+  const freeze = given ?? (isMounted ? stored : findOwnMount(mirror));
+  refuseFreezing({ before, freeze }, filesNeededBy(mirror));
+  if (stored === null || stored === freeze) return { freeze, notes: [] };
+  const cause = given === null ? 'nothing is mounted there' : '--freeze is given';
+  const instead = freeze === null ? '' : `; ${freeze} was frozen instead`;
+  return { freeze, notes: [`${stored} was not frozen, because ${cause}${instead}`] };
+}
+
+/** Where the file system on the device of `attach` is mounted. */
+function findOwnMount({ paths, name }: MirrorAccess): string | null {
+  const device = readAttachment(paths, name)?.device;
+  const identity = device === undefined ? null : identityAt(device);
+  if (device === undefined || identity === null) return null;
+  return [device, ...loopDevicesOver(identity)].map(findMountPoint).find(Boolean) ?? null;
 }
 
 /** Checks the settings for backups that are among `keys`. Throws USAGE. */
@@ -103,7 +136,8 @@ export function refuseUnfitDirectories(
     const directory = settings[key];
     if (directory === null || !keys.includes(key)) continue;
     refuseOnMirror(mirror, directory);
-    const isMadeByJob = key === 'backup-to' && !fs.existsSync(directory);
+    const isMadeByJob =
+      key === 'backup-to' && !namesIn(path.dirname(directory)).includes(path.basename(directory));
     const needed = isMadeByJob ? path.dirname(directory) : directory;
     if (statOf(needed)?.isDirectory()) continue;
     const message = `invalid ${key}: ${needed} is not a directory`;

@@ -9,7 +9,6 @@
 
 import { existsSync } from 'node:fs';
 import path from 'node:path';
-import { rememberDirectory } from '../backup/missing-disk.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
 import type { ActiveSettings } from '../daemon/control/protocol/messages.ts';
 import { findCertificates, listenAddresses } from '../daemon/listen-addresses.ts';
@@ -51,6 +50,7 @@ import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import type { PreparedPolicies } from '../store/mirror-store.ts';
 import { findShorterHistory } from './backup-history.ts';
 import { refuseUnfitDirectories } from './backup-source.ts';
+import { prepareTarget } from './backup-target.ts';
 import { ANSWER_MS_MAX, askWaiting } from './daemon-connection.ts';
 import { readCopies, withHints } from './find-last-copies.ts';
 import type { MirrorAccess } from './mirror-access.ts';
@@ -95,6 +95,7 @@ export async function changeSettings(
     const plan = await planSettings(mirror, given, change.resets === true);
     const { changes, after } = plan;
     const losses = await confirmLosses(mirror, change, plan);
+    const ofTarget = await prepareTarget(mirror, plan.definition, given, change.dryRun);
     const policies = changes.filter(({ key, before, after }) => isPolicy(key) && before !== after);
     const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
     if (policies.length > 0) prepared = await preparePolicies(mirror, changed);
@@ -105,7 +106,14 @@ export async function changeSettings(
       return {
         settings,
         changes,
-        warnings: [...losses, ...unused, ...findSharedKeys(plan), ...ofLabels, ...warnings],
+        warnings: [
+          ...losses,
+          ...unused,
+          ...ofTarget,
+          ...findSharedKeys(plan),
+          ...ofLabels,
+          ...warnings,
+        ],
       };
     };
     if (change.dryRun) return reportWith(predict(daemon, changes));
@@ -121,8 +129,6 @@ export async function changeSettings(
     prepared?.close();
     prepared = null;
     const ofLabels = daemon === 'none' ? await labelProtections(mirror, plan) : [];
-    const target = new Map(given).has('backup-to') && settingsOf(after)['backup-to'];
-    if (target) rememberDirectory(mirror.paths, target);
     const keys = changes.map(({ key }) => key);
     const limitMs = daemon === 'silent' ? ANSWER_MS_MAX : APPLY_MS_MAX;
     return reportWith(await askDaemon(mirror, keys, limitMs), ofLabels);

@@ -6,7 +6,7 @@
  * Only `status` is loaded in advance, because most commands need nothing else.
  */
 
-import type { BackupPreview, BackupResult } from '../backup/create-backup.ts';
+import type { BackupPreview } from '../backup/create-backup.ts';
 import type { JobWatcher } from '../backup/job-watcher.ts';
 import { expected, MirrorError } from '../core/errors.ts';
 import type { ActivationRequest } from '../daemon/activation-request.ts';
@@ -27,7 +27,7 @@ import { settleSettings } from '../state-dir/settings-file.ts';
 import type { MirrorStore, PreparedActivation } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
 import type { AttachOptions, PlannedAttachment, PlannedDetachment } from './attach-and-detach.ts';
-import type { LocalBackup } from './back-up.ts';
+import type { JobResult, LocalBackup } from './back-up.ts';
 import type { PlannedMirrorChange } from './change-mirror.ts';
 import type { SettingsChange } from './change-settings.ts';
 import type { MirrorCheck } from './check-legs.ts';
@@ -104,7 +104,7 @@ export class Mirror implements MirrorAccess {
   }
 
   /** Its success or failure becomes part of the status. */
-  async backUp(job: LocalBackup, watcher: JobWatcher): Promise<BackupResult> {
+  async backUp(job: LocalBackup, watcher: JobWatcher): Promise<JobResult> {
     return await (await import('./back-up.ts')).backUp(this, job, watcher);
   }
 

@@ -28,9 +28,15 @@ export type BackupHistory = ValueOf<typeof history>;
 export const backupReport = object({
   directory: text,
   task,
-  /** `previous`: the backup that it continues. */
+  /** `previous`: the backup that it continues. `notes`: sentences for the event. */
   made: nullable(
-    object({ name: text, previous: nullable(text), startedMs: count, history: optional(history) }),
+    object({
+      name: text,
+      previous: nullable(text),
+      startedMs: count,
+      history: optional(history),
+      notes: optional(listOf(text)),
+    }),
   ),
   /** Null: all went well. */
   failure: nullable(object({ message: text, advice: adviceSteps })),

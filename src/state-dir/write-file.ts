@@ -130,15 +130,18 @@ export function removeFile(file: string): void {
 }
 
 /**
- * Appends `line`, which ends with a newline, without waiting for the disk. If a crash or a full
- * disk has left an incomplete line at the end of the file, `line` starts on a new one. Throws
+ * Appends `line`, which ends with a newline, and waits for the disk only if `durable`. If a crash or
+ * a full disk has left an incomplete line at the end of the file, `line` starts on a new one. Throws
  * STATE_WRITE_FAILED.
  */
-export function appendLine(file: string, line: string): void {
+export function appendLine(file: string, line: string, durable?: 'durable'): void {
   let fd: number | null = null;
   try {
     fd = openSync(file, O_RDWR | O_CREAT | O_APPEND | O_NOFOLLOW, 0o600);
     writeFileSync(fd, endsWithIncompleteLine(fd) ? `\n${line}` : line);
+    if (durable === undefined) return;
+    fsyncSync(fd);
+    syncDirectory(path.dirname(file));
   } catch (cause) {
     throw cannotWrite(file, 'write', cause);
   } finally {

@@ -5,6 +5,7 @@ import { execa, execaSync } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { command } from '../../src/cli/commands/backup-create.ts';
 import { openMirror } from '../../src/index.ts';
+import { lockFile, WRITERS_ONLY } from '../../src/io/open/file-locks.ts';
 import { MIB, MIRRORCTL } from '../end-to-end/scratch-mirror.ts';
 import { missing, noLoopDevices, noMounts, testUnless } from '../io/scratch-devices.ts';
 import { overwrite } from '../overwrite-file.ts';
@@ -59,6 +60,87 @@ test('backup-to alone makes backups, alerts while the disk is missing, and makes
   await eventually(() => alerts(m)).toContain('is OK, was DEGRADED');
   expect(m.names).toHaveLength(2);
   expect(await m.do('status m')).toMatch(/backup: .* ago.*every 1 day.*\n.*last failure/);
+});
+
+test('no word that ends a setting, and nothing that only looks like a path, becomes one', async () => {
+  const m = await start();
+  const library = await openMirror('m', { stateDir: m.mirror.stateDir });
+  const keys = ['backup-to', 'backup-freeze', 'backup-scratch', 'tls-psk', 'mail', 'run'];
+  for (const word of ['OFF', 'no', 'never', 'disabled', false, 0]) {
+    const { changes } = await library.set(Object.fromEntries(keys.map((key) => [key, word])));
+    expect(changes.map(({ after }) => after)).toEqual(keys.map(() => 'none'));
+  }
+  await m.do('set m on.health-changed=off');
+  expect(await m.do('set m')).not.toMatch(/on\.health-changed/);
+  for (const word of ['on', 'default', '~', 'nas:m', 'nbd://nas', '$DISK']) {
+    expect((await m.run(`set m backup-to=${word}`)).stderr).toContain('with ./');
+  }
+  expect(await m.do('set m backup-to=./off --dry-run')).toContain(m.at('off'));
+  expect(fs.existsSync(m.at('off'))).toBe(false);
+});
+
+test('set refuses a directory in which the job would fail', async () => {
+  const [m, other] = [await start(), await start()];
+  await other.backUp();
+  fs.mkdirSync(m.at('carried'));
+  fs.writeFileSync(m.at('carried/base.raw'), 'data');
+  fs.symlinkSync('nowhere', m.at('link'));
+  await m.do('create second c.img --size 1M');
+  await m.do('set second backup-to=taken');
+  for (const [place, cause] of [
+    ['a.img', 'not a directory'],
+    ['link', 'not a directory'],
+    ['/proc/backups', 'cannot be written'],
+    ['state/backups', 'state directory'],
+    ['taken', 'mirror second'],
+    ['carried', 'belongs to no backup'],
+    [other.directory, 'another mirror'],
+  ]) {
+    expect((await m.run(`set m backup-to=${place}`)).stderr).toContain(cause);
+  }
+  const { stderr } = await m.run('set m backup-to=carried');
+  await m.do(/(?<=mirrorctl )backup create.*--yes/.exec(stderr)[0]);
+  await m.do('set m backup-to=carried');
+});
+
+test('a disk that is unmounted before the first backup has ended is not replaced', async () => {
+  const m = await start('backup-to=backups', 'backup-every=off');
+  fs.renameSync(m.directory, m.at('unmounted'));
+  expect((await m.run('set m backup-to=backups')).stderr).toContain('may not be mounted');
+  expect((await m.backUp()).error.message).toContain('may not be mounted');
+  expect(fs.existsSync(m.directory)).toBe(false);
+
+  await inShell(m, "by-hand --before 'kill -9 $JOB'");
+  fs.renameSync(m.at('by-hand'), m.at('unmounted too'));
+  expect((await m.run('backup create m by-hand')).stderr).toContain('may not be mounted');
+});
+
+test('after an activation the job waits for its disk', async () => {
+  const m = await start();
+  const now = () => new Date(Date.now() - 2 * 86_400_000);
+  await m.mirror.runHere(['backup', 'create', 'm', 'backups'], { now });
+  await m.do('deactivate m');
+  await m.do('set m backup-to=backups');
+  fs.renameSync(m.directory, m.at('unmounted'));
+  await m.mirror.activate();
+  await eventually(async () => (await backupOf(m)).running).toBe(true);
+  // By the end of this job, one that does not wait would have failed.
+  await inShell(m, 'elsewhere');
+  fs.renameSync(m.at('unmounted'), m.directory);
+  await eventually(() => m.names).toHaveLength(2);
+  expect((await backupOf(m)).lastFailure).toBe(null);
+});
+
+test('a reader puts off the removal without an alarm, and a later job makes it up', async () => {
+  const m = await start('backup-to=backups', 'backup-every=off');
+  await m.backUp('--keep=1');
+  const reader = fs.openSync(m.at('backups/base.raw'), 'r');
+  lockFile(reader, 'read', WRITERS_ONLY);
+  for (const backups of [2, 3]) expect(await m.backUp()).toMatchObject({ backups });
+  fs.closeSync(reader);
+  expect(await m.mirror.status()).toMatchObject({ health: 'ok', backup: { lastFailure: null } });
+  expect(await m.do('events m')).toContain('next job');
+  expect(await m.backUp()).toMatchObject({ backups: 1 });
 });
 
 test('the directory is verified as often as the mirror is checked', async () => {
@@ -194,6 +276,57 @@ PATH=/usr/sbin:/sbin exec fsfreeze "$@"`;
     await m.do('leg add m mnt/c.img');
     expect((await m.backUp('--freeze=mnt')).error.message).toContain('c.img');
     await m.do('deactivate m --yes');
+  },
+);
+
+/** With backup-freeze on a file system `mnt`. */
+async function startWithFreeze() {
+  const m = await start();
+  const sh = (line) => execaSync('sh', ['-c', line], { cwd: m.at('.'), reject: false }).exitCode;
+  expect(sh('mkdir mnt && mkfs.ext4 -q fs 16M && mount -o loop fs mnt')).toBe(0);
+  onTestFinished(() => void sh('mountpoint mnt && fsfreeze -u mnt; umount mnt'));
+  await m.do('set m backup-freeze=mnt');
+  const isFrozen = () => sh('fsfreeze -f mnt && fsfreeze -u mnt') !== 0;
+  return { m, sh, isFrozen };
+}
+
+testUnless(noMounts ?? noLoopDevices ?? missing('mkfs.ext4'))(
+  'backup-freeze also holds with --before, and a job that does not freeze says so',
+  async () => {
+    const { m, sh, isFrozen } = await startWithFreeze();
+    const mnt = m.at('mnt');
+    const spy = `#!/bin/sh\necho $1 >>calls\nPATH=/usr/sbin:/sbin exec fsfreeze "$@"`;
+    fs.writeFileSync(m.at('fsfreeze'), spy, { mode: 0o755 });
+    await inShell(m, "backups --before 'echo before >calls'", 'env PATH=$PWD:$PATH');
+    expect(fs.readFileSync(m.at('calls'), 'utf8')).toBe('before\n-f\n-u\n');
+
+    const own = [`--before=env fsfreeze -f ${mnt}`, `--after=fsfreeze -u ${mnt}`];
+    const notes = [expect.stringContaining('already frozen')];
+    expect(await m.backUp(...own)).toMatchObject({ exitCode: 0, notes });
+    sh('fsfreeze -f mnt');
+    expect((await m.backUp(`--before=fsfreeze -f ${mnt}`)).exitCode).toBe(74);
+    expect(isFrozen()).toBe(true);
+
+    sh('fsfreeze -u mnt; umount mnt');
+    expect((await m.backUp()).stderr).toContain('was not frozen');
+    expect(await m.do('events m')).toContain('was not frozen');
+    expect((await m.mirror.status()).problems).toEqual([]);
+  },
+);
+
+testUnless(noMounts ?? noLoopDevices ?? missing('mkfs.ext4'))(
+  'what a job and its shell have left frozen is thawed by the next daemon or job',
+  async () => {
+    const { m, isFrozen } = await startWithFreeze();
+    const killer = `#!/bin/sh
+PATH=/usr/sbin:/sbin fsfreeze "$@" && kill -9 $JOB $(cut -d' ' -f4 /proc/$PPID/stat)`;
+    fs.writeFileSync(m.at('fsfreeze'), killer, { mode: 0o755 });
+    await inShell(m, 'backups', 'env PATH=$PWD:$PATH');
+    expect((await m.backUp()).exitCode).toBe(0);
+    await inShell(m, 'backups', 'env PATH=$PWD:$PATH');
+    await m.do('deactivate m');
+    await m.mirror.activate();
+    await eventually(isFrozen).toBe(false);
   },
 );
 

@@ -79,7 +79,7 @@ testUnless(reasonAgainst('test', '-x', MIRRORCTL) ?? reasonAgainst(process.execP
       run([...asUser(GID), MIRRORCTL, ...line.split(' ')], variables);
     onTestFinished(async () => void (await user(login, 'deactivate m --yes')));
     await user(login, 'create m a b --size 1M');
-    await user(login, 'set m checksums=on');
+    await user(login, 'set m checksums=on backups=on');
 
     await user(login, 'activate m --detach');
     await user(login, 'wait m --until in-sync');
@@ -87,7 +87,8 @@ testUnless(reasonAgainst('test', '-x', MIRRORCTL) ?? reasonAgainst(process.execP
     const sudo = { HOME: '/', SUDO_UID: `${UID}`, SUDO_HOME: HOME };
     expect(await run([MIRRORCTL, 'status', 'm'], sudo)).toMatch(/state: OK.*nbd\+unix/s);
     // As the end of the last login does.
-    rmSync(`${login.XDG_RUNTIME_DIR}/mirrorctl`, { recursive: true });
+    rmSync(login.XDG_RUNTIME_DIR, { recursive: true });
+    expect(await user(login, 'backup create m backups')).toContain('1 backup');
     expect(await user({}, 'deactivate m')).toContain('m is deactivated');
     expect(await user({}, 'log edit m --set-dirty 0 --dry-run')).toContain('discard the checksums');
 

@@ -11,7 +11,7 @@ import { BASE } from '../../backup/qcow2-format.ts';
 import { attempt, EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { printable, quoted } from '../../core/printable.ts';
 import { formatBytes, formatDuration, parseSize } from '../../core/sizes.ts';
-import { type LocalBackup, runJob } from '../../mirror/back-up.ts';
+import { type JobResult, type LocalBackup, runJob } from '../../mirror/back-up.ts';
 import { isNbdUri, parseNbdUri } from '../../schema/nbd-uri.ts';
 import { BACKUP_DIRECTORY, MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor, ownPathsFor } from '../args/find-mirror.ts';
@@ -131,6 +131,7 @@ export const command: Command = withQuiet({
       backups,
       findings,
       warnings,
+      notes: result.notes,
     };
     print({ dryRun: false, ...keys }, [formatResult(result, file, seconds)]);
     if (!flags.has('json')) printNotes(environment, warnings, common.mirror);
@@ -143,7 +144,7 @@ function runRequest(
   flags: Flags,
   word: string,
   job: LocalBackup,
-): Promise<BackupResult | (BackupPreview & { missingDisk: string | null })> {
+): Promise<JobResult | (BackupPreview & { missingDisk: string | null })> {
   const source = isNbdUri(word) ? parseNbdUri(word) : null;
   const subject = source !== null && 'host' in source.address ? source.address.host : word;
   return watchJob(environment, flags, { name: 'backup', subject }, async (watcher) => {

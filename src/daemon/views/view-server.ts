@@ -100,6 +100,8 @@ export class ViewServer implements ExportSet {
         this.#listenFailure = expected(error).message;
       });
     }
+    const unix = this.#start.secondSocket;
+    if (unix) await listener.listen({ unix }).catch(expected);
   }
 
   async close(cause: string): Promise<void> {

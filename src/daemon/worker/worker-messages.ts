@@ -66,6 +66,8 @@ export interface ViewsStart {
   /** The setting `backups`. */
   readonly isOn: boolean;
   readonly listen: readonly ListenAddress[];
+  /** For the jobs after a logout. It is no problem if it cannot be made. */
+  readonly secondSocket?: string | null;
   /** Why `listen` lacks the addresses of the settings. */
   readonly failure: string | null;
   readonly scratch: string;

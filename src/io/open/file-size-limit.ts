@@ -29,7 +29,7 @@ export function whyTooLarge(place: string, sizeBytes: number): string | null {
   return `its file system holds files of at most ${limit} bytes (${formatBytes(limit)}), but ${sizeBytes} are needed`;
 }
 
-function openNameless(directory: string): number {
+export function openNameless(directory: string): number {
   try {
     return fs.openSync(directory, O_TMPFILE | fs.constants.O_RDWR, 0o600);
   } catch {

@@ -170,7 +170,7 @@ class LibraryMirror implements PublicMirror {
       const commands = { before: null, after: null, env };
       const job = { directory, commands, now, isFull, keep: null, bytesPerSecond: null };
       const made = await mirror.backUp(job, silentWatcher(mirror, confirmed));
-      const warnings = made.findings.concat(made.pruneError?.message ?? []);
+      const warnings = made.findings.concat(made.pruneError?.message ?? [], made.notes);
       return { name: nameOf(made), removed: made.removed, warnings };
     });
   }

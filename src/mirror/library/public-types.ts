@@ -130,7 +130,7 @@ export interface Mirror {
     readonly name: string;
     /** The names of old backups. */
     readonly removed: readonly string[];
-    /** The damage that was found, and why old backups were not removed. */
+    /** The damage that was found, why old backups were not removed, and what was not frozen. */
     readonly warnings: readonly string[];
   }>;
 

@@ -20,6 +20,8 @@ export interface Kind<Value> {
   readonly choices: readonly string[];
   readonly isClosed?: true;
   readonly completes?: 'file' | 'directory';
+  /** True for a text that is typed to remove the setting. Stored texts are not asked. */
+  meansDefault?(text: string): boolean;
   /** The value with absolute paths, which is stored. */
   withPaths?(value: Value, resolve: (path: string) => string): Value;
 }
@@ -53,6 +55,14 @@ function orWord<Value>(word: string, kind: Kind<Value>): Kind<Value | null> {
     withPaths: (value, resolve) =>
       value === null ? null : (kind.withPaths?.(value, resolve) ?? value),
   };
+}
+
+const OFF_WORD = /^\s*(none|off|no|never|false|disabled?|null|0)\s*$/i;
+
+/** For a kind that would otherwise take any word for a name. */
+function orNone<Value>(kind: Kind<Value>): Kind<Value | null> {
+  const parse = (text: string) => (OFF_WORD.test(text) ? null : kind.parse(text));
+  return { ...orWord('none', kind), parse };
 }
 
 type Units = readonly (readonly [name: string, size: number])[];
@@ -154,11 +164,14 @@ export const speedLimit: Kind<Throttle> = orWord<NonNullable<Throttle>>('off', {
   choices: [],
 });
 
+/** The value of another setting, a place on another host, or what a shell should have expanded. */
+const NO_PATH = /^(on|yes|true|enabled?|1|auto|default)$|^[~$\\\s]|^[^/]*:|\0/i;
+
 export function pathOrNone(completes: 'file' | 'directory'): Kind<string | null> {
-  return orWord<string>('none', {
-    parse: (text) => (text.includes('\0') ? undefined : text),
+  return orNone<string>({
+    parse: (text) => (NO_PATH.test(text) ? undefined : text),
     format: String,
-    values: `the path of a ${completes}`,
+    values: `the path of a ${completes} on this machine, starting with / or with ./`,
     metavar: completes === 'file' ? 'FILE' : 'DIR',
     choices: [],
     completes,
@@ -211,7 +224,7 @@ export const groupOrNone: Kind<string | null> = orWord<string>('none', {
 const MAIL_ADDRESS = /^\w[\w.+=-]{0,63}(@[A-Za-z0-9.-]{1,253})?$/;
 const MAIL_ADDRESSES_MAX = 16;
 
-export const mailAddresses: Kind<string | null> = orWord<string>('none', {
+export const mailAddresses: Kind<string | null> = orNone<string>({
   parse: (text) => {
     const list = text.split(',', MAIL_ADDRESSES_MAX + 1).map((one) => one.trim());
     const isValid =
@@ -248,6 +261,8 @@ export const shellCommand: Kind<string> = {
   values: 'a shell command',
   metavar: 'COMMAND',
   choices: [],
+  // `false` is a command.
+  meansDefault: (text) => OFF_WORD.test(text) && text !== 'false',
 };
 
 /** systemd.unit(5), without templates. No name is an option or a pattern for systemctl. */
@@ -257,7 +272,7 @@ const UNITS_MAX = 32;
 
 export const unitNames: Kind<readonly string[]> = {
   parse: (text) => {
-    const list = text === 'none' ? [] : text.split(',', UNITS_MAX + 1).map((one) => one.trim());
+    const list = OFF_WORD.test(text) ? [] : text.split(',', UNITS_MAX + 1).map((one) => one.trim());
     const isValid = list.length <= UNITS_MAX && list.every((one) => UNIT_NAME.test(one));
     return isValid && new Set(list).size === list.length ? list : undefined;
   },

@@ -59,6 +59,7 @@ export function checkSetting(
   resolve: (path: string) => string,
 ): SettingPair {
   const setting = requireSetting(key);
+  if (setting.meansDefault?.(text)) return [key, ''];
   const value = setting.parse(text);
   if (value === undefined) {
     const cause = setting.explain?.(text);
