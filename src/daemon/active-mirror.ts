@@ -139,6 +139,9 @@ class ActiveMirror {
       shared: activeStore.start(this.#createHost()),
       gate: activeStore.clients.serve(report),
     };
+    // Its check enters the regions in which the legs may differ into the shared memory. An engine that
+    // started before would copy the primary over them.
+    this.#reload = new Reload({ activeStore, worker: () => this.#worker, history, report });
     const worker = new WorkerClient(engineStart(activeStore, ports), {
       message: (message) => this.#failOn(this.#handleMessage(message)),
       error: (error) => this.#fail(error),
@@ -146,7 +149,6 @@ class ActiveMirror {
     });
     this.#worker = worker;
     followEngineSettings(request, worker);
-    this.#reload = new Reload({ activeStore, worker, history, report });
     this.legWatch = new LegWatch(activeStore, {
       command: (command) => this.#failOn(worker.run(command).catch(expected)),
       report,

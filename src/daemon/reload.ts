@@ -19,7 +19,8 @@ import type { TableLoad } from './worker/worker-messages.ts';
 
 interface ReloadParts {
   readonly activeStore: ActiveStore;
-  readonly worker: WorkerClient;
+  /** It starts after the constructor. */
+  worker(): WorkerClient;
   /** Null for a read-only mirror. */
   readonly history: HistoryWriter | null;
   report(notice: Notice): void;
@@ -47,7 +48,7 @@ export class Reload {
   /** Null if requests take too long; then the mirror continues to serve. */
   async drain(): Promise<LegSyncState | null> {
     await this.check.interrupt();
-    const state = await this.#parts.worker.suspend();
+    const state = await this.#parts.worker().suspend();
     if (state === null) await this.resumeCheck();
     return state;
   }
@@ -57,7 +58,7 @@ export class Reload {
     const { activeStore, worker, history } = this.#parts;
     this.#closeCheck();
     this.check = this.#createCheck(load.known.includes(null));
-    const resumed = await worker.load(load);
+    const resumed = await worker().load(load);
     this.loadedView = activeStore.table.view;
     await loaded(resumed);
     const { view, definition } = activeStore.table;
@@ -70,7 +71,7 @@ export class Reload {
 
   /** The state of the engine is durable. */
   serve(): void {
-    this.#parts.worker.post({ kind: 'serve' });
+    this.#parts.worker().post({ kind: 'serve' });
   }
 
   /** Continues a check that the last deactivation or reload has interrupted. */
@@ -116,7 +117,7 @@ export class Reload {
       copiesEverything,
       differing: view.differing,
       fixedSource: activeStore.fixedSource,
-      run: (command) => worker.run(command),
+      run: (command) => worker().run(command),
       report,
     });
   }

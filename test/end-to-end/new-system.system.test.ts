@@ -2,8 +2,11 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
-import { expect, test } from 'vitest';
+import threads from 'node:worker_threads';
+import { expect, onTestFinished, test } from 'vitest';
 import { findDueCheck } from '../../src/daemon/check/scheduled-checks.ts';
+import { UNCOMPARED } from '../../src/engine/trust/sync-map.ts';
+import { viewOf } from '../../src/schema/status/engine-counters.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { InProcessMirror, needOneDaemonProcess } from './in-process-mirror.ts';
@@ -64,6 +67,26 @@ test('equal legs are compared without a write, and get their checksums again', a
   const checksums = { coveredBytes: 2 * MIB };
   expect(await m.mirror.status()).toMatchObject({ health: 'ok', incidents: [], checksums });
   expect(times()).toEqual(before);
+});
+
+test('the regions that must be compared are known before the thread of the engine starts', async () => {
+  const m = await scene();
+  await m.loseState();
+  await m.do('import m a b');
+  const { Worker } = threads;
+  let known = null;
+  threads.Worker = new Proxy(Worker, {
+    construct(_, [entry, options]) {
+      const view = options?.workerData?.view;
+      if (view !== undefined) known ??= [...viewOf(view, 4).differing];
+      return new Worker(entry, options);
+    },
+  });
+  onTestFinished(() => {
+    threads.Worker = Worker;
+  });
+  await m.start();
+  expect(known).toEqual(Array(4).fill(UNCOMPARED));
 });
 
 test('both versions of a block outlast a write beside it and a crash, until one is chosen', async () => {
