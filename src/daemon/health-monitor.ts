@@ -213,7 +213,8 @@ export class HealthMonitor {
     for (const what of this.cluster.takeNotices()) this.#host.report(what);
     this.#judge(status, false);
     // Views are served only when `set` has applied `backups=on`.
-    if (!this.#activeStore.request.settings.isApplying) this.backups.poll();
+    const { request, clients } = this.#activeStore;
+    if (!request.settings.isApplying && !clients.hasRollback) this.backups.poll();
     const check = mayCheck ? findDueCheck(status, Date.now()) : null;
     const isOurTurn = this.#turn.update(status.check?.state === 'running', check !== null);
     // It is refused during a change of the mirror, for example; the next poll tries again.

@@ -118,15 +118,19 @@ export class KnownClients {
     return [...this.#connections.values()].some(({ pid }) => pid === ATTACHED_DEVICE);
   }
 
+  get hasRollback(): boolean {
+    return this.#connections.has(this.#rollbackId);
+  }
+
   /** Null also while the rollback is running. */
   get interruptedRollback(): MirrorError | null {
-    if (this.#connections.has(this.#rollbackId)) return null;
+    if (this.hasRollback) return null;
     return findUnfinishedRollback(this.#paths, this.#mirror.name);
   }
 
   /** A rollback and other clients exclude each other. */
   #findConflict(isRollback: boolean): string | null {
-    if (this.#connections.has(this.#rollbackId)) return 'a rollback is running';
+    if (this.hasRollback) return 'a rollback is running';
     if (!isRollback) return this.interruptedRollback?.message ?? null;
     const others = [...this.#connections.values()];
     return others.length === 0 ? null : `it is in use by ${describe(others)}`;

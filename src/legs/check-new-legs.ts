@@ -5,7 +5,8 @@
  */
 
 import path from 'node:path';
-import { expected, MirrorError } from '../core/errors.ts';
+import { attempt, expected, MirrorError } from '../core/errors.ts';
+import { byteCount } from '../core/units.ts';
 import { deviceNumber, identityOf, statOf } from '../io/identity/device-identity.ts';
 import {
   findLabelObstacle,
@@ -14,12 +15,14 @@ import {
   losesLabel,
 } from '../io/identity/label-storage.ts';
 import { fileIdentity, isLasting, isTemporary, legIdentity } from '../io/identity/leg-identity.ts';
+import { checkNewFiles } from '../io/open/create-files.ts';
 import { disksBelow } from '../io/open/device-holders.ts';
 import { peekDevice } from '../io/open/probe-device.ts';
 import { TRANSMISSION_FLAG } from '../nbd/protocol/constants.ts';
 import type { LegPlace } from '../schema/definition.ts';
 import { isNbdUri } from '../schema/nbd-uri.ts';
 import type { LegExtent } from './leg.ts';
+import { openLeg } from './local-or-remote.ts';
 import { readOffer, readRemoteLeg } from './remote/ask-server.ts';
 
 /** A sentence without full stop for each leg that lacks something. */
@@ -165,4 +168,12 @@ export async function refuseUnfitServers(
       );
     }
   }
+}
+
+/** True for a file that does not exist, and can be created. */
+export function canCreate({ stateDir }: { readonly stateDir: string }, file: string): boolean {
+  const nothing = byteCount(0);
+  if (!openLeg({ path: file, offsetBytes: nothing, lengthBytes: nothing }).isToBeCreated())
+    return false;
+  return attempt(() => checkNewFiles([{ path: file, sizeBytes: nothing }], stateDir)).ok;
 }

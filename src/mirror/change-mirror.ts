@@ -39,7 +39,7 @@ import { formatPlace, isSameLeg } from '../schema/definition.ts';
 import { refuseForeignState } from '../state-dir/paths.ts';
 import { settleSettings } from '../state-dir/settings-file.ts';
 import type { MirrorAccess } from './mirror-access.ts';
-import { readStatus } from './read-status.ts';
+import { readStatus, withBackupAdvice } from './read-status.ts';
 import { type ResolvedChange, resolveChange } from './resolve-change.ts';
 
 /** An inactive mirror stays locked until `close`. */
@@ -136,8 +136,8 @@ async function prepareInStore(
 }
 
 /** A change that needs a leg in sync advises to wait for one. Without the primary, that would never end. */
-async function withAdviceOfStatus(mirror: MirrorAccess, error: MirrorError): Promise<MirrorError> {
-  if (error.code !== 'LEG_NEEDED') return error;
+async function withAdviceOfStatus(mirror: MirrorAccess, error: MirrorError): Promise<unknown> {
+  if (error.code !== 'LEG_NEEDED') return await withBackupAdvice(mirror, error);
   const status = await readStatus(mirror).catch(expected);
   if (status instanceof MirrorError || !status.problems.includes('no-usable-copy')) return error;
   if (status.advice.length === 0) return error;

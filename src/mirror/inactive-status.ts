@@ -11,9 +11,11 @@ import { RegionGeometry } from '../core/region-geometry.ts';
 import { legIndex } from '../core/units.ts';
 import type { LegSyncState } from '../engine/changes/change-rules.ts';
 import { wholeOf } from '../engine/changes/last-copy.ts';
+import { statOf } from '../io/identity/device-identity.ts';
+import { canCreate } from '../legs/check-new-legs.ts';
 import { countMismatches } from '../schema/check-report.ts';
 import { NO_DAMAGE, stopsHealing } from '../schema/damage-record.ts';
-import type { MirrorDefinition } from '../schema/definition.ts';
+import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import {
   damageReadings,
   LEG_STATE_OF_LETTER,
@@ -69,6 +71,8 @@ function observeInactive(
   const checksums = readChecksums(paths, facts);
   const trouble = new TroubleFile(paths, definition.name).read();
   const damage = { ...damagedMirrorIn(facts, checksums), check: check.report };
+  const legs = observeLegs(facts, damage);
+  const lostData = observeLostData(paths, facts, others.backup);
   return {
     ...others,
     source: 'store',
@@ -82,7 +86,9 @@ function observeInactive(
     inSyncRegions: knowsSync ? regionCount - plan.value.copyRegions : null,
     dirtyRegions: null,
     recoveringRegions: active ? null : 0,
-    ...observeLegs(facts, damage),
+    ...legs,
+    canServe: legs.canServe && !lostData?.isBackupNewest,
+    lostData,
     log: { letter: plan.ok ? 'A' : 'U', cause: null },
     stateError: stateFile.ok ? null : stateFile.error,
     trouble,
@@ -100,6 +106,26 @@ function observeInactive(
     nodes: facts.nodes,
     standbys: facts.standbys ?? [],
     io: NO_IO,
+  };
+}
+
+function observeLostData(
+  paths: StatePaths,
+  { definition: { legs }, stateFile, faults, remains }: MirrorFacts,
+  backup: OtherFacts['backup'],
+): InactiveObservation['lostData'] {
+  if (remains === undefined || !(backup?.lastSuccess ?? backup?.directory)) return null;
+  const stats = legs.map(({ path }) => statOf(path));
+  const isOlder = (leg: number): boolean => {
+    const record = stateFile.ok ? stateFile.value?.legs[leg] : undefined;
+    const writtenMs = stats[leg]?.isFile() ? Number(stats[leg].mtimeMs) : Infinity;
+    return record?.missesSince != null && writtenMs < Date.parse(backup?.lastSuccess?.at ?? '');
+  };
+  const isAtHand = ({ path }: LegPlace, leg: number): boolean =>
+    faults[leg] === null || stats[leg]?.isFile() === true || canCreate(paths, path);
+  return {
+    isBackupNewest: remains.every(isOlder),
+    needsLeg: remains.length === 0 && !legs.some(isAtHand),
   };
 }
 

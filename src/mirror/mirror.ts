@@ -40,7 +40,7 @@ import {
 import type { RegionAnswer } from './explain-region.ts';
 import type { AllowedRequest, CallingProcess, MirrorAccess } from './mirror-access.ts';
 import type { EventOptions } from './read-events.ts';
-import { readStatus } from './read-status.ts';
+import { readStatus, withBackupAdvice } from './read-status.ts';
 import type { RegionStates } from './region-states.ts';
 import type { PlannedRemoval } from './remove-mirror.ts';
 import type { RollbackRequest } from './roll-back.ts';
@@ -148,7 +148,7 @@ export class Mirror implements MirrorAccess {
       return await store.prepareActivation(request, lock);
     } catch (error) {
       lock.release();
-      throw error;
+      throw await withBackupAdvice(this, error);
     }
   }
 

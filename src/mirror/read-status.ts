@@ -19,6 +19,7 @@ import { BackupFile, findUnknownFiles, HealthFile, TroubleFile } from '../state-
 import { examineDaemon, findDaemon } from '../state-dir/mirror-lock.ts';
 import { findEnabledService, servicesIn, withServiceCommands } from '../state-dir/service-unit.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
+import { withWayOfStatus } from '../status/backup-advice.ts';
 import { describeBackups, withSeries } from '../status/backup-schedule.ts';
 import { findDeadDisk } from '../status/disk-problem.ts';
 import type { MonitorFacts } from '../status/observation.ts';
@@ -46,6 +47,20 @@ export async function readStatus(
   const shouldBeActive = new HealthFile(paths, name).shouldBeActive(service !== null);
   const status = withServiceAdvice(mirror, withOwnDisk(mirror, known));
   return { ...status, shouldBeActive, service, waiting, attached: readAttached(mirror) };
+}
+
+/** Adds to the refusal of an activation or a change the way to the backup, if the status has one. */
+export async function withBackupAdvice(mirror: MirrorAccess, error: unknown): Promise<unknown> {
+  if (!(error instanceof MirrorError) || !/^(LEG|LOG|CONFIRMATION)_/.test(error.code)) return error;
+  // Legs that do not answer would delay the error a second time.
+  if (new BackupFile(mirror.paths, mirror.name).read().series.length === 0) return error;
+  const status = await readStatus(mirror).catch(expected);
+  if (status instanceof MirrorError) return error;
+  const advice = withWayOfStatus(error.advice, status.advice);
+  if (advice === error.advice) return error;
+  const last = status.backup?.lastSuccess;
+  const message = error.message + (last ? `; ${last.directory} has backup ${last.name}` : '');
+  return new MirrorError(error.code, message, error.facts, advice, error);
 }
 
 /** Neither the store nor the daemon of another machine knows that the disk of this one has ended. */

@@ -1,8 +1,10 @@
 /**
- * Gives an active mirror the data of a backup. It writes as an NBD client, so logs, legs, checksums
+ * Gives a mirror the data of a backup. It writes as an NBD client, so logs, legs, checksums
  * and later backups follow as after any write. The daemon admits no other client beside it.
  *
  *   connect ─▶ verify ─▶ [back up] ─▶ NAME.rollback ─▶ write what differs ─▶ flush ─▶ remove that file
+ *
+ * An inactive mirror is activated after the verification, and deactivated at the end.
  */
 
 import { type BackupDirectory, withDirectory } from '../backup/backup-directory.ts';
@@ -18,7 +20,7 @@ import {
   PIECE_BYTES,
   verifyChosen,
 } from '../backup/restore-backup.ts';
-import { type Advice, command, retry, step } from '../core/advice.ts';
+import { type Advice, command, retry, type Step, step } from '../core/advice.ts';
 import {
   type ByteRange,
   type ByteRanges,
@@ -28,7 +30,7 @@ import {
   unitsOf,
   withoutBytes,
 } from '../core/byte-ranges.ts';
-import { attempt, MirrorError } from '../core/errors.ts';
+import { attempt, expected, MirrorError, type MirrorErrorCode } from '../core/errors.ts';
 import { formatBytes } from '../core/sizes.ts';
 import { areZeroes } from '../io/block-digests.ts';
 import { NbdClient } from '../nbd/client/nbd-client.ts';
@@ -36,118 +38,245 @@ import { type ExportWishes, type OpenExport, openExport } from '../nbd/client/op
 import { TRANSMISSION_FLAG } from '../nbd/protocol/constants.ts';
 import { rollbackExportOf } from '../nbd/server/client-gate.ts';
 import type { RollbackReport } from '../schema/backup.ts';
-import type { MirrorDefinition } from '../schema/definition.ts';
-import { SETTINGS } from '../schema/settings/setting-table.ts';
+import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import { readClients } from '../state-dir/clients-file.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
 import { BackupFile } from '../state-dir/health-file.ts';
 import { filePath, refuseForeignState } from '../state-dir/paths.ts';
-import { findUnfinishedRollback, rollbackRecord } from '../state-dir/rollback-file.ts';
+import {
+  findUnfinishedRollback,
+  isRollingBack,
+  rollbackRecord,
+} from '../state-dir/rollback-file.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
-import { describeBackups } from '../status/backup-schedule.ts';
+import { readStateFile } from '../state-dir/state-file.ts';
+import { restoreAsNewMirror } from '../status/backup-advice.ts';
 import { formatClients } from '../status/format-peers.ts';
 import { backUp, tellDaemon } from './back-up.ts';
 import { findBackupSource } from './backup-source.ts';
+import { deactivate } from './deactivate-mirror.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 import { refuseAttached } from './remove-mirror.ts';
+import { needlessLeg, type PlannedStart, planStart } from './start-for-rollback.ts';
 
 export interface RollbackRequest extends RestoreWishes {
-  readonly directory: string;
+  /** Null: that of an unfinished rollback, of `backup-to`, or of the last backup. */
+  readonly directory: string | null;
+  /** Takes the place of a lost leg. */
+  readonly newLeg: LegPlace | null;
   readonly dryRun: boolean;
   /** Whether the present state is backed up first. A function is asked if that is possible. */
   readonly backsUp: boolean | (() => Promise<boolean>);
 }
+
+/** What the administrator has confirmed. */
+interface Rollback {
+  readonly chosen: ChosenBackup;
+  readonly record: RestoreWishes & { readonly directory: string; readonly backup: string };
+  readonly saves: boolean;
+}
+
+type Outcome = Pick<RollbackReport, 'savedAs' | 'writtenBytes' | 'damagedRanges'>;
+
+const RECOVERY_POLL_MS = 100;
 
 export async function rollBack(
   mirror: MirrorAccess,
   request: RollbackRequest,
   watcher: JobWatcher,
 ): Promise<RollbackReport> {
-  const { paths, name } = mirror;
-  const { backsUp, dryRun, isPartial, at } = request;
-  const definition = await refuseUnready(mirror, request);
-  if (backsUp === true && !findUnfinishedRollback(paths, name)) findBackupSource(mirror);
-  const canBackUp = attempt(() => findBackupSource(mirror)).ok;
-  return await withDirectory(request.directory, async (directory) => {
+  const { name } = mirror;
+  const { dryRun, isPartial, at, newLeg } = request;
+  const place = request.directory ?? findDirectory(mirror);
+  const definition = await refuseUnready(mirror, request, place);
+  return await withDirectory(place, async (directory) => {
     directory.load('read');
     const chosen = chooseOrResume(mirror, directory, request);
     const [backup, madeAt] = [nameOf(chosen.backup), chosen.madeAt.toISOString()];
-    refuseLarger(chosen, name, definition.sizeBytes);
-    const saves = canBackUp && (typeof backsUp === 'boolean' ? backsUp : await backsUp());
-    const loss = describeLoss(mirror, definition, chosen, canBackUp ? saves : null);
-    const plan = { mirror: name, backup, at: madeAt, loss, dryRun };
-    if (dryRun) return { ...plan, savedAs: null, writtenBytes: 0, damagedRanges: [] };
-    await watcher.confirm(loss);
-    const client = new NbdClient(await openAlone(mirror, { allocation: true }));
-    try {
-      refuseLarger(chosen, name, client.sizeBytes);
-      const damagedRanges = await verifyChosen(chosen, watcher);
-      const savedAs = saves ? await backUpPresent(mirror, directory.path, watcher) : null;
-      const source = { directory: directory.path, backup };
-      rollbackRecord.write(paths, name, { ...source, at, isPartial });
-      await tellDaemon(mirror, { ask: 'rollback', stage: 'started', ...source });
-      const writtenBytes = await writeBackup(mirror, client, chosen, damagedRanges, watcher);
-      rollbackRecord.remove(paths, name);
-      await tellDaemon(mirror, { ask: 'rollback', stage: 'finished', ...source });
-      return { ...plan, savedAs, writtenBytes, damagedRanges };
-    } finally {
-      client.close();
-    }
+    const plan = (): Promise<PlannedStart> =>
+      planStart(mirror, chosen.backup.image.sizeBytes, newLeg);
+    const start = mirror.isActiveHere() ? null : await plan();
+    refuseLarger(chosen, name, (start ?? definition).sizeBytes);
+    const saves = await decideSaving(mirror, request, start);
+    const describe = (legs: PlannedStart | null): string =>
+      describeLoss(mirror, definition, chosen, saves) + (legs?.loss ? `; ${legs.loss}` : '');
+    const planned = { mirror: name, backup, at: madeAt, loss: describe(start), dryRun };
+    if (dryRun) return { ...planned, savedAs: null, writtenBytes: 0, damagedRanges: [] };
+    await watcher.confirm(planned.loss);
+    const record = { directory: directory.path, backup, at, isPartial };
+    const rollback = { chosen, record, saves: saves === true };
+    if (start === null) return { ...planned, ...(await carryOut(mirror, rollback, watcher)) };
+    const damage = await verifyChosen(chosen, watcher);
+    // A leg may have returned during the verification.
+    const current = await plan();
+    if (saves && current.refusal) throw current.refusal;
+    if (current.loss !== start.loss) await watcher.confirm(describe(current));
+    const outcome = await whileActive(mirror, current, record, (onConnected) =>
+      carryOut(mirror, rollback, watcher, { damage, onConnected }),
+    );
+    return { ...planned, ...outcome };
   });
 }
 
+export function findDirectory({ paths, name }: MirrorAccess): string {
+  const settings = readSettings(paths, readDefinition(paths, name));
+  const begun = attempt(() => rollbackRecord.read(paths, name));
+  const directory =
+    (begun.ok ? begun.value?.directory : null) ??
+    settings['backup-to'] ??
+    new BackupFile(paths, name).read().series.at(-1)?.directory;
+  if (directory !== undefined) return directory;
+  const message = `${name} has no backup-to, and knows of no backup`;
+  const hint = [step('name the directory: ', command`mirrorctl backup rollback ${name} DIR`)];
+  throw new MirrorError('USAGE', message, { mirror: name }, hint);
+}
+
+const refusal = (
+  name: string,
+  code: MirrorErrorCode,
+  why: string,
+  ...advice: Advice
+): MirrorError =>
+  new MirrorError(code, `cannot roll ${name} back: ${why}`, { mirror: name }, advice);
+
 async function refuseUnready(
   mirror: MirrorAccess,
-  { directory, at }: RollbackRequest,
+  { at, newLeg }: RollbackRequest,
+  directory: string,
 ): Promise<MirrorDefinition> {
   const { paths, name } = mirror;
   const definition = readDefinition(paths, name);
-  const refusal = (code: MirrorError['code'], why: string, ...advice: Advice): MirrorError =>
-    new MirrorError(code, `cannot roll ${name} back: ${why}`, { mirror: name }, advice);
+  const backup = [directory, ...(at === null ? [] : ['--at', at])];
   if (definition.log.type === 'etcd') {
-    const image = `${name}-restored.img`;
-    const instead = step(
-      'restore to a file, and create a mirror from that: ',
-      command`mirrorctl backup restore ${directory} ${image} ${at === null ? [] : ['--at', at]}`,
-      command`mirrorctl create ${`${name}-restored`} ${image} ${`${name}-restored-2.img`}`,
-    );
-    throw refusal('USAGE', 'its log is in etcd, so other machines could write meanwhile', instead);
+    const why = 'its log is in etcd, so other machines could write meanwhile';
+    const purpose = 'restore to a file, and create a mirror from that: ';
+    throw refusal(name, 'USAGE', why, restoreAsNewMirror(name, backup, purpose));
   }
   refuseForeignState(paths);
   refuseAttached(paths, name);
-  if (!mirror.isActiveHere())
-    throw refusal(
-      'ENGINE_UNREACHABLE',
-      'it is not active',
-      ...adviseActivating(mirror, definition),
-    );
-  const { clients } = await mirror.activeStatus();
-  if (clients?.length)
-    throw refusal('MIRROR_BUSY', `it is in use by ${formatClients(clients)}`, retry('stop that'));
-  const { socket, flags } = await openAlone(mirror, { onlyAsks: true });
-  socket.destroy();
-  if ((flags & TRANSMISSION_FLAG.READ_ONLY) === 0) return definition;
-  throw refusal('USAGE', 'it is read-only', ...adviseActivating(mirror, definition));
+  const stop = mirror.isActiveHere() ? [command`mirrorctl deactivate ${name}`] : [];
+  if (definition.readOnly) {
+    const allow = command`mirrorctl activate ${name} --read-write --detach`;
+    throw refusal(name, 'USAGE', 'it is read-only', step('', ...stop, allow));
+  }
+  if (stop.length === 0) return definition;
+  await refuseActive(
+    mirror,
+    step('', ...stop, command`mirrorctl backup rollback ${name} ${backup}`),
+  );
+  if (newLeg !== null) throw needlessLeg(name);
+  return definition;
 }
 
-/** A daemon makes up a missed job, which adds the unwanted data and may remove the wanted backup. */
-function adviseActivating(mirror: MirrorAccess, definition: MirrorDefinition): Advice {
-  const { paths, name, caller } = mirror;
-  const commands = [
-    ...(mirror.isActiveHere() ? [command`mirrorctl deactivate ${name}`] : []),
-    command`mirrorctl activate ${name} ${definition.readOnly ? '--read-write' : []} --detach`,
-  ];
-  const [settings, nowMs] = [readSettings(paths, definition), caller.now().getTime()];
-  const record = new BackupFile(paths, name).read();
-  const facts = { record, settings, isReadOnly: false, running: false, sinceMs: nowMs };
-  const isDue = Date.parse(describeBackups(facts, nowMs)?.dueAt ?? '') <= nowMs;
-  if (!isDue || findUnfinishedRollback(paths, name)) return [step('', ...commands)];
-  const pause = command`mirrorctl set ${name} backup-every=off`;
-  const period = `backup-every=${SETTINGS['backup-every'].format(settings['backup-every'])}`;
-  return [
-    step('a job is due, and could remove the backup that you need, so: ', pause, ...commands),
-    step('after the rollback: ', command`mirrorctl set ${name} ${period}`),
-  ];
+/** `inactive`: the same rollback after a deactivation. */
+async function refuseActive(mirror: MirrorAccess, inactive: Step): Promise<void> {
+  const { name } = mirror;
+  const { clients, problems, attention, advice } = await mirror.activeStatus();
+  if (clients?.length)
+    throw refusal(
+      name,
+      'MIRROR_BUSY',
+      `it is in use by ${formatClients(clients)}`,
+      retry('stop that'),
+    );
+  if (problems.includes('legs-deleted'))
+    throw refusal(name, 'LEG_NEEDED', attention.status, ...advice);
+  if (problems.includes('no-usable-copy'))
+    throw refusal(name, 'LEG_NEEDED', 'it has no usable leg', inactive);
+  const { socket, flags } = await openAlone(mirror, { onlyAsks: true });
+  socket.destroy();
+  if ((flags & TRANSMISSION_FLAG.READ_ONLY) !== 0)
+    throw refusal(name, 'USAGE', 'it is read-only', inactive);
+}
+
+/** Whether the present data is backed up first; null: that is not possible. */
+async function decideSaving(
+  mirror: MirrorAccess,
+  { backsUp }: RollbackRequest,
+  start: PlannedStart | null,
+): Promise<boolean | null> {
+  if (findUnfinishedRollback(mirror.paths, mirror.name)) return null;
+  if (start?.refusal) {
+    if (backsUp !== true) return null;
+    const { code, message, facts } = start.refusal;
+    const hint = 'roll back without --backup-first';
+    throw new MirrorError(code, `the present data cannot be backed up: ${message}`, facts, hint);
+  }
+  const source = attempt(() => findBackupSource(mirror));
+  // An inactive mirror serves backups as soon as it is started.
+  if (source.ok || (start !== null && source.error.code === 'ENGINE_UNREACHABLE'))
+    return typeof backsUp === 'boolean' ? backsUp : await backsUp();
+  if (backsUp === true) throw source.error;
+  return null;
+}
+
+/** The record keeps clients and scheduled jobs away from the mirror until the rollback is connected. */
+async function whileActive(
+  mirror: MirrorAccess,
+  start: PlannedStart,
+  record: Rollback['record'],
+  run: (onConnected: () => void) => Promise<Outcome>,
+): Promise<Outcome> {
+  const { paths, name } = mirror;
+  const findGeneration = (): number | undefined => {
+    const read = readStateFile(paths, readDefinition(paths, name));
+    return read.ok ? read.value?.generation : undefined;
+  };
+  const [wasBegun, generation] = [isRollingBack(paths, name), findGeneration()];
+  const withdrawIfIntact = (): void => {
+    const isIntact = start.refusal === null || findGeneration() === generation;
+    if (isIntact && !wasBegun) rollbackRecord.remove(paths, name);
+  };
+  rollbackRecord.write(paths, name, record);
+  await start.apply().catch((error: unknown) => {
+    withdrawIfIntact();
+    throw error;
+  });
+  const outcome = await run(withdrawIfIntact).catch(async (error: unknown) => {
+    await deactivate(mirror, true).catch(expected);
+    throw error;
+  });
+  await deactivate(mirror, true);
+  return outcome;
+}
+
+/** `started`: the mirror was activated for this rollback, after the verification. */
+async function carryOut(
+  mirror: MirrorAccess,
+  { chosen, record, saves }: Rollback,
+  watcher: JobWatcher,
+  started?: { readonly damage: ByteRanges; onConnected(): void },
+): Promise<Outcome> {
+  const { paths, name } = mirror;
+  const source = { directory: record.directory, backup: record.backup };
+  const opened = await openAlone(mirror, { allocation: true }).finally(started?.onConnected);
+  const client = new NbdClient(opened);
+  try {
+    refuseLarger(chosen, name, client.sizeBytes);
+    const damagedRanges = started?.damage ?? (await verifyChosen(chosen, watcher));
+    const savedAs = saves ? await backUpPresent(mirror, record.directory, watcher) : null;
+    rollbackRecord.write(paths, name, record);
+    await tellDaemon(mirror, { ask: 'rollback', stage: 'started', ...source });
+    const writtenBytes = await writeBackup(mirror, client, chosen, damagedRanges, watcher);
+    rollbackRecord.remove(paths, name);
+    await tellDaemon(mirror, { ask: 'rollback', stage: 'finished', ...source });
+    if (started) await awaitRecovery(mirror, watcher);
+    return { savedAs, writtenBytes, damagedRanges };
+  } finally {
+    client.close();
+  }
+}
+
+/** After an interruption, the next activation copies the rest. */
+async function awaitRecovery(mirror: MirrorAccess, watcher: JobWatcher): Promise<void> {
+  let advance: ((doneBytes: number) => void) | undefined;
+  while (!watcher.interruption.aborted) {
+    const { activity, inSyncRegions, regionSizeBytes, sizeBytes } = await mirror.activeStatus();
+    if (activity !== 'recovering') return;
+    advance ??= watcher.begin('copying to the other legs', sizeBytes);
+    advance((inSyncRegions ?? 0) * regionSizeBytes);
+    await mirror.caller.sleep(RECOVERY_POLL_MS);
+  }
 }
 
 /** A repeated command means the same backup, although the newest one or "yesterday" is another by now. */

@@ -9,7 +9,6 @@ import { attempt, MirrorError } from '../core/errors.ts';
 import { FORMATS } from '../core/format-versions.ts';
 import { flag, nullable, object, text } from '../core/json-reader.ts';
 import { record } from './json-file.ts';
-import { findDaemon } from './mirror-lock.ts';
 import { filePath, type StatePaths } from './paths.ts';
 
 /** `at`: the word with which `backup` was chosen. */
@@ -31,9 +30,7 @@ export function findUnfinishedRollback(paths: StatePaths, name: string): MirrorE
   const words = begun
     ? command`${begun.directory} --at ${begun.backup} ${begun.isPartial ? ['--partial'] : []}`
     : command`DIR --at BACKUP`;
-  const next = findDaemon(paths, name)
-    ? step('to complete it: ', command`mirrorctl backup rollback ${name} ${words}`)
-    : step('before it can be repeated: ', command`mirrorctl activate ${name} --detach`);
+  const next = step('to complete it: ', command`mirrorctl backup rollback ${name} ${words}`);
   const message = `the rollback of ${name} is not complete, so its data is partly old and partly new, and is not served`;
   return new MirrorError('MIRROR_BUSY', message, { mirror: name }, [
     next,

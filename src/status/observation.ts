@@ -273,6 +273,13 @@ export interface InactiveObservation extends CommonFacts {
   readonly changedLegs: readonly number[];
   /** How to continue with another leg, if the primary has a fault. */
   readonly withoutPrimary?: Advice | undefined;
+  /** Null unless the mirror has backups, and no leg is known to have the present data. */
+  readonly lostData: {
+    /** No leg at hand can have newer data than the last backup. */
+    readonly isBackupNewest: boolean;
+    /** No leg can be opened or created. */
+    readonly needsLeg: boolean;
+  } | null;
   /** The plan of the next activation, or the error with which it would fail. */
   readonly plan: Result<ActivationPlan, MirrorError>;
   /** Decides which changes of legs would be refused, and so are not advised. */

@@ -14,6 +14,7 @@ import type { MirrorError } from '../core/errors.ts';
 import { logPlaceOf } from '../schema/definition.ts';
 import { describeAdvice } from '../schema/status/advice-step.ts';
 import type { Health, MirrorStatus } from '../schema/status/mirror-status.ts';
+import { withWayToBackup } from './backup-advice.ts';
 import { backupAttention, findBackupProblem } from './backup-problem.ts';
 import { lostAttention } from './bytes-problem.ts';
 import { adviseOnRisks } from './cluster-risks.ts';
@@ -470,7 +471,10 @@ export function diagnose(
 
 function textOf(seen: Observation, problem: Problem, found: Attention): Attention | null {
   if (found === NO_TEXT) return null;
-  return problem.keepsAdvice ? found : withPreparation(seen, found);
+  if (problem.keepsAdvice) return found;
+  const { status, action } = withPreparation(seen, found);
+  const isPassing = problem.hidesRest || problem.id === 'legs-deleted';
+  return { status, action: isPassing ? action : withWayToBackup(seen, action) };
 }
 
 function findIn(seen: Observation, problem: Problem): Attention | null {

@@ -71,6 +71,8 @@ export interface MirrorFacts {
   readonly changedLegs?: readonly number[];
   /** How to continue with another leg, if the primary has a fault. */
   readonly withoutPrimary?: Advice;
+  /** Set if no leg is known to have the present data: the legs that may have some of it. */
+  readonly remains?: readonly number[] | undefined;
   readonly stateFile: Result<StateFile | null, MirrorError>;
   /** The plan of the next activation, or the error with which it would fail. */
   readonly plan: Result<ActivationPlan, MirrorError>;

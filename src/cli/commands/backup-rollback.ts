@@ -4,7 +4,9 @@ import path from 'node:path';
 import { printable, quoted } from '../../core/printable.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { formatLocalTime } from '../../io/local-time.ts';
-import { BACKUP_DIRECTORY, MIRROR } from '../args/common-arguments.ts';
+import { parseLeg, refusePlainLegs } from '../../legs/leg-address.ts';
+import { findDirectory } from '../../mirror/roll-back.ts';
+import { BACKUP_DIRECTORY, MIRROR, PLAIN_FLAG } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { watchJob } from '../output/watch-backup.ts';
@@ -12,11 +14,24 @@ import { foreseeLoss } from '../prompts/confirm-loss.ts';
 import { EXIT_CODES, FLAGS, readWishes, report } from './backup-restore.ts';
 
 export const command: Command = {
-  args: [MIRROR, BACKUP_DIRECTORY],
+  args: [
+    MIRROR,
+    {
+      ...BACKUP_DIRECTORY,
+      min: 0,
+      help: 'directory of the backups; default: that of backup-to, or of the last backup',
+    },
+  ],
   flags: {
     'backup-first': {
       help: 'add the present data to DIR first, and remove no backup; a terminal offers that',
     },
+    'new-leg': {
+      metavar: 'NEW',
+      completes: 'file',
+      help: 'if all legs are lost: the disk, file or URI that takes the place of one',
+    },
+    plain: PLAIN_FLAG,
     ...FLAGS,
   },
   changes: true,
@@ -24,30 +39,38 @@ export const command: Command = {
   dashboard: {
     label: 'Roll back to a backup',
     usual: ['--at', '--backup-first'],
-    offers: ({ active }) => [active && { rank: 'last' }],
+    offers: () => [{ rank: 'last' }],
   },
   examples: [
+    {
+      words: 'mirrorctl backup rollback m0',
+      does: 'return to the last backup, also if all legs are lost',
+    },
     {
       words: 'mirrorctl backup rollback m0 /backup/m0 --at yesterday --backup-first',
       does: 'keep the present data, and return to that of yesterday',
     },
   ],
   notes: [
-    'The mirror must be active, detached and without clients. The backup is verified first, and only what differs is written. After an interruption, clients are refused until the command is repeated.',
+    'The mirror must be detached and without clients. An inactive one is activated meanwhile; if it has lost its legs, missing image files are created. The backup is verified first, and only what differs is written. After an interruption, clients are refused until the command is repeated.',
   ],
   exitCodes: EXIT_CODES,
 
   async run(environment, input, flags) {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
-    const [directory, dryRun] = [
-      path.resolve(environment.cwd, input.one('DIR')),
+    const [place, leg, dryRun] = [
+      input.optional('DIR'),
+      flags.value('new-leg'),
       flags.has('dry-run'),
     ];
+    const directory = place === null ? findDirectory(mirror) : path.resolve(environment.cwd, place);
+    const newLeg = leg === null ? null : parseLeg(leg, environment.cwd);
+    if (newLeg !== null) refusePlainLegs([newLeg], flags.has('plain'));
     const offer = async (): Promise<boolean> =>
       /^\s*y/i.test(await environment.prompt('Back up the present data first? [y/N] '));
     const asks = environment.canAsk && !dryRun && !flags.has('yes');
     const backsUp = flags.has('backup-first') || (asks && offer);
-    const request = { ...readWishes(flags), directory, dryRun, backsUp };
+    const request = { ...readWishes(flags), directory, newLeg, dryRun, backsUp };
     const job = { name: 'backup-rollback', subject: mirror.name };
     const done = await watchJob(environment, flags, job, (watcher) =>
       mirror.rollBack(request, watcher),

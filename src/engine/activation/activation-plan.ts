@@ -452,7 +452,7 @@ function blankSource(input: PlanInput, legs: RecognizedLegs, leg: LegIndex): Mir
   const message = `leg ${path} is the source, but ${formatBlank(input, legs, leg)}`;
   const facts = { leg, path };
   if (input.source === leg) {
-    const hint = 'to copy from it anyway, add --yes';
+    const hint = [retry('to copy from it anyway', command`--yes`)];
     return new MirrorError('CONFIRMATION_NEEDED', message, facts, hint);
   }
   const hint = [step('restore the original'), ...HINT_SOURCE];

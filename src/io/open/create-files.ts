@@ -114,6 +114,15 @@ export function createImage(file: string, sizeBytes: ByteCount): void {
   }
 }
 
+/** Throws like `createImage`. The activation that follows makes the size durable. */
+export function extendImage(file: string, sizeBytes: ByteCount): void {
+  try {
+    fs.truncateSync(file, sizeBytes);
+  } catch (cause) {
+    throw cannotCreate(file, sizeBytes, cause as NodeJS.ErrnoException);
+  }
+}
+
 const REASONS: Readonly<Record<string, readonly [why: string, hint: string]>> = {
   EEXIST: ['it already exists', 'use another path, or omit --size to use the existing file'],
   ENOENT: ['its directory does not exist', 'create the directory first'],

@@ -193,10 +193,12 @@ class LibraryMirror implements PublicMirror {
   }
 
   async rollBack(place: unknown, options: unknown = {}): ResultOf<'rollBack'> {
-    const directory = path.resolve(this.#program.cwd, readArgument(place, 'directory', word));
+    const { cwd } = this.#program;
+    const directory =
+      place == null ? null : path.resolve(cwd, readArgument(place, 'directory', word));
     const given = readArgument(options, 'options', rollbackOptions);
     const { at, dryRun, partial: isPartial, backupFirst: backsUp } = given;
-    const request = { directory, at, dryRun, isPartial, backsUp };
+    const request = { directory, at, dryRun, isPartial, backsUp, newLeg: null };
     return await this.#call(given.signal, (mirror) =>
       mirror.rollBack(request, silentWatcher(mirror, given.confirmed)),
     );

@@ -149,9 +149,9 @@ export interface Mirror {
   /** Of an inactive mirror. Returns it under its new name; this object keeps the old one. */
   rename(name: string): Promise<Mirror>;
 
-  /** Gives the active mirror the data of a backup. The options are those of `backup rollback`. */
+  /** Gives the mirror the data of a backup, as `backup rollback` does. */
   rollBack(
-    directory: string,
+    directory?: string | null,
     options?: Options<
       Confirmable &
         Abortable & { at: string; partial: boolean; backupFirst: boolean; dryRun: boolean }

@@ -89,6 +89,9 @@ export class EtcdStore implements MirrorStore {
         faults[primary] ?? (predicted.ok ? null : (legs.verdicts[primary]?.reason ?? null)),
       ),
       changedLegs: legs.verdicts.flatMap((verdict, leg) => (verdict?.reason ? [leg] : [])),
+      remains: predicted.ok
+        ? undefined
+        : faults.flatMap((fault, leg) => (fault || legs.verdicts[leg]?.reason ? [] : [leg])),
       stateFile,
       plan: accept({ ...plan, damage: readDamage(this.#paths, log, definition) }),
       mismatches: readMismatches(this.#paths, log, definition),

@@ -16,6 +16,7 @@ import { pathAnswers } from '../../io/open/probe-device.ts';
 import {
   type ContentLoss,
   causeIn,
+  type ExaminedLegs,
   examineLegs,
   faultsIn,
   findPlannedLosses,
@@ -37,6 +38,7 @@ import { predictSums } from './sums-file.ts';
 import { findTouchedLegs, touchedError } from './touched-legs.ts';
 import {
   adviseWithoutPrimary,
+  findRemains,
   isPrimaryBlank,
   type KnownLegs,
   withWayOn,
@@ -76,6 +78,7 @@ export async function readFacts(
     faults: faults.map((fault, leg) => fault ?? causes[leg] ?? null),
     changedLegs: [...foreign.keys()],
     withoutPrimary: plan.ok && faults[plan.value.primary] ? adviseWithoutPrimary(known) : [],
+    remains: isUnreadable(examined) ? undefined : await findRemains(known),
     stateFile,
     plan,
     outdated: recognizeLegs(definition, followed.stateFile, found, offline).outdated,
@@ -97,6 +100,10 @@ export async function readFacts(
     predict: (degraded) => predict({ ...known, plan, faults, foreign, losses }, degraded),
   };
 }
+
+/** A leg that this user may not read can have all data. */
+const isUnreadable = (examined: ExaminedLegs): boolean =>
+  examined.some((leg) => !(leg instanceof MirrorError) && leg.found === null);
 
 interface Examined extends KnownLegs, Pick<MirrorFacts, 'plan' | 'faults'> {
   readonly foreign: ReadonlyMap<number, MirrorError>;

@@ -3,11 +3,12 @@
  * `activate` and `status` print the same one.
  */
 import { type Advice, command, step } from '../../core/advice.ts';
-import { MirrorError } from '../../core/errors.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import type { PlanInput } from '../../engine/activation/activation-plan.ts';
 import { type FoundLeg, isProved, type Verdict } from '../../engine/identity/judge-leg.ts';
 import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
+import { openLeg } from '../../legs/local-or-remote.ts';
 import { onceCompleteLegs } from '../../schema/recorded-state.ts';
 import { actionWithoutPrimary } from '../../status/leg-problem.ts';
 
@@ -33,6 +34,24 @@ export function adviseWithoutPrimary(known: KnownLegs): Advice {
   }
   const path = legs[stateFile.primary]?.path ?? '';
   return actionWithoutPrimary({ mirror: name, path }, survivors);
+}
+
+/** See `MirrorFacts.remains`. */
+export async function findRemains(known: KnownLegs): Promise<number[] | undefined> {
+  const { definition } = known;
+  const { legs, uuid, sizeBytes, hasRun } = definition;
+  const present = legs.map((_, leg) => known.found[leg] ?? known.offline?.[leg] ?? null);
+  const { verdicts, outdated } = recognizeLegs(definition, known.stateFile, present);
+  if (!hasRun || outdated.length > 0 || verdicts.some((one) => one?.kind === 'current')) return;
+  const remains = legs.map(async (place, leg) => {
+    const found = present[leg];
+    if (isMissing(found) || (found?.label?.mirror ?? uuid) !== uuid) return [];
+    const content = await openLeg({ ...place, lengthBytes: sizeBytes })
+      .readContent()
+      .catch(expected);
+    return content instanceof MirrorError || content.kind !== 'empty' ? [leg] : [];
+  });
+  return (await Promise.all(remains)).flat();
 }
 
 /** A copy of a leg counts, and so does a leg that was written directly: `--source` accepts both. */

@@ -1,0 +1,62 @@
+/** Leads from a mirror that has lost its data to its last backup. */
+
+import { type Advice, command, type Step, step, type Word } from '../core/advice.ts';
+import type { Observation } from './observation.ts';
+
+const IF_LOST = 'if the data is lost for good, ';
+
+/** With a log in etcd a rollback is refused. `backup`: the words that choose one. */
+export function restoreAsNewMirror(name: string, backup: readonly Word[], purpose: string): Step {
+  const [next, [directory = '', ...flags]] = [`${name}-restored`, backup];
+  return step(
+    purpose,
+    command`mirrorctl backup restore ${[directory]} ${`${next}.img`} ${flags}`,
+    command`mirrorctl create ${next} ${`${next}.img`} ${`${next}-2.img`}`,
+  );
+}
+
+/** Null: the mirror knows of no backup. */
+function stepToBackup({ backup, definition, ...seen }: Observation): Step | null {
+  const directory = backup?.lastSuccess?.directory ?? backup?.directory;
+  if (directory == null) return null;
+  const { name, log } = definition;
+  const last = backup?.lastSuccess ? `backup ${backup.lastSuccess.name}` : 'the last backup';
+  if (log.type === 'etcd')
+    return restoreAsNewMirror(name, [directory], `${IF_LOST}to make a new mirror of ${last}: `);
+  const place = directory === backup?.directory ? [] : [directory];
+  const newLeg = seen.source === 'store' && seen.lostData?.needsLeg ? command`--new-leg NEW` : [];
+  return step(
+    `${IF_LOST}to return to ${last}: `,
+    ...(seen.active ? [command`mirrorctl deactivate ${name}`] : []),
+    command`mirrorctl backup rollback ${name} ${place} ${newLeg}`,
+    command`mirrorctl activate ${name} --detach`,
+  );
+}
+
+/**
+ * Adds the backup as the last way. If no leg has anything newer, it comes before all other commands,
+ * but after what may bring the legs back.
+ */
+export function withWayToBackup(seen: Observation, advice: Advice): Advice {
+  const isLost = seen.source === 'store' ? seen.lostData !== null : !seen.canServe;
+  const way = isLost ? stepToBackup(seen) : null;
+  if (way === null) return advice;
+  return insertWay(advice, way, seen.source === 'store' && seen.lostData?.isBackupNewest === true);
+}
+
+/** Gives the advice of an error the way to the backup that `ofStatus` has, if any. */
+export function withWayOfStatus(advice: Advice, ofStatus: Advice): Advice {
+  const way = ofStatus.find(({ sentence }) => sentence.startsWith(IF_LOST));
+  if (way === undefined) return advice;
+  return insertWay(advice, step(way.sentence, ...way.commands), ofStatus.find(isTyped) === way);
+}
+
+const isTyped = ({ commands, retryWith }: Step): boolean =>
+  commands.length > 0 || Boolean(retryWith?.length);
+
+function insertWay(advice: Advice, way: Step, isFirst: boolean): Advice {
+  if (!isFirst) return [...advice, way];
+  // An empty file would not have the data, and the rollback creates what it needs.
+  const others = advice.filter((one) => isTyped(one) && one.commands[0]?.[0] !== 'truncate');
+  return [...advice.filter((one) => !isTyped(one)), way, ...others];
+}
