@@ -40,7 +40,7 @@ import {
 import type { RegionAnswer } from './explain-region.ts';
 import type { AllowedRequest, CallingProcess, MirrorAccess } from './mirror-access.ts';
 import type { EventOptions } from './read-events.ts';
-import { readStatus, withBackupAdvice } from './read-status.ts';
+import { describeLastBackup, readStatus, withBackupAdvice } from './read-status.ts';
 import type { RegionStates } from './region-states.ts';
 import type { PlannedRemoval } from './remove-mirror.ts';
 import type { RollbackRequest } from './roll-back.ts';
@@ -145,7 +145,9 @@ export class Mirror implements MirrorAccess {
     try {
       if (!request.dryRun)
         await settleSettings(this.paths, this.name, () => store.readDefinition());
-      return await store.prepareActivation(request, lock);
+      const prepared = await store.prepareActivation(request, lock);
+      const backup = request.source && prepared.loss && describeLastBackup(this);
+      return backup ? { ...prepared, loss: `${prepared.loss}; ${backup}` } : prepared;
     } catch (error) {
       lock.release();
       throw await withBackupAdvice(this, error);

@@ -49,18 +49,23 @@ export async function readStatus(
   return { ...status, shouldBeActive, service, waiting, attached: readAttached(mirror) };
 }
 
+/** A sentence without full stop; null: this machine knows of none. */
+export function describeLastBackup({ paths, name }: MirrorAccess): string | null {
+  const last = new BackupFile(paths, name).read().series.at(-1);
+  return last === undefined ? null : `${last.directory} has backup ${last.name}`;
+}
+
 /** Adds to the refusal of an activation or a change the way to the backup, if the status has one. */
 export async function withBackupAdvice(mirror: MirrorAccess, error: unknown): Promise<unknown> {
   if (!(error instanceof MirrorError) || !/^(LEG|LOG|CONFIRMATION)_/.test(error.code)) return error;
+  const backup = describeLastBackup(mirror);
   // Legs that do not answer would delay the error a second time.
-  if (new BackupFile(mirror.paths, mirror.name).read().series.length === 0) return error;
+  if (backup === null) return error;
   const status = await readStatus(mirror).catch(expected);
   if (status instanceof MirrorError) return error;
   const advice = withWayOfStatus(error.advice, status.advice);
   if (advice === error.advice) return error;
-  const last = status.backup?.lastSuccess;
-  const message = error.message + (last ? `; ${last.directory} has backup ${last.name}` : '');
-  return new MirrorError(error.code, message, error.facts, advice, error);
+  return new MirrorError(error.code, `${error.message}; ${backup}`, error.facts, advice, error);
 }
 
 /** Neither the store nor the daemon of another machine knows that the disk of this one has ended. */

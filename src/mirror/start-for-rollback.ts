@@ -49,7 +49,8 @@ export async function planStart(
     if (!OVERRULED.test(planned.code) || facts.outdated?.length) throw planned;
     return await planFromAnyLeg(mirror, facts, planned, backupBytes, newLeg);
   }
-  if (facts.remains) {
+  // With `degraded=yes`, a mirror starts without its primary, but cannot be written.
+  if (facts.plan.ok && facts.faults[facts.plan.value.primary]) {
     const refusal = new MirrorError('LEG_NEEDED', `no leg of ${mirror.name} has all data`);
     return await planFromAnyLeg(mirror, facts, refusal, backupBytes, newLeg);
   }

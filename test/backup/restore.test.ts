@@ -146,22 +146,19 @@ test('stored records are read, and a rollback whose disk is gone can be given up
   await m.write(0);
 });
 
-test('the advice for an inactive mirror keeps a missed job from removing the backup', async () => {
+test('a rollback of an inactive mirror keeps a missed job from removing the backup', async () => {
   const m = await BackedUpMirror.start();
   const now = () => new Date(Date.now() - 3 * 86_400_000);
   await m.mirror.runHere(['backup', 'create', 'm', 'backups', '--keep=1'], { now });
-  const old = Buffer.from(m.data);
+  const [old, names] = [Buffer.from(m.data), m.names];
   await m.write(0);
   await withoutClients(m);
   await m.do('deactivate m');
-  expect((await rollBack(m)).error.hint).toBe('mirrorctl activate m --detach');
   await m.do('set m backup-to=backups backup-every=2d');
-  const lines = (await rollBack(m)).error.hint.match(/(?<=mirrorctl )[^;&]*\w/g);
-  expect(lines).toEqual(['set m backup-every=off', 'activate m --detach', 'set m backup-every=2d']);
-  await m.do(lines[0]);
-  await m.mirror.activate();
-  await rollBack(m);
+  const { savedAs } = await rollBack(m, '--yes --backup-first');
   expectLegs(m, old);
+  expect(m.names).toEqual([...names, savedAs]);
+  expect(await m.mirror.status()).toMatchObject({ active: false, backup: { failures: [] } });
 });
 
 test('status does not advise the activation that a failed job has lacked, once it is done', async () => {

@@ -5,7 +5,6 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { openMirror } from '../../src/mirror/library/open-mirror.ts';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { MIB } from '../end-to-end/scratch-mirror.ts';
-import { IS_SAMPLE } from '../sample.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { BackedUpMirror, flipByte } from './backed-up-mirror.ts';
 
@@ -115,8 +114,7 @@ test('a leg with newer data than the backup comes first, and a rollback names it
 test('a leg that is older than the backup comes second', async () => {
   const { m, old } = await backedUp([], failLeg);
   remove(m, 'a.img');
-  if (IS_SAMPLE) expect((await firstWay(m))[0]).toContain('rollback');
-  else await followAdvice(m, old, ['a.img']);
+  await followAdvice(m, old, ['a.img']);
 });
 
 test('status does not mention the backup while a leg has all data', async () => {
@@ -158,6 +156,6 @@ test('legs that die under an active mirror lead to the backup too', async () => 
   const way = /mirrorctl deactivate m && mirrorctl backup rollback m /;
   expect((await m.mirror.status()).attention.action).toMatch(way);
   expect((await m.run('backup rollback m --yes')).stderr).toMatch(way);
-  await m.run('deactivate m');
+  await m.do('deactivate m');
   await followAdvice(m, m.data);
 });

@@ -27,7 +27,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   reloading: { says: 'the log is loaded again', remedy: 'Wait.' },
   'no-usable-copy': {
     remedy:
-      'Bring back the leg that `status` names. If it is lost for good, deactivate the mirror; `mirrorctl activate m0 --source LEG --yes --detach` continues with the older data of another leg, also of one that is held or was taken offline.',
+      'Bring back the leg that `status` names. If it is lost for good, deactivate the mirror; `mirrorctl activate m0 --source LEG --yes --detach` continues with the older data of another leg, also of one that is held or was taken offline. If no leg is left, `mirrorctl backup rollback m0` [returns to the last backup](backups.md#roll-a-mirror-back).',
   },
   'state-file-unwritable': {
     says: 'writes that a leg misses fail',
