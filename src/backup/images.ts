@@ -5,9 +5,10 @@
 import fs from 'node:fs';
 import zlib from 'node:zlib';
 import { MirrorError } from '../core/errors.ts';
-import { SECTOR_BYTES } from '../core/units.ts';
+import { type RegionIndex, regionCount, SECTOR_BYTES } from '../core/units.ts';
+import { RegionBitset } from '../engine/log/region-bitset.ts';
 import { areZeroes } from '../io/block-digests.ts';
-import { holeLength } from '../io/files/allocation.ts';
+import { allocationRuns, holeLength } from '../io/files/allocation.ts';
 import type { FileSystemTraits } from '../io/open/device-properties.ts';
 import { fallocateSync, writeAt } from '../io/syscalls/file-calls.ts';
 import type { BackupNote } from '../schema/backup.ts';
@@ -45,10 +46,17 @@ export const NO_IMAGE: Image = { sizeBytes: 0, read: () => true, nextData: (_, e
 const bytesIn = (cluster: number, { sizeBytes }: Image): number =>
   Math.min(CLUSTER_BYTES, Math.max(0, sizeBytes - cluster * CLUSTER_BYTES));
 
+const RUNS_MAX = 4096;
+
 export class RawImage implements WritableImage {
   readonly fd: number;
   readonly traits: FileSystemTraits;
   readonly #file: DiskFile;
+  /**
+   * The clusters that may have data. They are listed before the first write, because a search between
+   * writes makes ZFS commit its pool. The caller's lock keeps other writers away.
+   */
+  #filled: RegionBitset | null = null;
   sizeBytes: number;
 
   constructor(fd: number, traits: FileSystemTraits) {
@@ -60,7 +68,9 @@ export class RawImage implements WritableImage {
 
   resize(sizeBytes: number): void {
     this.#file.forget();
-    if (sizeBytes !== this.sizeBytes) fs.ftruncateSync(this.fd, sizeBytes);
+    if (sizeBytes === this.sizeBytes) return;
+    this.#filled = null;
+    fs.ftruncateSync(this.fd, sizeBytes);
     this.sizeBytes = sizeBytes;
   }
 
@@ -69,6 +79,8 @@ export class RawImage implements WritableImage {
   }
 
   nextData(first: number, end: number): number {
+    if (this.#filled)
+      return this.#filled.nextSet(first, Math.min(end, this.#filled.regionCount)) ?? end;
     const hole = holeLength(this, first * CLUSTER_BYTES, (end - first) * CLUSTER_BYTES);
     return first + Math.floor(hole / CLUSTER_BYTES);
   }
@@ -76,8 +88,24 @@ export class RawImage implements WritableImage {
   write(cluster: number, data: Uint8Array): void {
     const [offset, part] = [cluster * CLUSTER_BYTES, data.subarray(0, bytesIn(cluster, this))];
     this.#file.forget(offset);
-    if (areZeroes(part) && fallocateSync(this.fd, 'punchHole', offset, part.length) === 0) return;
+    this.#filled ??= this.#listFilled();
+    if (areZeroes(part) && fallocateSync(this.fd, 'punchHole', offset, part.length) === 0) {
+      this.#filled.clear(cluster as RegionIndex);
+      return;
+    }
+    this.#filled.set(cluster as RegionIndex);
     this.#file.write(offset, part);
+  }
+
+  #listFilled(): RegionBitset {
+    const filled = new RegionBitset(regionCount(clustersIn(this.sizeBytes)));
+    for (let at = 0; at < this.sizeBytes; ) {
+      for (const { hole, length } of allocationRuns(this, at, this.sizeBytes - at, RUNS_MAX)) {
+        if (!hole) filled.fill(Math.floor(at / CLUSTER_BYTES), clustersIn(at + length), true);
+        at += length;
+      }
+    }
+    return filled;
   }
 }
 

@@ -11,7 +11,13 @@ import type { LegIndex } from '../../core/units.ts';
 import type { AllocationOperation, DigestOperation, Done, IoError } from '../backend.ts';
 import { END_OF_DEVICE } from '../backend.ts';
 import { putDigests } from '../block-digests.ts';
-import { allocationRuns, holeLength, splitAtBlocks } from '../files/allocation.ts';
+import {
+  allocationRuns,
+  cachedZeroing,
+  holeLength,
+  maySearchHoles,
+  splitAtBlocks,
+} from '../files/allocation.ts';
 import { beginFallocate, endFallocate } from '../files/cached-reads.ts';
 import { type ReadCalls, readUncached } from '../files/uncached-reads.ts';
 import { isShort } from '../leg-ends.ts';
@@ -86,6 +92,7 @@ export class DescriptorAccess implements CopyAccess {
 
   holeAt(index: LegIndex, at: number): number {
     const leg = this.#leg(index);
+    if (!leg.call(() => maySearchHoles(leg.device))) return 0;
     const hole = leg.call(() => holeLength(leg.device, leg.offsetBytes + at, Infinity));
     return hole === Infinity ? Math.max(0, sizeOf(leg) - at) : hole;
   }
@@ -106,7 +113,7 @@ export class DescriptorAccess implements CopyAccess {
 
 function findRuns(leg: WatchedLeg, operation: AllocationOperation): IoError | null {
   const { offset, runsMax, into } = operation;
-  if (!leg.device.traits.reportsHoles) {
+  if (!leg.call(() => maySearchHoles(leg.device))) {
     into.push({ length: operation.length, hole: false });
     return null;
   }
@@ -193,7 +200,10 @@ function makeHoles(leg: WatchedLeg, at: number, length: number): IoError | null 
 
 function makeHole(leg: WatchedLeg, at: number, length: number): IoError | null {
   const whole = { offset: leg.offsetBytes + at, length };
-  const { head, body, tail } = splitAtBlocks(leg.direct?.allocationBytes ?? 1, whole);
+  const { head, body, tail } = splitAtBlocks(
+    leg.direct?.allocationBytes ?? cachedZeroing(leg.device).blockBytes,
+    whole,
+  );
   const punched = leg.call((fd) => {
     beginFallocate(leg.device);
     const result = fallocateSync(fd, 'punchHole', body.offset, body.length);

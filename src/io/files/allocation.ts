@@ -23,6 +23,23 @@ import { beginFallocate, endFallocate } from './cached-reads.ts';
 
 type SparseDevice = Pick<OpenDevice, 'fd' | 'traits'>;
 
+const COMMIT_PAUSE_MS = 1000;
+/** By the `id` of a file: when this thread has last made its pool commit, and the file's time then. */
+const commits = new Map<string, { readonly atMs: number; readonly mtimeMs: number }>();
+
+/**
+ * Comes before each search for holes in a leg that is in use. False: it counts as all data for now.
+ * Its holes cannot be listed ahead, because clients fill them.
+ */
+export function maySearchHoles({ fd, traits, identity }: OpenDevice): boolean {
+  if (!traits.commitsToSeek) return traits.reportsHoles;
+  const [{ mtimeMs }, last, atMs] = [fs.fstatSync(fd), commits.get(identity.id), performance.now()];
+  if (last?.mtimeMs === mtimeMs) return true;
+  if (last !== undefined && atMs < last.atMs + COMMIT_PAUSE_MS) return false;
+  commits.set(identity.id, { atMs, mtimeMs });
+  return true;
+}
+
 /**
  * At most `runsMax` runs from `start` on, alternately data and holes, together at most `length`
  * bytes.

@@ -46,7 +46,13 @@ import {
 } from '../syscalls/file-calls.ts';
 import { ioError, ioErrorOfCause, ioErrorOfErrno } from '../syscalls/io-error.ts';
 import type { Zeroing } from './allocation.ts';
-import { addRunsAsync, allocationRuns, cachedZeroing, zeroRange } from './allocation.ts';
+import {
+  addRunsAsync,
+  allocationRuns,
+  cachedZeroing,
+  maySearchHoles,
+  zeroRange,
+} from './allocation.ts';
 import { beginDiskRead, endDiskRead, mayReadCached } from './cached-reads.ts';
 import { ConcurrencyLimit, threadsPerDevice } from './concurrency-limit.ts';
 import { DurableWrites } from './durable-writes.ts';
@@ -209,9 +215,9 @@ class FsDevice {
   }
 
   findRuns(position: number, { length, runsMax, into }: AllocationOperation, done: Done): void {
-    const { mayStall, inMemory, reportsHoles } = this.#device.traits;
+    const { mayStall, inMemory } = this.#device.traits;
     // lseek holds a lock of a disk while it waits for requests that hang, or it waits for a server.
-    if (mayStall || !reportsHoles) into.push({ length, hole: false });
+    if (mayStall || !maySearchHoles(this.#device)) into.push({ length, hole: false });
     else if (inMemory) into.push(...allocationRuns(this.#device, position, length, runsMax));
     else {
       const range = { offset: position, length };

@@ -31,6 +31,8 @@ export interface FileSystemTraits {
    * cache (fuse_lseek in fs/fuse/file.c); NFS sends them first.
    */
   readonly reportsHoles: boolean;
+  /** After a write, lseek waits until the whole pool has committed (dmu_offset_next in OpenZFS). */
+  readonly commitsToSeek?: boolean;
 }
 
 const LOCAL = { mayStall: false, inMemory: false, obeysSync: true, reportsHoles: true };
@@ -45,7 +47,7 @@ const FILE_SYSTEMS: ReadonlyMap<number, FileSystemTraits> = new Map([
   [0x58465342, { name: 'xfs', ...LOCAL }],
   [0x9123683e, { name: 'btrfs', ...LOCAL }],
   [0xca451a4e, { name: 'bcachefs', ...LOCAL }],
-  [0x2fc12fc1, { name: 'zfs', ...LOCAL }],
+  [0x2fc12fc1, { name: 'zfs', ...LOCAL, commitsToSeek: true }],
   [0xf2f52010, { name: 'f2fs', ...LOCAL }],
   [0x794c7630, { name: 'overlayfs', ...LOCAL }],
   [0x6969, { name: 'nfs', ...REMOTE, reportsHoles: true }],
@@ -92,7 +94,7 @@ function queueLimit(id: string, command: string): string | null {
  *   preallocated   a file without holes, or a loop device over one   its blocks stay allocated
  *   thinDisk       it can discard, but zeroes only by writing, as    it is read first, and zeroes
  *                  a thin volume of LVM does; or a file whose        are not written over zeroes
- *                  holes cannot be found
+ *                  holes cannot always be found
  */
 export type DeviceSpace = 'preallocated' | 'thinDisk';
 
@@ -109,11 +111,13 @@ export function spaceOf(
   const isFull =
     stat?.isFile() && stat.size > 0n && stat.blocks * BigInt(STAT_BLOCK_BYTES) >= stat.size;
   if (isFull) return 'preallocated';
-  if (kind !== 'block') return traits.reportsHoles ? undefined : 'thinDisk';
+  if (kind !== 'block')
+    return traits.reportsHoles && !traits.commitsToSeek ? undefined : 'thinDisk';
   if (queueLimit(id, 'write_zeroes') !== '0') return undefined;
   return queueLimit(id, 'discard') === '0' ? undefined : 'thinDisk';
 }
 
+const BLKRRPART = 0x125f;
 const BLKSSZGET = 0x1268; // logical block size, an int
 const BLKGETSIZE64 = 0x80081272; // bytes, a u64
 
@@ -132,6 +136,11 @@ export function blockDeviceSize(fd: number): BlockDeviceSize | number {
   const blocked = withErrno(libc().ioctl(fd, BLKSSZGET, bytes));
   if (blocked < 0) return blocked;
   return { sizeBytes, logicalBlockBytes: view.getInt32(0, true) };
+}
+
+/** Makes the kernel forget the old partitions of a disk. A failure means that it can have none. */
+export function rereadPartitions(fd: number): void {
+  libc().ioctl(fd, BLKRRPART, new Uint8Array(1));
 }
 
 /** The space that an image file takes, and that its file system has left. */
