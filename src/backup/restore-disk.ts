@@ -1,29 +1,46 @@
 /**
- * Writes a backup to a block device. The head, where file systems and partition tables have their
- * signatures, is zeroed first and written last, so that half an image is not mounted.
+ * Writes a backup to a block device, with the code that opens and fills a leg. The edges of the disk,
+ * where the signatures are, are zeroed first and written last. So no older signature remains, and half
+ * an image is not mounted.
  */
 
 import fs from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { command, step } from '../core/advice.ts';
 import {
+  type ByteRange,
   type ByteRanges,
   between,
   commonBytes,
+  joinRanges,
   unitsOf,
   withoutBytes,
 } from '../core/byte-ranges.ts';
 import { attempt, MirrorError } from '../core/errors.ts';
-import { byteCount } from '../core/units.ts';
+import { byteCount, byteOffset, legIndex } from '../core/units.ts';
+import type { CopyAccess } from '../io/copy/copy-access.ts';
+import { DescriptorAccess } from '../io/copy/descriptor-access.ts';
+import { type CopyOutcome, DEFAULT_COPY_OPTIONS, LegCopier } from '../io/copy/leg-copier.ts';
 import { refuseBackupFile } from '../io/identity/backup-files.ts';
 import { describeContent, readContent } from '../io/identity/device-content.ts';
 import { blockNumberIn, readSysfs } from '../io/identity/device-identity.ts';
-import { eraseLabel, type LegRange, readLabel } from '../io/identity/label-storage.ts';
-import { loopDevicesOver } from '../io/open/device-holders.ts';
-import { closeDevices, type OpenDevice, openDevices } from '../io/open/open-device.ts';
-import { fallocateSync, writeAt } from '../io/syscalls/file-calls.ts';
+import {
+  eraseLabel,
+  type LegRange,
+  labelledOffsets,
+  readLabel,
+} from '../io/identity/label-storage.ts';
+import { rereadPartitions } from '../io/open/device-properties.ts';
+import {
+  closeDevices,
+  type OpenDevice,
+  openDevices,
+  tooSmallError,
+} from '../io/open/open-device.ts';
+import { systemErrorOf } from '../io/syscalls/io-error.ts';
 import { fileFailed } from './backup-directory.ts';
 import type { JobWatcher } from './job-watcher.ts';
+import { CLUSTER_BYTES } from './qcow2-format.ts';
 import type { ChosenBackup, OverwrittenTarget, Restoration } from './restore-backup.ts';
 import {
   describeSectors,
@@ -33,7 +50,11 @@ import {
   verifyChosen,
 } from './restore-backup.ts';
 
-const HEAD = [between(0, PIECE_BYTES)];
+/**
+ * The signatures that libblkid seeks furthest from an edge are the second header of LUKS2, at 4 MiB,
+ * and that of Promise's RAID, 3087 sectors before the end (luks.c, promise_raid.c).
+ */
+const EDGE_BYTES = 5 * 2 ** 20;
 
 type Disk = OpenDevice & LegRange;
 
@@ -51,20 +72,21 @@ async function withDisk<Result>(
   path: string,
   use: (disk: Disk) => Promise<Result> | Result,
 ): Promise<Result> {
-  const extent = { offsetBytes: byteCount(0), lengthBytes: byteCount(backup.image.sizeBytes) };
-  const opened = attempt(() => openDevices([{ role: 'leg', path, access: 'write', ...extent }]));
-  if (!opened.ok) {
-    const { code, message, facts, advice } = opened.error;
+  const request = { role: 'leg', path, access: 'write', offsetBytes: byteCount(0) } as const;
+  const lengthBytes = byteCount(backup.image.sizeBytes);
+  const refusal = ({ code, message, facts, advice }: MirrorError): MirrorError => {
     const hint = code === 'LEG_TOO_SMALL' ? 'use a larger disk, or a file' : advice;
-    throw new MirrorError(code, message.replace(`leg ${path}`, path), facts, hint);
-  }
+    return new MirrorError(code, message.replace(`leg ${path}`, path), facts, hint);
+  };
+  const opened = attempt(() => openDevices([{ ...request, lengthBytes: null }]));
+  if (!opened.ok) throw refusal(opened.error);
   try {
     // An earlier mirror on the disk may have had any length.
     const disk = { ...(opened.value[0] as OpenDevice), offsetBytes: 0, lengthBytes: 0 };
+    if (disk.sizeBytes < lengthBytes)
+      throw refusal(tooSmallError({ ...request, lengthBytes }, disk.sizeBytes));
     refuseReadOnly(disk);
-    const [loop] = loopDevicesOver(disk.identity);
-    if (loop === undefined) return await use(disk);
-    throw new MirrorError('LEG_LOCKED', `${path} is in use by ${loop}`, { path }, 'detach it');
+    return await use(disk);
   } catch (cause) {
     throw fileFailed(path, cause);
   } finally {
@@ -92,16 +114,20 @@ async function restoreDisk(
 ): Promise<ByteRanges> {
   await watcher.confirm(describeLoss(chosen, disk));
   const damage = await verifyChosen(chosen, watcher);
-  const intact = withoutBytes([between(0, chosen.backup.image.sizeBytes)], damage);
-  const [head, target] = [commonBytes(intact, HEAD), targetOn(disk)];
+  const { sizeBytes } = chosen.backup.image;
+  const intact = withoutBytes([between(0, sizeBytes)], damage);
+  const [edges, target] = [edgesOf(disk), targetOn(disk)];
   try {
-    eraseLabel(disk);
-    for (const range of head) await target.zero(range);
+    // A label is searched by the length of its mirror, so also where a mirror of this size would look.
+    for (const offsetBytes of labelledOffsets(disk).filter((at) => at < disk.sizeBytes))
+      for (const lengthBytes of [0, sizeBytes]) eraseLabel({ ...disk, offsetBytes, lengthBytes });
+    for (const range of withoutBytes(edges, damage)) await target.zero(range);
     fs.fsyncSync(disk.fd);
-    for (const ranges of [withoutBytes(intact, HEAD), head]) {
+    for (const ranges of [withoutBytes(intact, edges), commonBytes(intact, edges)]) {
       await overwrite(chosen, ranges, target, watcher);
       fs.fsyncSync(disk.fd);
     }
+    rereadPartitions(disk.fd);
     return damage;
   } catch (cause) {
     const message = `${disk.path} does not have the whole backup`;
@@ -110,17 +136,44 @@ async function restoreDisk(
   }
 }
 
-function targetOn({ fd }: Disk): OverwrittenTarget {
-  const zeroes = Buffer.alloc(PIECE_BYTES);
-  const write: OverwrittenTarget['write'] = async (offset, data) => {
-    writeAt(fd, data, offset);
+function edgesOf({ sizeBytes }: Disk): ByteRanges {
+  const tail = Math.max(0, sizeBytes - (sizeBytes % CLUSTER_BYTES) - EDGE_BYTES);
+  return joinRanges([between(0, Math.min(EDGE_BYTES, sizeBytes)), between(tail, sizeBytes)]);
+}
+
+/** Recovery's copier knows how each kind of disk stays thin. Its source is one piece of the backup. */
+function targetOn(device: Disk): OverwrittenTarget {
+  const [source, target] = [legIndex(1), legIndex(0)];
+  const leg = { device, offsetBytes: byteCount(0), direct: null, end: null };
+  const disk = new DescriptorAccess([leg], (_, call) => call());
+  const copy = async ({ offset, length }: ByteRange, data: Buffer | null): Promise<void> => {
+    const access: CopyAccess = {
+      stretchBytes: disk.stretchBytes,
+      take: () => disk.take(),
+      traitsOf: () => disk.traitsOf(target),
+      holeAt: () => 0,
+      submit: (operation, done) => {
+        if (operation.leg === target) return disk.submit(operation, done);
+        if (operation.kind === 'allocation') operation.into.push({ length, hole: data === null });
+        if (operation.kind === 'read') data?.copy(operation.into, 0, operation.offset - offset);
+        done(null);
+      },
+    };
+    const job = {
+      source,
+      targets: [target],
+      offset: byteOffset(offset),
+      length: byteCount(length),
+    };
+    const copier = new LegCopier(access, DEFAULT_COPY_OPTIONS);
+    const { writeErrors } = await new Promise<CopyOutcome>((done) => copier.copy(job, done));
+    if (writeErrors[0]) throw systemErrorOf(writeErrors[0]);
     await setImmediate();
   };
-  const zero: OverwrittenTarget['zero'] = async (range) => {
-    if (fallocateSync(fd, 'punchHole', range.offset, range.length) === 0)
-      return await setImmediate();
-    for (const { offset, length } of unitsOf(range, PIECE_BYTES))
-      await write(offset, zeroes.subarray(0, length));
+  return {
+    write: (offset, data) => copy({ offset, length: data.length }, data),
+    zero: async (range) => {
+      for (const piece of unitsOf(range, 8 * PIECE_BYTES)) await copy(piece, null);
+    },
   };
-  return { write, zero };
 }

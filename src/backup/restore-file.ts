@@ -7,7 +7,7 @@ import { MirrorError } from '../core/errors.ts';
 import { areZeroes } from '../io/block-digests.ts';
 import { refuseBackupFile } from '../io/identity/backup-files.ts';
 import { identityAt } from '../io/identity/device-identity.ts';
-import { loopDevicesOver } from '../io/open/device-holders.ts';
+import { findOtherWay } from '../io/open/device-holders.ts';
 import { fileSystemOf } from '../io/open/device-properties.ts';
 import { lockFile } from '../io/open/file-locks.ts';
 import { LARGER_FILES } from '../io/open/file-size-limit.ts';
@@ -40,8 +40,8 @@ function findLoss({ directory, backup }: ChosenBackup, target: string): string |
   if (found === undefined) return null;
   refuseBackupFile(target);
   const identity = identityAt(target);
-  const [loop] = identity === null ? [] : loopDevicesOver(identity);
-  if (loop !== undefined) throw refusal(`is in use by ${loop}`);
+  const way = identity && findOtherWay(identity);
+  if (way !== null) throw refusal(`is in use by ${way.path}`);
   refuseInUse(target);
   return `${target} exists, and its content will be lost`;
 }

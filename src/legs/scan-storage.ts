@@ -21,7 +21,7 @@ import type { DeviceContent } from '../io/identity/device-content.ts';
 import { statOf } from '../io/identity/device-identity.ts';
 import { labelledOffsets } from '../io/identity/label-storage.ts';
 import { legIdentity } from '../io/identity/leg-identity.ts';
-import { describeBlockHolder, describeHolder, loopDevicesOver } from '../io/open/device-holders.ts';
+import { describeBlockHolder, describeHolder, findOtherWay } from '../io/open/device-holders.ts';
 import { isLockedElsewhere } from '../io/open/file-locks.ts';
 import { type PeekedDevice, peekDevice } from '../io/open/probe-device.ts';
 import type { LegLabel } from '../schema/leg-label.ts';
@@ -177,8 +177,9 @@ function describeUse(file: string): string | null {
 }
 
 function describeUser({ fd, identity }: PeekedDevice): string | null {
-  const [loopDevice] = identity.kind === 'file' ? loopDevicesOver(identity) : [];
-  if (loopDevice !== undefined) return `backing file of ${loopDevice}`;
+  const way = findOtherWay(identity);
+  if (way !== null)
+    return `${identity.kind === 'file' ? 'backing file of' : 'used by'} ${way.path}`;
   if (!isLockedElsewhere(fd, 'write')) return null;
   return `in use by ${describeHolder(identity) ?? 'another process'}`;
 }

@@ -1,12 +1,25 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
-import { expect, onTestFinished, vi } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
+import { libc } from '../../src/io/syscalls/libc.ts';
 import { MIB } from '../end-to-end/scratch-mirror.ts';
-import { attachLoop, noLoopDevices, testUnless } from '../io/scratch-devices.ts';
+import {
+  attachLoop,
+  missing,
+  noLoopDevices,
+  scratchFile,
+  smallFileSystem,
+  testUnless,
+} from '../io/scratch-devices.ts';
+import { overwrite } from '../overwrite-file.ts';
 import { BackedUpMirror, flipByte, UNIT } from './backed-up-mirror.ts';
 
-const test = testUnless(noLoopDevices);
+const test = testUnless(
+  noLoopDevices ?? missing('wipefs') ?? missing('sfdisk') ?? missing('mkfs.ext4'),
+);
+
+const sh = (line: string) => execFileSync('sh', ['-ec', line], { encoding: 'utf8' });
 
 /** The backup ends with a hole, and within a sector of the disk, which is larger and full of data. */
 async function withDisk() {
@@ -16,7 +29,7 @@ async function withDisk() {
   const before = randomBytes(12 * MIB);
   fs.writeFileSync(m.at('disk'), before);
   const disk = attachLoop(m.at('disk'), '--sector-size=4096');
-  const after = Buffer.from(before).fill(0, 0, 10 * MIB + 512);
+  const after = Buffer.alloc(before.length);
   m.data.copy(after);
   const restore = (words = `${disk} --yes`) => m.run(`backup restore backups ${words}`);
   const holds = (data: Buffer) => fs.readFileSync(m.at('disk')).equals(data);
@@ -45,20 +58,16 @@ test('a disk is not written without a question, while it is in use, or from a da
 });
 
 test('a restore that fails leaves a disk without signatures, and can be repeated', async () => {
-  const { m, disk, after, restore, holds } = await withDisk();
-  const failure = Object.assign(new Error('i/o error'), { errno: -5, code: 'EIO' });
-  const { writeSync } = fs;
-  const spy = vi.spyOn(fs, 'writeSync').mockImplementation((fd, ...words) => {
-    if (fs.fstatSync(fd).isBlockDevice() && words[3] >= 8 * MIB) throw failure;
-    return writeSync(fd, ...words);
-  });
-  onTestFinished(() => spy.mockRestore());
-  expect((await restore()).stderr).toContain('does not have the whole backup');
-  expect(fs.readFileSync(disk).subarray(0, MIB).equals(Buffer.alloc(MIB))).toBe(true);
-  spy.mockRestore();
-  fs.symlinkSync(disk, m.at('by-id'));
+  const { m, after, restore } = await withDisk();
+  const pool = smallFileSystem(MIB / 2);
+  const file = scratchFile(pool, 'disk', after.length);
+  overwrite(file, 0, Buffer.from('older signature'));
+  fs.symlinkSync(attachLoop(file), m.at('by-id'));
+  expect((await restore('by-id --yes')).stderr).toContain('does not have the whole backup');
+  expect(fs.readFileSync(file).subarray(0, MIB).equals(Buffer.alloc(MIB))).toBe(true);
+  sh(`mount -o remount,size=16M ${pool}`);
   expect((await restore('by-id --yes')).exitCode).toBe(0);
-  expect(holds(after)).toBe(true);
+  expect(fs.readFileSync(file).equals(after)).toBe(true);
 });
 
 test('a disk that is set read-only is refused, and keeps its data', async () => {
@@ -67,4 +76,91 @@ test('a disk that is set read-only is refused, and keeps its data', async () => 
   const { stderr } = await restore().finally(() => execFileSync('blockdev', ['--setrw', disk]));
   expect(holds(before)).toBe(true);
   expect(stderr).toContain(`blockdev --setrw ${disk}`);
+});
+
+/** A backup of 4 MiB, and a disk of 96 MiB whose second partition lies beyond it. */
+async function withPartitions() {
+  const m = await BackedUpMirror.start();
+  await m.backUp();
+  const file = scratchFile(m.at('.'), 'disk', 96 * MIB);
+  sh(`printf 'label: gpt\\n,16M\\n,16M\\n' | sfdisk -q ${file}`);
+  const disk = attachLoop(file, '--partscan');
+  sh(`partx --update ${disk}; mkfs.ext4 -q ${disk}p2; mkdir ${m.at('mnt')}`);
+  const restore = (target = disk) => m.run(`backup restore backups ${target} --yes`);
+  return { m, file, disk, restore };
+}
+
+test('a restored disk has no older signature, label or partition', async () => {
+  const { m, file, disk, restore } = await withPartitions();
+  // That of a leg on the first partition.
+  const [attribute, label] = [`user.mirrorctl.${MIB}`, Buffer.from('mirrorctl-leg/1')];
+  expect(libc().setxattr(file, attribute, label, label.length, 0)).toBe(0);
+  const bytes = (...parts) => Buffer.concat(parts.map((part) => Buffer.from(part, 'latin1')));
+  const end = 96 * MIB;
+  // Only the fields that libblkid tests.
+  overwrite(file, end - 3087 * 512, bytes('Promise Technology, Inc.'));
+  overwrite(file, end - 64 * 1024, bytes('\xfc\x4e\x2b\xa9', '\0\0\0\0', '\x5a'));
+  overwrite(file, end - 257 * 512, bytes('\xde\x11\xde\x11'));
+  for (let at = 0; at < 4096; at += 1024)
+    overwrite(file, end - 384 * 1024 + at, bytes('\x0c\xb1\xba'));
+  overwrite(file, 4 * MIB, bytes('SKUL\xba\xbe\0\x02', '\0'.repeat(253), '\x40'));
+  const signatures = () => sh(`wipefs --noheadings --output TYPE ${file}`);
+  for (const type of ['promise', 'linux_raid', 'ddf', 'zfs', 'LUKS', 'gpt'])
+    expect(signatures()).toContain(type);
+  expect((await restore()).exitCode).toBe(0);
+  expect(signatures()).toBe('');
+  expect(libc().getxattr(file, attribute, label, label.length)).toBe(-1);
+  expect(sh(`lsblk --noheadings --output TYPE ${disk}`)).toBe('loop\n');
+  expect(
+    fs
+      .readFileSync(file)
+      .subarray(0, 4 * MIB)
+      .equals(m.data),
+  ).toBe(true);
+});
+
+test('a restore and a new leg refuse a disk for the same uses of its parts', async () => {
+  const { m, file, disk, restore } = await withPartitions();
+  const refused = async (target: string, user: string) => {
+    for (const ran of [await restore(target), await m.run(`leg add m ${target} --yes`)])
+      expect(ran.stderr).toMatch(new RegExp(`${user}.*LEG_LOCKED`));
+  };
+  const over = sh(`losetup --find --show ${disk}p1`).trim();
+  await refused(disk, over).finally(() => sh(`losetup --detach ${over}`));
+
+  const whole = sh(`losetup --find --show --sizelimit 2M ${disk}`).trim();
+  try {
+    await refused(`${disk}p1`, whole);
+    await m.do(`backup restore backups ${disk}p2 --dry-run`);
+  } finally {
+    sh(`losetup --detach ${whole}`);
+  }
+
+  const [above, beside] = [attachLoop(`${disk}p2`), attachLoop(file, '--offset=16M')];
+  sh(`mount ${disk}p2 ${m.at('mnt')}`);
+  onTestFinished(() => void sh(`umount ${m.at('mnt')}`));
+  await refused(above, `${disk}p2 .mounted at`);
+  await refused(beside, `${disk}p2 .mounted at`);
+});
+
+test('zeroes are not written to a thin disk that lacks the command to write them', async () => {
+  const m = await BackedUpMirror.start({ bytes: MIB });
+  await m.do('resize m 64M --grow-legs');
+  await m.backUp();
+  const pool = smallFileSystem(MIB);
+  sh(`mount -t ramfs none ${pool}`);
+  onTestFinished(() => void sh(`umount --lazy ${pool}`));
+  const file = scratchFile(pool, 'volume', 80 * MIB);
+  overwrite(file, 32 * MIB, Buffer.from('older data'));
+  const disk = attachLoop(file);
+  const sysfs = `/sys/block/${disk.slice('/dev/'.length)}`;
+  // A thin volume of LVM differs from this disk only in that it can discard.
+  sh(`echo 65536 >${pool}/limit; mount --bind ${pool}/limit ${sysfs}/queue/discard_max_bytes`);
+  onTestFinished(() => void sh(`umount ${sysfs}/queue/discard_max_bytes`));
+  const written = () =>
+    512 * Number(fs.readFileSync(`${sysfs}/stat`, 'utf8').trim().split(/\s+/)[6]);
+  const before = written();
+  await m.do(`backup restore backups ${disk} --yes`);
+  expect(written() - before).toBeLessThan(2 * MIB);
+  expect(fs.readFileSync(file).equals(Buffer.concat([m.data], 80 * MIB))).toBe(true);
 });

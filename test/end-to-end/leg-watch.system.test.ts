@@ -5,7 +5,7 @@ import { readFileSync, renameSync, rmSync, truncateSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { identityAt } from '../../src/io/identity/device-identity.ts';
-import { loopDevicesOver } from '../../src/io/open/device-holders.ts';
+import { findOtherWay } from '../../src/io/open/device-holders.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { attachLoop, noLoopDevices, noMounts, testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
@@ -130,7 +130,7 @@ testUnless(noLoopDevices ?? noMounts)(
     const { legs, attention } = await mirror.status();
     expect(legs[0]?.state, attention.status).toBe(legs[1]?.state);
     const identity = identityAt(leg);
-    expect(identity && loopDevicesOver(identity), 'these would prevent an activation').toEqual([]);
+    expect(identity && findOtherWay(identity), 'these would prevent an activation').toBeNull();
   },
 );
 

@@ -1,19 +1,19 @@
 /**
- * Finds out who uses a device, for error messages, and finds loop devices over a file, which locks
- * do not detect.
+ * Finds out who uses a device, for error messages, and finds the users that locks and O_EXCL do not
+ * detect: those that reach the same bytes through a loop device.
  *
  * Reads /proc and /sys, so the result may be incomplete: users see only their own processes,
- * containers only their own mounts. Whether a device is free is decided by locks, never by this
- * module.
+ * containers only their own mounts. So it can show that a device is in use, but not that it is free.
  */
 
 import fs from 'node:fs';
-import path from 'node:path';
+import type { DeviceExtent } from '../../core/byte-ranges.ts';
 import {
   backingFileOf,
   blockNumberIn,
   type DeviceIdentity,
   deviceNumber,
+  findOverlap,
   identityOf,
   readSysfs,
   statOf,
@@ -22,6 +22,7 @@ import {
 import { isBackedBySync } from '../syscalls/loop-backing.ts';
 
 export const THIS_PROCESS = 'this process';
+const WHOLE = { offsetBytes: 0, lengthBytes: Infinity };
 
 /** For example "mounted at /mnt", "used by dm-0" or "process 4711 (qemu-img)"; null: unknown. */
 export function describeHolder({ id, kind }: Pick<DeviceIdentity, 'id' | 'kind'>): string | null {
@@ -30,39 +31,115 @@ export function describeHolder({ id, kind }: Pick<DeviceIdentity, 'id' | 'kind'>
   return describeBlockHolder(number) ?? describePartitions(number) ?? describeProcess(id, false);
 }
 
+function partitionsOf(number: string): string[] {
+  const directory = `/sys/dev/block/${number}`;
+  return namesIn(directory).filter((name) => fs.existsSync(`${directory}/${name}/partition`));
+}
+
 /** As "used by /dev/sda1 (mounted at /mnt)". */
 function describePartitions(number: string): string | null {
-  const directory = `/sys/dev/block/${number}`;
-  for (const name of namesIn(directory)) {
-    if (!fs.existsSync(`${directory}/${name}/partition`)) continue;
-    const id = `block ${readSysfs(`${directory}/${name}/dev`)}`;
+  for (const name of partitionsOf(number)) {
+    const id = `block ${readSysfs(`/sys/dev/block/${number}/${name}/dev`)}`;
     const holder = describeHolder({ id, kind: 'block' });
     if (holder !== null) return `used by /dev/${name} (${holder})`;
   }
   return null;
 }
 
-/** The loop devices whose backing file is this one, or has its path if they cannot be asked: `/dev/loop3`. */
-export function loopDevicesOver(identity: DeviceIdentity): string[] {
-  return namesIn('/sys/block')
-    .filter((name) => name.startsWith('loop'))
-    .filter((name) => {
-      const number = readSysfs(`/sys/block/${name}/dev`);
-      const backing = number === null ? null : backingFileOf(number);
-      const stat = backing === null ? null : statOf(backing);
-      if (stat === null || identityOf(stat)?.id !== identity.id) return false;
-      return isBackedBySync(`/dev/${name}`, stat) !== false;
-    })
-    .map((name) => `/dev/${name}`);
+/**
+ * A device by which others reach bytes of `target`; null: none. Legs and restores are refused then.
+ * A loop device over a file, a disk or a partition always counts, because it claims nothing. A device
+ * below it, or another loop device over the same file, counts while it is in use.
+ */
+export function findOtherWay(
+  target: DeviceIdentity,
+  { offsetBytes, lengthBytes }: DeviceExtent = WHOLE,
+): OtherWay | null {
+  const range = { identity: target, offsetBytes, lengthBytes };
+  const own = target.kind === 'block' ? devicesBelow(blockNumberIn(target.id)) : [];
+  const [self, ownDisk] = own;
+  for (const { path, number, identity } of listCandidates(target)) {
+    // O_EXCL covers the disk of a partition, and the partitions of a disk.
+    const isCovered = number === ownDisk || number === self || wholeDiskOf(number) === self;
+    if (isCovered || findOverlap([range, { identity, ...WHOLE }]) === null) continue;
+    const way = own.includes(number) ? judgeDevice(path, number) : judgeLoop(path, number, target);
+    if (way !== null) return way;
+  }
+  return null;
+}
+
+function listCandidates({ kind, storage }: DeviceIdentity) {
+  return namesIn('/sys/class/block').flatMap((name) => {
+    if (kind === 'file' && !/^loop\d+$/.test(name)) return [];
+    const number = readSysfs(`/sys/class/block/${name}/dev`) ?? '';
+    // A disk does not wait for the file system of an image, which may hang.
+    const isImage = backingFileOf(number)?.startsWith('/dev/') === false;
+    if (isImage && storage.startsWith('block')) return [];
+    const identity = {
+      kind: 'block',
+      id: `block ${number}`,
+      ...storageOfBlockDevice(number),
+    } as const;
+    return { path: `/dev/${name}`, number, identity };
+  });
+}
+
+/** sysfs has only the path of a backing file, so the loop device is asked whether it is that one. */
+function judgeLoop(path: string, number: string, target: DeviceIdentity): OtherWay | null {
+  const backing = statOf(backingFileOf(number) ?? '');
+  if (backing !== null && isBackedBySync(path, backing) === false) return null;
+  const isAbove =
+    wholeDiskOf(number) === number && (target.kind === 'file' || backing?.isBlockDevice());
+  return isAbove ? { path, use: describeBlockHolder(number) } : judgeDevice(path, number);
+}
+
+/** The claim of a disk with partitions may be for other bytes, and our own is for another leg. */
+function judgeDevice(path: string, number: string): OtherWay | null {
+  const holder = describeBlockHolder(number);
+  if (holder !== null) return { path, use: holder };
+  if (partitionsOf(number).length > 0 || !isBlockDevice(path, number) || !isClaimed(path))
+    return null;
+  const use = describeProcess(`block ${number}`, false) ?? UNSEEN_MOUNT;
+  return use === THIS_PROCESS ? null : { path, use };
+}
+
+export interface OtherWay {
+  readonly path: string;
+  /** As `describeHolder`; null: it is a loop device that nothing is known to use. */
+  readonly use: string | null;
+}
+
+function wholeDiskOf(number: string): string {
+  const directory = `/sys/dev/block/${number}`;
+  return (fs.existsSync(`${directory}/partition`) && readSysfs(`${directory}/../dev`)) || number;
+}
+
+/** The device itself, and those that it lies on as a partition or loop device. */
+function devicesBelow(number: string): string[] {
+  const backing = statOf(backingFileOf(number) ?? '');
+  const below = backing?.isBlockDevice() ? devicesBelow(deviceNumber(backing.rdev)) : [];
+  return [number, wholeDiskOf(number), ...below];
+}
+
+export const UNSEEN_MOUNT = 'probably mounted in a container, or unmounted with --lazy';
+
+/** The kernel refuses O_EXCL while the device or a partition is mounted in any namespace (open(2)). */
+export function isClaimed(device: string): boolean {
+  try {
+    fs.closeSync(fs.openSync(device, fs.constants.O_RDONLY | fs.constants.O_EXCL));
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EBUSY';
+  }
 }
 
 /** The whole disks that hold a block device, through partitions, dm and md. All are numbers, as 8:0. */
 export function disksBelow(number: string): string[] {
   const directory = `/sys/dev/block/${number}`;
-  const below = fs.existsSync(`${directory}/partition`)
-    ? ['..']
-    : namesIn(`${directory}/slaves`).map((name) => `slaves/${name}`);
-  const numbers = below.flatMap((place) => readSysfs(`${directory}/${place}/dev`) ?? []);
+  if (wholeDiskOf(number) !== number) return disksBelow(wholeDiskOf(number));
+  const numbers = namesIn(`${directory}/slaves`).flatMap(
+    (name) => readSysfs(`${directory}/slaves/${name}/dev`) ?? [],
+  );
   return numbers.length === 0 ? [number] : numbers.flatMap(disksBelow);
 }
 
@@ -102,7 +179,7 @@ export function findMountedDevice(fd: number): string | null {
 export function describeBlockHolder(number: string): string | null {
   const mountPoint = mountPointOf(number);
   if (mountPoint !== null) return `mounted at ${mountPoint}`;
-  const holders = namesIn(path.join('/sys/dev/block', number, 'holders'));
+  const holders = namesIn(`/sys/dev/block/${number}/holders`);
   if (holders.length > 0) return `used by ${holders.join(', ')}`;
   return isSwap(number) ? 'in use as swap' : null;
 }

@@ -12,8 +12,8 @@
  * - Two ranges never share a byte, whatever paths they were given by.
  * - After an error nothing stays open or locked.
  *
- * Deliberately stricter than the kernel's dm-mirror: a file is refused while a loop device is
- * attached to it, even if the loop device is unused, because a later user of the loop device would
+ * Deliberately stricter than the kernel's dm-mirror: a file or disk is refused while a loop device
+ * is attached to it, even if the loop device is unused, because a later user of the loop device would
  * not check mirrorctl's lock.
  */
 
@@ -39,7 +39,7 @@ import {
 } from '../identity/device-identity.ts';
 import { ENOSYS, EOPNOTSUPP, preadNowait } from '../syscalls/file-calls.ts';
 import { codeOf, errnoName, errnoText, formatCause } from '../syscalls/io-error.ts';
-import { describeHolder, loopDevicesOver, THIS_PROCESS } from './device-holders.ts';
+import { describeHolder, findOtherWay, THIS_PROCESS } from './device-holders.ts';
 import type { DeviceSpace, FileSystemTraits } from './device-properties.ts';
 import {
   BLOCK_DEVICE_TRAITS,
@@ -113,6 +113,7 @@ export function openDevices(requests: readonly DeviceRequest[]): OpenDevice[] {
       const isSameAccess = device.isWritable === (request.access === 'write');
       invariant(isSameAccess, `${request.path}: all requests need the same access`);
       opened.set(identity.id, device);
+      if (device.isWritable) refuseOtherWay(request, identity);
       checkSize(request, device);
       return device;
     });
@@ -207,10 +208,7 @@ function lock(request: DeviceRequest, fd: number, identity: DeviceIdentity): voi
   const result = lockFile(fd, type);
   if (result === -EAGAIN) throw lockedError(request, describeHolder(identity));
   if (result < 0) throw lockError(request, result);
-  if (type === 'read') return;
-  const [loopDevice] = identity.kind === 'file' ? loopDevicesOver(identity) : [];
-  if (loopDevice !== undefined) throw loopDeviceError(request, loopDevice);
-  if (identity.kind === 'block') checkBackingFile(request, identity);
+  if (type === 'write' && identity.kind === 'block') checkBackingFile(request, identity);
 }
 
 /** A lock on a loop device does not apply to the file behind it, so that file is checked, too. */
@@ -390,7 +388,7 @@ export function lockedError(request: DeviceRequest, user: string | null): Mirror
   if (user === null || user === THIS_PROCESS) {
     const message =
       user === null
-        ? `${name(request)} is locked, but no process is visible that uses it: probably a request of a process that has ended is still in flight`
+        ? `${name(request)} is locked, but no process is visible that uses it: probably a request of a process that has ended is still in flight${identityAt(path)?.kind === 'block' ? ', or it is mounted in a container' : ''}`
         : `${name(request)} is in use by this process: a request to it is still in flight`;
     return new MirrorError(locked, message, facts, 'try again when the device has answered');
   }
@@ -403,13 +401,20 @@ export function lockedError(request: DeviceRequest, user: string | null): Mirror
   );
 }
 
-function loopDeviceError(request: DeviceRequest, loopDevice: string): MirrorError {
-  const { path } = request;
-  return new MirrorError(
-    ERROR_CODES[request.role].locked,
-    `${name(request)} is in use: it is the backing file of ${loopDevice}`,
-    { path, holder: loopDevice },
-    `detach it (losetup -d ${quoted(loopDevice)}), or use ${quoted(loopDevice)} instead of the file`,
+function refuseOtherWay(request: DeviceRequest, identity: DeviceIdentity): void {
+  const { path, role, offsetBytes, lengthBytes } = request;
+  const isFile = identity.kind === 'file';
+  // A file also has its label and its size in common with a loop device over other bytes of it.
+  const extent = isFile ? undefined : { offsetBytes, lengthBytes: lengthBytes ?? Infinity };
+  const way = findOtherWay(identity, extent);
+  if (way === null) return;
+  if (!isFile && way.use !== null) throw lockedError(request, `used by ${way.path} (${way.use})`);
+  const instead = isFile ? `, or use ${quoted(way.path)} instead of the file` : '';
+  throw new MirrorError(
+    ERROR_CODES[role].locked,
+    `${name(request)} is in use: it ${isFile ? 'is the backing file of' : 'lies below'} ${way.path}`,
+    { path, holder: way.path },
+    `detach it (losetup -d ${quoted(way.path)})${instead}`,
   );
 }
 
