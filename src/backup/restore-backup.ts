@@ -1,6 +1,6 @@
 /** What all targets of a restore share: the choice of the backup, its verification, and the copy. */
 
-import { type Advice, command, retry, step } from '../core/advice.ts';
+import { type Advice, command, formatStep, retry, step } from '../core/advice.ts';
 import { type ByteRange, type ByteRanges, between, bytesIn, endOf } from '../core/byte-ranges.ts';
 import { attempt, MirrorError } from '../core/errors.ts';
 import { formatLocalTime, parseMoment } from '../io/local-time.ts';
@@ -79,6 +79,19 @@ export function describeSectors({ backup }: ChosenBackup, targetBytes = 512): st
   const bytes = backup.image.header.note.sectorBytes ?? 512;
   if (bytes === targetBytes) return '';
   return `; the backup has sectors of ${bytes} bytes instead of ${targetBytes}, so it may not mount there`;
+}
+
+/** The command that makes a mirror of a restored file, or of a disk with `sizeBytes`. */
+export function formatNext(
+  file: string,
+  sectorBytes: number | null,
+  sizeBytes: number | false,
+): string {
+  const sectors = sectorBytes === null ? [] : command`--sector-size ${sectorBytes}`;
+  const size = sizeBytes === false ? [] : command`--size ${sizeBytes}`;
+  return formatStep(
+    step('next: ', command`mirrorctl create NAME ${file} NEW-LEG ${sectors} ${size}`),
+  );
 }
 
 /** Throws BACKUP_DAMAGED, unless the restore may be partial. */

@@ -136,11 +136,10 @@ test('a restore and a new leg refuse a disk for the same uses of its parts', asy
     sh(`losetup --detach ${whole}`);
   }
 
-  const [above, beside] = [attachLoop(`${disk}p2`), attachLoop(file, '--offset=16M')];
   sh(`mount ${disk}p2 ${m.at('mnt')}`);
   onTestFinished(() => void sh(`umount ${m.at('mnt')}`));
-  await refused(above, `${disk}p2 .mounted at`);
-  await refused(beside, `${disk}p2 .mounted at`);
+  await refused(attachLoop(file, '--offset=16M'), `${disk}p2 .mounted at`);
+  await refused(attachLoop(`${disk}p2`), `${disk}p2 .mounted at`);
 });
 
 test('zeroes are not written to a thin disk that lacks the command to write them', async () => {

@@ -3,10 +3,9 @@
 import path from 'node:path';
 import { withDirectory } from '../../backup/backup-directory.ts';
 import { nameOf } from '../../backup/backup-series.ts';
-import { chooseBackup, type RestoreWishes } from '../../backup/restore-backup.ts';
+import { chooseBackup, formatNext, type RestoreWishes } from '../../backup/restore-backup.ts';
 import { planDisk } from '../../backup/restore-disk.ts';
 import { planFile } from '../../backup/restore-file.ts';
-import { formatStep, step, command as typed } from '../../core/advice.ts';
 import { type ByteRanges, endOf } from '../../core/byte-ranges.ts';
 import { EXIT, type ExitCode } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
@@ -91,14 +90,6 @@ export const command: Command = {
       return report(environment, flags, document, lines);
     }),
 };
-
-function formatNext(file: string, sectorBytes: number | null, sizeBytes: number | false): string {
-  const sectors = sectorBytes === null ? [] : typed`--sector-size ${sectorBytes}`;
-  const size = sizeBytes === false ? [] : typed`--size ${sizeBytes}`;
-  return formatStep(
-    step('next: ', typed`mirrorctl create NAME ${file} NEW-LEG ${sectors} ${size}`),
-  );
-}
 
 export function report(
   environment: Environment,

@@ -412,7 +412,7 @@ function refuseOtherWay(request: DeviceRequest, identity: DeviceIdentity): void 
   const instead = isFile ? `, or use ${quoted(way.path)} instead of the file` : '';
   throw new MirrorError(
     ERROR_CODES[role].locked,
-    `${name(request)} is in use: it ${isFile ? 'is the backing file of' : 'lies below'} ${way.path}`,
+    `${name(request)} is in use: it is ${isFile ? 'the backing file of' : 'covered by'} ${way.path}`,
     { path, holder: way.path },
     `detach it (losetup -d ${quoted(way.path)})${instead}`,
   );
