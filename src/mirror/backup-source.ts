@@ -6,12 +6,7 @@ import { type FreezeCommands, isMountPoint, refuseFreezing } from '../backup/fre
 import { command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import { deviceNumber, identityAt, statOf } from '../io/identity/device-identity.ts';
-import {
-  disksHolding,
-  findMountPoint,
-  loopDevicesOver,
-  namesIn,
-} from '../io/open/device-holders.ts';
+import { disksHolding, findMountPoint, findOtherWay, namesIn } from '../io/open/device-holders.ts';
 import { O_PATH } from '../io/sockets/socket-access.ts';
 import { overlaps, rangesInUse } from '../legs/identity/legs-in-use.ts';
 import { logPlaceOf } from '../schema/definition.ts';
@@ -120,7 +115,7 @@ function findOwnMount({ paths, name }: MirrorAccess): string | null {
   const device = readAttachment(paths, name)?.device;
   const identity = device === undefined ? null : identityAt(device);
   if (device === undefined || identity === null) return null;
-  return [device, ...loopDevicesOver(identity)].map(findMountPoint).find(Boolean) ?? null;
+  return findMountPoint(device) ?? findMountPoint(findOtherWay(identity)?.path ?? device);
 }
 
 /** Checks the settings for backups that are among `keys`. Throws USAGE. */
