@@ -7,6 +7,7 @@ import { formatLocalTime, parseMoment } from '../io/local-time.ts';
 import { pageAlignedBuffer } from '../io/syscalls/file-calls.ts';
 import type { BackupDirectory } from './backup-directory.ts';
 import { type Backup, nameOf, timeOf, type UsableBackup } from './backup-series.ts';
+import { readBreak } from './broken-line.ts';
 import { NewSums, pageOf, sumOf } from './cluster-sums.ts';
 import type { JobWatcher } from './job-watcher.ts';
 import { CLUSTER_BYTES, clustersIn } from './qcow2-format.ts';
@@ -25,6 +26,8 @@ export interface ChosenBackup extends Pick<RestoreWishes, 'isPartial'> {
   readonly madeAt: Date;
   /** Its name and its local time. */
   readonly title: string;
+  /** Why an older backup may be better than the newest one, which was chosen by default. */
+  readonly warnings: readonly string[];
   /** They judge the second read. `verifyChosen` adds those that the file lacks, as in version 1. */
   readonly sums: NewSums;
 }
@@ -50,7 +53,9 @@ export function chooseBackup(
   const madeAt = new Date(msOf(backup));
   const title = `${nameOf(backup)} (${formatLocalTime(madeAt)} local time)`;
   const sums = NewSums.completing(backup.image.sums);
-  return { directory, backup, isPartial, madeAt, title, sums };
+  const lineBreak = at === null ? readBreak(directory) : null;
+  const warnings = lineBreak === null ? [] : [`${lineBreak}; --at chooses that backup`];
+  return { directory, backup, isPartial, madeAt, title, warnings, sums };
 }
 
 function findAt({ backups, path }: BackupDirectory, at: string, now: Date): Backup {

@@ -3,6 +3,7 @@
 import type { ByteRanges } from '../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
+import { lineAfterRollback } from '../engine/changes/last-backup.ts';
 import { stateRuns } from '../engine/region/region-transitions.ts';
 import { pollUntil } from '../io/timers.ts';
 import { speedLimit } from '../schema/settings/setting-kinds.ts';
@@ -148,6 +149,7 @@ export class RequestHandler {
     if (request.ask === 'backupEnded') monitor.backups.noteEnd(request.pid, request.report);
     if (request.ask === 'rollback') {
       monitor.backups.noteRollback(request);
+      await this.#worker.run({ command: 'setLine', line: lineAfterRollback(request) });
       await this.#activeStore.renewLabels?.();
     }
     if (request.ask === 'acknowledge') {

@@ -256,10 +256,12 @@ async function carryOut(
     const damagedRanges = started?.damage ?? (await verifyChosen(chosen, watcher));
     const savedAs = saves ? await backUpPresent(mirror, record.directory, watcher) : null;
     rollbackRecord.write(paths, name, record);
-    await tellDaemon(mirror, { ask: 'rollback', stage: 'started', ...source });
+    await tellDaemon(mirror, { ask: 'rollback', stage: 'started', ...source, checkpoint: null });
     const writtenBytes = await writeBackup(mirror, client, chosen, damagedRanges, watcher);
     rollbackRecord.remove(paths, name);
-    await tellDaemon(mirror, { ask: 'rollback', stage: 'finished', ...source });
+    const checkpoint =
+      damagedRanges.length === 0 ? chosen.backup.image.header.note.checkpoint : null;
+    await tellDaemon(mirror, { ask: 'rollback', stage: 'finished', ...source, checkpoint });
     if (started) await awaitRecovery(mirror, watcher);
     return { savedAs, writtenBytes, damagedRanges };
   } finally {
@@ -328,6 +330,7 @@ function describeLoss(
   const waiting = readClients(paths, name)?.clients.filter(({ pid }) => pid === null) ?? [];
   return [
     `${name} gets the data of backup ${chosen.title}, and its present data ${fate}${offer}${describeSectors(chosen, sectorBytes)}`,
+    ...chosen.warnings,
     image.header.note.uuid !== uuid && 'the backup is of another mirror',
     image.sizeBytes < sizeBytes &&
       `the backup is smaller, so the last ${formatBytes(sizeBytes - image.sizeBytes)} become zeroes`,

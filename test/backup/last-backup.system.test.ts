@@ -65,6 +65,8 @@ test('a break is said at once, and fails a job only when that would remove a bac
     stderr: expect.stringContaining('may lack'),
   });
   expect((await m.run('backup list backups')).stderr).toContain(`after ${m.names[0]} may lack`);
+  expect((await m.run('backup restore backups new.img')).stderr).toContain('--at chooses');
+  expect((await m.run('backup rollback m')).stderr).toContain('--at chooses');
   expect(await m.backUp()).toMatchObject({ exitCode: 1, backups: 3 });
 });
 
@@ -103,6 +105,19 @@ test.each(['active', 'inactive'])(
     await expectKept(m, /legs differ/);
   },
 );
+
+test('a rollback continues the backup that it has written, but no later one', async () => {
+  const m = await withOneBackup();
+  await restart(m, async () => {
+    blankLegs(m);
+    await m.do('backup rollback m --yes');
+  });
+  await m.write(0);
+  expect(await m.backUp()).toMatchObject({ exitCode: 0, backups: 1 });
+  await m.write(UNIT);
+  await m.do('backup rollback m --backup-first --yes');
+  expect(await m.backUp()).toMatchObject({ exitCode: 1, backups: 3 });
+});
 
 test('a mirror that has shrunk keeps its larger backup', async () => {
   const m = await withOneBackup();

@@ -18,7 +18,7 @@ import { ownPathsFor } from '../args/find-mirror.ts';
 import type { Flags, FlagTable } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
-import { printAnswer } from '../output/print-answer.ts';
+import { printAnswer, printNotes } from '../output/print-answer.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
 import { watchJob } from '../output/watch-backup.ts';
 import { foreseeLoss } from '../prompts/confirm-loss.ts';
@@ -69,6 +69,7 @@ export const command: Command = {
       const [file, dryRun] = [path.resolve(environment.cwd, word), flags.has('dry-run')];
       const chosen = chooseBackup(directory, readWishes(flags), environment.now());
       const [backup, { sizeBytes, note }] = [nameOf(chosen.backup), chosen.backup.image.header];
+      printNotes(environment, chosen.warnings, directory.path);
       refuseFileOfMirror(paths, file, [directory.path, '--at', backup]);
       const isDisk = identityAt(file)?.kind === 'block';
       const { loss, apply } = await (isDisk ? planDisk : planFile)(chosen, file);

@@ -48,6 +48,15 @@ export function lineAtActivation(
   return acceptsLog ? brokenBy('the mirror was activated with --accept-log') : line;
 }
 
+/** The mirror continues the backup that it has got, but no later one. */
+export function lineAfterRollback(rollback: {
+  readonly backup: string;
+  readonly checkpoint: string | null;
+}): BackupLine {
+  const broken = brokenBy(`the mirror was rolled back to ${rollback.backup}`);
+  return withCheckpoint(broken, rollback.checkpoint);
+}
+
 /**
  * The line after an event that shows that the mirror may have lost data; null for other events. A repair
  * does not mend the line, because it may copy the wrong leg.

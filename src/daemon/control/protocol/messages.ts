@@ -97,6 +97,8 @@ const controlRequest = tagged('ask', {
     stage: oneOf('started', 'finished'),
     directory: text,
     backup: text,
+    /** That of the backup, if the mirror has all of its data now. */
+    checkpoint: withDefault(nullable(text), null),
   }),
   log: object({ ask: oneOf('log') }),
   pauseRecovery: object({ ask: oneOf('pauseRecovery') }),
