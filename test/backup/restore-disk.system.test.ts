@@ -163,3 +163,18 @@ test('zeroes are not written to a thin disk that lacks the command to write them
   expect(written() - before).toBeLessThan(2 * MIB);
   expect(fs.readFileSync(file).equals(Buffer.concat([m.data], 80 * MIB))).toBe(true);
 });
+
+test('a file gets long and short runs, keeps its holes, and does not appear on a full disk', async () => {
+  const m = await BackedUpMirror.start({ bytes: 9 * MIB });
+  await m.do(`resize m ${20 * MIB + 512} --grow-legs`);
+  m.data = Buffer.concat([m.data], 20 * MIB + 512);
+  for (const offset of [12 * MIB, 20 * MIB]) await m.write(offset, 512);
+  await m.backUp();
+  await m.expectRestorable();
+  expect(fs.statSync(m.at('restored')).blocks * 512).toBeLessThan(10 * MIB);
+  for (const bytes of [MIB, 9 * MIB + UNIT]) {
+    const full = smallFileSystem(bytes);
+    expect((await m.run(`backup restore backups ${full}/new`)).stderr).toContain('(ENOSPC)');
+    expect(fs.readdirSync(full)).toEqual([]);
+  }
+});
