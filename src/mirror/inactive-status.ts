@@ -5,7 +5,7 @@
  */
 
 import { command, step } from '../core/advice.ts';
-import { bytesIn, withoutBytes } from '../core/byte-ranges.ts';
+import { type ByteRanges, bytesIn, withoutBytes } from '../core/byte-ranges.ts';
 import { attempt } from '../core/errors.ts';
 import { RegionGeometry } from '../core/region-geometry.ts';
 import { legIndex } from '../core/units.ts';
@@ -98,6 +98,7 @@ function observeInactive(
     check: check.report,
     checkError: check.error,
     mismatchedRegions: countMismatched(facts, check),
+    mismatches: facts.mismatches ?? mismatchesIn(check, definition),
     damage,
     lostRanges: plan.ok ? plan.value.lost : [],
     checksums,
@@ -195,6 +196,13 @@ function countMismatched(
   if (mismatches) return Math.ceil(bytesIn(mismatches) / definition.regionSizeBytes);
   if (error !== null) return null;
   return report === null ? 0 : countMismatches(report);
+}
+
+function mismatchesIn({ report }: CheckFile, { regionSizeBytes }: MirrorDefinition): ByteRanges {
+  const bytes = (report?.differing ?? []).map((regions) => regions * regionSizeBytes);
+  return bytes.flatMap((offset, at) =>
+    at % 2 === 0 ? [{ offset, length: bytes[at + 1] ?? 0 }] : [],
+  );
 }
 
 const BLANK = 'is another file or device than before, or was changed';

@@ -21,8 +21,10 @@ import { findEnabledService, servicesIn, withServiceCommands } from '../state-di
 import { readSettings } from '../state-dir/settings-file.ts';
 import { withWayOfStatus } from '../status/backup-advice.ts';
 import { describeBackups, withSeries } from '../status/backup-schedule.ts';
+import { verdictWithoutDaemon } from '../status/daemon-problem.ts';
 import { findDeadDisk } from '../status/disk-problem.ts';
 import type { MonitorFacts } from '../status/observation.ts';
+import { chooseStep, verdictWith } from '../status/problems.ts';
 import { keysOf } from '../status/unknown-facts.ts';
 import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import type { MirrorFacts } from '../store/mirror-store.ts';
@@ -46,7 +48,8 @@ export async function readStatus(
   const service = findEnabledService(paths, name);
   const shouldBeActive = new HealthFile(paths, name).shouldBeActive(service !== null);
   const status = withServiceAdvice(mirror, withOwnDisk(mirror, known));
-  return { ...status, shouldBeActive, service, waiting, attached: readAttached(mirror) };
+  const observed = { ...status, shouldBeActive, service, waiting, attached: readAttached(mirror) };
+  return { ...observed, verdict: verdictWithoutDaemon(observed) };
 }
 
 /** A sentence without full stop; null: this machine knows of none. */
@@ -74,7 +77,8 @@ export function withOwnDisk({ paths, name }: MirrorAccess, status: MirrorStatus)
   if (dead === null) return status;
   const attention = { status: dead.status, action: formatAdvice(dead.action) };
   const advice = describeAdvice(dead.action);
-  return { ...status, health: 'degraded', problems: ['disk-dead'], attention, advice };
+  const verdict = verdictWith({ ...status, advice }, 'disk-dead');
+  return { ...status, health: 'degraded', verdict, problems: ['disk-dead'], attention, advice };
 }
 
 export function readAttached({ paths, name }: MirrorAccess): ObservedStatus['attached'] {
@@ -94,7 +98,9 @@ export function withServiceAdvice(
   const advice = withServiceCommands(status.advice, servicesIn(paths));
   if (advice === status.advice) return status;
   const attention = { ...status.attention, action: formatAdvice(advice) };
-  return { ...status, attention, advice: describeAdvice(advice) };
+  const steps = describeAdvice(advice);
+  const step = chooseStep(steps, status.legs, status.verdict.problem);
+  return { ...status, verdict: { ...status.verdict, step }, attention, advice: steps };
 }
 
 /** The daemon of another machine omits its hooks, and one of an earlier version the schedule too. Incidents are those of this machine. */

@@ -17,13 +17,14 @@ export function buildStatus(seen: Observation): MirrorStatus {
   const engine = seen.source === 'daemon' ? seen.engine : null;
   // The `recordErrors` of a daemon include that of the last check.
   const errors = [seen.stateError, engine === null ? seen.checkError : null, ...seen.recordErrors];
-  const { health, attention, advice, problems } = diagnose(seen);
+  const { health, verdict, attention, advice, problems } = diagnose(seen);
   const unknown = findUnknown(seen);
   return {
     name: definition.name,
     active: seen.active,
     pid: seen.pid,
     health,
+    verdict,
     activity,
     sizeBytes: definition.sizeBytes,
     regionSizeBytes: definition.regionSizeBytes,

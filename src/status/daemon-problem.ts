@@ -1,6 +1,9 @@
-/** What to do about a process that has locked a mirror, and does not answer. */
+/** What to do about a process that has locked a mirror and does not answer, or that is missing. */
 
 import { type Advice, command, step } from '../core/advice.ts';
+import { describeAdvice } from '../schema/status/advice-step.ts';
+import type { ObservedStatus } from '../schema/status/mirror-status.ts';
+import { firstStep, type Verdict, withNews } from '../schema/status/verdict.ts';
 import type { DaemonProcess } from '../state-dir/mirror-lock.ts';
 
 /** `lacksLegs`: the process may have the only copy, in files that were deleted. */
@@ -10,14 +13,10 @@ export function actionForSilentDaemon(
 ): Advice {
   if (isStopped)
     return [
-      step('it was stopped by a signal'),
-      step('to continue it: ', command`kill -CONT ${String(pid)}`),
+      step('it was stopped by a signal; to continue it: ', command`kill -CONT ${String(pid)}`),
     ];
   if (isZombie)
-    return [
-      step('it ends when its last request does'),
-      step('let the disk answer, or disconnect it'),
-    ];
+    return [step('it ends when its last request does; let the disk answer, or disconnect it')];
   const wait = step('if it is starting or stopping, wait');
   const save = lacksLegs
     ? [step(`if legs were deleted, first copy them from /proc/${pid ?? 'PID'}/fd`)]
@@ -30,4 +29,22 @@ export function actionForSilentDaemon(
           step('if it hangs: ', command`kill -KILL ${pid}`),
         ];
   return [wait, ...save, ...end];
+}
+
+/** The store does not know that an activation waits on this machine, or that the mirror should be active. */
+export function verdictWithoutDaemon(status: ObservedStatus): Verdict {
+  const { name, active, waiting, shouldBeActive, service, verdict, legs } = status;
+  if (active || verdict.problem !== null) return verdict;
+  if (waiting !== null) {
+    const headline = waiting.standby ? 'This machine stands by' : 'The activation waits';
+    const next = firstStep(waiting.advice, legs) ?? '';
+    return withNews(status, { problem: null, headline, step: next });
+  }
+  if (!shouldBeActive) return verdict;
+  const start =
+    service === null
+      ? command`mirrorctl activate ${name} --detach`
+      : command`systemctl start ${service}`;
+  const next = firstStep(describeAdvice([step('', start)]), legs) ?? 'activate the mirror';
+  return withNews(status, { problem: null, headline: 'The daemon is not running', step: next });
 }

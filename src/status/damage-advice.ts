@@ -15,6 +15,7 @@ import type { MirrorDefinition } from '../schema/definition.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { actionToBringBack, formatByteRanges } from './bytes-problem.ts';
 import { actionToRepair, formatBlocks, healingStoppedAttention } from './damage-problem.ts';
+import type { Finding } from './observation.ts';
 
 export interface DamagedMirror {
   readonly name: string;
@@ -110,23 +111,22 @@ export function adviseOnHeldLeg(
   { name, legs }: DamagedMirror,
   definition: MirrorDefinition,
   inSync: readonly number[],
-): Attention | null {
+): Finding | null {
   const held = legs.find(({ isOnline, damage }, leg) => {
     if (isOnline) return damage.disputed;
     if (definition.legs[leg]?.stage !== 'leaving') return false;
     return damage.disputed || (damage.unheard?.length && inSync.includes(leg + 1));
   });
   if (held === undefined) return null;
-  if (!held.isOnline)
-    return { status: formatHeld(held), action: bringBackOrGiveUp(name, legs.indexOf(held)) };
-  return {
-    status: formatHeld(held),
-    action: [step('to overwrite it: ', command`mirrorctl leg clear ${name} ${legs.indexOf(held)}`)],
-  };
+  const leg = legs.indexOf(held);
+  const action = held.isOnline
+    ? [step('to overwrite it: ', command`mirrorctl leg clear ${name} ${leg}`)]
+    : bringBackOrGiveUp(name, leg);
+  return { status: formatHeld(held), action, leg };
 }
 
 /** The advice for a leg that is away ends its hold. */
-export function withHeldLegs(found: Attention | null, { legs }: DamagedMirror): Attention | null {
+export function withHeldLegs(found: Finding | null, { legs }: DamagedMirror): Finding | null {
   const held = legs.filter(({ damage }) => damage.disputed).map(formatHeld);
   return found && { ...found, status: [found.status, ...held].join('; ') };
 }

@@ -48,6 +48,9 @@ export const orReplace = (place: LegPlace, purpose = 'to replace it'): Advice =>
     ? []
     : [step(`${purpose}: `, command`mirrorctl leg replace ${place.mirror} ${place.index} NEW`)];
 
+export const GONE = 'LEG is gone';
+const OFFLINE = { state: 'out', letter: 'D', headline: 'LEG is offline' } as const;
+
 interface LegFacts {
   /** Why the leg could not be opened; null: it is open. */
   readonly missing: MirrorError | null;
@@ -72,12 +75,18 @@ function missingProblem(place: LegPlace, error: MirrorError, target?: PathTarget
   const { mirror, index, path } = place;
   const clear = command`mirrorctl leg clear ${mirror} ${index}`;
   const cause = causeIn(error, path);
-  if (error.code === 'LEG_OFFLINE')
-    return { state: 'out', letter: 'D', cause, action: [step('', clear)] };
+  if (error.code === 'LEG_OFFLINE') return { ...OFFLINE, cause, action: [step('', clear)] };
   // The stand-in of a missing leg is another file than whatever is at its path.
   if (error.code === 'LEG_NOT_FOUND' && target?.leadsTo === 'other') {
     const action = [step('to use it: ', clear), ...orReplace(place)];
-    return { state: 'missing', letter: 'D', cause: 'was missing, and is there now', action };
+    const cause = 'was missing, and is there now';
+    return {
+      state: 'missing',
+      letter: 'D',
+      headline: 'LEG is back, but not in use',
+      cause,
+      action,
+    };
   }
   const remedies: Partial<Record<MirrorErrorCode, string>> = {
     LEG_FOREIGN: 'to overwrite it',
@@ -85,7 +94,8 @@ function missingProblem(place: LegPlace, error: MirrorError, target?: PathTarget
   };
   const remedy = remedies[error.code] ?? `restore ${quoted(path)}, then`;
   const action = [step(`${remedy}: `, clear), ...orReplace(place), ...actionIfMoved(mirror)];
-  return { state: 'missing', letter: 'D', cause, action };
+  const headline = error.code === 'LEG_NOT_FOUND' ? GONE : 'LEG cannot be used';
+  return { state: 'missing', letter: 'D', headline, cause, action };
 }
 
 function shortenedProblem({ mirror, index, path, isIrreplaceable }: LegPlace): LegProblem {
@@ -93,13 +103,14 @@ function shortenedProblem({ mirror, index, path, isIrreplaceable }: LegPlace): L
     ? [step(`restore ${quoted(path)}, then: `, command`mirrorctl leg clear ${mirror} ${index}`)]
     : [step('', command`mirrorctl leg replace ${mirror} ${index} NEW`)];
   const cause = 'was shortened on its server, and has lost data';
-  return { state: 'missing', letter: 'D', cause, action };
+  return { state: 'missing', letter: 'D', headline: 'LEG was shortened', cause, action };
 }
 
 /** The leg is not given up, so it stays alive. */
 export const STALLED: LegProblem = {
   state: 'alive',
   letter: 'A',
+  headline: 'LEG does not respond',
   cause: 'does not respond; requests wait for it',
   action: [
     step('check its disk, and whether its file system is frozen'),
@@ -158,14 +169,15 @@ export function targetProblem(place: LegPlace, target: PathTarget): LegProblem {
   const { mirror, index } = place;
   const clear = command`mirrorctl leg clear ${mirror} ${index}`;
   const otherwise = [...orReplace(place), ...actionIfMoved(mirror)];
-  const lost = { state: 'missing', letter: 'D' } as const;
+  const lost = { state: 'missing', letter: 'D', headline: GONE } as const;
   if (target.isRemoved) {
     const action = [step('connect it again, then: ', clear), ...otherwise];
     return { ...lost, cause: 'is gone: its disk was removed', action };
   }
   if (target.leadsTo === 'other') {
     const cause = 'has another file or device under its name now';
-    return { ...lost, cause, usesOld: true, action: [step('to use the new one: ', clear)] };
+    const action = [step('to use the new one: ', clear)];
+    return { ...lost, headline: 'LEG was exchanged', cause, usesOld: true, action };
   }
   const action = [step('put it back'), ...otherwise];
   return { ...lost, cause: 'was deleted or renamed', usesOld: true, action };
@@ -184,7 +196,13 @@ export function loopProblem({ mirror, index }: LegPlace, { text, path }: LoopUse
       command`mirrorctl leg fail ${mirror} ${index}`,
     ),
   ];
-  return { state: 'alive', letter: 'A', cause: `is under ${text}`, action };
+  return {
+    state: 'alive',
+    letter: 'A',
+    headline: 'LEG is under a loop device',
+    cause: `is under ${text}`,
+    action,
+  };
 }
 
 /** `isPrimary`: it still is, because no other leg could replace it. */
@@ -209,6 +227,7 @@ function writtenProblem(
   return {
     state: 'out',
     letter: 'D',
+    headline: 'LEG was changed from outside',
     cause: `is offline: it was written through ${writer}`,
     action,
   };
@@ -220,11 +239,11 @@ function offlineProblem(place: LegPlace, leg: LegState): LegProblem {
   const problem = leg.connection?.problem ?? null;
   if (problem !== null) {
     const action = actionAfterDisconnect(place, leg.connection?.lacksEtcd === true);
-    return { state: 'out', letter: 'D', cause: `is offline: ${problem}`, action };
+    return { ...OFFLINE, cause: `is offline: ${problem}`, action };
   }
   const failure = leg.failure === END_OF_DEVICE ? END_OF_DEVICE : ABANDONED;
   const cause = `is offline: ${formatErrno(failure)}`;
-  return { state: 'out', letter: 'D', cause, action: actionAfterFailure(place, failure) };
+  return { ...OFFLINE, cause, action: actionAfterFailure(place, failure) };
 }
 
 /** For a remote leg that is not connected. */
@@ -248,7 +267,8 @@ function failureProblem(place: LegPlace, leg: LegState): LegProblem | null {
   // The device responds again, or has its size again.
   const isOver = leg.failure === ABANDONED || leg.failure === END_OF_DEVICE;
   const failure = isOver ? null : leg.failure;
-  return { state, letter: leg.letter, cause, action: actionAfterFailure(place, failure) };
+  const headline = isNoSpace(failure) ? 'LEG is full' : 'LEG has failed';
+  return { state, letter: leg.letter, headline, cause, action: actionAfterFailure(place, failure) };
 }
 
 export function fullLegsAttention({ name, legs }: MirrorDefinition): Attention {

@@ -206,9 +206,19 @@ export interface LegProblem {
   readonly letter: LegStatus['letter'];
   /** Follows the path of the leg: `does not exist`. */
   readonly cause: string;
+  /** See `News`. */
+  readonly headline: string;
   /** The mirror still reads and writes the file or device that the path led to before. */
   readonly usesOld?: boolean;
   readonly action: Advice;
+}
+
+/** A problem as a row of problems.ts finds it. */
+export interface Finding extends Attention {
+  /** Replaces the headline of the row. */
+  readonly headline?: string | undefined;
+  /** The leg that the headline names. */
+  readonly leg?: number | undefined;
 }
 
 export interface ObservedLeg
@@ -245,6 +255,8 @@ interface CommonFacts extends BasicFacts, Pick<MirrorStatus, ReportedKey> {
   /** Why the state file cannot be written by a daemon, or read without one. */
   readonly stateError: MirrorError | null;
   readonly damage: DamagedMirror;
+  /** The bytes of `mismatchedRegions`. */
+  readonly mismatches: ByteRanges;
 }
 
 export interface ActiveObservation extends CommonFacts, DaemonFacts {

@@ -2,7 +2,7 @@
 
 import { NO_BYTES } from '../core/byte-ranges.ts';
 import { legIndex } from '../core/units.ts';
-import { rangesInSync } from '../engine/changes/last-copy.ts';
+import { disputedBytes, rangesInSync } from '../engine/changes/last-copy.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { namesBytes } from '../schema/damage-record.ts';
 import { counterOf, type EngineView } from '../schema/status/engine-counters.ts';
@@ -39,6 +39,10 @@ export function observeActive(facts: DaemonFacts, snapshot: EngineSnapshot): Act
     stateError: store.stateError,
     damage: damagedMirrorIn(facts, engine),
     mismatchedRegions: engine.differingRegions,
+    mismatches:
+      engine.differingRegions === 0
+        ? NO_BYTES
+        : disputedBytes(facts.definition, facts.view.differing),
     lostRanges: engine.lost,
     checksums: checksumsOf(facts, engine),
     spares: [],

@@ -20,6 +20,7 @@ import { describeChoice } from '../engine/activation/activation-plan.ts';
 import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { countUncompared } from '../schema/check-report.ts';
+import { namesBytes } from '../schema/damage-record.ts';
 import { type LegDefinition, logPlaceOf, type MirrorDefinition } from '../schema/definition.ts';
 import { actionForUnreadable, formatByteRanges, formatUnreadable } from './bytes-problem.ts';
 import { adviseOnDamage, whileReadOnly } from './damage-advice.ts';
@@ -27,6 +28,7 @@ import { healingStoppedAttention } from './damage-problem.ts';
 import {
   actionIfMoved,
   actionWithoutPrimary,
+  GONE,
   orReplace,
   placeOf,
   STALLED,
@@ -34,6 +36,7 @@ import {
 } from './leg-problem.ts';
 import type {
   ActiveObservation,
+  Finding,
   InactiveObservation,
   LegProblem,
   Observation,
@@ -52,26 +55,27 @@ function formatOutOfSync({ definition, regionCount, engine }: ActiveObservation)
 }
 
 /** Null: no request waits beyond the time limit. */
-export function stalledAttention({ definition, engine }: ActiveObservation): Attention | null {
+export function stalledAttention({ definition, engine }: ActiveObservation): Finding | null {
   const { legs, log } = definition;
   // No setting ends the wait for a local device, so its advice comes first.
   const local = engine.stalled.find((place) => place === 'log' || !engine.legs[place]?.connection);
   if (local !== undefined) {
     const what = local === 'log' ? `the dirty log ${logPlaceOf(log)}` : `leg ${legs[local]?.path}`;
-    return { status: `${what} ${STALLED.cause}`, action: STALLED.action };
+    const subject = local === 'log' ? { headline: 'The log does not respond' } : { leg: local };
+    return { status: `${what} ${STALLED.cause}`, action: STALLED.action, ...subject };
   }
-  const remote = engine.legs.flatMap((leg, index): Attention[] => {
+  const remote = engine.legs.flatMap((leg, index): Finding[] => {
     if (!engine.stalled.some((place) => place === index)) return [];
     const place = placeOf(definition, index, engine);
     const { cause, action } = stalledProblem(place, leg);
-    return [{ status: `leg ${place.path} ${cause}`, action }];
+    return [{ status: `leg ${place.path} ${cause}`, action, leg: index }];
   });
   const [first] = remote;
   if (first === undefined) return null;
-  return { status: remote.map(({ status }) => status).join('; '), action: first.action };
+  return { ...first, status: remote.map(({ status }) => status).join('; ') };
 }
 
-export function blockedWritesAttention(seen: ActiveObservation): Attention {
+export function blockedWritesAttention(seen: ActiveObservation): Finding {
   const { definition, engine } = seen;
   const [{ name, legs }, { blockedWrites, legs: states }] = [definition, engine];
   const failed = states.findIndex(({ isOffline, letter }, leg) => {
@@ -84,6 +88,7 @@ export function blockedWritesAttention(seen: ActiveObservation): Attention {
   return {
     status: `${writes} blocked by the failure of leg ${legs[failed]?.path}${cause}; ${formatOutOfSync(seen)}`,
     action: [step('', command`mirrorctl leg clear ${name} ${place.index}`), ...orReplace(place)],
+    leg: Math.max(failed, 0),
   };
 }
 
@@ -117,7 +122,7 @@ export function deletedAttention({ definition, engine }: ActiveObservation): Att
 }
 
 /** Names the worst leg of an active mirror. Null: no leg needs an action. */
-export function failedLegAttention(seen: ActiveObservation): Attention | null {
+export function failedLegAttention(seen: ActiveObservation): Finding | null {
   const { definition, engine, legProblems } = seen;
   const { name, legs } = definition;
   // A leg that is being replaced needs no action, unless its replacement has no other source.
@@ -149,11 +154,26 @@ export function failedLegAttention(seen: ActiveObservation): Attention | null {
   const further =
     away == null || away === worst ? [] : prefixed(`for ${pathOf(away)}: `, away.action);
   const status = `leg ${pathOf(worst)} ${worst.cause}${use}; ${formatOutOfSync(seen)}`;
-  return orWithoutPrimary({ status, action: [...action, ...further] }, seen);
+  const headline = headlineOfLegs(
+    legProblems.map((problem) => problem?.headline ?? null),
+    worst.headline,
+  );
+  const leg = legProblems.indexOf(worst);
+  return orWithoutPrimary({ status, action: [...action, ...further], headline, leg }, seen);
+}
+
+/** `all`: the headline of each leg; null: it is good. `worst`: that of the leg which the advice is for. */
+function headlineOfLegs(all: readonly (string | null)[], worst: string): string {
+  const bad = all.filter((headline) => headline !== null);
+  if (bad.length < 2) return worst;
+  const state = bad.every((headline) => headline === GONE) ? 'are gone' : 'have trouble';
+  return bad.length === all.length
+    ? `All legs ${state}`
+    : `LEG and ${bad.length - 1} more ${state}`;
 }
 
 /** Adds the last way out if the primary has failed before recovery has completed another leg. */
-export function orWithoutPrimary(attention: Attention, seen: ActiveObservation): Attention {
+export function orWithoutPrimary(attention: Finding, seen: ActiveObservation): Finding {
   const { definition, engine, legProblems, store } = seen;
   const { primary, legs, inSync } = engine;
   const { isOffline, letter, failure = null } = legs[primary] ?? {};
@@ -169,7 +189,7 @@ export function orWithoutPrimary(attention: Attention, seen: ActiveObservation):
 }
 
 /** Names the first leg that the next activation cannot use. Null: no leg needs an action now. */
-export function unusableLegAttention(seen: InactiveObservation): Attention | null {
+export function unusableLegAttention(seen: InactiveObservation): Finding | null {
   const { definition, faults, plan, primary, withoutPrimary = [] } = seen;
   // A leg that is being replaced needs no action, unless its replacement has no source.
   const first = faults.findIndex((fault, index) => {
@@ -187,7 +207,23 @@ export function unusableLegAttention(seen: InactiveObservation): Attention | nul
     !plan.ok &&
     plan.error.code === 'LEG_CHANGED' &&
     plan.error.advice.every((way) => action.includes(way));
-  return { status: isOfRefusal ? `${status}; ${plan.error.message}` : status, action };
+  const all = faults.map((fault, index) => fault && headlineOfFault(seen, index));
+  const headline = headlineOfLegs(all, headlineOfFault(seen, leg));
+  return {
+    status: isOfRefusal ? `${status}; ${plan.error.message}` : status,
+    action,
+    headline,
+    leg,
+  };
+}
+
+function headlineOfFault(
+  { definition, faults, changedLegs }: InactiveObservation,
+  leg: number,
+): string {
+  if (definition.legs[leg]?.offline !== undefined) return 'LEG is offline';
+  if (changedLegs.includes(leg)) return 'LEG was changed from outside';
+  return faults[leg]?.startsWith('does not exist') ? GONE : 'LEG cannot be used';
 }
 
 const hasUsablePrimary = ({ primary, faults }: InactiveObservation): boolean =>
@@ -229,12 +265,12 @@ function replaceIfPossible(
 }
 
 /** Null: no remote leg is known to have lost its connection. */
-export function connectionAttention({ definition, engine }: ActiveObservation): Attention | null {
+export function connectionAttention({ definition, engine }: ActiveObservation): Finding | null {
   for (const [index, { connection, isOffline }] of engine.legs.entries()) {
     if (isOffline || connection?.connected !== false || connection.problem === null) continue;
     const leg = `leg ${definition.legs[index]?.path}`;
     const status = `${leg} is not connected: ${connection.problem}; requests wait for it`;
-    return { status, action: [] };
+    return { status, action: [], leg: index };
   }
   return null;
 }
@@ -290,8 +326,14 @@ export function uncomparedAttention({ definition, check, source }: Observation):
   return { status, action: [step('', next)] };
 }
 
-export const damageAttention = (seen: Observation): Attention | null =>
-  activateIfLegIsGone(seen, adviseOnDamage(seen.damage));
+export function damageAttention(seen: Observation): Finding | null {
+  const found = activateIfLegIsGone(seen, adviseOnDamage(seen.damage));
+  const [leg, ...others] = seen.damage.legs.flatMap(({ isOnline, damage }, index) =>
+    isOnline && namesBytes(damage) ? [index] : [],
+  );
+  const headline = others.length === 0 ? undefined : `${others.length + 1} legs are damaged`;
+  return found && { ...found, headline, leg };
+}
 
 /** No check of an inactive mirror reaches a leg that is gone, and only an activation ends its replacement. */
 function activateIfLegIsGone(seen: Observation, repair: Attention | null): Attention | null {
@@ -303,29 +345,37 @@ function activateIfLegIsGone(seen: Observation, repair: Attention | null): Atten
   };
 }
 
-export function recoveryAttention(seen: ActiveObservation): Attention {
+export function recoveryAttention(seen: ActiveObservation): Finding {
   const { name, legs } = seen.definition;
   const outOfSync = formatOutOfSync(seen);
   if (seen.readOnly) {
     return {
       status: `${outOfSync}; a read-only mirror is not recovered`,
+      headline: 'The legs are not in sync',
       action: [step('', ...allowWrites(seen.definition))],
     };
   }
   if (seen.engine.recovery.paused) {
     const status = `${outOfSync}; recovery is paused`;
-    return { status, action: [step('', command`mirrorctl recovery resume ${name}`)] };
+    const action = [step('', command`mirrorctl recovery resume ${name}`)];
+    return { status, action, headline: 'Recovery is paused' };
   }
   const leaving = legs.findIndex(({ stage }) => stage === 'leaving');
   const replacement =
     leaving < 0
       ? ''
       : `leg ${legs[leaving]?.path} is being replaced by ${legs[leaving + 1]?.path}; `;
-  return { status: `${replacement}${outOfSync}, recovery is running`, action: [] };
+  const behind = seen.engine.online.filter((leg) => !seen.engine.inSync.includes(leg));
+  return {
+    status: `${replacement}${outOfSync}, recovery is running`,
+    action: [],
+    headline: behind.length === 1 ? undefined : 'The legs are being brought in sync',
+    leg: behind[0],
+  };
 }
 
 /** Null: the next activation copies nothing, or cannot be planned. */
-export function plannedCopyAttention(seen: InactiveObservation): Attention | null {
+export function plannedCopyAttention(seen: InactiveObservation): Finding | null {
   const { definition, plan } = seen;
   if (!plan.ok || plan.value.copyRegions === 0) return null;
   const { copyRegions, copyBytes, sourcePath, reason } = plan.value;
@@ -346,13 +396,26 @@ export function plannedCopyAttention(seen: InactiveObservation): Attention | nul
     ? `only what differs in ${amount}, and ${choice}`
     : `${amount} from ${sourcePath}`;
   return {
+    headline: hasCrashed(seen) ? CRASHED : undefined,
     status: `the next activation copies ${copied}: ${reason}`,
     action: [step('', command`mirrorctl activate ${definition.name} --detach`)],
   };
 }
 
+const CRASHED = 'The mirror has crashed';
+
+const hasCrashed = ({ plan, nodes }: InactiveObservation): boolean =>
+  (plan.ok && plan.value.crash?.isLast === true) || nodes.some(({ alive }) => !alive);
+
+/** For a mirror without a problem. Empty: there is nothing to say. */
+export function quietHeadline(seen: Observation): string {
+  if (seen.source === 'store') return hasCrashed(seen) ? CRASHED : 'The mirror is not active';
+  if (seen.injectedFaults.length > 0) return 'Faults are injected';
+  return seen.definition.legs.length === 1 ? 'There is no second copy' : '';
+}
+
 /** Null: no block has failed its checksum, or its leg was accepted since. */
-export function healedAttention({ definition, engine }: ActiveObservation): Attention | null {
+export function healedAttention({ definition, engine }: ActiveObservation): Finding | null {
   const counts = engine.legs.map(({ unacceptedErrors }) => unacceptedErrors);
   const index = counts.indexOf(Math.max(...counts));
   const count = counts[index] ?? 0;
@@ -362,17 +425,19 @@ export function healedAttention({ definition, engine }: ActiveObservation): Atte
   return {
     status: `leg ${place.path} had wrong data in ${blocks}; all of that damage is repaired`,
     action: orReplace(place, 'if that happens again, replace it'),
+    leg: index,
   };
 }
 
 /** Null: no leg is slow. */
-export function slowLegAttention({ definition, engine }: ActiveObservation): Attention | null {
+export function slowLegAttention({ definition, engine }: ActiveObservation): Finding | null {
   const index = engine.legs.findIndex(({ readings }) => readings.slow);
   if (index < 0) return null;
   const place = placeOf(definition, index, engine);
   return {
     status: `leg ${place.path} is slow: a read takes ${engine.legs[index]?.readings.slowReadMs} ms`,
     action: [step('check its disk or connection'), ...orReplace(place)],
+    leg: index,
   };
 }
 

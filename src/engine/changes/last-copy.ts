@@ -108,7 +108,7 @@ export function findLastCopies<Asked extends Step>(
 const DECIDED_BY_RECORDS: readonly Step['change'][] = ['trustLeg', 'setPrimary', 'dropChecksums'];
 
 /** In a disputed region of which no record says who is wrong, any leg may be. */
-function withDisputes(mirror: MirrorCopies): MirrorCopies {
+export function undecidedBytes(mirror: Omit<MirrorCopies, 'lost'>): ByteRanges {
   const unit = mirror.definition.regionSizeBytes;
   const decided = mirror.legs
     .flatMap(({ damage }) => doubtedBytes(damage))
@@ -116,7 +116,11 @@ function withDisputes(mirror: MirrorCopies): MirrorCopies {
       between(range.offset - (range.offset % unit), Math.ceil(endOf(range) / unit) * unit),
     );
   const held = mirror.legs.flatMap(({ damage }) => damage.disputed ?? []);
-  const open = joinRanges([...held, ...withoutBytes(mirror.disputed, joinRanges(decided))]);
+  return joinRanges([...held, ...withoutBytes(mirror.disputed, joinRanges(decided))]);
+}
+
+function withDisputes(mirror: MirrorCopies): MirrorCopies {
+  const open = undecidedBytes(mirror);
   const legs = mirror.legs.map((leg) => ({ ...leg, damage: withSuspect(leg.damage, open) }));
   return { ...mirror, legs };
 }

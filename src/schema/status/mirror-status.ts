@@ -28,6 +28,7 @@ import { adviceSteps, stepsOrText } from './advice-step.ts';
 import { etcdStatus, risk } from './cluster-status.ts';
 import { checkSchedule, hookStatus } from './hooks-and-schedule.ts';
 import { spareStatus, takeoverStatus } from './spare-status.ts';
+import { type Verdict, verdict, verdictFromHealth } from './verdict.ts';
 
 export const STATUS_SCHEMA = 'mirrorctl.status/1';
 
@@ -287,6 +288,8 @@ const reportedStatus = object({
   active: flag,
   pid: maybeCount,
   health: oneOf('ok', 'degraded', 'failed', 'unknown'),
+  /** Null: the daemon is older than this key. `mirrorStatus` then derives one. */
+  verdict: withDefault(nullable(verdict), null),
   activity: oneOf('idle', 'recovering', 'paused', 'checking'),
   sizeBytes: count,
   regionSizeBytes: count,
@@ -353,14 +356,13 @@ const reportedStatus = object({
   /** The keys whose null, false, 0 or empty list does not mean "none"; see `UnknownKey`. */
   unknown: withDefault(listOf(text), []),
 });
-export type MirrorStatus = ValueOf<typeof reportedStatus>;
-export const mirrorStatus = converted(
-  reportedStatus,
-  (status): MirrorStatus => ({
-    ...status,
-    advice: stepsOrText(status.advice, status.attention.action),
-  }),
-);
+export type MirrorStatus = Omit<ValueOf<typeof reportedStatus>, 'verdict'> & {
+  readonly verdict: Verdict;
+};
+export const mirrorStatus = converted(reportedStatus, (status): MirrorStatus => {
+  const advice = stepsOrText(status.advice, status.attention.action);
+  return { ...status, advice, verdict: status.verdict ?? verdictFromHealth({ ...status, advice }) };
+});
 
 /** A key of the status, or `KEY.PART` for a part of its value or of each of its items. */
 export type UnknownKey =

@@ -10,6 +10,7 @@ import type { ControlAnswer, ControlRequest } from '../../daemon/control/protoco
 import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import type { LogDump } from '../../forensics/log/log-dump.ts';
 import { type MirrorStatus, NO_IO, NO_RECOVERY } from '../../schema/status/mirror-status.ts';
+import { unknownVerdict } from '../../schema/status/verdict.ts';
 import type { Source } from './mirror-watch.ts';
 
 /** Throws LOG_MAGIC_MISSING if the log has no valid header. */
@@ -72,6 +73,7 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     active: false,
     pid: null,
     health: 'unknown',
+    verdict: unknownVerdict('This is a log without its legs'),
     activity: 'idle',
     sizeBytes: dump.mirrorSizeBytes ?? regionCount * regionSizeBytes,
     regionSizeBytes,

@@ -22,6 +22,7 @@ import type { CounterReading } from '../../daemon/control/protocol/region-map.ts
 import type { EngineEvent } from '../../schema/event.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { isOnline, NO_IO } from '../../schema/status/mirror-status.ts';
+import { unknownVerdict } from '../../schema/status/verdict.ts';
 import { calculateSample, type Sample } from './rate-samples.ts';
 import { countRegions, damagedRegions } from './region-counts.ts';
 import { RegionMap, type RegionMapListener } from './region-states.ts';
@@ -333,6 +334,7 @@ function withoutEngine(status: MirrorStatus): MirrorStatus {
     active: false,
     pid: null,
     health: 'unknown',
+    verdict: unknownVerdict('The daemon has ended'),
     activity: 'idle',
     keptRegions: null,
     recoveringRegions: 0,

@@ -6,6 +6,13 @@ export const RUNNING: MirrorStatus = {
   active: true,
   pid: 4711,
   health: 'ok',
+  verdict: {
+    safety: 'safe',
+    legs: [0, 1],
+    problem: null,
+    text: 'All data is safe on a.img and b.img.',
+    step: '',
+  },
   activity: 'idle',
   sizeBytes: 67_108_864,
   regionSizeBytes: 524_288,

@@ -1,0 +1,88 @@
+/**
+ * Decides whether the data of a mirror is safe. It looks only at facts, not at the problem that is
+ * shown, so a mild problem cannot hide a grave one. The first answer that applies counts:
+ *
+ *   facts out of date ─▶ bytes lost ─▶ no complete leg works ─▶ legs differ ─▶ not compared ─▶ safe
+ *
+ * Damage that no read or check has met is not a fact. test/model compares the answer with the legs.
+ */
+
+import { type ByteRanges, bytesIn, joinRanges, withoutBytes } from '../core/byte-ranges.ts';
+import { formatBytes } from '../core/sizes.ts';
+import { findIntactLegs } from '../engine/activation/activation-plan.ts';
+import { mayHave, undecidedBytes } from '../engine/changes/last-copy.ts';
+import { isNoSpace } from '../io/syscalls/io-error.ts';
+import { countUncompared } from '../schema/check-report.ts';
+import { namesBytes } from '../schema/damage-record.ts';
+import { NOT_KNOWN, type Safety } from '../schema/status/verdict.ts';
+import { areAllDeleted } from './leg-problem.ts';
+import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
+
+const atRisk = (reason: string): Safety => ({
+  safety: 'at-risk',
+  sentence: `Data is at risk: ${reason}.`,
+});
+
+export function judgeSafety(seen: Observation): Safety {
+  if (isOutOfDate(seen)) return NOT_KNOWN;
+  const lost = bytesIn(findLostBytes(seen));
+  if (lost > 0)
+    return { safety: 'lost', sentence: `Data is lost: ${formatBytes(lost)} cannot be read.` };
+  if (seen.interruptedRollback !== null) return atRisk('it is half old, half new');
+  if (seen.source === 'daemon' && areAllDeleted(seen.engine.inSync, seen.targets))
+    return atRisk('only the daemon has it');
+  if (seen.source === 'store' && !seen.plan.ok && seen.canServe) return NOT_KNOWN;
+  const complete = seen.source === 'daemon' ? completeWhileActive(seen) : completeAtStart(seen);
+  const records = seen.damage.legs.map(({ damage }) => damage);
+  const legs = complete.filter((leg) => records[leg] !== undefined && !namesBytes(records[leg]));
+  if (legs.length === 0) return atRisk('no good leg has it all');
+  const known = { definition: seen.definition, legs: seen.damage.legs, disputed: seen.mismatches };
+  if (undecidedBytes(known).length > 0) return atRisk('any leg may be wrong');
+  return isUnconfirmed(seen) ? NOT_KNOWN : { safety: 'safe', legs };
+}
+
+function isOutOfDate(seen: Observation): boolean {
+  if (seen.source === 'store') return seen.silentDaemon !== null;
+  return seen.store.obstacle !== null || seen.store.isReloading;
+}
+
+function isUnconfirmed(seen: Observation): boolean {
+  if (seen.mismatchedRegions === null || countUncompared(seen.check) > 0) return true;
+  return seen.source === 'daemon' && seen.store.unconfirmed.regions > 0;
+}
+
+/** Given up, unreadable, or wrong on every leg. */
+function findLostBytes(seen: Observation): ByteRanges {
+  const { legs } = seen.damage;
+  const wrong = joinRanges(legs.flatMap(({ damage }) => damage.wrong));
+  const nowhere = legs.reduce((rest, leg) => withoutBytes(rest, mayHave(leg, rest)), wrong);
+  const unreadable = seen.source === 'daemon' ? seen.engine.unreadable : [];
+  return joinRanges([...seen.lostRanges, ...unreadable, ...nowhere]);
+}
+
+/** The legs that have missed no write, and that work. A full leg keeps what it has. */
+function completeWhileActive({ engine, legProblems }: ActiveObservation): readonly number[] {
+  return (engine.current ?? engine.inSync).filter((leg) => {
+    const [problem, state] = [legProblems[leg], engine.legs[leg]];
+    if (state?.connection?.connected === false) return false;
+    return (
+      problem === null || (problem?.state === 'write-failed' && isNoSpace(state?.failure ?? null))
+    );
+  });
+}
+
+/** The legs in which the next activation would find all writes. */
+function completeAtStart({
+  plan,
+  legs,
+  canServe,
+  syncState,
+}: InactiveObservation): readonly number[] {
+  if (!plan.ok || !canServe) return [];
+  const { primary, copyRegions } = plan.value;
+  const intact = findIntactLegs(plan.value);
+  return syncState.inSync.filter(
+    (leg) =>
+      legs[leg]?.cause === null && (leg === primary || copyRegions === 0 || intact.includes(leg)),
+  );
+}
