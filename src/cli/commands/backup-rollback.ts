@@ -38,7 +38,7 @@ export const command: Command = {
   losesData: true,
   dashboard: {
     label: 'Roll back to a backup',
-    usual: ['--at', '--backup-first'],
+    usual: ['DIR', '--at', '--backup-first'],
     offers: () => [{ rank: 'last' }],
   },
   examples: [
