@@ -2,26 +2,22 @@
 
 import fs from 'node:fs';
 import path from 'node:path';
-import { type ByteRanges, endOf } from '../core/byte-ranges.ts';
+import type { ByteRanges } from '../core/byte-ranges.ts';
 import { MirrorError } from '../core/errors.ts';
 import { areZeroes } from '../io/block-digests.ts';
 import { refuseBackupFile } from '../io/identity/backup-files.ts';
 import { identityAt } from '../io/identity/device-identity.ts';
 import { findOtherWay } from '../io/open/device-holders.ts';
+import { fileSystemOf } from '../io/open/device-properties.ts';
 import { lockFile } from '../io/open/file-locks.ts';
 import { LARGER_FILES } from '../io/open/file-size-limit.ts';
-import { pageAlignedBuffer, setDirect, syncDirectory } from '../io/syscalls/file-calls.ts';
+import { syncDirectory } from '../io/syscalls/file-calls.ts';
 import { removeQuietly } from '../state-dir/write-file.ts';
 import { fileFailed, refuseLocked, refuseTooLarge } from './backup-directory.ts';
 import { nameOf } from './backup-series.ts';
+import { RawImage } from './images.ts';
 import type { JobWatcher } from './job-watcher.ts';
-import { CLUSTER_BYTES } from './qcow2-format.ts';
-import {
-  type ChosenBackup,
-  PIECE_BYTES,
-  type Restoration,
-  refuseDamage,
-} from './restore-backup.ts';
+import { type ChosenBackup, type Restoration, refuseDamage } from './restore-backup.ts';
 import { readBackup } from './verify-backups.ts';
 
 /** Changes nothing. Throws BACKUP_FAILED, CANNOT_CREATE, NOT_PERMITTED or MIRROR_BUSY. */
@@ -75,13 +71,12 @@ async function restoreFile(
   const fd = fs.openSync(part, 'wx', 0o600);
   try {
     lockFile(fd, 'write');
-    const [{ sizeBytes }, writer] = [backup.image, new RunWriter(fd)];
-    fs.ftruncateSync(fd, sizeBytes);
+    const copy = new RawImage(fd, fileSystemOf(part));
+    copy.resize(backup.image.sizeBytes);
     const doing = `restoring ${nameOf(backup)}`;
     const damage = await readBackup(directory, backup, watcher, doing, (cluster, data) => {
-      const offset = cluster * CLUSTER_BYTES;
-      return areZeroes(data) || writer.add(offset, data.subarray(0, sizeBytes - offset));
-    }).finally(() => writer.end());
+      if (!areZeroes(data)) copy.write(cluster, data);
+    });
     refuseDamage(chosen, damage);
     fs.fsyncSync(fd);
     // Hours may have passed.
@@ -95,52 +90,5 @@ async function restoreFile(
     throw fileFailed(target, cause);
   } finally {
     fs.closeSync(fd);
-  }
-}
-
-/** Writes runs of clusters in libuv's pool, while this thread reads and verifies the next ones. */
-class RunWriter {
-  readonly #fd: number;
-  #filling = pageAlignedBuffer(PIECE_BYTES);
-  #spare = pageAlignedBuffer(PIECE_BYTES);
-  #run = { offset: 0, length: 0 };
-  #writing: Promise<void> = Promise.resolve();
-
-  constructor(fd: number) {
-    this.#fd = fd;
-  }
-
-  async add(offset: number, data: Buffer): Promise<void> {
-    if (offset !== endOf(this.#run) || this.#run.length === PIECE_BYTES) await this.#begin(offset);
-    this.#run.length += data.copy(this.#filling, this.#run.length);
-  }
-
-  /** Afterwards no write is in flight, even if it throws. */
-  async end(): Promise<void> {
-    await this.#begin(0);
-    await this.#writing;
-  }
-
-  /** Passes the present run on, and begins the next one at `offset`. */
-  async #begin(offset: number): Promise<void> {
-    await this.#writing;
-    this.#writing = this.#write(this.#run.offset, this.#filling.subarray(0, this.#run.length));
-    // Its error is thrown when the next run begins.
-    this.#writing.catch(() => {});
-    [this.#filling, this.#spare] = [this.#spare, this.#filling];
-    this.#run = { offset, length: 0 };
-  }
-
-  async #write(offset: number, data: Buffer): Promise<void> {
-    for (let done = 0; done < data.length; ) {
-      const rest = data.subarray(done);
-      // Long runs save the copy into the page cache, where that is possible. Short ones are merged there.
-      setDirect(this.#fd, rest.length === PIECE_BYTES);
-      done += await new Promise<number>((resolve, reject) => {
-        fs.write(this.#fd, rest, 0, rest.length, offset + done, (error, count) =>
-          error ? reject(error) : resolve(count),
-        );
-      });
-    }
   }
 }

@@ -6,7 +6,7 @@ import os from 'node:os';
 import { PAGE, systemError } from './files.ts';
 import type { Kernel } from './kernel.ts';
 
-const [F_SETFL, F_OFD_GETLK] = [4, 36];
+const F_OFD_GETLK = 36;
 const [F_RDLCK, F_WRLCK, F_UNLCK] = [0, 1, 2];
 const [SEEK_SET, SEEK_END, SEEK_DATA] = [0, 2, 3];
 const FALLOC_FL_PUNCH_HOLE = 2;
@@ -72,7 +72,6 @@ function callsOnAttributes(kernel: Kernel) {
     },
     /** F_OFD_GETLK or F_OFD_SETLK. */
     fcntl(fd: number, command: number, lock: Uint8Array): number {
-      if (command === F_SETFL) return 0;
       const open = kernel.opened(fd);
       const wanted = lock[0] === F_RDLCK ? 'read' : 'write';
       const isTaken = [...open.file.locks].some(
