@@ -63,8 +63,9 @@ const UP_TO_LAST_IMPORT = /^[\s\S]* from '[^']+';\n/;
 export async function bundleProgram(
   bugs: readonly Patch[] = [],
   sources: string = OWN_SOURCES,
+  limits: readonly Patch[] = SMALL_LIMITS,
 ): Promise<string> {
-  const patches = [...SMALL_LIMITS, ...SHORTCUTS, ...PER_PROCESS, ...bugs];
+  const patches = [...limits, ...SHORTCUTS, ...PER_PROCESS, ...bugs];
   const uses = new Map(patches.map((patch) => [patch, 0]));
   const transform = (original: string, file: string): string => {
     if (!file.startsWith(sources)) return original.replaceAll('../../src', sources);

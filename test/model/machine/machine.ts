@@ -76,6 +76,8 @@ export class Machine {
   readonly program: typeof Entry;
   /** Called when a process of mirrorctl exits, also one that another has started. */
   onExit: (command: Command) => void = () => {};
+  /** The last one that a daemon has started. */
+  scheduledJob: Command | null = null;
   readonly net = nodeNet(this.kernel);
   readonly #timers = promisedTimers(this.kernel.scheduler);
 
@@ -151,8 +153,11 @@ export class Machine {
       get pid() {
         return scheduler.current.process.pid;
       },
-      kill(pid: number): void {
-        if (!scheduler.processes.has(pid)) throw systemError('ESRCH');
+      ...{ once() {}, off() {} },
+      kill(pid: number, signal?: string): void {
+        const target = scheduler.processes.get(Math.abs(pid));
+        if (target === undefined) throw systemError('ESRCH');
+        if (signal === 'SIGKILL') scheduler.endProcess(target);
       },
     };
   }
@@ -213,12 +218,16 @@ export class Machine {
     const { kernel } = this;
     const { scheduler } = kernel;
     const child = Object.assign(new EventEmitter(), { stdio: [], unref() {}, kill() {} });
-    if (file !== NODE) {
+    // The shell of a scheduled job first waits for its disk, which is always there.
+    const job = file === 'sh' ? words[1]?.split(`exec '${NODE}' `)[1] : undefined;
+    if (file !== NODE && job === undefined) {
       queueMicrotask(() => child.emit('error', systemError('ENOENT', file)));
       return child;
     }
     const parent = scheduler.current;
-    const command = this.start(words.slice(2), null);
+    const given = job?.replaceAll("'", '').split(' ') ?? words;
+    const command = this.start(given.slice(2), null);
+    if (job !== undefined) this.scheduledJob = command;
     const { process } = command.thread;
     const inherit = (fd: number, open: OpenFile): OpenFile => {
       process.descriptors.set(fd, open);
@@ -231,7 +240,9 @@ export class Machine {
     });
     scheduler.after(0, () => child.emit('spawn'));
     process.atExit.add(() =>
-      scheduler.after(0, () => child.emit('exit', command.exitCode), parent),
+      ['exit', 'close'].map((event) =>
+        scheduler.after(0, () => child.emit(event, command.exitCode), parent),
+      ),
     );
     const kill = (): void =>
       void scheduler.after(0, () => command.interruption.abort(), command.thread);
