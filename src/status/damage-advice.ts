@@ -15,7 +15,7 @@ import type { MirrorDefinition } from '../schema/definition.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { actionToBringBack, formatByteRanges } from './bytes-problem.ts';
 import { actionToRepair, formatBlocks, healingStoppedAttention } from './damage-problem.ts';
-import type { Finding } from './observation.ts';
+import type { Finding } from './finding.ts';
 
 export interface DamagedMirror {
   readonly name: string;

@@ -213,14 +213,6 @@ export interface LegProblem {
   readonly action: Advice;
 }
 
-/** A problem as a row of problems.ts finds it. */
-export interface Finding extends Attention {
-  /** Replaces the headline of the row. */
-  readonly headline?: string | undefined;
-  /** The leg that the headline names. */
-  readonly leg?: number | undefined;
-}
-
 export interface ObservedLeg
   extends Pick<LegStatus, 'state' | 'letter' | 'cause' | 'usesOld' | 'connection'> {
   readonly readings: LegReadings;

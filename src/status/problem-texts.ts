@@ -25,6 +25,7 @@ import { type LegDefinition, logPlaceOf, type MirrorDefinition } from '../schema
 import { actionForUnreadable, formatByteRanges, formatUnreadable } from './bytes-problem.ts';
 import { adviseOnDamage, whileReadOnly } from './damage-advice.ts';
 import { healingStoppedAttention } from './damage-problem.ts';
+import type { Finding } from './finding.ts';
 import {
   actionIfMoved,
   actionWithoutPrimary,
@@ -36,7 +37,6 @@ import {
 } from './leg-problem.ts';
 import type {
   ActiveObservation,
-  Finding,
   InactiveObservation,
   LegProblem,
   Observation,

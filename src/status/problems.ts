@@ -29,14 +29,10 @@ import { adviseOnRisks } from './cluster-risks.ts';
 import { actionForSilentDaemon } from './daemon-problem.ts';
 import { adviseOnHeldLeg, whileLegIsAway, withHeldLegs } from './damage-advice.ts';
 import { noSumsAttention, sumsFailedAttention } from './damage-problem.ts';
+import type { Finding } from './finding.ts';
 import { areAllDeleted, fullLegsAttention } from './leg-problem.ts';
 import { LOG_FAILURE_TEXT, reattachAction } from './log-problem.ts';
-import type {
-  ActiveObservation,
-  Finding,
-  InactiveObservation,
-  Observation,
-} from './observation.ts';
+import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
 import {
   blockedWritesAttention,
   connectionAttention,
