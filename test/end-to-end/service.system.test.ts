@@ -58,6 +58,12 @@ class Machine extends InProcessMirror {
     await expect.poll(find, WAIT_LIMIT).toBe(role);
   }
 
+  /** A standby enters itself in etcd a moment after its own status shows it. */
+  async findsSuccessor() {
+    const refusal = async () => (await this.run('move', 'm', '--dry-run')).stderr;
+    await expect.poll(refusal, WAIT_LIMIT).not.toContain('NO_STANDBY');
+  }
+
   get socket() {
     return path.join(this.stateDir, 'run/m.control');
   }
@@ -111,6 +117,7 @@ test('the service stays through a restart, moves in order unless its disk is bus
   await expectSteps();
 
   await one.becomes('active');
+  await one.findsSuccessor();
   expect((await two.run('move', 'm', 'nowhere')).stderr).toContain('[NO_STANDBY]');
   expect((await two.run('move', 'm')).stderr).toContain('its disk is in use there');
   await expectSteps(stops('one'), starts('one'));
@@ -120,6 +127,7 @@ test('the service stays through a restart, moves in order unless its disk is bus
   await expectSteps(stops('one'), starts('two'));
 
   await one.becomes('standby');
+  await two.findsSuccessor();
   one.setUnit('b.service', 'false');
   expect((await two.run('move', 'm')).stderr).toMatch(/b.service does not start.*UNIT_FAILED/);
   await expectSteps(stops('two'), 'one start a.mount', 'one stop a.mount', starts('two'));
@@ -138,6 +146,7 @@ test('a machine whose daemon hangs ends its disk and its units, and serves again
   one.spawn('activate m --standby');
   await one.becomes('standby');
   await two.becomes('active');
+  await two.findsSuccessor();
   await one.do('move', 'm');
   await expectSteps(starts('one'));
   expect((await readFile(one.disk))[0]).toBe(0);
