@@ -4,12 +4,20 @@
  */
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-const LONG =
-  /\/test\/(scenarios\/.*|model\/.*|end-to-end\/(advice|alert-losses))\.system\.test\.ts$/;
+/** In this order, so that the files which mostly wait run beside those which keep the cores busy. */
+const LONG = [
+  /\/test\/scenarios\/.*\.system\./,
+  /\/test\/end-to-end\/(alert-losses|cluster-health|demo|service|silent-leg)\.system\./,
+  /\/test\/(model\/.*|setup\/cluster|end-to-end\/(advice|long-input))\.system\./,
+];
+
+function rankOf({ moduleId }: TestSpecification): number {
+  const rank = LONG.findIndex((files) => files.test(moduleId));
+  return rank < 0 ? LONG.length : rank;
+}
 
 export class LongFilesFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rankOf = ({ moduleId }: TestSpecification): number => (LONG.test(moduleId) ? 0 : 1);
     return (await super.sort(files)).sort((one, other) => rankOf(one) - rankOf(other));
   }
 }
