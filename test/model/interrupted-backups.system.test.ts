@@ -38,10 +38,10 @@ async function stopEverywhere(
   onTestFinished(() => spy.mockRestore());
   for (let changes = first; ; changes += step) {
     wasStopped = false;
-    const [stopped, transcript] = [`${BACK_UP} --keep 1 | ${stop} ${changes}`, []];
+    const [stopped, transcript] = [`${BACK_UP} --keep 1 --yes | ${stop} ${changes}`, []];
     const outcome = await replay(
       machine,
-      [...before, stopped, ACTIVATE, `${BACK_UP} --keep 1`],
+      [...before, stopped, ACTIVATE, `${BACK_UP} --keep 1 --yes`],
       transcript,
     );
     if (outcome.violation !== null) return describeOutcome(outcome);
