@@ -4,11 +4,14 @@ import { Box, type SuspendTerminal, Text, useApp, useInput, usePaste } from 'ink
 import { useEffect, useSyncExternalStore } from 'react';
 import { padEnd, startOf, widthOf } from '../core/text-width.ts';
 import type { Dashboard } from './dashboard.ts';
+import { truncateEnd } from './format-values.ts';
 import { borderColour, type Meaning, textColour } from './ink-colours.ts';
 import { Legend, MapTitle } from './map/map-heading.tsx';
 import type { OverlayLine, Span } from './overlays/overlay.ts';
 import { paste } from './overlays/overlay-keys.ts';
 import { layOutOverlay } from './overlays/overlay-layout.ts';
+import { MirrorList } from './overview/mirror-list.tsx';
+import { BackupsPanel } from './panels/backups-panel.tsx';
 import { EventsPanel, formatFilter } from './panels/events-panel.tsx';
 import { Alert, Header } from './panels/header.tsx';
 import { INACTIVE_PANELS } from './panels/inactive-panels.tsx';
@@ -39,6 +42,7 @@ const PANEL_TYPES: Readonly<Record<PanelName, PanelType>> = {
   log: { title: 'Dirty log', Content: LogPanel, note: formatChartTime(2) },
   region: { title: 'Region', Content: RegionPanel },
   events: { title: 'Events', Content: EventsPanel, note: formatFilter },
+  backups: { title: 'Backups', Content: BackupsPanel },
 };
 
 export interface AppProps {
@@ -53,21 +57,28 @@ export function App({ dashboard, ink }: AppProps) {
   useSyncExternalStore(dashboard.subscribe, dashboard.version);
   useInput((input, key) => pressKeys(dashboard, input, key));
   usePaste((text) => paste(dashboard, text));
-  const { layout, focusedPanel } = dashboard;
+  const { layout, focusedPanel, overview } = dashboard;
   const { columns, rows, isTooSmall } = layout;
   if (isTooSmall) {
     return (
       <Text>{`This terminal is ${columns}×${rows}; mirrorctl needs ${COLUMNS_MIN}×${ROWS_MIN}.`}</Text>
     );
   }
-  if (dashboard.watch.source.name === '') return <Welcome dashboard={dashboard} />;
+  if (overview === null && dashboard.watch.source.name === '')
+    return <Welcome dashboard={dashboard} />;
   return (
     <Box flexDirection="column" width={columns} height={rows} overflow="hidden">
-      <Header dashboard={dashboard} />
-      <Alert dashboard={dashboard} />
-      <Legend dashboard={dashboard} />
-      <MapTitle dashboard={dashboard} />
-      <Box height={layout.map.height} flexShrink={0} />
+      {overview === null ? (
+        <>
+          <Header dashboard={dashboard} />
+          <Alert dashboard={dashboard} />
+          <Legend dashboard={dashboard} />
+          <MapTitle dashboard={dashboard} />
+          <Box height={layout.map.height} flexShrink={0} />
+        </>
+      ) : (
+        <MirrorList dashboard={dashboard} overview={overview} />
+      )}
       {placePanels(layout, focusedPanel).map((panels) => (
         <Box key={panels[0]?.name} flexShrink={0}>
           {panels.map((panel) => (
@@ -117,11 +128,14 @@ function PanelBox({ dashboard, panel: { name, rect, isFocused } }: PanelBoxProps
   const { status, stored } = dashboard.watch.snapshot;
   const { title, Content, note, footer }: PanelType =
     (stored && INACTIVE_PANELS[name]) ?? PANEL_TYPES[name];
+  const selected = dashboard.overview?.selected;
   const props =
     status === null ? null : { dashboard, status, width: width - 2, height: height - 2 };
   return (
     <PanelFrame
-      {...{ dashboard, title, isFocused, width, height }}
+      {...{ dashboard, width, height }}
+      title={selected ? `${title} of ${truncateEnd(selected, width - title.length - 12)}` : title}
+      isFocused={isFocused && dashboard.overview === null}
       note={props === null ? '' : (note?.(props) ?? '')}
       footer={props === null ? '' : (footer?.(props) ?? '')}
     >

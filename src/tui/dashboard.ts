@@ -6,6 +6,7 @@
  *         └ snapshot, 1 Hz ─▶ onChange ─▶ React   ◀──────────────────────────┴─ dashboard
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { EXIT } from '../core/errors.ts';
 import { printable } from '../core/printable.ts';
 import { formatPlace } from '../schema/definition.ts';
@@ -15,17 +16,17 @@ import type { MapCanvas } from './map/map-canvas.ts';
 import { MapView } from './map/map-view.ts';
 import type { Rect } from './map/painter.ts';
 import type { Overlay, OverlayOf } from './overlays/overlay.ts';
+import { Overview } from './overview/overview.ts';
 import { RegionExplanation } from './panels/region-detail.ts';
 import type { PanelMode, PanelName, ScreenLayout } from './screen-layout.ts';
-import { layOutScreen, PANELS } from './screen-layout.ts';
-import type { ListedMirror, StateDirectory } from './state-directory.ts';
+import { layOutOverview, layOutScreen, PANELS } from './screen-layout.ts';
+import type { StateDirectory } from './state-directory.ts';
 import type { TerminalTraits } from './terminal/terminal-traits.ts';
 import { THEMES, type Theme } from './theme.ts';
 import { MAP_INTERVAL_MS, MirrorWatch, type Source } from './watch/mirror-watch.ts';
 
 const SLOW_MAP_INTERVAL_MS = 500;
 const MESSAGE_SECONDS = 6;
-const LIST_INTERVAL_MS = 1500;
 
 export interface DashboardSettings {
   readonly traits: TerminalTraits;
@@ -35,6 +36,8 @@ export interface DashboardSettings {
   readonly directory: StateDirectory | null;
   /** Without a mirror: the command whose form is opened instead of the menu. */
   readonly firstCommand?: string | undefined;
+  /** It starts on the overview, and Esc leads back there. */
+  readonly showMirrors?: boolean;
 }
 
 /** Operations that depend on where the dashboard is shown. */
@@ -69,23 +72,23 @@ export class Dashboard {
   focusedPanel: PanelName = 'legs';
   /** Lines by which each panel is scrolled. */
   readonly scrolls: Record<PanelName, number> = {
-    ...{ legs: 0, traffic: 0, recovery: 0, log: 0, region: 0, events: 0 },
+    ...{ legs: 0, traffic: 0, recovery: 0, log: 0, region: 0, events: 0, backups: 0 },
   };
   overlay: Overlay | null = null;
   /** Also those in the background, until their results are closed. */
   readonly jobs = new Set<OverlayOf<'job'>>();
-  /** Refreshed while the list of mirrors is open. */
-  mirrors: readonly ListedMirror[] = [];
+  /** Null: one mirror fills the screen. */
+  overview: Overview | null = null;
   eventFilter = '';
   isMouseOn = true;
   panelMode: PanelMode = 'all';
-  layout: ScreenLayout = layOutScreen(0, 0, 'all');
+  layout: ScreenLayout = layOutOverview(0, 0, 0);
   #message: { text: string; isError: boolean; until: number } | null = null;
   #messageTimer: NodeJS.Timeout | null = null;
   #listeners = new Set<() => void>();
   #version = 0;
-  #listTimer: NodeJS.Timeout | null = null;
   #isClosed = false;
+  #isMapHidden = false;
   /** One of `legWords`, so that the selection follows a leg whose index changes. */
   #selectedLeg = '';
 
@@ -116,6 +119,7 @@ export class Dashboard {
   /** Renders the components again. */
   changed(): void {
     this.#version += 1;
+    this.#fitLayout();
     if (this.map.cursor !== this.explanation.region) this.#explainRegion();
     if (this.isPaused()) return;
     for (const listener of this.#listeners) listener();
@@ -123,9 +127,8 @@ export class Dashboard {
 
   close(): void {
     this.#isClosed = true;
-    for (const timer of [this.#listTimer, this.#messageTimer]) {
-      if (timer !== null) clearTimeout(timer);
-    }
+    if (this.#messageTimer !== null) clearTimeout(this.#messageTimer);
+    this.overview?.close();
     for (const { job } of this.jobs) job.cancel();
     this.slider.stop();
     this.watch.close();
@@ -140,6 +143,16 @@ export class Dashboard {
     this.map.setRegionMap(null);
     this.setSlow(this.map.isSlow);
     this.watch.start();
+    this.changed();
+  }
+
+  /** Opens or closes the overview of all mirrors. */
+  showOverview(isShown: boolean): void {
+    const { directory } = this.settings;
+    this.overview?.close();
+    this.overview = isShown && directory !== null ? new Overview(this, directory) : null;
+    this.focusedPanel = 'legs';
+    this.overview?.start();
     this.changed();
   }
 
@@ -188,18 +201,31 @@ export class Dashboard {
   /** Opens a dialog, menu or prompt; null closes the open one. */
   showOverlay(overlay: Overlay | null): void {
     this.overlay = overlay;
-    if (overlay?.kind === 'mirrors' && this.#listTimer === null) void this.#listMirrors();
     this.changed();
   }
 
   resize(columns: number, rows: number): void {
-    this.layout = layOutScreen(columns, rows, this.panelMode);
+    this.layout = this.layOut(columns, rows);
+    this.#isMapHidden = false;
     this.map.place(this.layout.map);
     this.changed();
   }
 
+  /** Returns the layout for what is shown now. */
+  layOut(columns: number, rows: number): ScreenLayout {
+    if (this.overview !== null) return layOutOverview(columns, rows, this.overview.heightFor(rows));
+    const { depth, ascii } = this.settings.traits;
+    const { status } = this.watch.snapshot;
+    return layOutScreen(columns, rows, this.panelMode, {
+      regionCount: status?.regionCount ?? columns * rows,
+      isCalm: status === null || status.health === 'ok',
+      usesGlyphs: depth === 0 || ascii,
+    });
+  }
+
   /** Stops painting the map until `resize`, because another program uses the terminal. */
   hideMap(): void {
+    this.#isMapHidden = true;
     this.map.place({ ...this.layout.map, height: 0 });
   }
 
@@ -270,14 +296,11 @@ export class Dashboard {
     void this.explanation.request(isAvailable ? this.map.cursor : null);
   }
 
-  async #listMirrors(): Promise<void> {
-    const { directory } = this.settings;
-    if (directory === null) return;
-    this.mirrors = await directory.mirrors();
-    this.#listTimer = null;
-    if (this.overlay?.kind !== 'mirrors' || this.#isClosed) return;
-    this.changed();
-    this.#listTimer = setTimeout(() => void this.#listMirrors(), LIST_INTERVAL_MS);
+  #fitLayout(): void {
+    const { columns, rows, map } = this.layout;
+    this.layout = this.layOut(columns, rows);
+    if (this.#isMapHidden || isDeepStrictEqual(map, this.layout.map)) return;
+    this.map.place(this.layout.map);
   }
 
   #listenToWatch(): void {

@@ -50,6 +50,15 @@ export function formatElapsed(seconds: number): string {
   return `${Math.floor(seconds / 3600)} h`;
 }
 
+const DAY_MS = 86_400_000;
+
+/** The local time in eight characters, or the day if that is more than 24 hours ago. */
+export function formatEventTime(at: string, nowMs = Date.now()): string {
+  const date = new Date(at);
+  if (nowMs - date.getTime() < DAY_MS) return date.toTimeString().slice(0, 8);
+  return date.toDateString().slice(4, 10).padEnd(8);
+}
+
 export function formatLastCheck({ ageSeconds }: CheckSchedule, status: MirrorStatus): string {
   if (ageSeconds !== null) return `last check ${sizes.formatPeriod(ageSeconds)} ago`;
   return isUnknown(status, 'checkSchedule.lastCompleteAt')

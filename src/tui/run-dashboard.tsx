@@ -26,7 +26,6 @@ import { EMPTY_RECT, Painter, type Rect } from './map/painter.ts';
 import { openGuide } from './overlays/menus.ts';
 import { type Host, quitChoice } from './overlays/overlay.ts';
 import { overlayRect } from './overlays/overlay-layout.ts';
-import { layOutScreen } from './screen-layout.ts';
 import { handleMouse, type KeyboardStream, MouseInput } from './terminal/mouse.ts';
 import { withWrite } from './terminal/terminal-traits.ts';
 import { MirrorWatch, type Source } from './watch/mirror-watch.ts';
@@ -48,8 +47,6 @@ export interface RunOptions extends DashboardSettings {
   readonly mouse: boolean;
   /** Null: the engine runs in another process. */
   readonly host: Host | null;
-  /** Opens the list of mirrors first. */
-  readonly showMirrors: boolean;
   readonly openWallboard: (name: string) => Promise<void>;
 }
 
@@ -95,12 +92,10 @@ export function runDashboard(
   if (options.mouse) output.write(MOUSE_ON);
   const app = <App dashboard={dashboard} ink={suspension.ink} />;
   const instance = render(app, inkOptions(inkOutput.stream, input));
-  const resizing = new ResizeListener(output, painter, () => suspension.redraw(instance));
+  const resizing = new ResizeListener(output, dashboard, () => suspension.redraw(instance));
   const errors: unknown[] = [];
   watch.start();
-  if (options.showMirrors) {
-    dashboard.showOverlay({ kind: 'mirrors', selected: null, onlyProblems: false });
-  } else openGuide(dashboard);
+  openGuide(dashboard);
 
   function fail(error: unknown): void {
     errors.push(error);
@@ -157,12 +152,21 @@ function excludeOverlays(
   flushed: () => Promise<void>,
 ): () => void {
   let [wanted, excluded] = [EMPTY_RECT, EMPTY_RECT];
+  let { map } = dashboard.layout;
   const exclude = (rect: Rect): void => {
     excluded = rect;
     painter.exclude(rect);
     inkOutput.isOverlayOpen = rect.height > 0;
   };
   return dashboard.subscribe(() => {
+    if (!isDeepStrictEqual(map, dashboard.layout.map)) {
+      map = dashboard.layout.map;
+      // ink has still to erase the panels from the rows that the map has gained.
+      void flushed().then(() => {
+        painter.invalidate();
+        painter.paint(Infinity);
+      });
+    }
     const rect = { ...overlayRect(dashboard) };
     if (isDeepStrictEqual(rect, wanted)) return;
     wanted = rect;
@@ -233,10 +237,10 @@ class ResizeListener {
   readonly #onResize: () => void;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(output: ScreenStream, painter: Painter, onSettled: () => void) {
+  constructor(output: ScreenStream, dashboard: Dashboard, onSettled: () => void) {
     this.#output = output;
     this.#onResize = () => {
-      painter.place(EMPTY_RECT, glyphStyles(false));
+      dashboard.hideMap();
       if (this.#timer !== null) clearTimeout(this.#timer);
       this.#timer = setTimeout(onSettled, RESIZE_MS);
     };
@@ -295,11 +299,7 @@ class TerminalSuspension {
       await new Promise((resolve) => this.#output.write('', resolve));
       if (!this.#hasEnded) await program();
       // ink draws as soon as it has the terminal again, which may have another size by now.
-      this.#dashboard.layout = layOutScreen(
-        this.#output.columns,
-        this.#output.rows,
-        this.#dashboard.panelMode,
-      );
+      this.#dashboard.layout = this.#dashboard.layOut(this.#output.columns, this.#output.rows);
       this.#dashboard.changed();
     });
     if (this.#hasEnded) return;

@@ -10,14 +10,19 @@
  *   5 …      map           painter
  *            overview      painter: the whole mirror in one row
  *            panels        one or two rows of panels, two or three in a row
+ *            strip         events and backups, in the rows that the map does not need
  *   last     keys
+ *
+ * The list of mirrors takes the place of everything above the panels.
  */
+import { neededRows } from './map/map-layout.ts';
 import type { Rect } from './map/painter.ts';
 
 export const COLUMNS_MIN = 60;
 export const ROWS_MIN = 18;
 
-export const PANELS = ['legs', 'traffic', 'recovery', 'log', 'region', 'events'] as const;
+const STRIP_PANELS = ['events', 'backups'] as const;
+export const PANELS = ['legs', 'traffic', 'recovery', 'log', 'region', ...STRIP_PANELS] as const;
 export type PanelName = (typeof PANELS)[number];
 
 /** Panels below the map: all that fit, only the focused one, or none. */
@@ -32,19 +37,39 @@ export interface ScreenLayout {
   readonly panelColumns: number;
   readonly panelRows: number;
   readonly panelHeight: number;
+  /** 0: its panels take turns with the others. */
+  readonly stripHeight: number;
+}
+
+/** What decides how many rows the map gets. */
+export interface MapNeeds {
+  readonly regionCount: number;
+  /** The mirror is healthy, so the map has little to show. */
+  readonly isCalm: boolean;
+  readonly usesGlyphs: boolean;
 }
 
 const HEAD_ROWS = 5;
 const KEY_ROWS = 1;
 const MAP_ROWS_MIN = 5;
+const STRIP_ROWS_MIN = 5;
+/** From this height on, there are two rows of panels and always a strip. */
+const TALL_ROWS = 40;
 
-export function layOutScreen(columns: number, rows: number, mode: PanelMode): ScreenLayout {
+export function layOutScreen(
+  columns: number,
+  rows: number,
+  mode: PanelMode,
+  needs: MapNeeds,
+): ScreenLayout {
   const isTooSmall = columns < COLUMNS_MIN || rows < ROWS_MIN;
   const body = Math.max(0, rows - HEAD_ROWS - KEY_ROWS);
-  const panelRows = mode === 'none' ? 0 : mode === 'all' && rows >= 40 ? 2 : 1;
-  const panelColumns = mode !== 'all' ? 1 : columns >= 120 ? 3 : 2;
+  const { panelRows, panelColumns } = gridFor(mode, columns, rows);
   const panelHeight = panelHeightFor(mode, rows, body);
-  const height = isTooSmall ? 0 : Math.max(0, body - panelRows * panelHeight);
+  const free = isTooSmall ? 0 : body - panelRows * panelHeight;
+  const offered = panelRows === 2 ? free - STRIP_ROWS_MIN - 1 : free;
+  const height = mode === 'all' && !isTooSmall ? mapHeight(needs, columns, offered, body) : free;
+  const hasStrip = free - height >= STRIP_ROWS_MIN;
   return {
     columns,
     rows,
@@ -52,7 +77,40 @@ export function layOutScreen(columns: number, rows: number, mode: PanelMode): Sc
     map: { x: 0, y: HEAD_ROWS, width: isTooSmall ? 0 : columns, height },
     panelColumns,
     panelRows,
+    panelHeight: hasStrip ? panelHeight : panelHeight + free - height,
+    stripHeight: hasStrip ? free - height : 0,
+  };
+}
+
+function gridFor(mode: PanelMode, columns: number, rows: number): Pick<ScreenLayout, 'panelRows' | 'panelColumns'> {
+  if (mode !== 'all') return { panelRows: mode === 'none' ? 0 : 1, panelColumns: 1 };
+  return { panelRows: rows >= TALL_ROWS ? 2 : 1, panelColumns: columns >= 120 ? 3 : 2 };
+}
+
+/** With the row that shows the whole mirror while the map is zoomed. */
+function mapHeight(needs: MapNeeds, columns: number, offered: number, body: number): number {
+  const max = needs.isCalm ? Math.min(offered, Math.floor(body / 3)) : offered;
+  return neededRows(needs.regionCount, columns, max - 1, needs.usesGlyphs) + 1;
+}
+
+const LIST_PANEL_ROWS_MIN = 6;
+const LIST_PANEL_ROWS_MAX = 10;
+
+/** The list gets the rows that it needs; the panels of the selected mirror get the rest. */
+export function layOutOverview(columns: number, rows: number, listRows: number): ScreenLayout {
+  const spare = rows - 1 - listRows - KEY_ROWS;
+  const free = spare >= STRIP_ROWS_MIN ? spare : 0;
+  const panelRows = free >= LIST_PANEL_ROWS_MIN + STRIP_ROWS_MIN ? 1 : 0;
+  const panelHeight = Math.min(LIST_PANEL_ROWS_MAX, Math.ceil(free / 2));
+  return {
+    columns,
+    rows,
+    isTooSmall: columns < COLUMNS_MIN || rows < ROWS_MIN,
+    map: { x: 0, y: rows - KEY_ROWS - free, width: columns, height: 0 },
+    panelColumns: 2,
+    panelRows,
     panelHeight,
+    stripHeight: free - panelRows * panelHeight,
   };
 }
 
@@ -68,28 +126,44 @@ export interface PlacedPanel {
   readonly isFocused: boolean;
 }
 
-/** Returns the visible panels row by row: the page of panels that contains the focused one. */
+const BACKUPS_COLUMNS_MIN = 34;
+
+/** Returns the visible panels row by row: the page that contains the focused one, and the strip. */
 export function placePanels(
   layout: ScreenLayout,
   focused: PanelName,
 ): readonly (readonly PlacedPanel[])[] {
-  const { columns, panelColumns, panelRows, map, panelHeight } = layout;
-  const pageSize = panelColumns * panelRows;
-  const left = (column: number) => Math.floor((column * columns) / panelColumns);
-  const first = pageSize === 0 ? 0 : Math.floor(PANELS.indexOf(focused) / pageSize) * pageSize;
-  return Array.from({ length: panelRows }, (_, row) => {
-    const from = first + row * panelColumns;
-    return PANELS.slice(from, from + panelColumns).map((name, column) => ({
-      name,
-      isFocused: name === focused,
-      rect: {
-        x: left(column),
-        y: map.y + map.height + row * panelHeight,
-        width: left(column + 1) - left(column),
-        height: panelHeight,
-      },
-    }));
-  });
+  const { columns, panelColumns, panelRows, map, panelHeight, stripHeight } = layout;
+  const paged = stripHeight === 0 ? PANELS : PANELS.slice(0, -STRIP_PANELS.length);
+  const page = groupsOf<PanelName>(paged, panelColumns * panelRows);
+  const shown = page.find((names) => names.includes(focused)) ?? page[0] ?? [];
+  const height = panelRows * panelHeight;
+  const top = map.y + map.height;
+  const place = (name: PanelName, rect: Rect) => ({ name, rect, isFocused: name === focused });
+  // The panels of a page that is not full share its space.
+  const grid = groupsOf(shown, panelColumns).map((names, row, { length }) =>
+    names.map((name, column) => {
+      const [x, width] = share(columns, column, names.length);
+      const [y, ownHeight] = share(height, row, length);
+      return place(name, { x, y: top + y, width, height: ownHeight });
+    }),
+  );
+  if (stripHeight === 0) return grid;
+  const x = Math.min(share(columns, 2, 3)[0], columns - BACKUPS_COLUMNS_MIN);
+  const strip = { y: top + height, height: stripHeight };
+  const events = place('events', { ...strip, x: 0, width: x });
+  return [...grid, [events, place('backups', { ...strip, x, width: columns - x })]];
+}
+
+function groupsOf<Item>(items: readonly Item[], size: number): Item[][] {
+  const length = size === 0 ? 0 : Math.ceil(items.length / size);
+  return Array.from({ length }, (_, group) => items.slice(group * size, (group + 1) * size));
+}
+
+/** The start and the length of one of `count` equal parts. */
+function share(total: number, index: number, count: number): [number, number] {
+  const start = Math.floor((index * total) / count);
+  return [start, Math.floor(((index + 1) * total) / count) - start];
 }
 
 export function contains(rect: Rect, x: number, y: number): boolean {

@@ -21,10 +21,10 @@ import { glyphStyles } from './map/cell-styles.ts';
 import { MapCanvas } from './map/map-canvas.ts';
 import { Painter } from './map/painter.ts';
 import { openGuide } from './overlays/menus.ts';
-import { visibleMirrors } from './overlays/mirror-list.ts';
 import { type Host, type Overlay, quitChoice, visibleItems } from './overlays/overlay.ts';
 import { runCommand, runItem } from './overlays/overlay-keys.ts';
 import { layOutOverlay } from './overlays/overlay-layout.ts';
+import { SpokenOverview } from './overview/spoken-overview.ts';
 import { describeStored } from './panels/inactive-texts.ts';
 import { describeRegion } from './panels/region-detail.ts';
 import { availableCommands, type KeyCommand } from './terminal/key-commands.ts';
@@ -63,6 +63,7 @@ export class ScreenReader {
   #message = '';
   #overlayLines: readonly string[] = [];
   #cursor: number | null = null;
+  readonly #overview = new SpokenOverview();
 
   constructor(source: Source, now: () => number, options: ReaderOptions) {
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -83,7 +84,7 @@ export class ScreenReader {
     this.#resetSize();
     this.dashboard.subscribe(() => this.#printChanges());
     this.#print(
-      `Watching ${source.name || 'no mirror'}. Type a command and Enter; help lists them.`,
+      `Watching ${options.showMirrors ? 'all mirrors' : source.name || 'no mirror'}. Type a command and Enter; help lists them.`,
     );
     watch.start();
     openGuide(this.dashboard);
@@ -92,8 +93,10 @@ export class ScreenReader {
   /** Handles a line of input. */
   enter(line: string): void {
     const text = line.trim();
-    const { overlay } = this.dashboard;
+    const { overlay, overview } = this.dashboard;
     if (overlay !== null) this.#answer(overlay, text);
+    else if (overview !== null && this.#overview.answer(overview, text)) this.dashboard.changed();
+    else if (text === 'esc') pressKey(this.dashboard, 'escape');
     else if (text === '' || text === 'read') this.#printMirror();
     else if (text === 'help') this.#printHelp();
     else this.#runCommand(text);
@@ -131,7 +134,7 @@ export class ScreenReader {
     const { dashboard } = this;
     const number = Number(text);
     if (text === 'esc') pressKey(dashboard, 'escape');
-    else if ((overlay.kind === 'menu' || overlay.kind === 'mirrors') && number >= 1) {
+    else if (overlay.kind === 'menu' && number >= 1) {
       runItem(dashboard, overlay, number - 1);
     } else if (overlay.kind === 'form') {
       this.#overlayLines = this.#overlayLines.slice(0, 1);
@@ -157,10 +160,14 @@ export class ScreenReader {
   }
 
   #printChanges(): void {
-    const { watch } = this.dashboard;
+    const { watch, overview } = this.dashboard;
     const before = this.#snapshot;
-    this.#snapshot = watch.snapshot;
-    for (const line of describeChange(before, watch.snapshot, watch.source.name)) this.#print(line);
+    // The mirror that is opened from the overview is described in full.
+    this.#snapshot = overview ? { ...watch.snapshot, connection: 'connecting' } : watch.snapshot;
+    const lines = overview
+      ? this.#overview.describeChanges(overview)
+      : describeChange(before, watch.snapshot, watch.source.name);
+    for (const line of lines) this.#print(line);
     const message = this.dashboard.message?.text ?? '';
     if (message !== '' && message !== this.#message) this.#print(`${message}.`);
     this.#message = message;
@@ -213,13 +220,6 @@ function describeOverlay(dashboard: Dashboard, overlay: Overlay): string[] {
     );
     return [title, ...items, 'Type a number, words to search for, or esc.'];
   }
-  if (overlay.kind === 'mirrors') {
-    const mirrors = visibleMirrors(dashboard, overlay).map((mirror, index) => {
-      const health = 'fault' in mirror ? mirror.fault.message : mirror.status.health;
-      return `${index + 1}: ${mirror.name}, ${health}.`;
-    });
-    return [title, ...mirrors, 'Type a number, or esc.'];
-  }
   // Lines that end with a text cursor repeat what was typed.
   return [title, ...lines.filter(({ text }) => !text.endsWith('_')).map(({ text }) => text)];
 }
@@ -231,7 +231,7 @@ function describeCommand({ name, help, argument }: KeyCommand): string {
 /** Runs a screen reader on stdin until `quit`, the end of stdin, or `stop`. */
 export function startScreenReader(
   source: Source,
-  options: Omit<ReaderOptions, 'exportScreen'> & { readonly showMirrors: boolean },
+  options: Omit<ReaderOptions, 'exportScreen'>,
 ): OpenDashboard {
   const reader = new ScreenReader(source, secondsOfProcess, {
     ...options,
@@ -240,7 +240,6 @@ export function startScreenReader(
       await exportScreen(dashboard, file);
     },
   });
-  if (options.showMirrors) reader.enter('mirrors');
   const stop = (): void => reader.close();
   const lines = createInterface({ input: process.stdin, terminal: false });
   lines.on('line', (line) => reader.enter(line));

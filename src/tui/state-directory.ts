@@ -4,15 +4,9 @@
  */
 
 import type { Advice } from '../core/advice.ts';
-import type { MirrorError } from '../core/errors.ts';
 import type { MirrorStatus, ObservedStatus } from '../schema/status/mirror-status.ts';
 import type { Action, Selection } from './actions/action.ts';
 import type { Source } from './watch/mirror-watch.ts';
-
-/** A mirror's status, or why it cannot be read. */
-export type ListedMirror =
-  | { readonly name: string; readonly status: MirrorStatus & Partial<ObservedStatus> }
-  | { readonly name: string; readonly fault: Pick<MirrorError, 'message' | 'exitCode'> };
 
 /** A value that a field can take. */
 export interface Candidate {
@@ -61,7 +55,10 @@ export interface Commands {
 
 export interface StateDirectory {
   readonly commands: Commands;
-  mirrors(): Promise<readonly ListedMirror[]>;
+  /** The mirrors that are defined now. Throws if the directory cannot be read. */
+  names(): readonly string[];
+  /** It may take as long as the mirror needs to answer. */
+  status(name: string): Promise<MirrorStatus & Partial<ObservedStatus>>;
   /** Rejects if the disks cannot be listed. */
   scan(): Promise<Scan>;
   /** The engine of a mirror, whether it runs or not. */

@@ -45,7 +45,7 @@ const DARK: Theme = {
   name: 'dark',
   isLight: false,
   regions: {
-    clean: { rgb: [32, 98, 64], ansi: 32 },
+    clean: { rgb: [30, 64, 50], ansi: 32 },
     dirty: { rgb: [190, 136, 36], ansi: 33 },
     writing: { rgb: [255, 238, 150], ansi: 93 },
     nosync: { rgb: [122, 62, 98], mark: [224, 124, 172], ansi: 35 },
@@ -86,7 +86,7 @@ const LIGHT: Theme = {
   name: 'light',
   isLight: true,
   regions: {
-    clean: { rgb: [176, 220, 188], ansi: 32 },
+    clean: { rgb: [208, 232, 214], ansi: 32 },
     dirty: { rgb: [238, 190, 84], ansi: 33 },
     writing: { rgb: [186, 112, 0], ansi: 93 },
     nosync: { rgb: [222, 168, 200], mark: [166, 40, 110], ansi: 35 },
@@ -127,7 +127,7 @@ const SAFE: Theme = {
   ...DARK,
   name: 'safe',
   regions: {
-    clean: { rgb: [0, 72, 116], ansi: 34 },
+    clean: { rgb: [8, 54, 86], ansi: 34 },
     dirty: { rgb: [230, 159, 0], ansi: 33 },
     writing: { rgb: [255, 226, 140], ansi: 93 },
     nosync: { rgb: [134, 78, 112], mark: [230, 160, 200], ansi: 35 },

@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict';
 import { expect, test, vi } from 'vitest';
 import type { MirrorStatus, ObservedStatus } from '../../src/schema/status/mirror-status.ts';
-import type { ListedMirror } from '../../src/tui/state-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { renderApp } from './render-dashboard.tsx';
-import { ScriptedDirectory } from './scripted-directory.ts';
+import { type ListedMirror, ScriptedDirectory } from './scripted-directory.ts';
 import { ScriptedEngine } from './scripted-engine.ts';
 
 /** The screen without `text`. */
@@ -87,53 +86,6 @@ test('the error message of a failed command is shown as it is', async () => {
 function listed(name: string, status: Partial<ObservedStatus> = {}): ListedMirror {
   return { name, status: { ...new ScriptedEngine(100, status).status, name } };
 }
-
-test('the list shows all mirrors or those with problems, and enter opens the selected one', async () => {
-  const engine = new ScriptedEngine(100);
-  const directory = new ScriptedDirectory(
-    [engine, new ScriptedEngine(55, {}, 'm1')],
-    [
-      listed('m0'),
-      listed('m1', { health: 'degraded', attention: { status: 'b.img is offline', action: '' } }),
-      listed('old', { active: false, health: 'unknown' }),
-      { name: 'odd', fault: { exitCode: 78, message: 'the definition is not JSON' } },
-    ],
-  );
-  const { app } = openApp(engine, directory);
-  await app.until(/OK/);
-  app.press('M');
-  const all = await app.until(/Mirrors[\s\S]*NAME[\s\S]*odd/);
-  expect(all).toMatch(/m1 +DEGRADED[\s\S]*old +UNKNOWN +not active[\s\S]*odd +INVALID/);
-  app.press('!');
-  expect(await app.until(/!: all/)).not.toMatch(/[|] m0|not active/);
-  app.press('\r');
-  await app.until(/mirrorctl +m1 [\s\S]*all 55 regions/);
-});
-
-test('the list agrees with the header: the same numbers, and RECOVERING for a recovery', async () => {
-  const engine = new ScriptedEngine(100);
-  const recovery = { ...engine.status.recovery, doneRegions: 50, totalRegions: 100 };
-  const earlier = { health: 'degraded', activity: 'recovering', recovery } as const;
-  const directory = new ScriptedDirectory([engine], [listed('m0', earlier), listed('m1', earlier)]);
-  const { app } = openApp(engine, directory);
-  await app.until(/OK/);
-  app.press('M');
-  const screen = await app.until(/Mirrors[\s\S]*NAME[\s\S]*m1/);
-  expect.soft(screen).toMatch(/[|] m0 +OK +idle +100 %/);
-  expect.soft(screen).toMatch(/[|] m1 +RECOVERING +recovering +50\.0 %/);
-});
-
-test('the list shows a standby, also if it is the open mirror', async () => {
-  const engine = new ScriptedEngine(100);
-  const cause = { kind: 'machine', name: 'host1', reason: '', action: '' } as const;
-  const standby = { waiting: { pid: 7, standby: true, ...cause } };
-  const directory = new ScriptedDirectory([engine], [listed('m0', standby), listed('m1', standby)]);
-  const { app } = openApp(engine, directory);
-  await app.until(/OK/);
-  app.press('M');
-  const screen = await app.until(/Mirrors[\s\S]*NAME[\s\S]*m1/);
-  expect(screen.match(/m[01] +OK +standby .* waits for host1/g)).toHaveLength(2);
-});
 
 test('another mirror opened from a frozen dashboard is not frozen', async () => {
   const engines = [new ScriptedEngine(100), new ScriptedEngine(55, {}, 'm1')] as const;

@@ -3,14 +3,19 @@
 import { COMMANDS } from '../../src/cli/command-table.ts';
 import { loadCommands } from '../../src/cli/dashboard/command-actions.ts';
 import { formatSettings } from '../../src/cli/output/format-settings.ts';
+import { MirrorError } from '../../src/core/errors.ts';
 import { quoted } from '../../src/core/printable.ts';
 import { reportSettings } from '../../src/schema/settings/setting-report.ts';
-import type {
-  CommandMessage,
-  ListedMirror,
-  StateDirectory,
-} from '../../src/tui/state-directory.ts';
+import type { CommandMessage, StateDirectory } from '../../src/tui/state-directory.ts';
 import type { Source } from '../../src/tui/watch/mirror-watch.ts';
+
+/** Without a status, its definition is damaged. */
+export interface ListedMirror {
+  readonly name: string;
+  readonly status?:
+    | ReturnType<StateDirectory['status']>
+    | Awaited<ReturnType<StateDirectory['status']>>;
+}
 
 const commands = await loadCommands(COMMANDS);
 
@@ -20,7 +25,7 @@ export class ScriptedDirectory implements StateDirectory {
   /** The question that every plan announces. */
   foreseen: string | null = null;
   readonly sources: readonly Source[];
-  readonly listed: readonly ListedMirror[];
+  listed: readonly ListedMirror[];
   /** The commands that have run. */
   readonly ran: string[] = [];
   /** Replaces the plan of every command, and its result. */
@@ -37,10 +42,14 @@ export class ScriptedDirectory implements StateDirectory {
     this.listed = listed;
   }
 
-  async mirrors(): Promise<readonly ListedMirror[]> {
-    return this.listed.length > 0
-      ? this.listed
-      : this.sources.map(({ name }) => ({ name, fault: { exitCode: 78, message: '' } }));
+  names(): readonly string[] {
+    return (this.listed.length > 0 ? this.listed : this.sources).map(({ name }) => name);
+  }
+
+  async status(name: string) {
+    const found = this.listed.find((one) => one.name === name);
+    if (found?.status) return await found.status;
+    throw new MirrorError('REGISTRY_INVALID', 'the definition is not JSON', {}, '');
   }
 
   async scan() {

@@ -16,7 +16,7 @@ import type { Source } from '../../tui/watch/mirror-watch.ts';
 import { fileFlag } from '../args/common-arguments.ts';
 import { chooseMirror, daemonSource, statePathsFor } from '../args/find-mirror.ts';
 import { type Flags, type Input, invalidFlag, usageError } from '../args/parse-arguments.ts';
-import type { Command, Flag } from '../command.ts';
+import type { Command, CommandEntry, Flag } from '../command.ts';
 import { openDashboard } from '../dashboard/open-dashboard.ts';
 import { type Environment, hasScreenReader, requireTerminal } from '../environment.ts';
 import { MIRROR_FACT_FLAGS, readLogInput, withOutlook } from '../log/log-input.ts';
@@ -42,7 +42,7 @@ export const command: Command = {
   args: [
     {
       name: 'NAME',
-      help: 'name of the mirror; default: the only one, or choose from a list',
+      help: 'name of the mirror; default: the only one, or an overview of all',
       min: 0,
       max: 1,
       completes: 'mirror',
@@ -88,7 +88,9 @@ export const command: Command = {
 
   async run(environment, input, flags, table) {
     if (flags.has('export')) {
-      await exportPicture(environment, flags, (now) => sourceFor(environment, input, flags, now));
+      await exportPicture(environment, flags, table, (now) =>
+        sourceFor(environment, input, flags, now),
+      );
       return EXIT.ok;
     }
     refusePictureFlags(flags);
@@ -113,7 +115,7 @@ export const command: Command = {
 
 interface Opened {
   readonly source: Source;
-  /** Start with the list of mirrors. */
+  /** Start with the overview. */
   readonly showMirrors: boolean;
 }
 
@@ -142,17 +144,18 @@ async function sourceFor(
   const canGuide = !['export', 'record', 'read-only'].some((flag) => flags.has(flag));
   if (named === null && names.length === 0 && canGuide)
     return { source: NO_MIRROR, showMirrors: false };
-  const showMirrors = named === null && names.length > 1;
-  const name = showMirrors ? firstActive(paths, names) : chooseMirror(paths, named);
+  const isOpen = named === null && names.length > 1;
+  if (isOpen && !flags.has('record')) return { source: NO_MIRROR, showMirrors: true };
+  const name = isOpen ? firstActive(paths, names) : chooseMirror(paths, named);
   readDefinition(paths, name);
   const live = daemonSource(new Mirror(paths, name, environment));
   const record = flags.value('record');
-  if (record === null) return { source: live, showMirrors };
+  if (record === null) return { source: live, showMirrors: false };
   const file = openNew(environment, record);
-  return { source: recorded(live, (line) => writeSync(file, line), now), showMirrors };
+  return { source: recorded(live, (line) => writeSync(file, line), now), showMirrors: false };
 }
 
-/** The mirror that is shown behind the list: an active one, if any. */
+/** A recording has one mirror: an active one, if any. */
 function firstActive(paths: StatePaths, names: readonly string[]): string {
   const isActive = (name: string) => findDaemon(paths, name) !== null;
   return names.find(isActive) ?? names[0] ?? '';
@@ -193,11 +196,12 @@ function refusePictureFlags(flags: Flags): void {
 async function exportPicture(
   environment: Environment,
   flags: Flags,
-  open: (now: () => number) => Promise<{ readonly source: Source }>,
+  table: readonly CommandEntry[],
+  open: (now: () => number) => Promise<Opened>,
 ): Promise<void> {
   const traits = traitsFor(environment, flags);
   configureInk(traits);
-  const { exportLive, exportPast, parseScreenSize } = await import(
+  const { exportLive, exportOverview, exportPast, parseScreenSize } = await import(
     '../../tui/export/export-screen.tsx'
   );
   const { VirtualTime } = await import('../../tui/watch/virtual-time.ts');
@@ -209,9 +213,13 @@ async function exportPicture(
     themeName: flags.value('theme'),
   };
   const time = new VirtualTime();
-  const { source } = await open(time.now);
+  const { source, showMirrors } = await open(time.now);
   const seconds = timeFrom(flags, source);
-  if (source.kind === 'live') await exportLive(source, options);
+  if (showMirrors) {
+    const { openStateDirectory } = await import('../dashboard/open-state-directory.ts');
+    const stateDir = flags.value('state-dir');
+    await exportOverview(await openStateDirectory(environment, table, stateDir, ''), options);
+  } else if (source.kind === 'live') await exportLive(source, options);
   else await exportPast(source, time, seconds, options);
   printAnswer(environment, flags, { written: file }, [`written: ${file}`]);
 }

@@ -30,7 +30,7 @@ export interface DashboardOptions {
   readonly mouse?: boolean;
   /** Prints lines for a screen reader; the default follows from the environment. */
   readonly spoken?: boolean;
-  /** Starts with the list of mirrors. */
+  /** Starts with the overview. */
   readonly showMirrors?: boolean;
   /** Set if the mirror is active in this process. */
   readonly host?: Host;

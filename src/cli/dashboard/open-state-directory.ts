@@ -4,8 +4,9 @@ import { readdir } from 'node:fs/promises';
 import path from 'node:path';
 import { EXIT } from '../../core/errors.ts';
 import { type UnknownMirror, usableAsLegs } from '../../legs/scan-storage.ts';
-import { listStatuses, Mirror } from '../../mirror/mirror.ts';
+import { Mirror } from '../../mirror/mirror.ts';
 import { formatPlace } from '../../schema/definition.ts';
+import { listMirrors } from '../../state-dir/definition-file.ts';
 import { locateMirror } from '../../state-dir/locate-daemon.ts';
 import type { Candidate, Scan, StateDirectory } from '../../tui/state-directory.ts';
 import { completeLine } from '../args/complete-line.ts';
@@ -28,13 +29,15 @@ export async function openStateDirectory(
   const location = { stateDir, env, cwd, uid };
   const open = (name: string): Mirror =>
     new Mirror(locateMirror(location, name), name, environment);
+  const paths = locateMirror(location, shown || null);
   const global = stateDir === null ? [] : [`--state-dir=${stateDir}`];
   const run: StateDirectory['run'] = (words, columns, onMessage) =>
     runInChild(environment, [...global, ...words], columns, onMessage);
   return {
     // Not at the first action: an upgrade may have replaced the files by then.
     commands: await loadCommands(table),
-    mirrors: () => listStatuses(locateMirror(location, shown || null), environment),
+    names: () => listMirrors(paths),
+    status: (name) => new Mirror(paths, name, environment).status(),
     scan: () => scan(run),
     source: (name) => daemonSource(open(name)),
     explain: (name, region) => explainRegion(open(name), region).catch(() => []),

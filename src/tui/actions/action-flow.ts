@@ -1,5 +1,6 @@
 /** Leads an action from its form through its plan to its result, and on to the next step. */
 
+import { attempt } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { shortenLegPaths } from '../format-values.ts';
@@ -62,7 +63,7 @@ function startJob(dashboard: Dashboard, action: Action, form: Form | null): void
 function showEnd(dashboard: Dashboard, overlay: OverlayOf<'job'>): void {
   const { job, form } = overlay;
   const { action, stage, lines } = job;
-  if (stage === 'done' && action.changes) void leaveRemovedMirror(dashboard);
+  if (stage === 'done' && action.changes) leaveRemovedMirror(dashboard);
   if (dashboard.overlay !== overlay) return;
   const last = printable(lines.at(-1) ?? '');
   const [, error] = /^mirrorctl: (.*)/.exec(last) ?? [];
@@ -88,11 +89,10 @@ function showMirrorOf(dashboard: Dashboard, action: Action): void {
   dashboard.showMirror(directory.source(name));
 }
 
-async function leaveRemovedMirror(dashboard: Dashboard): Promise<void> {
-  const { watch, settings } = dashboard;
-  const mirrors = (await settings.directory?.mirrors().catch(() => null)) ?? null;
-  if (mirrors === null || dashboard.watch !== watch) return;
-  if (!mirrors.some(({ name }) => name === watch.source.name)) dashboard.showMirror(NO_MIRROR);
+function leaveRemovedMirror(dashboard: Dashboard): void {
+  const names = attempt(() => dashboard.settings.directory?.names());
+  const isRemoved = names.ok && names.value?.includes(dashboard.watch.source.name) === false;
+  if (isRemoved) dashboard.showMirror(NO_MIRROR);
 }
 
 export function pressInJob(dashboard: Dashboard, overlay: OverlayOf<'job'>, key: string): void {

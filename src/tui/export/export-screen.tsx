@@ -18,6 +18,7 @@ import { MapCanvas } from '../map/map-canvas.ts';
 import { Painter } from '../map/painter.ts';
 import { overlayRect } from '../overlays/overlay-layout.ts';
 import { COLUMNS_MIN, ROWS_MIN } from '../screen-layout.ts';
+import { NO_MIRROR, type StateDirectory } from '../state-directory.ts';
 import type { TerminalTraits } from '../terminal/terminal-traits.ts';
 import { findTheme } from '../theme.ts';
 import { MirrorWatch, type Source } from '../watch/mirror-watch.ts';
@@ -59,7 +60,7 @@ async function renderFile(
     const { lines } = renderScreen(dashboard, { ...traits, depth: 0 });
     return `${lines.map((line) => line.replaceAll(BRAILLE_BLANK, ' ').trimEnd()).join('\n')}\n`;
   }
-  const title = `mirrorctl tui ${dashboard.watch.source.name}`;
+  const title = `mirrorctl tui ${dashboard.overview ? '' : dashboard.watch.source.name}`.trim();
   const frame = { title, ...(dashboard.map.theme.isLight ? LIGHT_FRAME : DARK_FRAME) };
   const svg = screenSvg(renderScreen(dashboard, traits), frame);
   return format === 'svg' ? svg : await renderPng(svg);
@@ -102,6 +103,7 @@ interface ExportOptions {
   readonly rows: number;
   readonly traits: TerminalTraits;
   readonly themeName: string | null;
+  readonly directory?: StateDirectory;
 }
 
 /** So that the charts contain more than one value. */
@@ -135,6 +137,25 @@ export async function exportLive(source: Source, options: ExportOptions): Promis
   });
 }
 
+/** Waits for each mirror until it has answered or is overdue. Throws USAGE and CANNOT_CREATE. */
+export async function exportOverview(
+  directory: StateDirectory,
+  options: ExportOptions,
+): Promise<void> {
+  await exportWatch(
+    new MirrorWatch(NO_MIRROR),
+    { ...options, directory },
+    async (changed, dashboard) => {
+      dashboard.showOverview(true);
+      const isComplete = (): boolean =>
+        dashboard.overview?.isComplete === true &&
+        (dashboard.overview.rows.length === 0 ||
+          dashboard.watch.snapshot.connection !== 'connecting');
+      while (!isComplete()) await changed();
+    },
+  );
+}
+
 /** Exports a recording or log `seconds` after its start. Throws USAGE and CANNOT_CREATE. */
 export async function exportPast(
   source: Source,
@@ -149,12 +170,17 @@ export async function exportPast(
 /** `isReady`: resolves when the screen can be exported; `changed` waits for the next change. */
 async function exportWatch(
   watch: MirrorWatch,
-  { file, columns, rows, traits, themeName }: ExportOptions,
-  isReady: (changed: () => Promise<void>) => Promise<void>,
+  { file, columns, rows, traits, themeName, directory }: ExportOptions,
+  isReady: (changed: () => Promise<void>, dashboard: Dashboard) => Promise<void>,
 ): Promise<void> {
   formatOf(file);
   const canvas = new MapCanvas(new Painter(() => {}, glyphStyles(false)));
-  const settings = { traits, theme: findTheme(themeName), readOnly: false, directory: null };
+  const settings = {
+    traits,
+    theme: findTheme(themeName),
+    readOnly: false,
+    directory: directory ?? null,
+  };
   const dashboard = new Dashboard(watch, canvas, settings, {
     ...{ quit: () => {}, suspend: () => {}, setMouse: () => {}, openWallboard: () => {} },
     exportScreen: async () => {},
@@ -169,7 +195,7 @@ async function exportWatch(
     });
   watch.start();
   try {
-    await isReady(changed);
+    await isReady(changed, dashboard);
     await exportScreen(dashboard, file);
   } finally {
     dashboard.close();

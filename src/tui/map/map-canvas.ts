@@ -25,7 +25,7 @@ import {
   SINGLE_CELL,
   WINDOW_COLOUR,
 } from './cell-styles.ts';
-import { MapLayout, type MapOrder, NO_SLOT } from './map-layout.ts';
+import { dotsPerCell, MapLayout, type MapOrder, NO_SLOT } from './map-layout.ts';
 import { MapSlots, NO_MARK, type SlotShape } from './map-slots.ts';
 import { EMPTY_RECT, type Painter, type Rect } from './painter.ts';
 
@@ -73,7 +73,7 @@ export class MapCanvas {
     );
     const width = Math.max(1, rect.width);
     const rows = Math.max(1, rect.height - 1);
-    this.#dotsPerCell = this.#usesGlyphs || window.count > 2 * rows * width ? 1 : 2;
+    this.#dotsPerCell = dotsPerCell(window.count, width, rows, this.#usesGlyphs);
     const { values } = MAP_CONTENTS[content];
     const slots = (part: RegionRange, height: number, partOrder: MapOrder, shape: SlotShape) =>
       new MapSlots(new MapLayout(part, width, height, partOrder), regionMap, values, shape);

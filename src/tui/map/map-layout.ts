@@ -69,6 +69,37 @@ export class MapLayout {
   }
 }
 
+/** A cell has two dots if the terminal has colours, and every region gets a dot of its own. */
+export function dotsPerCell(
+  count: number,
+  width: number,
+  rows: number,
+  usesGlyphs: boolean,
+): number {
+  return usesGlyphs || count > 2 * rows * width ? 1 : 2;
+}
+
+/** Larger tiles show nothing more. */
+const TILE_CELLS = { width: 4, height: 2 };
+/** Leaves room for a zoom. */
+const MAP_ROWS_MIN = 3;
+
+/** Returns how many of `rowsMax` rows of cells a map of `count` regions fills. */
+export function neededRows(
+  count: number,
+  width: number,
+  rowsMax: number,
+  usesGlyphs: boolean,
+): number {
+  const ofLargeTiles = TILE_CELLS.height * Math.ceil(count / Math.floor(width / TILE_CELLS.width));
+  const rows = Math.min(rowsMax, Math.max(MAP_ROWS_MIN, ofLargeTiles));
+  const dots = dotsPerCell(count, width, rows, usesGlyphs);
+  const tile = largestTile(count, width, rows * dots);
+  const columns = Math.floor(width / tile.width);
+  const perSlot = Math.ceil(count / (columns * Math.floor((rows * dots) / tile.height)));
+  return Math.ceil((Math.ceil(count / perSlot / columns) * tile.height) / dots);
+}
+
 interface Tile {
   readonly width: number;
   readonly height: number;

@@ -28,10 +28,11 @@ function isSameAs(action: Action): (other: Action) => boolean {
     other.command === action.command && formatCommand(other) === formatCommand(action);
 }
 
-/** Guides to a mirror, if the dashboard starts without one. */
+/** Guides to a mirror, if the dashboard starts without one or with several. */
 export function openGuide(dashboard: Dashboard): void {
-  const { firstCommand } = dashboard.settings;
-  if (firstCommand !== undefined) openUsual(dashboard, firstCommand);
+  const { firstCommand, showMirrors } = dashboard.settings;
+  if (showMirrors) dashboard.showOverview(true);
+  else if (firstCommand !== undefined) openUsual(dashboard, firstCommand);
   else if (dashboard.watch.source.name === '') openActionMenu(dashboard);
 }
 

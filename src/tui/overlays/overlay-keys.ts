@@ -1,9 +1,8 @@
 /** Handles keys while an overlay is open. */
 import { parseSize } from '../../core/sizes.ts';
-import { openUsual, pressInForm, pressInJob } from '../actions/action-flow.ts';
+import { pressInForm, pressInJob } from '../actions/action-flow.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { findCommands } from '../terminal/key-commands.ts';
-import { selectedMirror, visibleMirrors } from './mirror-list.ts';
 import { type Overlay, type OverlayOf, visibleItems } from './overlay.ts';
 import { afterKey, type TextInput, withInserted } from './text-input.ts';
 
@@ -22,9 +21,6 @@ export function pressInOverlay(dashboard: Dashboard, overlay: Overlay, key: stri
       break;
     case 'menu':
       pressInMenu(dashboard, overlay, key);
-      break;
-    case 'mirrors':
-      pressInMirrors(dashboard, overlay, key);
       break;
     case 'job':
       pressInJob(dashboard, overlay, key);
@@ -69,32 +65,9 @@ function pressInMenu(dashboard: Dashboard, overlay: OverlayOf<'menu'>, key: stri
   } else editText(dashboard, overlay, key);
 }
 
-function pressInMirrors(dashboard: Dashboard, overlay: OverlayOf<'mirrors'>, key: string): void {
-  const { onlyProblems } = overlay;
-  const selected = selectedMirror(dashboard, overlay);
-  const count = visibleMirrors(dashboard, overlay).length;
-  if (key === 'escape' || key === 'q') dashboard.showOverlay(null);
-  else if (key === 'enter') runItem(dashboard, overlay, selected);
-  else if (key === '!') {
-    dashboard.showOverlay({ ...overlay, selected: null, onlyProblems: !onlyProblems });
-  } else if (key === 'c' && dashboard.canChangeMirror) openUsual(dashboard, 'create');
-  else dashboard.showOverlay({ ...overlay, selected: moveSelection(selected, key, count) });
-}
-
-/** Runs an item of the menu, or opens a mirror of the list. */
-export function runItem(
-  dashboard: Dashboard,
-  overlay: OverlayOf<'menu' | 'mirrors'>,
-  index: number,
-): void {
+export function runItem(dashboard: Dashboard, overlay: OverlayOf<'menu'>, index: number): void {
   dashboard.showOverlay(null);
-  if (overlay.kind === 'menu') {
-    visibleItems(overlay)[index]?.run();
-    return;
-  }
-  const name = visibleMirrors(dashboard, overlay)[index]?.name;
-  const { directory } = dashboard.settings;
-  if (name !== undefined && directory !== null) dashboard.showMirror(directory.source(name));
+  visibleItems(overlay)[index]?.run();
 }
 
 function pressInHelp(dashboard: Dashboard, overlay: OverlayOf<'help'>, key: string): void {

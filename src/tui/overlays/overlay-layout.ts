@@ -17,7 +17,6 @@ import {
   type Size,
   wrapLine,
 } from './dialog-lines.ts';
-import { mirrorLines } from './mirror-list.ts';
 import { type Overlay, type OverlayLine, type OverlayOf, visibleItems } from './overlay.ts';
 import type { TextInput } from './text-input.ts';
 
@@ -31,7 +30,6 @@ export interface OverlayLayout {
 
 const WIDTH_MIN = 40;
 const WIDTH_MAX = 74;
-const LIST_WIDTH_MAX = 120;
 
 /** The part of the screen that the painter must not overwrite. */
 export function overlayRect(dashboard: Dashboard): Rect {
@@ -42,7 +40,7 @@ export function layOutOverlay(dashboard: Dashboard, overlay: Overlay): OverlayLa
   const { columns, rows } = dashboard.layout;
   // These change with each key, so they keep their width and their upper edge.
   const isSteady = ['menu', 'form', 'job'].includes(overlay.kind);
-  const widthMax = Math.min(columns - 2, overlay.kind === 'mirrors' ? LIST_WIDTH_MAX : WIDTH_MAX);
+  const widthMax = Math.min(columns - 2, WIDTH_MAX);
   const size = dialogSize(dashboard.layout, isSteady ? undefined : widthMax);
   const { title, lines } = contentOf(dashboard, overlay, size);
   const visible = lines.slice(0, size.height);
@@ -66,22 +64,17 @@ export function layOutOverlay(dashboard: Dashboard, overlay: Overlay): OverlayLa
   };
 }
 
-const LIST_HEADING_LINES = 1;
-const HINT_LINES = 1;
 /** A blank line, the search and the keys. */
 const MENU_FOOTER_LINES = 3;
 
-/** Returns the index of the menu item or mirror in a row of the terminal; null if there is none. */
+/** Returns the index of the menu item in a row of the terminal; null if there is none. */
 export function itemAt(dashboard: Dashboard, y: number): number | null {
   const { overlay } = dashboard;
-  if (overlay?.kind !== 'menu' && overlay?.kind !== 'mirrors') return null;
+  if (overlay?.kind !== 'menu') return null;
   const { rect, lines } = layOutOverlay(dashboard, overlay);
-  const headings = overlay.kind === 'mirrors' ? LIST_HEADING_LINES : 0;
-  const index = y - rect.y - 1 - headings;
-  const count =
-    lines.length - headings - (overlay.kind === 'menu' ? MENU_FOOTER_LINES : HINT_LINES);
-  if (index < 0 || index >= count) return null;
-  return overlay.kind === 'menu' ? index + firstShown(overlay.selected, count) : index;
+  const index = y - rect.y - 1;
+  const count = lines.length - MENU_FOOTER_LINES;
+  return index < 0 || index >= count ? null : index + firstShown(overlay.selected, count);
 }
 
 interface Content {
@@ -101,8 +94,6 @@ function contentOf(dashboard: Dashboard, overlay: Overlay, size: Size): Content 
       return { title: overlay.title, lines: textLines(overlay, size.width) };
     case 'menu':
       return { title: overlay.title, lines: menuLines(overlay, size) };
-    case 'mirrors':
-      return { title: 'Mirrors', lines: mirrorLines(dashboard, overlay, size) };
     case 'command':
       return { title: 'Command', lines: commandLines(dashboard, overlay, size.width) };
     case 'form':

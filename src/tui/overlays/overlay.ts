@@ -45,12 +45,6 @@ export type Overlay =
       /** Among `visibleItems`. */
       readonly selected: number;
     })
-  | {
-      readonly kind: 'mirrors';
-      /** Null: the mirror that the dashboard shows. */
-      readonly selected: number | null;
-      readonly onlyProblems: boolean;
-    }
   | { readonly kind: 'form'; readonly form: Form }
   /** `form`: the one that has led to the job. */
   | { readonly kind: 'job'; readonly job: Job; readonly form: Form | null }

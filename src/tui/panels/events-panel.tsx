@@ -2,7 +2,7 @@
 import { Text } from 'ink';
 import type { EngineEvent } from '../../schema/event.ts';
 import type { Dashboard } from '../dashboard.ts';
-import { shortenLegPaths } from '../format-values.ts';
+import { formatEventTime, shortenLegPaths } from '../format-values.ts';
 import { type Meaning, textColour } from '../ink-colours.ts';
 import type { PanelProps } from './panel.tsx';
 
@@ -24,7 +24,7 @@ export function EventsPanel({ dashboard, status, height }: PanelProps) {
   }
   return events.map(({ number, at, kind, text }) => (
     <Text key={number} wrap="truncate">
-      <Text {...textColour(dashboard, 'faint')}>{`${at.slice(11, 19)} `}</Text>
+      <Text {...textColour(dashboard, 'faint')}>{`${formatEventTime(at)} `}</Text>
       <Text {...textColour(dashboard, MEANING_OF[kind])}>{shortenLegPaths(text, status)}</Text>
     </Text>
   ));

@@ -63,8 +63,8 @@ const KEY_COMMANDS: readonly KeyCommand[] = [
   unfreezing('verify', ['V'], 'verify', 'check the dirty log for damage', (dashboard) =>
     openUsual(dashboard, 'log verify'),
   ),
-  unfreezing('mirrors', ['M'], 'mirrors', 'list the mirrors', (dashboard) =>
-    dashboard.showOverlay({ kind: 'mirrors', selected: null, onlyProblems: false }),
+  unfreezing('mirrors', ['M'], 'mirrors', 'show the overview of all mirrors', (dashboard) =>
+    dashboard.showOverview(true),
   ),
   on('leg', ['i'], 'leg', 'select the next leg or spare, for the actions', (dashboard) =>
     dashboard.selectLeg(dashboard.selectedRow + 1),
@@ -179,6 +179,33 @@ const KEY_COMMANDS: readonly KeyCommand[] = [
   ),
 ];
 
+/** The overview has these keys, and some of the others for the selected mirror. */
+const OVERVIEW_COMMANDS: readonly KeyCommand[] = [
+  on('open', ['enter'], 'open', 'open the selected mirror', ({ overview }) => overview?.open()),
+  on('up', ['up', 'k'], null, 'select the previous mirror', ({ overview }) => overview?.move(-1)),
+  on('down', ['down', 'j'], null, 'select the next mirror', ({ overview }) => overview?.move(1)),
+  on('back', ['pageup'], null, 'go one page up', ({ overview }) => overview?.turnPage(-1)),
+  on('forward', ['pagedown'], null, 'go one page down', ({ overview }) => overview?.turnPage(1)),
+  forMirror('create', ['c'], 'create', 'create a mirror', (dashboard) =>
+    openUsual(dashboard, 'create'),
+  ),
+];
+
+const IN_OVERVIEW = /^(help|quit|jobs|actions|theme|mouse|export|suspend|command)$/;
+const WITH_STATUS = /^(advice|problem|settings)$/;
+
+function commandsOfScreen({ overview, watch }: Dashboard): readonly KeyCommand[] {
+  if (overview === null) {
+    return KEY_COMMANDS.filter(
+      ({ name }) => watch.source.name !== '' || WITHOUT_MIRROR.includes(name),
+    );
+  }
+  const hasAnswered = watch.snapshot.connection !== 'connecting';
+  const isShared = ({ name }: KeyCommand): boolean =>
+    IN_OVERVIEW.test(name) || (hasAnswered && WITH_STATUS.test(name));
+  return [...OVERVIEW_COMMANDS, ...KEY_COMMANDS.filter(isShared)];
+}
+
 const WITHOUT_MIRROR = ['help', 'quit', 'jobs', 'actions', 'mirrors', 'theme', 'mouse', 'suspend'];
 
 /** Returns the commands that apply to what the dashboard shows. */
@@ -193,16 +220,14 @@ export function availableCommands(dashboard: Dashboard): readonly KeyCommand[] {
     charts: isLive,
     leg: canChangeMirror,
   };
-  return KEY_COMMANDS.filter(
+  return commandsOfScreen(dashboard).filter(
     ({ changesMirror, name }) =>
-      (canChangeMirror || changesMirror !== true) &&
-      isAvailable[name] !== false &&
-      (watch.source.name !== '' || WITHOUT_MIRROR.includes(name)),
+      (canChangeMirror || changesMirror !== true) && isAvailable[name] !== false,
   );
 }
 
 export function runKey(dashboard: Dashboard, key: string): void {
-  const command = KEY_COMMANDS.find(({ keys }) => keys.includes(key));
+  const command = commandsOfScreen(dashboard).find(({ keys }) => keys.includes(key));
   if (command === undefined) return;
   if (availableCommands(dashboard).includes(command)) command.run(dashboard, '');
   else if (command.changesMirror && dashboard.settings.readOnly) {

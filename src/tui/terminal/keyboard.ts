@@ -20,10 +20,13 @@ export function pressKey(dashboard: Dashboard, name: string): void {
   else runKey(dashboard, name);
 }
 
-/** Shows all panels again; if they are shown, ends the selection of a leg or region. */
+/** Takes back one step: the overview, an enlarged panel, a selection, or the opening of a mirror. */
 function pressEscape(dashboard: Dashboard): void {
-  if (dashboard.panelMode !== 'all') dashboard.togglePanels('all');
-  else dashboard.selectLeg(-1);
+  const hasSelection = dashboard.selectedRow >= 0 || dashboard.map.cursor !== null;
+  if (dashboard.overview !== null) dashboard.overview.leave();
+  else if (dashboard.panelMode !== 'all') dashboard.togglePanels('all');
+  else if (hasSelection || !dashboard.settings.showMirrors) dashboard.selectLeg(-1);
+  else runKey(dashboard, 'M');
   dashboard.changed();
 }
 

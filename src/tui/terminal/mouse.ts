@@ -12,6 +12,7 @@ import { PassThrough } from 'node:stream';
 import type { Dashboard } from '../dashboard.ts';
 import { pressInOverlay, runItem } from '../overlays/overlay-keys.ts';
 import { itemAt, overlayRect } from '../overlays/overlay-layout.ts';
+import type { Overview } from '../overview/overview.ts';
 import { keyHints } from '../panels/key-bar.tsx';
 import { firstLeg } from '../panels/legs-panel.tsx';
 import { sliderValueAt } from '../panels/recovery-panel.tsx';
@@ -110,8 +111,9 @@ export function handleMouse(dashboard: Dashboard, event: MouseEvent): void {
   }
   const panels = placePanels(dashboard.layout, dashboard.focusedPanel).flat();
   const panel = panels.find(({ rect }) => contains(rect, x, y));
-  if (panel !== undefined) handleInPanel(dashboard, panel, event);
-  else if (y === dashboard.layout.rows - 1) handleInKeyBar(dashboard, event);
+  if (y === dashboard.layout.rows - 1) handleInKeyBar(dashboard, event);
+  else if (dashboard.overview !== null) handleInOverview(dashboard.overview, event);
+  else if (panel !== undefined) handleInPanel(dashboard, panel, event);
   else handleInMap(dashboard, event);
 }
 
@@ -119,7 +121,7 @@ export function handleMouse(dashboard: Dashboard, event: MouseEvent): void {
 function handleInOverlay(dashboard: Dashboard, { kind, x, y }: MouseEvent): void {
   const { overlay } = dashboard;
   if (overlay === null) return;
-  const scrolls = ['menu', 'mirrors', 'help', 'job'].includes(overlay.kind);
+  const scrolls = ['menu', 'help', 'job'].includes(overlay.kind);
   if (scrolls && kind.startsWith('wheel'))
     pressInOverlay(dashboard, overlay, kind === 'wheelUp' ? 'up' : 'down');
   if (kind !== 'press' || overlay.kind === 'form' || overlay.kind === 'job') return;
@@ -128,9 +130,15 @@ function handleInOverlay(dashboard: Dashboard, { kind, x, y }: MouseEvent): void
     return;
   }
   const item = itemAt(dashboard, y);
-  if (item !== null && (overlay.kind === 'menu' || overlay.kind === 'mirrors')) {
-    runItem(dashboard, overlay, item);
-  }
+  if (item !== null && overlay.kind === 'menu') runItem(dashboard, overlay, item);
+}
+
+/** A click selects a mirror, and a click on the selected one opens it. */
+function handleInOverview(overview: Overview, { kind, y }: MouseEvent): void {
+  if (kind.startsWith('wheel')) overview.move(kind === 'wheelUp' ? -1 : 1);
+  const name = kind === 'press' ? overview.nameAt(y) : undefined;
+  if (name === overview.selected) overview.open();
+  else if (name !== undefined) overview.select(name);
 }
 
 function handleInKeyBar(dashboard: Dashboard, { kind, x }: MouseEvent): void {
