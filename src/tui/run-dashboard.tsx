@@ -84,10 +84,10 @@ export function runDashboard(
   });
   const suspension = new TerminalSuspension(dashboard, output, painter);
   const flushed = (): Promise<void> => instance.waitUntilRenderFlush();
+  dashboard.resize(output.columns, output.rows);
   const unsubscribe = excludeOverlays(dashboard, painter, inkOutput, flushed);
   const stopPacing = paceDrawing(output, dashboard, painter);
   input.onMouse = (event) => handleMouse(dashboard, event);
-  dashboard.resize(output.columns, output.rows);
   dashboard.isMouseOn = options.mouse;
   if (options.mouse) output.write(MOUSE_ON);
   const app = <App dashboard={dashboard} ink={suspension.ink} />;

@@ -87,6 +87,7 @@ function showMirrorOf(dashboard: Dashboard, action: Action): void {
   const name = mirrorOf(action);
   if (directory === null || name === undefined || name === dashboard.watch.source.name) return;
   dashboard.showMirror(directory.source(name));
+  dashboard.showOverview(false);
 }
 
 function leaveRemovedMirror(dashboard: Dashboard): void {

@@ -99,6 +99,10 @@ interface RowProps {
 function Row({ dashboard, row, widths, isSelected }: RowProps) {
   const { meaning } = row.health;
   const name = toCell(row.name, 'name', widths);
+  const { layout, settings } = dashboard;
+  const width = layout.columns - 4;
+  const sentence = padStart(row.sentence, Math.min(width, GAP.length + widthOf(row.sentence)));
+  const step = row.step && `  ${settings.traits.ascii ? '->' : '→'} ${row.step}`;
   const [, ...facts] = COLUMNS as ['name', ...Exclude<Column, 'name'>[]];
   return (
     <>
@@ -121,8 +125,9 @@ function Row({ dashboard, row, widths, isSelected }: RowProps) {
           </>
         )}
       </Text>
-      <Text wrap="truncate" {...textColour(dashboard, meaning === 'good' ? 'faint' : meaning)}>
-        {GAP + row.sentence}
+      <Text wrap="truncate">
+        <Text {...textColour(dashboard, meaning === 'good' ? 'faint' : meaning)}>{sentence}</Text>
+        {widthOf(sentence + step) <= width ? step : ''}
       </Text>
     </>
   );

@@ -5,7 +5,7 @@ import { printable, printableValue } from '../../core/printable.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import type { MirrorStatus, ObservedStatus } from '../../schema/status/mirror-status.ts';
 import { formatFaultState, formatInactive } from '../../status/format-activity.ts';
-import { shortenLegPaths, UNKNOWN } from '../format-values.ts';
+import { UNKNOWN } from '../format-values.ts';
 import type { Meaning } from '../ink-colours.ts';
 import { conditionOf } from '../mirror-condition.ts';
 import { lastBackup, lastCheck, type Phrase } from '../panels/backup-texts.ts';
@@ -27,6 +27,8 @@ export interface MirrorRow {
   readonly inSync: number | null;
   /** Whether the data is safe. */
   readonly sentence: string;
+  /** What to do first; may be empty. */
+  readonly step: string;
 }
 
 const RANKS: Readonly<Partial<Record<Meaning, number>>> = {
@@ -59,7 +61,8 @@ export function statusRow(answer: ListedStatus): MirrorRow {
     check: lastCheck(status),
     backup,
     inSync: doneShare(status.recovery),
-    sentence: shortenLegPaths(status.attention.status, status),
+    sentence: status.verdict.text,
+    step: status.verdict.step,
   };
 }
 
@@ -89,6 +92,7 @@ export function unreadRow(name: string): MirrorRow {
     backup: NOT_KNOWN,
     inSync: null,
     sentence: 'Reading its status.',
+    step: '',
   };
 }
 

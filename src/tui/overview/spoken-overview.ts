@@ -40,13 +40,13 @@ export class SpokenOverview {
     return isNew ? ['Mirrors, the worst first.', ...lines, 'Type a number to open one.'] : lines;
   }
 
-  #describe({ name, health, size, where, check, backup, sentence }: MirrorRow): string[] {
+  #describe({ name, health, size, where, check, backup, sentence, step }: MirrorRow): string[] {
     const gist = `${health.text} ${where.text} ${backup.meaning} ${sentence.replaceAll(/[\d.,]+/g, '')}`;
     if (this.#said.get(name) === gist) return [];
     this.#said.set(name, gist);
     if (!this.#numbered.includes(name)) this.#numbered.push(name);
     const facts = `Size: ${size.text}. Active: ${where.text}. Last check: ${check.text}. Last backup: ${backup.text}.`;
     const title = [name, health.text.toLowerCase()].filter(Boolean).join(', ');
-    return [`${this.#numbered.indexOf(name) + 1}: ${title}. ${sentence} ${facts}`];
+    return [`${this.#numbered.indexOf(name) + 1}: ${title}. ${sentence} ${step && `What to do: ${step}. `}${facts}`];
   }
 }

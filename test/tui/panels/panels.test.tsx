@@ -67,7 +67,7 @@ test('the region panel describes the region under the cursor', () => {
 });
 
 const event = (number: number, text: string): EngineEvent => {
-  const at = `2026-11-22T10:11:${String(number).padStart(2, '0')}Z`;
+  const at = new Date(new Date().setHours(10, 11, number)).toISOString();
   return { number, at, kind: 'plain', event: 'leg-failed', text, fields: {} };
 };
 
