@@ -82,7 +82,11 @@ export function layOutScreen(
   };
 }
 
-function gridFor(mode: PanelMode, columns: number, rows: number): Pick<ScreenLayout, 'panelRows' | 'panelColumns'> {
+function gridFor(
+  mode: PanelMode,
+  columns: number,
+  rows: number,
+): Pick<ScreenLayout, 'panelRows' | 'panelColumns'> {
   if (mode !== 'all') return { panelRows: mode === 'none' ? 0 : 1, panelColumns: 1 };
   return { panelRows: rows >= TALL_ROWS ? 2 : 1, panelColumns: columns >= 120 ? 3 : 2 };
 }

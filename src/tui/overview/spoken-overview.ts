@@ -47,6 +47,8 @@ export class SpokenOverview {
     if (!this.#numbered.includes(name)) this.#numbered.push(name);
     const facts = `Size: ${size.text}. Active: ${where.text}. Last check: ${check.text}. Last backup: ${backup.text}.`;
     const title = [name, health.text.toLowerCase()].filter(Boolean).join(', ');
-    return [`${this.#numbered.indexOf(name) + 1}: ${title}. ${sentence} ${step && `What to do: ${step}. `}${facts}`];
+    return [
+      `${this.#numbered.indexOf(name) + 1}: ${title}. ${sentence} ${step && `What to do: ${step}. `}${facts}`,
+    ];
   }
 }
