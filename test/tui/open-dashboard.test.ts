@@ -90,8 +90,7 @@ test('Ctrl-Z returns to the shell, and fg shows the dashboard again', async () =
   screens.push(shell);
   await shell.until(/shell> /);
   shell.send(`${MIRRORCTL} tui m --state-dir ${stateDir}\r`);
-  // 2,048 regions in rows of 100 leave 48 for the last row.
-  const before = await shell.until(...COMPLETE, /^▀{48} /m);
+  const before = await shell.until(...COMPLETE, /3 per cell/);
   shell.send('\x1a');
   await shell.until(/Stopped[\s\S]*shell> /);
   expect(shell.isAlternate).toBe(false);
@@ -99,7 +98,7 @@ test('Ctrl-Z returns to the shell, and fg shows the dashboard again', async () =
   shell.send('echo $((6 * 7)) is the shell\r');
   await shell.until(/42 is the shell/);
   shell.send('fg\r');
-  const mapOf = (text: string) => text.split('\n').slice(2, 20).join('\n');
+  const mapOf = (text: string) => text.split('\n').slice(2, 14).join('\n');
   await shell.until((text) => mapOf(text) === mapOf(before));
   expect(shell.isAlternate).toBe(true);
   shell.send('g100\r');

@@ -8,16 +8,16 @@ import { ScriptedDirectory } from './scripted-directory.ts';
 import { ScriptedEngine } from './scripted-engine.ts';
 
 const MAP_ROW = 5;
-const MAP_ROWS = 10;
+const MAP_ROWS = 5;
 /** The map of a mirror with 800 clean regions on 80 columns. */
-const CLEAN_MAP = /(^\.{80}\n){10}/m;
+const CLEAN_MAP = /(^\.{80}\n){5}/m;
 
 test('a mirror in sync is shown as ok, with every region on the map', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(800));
   const lines = await dashboard.until(/OK/, /clean 800/, CLEAN_MAP);
   expect(lines[0]).toMatch(/^ m0 {2}OK {2}=+ {2}100 % {2}latency -/);
   expect(lines[1]).toContain('every region is in sync');
-  expect(lines.slice(MAP_ROW, MAP_ROW + MAP_ROWS).join('')).toBe('.'.repeat(800));
+  expect(lines.slice(MAP_ROW, MAP_ROW + MAP_ROWS).join('')).toBe('.'.repeat(400));
 });
 
 test('keys that the terminal echoed before the start do not displace the first row', async () => {
@@ -39,7 +39,7 @@ test('a single region out of sync is visible on the map, and n moves the cursor 
 
 test('+ shows fewer regions, and 0 shows the whole mirror', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(8000));
-  await dashboard.until(/all 8,000 regions, 10 per cell/);
+  await dashboard.until(/all 8,000 regions, 20 per cell/);
   dashboard.press('+');
   await dashboard.until(/regions 3,000 - 4,999 of 8,000/);
   dashboard.press('0');
@@ -50,7 +50,7 @@ test('the wheel zooms, and a click selects a region', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(800));
   await dashboard.until(/clean 800/);
   dashboard.press('\x1b[<0;3;7M');
-  await dashboard.until(/ 82 clean /);
+  await dashboard.until(/ 164 clean /);
   dashboard.press('\x1b[<64;3;');
   dashboard.press('7M');
   await dashboard.until(/regions [\d,]+ - [\d,]+ of 800/);
@@ -120,7 +120,7 @@ test('changes of the map do not overwrite an open overlay', async () => {
   engine.states.fill(1);
   const after = await dashboard.until(/DEGRADED[\s\S]*D[|].*zoom in.*[|]D/);
   const helpOf = (lines: string[]) =>
-    lines.map((line) => /[|](.*)[|]/.exec(line)?.[1]).slice(4, 16);
+    lines.map((line) => line.slice(3, -3)).slice(4, 16);
   expect(helpOf(after)).toEqual(helpOf(before));
 });
 
@@ -135,7 +135,7 @@ test('a frozen map does not change, and is complete after an overlay was closed'
   await dashboard.until(/type to search/);
   dashboard.press('\x1b');
   const lines = await dashboard.until(/^(?![\s\S]*type to search)/, CLEAN_MAP);
-  expect(lines.slice(MAP_ROW, MAP_ROW + MAP_ROWS).join('')).toBe('.'.repeat(800));
+  expect(lines.slice(MAP_ROW, MAP_ROW + MAP_ROWS).join('')).toBe('.'.repeat(400));
   dashboard.press('f');
   await dashboard.until(/D{80}/);
 });
@@ -254,13 +254,12 @@ test('a click on the throttle slider sets the limit of recovery', async () => {
 
 test('a click focuses a panel, a click on its title enlarges it, escape shows all panels', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(100), 100, 30);
-  const lines = await dashboard.until(/\* Legs[\s\S]*Clients/);
+  const lines = await dashboard.until(/clean 100/, /\* Legs[\s\S]*Clients/);
   const row = lines.findIndex((line) => line.includes('Clients')) + 1;
   dashboard.press(`\x1b[<0;70;${row + 2}M`);
   await dashboard.until(/\* Clients/);
   dashboard.press(`\x1b[<0;70;${row}M`);
-  const enlarged = await dashboard.until(/\* Clients(?![\s\S]*Legs)/);
-  expect(enlarged.findIndex((line) => line.includes('* Clients'))).toBeLessThan(row - 1);
+  await dashboard.until(/^\+- \* Clients.*\n(\|.*\n){14}/m, /^(?![\s\S]*Legs)/);
   dashboard.press('\x1b');
   await dashboard.until(/Legs[\s\S]*\* Clients/);
 });
