@@ -34,6 +34,8 @@ export interface Offer {
   readonly label?: string;
   /** The words after the name of the mirror; the form asks for empty ones. Default: the usual form. */
   readonly words?: readonly string[];
+  /** Fields that the form shows, although the words are complete. */
+  readonly usual?: readonly string[];
   /** The order of the menu. Items without a rank come before `last`. */
   readonly rank?: 'needed' | 'selected' | 'often' | 'sometimes' | 'last';
 }
@@ -50,6 +52,10 @@ interface DashboardUse {
   readonly guides?: boolean;
   /** What the form shows besides the required arguments. */
   readonly usual?: readonly string[];
+  /** Usual fields without which it cannot run, unless one of the other options stands for them. */
+  readonly needs?: readonly string[];
+  /** What stays half done if it is stopped, as a sentence; the dashboard then asks first. */
+  readonly ifStopped?: (words: readonly string[]) => string | null;
   /** The argument for which unused disks are listed. */
   readonly disks?: string;
   /** Switches without which the command would not end. */

@@ -7,7 +7,7 @@
  */
 
 import fs, { rmSync } from 'node:fs';
-import { step } from '../core/advice.ts';
+import { command, step } from '../core/advice.ts';
 import { expected, MirrorError } from '../core/errors.ts';
 import { formatRegions } from '../core/sizes.ts';
 import { type ByteCount, byteCount, legIndex } from '../core/units.ts';
@@ -36,6 +36,7 @@ import { commandToRead, parseLeg, resolveLeg } from '../legs/leg-address.ts';
 import { openLeg } from '../legs/local-or-remote.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import { formatPlace, isSameLeg } from '../schema/definition.ts';
+import { readAttachment } from '../state-dir/attachment-file.ts';
 import { refuseForeignState } from '../state-dir/paths.ts';
 import { settleSettings } from '../state-dir/settings-file.ts';
 import type { MirrorAccess } from './mirror-access.ts';
@@ -102,7 +103,8 @@ async function prepareInStore(
   const growLegs = named.change === 'resize' && named.growLegs === true;
   const request = { change, growLegs, newFile };
   const prepared = await store.prepareChange(request).catch(expected);
-  if (prepared instanceof MirrorError) throw await withAdviceOfStatus(mirror, prepared);
+  if (prepared instanceof MirrorError)
+    throw await withAdviceOfStatus(mirror, withDetaching(mirror, named, prepared));
   const { plan, isActive, throttledSeconds, apply, close } = prepared;
   try {
     if (change.change === 'addLeg') await refuseUnfitServers([change.leg], false);
@@ -133,6 +135,18 @@ async function prepareInStore(
     close();
     throw error;
   }
+}
+
+/** The daemon counts its clients, and does not say that one of them is the attached device. */
+function withDetaching(
+  { paths, name }: MirrorAccess,
+  { change }: NamedChange,
+  error: MirrorError,
+): MirrorError {
+  const isOfClients = change === 'resize' && error.message.includes('the current size');
+  if (!isOfClients || readAttachment(paths, name) === null) return error;
+  const hint = [step('it is attached; first: ', command`mirrorctl detach ${name}`)];
+  return new MirrorError(error.code, error.message, error.facts, hint, error);
 }
 
 /** A change that needs a leg in sync advises to wait for one. Without the primary, that would never end. */

@@ -15,6 +15,7 @@
  * that have missed no write start as in sync, and a leg that is named starts as the primary.
  */
 
+import { command, step } from '../core/advice.ts';
 import { NO_BYTES } from '../core/byte-ranges.ts';
 import { attempt, MirrorError } from '../core/errors.ts';
 import { RegionGeometry } from '../core/region-geometry.ts';
@@ -235,7 +236,9 @@ function refuseRepair(facts: MirrorFacts, check: CheckOptions): void {
   const { name } = definition;
   if (definition.readOnly) {
     const message = `cannot repair ${name}: it is not active, and read-only`;
-    const hint = `activate it first: mirrorctl activate ${name} --read-write --detach`;
+    const hint = [
+      step('activate it first: ', command`mirrorctl activate ${name} --read-write --detach`),
+    ];
     throw new MirrorError('ENGINE_UNREACHABLE', message, { mirror: name }, hint);
   }
   if (plan.ok || (check.repairFrom === null && touched)) return;

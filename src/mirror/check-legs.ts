@@ -7,6 +7,7 @@
  * An interruption pauses the check in both cases.
  */
 
+import { command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import { isRepair, isSameCheck, isUnfinished } from '../daemon/check/check-recorder.ts';
 import type { CheckRequest } from '../daemon/control/protocol/messages.ts';
@@ -61,7 +62,7 @@ export class MirrorCheck {
   requireActive(subject: string): void {
     if (this.isActive) return;
     const { name: mirror } = this.definition;
-    const hint = `activate it first: mirrorctl activate ${mirror} --detach`;
+    const hint = [step('activate it first: ', command`mirrorctl activate ${mirror} --detach`)];
     throw new MirrorError('ENGINE_UNREACHABLE', `${subject} is not active`, { mirror }, hint);
   }
 

@@ -2,7 +2,9 @@
  * Removes a mirror: its definition, its state and the log that `create` made. The data on the legs is
  * not changed.
  */
+
 import { existsSync } from 'node:fs';
+import { command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import { formatBytes, formatRegions } from '../core/sizes.ts';
 import { findLastCopies } from '../engine/changes/last-copy.ts';
@@ -90,7 +92,7 @@ function findReleased(
 /** Programs that use the block device would wait for a mirror that cannot be activated. */
 export function refuseAttached(paths: StatePaths, name: string): void {
   if (readAttachment(paths, name) === null) return;
-  const hint = `mirrorctl detach ${name}`;
+  const hint = [step('', command`mirrorctl detach ${name}`)];
   throw new MirrorError('MIRROR_BUSY', `${name} is attached`, { mirror: name }, hint);
 }
 

@@ -22,6 +22,7 @@ import {
   writeSync,
 } from 'node:fs';
 import os from 'node:os';
+import { command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import { invariant } from '../core/invariant.ts';
 import { readSysfs, statOf } from '../io/identity/device-identity.ts';
@@ -238,7 +239,7 @@ function lockedElsewhere(name: string, holder: Holder | null, wanted: LockPurpos
     const hint = 'try again when the device has answered';
     return new MirrorError('MIRROR_ACTIVE', message, facts, hint);
   }
-  const hint = `to stop it: mirrorctl deactivate ${name}`;
+  const hint = [step('to stop it: ', command`mirrorctl deactivate ${name}`)];
   return new MirrorError('MIRROR_ACTIVE', `${name} is active in ${by}`, facts, hint);
 }
 

@@ -12,6 +12,7 @@
  */
 
 import fs from 'node:fs';
+import { command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import { RegionGeometry } from '../core/region-geometry.ts';
 import { type RegionCount, type RegionIndex, regionIndex } from '../core/units.ts';
@@ -55,7 +56,12 @@ export function planFileGrowth(
     sizes.set(path, Math.max(end, sizes.get(path) ?? 0));
     if (isAllowed) continue;
     const message = `leg ${path} has ${stat.size} bytes, but ${end} are needed`;
-    const hint = `to extend the image files: mirrorctl resize ${name} ${sizeBytes} --grow-legs`;
+    const hint = [
+      step(
+        'to extend the image files: ',
+        command`mirrorctl resize ${name} ${sizeBytes} --grow-legs`,
+      ),
+    ];
     const facts = { path, sizeBytes: Number(stat.size), wantedBytes: end };
     throw new MirrorError('LEG_TOO_SMALL', message, facts, hint);
   }

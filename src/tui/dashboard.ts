@@ -130,6 +130,7 @@ export class Dashboard {
     if (this.#messageTimer !== null) clearTimeout(this.#messageTimer);
     this.overview?.close();
     for (const { job } of this.jobs) job.cancel();
+    if (this.overlay?.kind === 'form') this.overlay.form.close();
     this.slider.stop();
     this.watch.close();
   }
@@ -200,6 +201,7 @@ export class Dashboard {
 
   /** Opens a dialog, menu or prompt; null closes the open one. */
   showOverlay(overlay: Overlay | null): void {
+    if (this.overlay?.kind === 'form') this.overlay.form.close();
     this.overlay = overlay;
     this.changed();
   }

@@ -24,8 +24,9 @@ import { glyphStyles } from './map/cell-styles.ts';
 import { MapCanvas } from './map/map-canvas.ts';
 import { EMPTY_RECT, Painter, type Rect } from './map/painter.ts';
 import { openGuide } from './overlays/menus.ts';
-import { type Host, quitChoice } from './overlays/overlay.ts';
+import type { Host } from './overlays/overlay.ts';
 import { overlayRect } from './overlays/overlay-layout.ts';
+import { leaveHost } from './overlays/quit-questions.ts';
 import { handleMouse, type KeyboardStream, MouseInput } from './terminal/mouse.ts';
 import { withWrite } from './terminal/terminal-traits.ts';
 import { MirrorWatch, type Source } from './watch/mirror-watch.ts';
@@ -74,8 +75,7 @@ export function runDashboard(
   const painter = new Painter((text) => output.write(text), glyphStyles(false));
   const inkOutput = new InkOutput(output, painter, options.traits.ascii);
   const dashboard: Dashboard = new Dashboard(watch, new MapCanvas(painter), options, {
-    quit: () =>
-      options.host === null ? stop() : dashboard.showOverlay(quitChoice(options.host, stop)),
+    quit: () => leaveHost(dashboard, options.host, stop),
     suspend: () => suspension.stopProcess(),
     exportScreen: (file) => exportScreen(dashboard, file),
     setMouse: (isOn) => output.write(isOn ? MOUSE_ON : MOUSE_OFF),

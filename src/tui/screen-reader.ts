@@ -21,9 +21,10 @@ import { glyphStyles } from './map/cell-styles.ts';
 import { MapCanvas } from './map/map-canvas.ts';
 import { Painter } from './map/painter.ts';
 import { openGuide } from './overlays/menus.ts';
-import { type Host, type Overlay, quitChoice, visibleItems } from './overlays/overlay.ts';
+import { type Host, type Overlay, visibleItems } from './overlays/overlay.ts';
 import { runCommand, runItem } from './overlays/overlay-keys.ts';
 import { layOutOverlay } from './overlays/overlay-layout.ts';
+import { leaveHost } from './overlays/quit-questions.ts';
 import { SpokenOverview } from './overview/spoken-overview.ts';
 import { describeStored } from './panels/inactive-texts.ts';
 import { describeRegion } from './panels/region-detail.ts';
@@ -74,10 +75,7 @@ export class ScreenReader {
     this.#print = options.print;
     this.#snapshot = watch.snapshot;
     this.dashboard = new Dashboard(watch, canvas, options, {
-      quit: () => {
-        if (options.host === null) this.close();
-        else this.dashboard.showOverlay(quitChoice(options.host, () => this.close()));
-      },
+      quit: () => leaveHost(this.dashboard, options.host, () => this.close()),
       exportScreen: (file) => this.#export(file, options.exportScreen),
       ...{ suspend: () => {}, setMouse: () => {}, openWallboard: () => {} },
     });

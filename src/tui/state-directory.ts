@@ -40,8 +40,8 @@ export type CommandMessage =
 export interface RunningCommand {
   readonly exitCode: Promise<number>;
   answer(isYes: boolean): void;
-  /** As Ctrl-C in a shell. */
-  cancel(): void;
+  /** As Ctrl-C in a shell, unless another signal is given. */
+  cancel(signal?: 'SIGKILL'): void;
 }
 
 export interface Commands {
@@ -61,6 +61,8 @@ export interface StateDirectory {
   status(name: string): Promise<MirrorStatus & Partial<ObservedStatus>>;
   /** Rejects if the disks cannot be listed. */
   scan(): Promise<Scan>;
+  /** The backups in a directory, the newest first. Rejects if they cannot be listed. */
+  backups(directory: string, signal: AbortSignal): Promise<readonly Candidate[]>;
   /** The engine of a mirror, whether it runs or not. */
   source(name: string): Source;
   /** The lines of `mirrorctl why` below its title; none if the mirror does not answer. */

@@ -58,24 +58,24 @@ test('the wheel zooms, and a click selects a region', async () => {
 
 test('if the engine runs in the same process, q asks whether to deactivate the mirror', async () => {
   let deactivated = 0;
-  const host = { deactivate: () => (deactivated += 1) };
+  const host = { name: 'm0', deactivate: () => (deactivated += 1) };
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(100), 80, 24, { host });
   await dashboard.until(/clean 100/);
   dashboard.press('q');
-  await dashboard.until(/engine runs in this process[\s\S]*d: deactivate[\s\S]*l: leave/);
+  await dashboard.until(/served by this process[\s\S]*d: deactivate[\s\S]*l: leave/);
   dashboard.press('x');
-  await dashboard.until(/^(?![\s\S]*engine runs in this process)/);
+  await dashboard.until(/^(?![\s\S]*served by this process)/);
   expect(deactivated).toBe(0);
   dashboard.press('q');
   await dashboard.until(/d: deactivate/);
   dashboard.press('d');
-  await dashboard.until(/^(?![\s\S]*engine runs in this process)/);
+  await dashboard.until(/^(?![\s\S]*served by this process)/);
   expect(deactivated).toBe(1);
 });
 
 test('if the engine runs in the same process, Ctrl-C twice closes only the dashboard', async () => {
   const never = () => expect.fail('deactivated');
-  const host = { deactivate: never };
+  const host = { name: 'm0', deactivate: never };
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(100), 80, 24, { host });
   await dashboard.until(/clean 100/);
   dashboard.press('\x03');

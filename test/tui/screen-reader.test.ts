@@ -170,7 +170,7 @@ test('quit ends the screen reader; if the engine runs in the same process, it as
   const remote = new TestReader(recovering());
   remote.screenReader.enter('quit');
   await remote.screenReader.ended;
-  const host = { deactivate: () => expect.fail('deactivated') };
+  const host = { name: 'm0', deactivate: () => expect.fail('deactivated') };
   const hosted = new TestReader(recovering(), { host });
   hosted.screenReader.enter('quit');
   await hosted.until(/^l: leave/);

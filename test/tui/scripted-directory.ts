@@ -3,6 +3,7 @@
 import { COMMANDS } from '../../src/cli/command-table.ts';
 import { loadCommands } from '../../src/cli/dashboard/command-actions.ts';
 import { formatSettings } from '../../src/cli/output/format-settings.ts';
+import type { Advice } from '../../src/core/advice.ts';
 import { MirrorError } from '../../src/core/errors.ts';
 import { quoted } from '../../src/core/printable.ts';
 import { reportSettings } from '../../src/schema/settings/setting-report.ts';
@@ -30,6 +31,8 @@ export class ScriptedDirectory implements StateDirectory {
   readonly ran: string[] = [];
   /** Replaces the plan of every command, and its result. */
   refusal: string | null = null;
+  /** The hint of that refusal. */
+  advice: Advice = [];
   /** By region. */
   readonly explanations = new Map<number, readonly string[]>();
   /** Asked before every command. */
@@ -59,6 +62,15 @@ export class ScriptedDirectory implements StateDirectory {
       detail: '1 GiB  ext4',
     }));
     return { disks, mirrors: [] };
+  }
+
+  /** The directories whose backups were asked for, with the signal that ends the listing. */
+  readonly listings: [string, AbortSignal][] = [];
+  backupList = Promise.resolve(['new', 'old'].map((value) => ({ value, detail: '1 GiB' })));
+
+  backups(directory: string, signal: AbortSignal) {
+    this.listings.push([directory, signal]);
+    return this.backupList;
   }
 
   async complete() {
@@ -92,6 +104,7 @@ export class ScriptedDirectory implements StateDirectory {
     };
     const execute = async () => {
       const { refusal, question } = this;
+      if (refusal !== null) send({ advice: this.advice });
       if (refusal !== null) return end(refusal, 64);
       if (words.includes('--dry-run')) return plan();
       if (question !== null) send({ question });

@@ -46,7 +46,13 @@ export const command: Command = {
   flags: FLAGS,
   changes: true,
   losesData: true,
-  dashboard: { label: 'Restore a backup', isFirstStep: true, usual: ['--at'] },
+  dashboard: {
+    label: 'Restore a backup',
+    isFirstStep: true,
+    usual: ['--at'],
+    ifStopped: () =>
+      'A disk stays partly overwritten, with neither its old data nor the backup. A new file does not appear.',
+  },
   examples: [
     {
       words: 'mirrorctl backup restore /backup/m0 a.img',

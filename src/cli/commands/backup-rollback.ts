@@ -23,6 +23,7 @@ export const command: Command = {
     },
   ],
   flags: {
+    ...FLAGS,
     'backup-first': {
       help: 'add the present data to DIR first, and remove no backup; a terminal offers that',
     },
@@ -32,13 +33,15 @@ export const command: Command = {
       help: 'if all legs are lost: the disk, file or URI that takes the place of one',
     },
     plain: PLAIN_FLAG,
-    ...FLAGS,
   },
   changes: true,
   losesData: true,
   dashboard: {
     label: 'Roll back to a backup',
     usual: ['DIR', '--at', '--backup-first'],
+    needs: ['DIR'],
+    ifStopped: () =>
+      'Once writing has begun, the data is partly old and partly new, and the mirror serves nobody until you repeat the rollback.',
     offers: () => [{ rank: 'last' }],
   },
   examples: [

@@ -114,7 +114,7 @@ function readWithin(flags: Flags): number | null {
   );
 }
 
-interface ListedBackup {
+export interface ListedBackup {
   readonly name: string;
   readonly file: string;
   readonly at: string;

@@ -39,6 +39,7 @@ export const command: Command = {
   dashboard: {
     offers: ({ active }) => [!active && { rank: 'last' }],
     usual: ['LEG', '--log'],
+    ifStopped: () => 'The mirror may not be usable until you repeat the command.',
     next: ['activate'],
   },
   examples: [

@@ -29,7 +29,7 @@ export const command: Command = {
     },
   },
   changes: false,
-  dashboard: { usual: ['--output', '--kind'] },
+  dashboard: { usual: ['--output', '--kind'], needs: ['--output'] },
   examples: [
     {
       words: 'mirrorctl log damage m0 --kind claim-clean --output broken.log',

@@ -9,7 +9,7 @@ import { formatRanges, parseRanges } from '../../forensics/log/region-ranges.ts'
 import { fileFlag } from '../args/common-arguments.ts';
 import { usageError } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
-import { changeLog } from '../log/change-log.ts';
+import { changeLog, logIfStopped } from '../log/change-log.ts';
 import { LEGS_ARGUMENT, provenRuns } from '../log/compare-legs.ts';
 import { LOG_ARGUMENT, MIRROR_FACT_FLAGS, readLogInput } from '../log/log-input.ts';
 
@@ -36,7 +36,7 @@ export const command: Command = {
   },
   changes: true,
   losesData: true,
-  dashboard: { usual: ['--set-dirty'] },
+  dashboard: { usual: ['--set-dirty'], needs: ['--set-dirty'], ifStopped: logIfStopped },
   examples: [
     {
       words: 'mirrorctl log edit m0 --set-dirty 5,17-20',

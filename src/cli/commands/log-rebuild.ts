@@ -9,6 +9,7 @@ import type { LegComparison } from '../../forensics/log/legs-against-log.ts';
 import { examine } from '../../forensics/log/log-excerpt.ts';
 import { writeNewFile } from '../../io/open/create-files.ts';
 import type { Command } from '../command.ts';
+import { logIfStopped } from '../log/change-log.ts';
 import { compareWithLog, LEGS_ARGUMENT } from '../log/compare-legs.ts';
 import { MIRROR_FACT_FLAGS, mirrorFacts } from '../log/log-input.ts';
 import { printAnswer } from '../output/print-answer.ts';
@@ -29,6 +30,7 @@ export const command: Command = {
     ...PROGRESS_FLAG,
   },
   changes: true,
+  dashboard: { ifStopped: logIfStopped },
   examples: [
     {
       words: 'mirrorctl log rebuild m0.log a.img b.img --region-size 512k --mark equal-clean',

@@ -8,7 +8,7 @@ import { fileFlag } from '../args/common-arguments.ts';
 import { type Flags, usageError } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
-import { changeLog } from '../log/change-log.ts';
+import { changeLog, logIfStopped } from '../log/change-log.ts';
 import { compareWithLog, LEGS_ARGUMENT, provenRuns } from '../log/compare-legs.ts';
 import { LOG_ARGUMENT, type LogInput, MIRROR_FACT_FLAGS, readLogInput } from '../log/log-input.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
@@ -34,6 +34,7 @@ export const command: Command = {
   },
   changes: true,
   losesData: true,
+  dashboard: { ifStopped: logIfStopped },
   examples: [
     { words: 'mirrorctl log repair m0 -n', does: 'show the plan without changing anything' },
     { words: 'mirrorctl log repair m0 --legs', does: 'mark clean regions whose legs differ' },

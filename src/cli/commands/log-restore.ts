@@ -10,7 +10,7 @@ import { writeNewFile } from '../../io/open/create-files.ts';
 import { readDocument } from '../../io/open/read-bounded.ts';
 import { codeOf, formatCause } from '../../io/syscalls/io-error.ts';
 import type { Command } from '../command.ts';
-import { changeLog } from '../log/change-log.ts';
+import { changeLog, logIfStopped } from '../log/change-log.ts';
 import { readLogBytes } from '../log/log-input.ts';
 import { printAnswer } from '../output/print-answer.ts';
 
@@ -30,6 +30,7 @@ export const command: Command = {
   flags: {},
   changes: true,
   losesData: true,
+  dashboard: { ifStopped: logIfStopped },
   examples: [
     { words: 'mirrorctl log restore m0.json new.log', does: 'write the log to a new file' },
     {

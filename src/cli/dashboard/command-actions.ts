@@ -29,9 +29,9 @@ export async function loadCommands(table: readonly CommandEntry[]): Promise<Comm
       commands
         .flatMap((command) => offersOf(command, selection).map((offer) => ({ command, ...offer })))
         .sort((one, other) => RANKS.indexOf(one.rank) - RANKS.indexOf(other.rank))
-        .map(({ command, label, words }) => ({
+        .map(({ command, label, words, usual }) => ({
           ...(words
-            ? actionOf(command, [selection.name, ...words])
+            ? actionOf(command, [selection.name, ...words], usual)
             : usualAction(command, selection.name)),
           ...(label && { label }),
         })),
@@ -65,7 +65,7 @@ function actionOf(
   usual: readonly string[] = [],
 ): Action {
   const { name, aliases, summary, examples, changes, dashboard = {} } = command;
-  const { label = summary, always = [], next = [] } = dashboard;
+  const { label = summary, always = [], next = [], ifStopped = () => null } = dashboard;
   const given = readWords(command, [...always, ...words]);
   const fields = declaredFields(command).map((field): Field => {
     const own = given.get(field.key) ?? [];
@@ -75,33 +75,40 @@ function actionOf(
     return { ...field, values, isUsual, isRequired: field.isRequired || isOpen };
   });
   const keywords = [...aliases, summary, ...examples.map(({ does }) => does)].join(' ');
-  return { label, command: name, keywords, fields, changes, next: next.map((one) => [one]) };
+  const later = next.map((one) => [one]);
+  return { label, command: name, keywords, fields, changes, ifStopped, next: later };
 }
 
 type DeclaredField = Omit<Field, 'values' | 'isUsual'>;
 
+/** By the name of an argument. */
+const KINDS: Readonly<Record<string, Field['kind']>> = { DIR: 'backups', BACKUP: 'backup' };
+
 function declaredFields({ args, flags, dashboard = {} }: Command): readonly DeclaredField[] {
-  const { disks, always = [], never = [] } = dashboard;
+  const { disks, always = [], never = [], needs = [] } = dashboard;
   const fields = [
     ...args.map(
       ({ name, help, min, max }): DeclaredField => ({
         key: name,
         label: name === disks ? 'leg' : name.toLowerCase(),
-        kind: name === disks ? 'disk' : 'text',
+        kind: name === disks ? 'disk' : (KINDS[name] ?? 'text'),
         isLeg: name === 'LEG',
         isRequired: min > 0,
+        isNeeded: name === disks || needs.includes(name),
         help,
         max,
       }),
     ),
     ...Object.entries(flags).map(([name, flag]): DeclaredField => {
-      const kind = valueKindOf(flag) === 'none' ? 'switch' : 'text';
+      const textKind = flag.metavar === 'BACKUP' ? 'backup' : 'text';
+      const kind = valueKindOf(flag) === 'none' ? 'switch' : textKind;
       return {
         key: `--${name}`,
         label: name,
         kind: always.includes(`--${name}`) ? 'fixed' : kind,
         isLeg: flag.metavar === 'LEG',
         isRequired: false,
+        isNeeded: needs.includes(`--${name}`),
         help: flag.help,
         max: flag.multiple ? Infinity : 1,
       };

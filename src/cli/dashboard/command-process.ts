@@ -55,9 +55,10 @@ export function runInChild(
   return {
     exitCode: run().catch((error: Error) => fail(`cannot start the command: ${error.message}`)),
     answer: (isYes) => child?.send(isYes, () => {}),
-    cancel: () => {
+    cancel: (signal) => {
       const { pid, exitCode, signalCode } = child ?? {};
-      if (pid !== undefined && (exitCode ?? signalCode) === null) process.kill(-pid, 'SIGINT');
+      if (pid !== undefined && (exitCode ?? signalCode) === null)
+        process.kill(-pid, signal ?? 'SIGINT');
     },
   };
 }

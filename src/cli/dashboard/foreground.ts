@@ -96,7 +96,7 @@ export class Foreground {
         {
           stateDir: this.#flags.value('state-dir'),
           table,
-          host: { deactivate },
+          host: { name, deactivate },
           closeSignal: this.#ended.signal,
         },
       );

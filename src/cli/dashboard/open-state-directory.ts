@@ -1,6 +1,5 @@
 /** Gives the dashboard access to the mirrors of a state directory, and to the commands. */
 
-import { readdir } from 'node:fs/promises';
 import path from 'node:path';
 import { EXIT } from '../../core/errors.ts';
 import { type UnknownMirror, usableAsLegs } from '../../legs/scan-storage.ts';
@@ -18,6 +17,7 @@ import { describeDevices } from '../output/format-devices.ts';
 import { formatSettings } from '../output/format-settings.ts';
 import { loadCommands } from './command-actions.ts';
 import { runInChild } from './command-process.ts';
+import { listBackups, listNames } from './list-directories.ts';
 
 export async function openStateDirectory(
   environment: Environment,
@@ -39,6 +39,7 @@ export async function openStateDirectory(
     names: () => listMirrors(paths),
     status: (name) => new Mirror(paths, name, environment).status(),
     scan: () => scan(run),
+    backups: (directory, signal) => listBackups(run, directory, signal),
     source: (name) => daemonSource(open(name)),
     explain: (name, region) => explainRegion(open(name), region).catch(() => []),
     settings: async (name) => formatSettings(await open(name).settings()).slice(1),
@@ -89,10 +90,10 @@ async function complete(
   // The path may be the value of a setting.
   const [, key = '', directory = '', start = ''] = /^([a-z-]+=)?(.*\/)?(.*)$/s.exec(typed) ?? [];
   const place = path.resolve(environment.cwd, expandHome(directory, environment));
-  return (await readdir(place, { withFileTypes: true }))
-    .filter(({ name }) => (start === '' ? !name.startsWith('.') : name.startsWith(start)))
-    .filter((entry) => lines[0] === ':file' || !entry.isFile())
-    .map((entry) => `${key}${directory}${entry.name}${entry.isDirectory() ? '/' : ''}`)
+  return (await listNames(place))
+    .filter((name) => (start === '' ? !name.startsWith('.') : name.startsWith(start)))
+    .filter((name) => lines[0] === ':file' || name.endsWith('/'))
+    .map((name) => `${key}${directory}${name}`)
     .sort()
     .map((value) => ({ value, detail: '' }));
 }

@@ -221,3 +221,7 @@ function reportLines({ path: file, steps, changedBytes, backup, undo, dryRun }: 
   if (dryRun) return [...planLines(steps), `${file}: ${changedBytes} bytes would be written`];
   return [`${file}: ${changedBytes} bytes written`, `backup: ${backup}`, `undo: ${undo}`];
 }
+
+/** For the dashboard. */
+export const logIfStopped = (): string =>
+  'The log may stay partly written. Then repeat the command before you activate the mirror.';

@@ -11,6 +11,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { existsSync, lstatSync } from 'node:fs';
+import { command, retry } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { invariant } from '../../core/invariant.ts';
 import { quoted } from '../../core/printable.ts';
@@ -30,7 +31,12 @@ import { logImageBytes } from '../../engine/log/disk-format.ts';
 import { findBackupLoss, refuseBackupFile } from '../../io/identity/backup-files.ts';
 import { describeContent, MD_MEMBER } from '../../io/identity/device-content.ts';
 import { checkNewFiles, type NewFile } from '../../io/open/create-files.ts';
-import { closeDevices, type DeviceRequest, type OpenDevice } from '../../io/open/open-device.ts';
+import {
+  CHECK_PATH,
+  closeDevices,
+  type DeviceRequest,
+  type OpenDevice,
+} from '../../io/open/open-device.ts';
 import { findSharedDisks } from '../../legs/check-new-legs.ts';
 import {
   type ContentLoss,
@@ -237,11 +243,14 @@ async function smallestLegSize(
   missing: readonly LegDefinition[],
 ): Promise<ByteCount> {
   const existing = legs.filter((leg) => !missing.includes(leg));
+  if (existing.length === 0) {
+    const path = legs[0]?.path ?? '';
+    const hint = [CHECK_PATH, retry('to create new image files', command`--size SIZE`)];
+    throw new MirrorError('LEG_NOT_FOUND', `leg ${path} does not exist`, { path }, hint);
+  }
   let smallest = Number.POSITIVE_INFINITY;
   // One at a time: without a length, legs on one disk would seem to overlap.
-  for (const leg of existing.length > 0 ? existing : legs) {
-    smallest = Math.min(smallest, await dataBytesOf(leg));
-  }
+  for (const leg of existing) smallest = Math.min(smallest, await dataBytesOf(leg));
   return byteCount(smallest - (smallest % SECTOR_BYTES));
 }
 

@@ -6,6 +6,7 @@
  *   apply:  extend files ─▶ commit (commit-change.ts) ─▶ erase the labels of removed legs
  */
 
+import { command, step } from '../../core/advice.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { type ByteCount, legIndex } from '../../core/units.ts';
@@ -203,11 +204,13 @@ async function applyChange(
 
 function refuseChange({ name, readOnly }: MirrorDefinition, { change }: MirrorChange): void {
   if (readOnly) {
-    const hint = `to make it writable: mirrorctl activate ${name} --read-write --detach`;
+    const hint = [
+      step('to make it writable: ', command`mirrorctl activate ${name} --read-write --detach`),
+    ];
     throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, { mirror: name }, hint);
   }
   if (change !== 'reattachLog') return;
-  const hint = `to write its log again: mirrorctl activate ${name} --detach`;
+  const hint = [step('to write its log again: ', command`mirrorctl activate ${name} --detach`)];
   throw new MirrorError('ENGINE_UNREACHABLE', `${name} is not active`, { mirror: name }, hint);
 }
 

@@ -8,8 +8,8 @@ import { dialogSize } from '../overlays/dialog-lines.ts';
 import type { OverlayOf } from '../overlays/overlay.ts';
 import { afterKey } from '../overlays/text-input.ts';
 import { NO_MIRROR } from '../state-directory.ts';
-import { type Action, mirrorOf } from './action.ts';
-import { actionsOfAdvice } from './advised-actions.ts';
+import { type Action, mirrorOf, withKnownValues } from './action.ts';
+import { remedyOf } from './advised-actions.ts';
 import { Form } from './form.ts';
 import { Job } from './job.ts';
 import { viewOf } from './job-lines.ts';
@@ -32,7 +32,9 @@ function openForm(dashboard: Dashboard, action: Action): void {
   const { status } = dashboard.watch.snapshot;
   if (directory === null) return;
   const bytesMin = status !== null && status.name === mirrorOf(action) ? status.sizeBytes : 1;
-  const form = new Form(action, directory, bytesMin, () => dashboard.changed());
+  const form = new Form(withKnownValues(action, status), directory, bytesMin, () =>
+    dashboard.changed(),
+  );
   dashboard.showOverlay({ kind: 'form', form });
 }
 
@@ -67,12 +69,16 @@ function showEnd(dashboard: Dashboard, overlay: OverlayOf<'job'>): void {
   if (dashboard.overlay !== overlay) return;
   const last = printable(lines.at(-1) ?? '');
   const [, error] = /^mirrorctl: (.*)/.exec(last) ?? [];
-  const hasAdvice = actionsOfAdvice(dashboard, job.advice).length > 0;
   const short = shortenLegPaths(last, dashboard.watch.snapshot.status ?? { legs: [] });
   const isShort = action.changes && lines.length === 1 && short.length < dashboard.layout.columns;
-  if (stage === 'refused' && form !== null && error !== undefined && !hasAdvice) {
-    form.refuse(error);
+  if (
+    stage === 'refused' &&
+    form !== null &&
+    error !== undefined &&
+    isForForm(dashboard, job, form)
+  ) {
     edit(dashboard, overlay);
+    form.refuse(error);
   }
   if (stage !== 'done') return;
   if (action.next.length > 0) showMirrorOf(dashboard, action);
@@ -80,6 +86,16 @@ function showEnd(dashboard: Dashboard, overlay: OverlayOf<'job'>): void {
     close(dashboard, overlay);
     dashboard.showMessage(short);
   }
+}
+
+/** True unless the error advises a step that the fields of the form cannot take. */
+function isForForm(dashboard: Dashboard, job: Job, form: Form): boolean {
+  const remedy = remedyOf(dashboard, job);
+  if (remedy === undefined) return true;
+  const open = remedy.fields.filter(({ isUsual }) => isUsual).map(({ key }) => key);
+  return (
+    remedy.command === job.action.command && form.rows.some(({ field }) => open.includes(field.key))
+  );
 }
 
 function showMirrorOf(dashboard: Dashboard, action: Action): void {
@@ -102,7 +118,7 @@ export function pressInJob(dashboard: Dashboard, overlay: OverlayOf<'job'>, key:
   const step = { up: -1, down: 1, pageup: -height, pagedown: height }[key];
   const hasStarted = job.stage === 'running' || job.stage === 'asking';
   const cancels = ['escape', 'ctrl+c'].includes(key);
-  if (cancels && hasStarted) job.cancel();
+  if (cancels && hasStarted) stop(dashboard, overlay);
   else if (cancels) close(dashboard, overlay);
   else if (key === 'J' && job.stage === 'running') dashboard.showOverlay(null);
   else if (key === 'ctrl+o' && !hasStarted) edit(dashboard, overlay);
@@ -110,6 +126,27 @@ export function pressInJob(dashboard: Dashboard, overlay: OverlayOf<'job'>, key:
   else if (job.hasEnded) pressInResult(dashboard, overlay, key);
   else if (canConfirm) pressInConfirmation(dashboard, overlay, key);
   dashboard.changed();
+}
+
+/** A second Esc or Ctrl-C answers the question with no, so that repeating a key stops nothing. */
+function stop(dashboard: Dashboard, overlay: OverlayOf<'job'>): void {
+  const { job } = overlay;
+  const { halfDone } = job;
+  const back = (): void => dashboard.showOverlay(overlay);
+  const run = (): void => {
+    job.cancel();
+    back();
+  };
+  if (halfDone === null) job.cancel();
+  else {
+    dashboard.showOverlay({
+      kind: 'choice',
+      title: `${job.action.label}: stop it half done?`,
+      paragraphs: [halfDone],
+      choices: [{ keys: ['s'], label: 'stop it now', run }],
+      otherwise: { label: 'let it finish', run: back },
+    });
+  }
 }
 
 function pressInConfirmation(dashboard: Dashboard, overlay: OverlayOf<'job'>, key: string): void {
@@ -126,7 +163,7 @@ function pressInConfirmation(dashboard: Dashboard, overlay: OverlayOf<'job'>, ke
 function pressInResult(dashboard: Dashboard, overlay: OverlayOf<'job'>, key: string): void {
   const { job } = overlay;
   if (key === 'home' || key === 'end') job.scroll = key === 'home' ? 0 : Infinity;
-  const [advised] = key === '!' ? actionsOfAdvice(dashboard, job.advice) : [];
+  const advised = key === '!' ? remedyOf(dashboard, job) : undefined;
   if (key === 'enter' || key === 'q' || advised) close(dashboard, overlay);
   if (advised) openAction(dashboard, advised);
   if (key === 'enter' && job.stage === 'done') openNext(dashboard, job.action);
@@ -147,7 +184,10 @@ function edit(dashboard: Dashboard, overlay: OverlayOf<'job'>): void {
   if (!dashboard.canChangeMirror) return;
   close(dashboard, overlay);
   if (form === null) openForm(dashboard, job.action);
-  else dashboard.showOverlay({ kind: 'form', form });
+  else {
+    dashboard.showOverlay({ kind: 'form', form });
+    form.moveTo(form.focus);
+  }
 }
 
 function close(dashboard: Dashboard, overlay: OverlayOf<'job'>): void {

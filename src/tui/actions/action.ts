@@ -9,10 +9,15 @@ export interface Field {
   readonly key: string;
   readonly label: string;
   readonly help: string;
-  /** `fixed`: a switch that is on, and that no form shows. `disk`: offers the unused disks. */
-  readonly kind: 'text' | 'disk' | 'switch' | 'fixed';
+  /**
+   * `fixed`: a switch that is on, and that no form shows. `disk`: offers the unused disks. `backups`:
+   * a directory of backups. `backup`: offers those in that directory.
+   */
+  readonly kind: 'text' | 'disk' | 'backups' | 'backup' | 'switch' | 'fixed';
   readonly isLeg: boolean;
   readonly isRequired: boolean;
+  /** Required, unless one of the other options stands for it, as `--from-table` does for disks. */
+  readonly isNeeded: boolean;
   /** A form shows the other fields only on request. */
   readonly isUsual: boolean;
   /** The largest number of values. */
@@ -34,6 +39,8 @@ export interface Action {
   readonly fields: readonly Field[];
   /** It has a plan, which must be confirmed. */
   readonly changes: boolean;
+  /** What stays half done if the command with these words is stopped; null: nothing. */
+  readonly ifStopped: (words: readonly string[]) => string | null;
   /** Command lines that are offered afterwards, in order. A name alone stands for its usual form. */
   readonly next: readonly (readonly string[])[];
 }
@@ -73,7 +80,7 @@ export function wordsOf<Flag = string>(
 /** As typed in a shell, with the name of each value that is still missing. */
 export function formatCommand(action: Action): string {
   const fields = action.fields.map((field) => {
-    const isMissing = field.values.length === 0 && (field.isRequired || field.kind === 'disk');
+    const isMissing = field.values.length === 0 && (field.isRequired || field.isNeeded);
     return isMissing ? { ...field, values: [field.key.replace('--', '').toUpperCase()] } : field;
   });
   return ['mirrorctl', ...wordsOf({ ...action, fields }).map(quoted)].join(' ');
@@ -81,6 +88,17 @@ export function formatCommand(action: Action): string {
 
 export function mirrorOf({ fields }: Action): string | undefined {
   return fields.find(({ key }) => key === 'NAME')?.values[0];
+}
+
+/** Fills an empty directory of backups with that of `backup-to`, or of the last backup. */
+export function withKnownValues(action: Action, status: MirrorStatus | null): Action {
+  const { directory, lastSuccess } = status?.backup ?? {};
+  const known = directory ?? lastSuccess?.directory;
+  if (known === undefined || (mirrorOf(action) ?? status?.name) !== status?.name) return action;
+  const fields = action.fields.map((field) =>
+    field.kind === 'backups' && field.values.length === 0 ? { ...field, values: [known] } : field,
+  );
+  return { ...action, fields };
 }
 
 /**

@@ -2,7 +2,8 @@
 
 import type { AdviceStep } from '../../schema/status/advice-step.ts';
 import type { Dashboard } from '../dashboard.ts';
-import { type Action, legWord, withLegsAs } from './action.ts';
+import { type Action, legWord, withLegsAs, wordsOf } from './action.ts';
+import type { Job } from './job.ts';
 
 /** What the status advises; otherwise, the activation of an inactive mirror. */
 export function advisedActions(dashboard: Dashboard): readonly Action[] {
@@ -13,6 +14,21 @@ export function advisedActions(dashboard: Dashboard): readonly Action[] {
   if (advised.length > 0 || !isInactive) return advised;
   const activation = settings.directory?.commands.read(['activate', watch.source.name]);
   return activation ? [activation] : [];
+}
+
+/** Advice that ends with one of these prepares the refused command. Other advice replaces it. */
+const PREPARING = ['activate', 'deactivate', 'attach', 'detach', 'set', 'resize', 'wait'];
+
+/** The step that the error of a job advises. It leads on to what was asked, and to what follows that. */
+export function remedyOf(dashboard: Dashboard, { action: asked, advice }: Job): Action | undefined {
+  const [remedy] = actionsOfAdvice(dashboard, advice);
+  if (remedy === undefined) return undefined;
+  const { commands } = dashboard.settings.directory ?? {};
+  const names = [remedy.command, ...remedy.next.map((words) => commands?.read(words)?.command)];
+  const isRepeated = names.includes(asked.command);
+  if (!isRepeated && !PREPARING.includes(names.at(-1) ?? '')) return remedy;
+  const again = isRepeated ? [] : [wordsOf(asked)];
+  return { ...remedy, next: [...remedy.next, ...again, ...asked.next] };
 }
 
 /** One action for each step that needs no other program. */

@@ -59,18 +59,12 @@ function rowLine(
 }
 
 function candidateLines(form: Form, width: number, height: number): OverlayLine[] {
-  const { candidates, offersDisks, disks, focus } = form;
+  const { candidates, offersList, remark, focus } = form;
   if (height < 2) return [];
-  if (offersDisks && candidates.length === 0) {
-    const text =
-      disks === null
-        ? 'looking for disks and images …'
-        : 'no unused disk or image fits; type a path';
-    return [{ text, style: 'plain' }];
-  }
+  if (remark !== null) return wrapLine(remark, width, 'plain').slice(0, height);
   const typed = focus?.input.text;
   const selected = candidates.findIndex(
-    ({ value }, index) => typed === value || (offersDisks && typed === String(index + 1)),
+    ({ value }, index) => typed === value || (offersList && typed === String(index + 1)),
   );
   const count = candidates.length > height ? height - 1 : height;
   const first = firstShown(selected, count);
@@ -79,9 +73,9 @@ function candidateLines(form: Form, width: number, height: number): OverlayLine[
   const column = Math.min(widthMax - 4, Math.max(...shown.map(({ value }) => widthOf(value))));
   const lines = shown.map(({ value, detail }, index): OverlayLine => {
     const line = lineOf(
-      { text: offersDisks ? `${String(first + index + 1).padStart(2)}  ` : '  ', style: 'accent' },
+      { text: offersList ? `${String(first + index + 1).padStart(2)}  ` : '  ', style: 'accent' },
       { text: padEnd(truncateStart(printable(value), column), column), style: 'plain' },
-      { text: `  ${detail}`, style: offersDisks ? 'plain' : 'faint' },
+      { text: `  ${printable(detail)}`, style: offersList ? 'plain' : 'faint' },
     );
     return first + index === selected ? { text: line.text, style: 'selected' } : line;
   });
@@ -95,14 +89,14 @@ function keysOf({
   rows,
   candidates,
   isAtEnd,
-  offersDisks,
+  offersList,
   showsAll,
 }: Form): OverlayLine {
   const last = action.changes ? 'plan' : 'run';
   return hintLine(
     `enter: ${isAtEnd ? last : 'next'}`,
     focus?.field.kind === 'switch' && 'space: switch',
-    candidates.length > 0 && (offersDisks ? 'tab, number: choose' : 'tab: complete'),
+    candidates.length > 0 && (offersList ? 'tab, number: choose' : 'tab: complete'),
     showsAll
       ? `arrows: field ${focus ? rows.indexOf(focus) + 1 : 0} of ${rows.length}`
       : 'ctrl+o: all options',

@@ -15,8 +15,9 @@ export class Form {
   /** Shown below the focused row. */
   error: string | null = null;
   focus: FormRow | undefined;
-  /** Null while they are being listed. */
-  disks: readonly Candidate[] | null = null;
+  /** By the kind of field. Missing while they are being listed; a text says why there are none. */
+  readonly #lists = new Map<Field['kind'], readonly Candidate[] | string>();
+  #backups: { readonly directory: string; readonly listing: AbortController } | null = null;
   readonly #action: Action;
   readonly #rows: FormRow[];
   readonly #directory: StateDirectory;
@@ -40,7 +41,9 @@ export class Form {
       [...field.values, ''].slice(0, field.max).map((text) => ({ field, input: { text } })),
     );
     this.showsAll = !action.fields.some(({ isUsual }) => isUsual);
-    this.moveTo(this.rows[0]);
+    const [first, second] = this.rows;
+    const isKnown = first?.field.kind === 'backups' && first.input.text !== '';
+    this.moveTo(isKnown && second?.field.kind === 'backup' ? second : first);
     if (action.fields.some(({ kind }) => kind === 'disk')) void this.#listDisks(diskBytesMin);
   }
 
@@ -59,13 +62,36 @@ export class Form {
     return [...this.#rows.filter(({ field }) => field.isUsual), ...(this.showsAll ? others : [])];
   }
 
-  /** True if the candidates are the numbered disks. */
-  get offersDisks(): boolean {
-    return this.focus?.field.kind === 'disk' && /^\d*$/.test(this.#typed);
+  /** True if the candidates are numbered disks or backups. */
+  get offersList(): boolean {
+    const kind = this.focus?.field.kind;
+    if (kind === 'disk') return /^\d*$/.test(this.#typed);
+    return kind === 'backup';
   }
 
   get candidates(): readonly Candidate[] {
-    return this.offersDisks ? (this.disks ?? []) : this.#completions;
+    const list = this.#list;
+    if (!this.offersList) return this.#completions;
+    return typeof list === 'string' ? [] : list;
+  }
+
+  /** Stands in place of a list that is empty. */
+  get remark(): string | null {
+    const list = this.#list;
+    return this.offersList && typeof list === 'string' ? list : null;
+  }
+
+  get #list(): readonly Candidate[] | string {
+    const kind = this.focus?.field.kind ?? 'text';
+    return (
+      this.#lists.get(kind) ?? `looking for ${kind === 'disk' ? 'disks and images' : 'backups'} …`
+    );
+  }
+
+  /** Ends a listing that still waits for its disk. */
+  close(): void {
+    this.#backups?.listing.abort();
+    this.#backups = null;
   }
 
   /** True if Enter submits the form. */
@@ -102,6 +128,7 @@ export class Form {
     this.error = null;
     this.#typed = row?.input.text ?? '';
     this.#completions = [];
+    if (row?.field.kind === 'backup') void this.#listBackups();
     if (row !== undefined && row.field.kind !== 'switch')
       this.#completing = this.#findCompletions(row);
   }
@@ -118,21 +145,21 @@ export class Form {
     return false;
   }
 
-  /** Shows the error of the command at the row whose flag or value it names. */
+  /** Shows the error of the command at the row whose flag or value it names, or whose flag its hint names. */
   refuse(error: string): void {
-    const [message = ''] = error.split(/ \[[A-Z_]+\]/);
+    const [message = '', hint = ''] = error.split(/ \[[A-Z_]+\]/);
     const asWords = (text: string): string => ` ${text.replaceAll(/[\s/:;,"'=]+/g, ' ').trim()} `;
-    const names = (text: string): boolean => asWords(message).includes(asWords(text));
+    const names = (text: string, part = message): boolean => asWords(part).includes(asWords(text));
     const row =
       this.rows.find(({ field }) => names(field.key)) ??
+      this.rows.find(({ field }) => isFlag(field) && names(field.key, hint)) ??
       this.rows.findLast(({ input }) => names(input.text.replace(/^[.~]\//, '')));
     this.moveTo(row ?? this.focus);
     this.error = error;
   }
 
-  /** One of the other options may stand for the disks, as `--from-table` does. */
   #isMissing(field: Field): boolean {
-    const isRequired = field.isRequired || (field.kind === 'disk' && !this.showsAll);
+    const isRequired = field.isRequired || (field.isNeeded && !this.showsAll);
     return isRequired && this.#valuesOf(field).length === 0;
   }
 
@@ -164,15 +191,15 @@ export class Form {
     if (!this.showsAll && !this.focus?.field.isUsual) this.moveTo(this.rows[0]);
   }
 
-  /** Replaces the number of a disk by its path; returns false if there is no such disk. */
+  /** Replaces the number of a candidate by its value; returns false if there is none. */
   #replaceNumber(): boolean {
     const text = this.focus?.input.text ?? '';
-    if (!this.offersDisks || !/^\d+$/.test(text)) return true;
-    const disk = this.candidates[Number(text) - 1];
-    if (disk === undefined)
-      this.error = `the list has no number ${text}; for a file, type ./${text}`;
-    else this.#setValue({ text: disk.value });
-    return disk !== undefined;
+    if (!this.offersList || !/^\d+$/.test(text)) return true;
+    const chosen = this.candidates[Number(text) - 1];
+    const hint = this.focus?.field.kind === 'disk' ? `; for a file, type ./${text}` : '';
+    if (chosen === undefined) this.error = `the list has no number ${text}${hint}`;
+    else this.#setValue({ text: chosen.value });
+    return chosen !== undefined;
   }
 
   /** Takes the next candidate; without another one, goes to the next row. */
@@ -209,11 +236,30 @@ export class Form {
   async #listDisks(bytesMin: number): Promise<void> {
     try {
       const { disks } = await this.#directory.scan();
-      this.disks = disks.filter(({ sizeBytes }) => sizeBytes >= bytesMin);
+      const fitting = disks.filter(({ sizeBytes }) => sizeBytes >= bytesMin);
+      const none = 'no unused disk or image fits; type a path';
+      this.#lists.set('disk', fitting.length > 0 ? fitting : none);
     } catch (error) {
-      this.disks = [];
-      this.error = `cannot list disks: ${(error as Error).message}`;
+      this.#lists.set('disk', `cannot list disks: ${(error as Error).message}`);
     }
+    this.#changed();
+  }
+
+  async #listBackups(): Promise<void> {
+    const directory = this.#rows.find(({ field }) => field.kind === 'backups')?.input.text ?? '';
+    if (directory === this.#backups?.directory) return;
+    this.close();
+    const listing = new AbortController();
+    this.#backups = { directory, listing };
+    this.#lists.delete('backup');
+    const found =
+      directory === ''
+        ? 'to list the backups, name their directory'
+        : await this.#directory
+            .backups(directory, listing.signal)
+            .catch((error: Error) => `cannot list backups: ${error.message}`);
+    if (listing.signal.aborted) return;
+    this.#lists.set('backup', found);
     this.#changed();
   }
 }

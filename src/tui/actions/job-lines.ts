@@ -11,7 +11,7 @@ import {
 } from '../overlays/dialog-lines.ts';
 import type { OverlayLine } from '../overlays/overlay.ts';
 import { formatCommand } from './action.ts';
-import { actionsOfAdvice } from './advised-actions.ts';
+import { remedyOf } from './advised-actions.ts';
 import type { Job } from './job.ts';
 
 /** A blank line, the prompt and the keys. */
@@ -65,28 +65,32 @@ export function jobLines(dashboard: Dashboard, job: Job, size: Size): OverlayLin
   const scroll = body.length > height && `arrows: scroll (${first + height} of ${body.length})`;
   const edit = dashboard.canChangeMirror && job.stage !== 'asking' && 'ctrl+o: options';
   const { confirmation } = job;
+  const refuse = job.stage === 'asking' ? 'esc: do not go on' : 'esc: do not run';
   if (job.stage === 'running') {
-    const keys = hintLine('J: continue in the background', 'esc: cancel');
+    const keys = hintLine('J: continue in the background', 'esc: stop it');
     return [...shown, ...progressLines(dashboard, job, size.width), keys];
   }
   if (job.hasEnded) return [...shown, hintLine(...keysAfter(dashboard, job), scroll)];
   if (confirmation === null || !canConfirm) {
     const reason = confirmation?.isDrawn ? 'read on to confirm' : 'making the plan …';
-    return [...shown, hintLine(reason, 'esc: cancel', scroll)];
+    return [...shown, hintLine(reason, refuse, scroll)];
   }
   if (confirmation.question === null) {
-    return [...shown, hintLine('y: run', 'esc: cancel', edit, scroll)];
+    return [...shown, hintLine('y: run', refuse, edit, scroll)];
   }
   const prompt = inputLine(`type ${job.name} and enter to run: `, confirmation.input, size.width);
-  return [...shown, prompt, hintLine('esc: cancel', edit, scroll)];
+  return [...shown, prompt, hintLine(refuse, edit, scroll)];
 }
 
 function keysAfter(dashboard: Dashboard, job: Job): (string | false)[] {
   const [next] = job.stage === 'done' ? job.action.next : [];
-  if (next !== undefined) return [`enter: ${next.slice(0, 2).join(' ')}`, 'esc: close'];
-  const [advised] = actionsOfAdvice(dashboard, job.advice);
+  const nameOf = (words: readonly string[]): string =>
+    dashboard.settings.directory?.commands.read(words)?.command ?? words.join(' ');
+  if (next !== undefined) return [`enter: ${nameOf(next)}`, 'esc: close'];
+  const remedy = remedyOf(dashboard, job);
+  const [then] = remedy?.next ?? [];
   return [
-    advised !== undefined && `!: ${advised.command}, as advised`,
+    remedy !== undefined && `!: ${remedy.command}, ${then ? `then ${nameOf(then)}` : 'as advised'}`,
     'enter: close',
     dashboard.canChangeMirror && 'ctrl+o: options',
   ];

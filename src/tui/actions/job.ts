@@ -77,6 +77,12 @@ export class Job {
     return ['refused', 'done', 'failed'].includes(this.stage);
   }
 
+  /** What would stay half done if it were stopped now; null: nothing. */
+  get halfDone(): string | null {
+    const isAtWork = this.stage === 'running' && !this.isCancelled;
+    return isAtWork ? this.action.ifStopped(wordsOf(this.action)) : null;
+  }
+
   async plan(): Promise<void> {
     if (await this.#execute('--dry-run')) this.#ask('planned', this.#foreseen);
     else this.#enter('refused');
@@ -94,6 +100,7 @@ export class Job {
   }
 
   cancel(): void {
+    if (this.hasEnded) return;
     this.isCancelled = true;
     if (this.stage === 'asking') this.#answer(false);
     else this.#command?.cancel();

@@ -13,8 +13,9 @@ export function describeForm({
   error,
   rows,
   showsAll,
-  offersDisks,
+  offersList,
   candidates,
+  remark,
 }: Form): string[] {
   const title = `${action.label}. An empty line keeps a value, - empties it, -- lists all options.`;
   if (focus === undefined) return [title];
@@ -31,7 +32,8 @@ export function describeForm({
     title,
     ...(showsAll ? [`To go to an option, type it: ${options}.`] : []),
     ...(error === null ? [] : [`Error: ${error}.`]),
-    ...(offersDisks ? disks : []),
+    ...(offersList ? disks : []),
+    ...(remark === null ? [] : [`${remark}.`]),
     `${field.label}: ${field.help}. ${now}.`,
   ];
 }
@@ -63,7 +65,7 @@ export function describeJob(job: Job): string[] {
   // With the same first line, only new lines are printed.
   if (stage === 'running') {
     const percent = progress === null ? [] : [`${Math.floor(10 * progress.share) * 10} percent.`];
-    return [command, 'It runs; esc cancels it.', ...lines, ...percent];
+    return [command, 'It runs; esc stops it.', ...lines, ...percent];
   }
   const [next] = stage === 'done' ? action.next : [];
   return [

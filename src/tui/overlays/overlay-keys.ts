@@ -14,7 +14,7 @@ export function pressInOverlay(dashboard: Dashboard, overlay: Overlay, key: stri
       break;
     case 'choice':
       dashboard.showOverlay(null);
-      overlay.choices.find(({ keys }) => keys.includes(key))?.run();
+      (overlay.choices.find(({ keys }) => keys.includes(key)) ?? overlay.otherwise).run?.();
       break;
     case 'text':
       dashboard.showOverlay(null);

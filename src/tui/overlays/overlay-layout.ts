@@ -89,7 +89,7 @@ function contentOf(dashboard: Dashboard, overlay: Overlay, size: Size): Content 
     case 'job':
       return { title: jobTitle(overlay.job), lines: jobLines(dashboard, overlay.job, size) };
     case 'choice':
-      return { title: overlay.title, lines: choiceLines(overlay) };
+      return { title: overlay.title, lines: choiceLines(overlay, size.width) };
     case 'text':
       return { title: overlay.title, lines: textLines(overlay, size.width) };
     case 'menu':
@@ -156,12 +156,16 @@ function textLines({ paragraphs }: OverlayOf<'text'>, width: number): OverlayLin
   ];
 }
 
-function choiceLines({ choices }: OverlayOf<'choice'>): OverlayLine[] {
+function choiceLines(
+  { paragraphs, choices, otherwise }: OverlayOf<'choice'>,
+  width: number,
+): OverlayLine[] {
   return [
+    ...paragraphs.flatMap((text) => [...wrapLine(text, width, 'warning'), BLANK]),
     ...choices.map(
       ({ keys, label }): OverlayLine => ({ text: `${keys[0]}: ${label}`, style: 'plain' }),
     ),
-    { text: 'any other key: cancel', style: 'faint' },
+    { text: `any other key: ${otherwise.label}`, style: 'plain' },
   ];
 }
 

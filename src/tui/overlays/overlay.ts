@@ -48,7 +48,15 @@ export type Overlay =
   | { readonly kind: 'form'; readonly form: Form }
   /** `form`: the one that has led to the job. */
   | { readonly kind: 'job'; readonly job: Job; readonly form: Form | null }
-  | { readonly kind: 'choice'; readonly title: string; readonly choices: readonly Choice[] }
+  | {
+      readonly kind: 'choice';
+      readonly title: string;
+      /** What is at stake. */
+      readonly paragraphs: readonly string[];
+      readonly choices: readonly Choice[];
+      /** For any other key. It loses nothing, and its label says what goes on. */
+      readonly otherwise: { readonly label: string; readonly run?: () => void };
+    }
   | { readonly kind: 'text'; readonly title: string; readonly paragraphs: readonly string[] };
 
 export type OverlayOf<Kind extends Overlay['kind']> = Extract<Overlay, { kind: Kind }>;
@@ -70,22 +78,8 @@ export function visibleItems({ items, text }: OverlayOf<'menu'>): readonly MenuI
 
 /** The engine, if it runs in the process of the dashboard. */
 export interface Host {
+  /** Of its mirror. */
+  readonly name: string;
   /** Stops the engine and then the dashboard. */
   readonly deactivate: () => void;
-}
-
-/** Asks whether the engine in this process is stopped together with the dashboard. */
-export function quitChoice({ deactivate }: Host, leave: () => void): OverlayOf<'choice'> {
-  return {
-    kind: 'choice',
-    title: 'The engine runs in this process',
-    choices: [
-      { keys: ['d'], label: 'deactivate the mirror and quit', run: deactivate },
-      {
-        keys: ['l', 'ctrl+c'],
-        label: 'leave the dashboard; the mirror stays active until Ctrl-C',
-        run: leave,
-      },
-    ],
-  };
 }

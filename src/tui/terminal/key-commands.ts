@@ -6,6 +6,7 @@ import { jobTitle } from '../actions/job-lines.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { shortenLegPaths } from '../format-values.ts';
 import { fittingActions, openActionMenu, openSettingsMenu } from '../overlays/menus.ts';
+import { quit } from '../overlays/quit-questions.ts';
 import { REGION_APPEARANCES, type RegionAppearance } from '../watch/region-states.ts';
 
 export interface KeyCommand {
@@ -257,15 +258,6 @@ function newFileName({ watch }: Dashboard): string {
   const name = watch.source.name.replaceAll(/[^\w.-]+/g, '-').replace(/^-+/, '');
   const time = new Date().toISOString().replaceAll(/[-:]|\.\d+/g, '');
   return `mirrorctl-${name}-${time}.svg`;
-}
-
-/** Asks first if that would cancel a command. */
-export function quit(dashboard: Dashboard): void {
-  const run = (): void => dashboard.callbacks.quit();
-  const [running] = [...dashboard.jobs].filter(({ job }) => !job.hasEnded);
-  const choices = [{ keys: ['y', 'ctrl+c'], label: 'cancel it and quit', run }];
-  if (running === undefined) run();
-  else dashboard.showOverlay({ kind: 'choice', title: jobTitle(running.job), choices });
 }
 
 function showJobs(dashboard: Dashboard): void {

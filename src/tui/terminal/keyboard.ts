@@ -2,7 +2,8 @@
 import type { Key } from 'ink';
 import type { Dashboard } from '../dashboard.ts';
 import { pressInOverlay } from '../overlays/overlay-keys.ts';
-import { quit, runKey } from './key-commands.ts';
+import { quit } from '../overlays/quit-questions.ts';
+import { runKey } from './key-commands.ts';
 
 /** `input` contains several characters if they were typed quickly. */
 export function pressKeys(dashboard: Dashboard, input: string, key: Key): void {

@@ -1,8 +1,9 @@
 /** Forms, plans, questions and results on 80x24, with the command table and scripted commands. */
 import { expect, test, vi } from 'vitest';
-import { type Advice, command, step } from '../../../src/core/advice.ts';
+import { type Advice, command, retry, step } from '../../../src/core/advice.ts';
 import { describeAdvice } from '../../../src/schema/status/advice-step.ts';
 import { openAction } from '../../../src/tui/actions/action-flow.ts';
+import { quitChoice } from '../../../src/tui/overlays/quit-questions.ts';
 import { availableCommands } from '../../../src/tui/terminal/key-commands.ts';
 import { pressKey } from '../../../src/tui/terminal/keyboard.ts';
 import { handleMouse } from '../../../src/tui/terminal/mouse.ts';
@@ -13,8 +14,8 @@ import { ScriptedEngine } from '../scripted-engine.ts';
 const pasted = (text: string) => `\x1b[200~${text}\x1b[201~`;
 const LOSS = 'c.img holds ext4. Continue?';
 
-async function open(script: Partial<ScriptedDirectory> = {}, advice: Advice = []) {
-  const engine = new ScriptedEngine(100, { advice: describeAdvice(advice) });
+async function open(script: Partial<ScriptedDirectory> = {}, advice: Advice = [], status = {}) {
+  const engine = new ScriptedEngine(100, { advice: describeAdvice(advice), ...status });
   const directory = Object.assign(
     new ScriptedDirectory([engine, new ScriptedEngine(7, {}, 'm1')]),
     script,
@@ -134,7 +135,7 @@ test('long work shows its progress, also in the background, and Esc cancels it',
   await press('acheck the\r', /y: run/);
   await press('y', /={38}-{38}/, /half done/);
   await press('J', /J +check: 50\.0 %/);
-  await press('q', /y: cancel it and quit/);
+  await press('q', /s: stop it and quit/);
   await press('nJ', /half done/);
   await press('\x1b', /Check the legs: cancelled/);
   expect(directory.ran).toEqual([]);
@@ -229,4 +230,80 @@ test('an advised path reaches its command with its control characters', async ()
   await press('!', /y: run/);
   await press('y', /done/);
   expect(directory.ran).toEqual(["leg add m0 $'a\\tb'"]);
+});
+
+const BACKED_UP = {
+  backup: { directory: '/backup/m0', lastSuccess: null, failures: [], lastFailure: null },
+};
+
+test('a rollback knows the directory of the backups, and lists them to choose from', async () => {
+  const { directory, press } = await open({}, [], BACKED_UP);
+  await press('aroll back\r', /dir: \/backup\/m0/, /> +at: _/, /1 {2}new[\s\S]*2 {2}old/);
+  await press('2\r\r', /y: run/);
+  await press('y', /done/);
+  expect(directory.ran).toEqual(['backup rollback m0 /backup/m0 --at old']);
+});
+
+test('a rollback does not run without a directory', async () => {
+  const { press } = await open();
+  await press('aroll back\r\r', /dir: _.*\n.*a value is required/);
+});
+
+test('a disk of backups that hangs delays no key, and its listing ends with the form', async () => {
+  const { directory, press } = await open({ backupList: new Promise(() => {}) }, [], BACKED_UP);
+  await press('aroll back\r', /looking for backups/);
+  await press('yesterday', /at: yesterday_/);
+  await press('\x1b', /^(?![\s\S]*yesterday)/);
+  expect(directory.listings.map(([place, { aborted }]) => [place, aborted])).toEqual([
+    ['/backup/m0', true],
+  ]);
+});
+
+test('a refusal offers the step that removes it, and then goes on with what was asked', async () => {
+  const advice = [step('', command`mirrorctl detach m0`)];
+  const { directory, press } = await open({ refusal: 'mirrorctl: m0 is attached [X]', advice });
+  await press('agrow\r1M\r\r', /!: detach, then resize/);
+  directory.refusal = null;
+  await press('!', /y: run/);
+  await press('y', /enter: resize/);
+  await press('\r', /y: run/);
+  await press('y', /done: resize/);
+  expect(directory.ran).toEqual(['detach m0', 'resize m0 1M']);
+});
+
+test('advice that replaces the refused command does not lead back to it', async () => {
+  const advice = [step('', command`mirrorctl leg replace m0 1 c.img`)];
+  const { press } = await open({ refusal: 'mirrorctl: no [X]', advice });
+  await press('p', /!: leg replace, as advised/);
+});
+
+test('an error whose hint asks for a field of the form is shown at that field', async () => {
+  const refusal = 'mirrorctl: leg /a does not exist [X]; to create it, add --size SIZE';
+  const { press } = await open({ refusal, advice: [retry('to create it', command`--size SIZE`)] });
+  await press('acreate\rm1\r/a\r\r\r\r\r', /> +size: _.*\n.*does not exist/);
+});
+
+test('Esc, Ctrl-C and q ask before they stop a rollback, also if they are repeated', async () => {
+  const { press, dashboard } = await open({ canRun: new Promise(() => {}) }, [], BACKED_UP);
+  const quit = vi.spyOn(dashboard.callbacks, 'quit');
+  await press('aroll back\r\r\r', /y: run/);
+  await press('y', /esc: stop it/);
+  const [{ job }] = dashboard.jobs;
+  for (const key of ['\x1b', '\x03']) {
+    await press(key, /partly old/, /s: stop it now/, /any other key: let it finish/);
+    await press(key, /esc: stop it/);
+  }
+  await press('J\x03', /partly old/, /s: stop it and quit/);
+  await press('\x03J', /esc: stop it/);
+  expect([job.isCancelled, quit.mock.calls]).toEqual([false, []]);
+  await press('\x1b', /stop it now/);
+  await press('s', /cancelled/);
+});
+
+test('leaving activate --tui with d asks the question of deactivate if there are clients', async () => {
+  const clients = [{ address: null, pid: 7, command: 'qemu' }];
+  const { press, dashboard } = await open({ foreseen: 'm0 is in use' }, [], { clients });
+  const host = { name: 'm0', deactivate: () => expect.fail('deactivated') };
+  dashboard.showOverlay(quitChoice(dashboard, host, () => {}));
+  await press('d', /m0 is in use/, /to run: _/);
 });

@@ -2,7 +2,7 @@ import { Box } from 'ink';
 import { expect, test } from 'vitest';
 import { OverlayBox } from '../../../src/tui/app.tsx';
 import type { Overlay } from '../../../src/tui/overlays/overlay.ts';
-import { quitChoice } from '../../../src/tui/overlays/overlay.ts';
+import { quitChoice } from '../../../src/tui/overlays/quit-questions.ts';
 import { dashboardIn, textOf } from '../render-dashboard.tsx';
 
 /** Returns the title and the lines of an overlay, without its border. */
@@ -21,11 +21,13 @@ function linesOf(overlay: Overlay): string[] {
 }
 
 test('if the engine runs in the same process, there are two ways to quit', () => {
-  expect(linesOf(quitChoice({ deactivate: () => {} }, () => {}))).toEqual([
-    'The engine runs in this process',
-    'd: deactivate the mirror and quit',
-    'l: leave the dashboard; the mirror stays active until Ctrl-C',
-    'any other key: cancel',
+  expect(
+    linesOf(quitChoice(dashboardIn({}), { name: 'm0', deactivate: () => {} }, () => {})),
+  ).toEqual([
+    'm0 is served by this process',
+    'd: deactivate m0 and quit; its disk goes away',
+    'l: leave m0 active on this terminal, until Ctrl-C there',
+    'any other key: stay in the dashboard',
   ]);
 });
 
