@@ -25,8 +25,8 @@ import {
   judgeMirror,
   type MachineReport,
   type MirrorReport,
-  sparesOfEtcd,
 } from './judge-cluster.ts';
+import { sparesOfEtcd } from '../status/survivable-failures.ts';
 import { readMachine, type Site } from './this-machine.ts';
 
 export interface ClusterReport {

@@ -1,49 +1,20 @@
-/** Decides how many further failures of machines a cluster survives, and what needs attention. */
+/** Decides what needs attention in a cluster. */
 
 import { type Attention, command, step } from '../core/advice.ts';
-import type { Health } from '../schema/status/mirror-status.ts';
 import { CERTIFICATE_WARNING_MS } from '../status/cluster-risks.ts';
+import { type ServedMirror, sparesOfData, type Voter } from '../status/survivable-failures.ts';
 import { joinFileName } from './join-file.ts';
 
-export interface MachineReport {
+export interface MachineReport extends Voter {
   readonly host: string;
   readonly local: boolean;
-  /** `waiting`: it runs, and waits for a quorum. */
-  readonly etcd: 'leader' | 'follower' | 'waiting' | 'silent' | 'not-joined';
   readonly certificateExpiresAt: string | null;
 }
 
-export interface MirrorReport {
+export interface MirrorReport extends ServedMirror {
   readonly name: string;
-  /** As the active machine reports them. */
-  readonly health: Health;
+  /** As the active machine reports it. */
   readonly cause: string;
-  /** The host names that these machines give themselves. */
-  readonly active: readonly string[];
-  readonly standbys: readonly string[];
-  readonly legs: readonly { readonly host: string; readonly state: 'in-sync' | 'behind' | 'out' }[];
-}
-
-/** Negative without a quorum. */
-export function sparesOfEtcd(machines: readonly MachineReport[]): number {
-  const answering = machines.filter(({ etcd }) => etcd === 'leader' || etcd === 'follower');
-  return answering.length - (Math.floor(machines.length / 2) + 1);
-}
-
-/** Negative if no complete leg answers. */
-export function sparesOfData({ legs }: MirrorReport): number {
-  return new Set(legs.filter(({ state }) => state === 'in-sync').map(({ host }) => host)).size - 1;
-}
-
-/** Negative if it is not served now. */
-export function sparesOfService(mirror: MirrorReport, machines: readonly MachineReport[]): number {
-  const { active, standbys } = mirror;
-  if (active.length === 0 || mirror.health === 'failed') return -1;
-  return Math.min(
-    sparesOfEtcd(machines),
-    sparesOfData(mirror),
-    active.length + standbys.length - 1,
-  );
 }
 
 export function judgeMachine(

@@ -5,6 +5,7 @@
  * Each `prepare…` plans and changes nothing, so a dry run is the same call without its last step.
  */
 
+import type { RegionUse } from '../schema/status/cluster-status.ts';
 import type { Advice } from '../core/advice.ts';
 import type { ByteRanges } from '../core/byte-ranges.ts';
 import type { MirrorError, Result } from '../core/errors.ts';
@@ -114,6 +115,8 @@ export interface TouchedLegs {
 export interface OtherMachines {
   /** The names of the nodes, first the one that has used the mirror for the longest time. */
   findNodes(): Promise<readonly string[]>;
+  /** The marks and claims of all nodes, with those of this machine and of the dead ones. */
+  readUse(): Promise<readonly RegionUse[]>;
   ask(node: string, request: ControlRequest, timeoutMs: number): Promise<ControlAnswer>;
   /** Those of this machine, and those that the others have stored; the problem only of the latter. */
   readEvents(): Promise<EventFile>;

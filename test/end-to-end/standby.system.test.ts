@@ -9,6 +9,7 @@ import { expect, onTestFinished } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { PtyScreen } from '../tui/terminal/pty-screen.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
 import { InProcessMirror, needOneDaemonProcess } from './in-process-mirror.ts';
@@ -92,6 +93,31 @@ testUnless(noEtcd ?? noFuse)(
     await second.do('detach', 'm');
   },
 );
+
+test('the dashboard of a standby shows the machines and their marks, and moves the mirror', async () => {
+  const { first, second } = await activeMirror();
+  await startActivation(second, '--standby').prints('m: waiting until');
+  const env = { MIRRORCTL_STATE_DIR: second.stateDir, NO_COLOR: '1' };
+  const screen = new PtyScreen(MIRRORCTL, ['tui', 'm'], { columns: 100, env });
+  onTestFinished(() => screen.kill());
+  await screen.until(/R: move/);
+  screen.send('C');
+  const [, number] = /(\d) \S+ +serves/.exec(await screen.until(/\(here\) +standby/, /serves/));
+  const client = await first.connect();
+  await client.write(0, new Uint8Array(512));
+  client.close();
+  await screen.until(new RegExp(`^ *${number}+·`, 'm'));
+
+  screen.send('R');
+  await screen.until(/mirrorctl move m/);
+  screen.send('\r');
+  await screen.until(/would move m/, /y: run/);
+  screen.send('y');
+  await screen.until(/moved m/);
+  screen.send('\r');
+  await screen.until(/\(here\) +serves/, /\d \S+ +standby/);
+  expect((await second.status()).pid).not.toBeNull();
+});
 
 test('a dry run says that it would cut off the other machine, or wait for it', async () => {
   const { first, second } = await activeMirror();

@@ -9,8 +9,8 @@ import {
   judgeMirror,
   type MachineReport,
   type MirrorReport,
-  sparesOfService,
 } from '../../src/setup/judge-cluster.ts';
+import { sparesOfService } from '../../src/status/survivable-failures.ts';
 
 const FIXTURES = path.resolve(import.meta.dirname, '../../fixtures/cluster');
 

@@ -60,6 +60,7 @@ export function daemonSource(mirror: Mirror): Source {
         close: () => connection.close(),
       };
     },
+    openLog: async () => (await mirror.store()).otherMachines(),
     readStored: async () => await (await stored).readStoredState(mirror),
   };
 }

@@ -5,7 +5,7 @@ import { formatAdvice } from '../../core/advice.ts';
 import { EXIT } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import type { ClusterReport } from '../../setup/examine-cluster.ts';
-import { sparesOfData, sparesOfEtcd, sparesOfService } from '../../setup/judge-cluster.ts';
+import { sparesOfData, sparesOfEtcd, sparesOfService } from '../../status/survivable-failures.ts';
 import { ownPathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { printAnswer } from '../output/print-answer.ts';

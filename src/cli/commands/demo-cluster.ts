@@ -4,6 +4,8 @@
  *   3 etcd members, 2 leg servers ─▶ host1 and host2 share the mirror and write ─▶ kill -9 of host1
  *     ─▶ host2 reads its blocks back, and writes ─▶ kill -9 of a leg server and of an etcd member
  *     ─▶ start the leg server again ─▶ deactivate ─▶ compare the legs
+ *
+ * On a terminal the legs differ at first, and the dashboard shows their recovery and the failures.
  */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
@@ -11,7 +13,7 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import path from 'node:path';
-import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
+import { attempt, EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { nodeArguments } from '../../daemon/process/background-process.ts';
 import { pollUntil } from '../../io/timers.ts';
 import { Mirror } from '../../mirror/mirror.ts';
@@ -19,15 +21,28 @@ import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import { filePath } from '../../state-dir/paths.ts';
 import type { CommandEntry } from '../command.ts';
-import type { Environment } from '../environment.ts';
+import { daemonSource } from '../args/find-mirror.ts';
+import type { Flags } from '../args/parse-arguments.ts';
+import { type Environment, hasScreenReader, requireTerminal } from '../environment.ts';
+import { DemoScreen } from './demo-screen.ts';
 import { main } from '../main.ts';
-import { firstDifference, isDisconnected, Workload, withShortPaths } from './demo-workload.ts';
+import { fillLeg, firstDifference, isDisconnected, Workload, withShortPaths } from './demo-workload.ts';
 
 const NAME = 'demo';
 const LEG_BYTES = 64 * 1024 * 1024;
 const MEMBERS = 3;
 const WRITE_MS = 2_000;
 const POLL_MS = 250;
+/** For the dashboard: 1,024 regions, whose recovery can be watched. */
+const WATCHED_FLAGS = ['--region-size', '64k', '--yes'];
+/** Without kept extents, the marks show where a host writes. */
+const WATCHED_SETTINGS = ['throttle=4MiB/s', 'keep-marked=0'];
+const BATCH_PAUSE_MS = 100;
+const READING_MS = 4_000;
+const AREAS: Readonly<Record<Host, Workload['areas']>> = {
+  host1: [[0.25, 0.28], [0.45, 0.48], [0.66, 0.69]],
+  host2: [[0.9, 0.93]],
+};
 
 type Host = 'host1' | 'host2';
 type Leg = 'a' | 'b';
@@ -39,22 +54,33 @@ export class ClusterDemo {
   readonly #children = new Set<ChildProcess>();
   /** The processes of the daemons. */
   readonly #active = new Map<Host, number>();
+  readonly #flags: Flags;
+  readonly #screen: DemoScreen;
   #etcdUri = '';
 
-  constructor(environment: Environment, directory: string, table: readonly CommandEntry[]) {
-    this.#environment = withShortPaths(environment, directory);
+  constructor(environment: Environment, directory: string, flags: Flags, table: readonly CommandEntry[]) {
+    this.#screen = new DemoScreen(environment);
+    this.#environment = withShortPaths(this.#screen.environment, directory);
+    this.#flags = flags;
     this.#directory = directory;
     this.#table = table;
   }
 
   async run(): Promise<ExitCode> {
+    const isWatched = canWatch(this.#environment);
     const members = await this.#startEtcd();
+    if (isWatched) {
+      fillLeg(this.#fileOf('a'), LEG_BYTES, 1);
+      fillLeg(this.#fileOf('b'), LEG_BYTES, 2);
+    }
     const first = await this.#serveLeg('a');
     const second = await this.#serveLeg('b');
-    const log = ['--log', this.#etcdUri];
+    const log = ['--log', this.#etcdUri, ...(isWatched ? WATCHED_FLAGS : [])];
     await this.#command('host1', 'create', NAME, first.uri, second.uri, ...log);
     await this.#command('host2', 'import', NAME, this.#etcdUri);
-    const [dying, workload] = [await this.#activate('host1'), await this.#activate('host2')];
+    const dying = await this.#activate('host1', isWatched);
+    const workload = await this.#activate('host2', isWatched);
+    if (isWatched) await this.#showRecovery(dying, workload, [first.uri, second.uri]);
     await Promise.all([this.#writeFor(dying), this.#writeFor(workload)]);
     await this.#command('host2', 'status', NAME);
     this.#say(`host1 has acknowledged ${dying.count} writes, host2 ${workload.count}; host1 dies`);
@@ -64,6 +90,7 @@ export class ClusterDemo {
     this.#say(
       `host2 reads ${await inherited.readBack()} of the ${inherited.blockCount} blocks of host1`,
     );
+    if (this.#screen.isOpen) await this.#writeFor(workload);
     this.#say('a leg server and an etcd member die, and the leg server is started again');
     second.server.kill('SIGKILL');
     members[0]?.kill('SIGKILL');
@@ -71,12 +98,57 @@ export class ClusterDemo {
     await this.#serveLeg('b');
     await writes;
 
-    this.#say('when the session of host1 has ended, host2 copies the regions that it had marked');
-    await pollUntil(() => this.#statusOf('host2'), {
-      until: ({ nodes }) => nodes.length === 1,
-      everyMs: POLL_MS,
-      sleep: this.#environment.sleep,
-    });
+    this.#say('when the session of host1 has ended, host2 copies the regions that it had marked', 'when the session of host1 has ended, host2 copies what it had marked');
+    await this.#until(({ nodes }) => nodes.length === 1);
+    await this.#endShow();
+    return await this.#compare(inherited, workload);
+  }
+
+  /** Opens the dashboard of host2, whose recovery meets the writes of host1. */
+  async #showRecovery(other: Workload, own: Workload, legs: readonly string[]): Promise<void> {
+    [other.areas, own.areas] = [AREAS.host1, AREAS.host2];
+    const { nodes } = await this.#statusOf('host2');
+    const members = this.#etcdUri.replace('etcd://', '').split(',');
+    const cast = {
+      hosts: new Map(nodes.map(({ node, local }) => [node, local ? 'host2' : 'host1'])),
+      addresses: new Map([
+        ...legs.map((uri, leg) => [uri, `nbd://host${leg + 1}`] as const),
+        ...members.map((address, member) => [address, `host${member || MEMBERS}:2379`] as const),
+      ]),
+    };
+    const paths = this.#pathsOf('host2');
+    const source = daemonSource(new Mirror(paths, NAME, this.#environment));
+    await this.#screen.open(this.#flags, source, cast, { ...paths, table: this.#table });
+    this.#say('both hosts write, and mark their regions in etcd first');
+    await Promise.all([this.#writeFor(other), this.#writeFor(own)]);
+    await this.#command('host2', 'recovery', 'resume', NAME);
+    this.#say('host2 claims and copies regions, and goes around the marks of host1');
+    const share = ({ inSyncRegions, regionCount }: MirrorStatus) => (inSyncRegions ?? 0) / regionCount;
+    await this.#until((status) => share(status) > 0.88, other, own);
+    this.#say('host1 writes elsewhere and clears those marks, so host2 copies the rest');
+    other.areas = [[0.1, 0.15], [0.36, 0.4]];
+    await this.#until((status) => share(status) === 1, other, own);
+  }
+
+  async #endShow(): Promise<void> {
+    if (this.#screen.isOpen) {
+      await this.#until(({ inSyncRegions, regionCount }) => inSyncRegions === regionCount);
+      this.#say('the legs are equal again');
+    }
+    if (this.#screen.isOpen) await this.#environment.sleep(READING_MS);
+    await this.#screen.close();
+  }
+
+  /** Waits for a status of host2; `workloads` write meanwhile. */
+  async #until(until: (status: MirrorStatus) => boolean, ...workloads: Workload[]): Promise<void> {
+    const read = async (): Promise<MirrorStatus> => {
+      await Promise.all(workloads.map((workload) => workload.writeBatch()));
+      return await this.#statusOf('host2');
+    };
+    await pollUntil(read, { until, everyMs: POLL_MS, sleep: this.#environment.sleep });
+  }
+
+  async #compare(inherited: Workload, workload: Workload): Promise<ExitCode> {
     await this.#command('host2', 'wait', NAME, '--until', 'in-sync');
     const readBack = (await inherited.readBack()) + (await workload.readBack());
     const blockCount = inherited.blockCount + workload.blockCount;
@@ -100,6 +172,7 @@ export class ClusterDemo {
     for (const child of children) child.kill('SIGKILL');
     await Promise.all(exited);
     rmSync(this.#directory, { recursive: true, force: true });
+    await this.#screen.close();
   }
 
   async #startEtcd(): Promise<ChildProcess[]> {
@@ -148,7 +221,10 @@ export class ClusterDemo {
 
   async #writeFor(workload: Workload): Promise<void> {
     const end = performance.now() + WRITE_MS;
-    while (performance.now() < end) await workload.writeBatch();
+    while (performance.now() < end) {
+      await workload.writeBatch();
+      if (this.#screen.isOpen) await this.#environment.sleep(BATCH_PAUSE_MS);
+    }
   }
 
   /** Kills the daemon of a host while `workload` writes through it. */
@@ -164,8 +240,10 @@ export class ClusterDemo {
   }
 
   /** The hosts write to the same regions, but never to the same block. */
-  async #activate(host: Host): Promise<Workload> {
+  async #activate(host: Host, isWatched: boolean): Promise<Workload> {
+    if (isWatched) await this.#command(host, 'set', NAME, ...WATCHED_SETTINGS);
     await this.#command(host, 'activate', NAME, '--shared', '--detach');
+    if (isWatched) await this.#command(host, 'recovery', 'pause', NAME);
     this.#active.set(host, (await this.#statusOf(host)).pid as number);
     return await Workload.connect(this.#nbd(host), NAME, host === 'host1' ? 'even' : 'odd');
   }
@@ -188,8 +266,10 @@ export class ClusterDemo {
     this.#environment.print(`${line}\n`);
   }
 
-  #say(text: string): void {
+  /** `caption` fits into a row of the dashboard. */
+  #say(text: string, caption = text): void {
     this.#print(`# ${text}`);
+    this.#screen.say(caption);
   }
 
   #fileOf(leg: Leg): string {
@@ -204,6 +284,11 @@ export class ClusterDemo {
   #nbd(host: Host) {
     return { path: filePath(this.#pathsOf(host), NAME, 'nbdSocket') };
   }
+}
+
+function canWatch(environment: Environment): boolean {
+  const isDrawn = attempt(() => requireTerminal(environment, 'mirrorctl demo')).ok;
+  return isDrawn && !hasScreenReader(environment);
 }
 
 async function findPorts(count: number): Promise<number[]> {

@@ -88,6 +88,8 @@ type Pattern = 'random' | 'moving' | 'even' | 'odd';
  * never writes a block twice, so the last write to each block is known.
  */
 export class Workload {
+  /** The parts of the mirror that `even` and `odd` write, in shares of its size. */
+  areas: readonly (readonly [from: number, to: number])[] = [[0, 1]];
   readonly #client: NbdClient;
   readonly #pattern: Pattern;
   /** Block → the number in its last acknowledged write. */
@@ -142,7 +144,9 @@ export class Workload {
 
   #pickBlock(index: number, blocks: number): number {
     if (this.#pattern === 'even' || this.#pattern === 'odd') {
-      return 2 * Math.floor((Math.random() * blocks) / 2) + Number(this.#pattern === 'odd');
+      const [from = 0, to = 1] = this.areas[index % this.areas.length] ?? [];
+      const share = from + Math.random() * (to - from);
+      return 2 * Math.floor((share * blocks) / 2) + Number(this.#pattern === 'odd');
     }
     const isRandom = index === 0 && this.#batches % RANDOM_EVERY === 0;
     if (this.#pattern === 'random' || isRandom) return Math.floor(Math.random() * blocks);

@@ -92,6 +92,7 @@ export const command: Command = {
   ],
   notes: [
     'Creates two legs of 256 MiB that differ, mirrors them, writes to the mirror over NBD during recovery, flips bits in the legs, lets checksums heal them, makes a backup before and after a kill -9, compares the legs and deletes all files. This takes about fifteen seconds.',
+    'With --cluster on a terminal, the dashboard shows how the recovery of one machine goes around the writes of the other.',
     'With --tui it runs until you close the dashboard. Some seconds after recovery a leg is damaged and healed. Then a leg goes offline, and the dashboard shows how to bring it back online.',
   ],
 
@@ -100,7 +101,7 @@ export const command: Command = {
     if (flags.has('tui')) requireTerminal(environment, 'mirrorctl demo');
     const directory = mkdtempSync(path.join(tmpdir(), 'mirrorctl-demo-'));
     const demo = flags.has('cluster')
-      ? new ClusterDemo(environment, directory, table)
+      ? new ClusterDemo(environment, directory, flags, table)
       : new Demo(environment, directory, flags, table);
     try {
       return await demo.run();

@@ -34,6 +34,13 @@ export const etcdStatus = object({
 });
 export type EtcdStatus = ValueOf<typeof etcdStatus>;
 
+/** The regions that a node has marked in the shared log, and those that it copies or compares. */
+export interface RegionUse {
+  readonly node: string;
+  readonly marks: readonly number[];
+  readonly claims: readonly number[];
+}
+
 /** Something that leaves the mirror working, but can stop it later; see status/cluster-risks.ts. */
 export const risk = object({
   /** The id of its problem. */

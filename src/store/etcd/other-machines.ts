@@ -15,6 +15,7 @@ import type { ControlAnswer, ControlRequest } from '../../daemon/control/protoco
 import { decodeAnswer, encodeRequest } from '../../daemon/control/protocol/messages.ts';
 import { EventLog } from '../../daemon/events/event-log.ts';
 import { sleep } from '../../io/timers.ts';
+import type { RegionUse } from '../../schema/status/cluster-status.ts';
 import type { EventFile } from '../../state-dir/event-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import type { OtherMachines } from '../mirror-store.ts';
@@ -53,6 +54,10 @@ export class NodesInEtcd implements OtherMachines {
     return log
       .nodes()
       .flatMap(({ node, isAlive }) => (isAlive && !silent.includes(node) ? [node] : []));
+  }
+
+  async readUse(): Promise<readonly RegionUse[]> {
+    return (await this.#stored.read()).log.nodes();
   }
 
   async ask(node: string, request: ControlRequest, timeoutMs: number): Promise<ControlAnswer> {

@@ -59,6 +59,7 @@ export class FileStore implements MirrorStore {
   otherMachines(): OtherMachines {
     return {
       findNodes: async () => [],
+      readUse: async () => [],
       ask: () => Promise.reject(new InvariantBroken('no other machine uses the mirror')),
       readEvents: async () => ({
         ...readEvents(this.#paths, this.#definition.name),

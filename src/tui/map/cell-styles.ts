@@ -1,16 +1,17 @@
 /**
- * The colours and glyphs of the map. A map colour is a number below 32: a region appearance, the
- * legs that are out of sync, or a marker such as the cursor. The painter's code of a terminal cell
- * contains one or two of them:
+ * The colours and glyphs of the map. A map colour is a number below 64: a region appearance, the
+ * legs that are out of sync, a marker such as the cursor, or the use by a machine. The painter's code
+ * of a terminal cell contains one or two of them:
  *
- *   halves    upper colour × 32 + lower colour              ▀
- *   mark      colour × 32 + mark's colour, + MARK           ● •     a few regions are in this state
+ *   halves    upper colour × 64 + lower colour              ▀
+ *   mark      colour × 64 + mark's colour, + MARK           ● •     a few regions are in this state
  *   glyph     colour, + FEW, + INVERSE                      X x     without colours, all or a few regions
  *
  * The theme's RGB values are reduced to what the terminal supports.
  */
 import { LEG_COUNT_MAX } from '../../core/units.ts';
 import type { Rgb, Theme, ThemeColour } from '../theme.ts';
+import { USE } from '../watch/machine-watch.ts';
 import { REGION_APPEARANCES, type RegionMap } from '../watch/region-states.ts';
 import type { RegionValues, SlotShape } from './map-slots.ts';
 import type { CellStyles } from './painter.ts';
@@ -24,7 +25,9 @@ export const CURSOR_COLOUR = EMPTY_COLOUR + 1;
 export const WINDOW_COLOUR = EMPTY_COLOUR + 2;
 /** Marks the position of recovery. */
 export const HEAD_COLOUR = EMPTY_COLOUR + 3;
-const COLOURS_MAX = 32;
+/** The first of the colours of `USE`. */
+export const USE_COLOUR = HEAD_COLOUR + 1;
+const COLOURS_MAX = 64;
 const MARK = COLOURS_MAX * COLOURS_MAX;
 const LARGE_MARK = 2 * MARK;
 const FEW = COLOURS_MAX;
@@ -33,8 +36,8 @@ const INVERSE = 2 * COLOURS_MAX;
 /** Number of colours of the terminal; 0: none. */
 export type ColourDepth = 0 | 16 | 256 | 16_777_216;
 
-/** What the map shows: the states of regions, or the legs that are out of sync. */
-export type MapContent = 'states' | 'missing';
+/** What the map shows: the states of regions, the legs that are out of sync, or who uses them. */
+export type MapContent = 'states' | 'missing' | 'machines';
 
 /** The values of regions, and the map colour of the first one; the others follow. */
 export const MAP_CONTENTS: Readonly<
@@ -55,6 +58,15 @@ export const MAP_CONTENTS: Readonly<
       of: ({ missing }: RegionMap, region) => missingColour(missing[region] ?? 0) - NONE_MISSING,
     },
     firstColour: NONE_MISSING,
+  },
+  machines: {
+    values: {
+      count: USE.count,
+      firstProblem: USE.marks,
+      of: (map: RegionMap, region) =>
+        map.users?.[region] || (map.isInSync(region) ? USE.inSync : USE.outOfSync),
+    },
+    firstColour: USE_COLOUR,
   },
 };
 
@@ -82,9 +94,9 @@ export function glyphCode(colour: number, isFew: boolean, isInverse: boolean): n
   return colour + (isFew ? FEW : 0) + (isInverse ? INVERSE : 0);
 }
 
-/** By appearance, then by legs out of sync, then the markers. Lower case: a few regions. */
-const UNICODE_GLYPHS = '·DWHXROM!·ABCDEFGHIS   »';
-const ASCII_GLYPHS = '.DWHXROM!.ABCDEFGHIS   >';
+/** By appearance, then by legs out of sync, then the markers, then by use. Lower case: a few regions. */
+const UNICODE_GLYPHS = '·DWHXROM!·ABCDEFGHIS   »·X123456789+ABCDEFGHI';
+const ASCII_GLYPHS = '.DWHXROM!.ABCDEFGHIS   >.X123456789+ABCDEFGHI';
 
 export function glyphOf(colour: number, ascii: boolean): string {
   return (ascii ? ASCII_GLYPHS : UNICODE_GLYPHS)[colour] ?? '?';
@@ -159,7 +171,26 @@ function themeColours(theme: Theme): (ThemeColour | null)[] {
     { rgb: theme.cursor, ansi: theme.isLight ? 30 : 97 },
     { rgb: theme.window, ansi: 37 },
     { rgb: theme.head, ansi: theme.isLight ? 34 : 96 },
+    ...useColours(theme),
   ];
+}
+
+/**
+ * Machines have the colours that tell legs apart. A claim is the same colour with more contrast, and
+ * regions that nobody uses are muted.
+ */
+function useColours({ missing, cursor, isLight }: Theme): ThemeColour[] {
+  const claims = missing.legs.map(({ rgb, ansi }) => ({
+    rgb: mix(rgb, cursor, 0.6),
+    ansi: ansi < 90 ? ansi + 60 : ansi - 60,
+  }));
+  const outOfSync: ThemeColour = { rgb: isLight ? [168, 172, 182] : [72, 76, 88], ansi: 90 };
+  return [missing.none, outOfSync, ...missing.legs, missing.several, ...claims];
+}
+
+function mix(one: Rgb, other: Rgb, share: number): Rgb {
+  const part = (at: 0 | 1 | 2) => Math.round(one[at] + (other[at] - one[at]) * share);
+  return [part(0), part(1), part(2)];
 }
 
 /** Parameters of an SGR sequence. */

@@ -4,9 +4,11 @@ import { formatCount } from '../../core/sizes.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { baseName, UNKNOWN } from '../format-values.ts';
 import { APPEARANCE_LABELS } from '../panels/region-detail.ts';
+import { type MachineWatch, USE } from '../watch/machine-watch.ts';
+import { findMachines } from '../../status/machines.ts';
 import { countDamage, countRegions } from '../watch/region-counts.ts';
 import { REGION_APPEARANCES, type RegionAppearance } from '../watch/region-states.ts';
-import { HEAD_COLOUR, missingColour } from './cell-styles.ts';
+import { HEAD_COLOUR, missingColour, USE_COLOUR } from './cell-styles.ts';
 
 export interface LegendItem {
   readonly colour: number;
@@ -77,5 +79,21 @@ export function missingItems({ legs }: MirrorStatus): LegendItem[] {
       count: outOfSyncRegions,
     })),
     ...(legs.length > 2 ? [{ colour: missingColour(3), label: 'on several' }] : []),
+  ];
+}
+
+/** The panel of the machines has the numbers. */
+export function machineItems(status: MirrorStatus, watch: MachineWatch): LegendItem[] {
+  const item = (use: number, label: string) => ({ colour: USE_COLOUR + use, label });
+  const users = findMachines(status).filter(({ role }) => role === 'serves' || role === 'ended');
+  const ofMachines = users.flatMap(({ node, name, role }) => [
+    item(USE.marks + watch.numberOf(node), `${name} ${role === 'ended' ? 'left marks' : 'marks'}`),
+    ...(role === 'ended' ? [] : [item(USE.claims + watch.numberOf(node), 'copies')]),
+  ]);
+  return [
+    item(USE.inSync, 'in sync'),
+    ...(watch.hasOverlap ? [item(USE.several, 'several')] : []),
+    item(USE.outOfSync, 'out of sync'),
+    ...(watch.isUnknown ? [] : ofMachines),
   ];
 }

@@ -144,7 +144,9 @@ export class MapCanvas {
     const { cells } = this.#painter;
     const mapCells = (height - 1) * width;
     this.#cursorSlot = this.cursor === null ? NO_SLOT : map.layout.slotOf(this.cursor);
-    this.#headSlot = this.head === null ? NO_SLOT : map.layout.slotOf(this.head);
+    // There the claims show where recovery is.
+    const head = this.#settings?.content === 'machines' ? null : this.head;
+    this.#headSlot = head === null ? NO_SLOT : map.layout.slotOf(head);
     for (let cell = 0; cell < mapCells; cell += 1) {
       cells[cell] = this.#dotsPerCell === 2 ? this.#dotsCode(map, cell) : this.#slotCode(map, cell);
     }

@@ -9,7 +9,7 @@ import { legendColour, textColour } from '../ink-colours.ts';
 import { APPEARANCE_LABELS, appearanceOf } from '../panels/region-detail.ts';
 import type { TerminalTraits } from '../terminal/terminal-traits.ts';
 import { glyphOf } from './cell-styles.ts';
-import { fitItems, formatItem, missingItems, stateItems } from './legend.ts';
+import { fitItems, formatItem, machineItems, missingItems, stateItems } from './legend.ts';
 
 /** Least width of the terminal for a legend with states that do not occur. */
 const WIDE_COLUMNS = 110;
@@ -19,10 +19,11 @@ export function Legend({ dashboard }: { readonly dashboard: Dashboard }) {
   const { depth, ascii } = settings.traits;
   const { status } = watch.snapshot;
   const isWide = layout.columns >= WIDE_COLUMNS;
-  const itemsFor = (mirror: MirrorStatus) =>
-    map.content === 'missing'
-      ? missingItems(mirror)
-      : stateItems(mirror, map.canvas.head !== null, isWide);
+  const itemsFor = (mirror: MirrorStatus) => {
+    if (map.content === 'machines') return machineItems(mirror, watch.machines);
+    if (map.content === 'missing') return missingItems(mirror);
+    return stateItems(mirror, map.canvas.head !== null, isWide);
+  };
   const shown = status === null ? [] : fitItems(itemsFor(status), layout.columns, isWide ? 6 : 4);
   return (
     <Text wrap="truncate">
@@ -98,8 +99,10 @@ function formatWindow({ map, settings, watch }: Dashboard): string {
     window.count === regionCount
       ? `${regionCount === 1 ? '' : 'all '}${formatRegions(regionCount)}`
       : `regions ${formatCount(window.first)} ${to} ${formatCount(last)} of ${formatCount(regionCount)}`;
+  const use = watch.machines.isUnknown ? 'marks and claims are UNKNOWN' : 'marks and claims';
+  const subject = { states: '', missing: 'legs out of sync: ', machines: `${use}: ` }[content];
   return [
-    content === 'missing' ? `legs out of sync: ${regions}` : regions,
+    `${subject}${regions}`,
     ...(perCell > 1 ? [`${formatCount(perCell)} per cell (${fewHint(settings.traits)})`] : []),
     ...(order === 'hilbert' ? ['Hilbert curve'] : []),
   ].join(', ');

@@ -23,6 +23,7 @@ import type { EngineEvent } from '../../schema/event.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { isOnline, NO_IO } from '../../schema/status/mirror-status.ts';
 import { unknownVerdict } from '../../schema/status/verdict.ts';
+import { type LogConnection, MachineWatch } from './machine-watch.ts';
 import { calculateSample, type Sample } from './rate-samples.ts';
 import { countRegions, damagedRegions } from './region-counts.ts';
 import { RegionMap, type RegionMapListener } from './region-states.ts';
@@ -43,6 +44,8 @@ export interface Source {
   open(): EngineConnection;
   /** Takes no lock and writes nothing. Null: the mirror is active. */
   readStored?(): Promise<StoredState | null>;
+  /** Reaches a log in etcd without a daemon. */
+  openLog?(): Promise<LogConnection>;
 }
 
 export interface Snapshot {
@@ -95,6 +98,7 @@ export class MirrorWatch {
   readonly source: Source;
   onChange: () => void = () => {};
   onMap: MapListener = { changed: () => {}, updated: () => {}, replaced: () => {} };
+  readonly machines = new MachineWatch(this);
   snapshot: Snapshot;
   regionMap: RegionMap | null = null;
   /** Larger on a slow terminal connection. */
@@ -148,6 +152,7 @@ export class MirrorWatch {
 
   close(): void {
     this.#isClosed = true;
+    this.machines.stop();
     for (const cancel of this.#cancelTimers) cancel();
     this.#connection?.close();
   }

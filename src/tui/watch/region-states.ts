@@ -59,6 +59,8 @@ export class RegionMap {
   readonly appearances: Uint8Array;
   /** By region: the legs that are out of sync, bit i for leg i. */
   readonly missing: Uint16Array;
+  /** By region: who has marked or claimed it (machine-watch.ts); null: that is not shown. */
+  users: Uint8Array | null = null;
   /** Position of recovery where it copies regions in order; null: unknown. */
   head: number | null = null;
   /** Regions that became in sync with the current changes. */
@@ -156,6 +158,10 @@ export class RegionMap {
     return REGION_STATES[this.#states[region] ?? 0] === 'clean';
   }
 
+  isInSync(region: number): boolean {
+    return (this.#states[region] ?? 0) < NOSYNC_STATE;
+  }
+
   /** Time of the last write in seconds; null: none since the first map. */
   writtenAt(region: number): number | null {
     return this.#writtenAt[region] || null;
@@ -214,10 +220,9 @@ export class RegionMap {
   }
 
   #isHead(region: number): boolean {
-    const isInSync = (other: number) => (this.#states[other] ?? 0) < NOSYNC_STATE;
-    if (region + 1 < this.regionCount && isInSync(region + 1)) return false;
+    if (region + 1 < this.regionCount && this.isInSync(region + 1)) return false;
     for (let before = Math.max(0, region - IN_SYNC_BEFORE_HEAD); before < region; before += 1) {
-      if (!isInSync(before)) return false;
+      if (!this.isInSync(before)) return false;
     }
     return true;
   }

@@ -1,6 +1,6 @@
 /**
  * Creates the pictures of the documents: mirrorctl on a pseudo-terminal, with real mirrors, as PNG,
- * and the recording of record-crash.ts.
+ * and the recordings of record-crash.ts and record-cluster.ts.
  *
  *   npm run shots -- [DIRECTORY]        default: docs/pictures/
  *
@@ -18,6 +18,7 @@ import { DARK_FRAME, screenSvg } from '../../../src/tui/export/screen-svg.ts';
 import { terminalGrid } from './memory-terminal.ts';
 import type { PtyOptions } from './pty-screen.ts';
 import { PtyScreen } from './pty-screen.ts';
+import { recordCluster } from './record-cluster.ts';
 import { recordCrash } from './record-crash.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../../..');
@@ -266,4 +267,5 @@ const target = path.resolve(process.argv[2] ?? path.join(ROOT, 'docs/pictures'))
 if (process.argv[3] === IN_NAMESPACE) {
   await takePictures(target);
   writeFileSync(path.join(target, 'crash.svg'), await recordCrash(MIRRORCTL));
+  writeFileSync(path.join(target, 'cluster.svg'), await recordCluster(MIRRORCTL));
 } else await runInNamespace(target);

@@ -1,0 +1,93 @@
+/**
+ * The dashboard of `demo --cluster`. While it is open, it shows what the demo says, and the output of
+ * the commands waits. All processes have the host name of this machine, so they are shown with the
+ * names of the machines that they play.
+ */
+
+import { hostname } from 'node:os';
+import type { ControlAnswer } from '../../daemon/control/protocol/messages.ts';
+import type { Dashboard } from '../../tui/dashboard.ts';
+import type { Source } from '../../tui/watch/mirror-watch.ts';
+import type { Flags } from '../args/parse-arguments.ts';
+import { type DashboardOptions, openDashboard } from '../dashboard/open-dashboard.ts';
+import type { Environment } from '../environment.ts';
+
+/** The next one comes earlier. */
+const CAPTION_SECONDS = 60;
+
+export interface Cast {
+  /** The hosts by node. */
+  readonly hosts: ReadonlyMap<string, string>;
+  /** What is shown in place of the addresses of legs and members. */
+  readonly addresses: ReadonlyMap<string, string>;
+}
+
+export class DemoScreen {
+  /** For the commands of the demo. */
+  readonly environment: Environment;
+  readonly #terminal: Environment;
+  readonly #close = new AbortController();
+  /** Null: the dashboard is not open. */
+  #waiting: (() => void)[] | null = null;
+  #dashboard: Dashboard | null = null;
+  #closed: Promise<void> = Promise.resolve();
+
+  constructor(terminal: Environment) {
+    const later = (print: () => void) => (this.#waiting ? void this.#waiting.push(print) : print());
+    this.#terminal = terminal;
+    this.environment = {
+      ...terminal,
+      print: (text, kind) => later(() => terminal.print(text, kind)),
+      printError: (text, kind) => later(() => terminal.printError(text, kind)),
+    };
+  }
+
+  get isOpen(): boolean {
+    return this.#waiting !== null;
+  }
+
+  /** Resolves when it is shown. The user may close it, and the demo continues with lines. */
+  async open(flags: Flags, source: Source, cast: Cast, options: DashboardOptions): Promise<void> {
+    const opened = Promise.withResolvers<void>();
+    const onOpen = (dashboard: Dashboard): void => {
+      this.#dashboard = dashboard;
+      dashboard.showMachines(true);
+      opened.resolve();
+    };
+    const own = { ...options, readOnly: true, closeSignal: this.#close.signal, onOpen };
+    this.#waiting = [];
+    this.#closed = openDashboard(this.#terminal, flags, withCast(source, cast), own).finally(() => {
+      for (const print of this.#waiting ?? []) print();
+      this.#waiting = null;
+    });
+    await Promise.race([opened.promise, this.#closed]);
+  }
+
+  say(text: string): void {
+    if (this.isOpen) this.#dashboard?.showMessage(text, false, CAPTION_SECONDS);
+  }
+
+  /** Throws the error that has ended the dashboard. */
+  async close(): Promise<void> {
+    this.#close.abort();
+    await this.#closed;
+  }
+}
+
+function withCast(source: Source, cast: Cast): Source {
+  return {
+    ...source,
+    open() {
+      const connection = source.open();
+      return { ...connection, ask: async (request) => recast(await connection.ask(request), cast) };
+    },
+  };
+}
+
+function recast(answer: ControlAnswer, { hosts, addresses }: Cast): ControlAnswer {
+  if (!('status' in answer || 'events' in answer)) return answer;
+  // The dashboard is that of host2, so events about another machine mean host1.
+  const names = [...addresses, [`"text":"${hostname()}: `, '"text":"host1: '], [`"text":"${hostname()} `, '"text":"host1 ']] as const;
+  const line = names.reduce((text, [real, shown]) => text.replaceAll(real, shown), JSON.stringify(answer));
+  return JSON.parse(line, (_, value) => (hosts.has(value?.node) ? { ...value, host: hosts.get(value.node) } : value));
+}

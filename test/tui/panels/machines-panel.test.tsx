@@ -1,0 +1,50 @@
+import { expect, test, vi } from 'vitest';
+import { MirrorError } from '../../../src/core/errors.ts';
+import { describeMirror } from '../../../src/tui/screen-reader.ts';
+import { CLUSTER, node } from '../../status/cluster-example.ts';
+import { WAIT_LIMIT } from '../../wait-limit.ts';
+import { DashboardOnTerminal } from '../dashboard-on-terminal.tsx';
+import { dashboardIn } from '../render-dashboard.tsx';
+import { ScriptedEngine } from '../scripted-engine.ts';
+
+const [HOST1, HOST2] = [node('host1'), node('host2')];
+
+test('the first screen of 80x24 has the machines of a mirror in etcd', async () => {
+  await new DashboardOnTerminal(new ScriptedEngine(128, CLUSTER)).until(
+    /Survives the loss of any one machine/,
+    /1 host1 \(here\) serves +in sync up/,
+    /2 host2 +standby in sync up/,
+    /etcd: 3 of 3 up/,
+  );
+});
+
+test('a screen reader hears what the failure of each machine would do', () => {
+  const { snapshot } = dashboardIn({ status: CLUSTER }).watch;
+  expect(describeMirror(snapshot, 'm0')).toContain(
+    'Machine host1 (here): serves; leg in sync; etcd up; if it fails, host2 takes over.',
+  );
+});
+
+test('the map has the marks and claims of each machine, and reads them only while it shows them', async () => {
+  const engine = new ScriptedEngine(1_000, { ...CLUSTER, nodes: [HOST1, HOST2], standbys: [] });
+  engine.states.fill(2);
+  const range = (first, count) => Array.from({ length: count }, (_, index) => first + index);
+  const first = { ...HOST1, marks: range(0, 20), claims: [] };
+  const second = { ...HOST2, marks: range(10, 20), claims: range(0, 50) };
+  const log = { readUse: vi.fn(async () => [first, second]), close: vi.fn() };
+  const openLog = vi.fn(async () => log);
+  const screen = new DashboardOnTerminal(Object.assign(engine, { openLog }));
+  await screen.until(/Machines/);
+  expect(openLog).not.toHaveBeenCalled();
+
+  screen.press('C');
+  await screen.until(/^1+\++2+B+X+/m, /1 host1 marks +A copies +2 host2 marks +B copies/);
+  log.readUse.mockResolvedValue([second]);
+  engine.status = { ...engine.status, nodes: [HOST2] };
+  await screen.until(/^B+X+/m, /out of sync +2 host2 marks/);
+  log.readUse.mockRejectedValue(new MirrorError('LOG_UNREACHABLE', 'no answer from etcd'));
+  await screen.until(/marks and claims are UNKNOWN/, /^X+$/m);
+
+  screen.press('C');
+  await expect.poll(() => log.close, WAIT_LIMIT).toHaveBeenCalled();
+});
