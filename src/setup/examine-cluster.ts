@@ -6,6 +6,7 @@ import { hostIn, type Membership } from '../cluster/setup/machine-files.ts';
 import { type Attention, step } from '../core/advice.ts';
 import { expected } from '../core/errors.ts';
 import { legIndex } from '../core/units.ts';
+import { sparesOfEtcd } from '../status/survivable-failures.ts';
 import { syncStateOf } from '../store/etcd/change-shared-mirror.ts';
 import { examineSharedLegs } from '../store/etcd/examine-shared-legs.ts';
 import { hostOf } from '../store/etcd/node-name.ts';
@@ -26,7 +27,6 @@ import {
   type MachineReport,
   type MirrorReport,
 } from './judge-cluster.ts';
-import { sparesOfEtcd } from '../status/survivable-failures.ts';
 import { readMachine, type Site } from './this-machine.ts';
 
 export interface ClusterReport {

@@ -1,6 +1,11 @@
 /** Sorts what the status of a mirror in etcd says by machine, and foresees the failure of each. */
 
-import { isOnline, isUnknown, type LegStatus, type MirrorStatus } from '../schema/status/mirror-status.ts';
+import {
+  isOnline,
+  isUnknown,
+  type LegStatus,
+  type MirrorStatus,
+} from '../schema/status/mirror-status.ts';
 import {
   type ServedMirror,
   sparesOfData,
@@ -46,10 +51,13 @@ export function findMachines(status: MirrorStatus): Machine[] {
     host: hostAt(leg.path),
     state: conditionOf(leg, status),
   }));
-  const members = (areNodesKnown(status) ? (status.etcd?.members ?? []) : []).map((member) => ({
-    host: hostAt(`etcd://${member.address}`),
-    state: member.learner ? 'learner' : member.answers ? 'answers' : 'silent',
-  }) as const);
+  const members = (areNodesKnown(status) ? (status.etcd?.members ?? []) : []).map(
+    (member) =>
+      ({
+        host: hostAt(`etcd://${member.address}`),
+        state: member.learner ? 'learner' : member.answers ? 'answers' : 'silent',
+      }) as const,
+  );
   const others = [...new Set([...legs, ...members].map(({ host }) => host))]
     .filter((host) => users.every((user) => user.host !== host))
     .map((host) => ({ ...NO_USE, host, role: areNodesKnown(status) ? null : 'unknown' }) as const);
@@ -62,13 +70,21 @@ export function findMachines(status: MirrorStatus): Machine[] {
       parts.filter((one) => one.host === host && machine === sameHost[0]).map(({ state }) => state);
     return {
       ...machine,
-      name: sameHost.length > 1 ? node : host,
+      name: sameHost.length > 1 ? node : shorten(host, all),
       isLocal: local,
       legs: statesOf(legs),
       members: statesOf(members),
       ifItFails: foresee(status, host, { users, legs, members }),
     };
   });
+}
+
+/** Without the domain, unless that tells two hosts apart. */
+function shorten(host: string, all: readonly User[]): string {
+  const shortOf = (name: string): string => name.replace(/^([^.]*[a-z][^.]*)\..*/i, '$1');
+  return all.some((one) => one.host !== host && shortOf(one.host) === shortOf(host))
+    ? host
+    : shortOf(host);
 }
 
 interface Part<State> {
@@ -116,9 +132,11 @@ function findHost(url: string, users: readonly User[]): string {
 function conditionOf(leg: LegStatus, status: MirrorStatus): LegCondition {
   if (leg.state === 'unknown' || !areNodesKnown(status)) return 'unknown';
   if (!isOnline(leg) || leg.connection?.connected === false) return 'out';
-  const lacks = leg.outOfSyncRegions ?? (leg.primary ? 0 : status.regionCount - (status.inSyncRegions ?? 0));
+  const lacks =
+    leg.outOfSyncRegions ?? (leg.primary ? 0 : status.regionCount - (status.inSyncRegions ?? 0));
   // The engine learns late of the writes of other machines that a leg has missed.
-  const mayTakeOver = leg.primary || (status.etcd?.completeLegs ?? Infinity) >= status.legs.filter(isOnline).length;
+  const mayTakeOver =
+    leg.primary || (status.etcd?.completeLegs ?? Infinity) >= status.legs.filter(isOnline).length;
   return lacks === 0 && mayTakeOver ? 'in-sync' : 'behind';
 }
 
@@ -141,7 +159,9 @@ function foresee(status: MirrorStatus, host: string, parts: Parts): Outcome | nu
   );
   const voters = parts.members
     .filter(({ state }) => state !== 'learner')
-    .map((one): Voter => ({ etcd: remains(one) && one.state === 'answers' ? 'follower' : 'silent' }));
+    .map(
+      (one): Voter => ({ etcd: remains(one) && one.state === 'answers' ? 'follower' : 'silent' }),
+    );
   const after = { health: status.health, active: [...serving, ...standbys], standbys: [], legs };
   if (sparesOfData(after) < 0) return stops('no leg is in sync');
   if (voters.length > 0 && sparesOfEtcd(voters) < 0) return stops('etcd has no quorum');

@@ -5,7 +5,6 @@
  * Each `prepare…` plans and changes nothing, so a dry run is the same call without its last step.
  */
 
-import type { RegionUse } from '../schema/status/cluster-status.ts';
 import type { Advice } from '../core/advice.ts';
 import type { ByteRanges } from '../core/byte-ranges.ts';
 import type { MirrorError, Result } from '../core/errors.ts';
@@ -23,6 +22,7 @@ import type { RegionBitset } from '../engine/log/region-bitset.ts';
 import type { ContentLoss } from '../legs/examine-legs.ts';
 import type { LegPlace, MirrorDefinition, Policies } from '../schema/definition.ts';
 import type { StateFile } from '../schema/recorded-state.ts';
+import type { RegionUse } from '../schema/status/cluster-status.ts';
 import type { NodeStatus, Standby } from '../schema/status/mirror-status.ts';
 import type { EventFile } from '../state-dir/event-file.ts';
 import type { MirrorLock } from '../state-dir/mirror-lock.ts';

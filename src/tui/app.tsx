@@ -18,6 +18,7 @@ import { INACTIVE_PANELS } from './panels/inactive-panels.tsx';
 import { KeyBar } from './panels/key-bar.tsx';
 import { formatLegsFooter, formatVisibleLegs, LegsPanel } from './panels/legs-panel.tsx';
 import { LogPanel } from './panels/log-panel.tsx';
+import { formatMachineKeys, formatMembers, MachinesPanel } from './panels/machines-panel.tsx';
 import { formatChartTime, PanelFrame, type PanelProps } from './panels/panel.tsx';
 import { RecoveryPanel } from './panels/recovery-panel.tsx';
 import { RegionPanel } from './panels/region-panel.tsx';
@@ -37,6 +38,12 @@ interface PanelType {
 
 const PANEL_TYPES: Readonly<Record<PanelName, PanelType>> = {
   legs: { title: 'Legs', Content: LegsPanel, note: formatVisibleLegs, footer: formatLegsFooter },
+  machines: {
+    title: 'Machines',
+    Content: MachinesPanel,
+    note: formatMembers,
+    footer: formatMachineKeys,
+  },
   traffic: { title: 'Clients', Content: TrafficPanel, note: formatChartTime(2) },
   recovery: { title: 'Recovery', Content: RecoveryPanel, note: formatChartTime(1) },
   log: { title: 'Dirty log', Content: LogPanel, note: formatChartTime(2) },
@@ -79,7 +86,7 @@ export function App({ dashboard, ink }: AppProps) {
       ) : (
         <MirrorList dashboard={dashboard} overview={overview} />
       )}
-      {placePanels(layout, focusedPanel).map((panels) => (
+      {placePanels(layout, focusedPanel, dashboard.panels).map((panels) => (
         <Box key={panels[0]?.name} flexShrink={0}>
           {panels.map((panel) => (
             <PanelBox key={panel.name} dashboard={dashboard} panel={panel} />

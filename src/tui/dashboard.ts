@@ -11,7 +11,9 @@ import { EXIT } from '../core/errors.ts';
 import { printable } from '../core/printable.ts';
 import { formatPlace } from '../schema/definition.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
+import { findMachines } from '../status/machines.ts';
 import { legWord } from './actions/action.ts';
+import type { MapContent } from './map/cell-styles.ts';
 import type { MapCanvas } from './map/map-canvas.ts';
 import { MapView } from './map/map-view.ts';
 import type { Rect } from './map/painter.ts';
@@ -27,6 +29,8 @@ import { MAP_INTERVAL_MS, MirrorWatch, type Source } from './watch/mirror-watch.
 
 const SLOW_MAP_INTERVAL_MS = 500;
 const MESSAGE_SECONDS = 6;
+/** The frame of their panel, the outlook, an empty row and the titles. */
+const MACHINES_EXTRA_ROWS = 5;
 
 export interface DashboardSettings {
   readonly traits: TerminalTraits;
@@ -72,7 +76,7 @@ export class Dashboard {
   focusedPanel: PanelName = 'legs';
   /** Lines by which each panel is scrolled. */
   readonly scrolls: Record<PanelName, number> = {
-    ...{ legs: 0, traffic: 0, recovery: 0, log: 0, region: 0, events: 0, backups: 0 },
+    ...{ legs: 0, machines: 0, traffic: 0, recovery: 0, log: 0, region: 0, events: 0, backups: 0 },
   };
   overlay: Overlay | null = null;
   /** Also those in the background, until their results are closed. */
@@ -192,10 +196,10 @@ export class Dashboard {
     this.changed();
   }
 
-  showMessage(text: string, isError = false): void {
-    this.#message = { text, isError, until: this.watch.now + MESSAGE_SECONDS };
+  showMessage(text: string, isError = false, seconds = MESSAGE_SECONDS): void {
+    this.#message = { text, isError, until: this.watch.now + seconds };
     if (this.#messageTimer !== null) clearTimeout(this.#messageTimer);
-    this.#messageTimer = setTimeout(() => this.changed(), MESSAGE_SECONDS * 1000);
+    this.#messageTimer = setTimeout(() => this.changed(), seconds * 1000);
     this.changed();
   }
 
@@ -220,8 +224,10 @@ export class Dashboard {
     const { status } = this.watch.snapshot;
     return layOutScreen(columns, rows, this.panelMode, {
       regionCount: status?.regionCount ?? columns * rows,
-      isCalm: status === null || status.health === 'ok',
+      isCalm: status === null || (status.health === 'ok' && this.map.content !== 'machines'),
       usesGlyphs: depth === 0 || ascii,
+      ...(status !== null &&
+        this.showsMachines && { enlargedRows: findMachines(status).length + MACHINES_EXTRA_ROWS }),
     });
   }
 
@@ -238,9 +244,34 @@ export class Dashboard {
   }
 
   focusNextPanel(step: 1 | -1): void {
-    const index = PANELS.indexOf(this.focusedPanel) + step + PANELS.length;
-    this.focusedPanel = PANELS[index % PANELS.length] ?? 'legs';
+    const { panels } = this;
+    const index = panels.indexOf(this.focusedPanel) + step + panels.length;
+    this.focusedPanel = panels[index % panels.length] ?? 'legs';
     this.changed();
+  }
+
+  /** Only a mirror with a log in etcd has machines. */
+  get panels(): readonly PanelName[] {
+    const hasMachines = this.watch.snapshot.status?.log.type === 'etcd';
+    return PANELS.filter((name) => hasMachines || name !== 'machines');
+  }
+
+  get showsMachines(): boolean {
+    return this.focusedPanel === 'machines' && this.panelMode === 'focused';
+  }
+
+  showContent(content: MapContent): void {
+    this.map.content = content;
+    this.watch.machines.update(content === 'machines');
+    this.map.redraw();
+  }
+
+  /** Shows the marks and claims of the machines above their enlarged panel, or the usual screen. */
+  showMachines(isShown: boolean): void {
+    this.focusedPanel = isShown ? 'machines' : 'legs';
+    this.panelMode = isShown ? 'focused' : 'all';
+    this.showContent(isShown && this.watch.source.openLog ? 'machines' : 'states');
+    this.resize(this.layout.columns, this.layout.rows);
   }
 
   /** The events panel shows its end, so its lines are counted from there. */
@@ -308,6 +339,10 @@ export class Dashboard {
   #listenToWatch(): void {
     const { watch, map } = this;
     watch.onChange = () => {
+      const lacksMachines = watch.snapshot.status !== null && !this.panels.includes('machines');
+      if (lacksMachines && [map.content, this.focusedPanel].includes('machines'))
+        this.showMachines(false);
+      watch.machines.update(map.content === 'machines' && this.overview === null);
       const isRecovering = watch.snapshot.status?.activity === 'recovering';
       map.canvas.head = isRecovering ? (watch.regionMap?.head ?? null) : null;
       this.#explainRegion();

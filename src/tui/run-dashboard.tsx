@@ -56,13 +56,13 @@ export function startDashboard(
   source: Source,
   isSlow: boolean,
   options: RunOptions,
-): OpenDashboard {
+): OpenDashboard & Pick<DashboardRun, 'dashboard'> {
   const run = runDashboard(new MirrorWatch(source), process.stdout, process.stdin, options);
   if (isSlow) run.dashboard.setSlow(true);
   // The error is printed after the alternate screen is closed, where it stays visible.
   process.once('uncaughtException', run.fail);
   const ended = run.ended.finally(() => process.off('uncaughtException', run.fail));
-  return { ended, stop: run.stop };
+  return { ended, stop: run.stop, dashboard: run.dashboard };
 }
 
 export function runDashboard(

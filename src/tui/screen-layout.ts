@@ -22,7 +22,15 @@ export const COLUMNS_MIN = 60;
 export const ROWS_MIN = 18;
 
 const STRIP_PANELS = ['events', 'backups'] as const;
-export const PANELS = ['legs', 'traffic', 'recovery', 'log', 'region', ...STRIP_PANELS] as const;
+export const PANELS = [
+  'legs',
+  'machines',
+  'traffic',
+  'recovery',
+  'log',
+  'region',
+  ...STRIP_PANELS,
+] as const;
 export type PanelName = (typeof PANELS)[number];
 
 /** Panels below the map: all that fit, only the focused one, or none. */
@@ -47,6 +55,8 @@ export interface MapNeeds {
   /** The mirror is healthy, so the map has little to show. */
   readonly isCalm: boolean;
   readonly usesGlyphs: boolean;
+  /** Set if the enlarged panel needs only so many rows. */
+  readonly enlargedRows?: number;
 }
 
 const HEAD_ROWS = 5;
@@ -65,10 +75,11 @@ export function layOutScreen(
   const isTooSmall = columns < COLUMNS_MIN || rows < ROWS_MIN;
   const body = Math.max(0, rows - HEAD_ROWS - KEY_ROWS);
   const { panelRows, panelColumns } = gridFor(mode, columns, rows);
-  const panelHeight = panelHeightFor(mode, rows, body);
+  const panelHeight = Math.min(panelHeightFor(mode, rows, body), needs.enlargedRows ?? rows);
   const free = isTooSmall ? 0 : body - panelRows * panelHeight;
   const offered = panelRows === 2 ? free - STRIP_ROWS_MIN - 1 : free;
-  const height = mode === 'all' && !isTooSmall ? mapHeight(needs, columns, offered, body) : free;
+  const isFitted = mode === 'all' || needs.enlargedRows !== undefined;
+  const height = isFitted && !isTooSmall ? mapHeight(needs, columns, offered, body) : free;
   const hasStrip = free - height >= STRIP_ROWS_MIN;
   return {
     columns,
@@ -136,9 +147,10 @@ const BACKUPS_COLUMNS_MIN = 34;
 export function placePanels(
   layout: ScreenLayout,
   focused: PanelName,
+  panels: readonly PanelName[],
 ): readonly (readonly PlacedPanel[])[] {
   const { columns, panelColumns, panelRows, map, panelHeight, stripHeight } = layout;
-  const paged = stripHeight === 0 ? PANELS : PANELS.slice(0, -STRIP_PANELS.length);
+  const paged = stripHeight === 0 ? panels : panels.slice(0, -STRIP_PANELS.length);
   const page = groupsOf<PanelName>(paged, panelColumns * panelRows);
   const shown = page.find((names) => names.includes(focused)) ?? page[0] ?? [];
   const height = panelRows * panelHeight;

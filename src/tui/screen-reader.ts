@@ -27,6 +27,7 @@ import { layOutOverlay } from './overlays/overlay-layout.ts';
 import { leaveHost } from './overlays/quit-questions.ts';
 import { SpokenOverview } from './overview/spoken-overview.ts';
 import { describeStored } from './panels/inactive-texts.ts';
+import { describeMachines } from './panels/machine-texts.ts';
 import { describeRegion } from './panels/region-detail.ts';
 import { availableCommands, type KeyCommand } from './terminal/key-commands.ts';
 import { pressKey } from './terminal/keyboard.ts';
@@ -50,7 +51,7 @@ const EXPORT_ROWS = 48;
 const VISUAL_COMMANDS: ReadonlySet<string> = new Set([
   ...['zoom in', 'zoom out', 'whole', 'left', 'right', 'up', 'down', 'back', 'forward', 'view'],
   ...['order', 'large', 'panel', 'panel back', 'enlarge', 'scroll up', 'scroll down', 'freeze'],
-  ...['theme', 'mouse', 'slow', 'charts', 'suspend', 'command', 'help', 'leg'],
+  ...['theme', 'mouse', 'slow', 'charts', 'suspend', 'command', 'help', 'leg', 'machines'],
 ]);
 
 export class ScreenReader {
@@ -95,7 +96,7 @@ export class ScreenReader {
     if (overlay !== null) this.#answer(overlay, text);
     else if (overview !== null && this.#overview.answer(overview, text)) this.dashboard.changed();
     else if (text === 'esc') pressKey(this.dashboard, 'escape');
-    else if (text === '' || text === 'read') this.#printMirror();
+    else if (['', 'read', 'machines', 'C'].includes(text)) this.#printMirror();
     else if (text === 'help') this.#printHelp();
     else this.#runCommand(text);
   }
@@ -283,6 +284,7 @@ export function describeMirror(snapshot: Snapshot, name: string): string[] {
     ...status.legs.map(describeLeg),
     ...status.spares.map((spare) => toSentence(`spare ${formatSpare(spare)}`)),
     describeLog(status),
+    ...describeMachines(status),
     ...describeChecksums(status),
   ];
 }
@@ -306,6 +308,9 @@ function describeChange(before: Snapshot, after: Snapshot, name: string): string
     ...(attentionWithoutNumbers(old) === attentionWithoutNumbers(status)
       ? []
       : describeAttention(status)),
+    ...describeMachines(status).filter(
+      (line) => old === null || !describeMachines(old).includes(line),
+    ),
     ...(isSameProgress ? [] : describeRecovery(status)),
   ];
 }

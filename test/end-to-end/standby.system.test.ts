@@ -98,23 +98,22 @@ test('the dashboard of a standby shows the machines and their marks, and moves t
   const { first, second } = await activeMirror();
   await startActivation(second, '--standby').prints('m: waiting until');
   const env = { MIRRORCTL_STATE_DIR: second.stateDir, NO_COLOR: '1' };
-  const screen = new PtyScreen(MIRRORCTL, ['tui', 'm'], { columns: 100, env });
+  const screen = new PtyScreen(MIRRORCTL, ['tui', 'm'], { columns: 120, env });
   onTestFinished(() => screen.kill());
   await screen.until(/R: move/);
   screen.send('C');
   const [, number] = /(\d) \S+ +serves/.exec(await screen.until(/\(here\) +standby/, /serves/));
   const client = await first.connect();
-  await client.write(0, new Uint8Array(512));
+  const writeAndLook = () => client.write(0, new Uint8Array(512)).then(() => screen.text());
+  await expect.poll(writeAndLook, WAIT_LIMIT).toMatch(new RegExp(`^${number}+ ·`, 'm'));
   client.close();
-  await screen.until(new RegExp(`^ *${number}+·`, 'm'));
 
   screen.send('R');
   await screen.until(/mirrorctl move m/);
   screen.send('\r');
   await screen.until(/would move m/, /y: run/);
   screen.send('y');
-  await screen.until(/moved m/);
-  screen.send('\r');
+  if (/enter: close/.test(await screen.until(/moved m/))) screen.send('\r');
   await screen.until(/\(here\) +serves/, /\d \S+ +standby/);
   expect((await second.status()).pid).not.toBeNull();
 });

@@ -20,13 +20,19 @@ import { Mirror } from '../../mirror/mirror.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import { filePath } from '../../state-dir/paths.ts';
-import type { CommandEntry } from '../command.ts';
 import { daemonSource } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
+import type { CommandEntry } from '../command.ts';
 import { type Environment, hasScreenReader, requireTerminal } from '../environment.ts';
-import { DemoScreen } from './demo-screen.ts';
 import { main } from '../main.ts';
-import { fillLeg, firstDifference, isDisconnected, Workload, withShortPaths } from './demo-workload.ts';
+import { DemoScreen } from './demo-screen.ts';
+import {
+  fillLeg,
+  firstDifference,
+  isDisconnected,
+  Workload,
+  withShortPaths,
+} from './demo-workload.ts';
 
 const NAME = 'demo';
 const LEG_BYTES = 64 * 1024 * 1024;
@@ -40,7 +46,11 @@ const WATCHED_SETTINGS = ['throttle=4MiB/s', 'keep-marked=0'];
 const BATCH_PAUSE_MS = 100;
 const READING_MS = 4_000;
 const AREAS: Readonly<Record<Host, Workload['areas']>> = {
-  host1: [[0.25, 0.28], [0.45, 0.48], [0.66, 0.69]],
+  host1: [
+    [0.25, 0.28],
+    [0.45, 0.48],
+    [0.66, 0.69],
+  ],
   host2: [[0.9, 0.93]],
 };
 
@@ -58,7 +68,12 @@ export class ClusterDemo {
   readonly #screen: DemoScreen;
   #etcdUri = '';
 
-  constructor(environment: Environment, directory: string, flags: Flags, table: readonly CommandEntry[]) {
+  constructor(
+    environment: Environment,
+    directory: string,
+    flags: Flags,
+    table: readonly CommandEntry[],
+  ) {
     this.#screen = new DemoScreen(environment);
     this.#environment = withShortPaths(this.#screen.environment, directory);
     this.#flags = flags;
@@ -98,7 +113,10 @@ export class ClusterDemo {
     await this.#serveLeg('b');
     await writes;
 
-    this.#say('when the session of host1 has ended, host2 copies the regions that it had marked', 'when the session of host1 has ended, host2 copies what it had marked');
+    this.#say(
+      'when the session of host1 has ended, host2 copies the regions that it had marked',
+      'when the session of host1 has ended, host2 copies what it had marked',
+    );
     await this.#until(({ nodes }) => nodes.length === 1);
     await this.#endShow();
     return await this.#compare(inherited, workload);
@@ -123,10 +141,14 @@ export class ClusterDemo {
     await Promise.all([this.#writeFor(other), this.#writeFor(own)]);
     await this.#command('host2', 'recovery', 'resume', NAME);
     this.#say('host2 claims and copies regions, and goes around the marks of host1');
-    const share = ({ inSyncRegions, regionCount }: MirrorStatus) => (inSyncRegions ?? 0) / regionCount;
+    const share = ({ inSyncRegions, regionCount }: MirrorStatus) =>
+      (inSyncRegions ?? 0) / regionCount;
     await this.#until((status) => share(status) > 0.88, other, own);
     this.#say('host1 writes elsewhere and clears those marks, so host2 copies the rest');
-    other.areas = [[0.1, 0.15], [0.36, 0.4]];
+    other.areas = [
+      [0.1, 0.15],
+      [0.36, 0.4],
+    ];
     await this.#until((status) => share(status) === 1, other, own);
   }
 

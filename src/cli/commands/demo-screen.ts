@@ -87,7 +87,16 @@ function withCast(source: Source, cast: Cast): Source {
 function recast(answer: ControlAnswer, { hosts, addresses }: Cast): ControlAnswer {
   if (!('status' in answer || 'events' in answer)) return answer;
   // The dashboard is that of host2, so events about another machine mean host1.
-  const names = [...addresses, [`"text":"${hostname()}: `, '"text":"host1: '], [`"text":"${hostname()} `, '"text":"host1 ']] as const;
-  const line = names.reduce((text, [real, shown]) => text.replaceAll(real, shown), JSON.stringify(answer));
-  return JSON.parse(line, (_, value) => (hosts.has(value?.node) ? { ...value, host: hosts.get(value.node) } : value));
+  const names = [
+    ...addresses,
+    [`"text":"${hostname()}: `, '"text":"host1: '],
+    [`"text":"${hostname()} `, '"text":"host1 '],
+  ] as const;
+  const line = names.reduce(
+    (text, [real, shown]) => text.replaceAll(real, shown),
+    JSON.stringify(answer),
+  );
+  return JSON.parse(line, (_, value) =>
+    hosts.has(value?.node) ? { ...value, host: hosts.get(value.node) } : value,
+  );
 }

@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { printable } from '../../core/printable.ts';
 import { nodeArguments } from '../../daemon/process/background-process.ts';
-import type { OpenDashboard } from '../../tui/dashboard.ts';
+import type { Dashboard, OpenDashboard } from '../../tui/dashboard.ts';
 import type { Host } from '../../tui/overlays/overlay.ts';
 import { NO_MIRROR } from '../../tui/state-directory.ts';
 import { configureInk, terminalTraits } from '../../tui/terminal/terminal-traits.ts';
@@ -36,6 +36,8 @@ export interface DashboardOptions {
   readonly host?: Host;
   /** Closes the dashboard when it aborts. */
   readonly closeSignal?: AbortSignal;
+  /** Not called for a screen reader. */
+  readonly onOpen?: (dashboard: Dashboard) => void;
 }
 
 /** Resolves when the terminal has been restored; after an unexpected error, rejects then. */
@@ -75,6 +77,7 @@ export async function openDashboard(
     mouse: options.mouse ?? true,
     openWallboard: (name) => runMirrorctl(['top', name, ...stateDirArguments(stateDir)]),
   });
+  options.onOpen?.(run.dashboard);
   await untilClosed(run, closeSignal);
 }
 

@@ -171,7 +171,7 @@ function themeColours(theme: Theme): (ThemeColour | null)[] {
     { rgb: theme.cursor, ansi: theme.isLight ? 30 : 97 },
     { rgb: theme.window, ansi: 37 },
     { rgb: theme.head, ansi: theme.isLight ? 34 : 96 },
-    ...useColours(theme),
+    ...coloursOfUse(theme),
   ];
 }
 
@@ -179,7 +179,7 @@ function themeColours(theme: Theme): (ThemeColour | null)[] {
  * Machines have the colours that tell legs apart. A claim is the same colour with more contrast, and
  * regions that nobody uses are muted.
  */
-function useColours({ missing, cursor, isLight }: Theme): ThemeColour[] {
+function coloursOfUse({ missing, cursor, isLight }: Theme): ThemeColour[] {
   const claims = missing.legs.map(({ rgb, ansi }) => ({
     rgb: mix(rgb, cursor, 0.6),
     ansi: ansi < 90 ? ansi + 60 : ansi - 60,

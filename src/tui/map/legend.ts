@@ -2,10 +2,10 @@
 
 import { formatCount } from '../../core/sizes.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
+import { findMachines } from '../../status/machines.ts';
 import { baseName, UNKNOWN } from '../format-values.ts';
 import { APPEARANCE_LABELS } from '../panels/region-detail.ts';
 import { type MachineWatch, USE } from '../watch/machine-watch.ts';
-import { findMachines } from '../../status/machines.ts';
 import { countDamage, countRegions } from '../watch/region-counts.ts';
 import { REGION_APPEARANCES, type RegionAppearance } from '../watch/region-states.ts';
 import { HEAD_COLOUR, missingColour, USE_COLOUR } from './cell-styles.ts';

@@ -2,7 +2,6 @@
 
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { areNodesKnown, findMachines, type Machine } from '../../status/machines.ts';
-import type { Dashboard } from '../dashboard.ts';
 import type { Meaning } from '../ink-colours.ts';
 
 export type Cell = readonly [text: string, meaning: Meaning | null];
@@ -35,9 +34,15 @@ function cellOf(states: readonly State[]): Cell {
 /** Name, role, legs, members of etcd, and what its failure would do. */
 export function cellsOf({ name, isLocal, role, legs, members, ifItFails }: Machine): Cell[] {
   const outcome: Cell =
-    ifItFails?.survives === false ? [`stops: ${ifItFails.text}`, 'warning'] : [ifItFails?.text ?? '', null];
+    ifItFails?.survives === false
+      ? [`stops: ${ifItFails.text}`, 'warning']
+      : [ifItFails?.text ?? '', null];
   const roles = role === null ? [] : [role];
-  return [[isLocal ? `${name} (here)` : name, null], ...[roles, legs, members].map(cellOf), outcome];
+  return [
+    [isLocal ? `${name} (here)` : name, null],
+    ...[roles, legs, members].map(cellOf),
+    outcome,
+  ];
 }
 
 /** What the next failure of a machine would do. */
@@ -46,10 +51,14 @@ export function describeOutlook(status: MirrorStatus, machines: readonly Machine
   if (!status.active) return ['No machine serves the mirror.', 'warning'];
   if (status.health === 'failed') return ['The mirror has failed.', 'bad'];
   const needed = machines.filter(({ ifItFails }) => ifItFails?.survives === false);
-  if (needed.length === machines.length && needed.length > 1) return ['Stops if any machine fails.', 'warning'];
-  if (needed.length > 0) return [`Stops if ${needed.map(({ name }) => name).join(' or ')} fails.`, 'warning'];
+  if (needed.length === machines.length && needed.length > 1)
+    return ['Stops if any machine fails.', 'warning'];
+  if (needed.length > 0)
+    return [`Stops if ${needed.map(({ name }) => name).join(' or ')} fails.`, 'warning'];
   const isKnown = machines.every(({ ifItFails }) => ifItFails?.survives);
-  return isKnown ? ['Survives the loss of any one machine.', 'good'] : ['The members of etcd are unknown.', 'faint'];
+  return isKnown
+    ? ['Survives the loss of any one machine.', 'good']
+    : ['The members of etcd are unknown.', 'faint'];
 }
 
 export function describeMachines(status: MirrorStatus): string[] {
@@ -62,9 +71,4 @@ export function describeMachines(status: MirrorStatus): string[] {
     return `Machine ${name}: ${facts.join('; ')}.`;
   });
   return [describeOutlook(status, machines)[0], ...sentences];
-}
-
-/** The panel of the machines is enlarged. */
-export function showsMachines({ focusedPanel, panelMode }: Dashboard): boolean {
-  return focusedPanel === 'machines' && panelMode === 'focused';
 }

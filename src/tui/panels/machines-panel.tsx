@@ -9,13 +9,20 @@ import { truncateEnd, wrapText } from '../format-values.ts';
 import { legendColour, textColour } from '../ink-colours.ts';
 import { glyphOf, USE_COLOUR } from '../map/cell-styles.ts';
 import { USE } from '../watch/machine-watch.ts';
-import { type Cell, cellsOf, describeOutlook, showsMachines } from './machine-texts.ts';
+import { type Cell, cellsOf, describeOutlook } from './machine-texts.ts';
 import type { PanelProps } from './panel.tsx';
 
 /** That of the longest outcome, so that the next columns do not come and go. */
 const OUTCOME_WIDTH = 25;
 /** In the order of their importance: a narrow panel omits the last ones. */
-const TITLES = ['role', 'leg', 'etcd', 'if it fails'.padEnd(OUTCOME_WIDTH), 'regions marked', 'claimed'] as const;
+const TITLES = [
+  'role',
+  'leg',
+  'etcd',
+  'if it fails'.padEnd(OUTCOME_WIDTH),
+  'regions marked',
+  'claimed',
+] as const;
 const NAME_WIDTH_MIN = 7;
 const WIDE_COLUMNS = 70;
 const SWATCH_WIDTH = 2;
@@ -28,9 +35,17 @@ export function MachinesPanel({ dashboard, status, width, height }: PanelProps) 
   const first = Math.min(dashboard.scrolls.machines, Math.max(0, machines.length - room));
   const count = (regions: number): Cell => [regions === 0 ? '' : formatCount(regions), null];
   const header = ['machine', ...TITLES].map((title): Cell => [title, 'faint']);
-  const rows = machines.map((one) => [...cellsOf(one), count(one.markedRegions), count(one.claimedRegions)]);
+  const rows = machines.map((one) => [
+    ...cellsOf(one),
+    count(one.markedRegions),
+    count(one.claimedRegions),
+  ]);
   const gap = width < WIDE_COLUMNS ? 1 : 2;
-  const table = { dashboard, gap, widths: fitColumns([header, ...rows], width - SWATCH_WIDTH, gap) };
+  const table = {
+    dashboard,
+    gap,
+    widths: fitColumns([header, ...rows], width - SWATCH_WIDTH, gap),
+  };
   return (
     <>
       {lines.map((line) => (
@@ -40,9 +55,11 @@ export function MachinesPanel({ dashboard, status, width, height }: PanelProps) 
       ))}
       {room > machines.length + 1 ? <Text> </Text> : null}
       {room > machines.length ? <Row {...table} cells={header} /> : null}
-      {machines.map((machine, row) => (
-        <Row key={machine.name} {...table} machine={machine} cells={rows[row] ?? []} />
-      )).slice(first, first + room)}
+      {machines
+        .map((machine, row) => (
+          <Row key={machine.name} {...table} machine={machine} cells={rows[row] ?? []} />
+        ))
+        .slice(first, first + room)}
     </>
   );
 }
@@ -68,7 +85,9 @@ interface RowProps {
 
 function Row({ dashboard, machine, cells, widths, gap }: RowProps) {
   const { depth, ascii } = dashboard.settings.traits;
-  const colour = machine?.node ? USE_COLOUR + USE.marks + dashboard.watch.machines.numberOf(machine.node) : null;
+  const colour = machine?.node
+    ? USE_COLOUR + USE.marks + dashboard.watch.machines.numberOf(machine.node)
+    : null;
   const own = colour === null ? {} : legendColour(dashboard, colour);
   const swatch = colour === null ? ' ' : depth === 0 || ascii ? glyphOf(colour, ascii) : '■';
   return (
@@ -99,7 +118,7 @@ export function formatMachineKeys({ dashboard, status, height }: PanelProps): st
   const hidden = findMachines(status).length - (height - 1);
   return [
     ...(hidden > 0 ? [`${hidden} more`] : []),
-    showsMachines(dashboard) ? 'C: back' : 'C: details',
+    dashboard.showsMachines ? 'C: back' : 'C: details',
     ...(dashboard.canChangeMirror && status.standbys.length > 0 ? ['R: move'] : []),
   ].join('  ');
 }

@@ -54,6 +54,12 @@ const KEY_COMMANDS: readonly KeyCommand[] = [
     'list what fits; type to search all commands',
     openActionMenu,
   ),
+  on('machines', ['C'], 'machines', 'show the machines, and their marks in the map', (dashboard) =>
+    dashboard.showMachines(!dashboard.showsMachines),
+  ),
+  forMirror('move', ['R'], null, 'move the mirror to a standby', (dashboard) =>
+    openUsual(dashboard, 'move'),
+  ),
   unfreezing(
     'history',
     ['L'],
@@ -103,9 +109,10 @@ const KEY_COMMANDS: readonly KeyCommand[] = [
   onMap('go', ['g'], 'go', 'go to a region by number or @OFFSET', (dashboard) =>
     dashboard.showOverlay({ kind: 'goto', text: '' }),
   ),
-  onMap('view', ['v'], 'view', 'show states, or which legs are out of sync', ({ map }) => {
-    map.content = map.content === 'states' ? 'missing' : 'states';
-    map.redraw();
+  onMap('view', ['v'], 'view', 'show states, legs out of sync, or machines', (dashboard) => {
+    const third = dashboard.watch.machines.canRead ? 'machines' : 'states';
+    const next = { states: 'missing', missing: third, machines: 'states' } as const;
+    dashboard.showContent(next[dashboard.map.content]);
   }),
   onMap('order', ['o'], null, 'show regions in rows or on a Hilbert curve', ({ map }) => {
     map.order = map.order === 'linear' ? 'hilbert' : 'linear';
@@ -219,6 +226,8 @@ export function availableCommands(dashboard: Dashboard): readonly KeyCommand[] {
     history: settings.directory !== null && isLive,
     verify: settings.directory !== null && isLive,
     charts: isLive,
+    machines: dashboard.panels.includes('machines'),
+    move: dashboard.panels.includes('machines'),
     leg: canChangeMirror,
   };
   return commandsOfScreen(dashboard).filter(

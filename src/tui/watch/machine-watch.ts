@@ -6,11 +6,21 @@
 import { expected, MirrorError } from '../../core/errors.ts';
 import { LEG_COUNT_MAX } from '../../core/units.ts';
 import type { RegionUse } from '../../schema/status/cluster-status.ts';
-import type { MirrorWatch } from './mirror-watch.ts';
+import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
+import type { RegionMap, RegionMapListener } from './region-states.ts';
 
 export interface LogConnection {
   readUse(): Promise<readonly RegionUse[]>;
   close(): void;
+}
+
+/** The part of `MirrorWatch` that is needed here. */
+interface Watched {
+  readonly source: { openLog?(): Promise<LogConnection> };
+  readonly snapshot: { readonly status: MirrorStatus | null };
+  readonly regionMap: RegionMap | null;
+  readonly onMap: RegionMapListener & { updated(): void };
+  readonly isFrozen: boolean;
 }
 
 /** Machines have the colours of legs. */
@@ -36,12 +46,12 @@ export class MachineWatch {
   isUnknown = false;
   /** Several machines have marked the same region. */
   hasOverlap = false;
-  readonly #watch: MirrorWatch;
+  readonly #watch: Watched;
   /** By number. A machine keeps its number when another one leaves, and when it returns. */
   #nodes: string[] = [];
   #stop: (() => void) | null = null;
 
-  constructor(watch: MirrorWatch) {
+  constructor(watch: Watched) {
     this.#watch = watch;
   }
 

@@ -98,7 +98,7 @@ export class MirrorWatch {
   readonly source: Source;
   onChange: () => void = () => {};
   onMap: MapListener = { changed: () => {}, updated: () => {}, replaced: () => {} };
-  readonly machines = new MachineWatch(this);
+  readonly machines: MachineWatch = new MachineWatch(this);
   snapshot: Snapshot;
   regionMap: RegionMap | null = null;
   /** Larger on a slow terminal connection. */

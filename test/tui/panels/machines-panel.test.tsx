@@ -12,8 +12,9 @@ const [HOST1, HOST2] = [node('host1'), node('host2')];
 test('the first screen of 80x24 has the machines of a mirror in etcd', async () => {
   await new DashboardOnTerminal(new ScriptedEngine(128, CLUSTER)).until(
     /Survives the loss of any one machine/,
-    /1 host1 \(here\) serves +in sync up/,
+    /1 host1 \(here\) +serves +in sync up/,
     /2 host2 +standby in sync up/,
+    /host3 +up/,
     /etcd: 3 of 3 up/,
   );
 });
@@ -30,7 +31,7 @@ test('the map has the marks and claims of each machine, and reads them only whil
   engine.states.fill(2);
   const range = (first, count) => Array.from({ length: count }, (_, index) => first + index);
   const first = { ...HOST1, marks: range(0, 20), claims: [] };
-  const second = { ...HOST2, marks: range(10, 20), claims: range(0, 50) };
+  const second = { ...HOST2, marks: range(10, 20), claims: [...range(0, 20), ...range(30, 20)] };
   const log = { readUse: vi.fn(async () => [first, second]), close: vi.fn() };
   const openLog = vi.fn(async () => log);
   const screen = new DashboardOnTerminal(Object.assign(engine, { openLog }));
@@ -38,12 +39,12 @@ test('the map has the marks and claims of each machine, and reads them only whil
   expect(openLog).not.toHaveBeenCalled();
 
   screen.press('C');
-  await screen.until(/^1+\++2+B+X+/m, /1 host1 marks +A copies +2 host2 marks +B copies/);
+  await screen.until(/^1+\++2+B+b?X+/m, /1 host1 marks +A copies +2 host2 marks +B copies/);
   log.readUse.mockResolvedValue([second]);
   engine.status = { ...engine.status, nodes: [HOST2] };
-  await screen.until(/^B+X+/m, /out of sync +2 host2 marks/);
+  await screen.until(/^B+2+B+b?X+/m, /out of sync +2 host2 marks/);
   log.readUse.mockRejectedValue(new MirrorError('LOG_UNREACHABLE', 'no answer from etcd'));
-  await screen.until(/marks and claims are UNKNOWN/, /^X+$/m);
+  await screen.until(/marks and claims are UNKNOWN/, /regions.*\nX+ *$/m);
 
   screen.press('C');
   await expect.poll(() => log.close, WAIT_LIMIT).toHaveBeenCalled();
