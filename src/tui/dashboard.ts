@@ -283,7 +283,12 @@ export class Dashboard {
 
   selectNextTheme(): void {
     const index = THEMES.indexOf(this.map.theme) + 1;
-    this.map.theme = THEMES[index % THEMES.length] ?? this.map.theme;
+    this.setTheme(THEMES[index % THEMES.length] ?? this.map.theme);
+  }
+
+  setTheme(theme: Theme): void {
+    if (theme === this.map.theme) return;
+    this.map.theme = theme;
     this.map.redraw();
     this.changed();
   }

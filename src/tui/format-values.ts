@@ -116,9 +116,24 @@ export function wrapText(text: string, width: number): string[] {
   return [...lines, rest];
 }
 
-const ASCII: Readonly<Record<string, string>> = { '…': '~', '–': '-', '×': 'x', µ: 'u' };
+const ASCII: readonly (readonly [RegExp, string])[] = [
+  [/…/, '~'],
+  [/[–─]/, '-'],
+  [/×/, 'x'],
+  [/µ/, 'u'],
+  [/[‘’]/, "'"],
+  [/→/, '>'],
+  [/│/, '|'],
+  [/[┌-╋]/, '+'],
+  [/[▀-▟]/, '#'],
+  [/\u2800/, ' '],
+  [/[⠁-⣿]/, '*'],
+];
 
-/** Replaces characters that ink and formatted values contain also where only ASCII is shown. */
+/** Keeps the width of the text. What has no likeness in ASCII, as in some names, becomes `?`. */
 export function toAscii(text: string): string {
-  return text.replaceAll(/[…–×µ]/g, (character) => ASCII[character] ?? '?');
+  return text.replaceAll(
+    /\P{ASCII}/gu,
+    (character) => ASCII.find(([like]) => like.test(character))?.[1] ?? '?'.repeat(widthOf(character)),
+  );
 }

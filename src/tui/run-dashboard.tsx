@@ -1,7 +1,7 @@
 /**
  * Runs the dashboard on a terminal and restores the terminal at the end.
  *
- *   stdin ─▶ MouseInput ─▶ ink ─▶ keys            stdout ◀─ InkOutput ◀─ ink
+ *   stdin ─▶ TerminalInput ─▶ ink ─▶ keys         stdout ◀─ InkOutput ◀─ ink
  *                └─▶ clicks, wheel                       ◀─ painter
  *
  * ink and the painter share the terminal by these rules: ink writes through `InkOutput`, which
@@ -27,7 +27,9 @@ import { openGuide } from './overlays/menus.ts';
 import type { Host } from './overlays/overlay.ts';
 import { overlayRect } from './overlays/overlay-layout.ts';
 import { leaveHost } from './overlays/quit-questions.ts';
-import { handleMouse, type KeyboardStream, MouseInput } from './terminal/mouse.ts';
+import { handleMouse } from './terminal/mouse.ts';
+import { type KeyboardStream, TerminalInput } from './terminal/terminal-input.ts';
+import { themeFor } from './theme.ts';
 import { withWrite } from './terminal/terminal-traits.ts';
 import { MirrorWatch, type Source } from './watch/mirror-watch.ts';
 
@@ -46,9 +48,11 @@ export interface DashboardRun extends OpenDashboard {
 
 export interface RunOptions extends DashboardSettings {
   readonly mouse: boolean;
+  /** The theme follows the background that the terminal reports. */
+  readonly asksBackground?: boolean;
   /** Null: the engine runs in another process. */
   readonly host: Host | null;
-  readonly openWallboard: (name: string) => Promise<void>;
+  readonly openWallboard: (name: string, themeName: string) => Promise<void>;
 }
 
 /** Runs the dashboard on stdin and stdout. `configureInk` must precede the import of this module. */
@@ -71,7 +75,7 @@ export function runDashboard(
   keyboard: KeyboardStream,
   options: RunOptions,
 ): DashboardRun {
-  const input = new MouseInput(keyboard);
+  const input = new TerminalInput(keyboard);
   const painter = new Painter((text) => output.write(text), glyphStyles(false));
   const inkOutput = new InkOutput(output, painter, options.traits.ascii);
   const dashboard: Dashboard = new Dashboard(watch, new MapCanvas(painter), options, {
@@ -80,16 +84,14 @@ export function runDashboard(
     exportScreen: (file) => exportScreen(dashboard, file),
     setMouse: (isOn) => output.write(isOn ? MOUSE_ON : MOUSE_OFF),
     openWallboard: () =>
-      void suspension.run(() => options.openWallboard(dashboard.watch.source.name)),
+      void suspension.run(() => options.openWallboard(dashboard.watch.source.name, dashboard.map.theme.name)),
   });
-  const suspension = new TerminalSuspension(dashboard, output, painter);
+  const suspension = new TerminalSuspension(dashboard, input, output, painter);
   const flushed = (): Promise<void> => instance.waitUntilRenderFlush();
   dashboard.resize(output.columns, output.rows);
   const unsubscribe = excludeOverlays(dashboard, painter, inkOutput, flushed);
   const stopPacing = paceDrawing(output, dashboard, painter);
-  input.onMouse = (event) => handleMouse(dashboard, event);
-  dashboard.isMouseOn = options.mouse;
-  if (options.mouse) output.write(MOUSE_ON);
+  listenToTerminal(dashboard, input, output, options);
   const app = <App dashboard={dashboard} ink={suspension.ink} />;
   const instance = render(app, inkOptions(inkOutput.stream, input));
   const resizing = new ResizeListener(output, dashboard, () => suspension.redraw(instance));
@@ -103,6 +105,7 @@ export function runDashboard(
   }
 
   function stop(): void {
+    if (input.answered !== null) return void input.answered.then(stop);
     dashboard.close();
     unsubscribe();
     stopPacing();
@@ -123,6 +126,17 @@ export function runDashboard(
       if (errors.length > 0) throw errors[0];
     });
   return { dashboard, ended, stop, fail, flushed };
+}
+
+function listenToTerminal(dashboard: Dashboard, input: TerminalInput, output: ScreenStream, options: RunOptions): void {
+  input.onMouse = (event) => handleMouse(dashboard, event);
+  dashboard.isMouseOn = options.mouse;
+  if (options.mouse) output.write(MOUSE_ON);
+  if (!options.asksBackground) return;
+  input.askBackground(output, (isLight) => {
+    // A theme that was chosen by its key meanwhile stays.
+    if (dashboard.map.theme === options.theme) dashboard.setTheme(themeFor(isLight));
+  });
 }
 
 /** Draws only while the terminal has taken all output, so that frames do not pile up. */
@@ -186,7 +200,7 @@ function enclosing(one: Rect, other: Rect): Rect {
   return { x, y, width, height: Math.max(one.y + one.height, other.y + other.height) - y };
 }
 
-function inkOptions(stdout: ScreenStream, input: MouseInput): RenderOptions {
+function inkOptions(stdout: ScreenStream, input: TerminalInput): RenderOptions {
   return {
     stdout,
     stdin: input as unknown as NodeJS.ReadStream,
@@ -268,12 +282,14 @@ class TerminalSuspension {
   /** Set by the `App` component, because ink provides the function only there. */
   readonly ink: { suspendTerminal: SuspendTerminal | null } = { suspendTerminal: null };
   readonly #dashboard: Dashboard;
+  readonly #input: TerminalInput;
   readonly #output: NodeJS.WriteStream;
   readonly #painter: Painter;
   #isSuspended = false;
   #hasEnded = false;
 
-  constructor(dashboard: Dashboard, output: NodeJS.WriteStream, painter: Painter) {
+  constructor(dashboard: Dashboard, input: TerminalInput, output: NodeJS.WriteStream, painter: Painter) {
+    this.#input = input;
     this.#dashboard = dashboard;
     this.#output = output;
     this.#painter = painter;
@@ -293,6 +309,8 @@ class TerminalSuspension {
   async run(program: () => Promise<void>): Promise<void> {
     if (this.ink.suspendTerminal === null || this.#isSuspended) return;
     this.#isSuspended = true;
+    if (this.#input.answered !== null) await this.#input.answered;
+    if (this.#hasEnded) return;
     this.#dashboard.hideMap();
     this.#output.write(MOUSE_OFF);
     await this.ink.suspendTerminal(async () => {

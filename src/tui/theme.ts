@@ -170,6 +170,10 @@ export function findTheme(name: string | null): Theme {
   return THEMES.find((theme) => theme.name === name) ?? DEFAULT_THEME;
 }
 
+export function themeFor(isLightBackground: boolean): Theme {
+  return isLightBackground ? LIGHT : DARK;
+}
+
 export function toHex(rgb: Rgb): string {
   return `#${rgb.map((part) => part.toString(16).padStart(2, '0')).join('')}`;
 }

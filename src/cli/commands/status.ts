@@ -339,5 +339,5 @@ function toRows(lines: readonly string[], columns: number): string[] {
 function truncate(rows: readonly string[], rowsMax: number): readonly string[] {
   if (rows.length < rowsMax) return rows;
   const shown = Math.max(0, rowsMax - 2);
-  return [...rows.slice(0, shown), `… and ${rows.length - shown} more rows`];
+  return [...rows.slice(0, shown), `... and ${rows.length - shown} more rows`];
 }

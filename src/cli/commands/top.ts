@@ -4,6 +4,8 @@ import { Mirror } from '../../mirror/mirror.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
 import { chooseMirror, daemonSource, statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
+import { LOOK_FLAGS } from '../dashboard/open-dashboard.ts';
+import { chooseTheme, terminalTraits } from '../../tui/terminal/terminal-traits.ts';
 import { requireTerminal } from '../environment.ts';
 
 export const command: Command = {
@@ -16,7 +18,7 @@ export const command: Command = {
       completes: 'mirror',
     },
   ],
-  flags: {},
+  flags: LOOK_FLAGS,
   changes: false,
   dashboard: { needsTerminal: true },
   examples: [{ words: 'mirrorctl top m0', does: 'show charts of m0; press q to quit' }],
@@ -30,8 +32,9 @@ export const command: Command = {
     const name = chooseMirror(paths, input.optional('NAME'));
     readDefinition(paths, name);
     const { runWallboard } = await import('../../tui/wallboard.ts');
-    const { NO_COLOR = '' } = environment.env;
-    const colors = NO_COLOR === '' && !flags.has('no-color');
-    return await runWallboard(daemonSource(new Mirror(paths, name, environment)), colors);
+    const { env } = environment;
+    const traits = terminalTraits(env, { noColour: flags.has('no-color'), ascii: flags.has('ascii') });
+    const source = daemonSource(new Mirror(paths, name, environment));
+    return await runWallboard(source, traits, chooseTheme(env, traits, flags.value('theme')));
   },
 };

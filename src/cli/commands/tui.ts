@@ -17,12 +17,10 @@ import { fileFlag } from '../args/common-arguments.ts';
 import { chooseMirror, daemonSource, statePathsFor } from '../args/find-mirror.ts';
 import { type Flags, type Input, invalidFlag, usageError } from '../args/parse-arguments.ts';
 import type { Command, CommandEntry, Flag } from '../command.ts';
-import { openDashboard } from '../dashboard/open-dashboard.ts';
+import { LOOK_FLAGS, openDashboard } from '../dashboard/open-dashboard.ts';
 import { type Environment, hasScreenReader, requireTerminal } from '../environment.ts';
 import { MIRROR_FACT_FLAGS, readLogInput, withOutlook } from '../log/log-input.ts';
 import { printAnswer } from '../output/print-answer.ts';
-
-const THEME_NAMES = ['dark', 'light', 'safe'] as const;
 
 const PICTURE_FLAGS = {
   export: fileFlag(
@@ -50,10 +48,7 @@ export const command: Command = {
   ],
   flags: {
     'read-only': { help: 'disable all keys that change the mirror' },
-    theme: {
-      choices: THEME_NAMES,
-      help: 'colors: dark or light background, or safe for color-blind users',
-    },
+    ...LOOK_FLAGS,
     record: fileFlag('record to FILE, a new file, for --replay'),
     replay: fileFlag('play back a recording'),
     log: {
@@ -62,7 +57,6 @@ export const command: Command = {
       help: 'show the regions of a dirty log',
     },
     ...MIRROR_FACT_FLAGS,
-    ascii: { help: 'draw with ASCII characters only' },
     slow: { help: 'draw two frames per second, for a slow connection' },
     'screen-reader': {
       help: 'print changes and read commands as lines of text, as with $MIRRORCTL_SCREEN_READER',

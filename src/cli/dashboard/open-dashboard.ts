@@ -10,12 +10,21 @@ import { nodeArguments } from '../../daemon/process/background-process.ts';
 import type { Dashboard, OpenDashboard } from '../../tui/dashboard.ts';
 import type { Host } from '../../tui/overlays/overlay.ts';
 import { NO_MIRROR } from '../../tui/state-directory.ts';
-import { configureInk, terminalTraits } from '../../tui/terminal/terminal-traits.ts';
+import { chooseTheme, configureInk, terminalTraits } from '../../tui/terminal/terminal-traits.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
 import { flagsOf } from '../args/common-arguments.ts';
 import type { Flags } from '../args/parse-arguments.ts';
-import type { CommandEntry } from '../command.ts';
+import type { CommandEntry, Flag } from '../command.ts';
 import { type Environment, hasScreenReader } from '../environment.ts';
+
+/** The flags of all commands that draw a screen. */
+export const LOOK_FLAGS = {
+  theme: {
+    choices: ['dark', 'light', 'safe'],
+    help: 'colors: dark or light background, or safe for color-blind users; default: as the terminal reports',
+  },
+  ascii: { help: 'draw with ASCII characters only; the default if the locale has no UTF-8' },
+} as const satisfies Readonly<Record<string, Flag>>;
 
 export interface DashboardOptions {
   /** The value of `--state-dir`, for the other mirrors and for actions. */
@@ -56,10 +65,9 @@ export async function openDashboard(
   const wanted = { noColour: flags.has('no-color'), ascii: options.ascii ?? false };
   const traits = terminalTraits(environment.env, wanted);
   configureInk(traits);
-  const { findTheme } = await import('../../tui/theme.ts');
   const common = {
     traits,
-    theme: findTheme(options.themeName ?? null),
+    ...chooseTheme(environment.env, traits, options.themeName ?? null),
     readOnly: options.readOnly ?? false,
     directory,
     firstCommand,
@@ -72,10 +80,11 @@ export async function openDashboard(
     return await untilClosed(startScreenReader(source, { ...common, print }), closeSignal);
   }
   const { startDashboard } = await import('../../tui/run-dashboard.tsx');
+  const look = [...(traits.ascii ? ['--ascii'] : []), ...(traits.depth === 0 ? ['--no-color'] : [])];
   const run = startDashboard(source, options.slow ?? false, {
     ...common,
     mouse: options.mouse ?? true,
-    openWallboard: (name) => runMirrorctl(['top', name, ...stateDirArguments(stateDir)]),
+    openWallboard: (name, themeName) => runMirrorctl(['top', name, `--theme=${themeName}`, ...look, ...stateDirArguments(stateDir)]),
   });
   options.onOpen?.(run.dashboard);
   await untilClosed(run, closeSignal);

@@ -1,14 +1,4 @@
-/**
- * Mouse input: separates mouse reports from typed keys and runs what was clicked.
- *
- *   ESC [ < button ; column ; row M       pressed, moved, wheel          (SGR mode, xterm ctlseqs)
- *   ESC [ < button ; column ; row m       released
- *
- * ink discards mouse reports, and only one reader can use stdin, so `MouseInput` reads stdin and
- * passes the rest on to ink. A read may end within a report: its start is kept until the rest
- * arrives or, if it was typed, for `INCOMPLETE_MS`.
- */
-import { PassThrough } from 'node:stream';
+/** Runs what was clicked. */
 import type { Dashboard } from '../dashboard.ts';
 import { pressInOverlay, runItem } from '../overlays/overlay-keys.ts';
 import { itemAt, overlayRect } from '../overlays/overlay-layout.ts';
@@ -17,88 +7,7 @@ import { keyHints } from '../panels/key-bar.tsx';
 import { firstLeg } from '../panels/legs-panel.tsx';
 import { sliderValueAt } from '../panels/recovery-panel.tsx';
 import { contains, type PlacedPanel, placePanels } from '../screen-layout.ts';
-
-const INCOMPLETE_MS = 60;
-// biome-ignore lint/suspicious/noControlCharactersInRegex: escape sequences
-const REPORT = /\x1b\[<(\d+);(\d+);(\d+)([Mm])/g;
-// biome-ignore lint/suspicious/noControlCharactersInRegex: escape sequences
-const INCOMPLETE_REPORT = /\x1b\[<[\d;]*$/;
-
-export interface MouseEvent {
-  readonly kind: 'press' | 'wheelUp' | 'wheelDown' | 'drag' | 'release';
-  /** In terminal cells, from 0. */
-  readonly x: number;
-  readonly y: number;
-}
-
-/** Stdin, or a stream in its place. */
-export type KeyboardStream = NodeJS.ReadableStream & {
-  readonly isTTY?: boolean;
-  setRawMode?(on: boolean): unknown;
-  ref?(): unknown;
-  unref?(): unknown;
-};
-
-/** A terminal's input without mouse reports, as stdin for ink. */
-export class MouseInput extends PassThrough {
-  readonly isTTY = true;
-  onMouse: (event: MouseEvent) => void = () => {};
-  readonly #terminal: KeyboardStream;
-  #incomplete = '';
-  #timer: NodeJS.Timeout | null = null;
-
-  constructor(terminal: KeyboardStream) {
-    super({ encoding: 'utf8' });
-    this.#terminal = terminal;
-    terminal.setEncoding('utf8');
-    terminal.on('data', this.#receive);
-    terminal.pause();
-  }
-
-  setRawMode(on: boolean): this {
-    this.#terminal.setRawMode?.(on);
-    if (on) this.#terminal.resume();
-    else this.#terminal.pause();
-    return this;
-  }
-
-  ref(): this {
-    this.#terminal.ref?.();
-    return this;
-  }
-
-  unref(): this {
-    this.#terminal.unref?.();
-    return this;
-  }
-
-  detach(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#terminal.off('data', this.#receive);
-  }
-
-  readonly #receive = (chunk: string | Buffer): void => {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    const text = (this.#incomplete + String(chunk)).replace(REPORT, (_, button, x, y, end) => {
-      this.onMouse(parseReport(Number(button), Number(x) - 1, Number(y) - 1, end));
-      return '';
-    });
-    this.#incomplete = INCOMPLETE_REPORT.exec(text)?.[0] ?? '';
-    const typed = text.slice(0, text.length - this.#incomplete.length);
-    if (typed !== '') this.write(typed);
-    if (this.#incomplete === '') return;
-    this.#timer = setTimeout(() => {
-      this.write(this.#incomplete);
-      this.#incomplete = '';
-    }, INCOMPLETE_MS);
-  };
-}
-
-function parseReport(button: number, x: number, y: number, end: string): MouseEvent {
-  if ((button & 64) !== 0) return { kind: (button & 1) === 0 ? 'wheelUp' : 'wheelDown', x, y };
-  if (end === 'm') return { kind: 'release', x, y };
-  return { kind: (button & 32) === 0 ? 'press' : 'drag', x, y };
-}
+import type { MouseEvent } from './terminal-input.ts';
 
 const WHEEL_ZOOM = 2;
 const WHEEL_LINES = 2;

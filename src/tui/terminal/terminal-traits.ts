@@ -1,5 +1,6 @@
 /** Detects what the terminal supports, and adapts the output of ink and blessed to that. */
 import type { ColourDepth } from '../map/cell-styles.ts';
+import { findTheme, type Theme, themeFor } from '../theme.ts';
 
 export interface TerminalTraits {
   readonly depth: ColourDepth;
@@ -26,10 +27,38 @@ function colourDepth({ COLORTERM = '', TERM = '' }: Environment): ColourDepth {
   return /256/.test(TERM) ? 256 : 16;
 }
 
-/** POSIX: the first variable that is set decides. Without a locale, UTF-8 is assumed. */
-function isUtf8({ LC_ALL, LC_CTYPE, LANG }: Environment): boolean {
+/**
+ * POSIX: the first variable that is set decides. Containers and ssh often set none under a
+ * terminal that has UTF-8, so then only the types of serial terminals count as without it.
+ */
+function isUtf8({ LC_ALL, LC_CTYPE, LANG, TERM = '' }: Environment): boolean {
   const locale = LC_ALL || LC_CTYPE || LANG || '';
-  return locale === '' || /utf-?8/i.test(locale) || locale === 'C' || locale === 'POSIX';
+  return locale === '' ? !/^(vt\d|ansi$)/.test(TERM) : /utf-?8/i.test(locale);
+}
+
+export interface ThemeChoice {
+  readonly theme: Theme;
+  /** The terminal is asked for its background, and its answer replaces `theme`. */
+  readonly asksBackground: boolean;
+}
+
+/** `name`: the value of --theme. $COLORFGBG ends with the number of the background's colour. */
+export function chooseTheme(env: Environment, { depth }: TerminalTraits, name: string | null): ThemeChoice {
+  const { COLORFGBG = '', TERM = '' } = env;
+  return {
+    theme: name === null ? themeFor(/;(7|9|1[0-5])$/.test(COLORFGBG)) : findTheme(name),
+    // The console of Linux does not know the question.
+    asksBackground: name === null && depth !== 0 && !TERM.startsWith('linux'),
+  };
+}
+
+/** Reads `rgb:R/G/B`, with one to four hexadecimal digits each. Null: it is no such colour. */
+export function isLightColour(colour: string): boolean | null {
+  const parts = /^rgba?:([\da-f]{1,4})\/([\da-f]{1,4})\/([\da-f]{1,4})/i.exec(colour)?.slice(1);
+  if (parts === undefined) return null;
+  const [red = 0, green = 0, blue = 0] = parts.map((part) => Number.parseInt(part, 16) / (16 ** part.length - 1));
+  // The luma of ITU-R BT.601.
+  return 0.299 * red + 0.587 * green + 0.114 * blue > 0.5;
 }
 
 const CHALK_LEVEL = { 0: '0', 16: '1', 256: '2', 16777216: '3' } as const;

@@ -467,7 +467,7 @@ test('text longer than the terminal is truncated', async () => {
   const { lines, scrolled } = await shownOn(60, 8, out);
   expect(scrolled).toBe(0);
   expect(lines[1]).toBe('  mirror: m0');
-  expect(lines[6]).toMatch(/^… and \d+ more rows$/);
+  expect(lines[6]).toMatch(/^\.{3} and \d+ more rows$/);
 });
 
 test('a shorter text replaces a longer one completely', async () => {
