@@ -2,17 +2,19 @@
  * Layout and text of the wallboard, with blessed's colour tags. Charts get the rows that the other
  * boxes leave:
  *
+ *     summary
  *   ┌ throughput ───────┬ latency ──────────┐
  *   ├ in sync ┬ regions ┴───────────────────┤
  *   ├ legs ───┴─────────┬ events ───────────┤
- *   └ summary ──────────────────────────────┘
+ *   └───────────────────┴───────────────────┘
  */
 
 import { formatCount } from '../core/sizes.ts';
-import type { EngineEvent } from '../schema/event.ts';
+import { shortLegNames } from '../schema/leg-names.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import {
   formatEta,
+  formatEventTime,
   formatLatency,
   formatPercent,
   formatRate,
@@ -21,12 +23,14 @@ import {
   truncateStart,
 } from './format-values.ts';
 import type { Meaning } from './ink-colours.ts';
-import { type ColourDepth, colourCode, glyphOf, glyphStyles } from './map/cell-styles.ts';
+import { colourCode, glyphOf, glyphStyles } from './map/cell-styles.ts';
 import { fitItems, formatItem, stateItems } from './map/legend.ts';
 import { MapCanvas } from './map/map-canvas.ts';
 import { Painter } from './map/painter.ts';
-import { conditionOf } from './mirror-condition.ts';
-import { DEFAULT_THEME } from './theme.ts';
+import { conditionOf, formatLegState, meaningOfVerdict } from './mirror-condition.ts';
+import type { TerminalTraits } from './terminal/terminal-traits.ts';
+import { type Theme, toHex } from './theme.ts';
+import type { Snapshot } from './watch/mirror-watch.ts';
 import type { LegSample } from './watch/rate-samples.ts';
 import { doneShare } from './watch/recovery-estimate.ts';
 import type { RegionMap } from './watch/region-states.ts';
@@ -51,17 +55,28 @@ export interface WallboardLayout {
   readonly summary: Box;
 }
 
+export interface Look {
+  readonly theme: Theme;
+  readonly traits: TerminalTraits;
+}
+
+/** Text in the colour that the dashboard has for this meaning. */
+export function tagged(text: string, meaning: Meaning | null, { theme }: Look): string {
+  return meaning === null ? escapeTags(text) : `{${toHex(theme[meaning])}-fg}${escapeTags(text)}{/}`;
+}
+
 const LEGS_HEIGHT_MIN = 6;
+const SUMMARY_HEIGHT = 2;
 
 export function layOutWallboard(columns: number, rows: number): WallboardLayout {
   const half = Math.floor(columns / 2);
   const legsHeight = Math.max(LEGS_HEIGHT_MIN, Math.floor(rows / 5));
   const middleHeight = Math.max(7, Math.floor(rows / 3));
-  const chartHeight = Math.max(3, rows - 1 - legsHeight - middleHeight);
+  const chartHeight = Math.max(3, rows - SUMMARY_HEIGHT - legsHeight - middleHeight);
   const inSyncWidth = Math.max(18, Math.floor(columns / 6));
-  const charts = { top: 0, height: chartHeight };
-  const middle = { top: chartHeight, height: middleHeight };
-  const bottom = { top: chartHeight + middleHeight, height: legsHeight };
+  const charts = { top: SUMMARY_HEIGHT, height: chartHeight };
+  const middle = { top: charts.top + chartHeight, height: middleHeight };
+  const bottom = { top: middle.top + middleHeight, height: legsHeight };
   return {
     throughput: { ...charts, left: 0, width: half },
     latency: { ...charts, left: half, width: columns - half },
@@ -69,7 +84,7 @@ export function layOutWallboard(columns: number, rows: number): WallboardLayout 
     regions: { ...middle, left: inSyncWidth, width: columns - inSyncWidth },
     legs: { ...bottom, left: 0, width: half },
     events: { ...bottom, left: half, width: columns - half },
-    summary: { left: 0, top: rows - 1, width: columns, height: 1 },
+    summary: { left: 0, top: 0, width: columns, height: SUMMARY_HEIGHT },
   };
 }
 
@@ -78,29 +93,27 @@ export function regionLines(
   regionMap: RegionMap,
   width: number,
   height: number,
-  depth: ColourDepth,
+  { theme, traits }: Look,
 ): string[] {
   const painter = new Painter(() => {}, glyphStyles(false));
   const canvas = new MapCanvas(painter);
   // The last row is the overview, which is empty.
   const rect = { x: 0, y: 0, width, height: height + 1 };
   const window = { first: 0, count: regionMap.regionCount };
-  canvas.show(regionMap, rect, {
-    ...{ theme: DEFAULT_THEME, order: 'linear', window, content: 'states' },
-    traits: { depth, ascii: false },
-  });
+  canvas.show(regionMap, rect, { theme, traits, order: 'linear', window, content: 'states' });
   canvas.paint(0);
   return painter.lines().slice(0, height);
 }
 
 /** Returns the states that occur and the number of their regions, as many as fit into `width`. */
-export function legendLine(status: MirrorStatus, width: number, depth: ColourDepth): string {
+export function legendLine(status: MirrorStatus, width: number, { theme, traits }: Look): string {
+  const { depth, ascii } = traits;
   return fitItems(stateItems(status, false, false), width, 4)
     .map((item) => {
       const symbol =
-        depth === 0
-          ? glyphOf(item.colour, false)
-          : `\x1b[${colourCode(DEFAULT_THEME, item.colour, depth)}m■\x1b[0m`;
+        depth === 0 || ascii
+          ? glyphOf(item.colour, ascii)
+          : `\x1b[${colourCode(theme, item.colour, depth)}m■\x1b[0m`;
       return `${symbol} ${formatItem(item)}`;
     })
     .join('  ');
@@ -113,34 +126,36 @@ export function legLines(
   { legs }: MirrorStatus,
   samples: readonly (LegSample | undefined)[],
   width: number,
+  look: Look,
 ): string {
+  const names = shortLegNames(legs);
   return legs
     .flatMap((leg, index) => {
-      const colour = { A: 'green', U: 'white' }[leg.letter as string] ?? 'red';
-      const path = escapeTags(truncateStart(leg.path, Math.max(6, width - 30)));
+      const meaning = ({ A: 'good', U: 'faint' } as const)[leg.letter as 'A' | 'U'] ?? 'bad';
+      const name = escapeTags(truncateStart(names[index] ?? '', Math.max(6, width - 24)));
       const { readErrors, writeErrors, syncErrors, flushErrors, checksumErrors } = leg;
       const counts = [readErrors, writeErrors, syncErrors, flushErrors, checksumErrors];
       const errors = counts.reduce<number>((sum, count) => sum + (count ?? 0), 0);
       const errorText = errors === 0 ? '' : `  ${formatCount(errors)} errors`;
       return [
-        `${leg.primary ? '*' : ' '} ${path}  {${colour}-fg}${leg.state}{/}${errorText}`,
-        ...loadLine(samples[index], width),
+        `${leg.primary ? '*' : ' '} ${name}  ${tagged(formatLegState(leg), meaning, look)}${errorText}`,
+        ...loadLine(samples[index], width, look),
       ];
     })
     .join('\n');
 }
 
 /** Omits what does not fit into `width`; the queue is always shown. */
-function loadLine(sample: LegSample | undefined, width: number): string[] {
+function loadLine(sample: LegSample | undefined, width: number, look: Look): string[] {
   if (sample === undefined) return [];
   const { readBytesPerSecond, writeBytesPerSecond, p99Micros, inFlight } = sample;
   const bar = '▇'.repeat(Math.min(QUEUE_BAR_MAX, inFlight));
-  const queue = `queue {cyan-fg}${bar}{/} ${formatCount(inFlight)}`;
+  const queue = `queue ${tagged(bar, 'accent', look)} ${formatCount(inFlight)}`;
   let left = width - `  queue ${bar} ${formatCount(inFlight)}`.length;
   const others = [
-    `p99 ${formatLatency(p99Micros)}`,
-    `w ${formatRate(writeBytesPerSecond)}`,
-    `r ${formatRate(readBytesPerSecond)}`,
+    `latency ${formatLatency(p99Micros)}`,
+    `write ${formatRate(writeBytesPerSecond)}`,
+    `read ${formatRate(readBytesPerSecond)}`,
   ].filter((text) => {
     left -= text.length + 2;
     return left >= 0;
@@ -148,42 +163,30 @@ function loadLine(sample: LegSample | undefined, width: number): string[] {
   return [`  ${[...others.toReversed(), queue].join('  ')}`];
 }
 
-const EVENT_COLOURS = { good: 'green', plain: 'white', warning: 'yellow', bad: 'red' } as const;
-
 const TIME_WIDTH = 9;
 
-export function eventLines(events: readonly EngineEvent[], width: number, height: number): string {
+export function eventLines({ events, status }: Snapshot, width: number, height: number, look: Look): string {
   return events
     .slice(-height)
     .map(({ at, kind, text }) => {
-      const visible = escapeTags(truncateEnd(text, width - TIME_WIDTH));
-      return `${at.slice(11, 19)} {${EVENT_COLOURS[kind]}-fg}${visible}{/}`;
+      const visible = truncateEnd(shortenLegPaths(text, status ?? { legs: [] }), width - TIME_WIDTH);
+      return `${tagged(formatEventTime(at), 'faint', look)} ${tagged(visible, kind === 'plain' ? null : kind, look)}`;
     })
     .join('\n');
 }
 
-const CONDITION_COLOURS: Readonly<Partial<Record<Meaning, string>>> = {
-  good: 'green',
-  accent: 'cyan',
-  warning: 'yellow',
-  bad: 'red',
-};
-
-/** Condition, progress, and what is wrong, cut to `width`. */
-export function summaryLine(status: MirrorStatus, width: number): string {
-  const { recovery, attention } = status;
-  const name = escapeTags(truncateStart(status.name, Math.floor(width / 4)));
+/** Condition and progress, and below them whether the data is safe; cut to `width`. */
+export function summaryLines(status: MirrorStatus, width: number, look: Look): string {
+  const { recovery, verdict } = status;
+  const name = truncateStart(status.name, Math.floor(width / 4));
   const { text: condition, meaning } = conditionOf(status, !status.active);
-  const { bytesPerSecond, etaSeconds } = recovery;
   const done = formatPercent(doneShare(recovery) ?? 0);
-  const progress = recovery.active
-    ? [`${done}, ${formatRate(bytesPerSecond)}, ${formatEta(etaSeconds)} left`]
-    : [];
-  const problem = attention.status === '' ? [] : [shortenLegPaths(attention.status, status)];
-  const rest = [...progress, ...problem].join('  ');
-  const left = width - name.length - condition.length - 4;
-  const colour = CONDITION_COLOURS[meaning] ?? 'white';
-  return `{bold}${name}{/bold}  {${colour}-fg}{bold}${condition}{/bold}{/}  ${escapeTags(truncateEnd(rest, left))}`;
+  const progress = `${done}  ${formatRate(recovery.bytesPerSecond)}  ${formatEta(recovery.etaSeconds)} left`;
+  const rest = recovery.active ? truncateEnd(progress, width - name.length - condition.length - 5) : '';
+  return [
+    ` {bold}${escapeTags(name)}  ${tagged(condition, meaning, look)}  ${rest}`,
+    ` ${tagged(truncateEnd(verdict.text, width - 1), meaningOfVerdict(status), look)}`,
+  ].join('\n');
 }
 
 /** blessed interprets braces as tags. */

@@ -5,17 +5,20 @@
  *
  * Corrections to blessed: charts are attached again after a resize; every terminal is treated as
  * xterm; lines are Unicode instead of the alternate character set, so that tmux can capture them;
- * colours are removed if they are not wanted; Ctrl-Z works; an unexpected error is printed after
+ * colours and UTF-8 are removed if they are not wanted; Ctrl-Z works; an unexpected error is printed after
  * the terminal has been restored.
  */
 import blessed from 'blessed';
 import contrib from 'blessed-contrib';
 import { EXIT, type ExitCode } from '../core/errors.ts';
-import { truncateEnd, UNKNOWN } from './format-values.ts';
-import type { ColourDepth } from './map/cell-styles.ts';
+import { toAscii, truncateEnd, UNKNOWN } from './format-values.ts';
+import type { Meaning } from './ink-colours.ts';
+import { conditionOf } from './mirror-condition.ts';
+import { TerminalInput } from './terminal/terminal-input.ts';
+import { type Rgb, type Theme, themeFor, toHex } from './theme.ts';
 import { chartScale } from './panels/area-chart.ts';
-import { withWrite } from './terminal/terminal-traits.ts';
-import type { Box, WallboardLayout } from './wallboard-content.ts';
+import { type TerminalTraits, type ThemeChoice, withWrite } from './terminal/terminal-traits.ts';
+import type { Box, Look, WallboardLayout } from './wallboard-content.ts';
 import {
   COLUMNS_MIN,
   eventLines,
@@ -25,7 +28,8 @@ import {
   ROWS_MIN,
   regionLines,
   removeColours,
-  summaryLine,
+  summaryLines,
+  tagged,
 } from './wallboard-content.ts';
 import { MirrorWatch, type Snapshot, type Source } from './watch/mirror-watch.ts';
 import type { Sample } from './watch/rate-samples.ts';
@@ -36,17 +40,21 @@ const BORDER = 2;
 /** Least height of a chart with five labels at its axis. */
 const TALL_CHART = 12;
 
-export async function runWallboard(source: Source, colours: boolean): Promise<ExitCode> {
+export async function runWallboard(source: Source, traits: TerminalTraits, { theme, asksBackground }: ThemeChoice): Promise<ExitCode> {
   Object.assign(process.env, { NCURSES_NO_UTF8_ACS: '1' });
+  const input = new TerminalInput(process.stdin);
   const screen = blessed.screen({
-    output: colours ? process.stdout : withoutColours(process.stdout),
+    input,
+    output: outputFor(traits, process.stdout),
     smartCSR: true,
     fullUnicode: true,
     forceUnicode: true,
     terminal: 'xterm-256color',
     title: `mirrorctl top ${source.name}`,
   });
-  const wallboard = new Wallboard(screen, colours ? 256 : 0);
+  // blessed has at most 256 colours.
+  const look: Look = { theme, traits: { ...traits, depth: traits.depth === 0 ? 0 : 256 } };
+  let wallboard = new Wallboard(screen, look);
   const watch = new MirrorWatch(source);
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   screen.key(['q', 'escape', 'C-c'], () => resolve());
@@ -64,17 +72,28 @@ export async function runWallboard(source: Source, colours: boolean): Promise<Ex
     wallboard.resize();
     draw();
   });
+  const followBackground = (isLight: boolean): void => {
+    for (const widget of [...screen.children]) widget.destroy();
+    wallboard = new Wallboard(screen, { ...look, theme: themeFor(isLight) });
+    draw();
+  };
+  if (asksBackground) input.askBackground(process.stdout, followBackground);
   watch.start();
-  await promise.finally(() => {
+  await promise.finally(async () => {
+    await input.answered;
     watch.close();
     process.stdout.off('drain', draw);
     screen.destroy();
+    input.detach();
   });
   return EXIT.ok;
 }
 
-function withoutColours(output: NodeJS.WriteStream): NodeJS.WriteStream {
-  return withWrite(output, (text, ...rest) => output.write(removeColours(text), ...rest));
+function outputFor({ depth, ascii }: TerminalTraits, output: NodeJS.WriteStream): NodeJS.WriteStream {
+  return withWrite(output, (text, ...rest) => {
+    const plain = depth === 0 ? removeColours(text) : text;
+    return output.write(ascii ? toAscii(plain) : plain, ...rest);
+  });
 }
 
 /** Restores the terminal and stops the process until it is continued. */
@@ -88,7 +107,7 @@ function suspend(screen: blessed.Widgets.Screen): void {
 
 class Wallboard {
   readonly #screen: blessed.Widgets.Screen;
-  readonly #depth: ColourDepth;
+  readonly #look: Look;
   readonly #throughput: contrib.Widgets.LineElement;
   readonly #latency: contrib.Widgets.LineElement;
   readonly #inSync: contrib.Widgets.DonutElement;
@@ -97,16 +116,17 @@ class Wallboard {
   readonly #events: blessed.Widgets.BoxElement;
   readonly #summary: blessed.Widgets.BoxElement;
 
-  constructor(screen: blessed.Widgets.Screen, depth: ColourDepth) {
+  constructor(screen: blessed.Widgets.Screen, look: Look) {
+    const { theme } = look;
     this.#screen = screen;
-    this.#depth = depth;
+    this.#look = look;
     const layout = this.#layOut();
-    this.#throughput = contrib.line(chartOptions('Throughput, MiB/s', layout.throughput));
-    this.#latency = contrib.line(chartOptions('Write latency, ms', layout.latency));
-    this.#inSync = contrib.donut(donutOptions(layout.inSync));
-    this.#regions = blessed.box(boxOptions('Regions', layout.regions));
-    this.#legs = blessed.box(boxOptions('Legs', layout.legs));
-    this.#events = blessed.box(boxOptions('Events', layout.events));
+    this.#throughput = contrib.line(chartOptions('Throughput, MiB/s', layout.throughput, theme));
+    this.#latency = contrib.line(chartOptions('Write latency, ms', layout.latency, theme));
+    this.#inSync = contrib.donut(donutOptions(layout.inSync, theme));
+    this.#regions = blessed.box(boxOptions('Regions', layout.regions, theme));
+    this.#legs = blessed.box(boxOptions('Legs', layout.legs, theme));
+    this.#events = blessed.box(boxOptions('Events', layout.events, theme));
     this.#summary = blessed.box({ ...layout.summary, tags: true, wrap: false });
     for (const widget of Object.values(this.#widgets())) screen.append(widget);
   }
@@ -121,30 +141,31 @@ class Wallboard {
 
   draw({ snapshot, regionMap }: MirrorWatch): void {
     if (this.#isTooSmall()) return;
-    const { status, latest, events, connectionError } = snapshot;
+    const { status, latest, connectionError } = snapshot;
+    const look = this.#look;
     const layout = this.#layOut();
     this.#drawCharts(snapshot);
     if (status !== null) {
       const share = (status.inSyncRegions ?? 0) / Math.max(1, status.regionCount);
       const percent = share >= 1 ? 100 : Math.min(99, Math.floor(share * 100));
-      const color = percent === 100 ? 'green' : 'yellow';
+      const color = look.theme[conditionOf(status).meaning] as unknown as string;
       this.#inSync.setData([{ percent: String(percent), label: status.name, color }]);
-      this.#legs.setContent(legLines(status, latest?.legs ?? [], layout.legs.width - BORDER));
-      this.#summary.setContent(summaryLine(status, layout.summary.width));
+      this.#legs.setContent(legLines(status, latest?.legs ?? [], layout.legs.width - BORDER, look));
+      this.#summary.setContent(summaryLines(status, layout.summary.width, look));
     }
     if (connectionError !== null) {
       const message = truncateEnd(connectionError.message, layout.summary.width);
-      this.#summary.setContent(`{red-fg}{bold}${message}{/}`);
+      this.#summary.setContent(`{bold}${tagged(message, 'bad', look)}`);
     }
     const { width, height } = layout.events;
-    this.#events.setContent(eventLines(events, width - BORDER, height - BORDER));
+    this.#events.setContent(eventLines(snapshot, width - BORDER, height - BORDER, look));
     if (regionMap !== null && status !== null) {
       const inner = {
         width: layout.regions.width - BORDER,
         height: layout.regions.height - BORDER,
       };
-      const lines = regionLines(regionMap, inner.width, inner.height - 1, this.#depth);
-      lines.push(legendLine(status, inner.width, this.#depth));
+      const lines = regionLines(regionMap, inner.width, inner.height - 1, look);
+      lines.push(legendLine(status, inner.width, look));
       this.#regions.setContent(lines.join('\n'));
     }
     this.#screen.render();
@@ -155,19 +176,19 @@ class Wallboard {
     const last = shown.at(-1);
     if (last === undefined || shown.length < 2) return;
     const x = shown.map(({ at }) => formatAge(last.at - at));
-    const series = (title: string, line: string, select: (sample: Sample) => number | null) => ({
+    const series = (title: string, meaning: Meaning, select: (sample: Sample) => number | null) => ({
       ...{ title, x, y: shown.map((sample) => select(sample) ?? 0) },
-      style: { line },
+      style: { line: this.#look.theme[meaning] },
       newest: latest === null ? null : select(latest),
     });
     drawChart(this.#throughput, 'Throughput, MiB/s', [
-      series('read', 'green', ({ readBytesPerSecond }) => readBytesPerSecond / MIB),
-      series('write', 'magenta', ({ writeBytesPerSecond }) => writeBytesPerSecond / MIB),
+      series('read', 'reads', ({ readBytesPerSecond }) => readBytesPerSecond / MIB),
+      series('write', 'writes', ({ writeBytesPerSecond }) => writeBytesPerSecond / MIB),
     ]);
     const milliseconds = (micros: number | null) => (micros === null ? null : micros / 1000);
     drawChart(this.#latency, 'Write latency, ms', [
-      series('p50', 'cyan', ({ latencyMicros }) => milliseconds(latencyMicros.write.p50)),
-      series('p99', 'red', ({ latencyMicros }) => milliseconds(latencyMicros.write.p99)),
+      series('median', 'accent', ({ latencyMicros }) => milliseconds(latencyMicros.write.p50)),
+      series('p99', 'writes', ({ latencyMicros }) => milliseconds(latencyMicros.write.p99)),
     ]);
   }
 
@@ -210,7 +231,7 @@ class Wallboard {
 interface Series {
   readonly title: string;
   readonly y: readonly number[];
-  readonly style: { readonly line: string };
+  readonly style: { readonly line: Rgb };
   /** Null: unknown. */
   readonly newest: number | null;
 }
@@ -221,7 +242,7 @@ interface Series {
 function drawChart(chart: contrib.Widgets.LineElement, title: string, series: readonly Series[]) {
   const newest = series.map(({ title: name, newest: value, style }) => ({
     text: `${name} ${value === null ? UNKNOWN : value.toFixed(1)}`,
-    colour: style.line,
+    colour: toHex(style.line),
   }));
   const length = newest.reduce((sum, { text }) => sum + text.length + 2, title.length + 2);
   const isNarrow = length > Number(chart.width) - 2 * BORDER;
@@ -243,7 +264,7 @@ function formatAge(seconds: number): string {
   return seconds < 0.1 ? 'now' : `-${seconds.toFixed(1)}s`;
 }
 
-function boxOptions(label: string, box: Box): blessed.Widgets.BoxOptions {
+function boxOptions(label: string, box: Box, theme: Theme): blessed.Widgets.BoxOptions {
   return {
     ...box,
     label: ` ${label} `,
@@ -251,27 +272,28 @@ function boxOptions(label: string, box: Box): blessed.Widgets.BoxOptions {
     // Lines are cut to the width already, and blessed would break them at a space before it.
     wrap: false,
     border: { type: 'line' },
-    style: { border: { fg: 'cyan' } },
+    style: { border: { fg: toHex(theme.faint) }, label: { bold: true } },
   };
 }
 
-function chartOptions(label: string, box: Box): contrib.Widgets.LineOptions {
+function chartOptions(label: string, box: Box, theme: Theme): contrib.Widgets.LineOptions {
+  const options = boxOptions(label, box, theme);
   return {
-    ...boxOptions(label, box),
+    ...options,
     minY: 0,
     xLabelPadding: 3,
     xPadding: 6,
-    style: { border: { fg: 'cyan' }, line: 'white', text: 'white', baseline: 'black' },
+    style: { ...options.style, text: theme.faint, baseline: theme.faint },
   } as contrib.Widgets.LineOptions;
 }
 
-function donutOptions(box: Box): contrib.Widgets.DonutOptions {
+function donutOptions(box: Box, theme: Theme): contrib.Widgets.DonutOptions {
   const radius = Math.max(6, Math.min(box.height * 2 - 5, Math.floor(box.width / 2)));
   return {
-    ...boxOptions('In sync', box),
+    ...boxOptions('In sync', box, theme),
     radius,
     arcWidth: Math.max(2, Math.floor(radius / 4)),
-    remainColor: 'black',
+    remainColor: theme.regions.nosync.rgb,
     yPadding: 1,
     data: [],
   } as unknown as contrib.Widgets.DonutOptions;
