@@ -79,12 +79,16 @@ export function App({ dashboard, ink }: AppProps) {
         <>
           <Header dashboard={dashboard} />
           <Alert dashboard={dashboard} />
+        </>
+      ) : (
+        <MirrorList dashboard={dashboard} overview={overview} />
+      )}
+      {layout.map.height === 0 ? null : (
+        <>
           <Legend dashboard={dashboard} />
           <MapTitle dashboard={dashboard} />
           <Box height={layout.map.height} flexShrink={0} />
         </>
-      ) : (
-        <MirrorList dashboard={dashboard} overview={overview} />
       )}
       {placePanels(layout, focusedPanel, dashboard.panels).map((panels) => (
         <Box key={panels[0]?.name} flexShrink={0}>

@@ -86,7 +86,7 @@ export class Dashboard {
   eventFilter = '';
   isMouseOn = true;
   panelMode: PanelMode = 'all';
-  layout: ScreenLayout = layOutOverview(0, 0, 0);
+  layout: ScreenLayout;
   #message: { text: string; isError: boolean; until: number } | null = null;
   #messageTimer: NodeJS.Timeout | null = null;
   #listeners = new Set<() => void>();
@@ -106,6 +106,7 @@ export class Dashboard {
     this.map = new MapView(canvas, settings.traits, settings.theme, () => this.watch.now);
     this.settings = settings;
     this.callbacks = callbacks;
+    this.layout = this.layOut(0, 0);
     this.#listenToWatch();
   }
 
@@ -219,16 +220,17 @@ export class Dashboard {
 
   /** Returns the layout for what is shown now. */
   layOut(columns: number, rows: number): ScreenLayout {
-    if (this.overview !== null) return layOutOverview(columns, rows, this.overview.heightFor(rows));
     const { depth, ascii } = this.settings.traits;
     const { status } = this.watch.snapshot;
-    return layOutScreen(columns, rows, this.panelMode, {
+    const needs = {
       regionCount: status?.regionCount ?? columns * rows,
       isCalm: status === null || (status.health === 'ok' && this.map.content !== 'machines'),
       usesGlyphs: depth === 0 || ascii,
       ...(status !== null &&
         this.showsMachines && { enlargedRows: findMachines(status).length + MACHINES_EXTRA_ROWS }),
-    });
+    };
+    if (this.overview === null) return layOutScreen(columns, rows, this.panelMode, needs);
+    return layOutOverview(columns, rows, this.overview.heightFor(rows), needs);
   }
 
   /** Stops painting the map until `resize`, because another program uses the terminal. */

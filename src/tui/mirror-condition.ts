@@ -1,6 +1,7 @@
 /** One word and a colour for the condition of a mirror, the same on every screen. */
 
-import type { MirrorStatus } from '../schema/status/mirror-status.ts';
+import type { EngineEvent } from '../schema/event.ts';
+import type { LegStatus, MirrorStatus } from '../schema/status/mirror-status.ts';
 import { formatInactive } from '../status/format-activity.ts';
 import type { Meaning } from './ink-colours.ts';
 import { needsAction } from './watch/mirror-watch.ts';
@@ -27,6 +28,12 @@ export function conditionOf(status: MirrorStatus, isInactive = false): Condition
     text: [...parts, ...(isInactive ? [formatInactive(status)] : [])].join(', '),
     meaning: MEANING_OF[health],
   };
+}
+
+/** A change of health has the colour of the new health. */
+export function meaningOfEvent({ event, kind, fields: { health } }: EngineEvent): Meaning | null {
+  if (event === 'health-changed' && health === 'degraded') return MEANING_OF.degraded;
+  return kind === 'plain' ? null : kind;
 }
 
 const MEANING_OF: Readonly<Record<MirrorStatus['health'], Meaning>> = {

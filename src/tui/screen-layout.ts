@@ -13,7 +13,7 @@
  *            strip         events and backups, in the rows that the map does not need
  *   last     keys
  *
- * The list of mirrors takes the place of everything above the panels.
+ * In the overview, the list of mirrors follows the header, and only a tall terminal has the map.
  */
 import { neededRows } from './map/map-layout.ts';
 import type { Rect } from './map/painter.ts';
@@ -111,22 +111,33 @@ function mapHeight(needs: MapNeeds, columns: number, offered: number, body: numb
 const LIST_PANEL_ROWS_MIN = 6;
 const LIST_PANEL_ROWS_MAX = 10;
 
-/** The list gets the rows that it needs; the panels of the selected mirror get the rest. */
-export function layOutOverview(columns: number, rows: number, listRows: number): ScreenLayout {
+const LIST_MAP_ROWS = 8;
+const MAP_HEADING_ROWS = 2;
+
+/** The list gets the rows that it needs; the map and the panels of the selected mirror the rest. */
+export function layOutOverview(columns: number, rows: number, listRows: number, needs: MapNeeds): ScreenLayout {
   const spare = rows - 1 - listRows - KEY_ROWS;
-  const free = spare >= STRIP_ROWS_MIN ? spare : 0;
+  const hasMap = columns >= COLUMNS_MIN && spare >= MAP_HEADING_ROWS + LIST_MAP_ROWS + 2 * LIST_PANEL_ROWS_MIN + 1;
+  const height = hasMap ? neededRows(needs.regionCount, columns, LIST_MAP_ROWS, needs.usesGlyphs) + 1 : 0;
+  const mapRows = hasMap ? MAP_HEADING_ROWS + height : 0;
+  const free = spare >= STRIP_ROWS_MIN ? spare - mapRows : 0;
   const panelRows = free >= LIST_PANEL_ROWS_MIN + STRIP_ROWS_MIN ? 1 : 0;
   const panelHeight = Math.min(LIST_PANEL_ROWS_MAX, Math.ceil(free / 2));
   return {
     columns,
     rows,
     isTooSmall: columns < COLUMNS_MIN || rows < ROWS_MIN,
-    map: { x: 0, y: rows - KEY_ROWS - free, width: columns, height: 0 },
+    map: { x: 0, y: rows - KEY_ROWS - free - height, width: columns, height },
     panelColumns: 2,
     panelRows,
     panelHeight,
     stripHeight: free - panelRows * panelHeight,
   };
+}
+
+/** The rows of the overview's list with its frame, below the header. */
+export function listHeight({ map }: ScreenLayout): number {
+  return map.y - 1 - (map.height === 0 ? 0 : MAP_HEADING_ROWS);
 }
 
 function panelHeightFor(mode: PanelMode, rows: number, body: number): number {

@@ -27,7 +27,7 @@ import { colourCode, glyphOf, glyphStyles } from './map/cell-styles.ts';
 import { fitItems, formatItem, stateItems } from './map/legend.ts';
 import { MapCanvas } from './map/map-canvas.ts';
 import { Painter } from './map/painter.ts';
-import { conditionOf, formatLegState, meaningOfVerdict } from './mirror-condition.ts';
+import { conditionOf, formatLegState, meaningOfEvent, meaningOfVerdict } from './mirror-condition.ts';
 import type { TerminalTraits } from './terminal/terminal-traits.ts';
 import { type Theme, toHex } from './theme.ts';
 import type { Snapshot } from './watch/mirror-watch.ts';
@@ -165,12 +165,13 @@ function loadLine(sample: LegSample | undefined, width: number, look: Look): str
 
 const TIME_WIDTH = 9;
 
-export function eventLines({ events, status }: Snapshot, width: number, height: number, look: Look): string {
+export function eventLines({ events, status }: Pick<Snapshot, 'events' | 'status'>, width: number, height: number, look: Look): string {
   return events
     .slice(-height)
-    .map(({ at, kind, text }) => {
+    .map((event) => {
+      const { at, text } = event;
       const visible = truncateEnd(shortenLegPaths(text, status ?? { legs: [] }), width - TIME_WIDTH);
-      return `${tagged(formatEventTime(at), 'faint', look)} ${tagged(visible, kind === 'plain' ? null : kind, look)}`;
+      return `${tagged(formatEventTime(at), 'faint', look)} ${tagged(visible, meaningOfEvent(event), look)}`;
     })
     .join('\n');
 }

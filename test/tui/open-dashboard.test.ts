@@ -140,7 +140,7 @@ test('c opens the wallboard, and q returns to the dashboard', async () => {
   const screen = open(80, 24, 'tui', 'm');
   await screen.until(...COMPLETE);
   screen.send('c');
-  await screen.until(/In sync[\s\S]*Events[\s\S]*m {2}OK/);
+  await screen.until(/m {2}OK[\s\S]*In sync[\s\S]*Events/);
   screen.send('q');
   await screen.until(...COMPLETE);
   screen.send('q');

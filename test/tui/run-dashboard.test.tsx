@@ -231,11 +231,12 @@ test('v shows which leg is out of sync in each region of the map', async () => {
   await dashboard.until(/B out of sync on b\.img 20[\s\S]*BB/);
 });
 
-test('with several mirrors the list of mirrors opens first', async () => {
-  const engine = new ScriptedEngine(100);
-  const directory = new ScriptedDirectory([engine], [{ name: 'm0', status: engine.status }]);
-  const options = { directory, showMirrors: true };
-  await new DashboardOnTerminal(engine, 80, 24, options).until(/Mirrors[\s\S]*m0 +OK/);
+test('a light background selects the light theme', async () => {
+  const terminal = new DashboardOnTerminal(new ScriptedEngine(100), 80, 24, { asksBackground: true });
+  await terminal.until(/OK/);
+  terminal.press('\x1b]11;rgb:ffff/ffff/ffff\x07\x1b[?1;2cq');
+  await terminal.run.ended;
+  expect(terminal.run.dashboard.map.theme.name).toBe('light');
 });
 
 test('a click on the throttle slider sets the limit of recovery', async () => {

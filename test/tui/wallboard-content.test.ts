@@ -8,10 +8,15 @@ import {
   legLines,
   regionLines,
   removeColours,
-  summaryLine,
+  summaryLines,
 } from '../../src/tui/wallboard-content.ts';
+import { DEFAULT_THEME, toHex } from '../../src/tui/theme.ts';
 import { RegionMap } from '../../src/tui/watch/region-states.ts';
 import { RUNNING } from '../schema/status/mirror-status-example.ts';
+
+const lookOf = (depth: 0 | 16 | 256) => ({ theme: DEFAULT_THEME, traits: { depth, ascii: false } });
+const LOOK = lookOf(256);
+const tag = (meaning: 'good' | 'bad' | 'accent' | 'faint') => `{${toHex(DEFAULT_THEME[meaning])}-fg}`;
 
 test('the boxes cover the screen without overlaps at every size', () => {
   fc.assert(
@@ -41,7 +46,7 @@ test('the small map shows a single region that is out of sync, with and without 
   regionMap.apply({ ...changes, states: [500, 1, 2] }, 1, { changed: () => {} });
   const linesFor = (depth: 0 | 256) =>
     // biome-ignore lint/suspicious/noControlCharactersInRegex: escape sequences
-    regionLines(regionMap, 10, 2, depth).map((line) => line.replaceAll(/\x1b\[[\d;]*m/g, ''));
+    regionLines(regionMap, 10, 2, lookOf(depth)).map((line) => line.replaceAll(/\x1b\[[\d;]*m/g, ''));
   expect(linesFor(256)).toEqual(['          ', '●         ']);
   expect(linesFor(0)).toEqual(['··········', 'x·········']);
 });
@@ -50,17 +55,17 @@ test('a failed leg is red and shows its errors', () => {
   const [first, second] = RUNNING.legs;
   assert.ok(first && second);
   const failed = { ...second, letter: 'D', state: 'write-failed', writeErrors: 3 } as const;
-  expect(legLines({ ...RUNNING, legs: [first, failed] }, [], 80).split('\n')).toEqual([
-    '* /data/a.img  {green-fg}alive{/}',
-    '  /data/b.img  {red-fg}write-failed{/}  3 errors',
+  expect(legLines({ ...RUNNING, legs: [first, failed] }, [], 80, LOOK).split('\n')).toEqual([
+    `* a.img  ${tag('good')}alive{/}`,
+    `  b.img  ${tag('bad')}failing{/}  3 errors`,
   ]);
 });
 
 test('the load of a leg is shown with a bar of limited length for its queue', () => {
   const load = { readBytesPerSecond: 1024, writeBytesPerSecond: 0 };
   const sample = { ...load, p50Micros: 100, p99Micros: 2100, inFlight: 1000 };
-  expect(legLines(RUNNING, [sample], 80).split('\n')[1]).toBe(
-    `  r 1 KiB/s  w 0 bytes/s  p99 2.1 ms  queue {cyan-fg}${'▇'.repeat(12)}{/} 1,000`,
+  expect(legLines(RUNNING, [sample], 80, LOOK).split('\n')[1]).toBe(
+    `  read 1 KiB/s  write 0 bytes/s  latency 2.1 ms  queue ${tag('accent')}${'▇'.repeat(12)}{/} 1,000`,
   );
 });
 
@@ -68,7 +73,7 @@ test('the load of a leg fits into one line at every width', () => {
   const load = { readBytesPerSecond: 123_456_789, writeBytesPerSecond: 123_456_789 };
   const sample = { ...load, p50Micros: 1, p99Micros: 21_000, inFlight: 7 };
   for (let width = 20; width < 90; width += 1) {
-    const line = legLines(RUNNING, [sample], width).split('\n')[1] ?? '';
+    const line = legLines(RUNNING, [sample], width, LOOK).split('\n')[1] ?? '';
     expect(line.replaceAll(/[{][^}]*[}]/g, '').length).toBeLessThanOrEqual(width);
     expect(line).toContain('queue');
   }
@@ -77,9 +82,9 @@ test('the load of a leg fits into one line at every width', () => {
 test('the legend shows the states that occur, as many as fit', () => {
   const counts = { inSyncRegions: 127, dirtyRegions: 9, recoverableRegions: 1 };
   const status = { ...RUNNING, ...counts };
-  expect(legendLine(status, 80, 0)).toBe('· clean 118  D dirty 9  W writing  X out of sync 1');
-  expect(legendLine(status, 30, 0)).toBe('D dirty 9  X out of sync 1');
-  expect(legendLine(status, 30, 16)).toBe(
+  expect(legendLine(status, 80, lookOf(0))).toBe('· clean 118  D dirty 9  W writing  X out of sync 1');
+  expect(legendLine(status, 30, lookOf(0))).toBe('D dirty 9  X out of sync 1');
+  expect(legendLine(status, 30, lookOf(16))).toBe(
     '\x1b[33m■\x1b[0m dirty 9  \x1b[35m■\x1b[0m out of sync 1',
   );
 });
@@ -107,14 +112,15 @@ test('removing colours keeps other text attributes', () => {
 test('braces in events are not interpreted as tags', () => {
   const event = {
     number: 1,
-    at: '2026-11-22T10:11:12Z',
+    at: new Date(new Date().setHours(10, 11, 12)).toISOString(),
     kind: 'bad',
     event: 'leg-failed',
     text: 'leg {red-fg}',
     fields: {},
   } as const;
-  expect(eventLines([event], 40, 5)).toBe('10:11:12 {red-fg}leg (red-fg){/}');
-  expect(eventLines([event], 12, 5)).toBe('10:11:12 {red-fg}le…{/}');
+  const lineFor = (width: number) => eventLines({ events: [event], status: null }, width, 5, LOOK);
+  expect(lineFor(40)).toBe(`${tag('faint')}10:11:12{/} ${tag('bad')}leg (red-fg){/}`);
+  expect(lineFor(12)).toContain('le…{/}');
 });
 
 test('the summary shows health and progress, and a sign where it is cut', () => {
@@ -125,12 +131,10 @@ test('the summary shows health and progress, and a sign where it is cut', () => 
     bytesPerSecond: 1048576,
     etaSeconds: 32,
   };
-  const attention = { status: '64 regions out of sync, recovery is running', action: '' };
+  const verdict = { ...RUNNING.verdict, text: `${'Recovery runs. '.repeat(3)}All data is safe.` };
   const status = { ...RUNNING, health: 'degraded', activity: 'recovering', recovery } as const;
   const lineFor = (width: number) =>
-    summaryLine({ ...status, attention }, width).replaceAll(/[{][^}]*[}]/g, '');
-  expect(lineFor(100)).toBe(
-    'm0  RECOVERING  50.0 %, 1 MiB/s, 0:00:32 left  64 regions out of sync, recovery is running',
-  );
-  expect(lineFor(60)).toBe('m0  RECOVERING  50.0 %, 1 MiB/s, 0:00:32 left  64 regions o…');
+    summaryLines({ ...status, verdict }, width, LOOK).replaceAll(/[{][^}]*[}]/g, '');
+  expect(lineFor(80)).toBe(` m0  RECOVERING  50.0 %  1 MiB/s  0:00:32 left\n ${verdict.text}`);
+  expect(lineFor(60)).toMatch(/\n.{59}…$/);
 });

@@ -42,8 +42,9 @@ afterAll(async () => {
  * All boxes are shown. In a narrow chart the newest values replace the title after some seconds.
  */
 const COMPLETE = [
-  /(Throughput|read [\d.]+, write [\d.]+)[\s\S]*(latency|p50 [\d.]+, p99 [\d.]+)[\s\S]*In sync/,
-  /In sync[\s\S]*Regions[\s\S]*[■·] clean 2,048[\s\S]*Legs[\s\S]*Events[\s\S]*queue[\s\S]*m {2}OK/,
+  /(Throughput|read [\d.]+, write [\d.]+)[\s\S]*(latency|median [\d.]+, p99 [\d.]+)[\s\S]*In sync/,
+  /In sync[\s\S]*Regions[\s\S]*[■·.] clean 2,048[\s\S]*Legs[\s\S]*Events[\s\S]*queue/,
+  /m {2}OK.*\n All data is safe/,
   /a\.img/,
   /b\.img/,
 ];
@@ -80,6 +81,16 @@ test('with NO_COLOR the output has no colours', async () => {
   expect(
     sequences.filter((parameters) => /(^|;)(3\d|4\d|9\d|10\d)(;|$)/.test(parameters ?? '')),
   ).toEqual([]);
+});
+
+test('without UTF-8 it draws ASCII, and a light background changes its colours', async () => {
+  const screen = open(80, 24, { LC_ALL: 'C' });
+  await screen.until(...COMPLETE);
+  const colourOfHealth = () => screen.terminal.buffer.active.getLine(0)?.getCell(4)?.getFgColor();
+  const onDark = colourOfHealth();
+  screen.send('\x1b]11;rgb:ffff/ffff/ffff\x1b\\');
+  await screen.until(...COMPLETE, () => colourOfHealth() !== onDark);
+  expect(screen.output).toMatch(/^\p{ASCII}*$/u);
 });
 
 test('an unexpected error is printed after the terminal was restored', async () => {

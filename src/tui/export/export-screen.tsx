@@ -147,10 +147,11 @@ export async function exportOverview(
     { ...options, directory },
     async (changed, dashboard) => {
       dashboard.showOverview(true);
-      const isComplete = (): boolean =>
-        dashboard.overview?.isComplete === true &&
-        (dashboard.overview.rows.length === 0 ||
-          dashboard.watch.snapshot.connection !== 'connecting');
+      const isComplete = (): boolean => {
+        const { connection, samples } = dashboard.watch.snapshot;
+        const isRead = connection === 'open' ? samples.length >= LIVE_SAMPLES_MIN : connection !== 'connecting';
+        return dashboard.overview?.isComplete === true && (isRead || dashboard.overview.selected === '');
+      };
       while (!isComplete()) await changed();
     },
   );

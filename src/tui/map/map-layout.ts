@@ -61,7 +61,7 @@ export class MapLayout {
   }
 
   #placeTile(slot: number, column: number, row: number, { width, height }: Tile): void {
-    const gap = width > 2 && height > 2 ? 1 : 0;
+    const gap = width > 2 && height > 1 ? 1 : 0;
     const left = column * width;
     for (let y = row * height; y < (row + 1) * height - gap; y += 1) {
       this.slotAtDot.fill(slot, y * this.width + left, y * this.width + left + width - gap);

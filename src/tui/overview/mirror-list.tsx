@@ -6,6 +6,7 @@ import type { Dashboard } from '../dashboard.ts';
 import { formatPercent, truncateEnd } from '../format-values.ts';
 import { borderColour, textColour } from '../ink-colours.ts';
 import { ProgressBar } from '../panels/panel.tsx';
+import { listHeight } from '../screen-layout.ts';
 import type { MirrorRow } from './mirror-row.ts';
 import type { Overview } from './overview.ts';
 
@@ -23,28 +24,30 @@ const TITLES = {
   backup: 'LAST BACKUP',
 } as const;
 type Column = keyof typeof TITLES;
-/** In the order of the screen. `bar`: 0 if there is no room for it. */
-type Widths = Readonly<Record<Column | 'bar', number>>;
+/** `bar`: 0 if there is no room for it. */
+type Widths = Readonly<Record<Column | 'bar' | 'gap', number>>;
 
 const COLUMNS = Object.keys(TITLES) as Column[];
-const GAP = '  ';
+const GAP_MIN = 2;
+const INDENT = 3;
 const PERCENT_WIDTH = 7;
 const BAR_MIN = 10;
 const FLEXIBLE_WIDTH_MIN = 6;
 
 export function MirrorList({ dashboard, overview }: ListProps) {
-  const { columns, map } = dashboard.layout;
+  const { columns } = dashboard.layout;
   const { first, pitch, rows } = overview.page();
   const widths = columnWidths(overview.rows, columns - 4);
   const { length } = overview.rows;
   const part = rows.length < length ? ` ${first + 1}–${first + rows.length} of ${length}` : '';
-  const titles = COLUMNS.map((column) => toCell(TITLES[column], column, widths) + GAP).join('');
+  const gap = ' '.repeat(widths.gap);
+  const titles = COLUMNS.map((column) => toCell(TITLES[column], column, widths)).join(gap);
   return (
     <>
       <Summary dashboard={dashboard} overview={overview} />
       <Box
         width={columns}
-        height={map.y - 1}
+        height={listHeight(dashboard.layout)}
         flexShrink={0}
         flexDirection="column"
         paddingX={1}
@@ -55,7 +58,7 @@ export function MirrorList({ dashboard, overview }: ListProps) {
           <Text bold {...textColour(dashboard, 'accent')}>{` Mirrors${part} `}</Text>
         </Box>
         <Text wrap="truncate" {...textColour(dashboard, 'faint')}>
-          {widths.bar === 0 ? titles.trimEnd() : `${titles}IN SYNC`}
+          {widths.bar === 0 ? titles : `${titles}${gap}IN SYNC`}
         </Text>
         {length === 0 ? <Text>There is no mirror.</Text> : null}
         {rows.map((row) => (
@@ -97,11 +100,11 @@ interface RowProps {
 }
 
 function Row({ dashboard, row, widths, isSelected }: RowProps) {
-  const { meaning } = row.health;
   const name = toCell(row.name, 'name', widths);
   const { layout, settings } = dashboard;
-  const width = layout.columns - 4;
-  const sentence = padStart(row.sentence, Math.min(width, GAP.length + widthOf(row.sentence)));
+  const width = layout.columns - 2;
+  const gap = ' '.repeat(widths.gap);
+  const sentence = padStart(row.sentence, Math.min(width, INDENT + widthOf(row.sentence)));
   const step = row.step && `  ${settings.traits.ascii ? '->' : '→'} ${row.step}`;
   const [, ...facts] = COLUMNS as ['name', ...Exclude<Column, 'name'>[]];
   return (
@@ -115,20 +118,21 @@ function Row({ dashboard, row, widths, isSelected }: RowProps) {
             bold={column === 'health'}
             {...textColour(dashboard, row[column].meaning)}
           >
-            {GAP + toCell(row[column].text, column, widths)}
+            {gap + toCell(row[column].text, column, widths)}
           </Text>
         ))}
         {widths.bar === 0 ? null : (
           <>
-            {`${GAP}${padStart(formatPercent(row.inSync), PERCENT_WIDTH)} `}
-            <ProgressBar dashboard={dashboard} share={row.inSync} width={widths.bar} />
+            {`${gap}${padStart(formatPercent(row.inSync), PERCENT_WIDTH)} `}
+            <ProgressBar dashboard={dashboard} share={row.inSync} width={widths.bar} meaning={row.health.meaning} />
           </>
         )}
       </Text>
-      <Text wrap="truncate">
-        <Text {...textColour(dashboard, meaning === 'good' ? 'faint' : meaning)}>{sentence}</Text>
+      {/* The longest sentence needs the margins at 80 columns. */}
+      <Box marginX={-1}><Text wrap="truncate">
+        <Text {...textColour(dashboard, row.meaning)}>{sentence}</Text>
         {widthOf(sentence + step) <= width ? step : ''}
-      </Text>
+      </Text></Box>
     </>
   );
 }
@@ -139,21 +143,19 @@ function toCell(text: string, column: Column, widths: Widths): string {
 
 /** Each column is as wide as its texts. If that is too much, the name and the place are cut. */
 function columnWidths(rows: readonly MirrorRow[], width: number): Widths {
-  const widths = { name: 0, health: 0, size: 0, where: 0, check: 0, backup: 0, bar: 0 };
+  const widths = { name: 0, health: 0, size: 0, where: 0, check: 0, backup: 0 };
   for (const column of COLUMNS) {
     const texts = rows.map((row) => (column === 'name' ? row.name : row[column].text));
     widths[column] = Math.max(...[TITLES[column], ...texts].map(widthOf));
   }
-  let free = COLUMNS.reduce(
-    (rest, column) => rest - widths[column] - GAP.length,
-    width + GAP.length,
-  );
+  const gaps = COLUMNS.length - 1;
+  let free = COLUMNS.reduce((rest, column) => rest - widths[column], width - gaps * GAP_MIN);
   for (; free < 0 && Math.max(widths.name, widths.where) > FLEXIBLE_WIDTH_MIN; free += 1) {
     widths[widths.name > widths.where ? 'name' : 'where'] -= 1;
   }
-  // Half of the free space widens the columns.
-  const extra = Math.max(0, Math.floor(free / 2 / COLUMNS.length));
-  for (const column of COLUMNS) widths[column === 'size' ? 'name' : column] += extra;
-  const bar = free - extra * COLUMNS.length - GAP.length - PERCENT_WIDTH - 1;
-  return { ...widths, bar: bar < BAR_MIN ? 0 : bar };
+  // Half of the free space widens the gaps.
+  const extra = Math.max(0, Math.floor(free / 2 / gaps));
+  const gap = GAP_MIN + extra;
+  const bar = free - extra * gaps - gap - PERCENT_WIDTH - 1;
+  return { ...widths, gap, bar: bar < BAR_MIN ? 0 : bar };
 }

@@ -7,7 +7,7 @@ import type { MirrorStatus, ObservedStatus } from '../../schema/status/mirror-st
 import { formatFaultState, formatInactive } from '../../status/format-activity.ts';
 import { UNKNOWN } from '../format-values.ts';
 import type { Meaning } from '../ink-colours.ts';
-import { conditionOf } from '../mirror-condition.ts';
+import { conditionOf, meaningOfVerdict } from '../mirror-condition.ts';
 import { lastBackup, lastCheck, type Phrase } from '../panels/backup-texts.ts';
 import { doneShare } from '../watch/recovery-estimate.ts';
 
@@ -27,6 +27,8 @@ export interface MirrorRow {
   readonly inSync: number | null;
   /** Whether the data is safe. */
   readonly sentence: string;
+  /** The colour of the sentence; faint if all is well. */
+  readonly meaning: Meaning;
   /** What to do first; may be empty. */
   readonly step: string;
 }
@@ -50,18 +52,20 @@ export function compareRows(one: MirrorRow, other: MirrorRow): number {
 export function statusRow(answer: ListedStatus): MirrorRow {
   const status = printableValue(answer);
   const { text, meaning } = conditionOf(status);
+  const answered = meaningOfVerdict(status);
   const backup = lastBackup(status);
   const hasBackupTrouble = backup.meaning === 'bad' || backup.meaning === 'warning';
   return {
     name: answer.name,
     health: { text: text.split(',')[0] ?? '', meaning },
-    rank: RANKS[meaning] ?? (hasBackupTrouble ? RANK_OF_BACKUP_TROUBLE : RANK_OF_HEALTHY),
+    rank: RANKS[answered] ?? RANKS[meaning] ?? (hasBackupTrouble ? RANK_OF_BACKUP_TROUBLE : RANK_OF_HEALTHY),
     size: { text: formatBytes(status.sizeBytes), meaning: null },
     where: whereActive(status),
     check: lastCheck(status),
     backup,
     inSync: doneShare(status.recovery),
     sentence: status.verdict.text,
+    meaning: answered === 'good' ? 'faint' : answered,
     step: status.verdict.step,
   };
 }
@@ -92,23 +96,25 @@ export function unreadRow(name: string): MirrorRow {
     backup: NOT_KNOWN,
     inSync: null,
     sentence: 'Reading its status.',
+    meaning: 'faint',
     step: '',
   };
 }
 
 export function faultRow(name: string, fault: MirrorError): MirrorRow {
   const health: Phrase = { text: formatFaultState(fault), meaning: 'bad' };
-  return { ...unreadRow(name), health, rank: RANK_OF_SILENT, sentence: printable(fault.message) };
+  return { ...unreadRow(name), health, rank: RANK_OF_SILENT, meaning: 'bad', sentence: printable(fault.message) };
 }
 
-/** A mirror that is slow to report a problem keeps that row, so that the list does not flicker. */
+/** A mirror that has said something worse, or that nothing is known, keeps that row. */
 export function silentRow(last: MirrorRow): MirrorRow {
-  if (last.rank <= RANK_OF_SILENT) return last;
+  if (last.rank <= RANK_OF_SILENT || last.health.text === 'UNKNOWN') return last;
   return {
     ...unreadRow(last.name),
     health: { text: 'UNKNOWN', meaning: 'faint' },
     rank: RANK_OF_SILENT,
     size: last.size,
+    meaning: 'warning',
     sentence: 'It does not answer, so it is not known whether the data is safe.',
   };
 }

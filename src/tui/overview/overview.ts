@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import type { Dashboard } from '../dashboard.ts';
+import { listHeight } from '../screen-layout.ts';
 import { NO_MIRROR, type StateDirectory } from '../state-directory.ts';
 import type { Source } from '../watch/mirror-watch.ts';
 import {
@@ -109,9 +110,9 @@ export class Overview {
 
   /** The mirrors that fit on the screen, which include the selected one. `pitch`: rows for each. */
   page(): { first: number; pitch: number; rows: readonly MirrorRow[] } {
-    const { map, rows } = this.#dashboard.layout;
-    const pitch = this.#pitch(rows);
-    const count = Math.floor((map.y - 1 - FRAME_ROWS) / pitch);
+    const { layout } = this.#dashboard;
+    const pitch = this.#pitch(layout.rows);
+    const count = Math.floor((listHeight(layout) - FRAME_ROWS) / pitch);
     const index = this.#selectedIndex;
     const wanted = Math.max(this.#first, index - count + 1);
     this.#first = Math.max(0, Math.min(wanted, index, this.rows.length - count));

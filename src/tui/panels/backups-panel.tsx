@@ -10,7 +10,7 @@ import type { PanelProps } from './panel.tsx';
 
 type Line = readonly [label: string, phrase: Phrase];
 
-const LABEL_WIDTH = 12;
+const LABEL_WIDTH = 13;
 
 export function BackupsPanel({ dashboard, status, width, height }: PanelProps): ReactNode {
   const lines = linesOf(status, width - LABEL_WIDTH, Date.now());

@@ -2,18 +2,14 @@
 import { Text } from 'ink';
 import type { EngineEvent } from '../../schema/event.ts';
 import type { Dashboard } from '../dashboard.ts';
-import { formatEventTime, shortenLegPaths } from '../format-values.ts';
-import { type Meaning, textColour } from '../ink-colours.ts';
+import { formatEventTime, shortenLegPaths, wrapText } from '../format-values.ts';
+import { textColour } from '../ink-colours.ts';
+import { meaningOfEvent } from '../mirror-condition.ts';
 import type { PanelProps } from './panel.tsx';
 
-const MEANING_OF: Readonly<Record<EngineEvent['kind'], Meaning | null>> = {
-  good: 'good',
-  plain: null,
-  warning: 'warning',
-  bad: 'bad',
-};
+const TIME_WIDTH = 9;
 
-export function EventsPanel({ dashboard, status, height }: PanelProps) {
+export function EventsPanel({ dashboard, status, width, height }: PanelProps) {
   const { eventFilter, scrolls } = dashboard;
   const matching = findEvents(dashboard);
   const end = matching.length - Math.min(scrolls.events, Math.max(0, matching.length - height));
@@ -22,12 +18,22 @@ export function EventsPanel({ dashboard, status, height }: PanelProps) {
     const text = eventFilter === '' ? 'No events.' : `No event contains "${eventFilter}".`;
     return <Text {...textColour(dashboard, 'faint')}>{text}</Text>;
   }
-  return events.map(({ number, at, kind, text }) => (
-    <Text key={number} wrap="truncate">
-      <Text {...textColour(dashboard, 'faint')}>{`${formatEventTime(at)} `}</Text>
-      <Text {...textColour(dashboard, MEANING_OF[kind])}>{shortenLegPaths(text, status)}</Text>
-    </Text>
-  ));
+  let spareRows = height - events.length;
+  // The newest events get the spare rows for the rest of their text.
+  const rows = events.toReversed().map((event) => {
+    const text = shortenLegPaths(event.text, status);
+    const wrapped = wrapText(text, width - TIME_WIDTH);
+    const lines = wrapped.length - 1 <= spareRows ? wrapped : [text];
+    spareRows -= lines.length - 1;
+    return lines.map((line, row) => (
+      // biome-ignore lint/suspicious/noArrayIndexKey: a line is identified by its row
+      <Text key={`${event.number} ${row}`} wrap="truncate">
+        <Text {...textColour(dashboard, 'faint')}>{(row === 0 ? formatEventTime(event.at) : '').padEnd(TIME_WIDTH)}</Text>
+        <Text {...textColour(dashboard, meaningOfEvent(event))}>{line}</Text>
+      </Text>
+    ));
+  });
+  return rows.toReversed().flat();
 }
 
 function findEvents({ watch, eventFilter }: Dashboard): readonly EngineEvent[] {

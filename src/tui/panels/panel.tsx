@@ -148,14 +148,16 @@ interface ProgressBarProps {
   /** From 0 to 1; null: unknown, the bar is empty. */
   readonly share: number | null;
   readonly width: number;
+  /** Default: good when it is full. */
+  readonly meaning?: Meaning | null;
 }
 
-export function ProgressBar({ dashboard, share, width }: ProgressBarProps) {
+export function ProgressBar({ dashboard, share, width, meaning }: ProgressBarProps) {
   const full = share === null ? 0 : Math.floor(share * width);
   const [done, left] = dashboard.settings.traits.ascii ? ['=', '-'] : ['━', '─'];
   return (
     <>
-      <Text {...textColour(dashboard, share === 1 ? 'good' : 'accent')}>{done.repeat(full)}</Text>
+      <Text {...textColour(dashboard, meaning ?? (share === 1 ? 'good' : 'accent'))}>{done.repeat(full)}</Text>
       <Text {...textColour(dashboard, 'faint')}>{left.repeat(width - full)}</Text>
     </>
   );

@@ -98,8 +98,8 @@ const WHILE_DEGRADED: readonly Session[] = [
   },
   {
     args: ['tui'],
-    columns: 110,
-    rows: 30,
+    columns: 130,
+    rows: 44,
     shots: [{ name: 'mirrors', wanted: /Mirrors[\s\S]*home +OK[\s\S]*[⡀-⣿]{4}/ }],
   },
 ];
