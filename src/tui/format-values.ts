@@ -134,6 +134,7 @@ const ASCII: readonly (readonly [RegExp, string])[] = [
 export function toAscii(text: string): string {
   return text.replaceAll(
     /\P{ASCII}/gu,
-    (character) => ASCII.find(([like]) => like.test(character))?.[1] ?? '?'.repeat(widthOf(character)),
+    (character) =>
+      ASCII.find(([like]) => like.test(character))?.[1] ?? '?'.repeat(widthOf(character)),
   );
 }

@@ -30,10 +30,12 @@ export function conditionOf(status: MirrorStatus, isInactive = false): Condition
   };
 }
 
-/** A change of health has the colour of the new health. */
-export function meaningOfEvent({ event, kind, fields: { health } }: EngineEvent): Meaning | null {
-  if (event === 'health-changed' && health === 'degraded') return MEANING_OF.degraded;
-  return kind === 'plain' ? null : kind;
+/** The colour of the sentence that says whether the data is safe. */
+export function meaningOfVerdict(status: MirrorStatus): Meaning {
+  const { safety, step } = status.verdict;
+  if (safety === 'lost' || safety === 'at-risk' || status.health === 'failed') return 'bad';
+  if (safety === 'unknown') return 'warning';
+  return onlyRecovers(status) ? 'accent' : step === '' ? 'good' : 'warning';
 }
 
 const MEANING_OF: Readonly<Record<MirrorStatus['health'], Meaning>> = {
@@ -42,3 +44,16 @@ const MEANING_OF: Readonly<Record<MirrorStatus['health'], Meaning>> = {
   failed: 'bad',
   unknown: 'faint',
 };
+
+/** A change of health has the colour of the new health. */
+export function meaningOfEvent({ event, kind, fields: { health } }: EngineEvent): Meaning | null {
+  if (event === 'health-changed' && health === 'degraded') return MEANING_OF.degraded;
+  return kind === 'plain' ? null : kind;
+}
+
+/** The counts of errors say which operation has failed. */
+export function formatLegState({ state, cause }: LegStatus): string {
+  if (state === 'out') return 'offline';
+  if (state === 'unknown' && cause !== null) return 'unusable';
+  return state.endsWith('-failed') ? 'failing' : state;
+}

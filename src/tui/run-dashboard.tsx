@@ -29,8 +29,8 @@ import { overlayRect } from './overlays/overlay-layout.ts';
 import { leaveHost } from './overlays/quit-questions.ts';
 import { handleMouse } from './terminal/mouse.ts';
 import { type KeyboardStream, TerminalInput } from './terminal/terminal-input.ts';
-import { themeFor } from './theme.ts';
 import { withWrite } from './terminal/terminal-traits.ts';
+import { themeFor } from './theme.ts';
 import { MirrorWatch, type Source } from './watch/mirror-watch.ts';
 
 const CLEAR_SCREEN = '\x1b[2J\x1b[H';
@@ -84,7 +84,9 @@ export function runDashboard(
     exportScreen: (file) => exportScreen(dashboard, file),
     setMouse: (isOn) => output.write(isOn ? MOUSE_ON : MOUSE_OFF),
     openWallboard: () =>
-      void suspension.run(() => options.openWallboard(dashboard.watch.source.name, dashboard.map.theme.name)),
+      void suspension.run(() =>
+        options.openWallboard(dashboard.watch.source.name, dashboard.map.theme.name),
+      ),
   });
   const suspension = new TerminalSuspension(dashboard, input, output, painter);
   const flushed = (): Promise<void> => instance.waitUntilRenderFlush();
@@ -128,7 +130,12 @@ export function runDashboard(
   return { dashboard, ended, stop, fail, flushed };
 }
 
-function listenToTerminal(dashboard: Dashboard, input: TerminalInput, output: ScreenStream, options: RunOptions): void {
+function listenToTerminal(
+  dashboard: Dashboard,
+  input: TerminalInput,
+  output: ScreenStream,
+  options: RunOptions,
+): void {
   input.onMouse = (event) => handleMouse(dashboard, event);
   dashboard.isMouseOn = options.mouse;
   if (options.mouse) output.write(MOUSE_ON);
@@ -288,7 +295,12 @@ class TerminalSuspension {
   #isSuspended = false;
   #hasEnded = false;
 
-  constructor(dashboard: Dashboard, input: TerminalInput, output: NodeJS.WriteStream, painter: Painter) {
+  constructor(
+    dashboard: Dashboard,
+    input: TerminalInput,
+    output: NodeJS.WriteStream,
+    painter: Painter,
+  ) {
     this.#input = input;
     this.#dashboard = dashboard;
     this.#output = output;

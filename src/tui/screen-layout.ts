@@ -115,10 +115,19 @@ const LIST_MAP_ROWS = 8;
 const MAP_HEADING_ROWS = 2;
 
 /** The list gets the rows that it needs; the map and the panels of the selected mirror the rest. */
-export function layOutOverview(columns: number, rows: number, listRows: number, needs: MapNeeds): ScreenLayout {
+export function layOutOverview(
+  columns: number,
+  rows: number,
+  listRows: number,
+  needs: MapNeeds,
+): ScreenLayout {
   const spare = rows - 1 - listRows - KEY_ROWS;
-  const hasMap = columns >= COLUMNS_MIN && spare >= MAP_HEADING_ROWS + LIST_MAP_ROWS + 2 * LIST_PANEL_ROWS_MIN + 1;
-  const height = hasMap ? neededRows(needs.regionCount, columns, LIST_MAP_ROWS, needs.usesGlyphs) + 1 : 0;
+  const hasMap =
+    columns >= COLUMNS_MIN &&
+    spare >= MAP_HEADING_ROWS + LIST_MAP_ROWS + 2 * LIST_PANEL_ROWS_MIN + 1;
+  const height = hasMap
+    ? neededRows(needs.regionCount, columns, LIST_MAP_ROWS, needs.usesGlyphs) + 1
+    : 0;
   const mapRows = hasMap ? MAP_HEADING_ROWS + height : 0;
   const free = spare >= STRIP_ROWS_MIN ? spare - mapRows : 0;
   const panelRows = free >= LIST_PANEL_ROWS_MIN + STRIP_ROWS_MIN ? 1 : 0;

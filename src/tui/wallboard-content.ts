@@ -27,7 +27,12 @@ import { colourCode, glyphOf, glyphStyles } from './map/cell-styles.ts';
 import { fitItems, formatItem, stateItems } from './map/legend.ts';
 import { MapCanvas } from './map/map-canvas.ts';
 import { Painter } from './map/painter.ts';
-import { conditionOf, formatLegState, meaningOfEvent, meaningOfVerdict } from './mirror-condition.ts';
+import {
+  conditionOf,
+  formatLegState,
+  meaningOfEvent,
+  meaningOfVerdict,
+} from './mirror-condition.ts';
 import type { TerminalTraits } from './terminal/terminal-traits.ts';
 import { type Theme, toHex } from './theme.ts';
 import type { Snapshot } from './watch/mirror-watch.ts';
@@ -62,7 +67,9 @@ export interface Look {
 
 /** Text in the colour that the dashboard has for this meaning. */
 export function tagged(text: string, meaning: Meaning | null, { theme }: Look): string {
-  return meaning === null ? escapeTags(text) : `{${toHex(theme[meaning])}-fg}${escapeTags(text)}{/}`;
+  return meaning === null
+    ? escapeTags(text)
+    : `{${toHex(theme[meaning])}-fg}${escapeTags(text)}{/}`;
 }
 
 const LEGS_HEIGHT_MIN = 6;
@@ -165,12 +172,20 @@ function loadLine(sample: LegSample | undefined, width: number, look: Look): str
 
 const TIME_WIDTH = 9;
 
-export function eventLines({ events, status }: Pick<Snapshot, 'events' | 'status'>, width: number, height: number, look: Look): string {
+export function eventLines(
+  { events, status }: Pick<Snapshot, 'events' | 'status'>,
+  width: number,
+  height: number,
+  look: Look,
+): string {
   return events
     .slice(-height)
     .map((event) => {
       const { at, text } = event;
-      const visible = truncateEnd(shortenLegPaths(text, status ?? { legs: [] }), width - TIME_WIDTH);
+      const visible = truncateEnd(
+        shortenLegPaths(text, status ?? { legs: [] }),
+        width - TIME_WIDTH,
+      );
       return `${tagged(formatEventTime(at), 'faint', look)} ${tagged(visible, meaningOfEvent(event), look)}`;
     })
     .join('\n');
@@ -183,7 +198,9 @@ export function summaryLines(status: MirrorStatus, width: number, look: Look): s
   const { text: condition, meaning } = conditionOf(status, !status.active);
   const done = formatPercent(doneShare(recovery) ?? 0);
   const progress = `${done}  ${formatRate(recovery.bytesPerSecond)}  ${formatEta(recovery.etaSeconds)} left`;
-  const rest = recovery.active ? truncateEnd(progress, width - name.length - condition.length - 5) : '';
+  const rest = recovery.active
+    ? truncateEnd(progress, width - name.length - condition.length - 5)
+    : '';
   return [
     ` {bold}${escapeTags(name)}  ${tagged(condition, meaning, look)}  ${rest}`,
     ` ${tagged(truncateEnd(verdict.text, width - 1), meaningOfVerdict(status), look)}`,

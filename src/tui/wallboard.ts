@@ -14,10 +14,10 @@ import { EXIT, type ExitCode } from '../core/errors.ts';
 import { toAscii, truncateEnd, UNKNOWN } from './format-values.ts';
 import type { Meaning } from './ink-colours.ts';
 import { conditionOf } from './mirror-condition.ts';
-import { TerminalInput } from './terminal/terminal-input.ts';
-import { type Rgb, type Theme, themeFor, toHex } from './theme.ts';
 import { chartScale } from './panels/area-chart.ts';
+import { TerminalInput } from './terminal/terminal-input.ts';
 import { type TerminalTraits, type ThemeChoice, withWrite } from './terminal/terminal-traits.ts';
+import { type Rgb, type Theme, themeFor, toHex } from './theme.ts';
 import type { Box, Look, WallboardLayout } from './wallboard-content.ts';
 import {
   COLUMNS_MIN,
@@ -40,7 +40,11 @@ const BORDER = 2;
 /** Least height of a chart with five labels at its axis. */
 const TALL_CHART = 12;
 
-export async function runWallboard(source: Source, traits: TerminalTraits, { theme, asksBackground }: ThemeChoice): Promise<ExitCode> {
+export async function runWallboard(
+  source: Source,
+  traits: TerminalTraits,
+  { theme, asksBackground }: ThemeChoice,
+): Promise<ExitCode> {
   Object.assign(process.env, { NCURSES_NO_UTF8_ACS: '1' });
   const input = new TerminalInput(process.stdin);
   const screen = blessed.screen({
@@ -89,7 +93,10 @@ export async function runWallboard(source: Source, traits: TerminalTraits, { the
   return EXIT.ok;
 }
 
-function outputFor({ depth, ascii }: TerminalTraits, output: NodeJS.WriteStream): NodeJS.WriteStream {
+function outputFor(
+  { depth, ascii }: TerminalTraits,
+  output: NodeJS.WriteStream,
+): NodeJS.WriteStream {
   return withWrite(output, (text, ...rest) => {
     const plain = depth === 0 ? removeColours(text) : text;
     return output.write(ascii ? toAscii(plain) : plain, ...rest);
@@ -176,7 +183,11 @@ class Wallboard {
     const last = shown.at(-1);
     if (last === undefined || shown.length < 2) return;
     const x = shown.map(({ at }) => formatAge(last.at - at));
-    const series = (title: string, meaning: Meaning, select: (sample: Sample) => number | null) => ({
+    const series = (
+      title: string,
+      meaning: Meaning,
+      select: (sample: Sample) => number | null,
+    ) => ({
       ...{ title, x, y: shown.map((sample) => select(sample) ?? 0) },
       style: { line: this.#look.theme[meaning] },
       newest: latest === null ? null : select(latest),

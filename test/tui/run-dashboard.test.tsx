@@ -119,8 +119,7 @@ test('changes of the map do not overwrite an open overlay', async () => {
   engine.status = { ...engine.status, health: 'degraded' };
   engine.states.fill(1);
   const after = await dashboard.until(/DEGRADED[\s\S]*D[|].*zoom in.*[|]D/);
-  const helpOf = (lines: string[]) =>
-    lines.map((line) => line.slice(3, -3)).slice(4, 16);
+  const helpOf = (lines: string[]) => lines.map((line) => line.slice(3, -3)).slice(4, 16);
   expect(helpOf(after)).toEqual(helpOf(before));
 });
 
@@ -232,7 +231,9 @@ test('v shows which leg is out of sync in each region of the map', async () => {
 });
 
 test('a light background selects the light theme', async () => {
-  const terminal = new DashboardOnTerminal(new ScriptedEngine(100), 80, 24, { asksBackground: true });
+  const terminal = new DashboardOnTerminal(new ScriptedEngine(100), 80, 24, {
+    asksBackground: true,
+  });
   await terminal.until(/OK/);
   terminal.press('\x1b]11;rgb:ffff/ffff/ffff\x07\x1b[?1;2cq');
   await terminal.run.ended;

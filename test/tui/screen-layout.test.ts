@@ -16,27 +16,39 @@ const screens = fc.record({
 
 test('the map has no empty row, and the panels fill the rest of the screen', () => {
   fc.assert(
-    fc.property(screens, fc.integer({ min: 5, max: 90 }), ({ columns, rows, focused, needs }, list) => {
-      for (const layout of [layOutScreen(columns, rows, 'all', needs), layOutOverview(columns, rows, list, needs)]) {
-        const { y, height } = layout.map;
-        const panels = placePanels(layout, focused).flat();
-        const area = panels.reduce((sum, { rect }) => sum + rect.width * rect.height, 0);
-        expect(area).toBe(columns * (rows - 1 - y - height));
-        if (height === 0) continue;
-        const count = needs.regionCount;
-        const dots = dotsPerCell(count, columns, height - 1, needs.usesGlyphs);
-        const map = new MapLayout({ first: 0, count }, columns, (height - 1) * dots, 'linear');
-        const lastRow = Math.floor(map.slotAtDot.findLastIndex((slot) => slot !== NO_SLOT) / columns);
-        // One row of dots may be the gap below the last tiles.
-        expect(Math.ceil((lastRow + 2) / dots)).toBeGreaterThanOrEqual(height - 1);
-      }
-    }),
+    fc.property(
+      screens,
+      fc.integer({ min: 5, max: 90 }),
+      ({ columns, rows, focused, needs }, list) => {
+        for (const layout of [
+          layOutScreen(columns, rows, 'all', needs),
+          layOutOverview(columns, rows, list, needs),
+        ]) {
+          const { y, height } = layout.map;
+          const panels = placePanels(layout, focused).flat();
+          const area = panels.reduce((sum, { rect }) => sum + rect.width * rect.height, 0);
+          expect(area).toBe(columns * (rows - 1 - y - height));
+          if (height === 0) continue;
+          const count = needs.regionCount;
+          const dots = dotsPerCell(count, columns, height - 1, needs.usesGlyphs);
+          const map = new MapLayout({ first: 0, count }, columns, (height - 1) * dots, 'linear');
+          const lastRow = Math.floor(
+            map.slotAtDot.findLastIndex((slot) => slot !== NO_SLOT) / columns,
+          );
+          // One row of dots may be the gap below the last tiles.
+          expect(Math.ceil((lastRow + 2) / dots)).toBeGreaterThanOrEqual(height - 1);
+        }
+      },
+    ),
   );
 });
 
 test('at 80×24 a healthy mirror shows events and backups, and another one a larger map', () => {
   const shown = (isCalm: boolean) =>
-    placePanels(layOutScreen(80, 24, 'all', { regionCount: 80_000, isCalm, usesGlyphs: false }), 'legs')
+    placePanels(
+      layOutScreen(80, 24, 'all', { regionCount: 80_000, isCalm, usesGlyphs: false }),
+      'legs',
+    )
       .flat()
       .map(({ name }) => name);
   expect(shown(true)).toEqual(['legs', 'traffic', 'events', 'backups']);

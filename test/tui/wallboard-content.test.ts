@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { stripVTControlCharacters } from 'node:util';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { DEFAULT_THEME, toHex } from '../../src/tui/theme.ts';
 import {
   eventLines,
   layOutWallboard,
@@ -10,13 +12,13 @@ import {
   removeColours,
   summaryLines,
 } from '../../src/tui/wallboard-content.ts';
-import { DEFAULT_THEME, toHex } from '../../src/tui/theme.ts';
 import { RegionMap } from '../../src/tui/watch/region-states.ts';
 import { RUNNING } from '../schema/status/mirror-status-example.ts';
 
 const lookOf = (depth: 0 | 16 | 256) => ({ theme: DEFAULT_THEME, traits: { depth, ascii: false } });
 const LOOK = lookOf(256);
-const tag = (meaning: 'good' | 'bad' | 'accent' | 'faint') => `{${toHex(DEFAULT_THEME[meaning])}-fg}`;
+const tag = (meaning: 'good' | 'bad' | 'accent' | 'faint') =>
+  `{${toHex(DEFAULT_THEME[meaning])}-fg}`;
 
 test('the boxes cover the screen without overlaps at every size', () => {
   fc.assert(
@@ -45,8 +47,7 @@ test('the small map shows a single region that is out of sync, with and without 
   const changes = { version: 1, regionCount: 1000, writes: [], missing: [], differing: [] };
   regionMap.apply({ ...changes, states: [500, 1, 2] }, 1, { changed: () => {} });
   const linesFor = (depth: 0 | 256) =>
-    // biome-ignore lint/suspicious/noControlCharactersInRegex: escape sequences
-    regionLines(regionMap, 10, 2, lookOf(depth)).map((line) => line.replaceAll(/\x1b\[[\d;]*m/g, ''));
+    regionLines(regionMap, 10, 2, lookOf(depth)).map(stripVTControlCharacters);
   expect(linesFor(256)).toEqual(['          ', '●         ']);
   expect(linesFor(0)).toEqual(['··········', 'x·········']);
 });
@@ -82,7 +83,9 @@ test('the load of a leg fits into one line at every width', () => {
 test('the legend shows the states that occur, as many as fit', () => {
   const counts = { inSyncRegions: 127, dirtyRegions: 9, recoverableRegions: 1 };
   const status = { ...RUNNING, ...counts };
-  expect(legendLine(status, 80, lookOf(0))).toBe('· clean 118  D dirty 9  W writing  X out of sync 1');
+  expect(legendLine(status, 80, lookOf(0))).toBe(
+    '· clean 118  D dirty 9  W writing  X out of sync 1',
+  );
   expect(legendLine(status, 30, lookOf(0))).toBe('D dirty 9  X out of sync 1');
   expect(legendLine(status, 30, lookOf(16))).toBe(
     '\x1b[33m■\x1b[0m dirty 9  \x1b[35m■\x1b[0m out of sync 1',

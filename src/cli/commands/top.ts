@@ -2,10 +2,10 @@
 
 import { Mirror } from '../../mirror/mirror.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
+import { chooseTheme, terminalTraits } from '../../tui/terminal/terminal-traits.ts';
 import { chooseMirror, daemonSource, statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
 import { LOOK_FLAGS } from '../dashboard/open-dashboard.ts';
-import { chooseTheme, terminalTraits } from '../../tui/terminal/terminal-traits.ts';
 import { requireTerminal } from '../environment.ts';
 
 export const command: Command = {
@@ -33,7 +33,10 @@ export const command: Command = {
     readDefinition(paths, name);
     const { runWallboard } = await import('../../tui/wallboard.ts');
     const { env } = environment;
-    const traits = terminalTraits(env, { noColour: flags.has('no-color'), ascii: flags.has('ascii') });
+    const traits = terminalTraits(env, {
+      noColour: flags.has('no-color'),
+      ascii: flags.has('ascii'),
+    });
     const source = daemonSource(new Mirror(paths, name, environment));
     return await runWallboard(source, traits, chooseTheme(env, traits, flags.value('theme')));
   },

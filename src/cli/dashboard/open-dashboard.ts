@@ -80,11 +80,15 @@ export async function openDashboard(
     return await untilClosed(startScreenReader(source, { ...common, print }), closeSignal);
   }
   const { startDashboard } = await import('../../tui/run-dashboard.tsx');
-  const look = [...(traits.ascii ? ['--ascii'] : []), ...(traits.depth === 0 ? ['--no-color'] : [])];
+  const look = [
+    ...(traits.ascii ? ['--ascii'] : []),
+    ...(traits.depth === 0 ? ['--no-color'] : []),
+  ];
   const run = startDashboard(source, options.slow ?? false, {
     ...common,
     mouse: options.mouse ?? true,
-    openWallboard: (name, themeName) => runMirrorctl(['top', name, `--theme=${themeName}`, ...look, ...stateDirArguments(stateDir)]),
+    openWallboard: (name, themeName) =>
+      runMirrorctl(['top', name, `--theme=${themeName}`, ...look, ...stateDirArguments(stateDir)]),
   });
   options.onOpen?.(run.dashboard);
   await untilClosed(run, closeSignal);

@@ -149,8 +149,11 @@ export async function exportOverview(
       dashboard.showOverview(true);
       const isComplete = (): boolean => {
         const { connection, samples } = dashboard.watch.snapshot;
-        const isRead = connection === 'open' ? samples.length >= LIVE_SAMPLES_MIN : connection !== 'connecting';
-        return dashboard.overview?.isComplete === true && (isRead || dashboard.overview.selected === '');
+        const isRead =
+          connection === 'open' ? samples.length >= LIVE_SAMPLES_MIN : connection !== 'connecting';
+        return (
+          dashboard.overview?.isComplete === true && (isRead || dashboard.overview.selected === '')
+        );
       };
       while (!isComplete()) await changed();
     },

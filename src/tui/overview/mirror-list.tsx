@@ -124,15 +124,22 @@ function Row({ dashboard, row, widths, isSelected }: RowProps) {
         {widths.bar === 0 ? null : (
           <>
             {`${gap}${padStart(formatPercent(row.inSync), PERCENT_WIDTH)} `}
-            <ProgressBar dashboard={dashboard} share={row.inSync} width={widths.bar} meaning={row.health.meaning} />
+            <ProgressBar
+              dashboard={dashboard}
+              share={row.inSync}
+              width={widths.bar}
+              meaning={row.health.meaning}
+            />
           </>
         )}
       </Text>
       {/* The longest sentence needs the margins at 80 columns. */}
-      <Box marginX={-1}><Text wrap="truncate">
-        <Text {...textColour(dashboard, row.meaning)}>{sentence}</Text>
-        {widthOf(sentence + step) <= width ? step : ''}
-      </Text></Box>
+      <Box marginX={-1}>
+        <Text wrap="truncate">
+          <Text {...textColour(dashboard, row.meaning)}>{sentence}</Text>
+          {widthOf(sentence + step) <= width ? step : ''}
+        </Text>
+      </Box>
     </>
   );
 }

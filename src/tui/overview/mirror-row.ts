@@ -58,7 +58,10 @@ export function statusRow(answer: ListedStatus): MirrorRow {
   return {
     name: answer.name,
     health: { text: text.split(',')[0] ?? '', meaning },
-    rank: RANKS[answered] ?? RANKS[meaning] ?? (hasBackupTrouble ? RANK_OF_BACKUP_TROUBLE : RANK_OF_HEALTHY),
+    rank:
+      RANKS[answered] ??
+      RANKS[meaning] ??
+      (hasBackupTrouble ? RANK_OF_BACKUP_TROUBLE : RANK_OF_HEALTHY),
     size: { text: formatBytes(status.sizeBytes), meaning: null },
     where: whereActive(status),
     check: lastCheck(status),
@@ -103,7 +106,13 @@ export function unreadRow(name: string): MirrorRow {
 
 export function faultRow(name: string, fault: MirrorError): MirrorRow {
   const health: Phrase = { text: formatFaultState(fault), meaning: 'bad' };
-  return { ...unreadRow(name), health, rank: RANK_OF_SILENT, meaning: 'bad', sentence: printable(fault.message) };
+  return {
+    ...unreadRow(name),
+    health,
+    rank: RANK_OF_SILENT,
+    meaning: 'bad',
+    sentence: printable(fault.message),
+  };
 }
 
 /** A mirror that has said something worse, or that nothing is known, keeps that row. */

@@ -28,7 +28,9 @@ export function EventsPanel({ dashboard, status, width, height }: PanelProps) {
     return lines.map((line, row) => (
       // biome-ignore lint/suspicious/noArrayIndexKey: a line is identified by its row
       <Text key={`${event.number} ${row}`} wrap="truncate">
-        <Text {...textColour(dashboard, 'faint')}>{(row === 0 ? formatEventTime(event.at) : '').padEnd(TIME_WIDTH)}</Text>
+        <Text {...textColour(dashboard, 'faint')}>
+          {(row === 0 ? formatEventTime(event.at) : '').padEnd(TIME_WIDTH)}
+        </Text>
         <Text {...textColour(dashboard, meaningOfEvent(event))}>{line}</Text>
       </Text>
     ));

@@ -157,7 +157,9 @@ export function ProgressBar({ dashboard, share, width, meaning }: ProgressBarPro
   const [done, left] = dashboard.settings.traits.ascii ? ['=', '-'] : ['━', '─'];
   return (
     <>
-      <Text {...textColour(dashboard, meaning ?? (share === 1 ? 'good' : 'accent'))}>{done.repeat(full)}</Text>
+      <Text {...textColour(dashboard, meaning ?? (share === 1 ? 'good' : 'accent'))}>
+        {done.repeat(full)}
+      </Text>
       <Text {...textColour(dashboard, 'faint')}>{left.repeat(width - full)}</Text>
     </>
   );

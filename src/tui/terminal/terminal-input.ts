@@ -139,4 +139,3 @@ function parseReport(button: number, x: number, y: number, end: string): MouseEv
   if (end === 'm') return { kind: 'release', x, y };
   return { kind: (button & 32) === 0 ? 'press' : 'drag', x, y };
 }
-

@@ -43,7 +43,11 @@ export interface ThemeChoice {
 }
 
 /** `name`: the value of --theme. $COLORFGBG ends with the number of the background's colour. */
-export function chooseTheme(env: Environment, { depth }: TerminalTraits, name: string | null): ThemeChoice {
+export function chooseTheme(
+  env: Environment,
+  { depth }: TerminalTraits,
+  name: string | null,
+): ThemeChoice {
   const { COLORFGBG = '', TERM = '' } = env;
   return {
     theme: name === null ? themeFor(/;(7|9|1[0-5])$/.test(COLORFGBG)) : findTheme(name),
@@ -56,7 +60,9 @@ export function chooseTheme(env: Environment, { depth }: TerminalTraits, name: s
 export function isLightColour(colour: string): boolean | null {
   const parts = /^rgba?:([\da-f]{1,4})\/([\da-f]{1,4})\/([\da-f]{1,4})/i.exec(colour)?.slice(1);
   if (parts === undefined) return null;
-  const [red = 0, green = 0, blue = 0] = parts.map((part) => Number.parseInt(part, 16) / (16 ** part.length - 1));
+  const [red = 0, green = 0, blue = 0] = parts.map(
+    (part) => Number.parseInt(part, 16) / (16 ** part.length - 1),
+  );
   // The luma of ITU-R BT.601.
   return 0.299 * red + 0.587 * green + 0.114 * blue > 0.5;
 }

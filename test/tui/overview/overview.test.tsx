@@ -12,14 +12,29 @@ import { ScriptedEngine, stoppedClock } from '../scripted-engine.ts';
 const GONE = {
   health: 'degraded',
   attention: { status: 'b.img is gone', action: 'replace it' },
-  verdict: { safety: 'safe', legs: [0], problem: 'x', text: 'b.img is gone. All data is safe on a.img.', step: 'replace it' },
+  verdict: {
+    safety: 'safe',
+    legs: [0],
+    problem: 'x',
+    text: 'b.img is gone. All data is safe on a.img.',
+    step: 'replace it',
+  },
 } as const;
 const LOST = {
   health: 'failed',
-  verdict: { safety: 'lost', legs: [], problem: 'x', text: 'Data is lost.'.padEnd(77, '.') + '!', step: '' },
+  verdict: {
+    safety: 'lost',
+    legs: [],
+    problem: 'x',
+    text: `${'Data is lost.'.padEnd(77, '.')}!`,
+    step: '',
+  },
 } as const;
 
-const listed = (name: string, more = {}) => ({ name, status: { ...new ScriptedEngine(100).status, name, ...more } });
+const listed = (name: string, more = {}) => ({
+  name,
+  status: { ...new ScriptedEngine(100).status, name, ...more },
+});
 const without = (text: string) => new RegExp(`^(?![\\s\\S]*${text})`);
 
 /** The test decides when a round of questions begins. */
@@ -28,13 +43,16 @@ function directoryOf(mirrors: ScriptedDirectory['listed']) {
   directory.source = (name) => new ScriptedEngine(100, {}, name);
   const rounds = vi.spyOn(globalThis, 'setInterval');
   onTestFinished(() => rounds.mockRestore());
-  const nextRound = () => (rounds.mock.calls.findLast(([, ms]) => ms === 1500)?.[0] as () => void)();
+  const nextRound = () => rounds.mock.calls.findLast(([, ms]) => ms === 1500)?.[0]();
   return { directory, nextRound };
 }
 
 function open(mirrors: ScriptedDirectory['listed'], columns = 80, rows = 24) {
   const { directory, nextRound } = directoryOf(mirrors);
-  const terminal = new DashboardOnTerminal(NO_MIRROR, columns, rows, { directory, showMirrors: true });
+  const terminal = new DashboardOnTerminal(NO_MIRROR, columns, rows, {
+    directory,
+    showMirrors: true,
+  });
   return { terminal, directory, nextRound };
 }
 
@@ -125,7 +143,9 @@ test('a screen reader gets the list once, then its changes, and a number keeps i
   onTestFinished(() => reader.close());
   const until = (wanted: RegExp) =>
     vi.waitFor(() => expect(printed.join('\n')).toMatch(wanted), { ...WAIT_LIMIT, interval: 20 });
-  await until(/first\.\n1: b, degraded\. b\.img is gone\..*\n2: a, ok\..*\nType a number to open one\.$/);
+  await until(
+    /first\.\n1: b, degraded\. b\.img is gone\..*\n2: a, ok\..*\nType a number to open one\.$/,
+  );
   directory.listed = [listed('a', LOST)];
   nextRound();
   await until(/one\.\nb is no longer defined\.\n2: a, failed\. Data is lost.*$/);

@@ -29,7 +29,14 @@ export class PtyScreen {
       name: TERM,
       cols,
       rows,
-      env: { ...process.env, NO_COLOR: '', COLORTERM: 'truecolor', COLORFGBG: '', LC_ALL: 'C.UTF-8', ...env },
+      env: {
+        ...process.env,
+        NO_COLOR: '',
+        COLORTERM: 'truecolor',
+        COLORFGBG: '',
+        LC_ALL: 'C.UTF-8',
+        ...env,
+      },
     });
     this.#pty.onData((data) => {
       this.output += data;
