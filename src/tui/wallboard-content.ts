@@ -73,14 +73,25 @@ export function tagged(text: string, meaning: Meaning | null, { theme }: Look): 
 }
 
 const LEGS_HEIGHT_MIN = 6;
+const MIDDLE_HEIGHT_MIN = 7;
 const SUMMARY_HEIGHT = 2;
 
-export function layOutWallboard(columns: number, rows: number): WallboardLayout {
+/** The borders and the legend. */
+const REGIONS_EXTRA_ROWS = 3;
+
+/** `mapRows`: how many of the rows that it is offered the map fills; the events get the rest. */
+export function layOutWallboard(
+  columns: number,
+  rows: number,
+  mapRows = (_width: number, offered: number): number => offered,
+): WallboardLayout {
   const half = Math.floor(columns / 2);
-  const legsHeight = Math.max(LEGS_HEIGHT_MIN, Math.floor(rows / 5));
-  const middleHeight = Math.max(7, Math.floor(rows / 3));
-  const chartHeight = Math.max(3, rows - SUMMARY_HEIGHT - legsHeight - middleHeight);
   const inSyncWidth = Math.max(18, Math.floor(columns / 6));
+  const offered = Math.max(MIDDLE_HEIGHT_MIN, Math.floor(rows / 3));
+  const needed = mapRows(columns - inSyncWidth - 2, offered - REGIONS_EXTRA_ROWS);
+  const middleHeight = Math.max(MIDDLE_HEIGHT_MIN, needed + REGIONS_EXTRA_ROWS);
+  const legsHeight = Math.max(LEGS_HEIGHT_MIN, Math.floor(rows / 5)) + offered - middleHeight;
+  const chartHeight = Math.max(3, rows - SUMMARY_HEIGHT - legsHeight - middleHeight);
   const charts = { top: SUMMARY_HEIGHT, height: chartHeight };
   const middle = { top: charts.top + chartHeight, height: middleHeight };
   const bottom = { top: middle.top + middleHeight, height: legsHeight };

@@ -13,6 +13,7 @@ import contrib from 'blessed-contrib';
 import { EXIT, type ExitCode } from '../core/errors.ts';
 import { toAscii, truncateEnd, UNKNOWN } from './format-values.ts';
 import type { Meaning } from './ink-colours.ts';
+import { neededRows } from './map/map-layout.ts';
 import { conditionOf } from './mirror-condition.ts';
 import { chartScale } from './panels/area-chart.ts';
 import { TerminalInput } from './terminal/terminal-input.ts';
@@ -115,6 +116,8 @@ function suspend(screen: blessed.Widgets.Screen): void {
 class Wallboard {
   readonly #screen: blessed.Widgets.Screen;
   readonly #look: Look;
+  /** Null until the mirror has answered. */
+  #regionCount: number | null = null;
   readonly #throughput: contrib.Widgets.LineElement;
   readonly #latency: contrib.Widgets.LineElement;
   readonly #inSync: contrib.Widgets.DonutElement;
@@ -143,10 +146,15 @@ class Wallboard {
     for (const [name, widget] of Object.entries(this.#widgets())) {
       Object.assign(widget, layout[name as keyof WallboardLayout]);
     }
+    Object.assign(this.#inSync.options, donutSize(layout.inSync));
     for (const chart of [this.#throughput, this.#latency, this.#inSync]) chart.emit('attach');
   }
 
   draw({ snapshot, regionMap }: MirrorWatch): void {
+    if (regionMap !== null && regionMap.regionCount !== this.#regionCount) {
+      this.#regionCount = regionMap.regionCount;
+      this.resize();
+    }
     if (this.#isTooSmall()) return;
     const { status, latest, connectionError } = snapshot;
     const look = this.#look;
@@ -221,8 +229,17 @@ class Wallboard {
 
   #layOut(): WallboardLayout {
     const [columns, rows] = [Number(this.#screen.width), Number(this.#screen.height)];
+    const { depth, ascii } = this.#look.traits;
+    const mapRows = (width: number, offered: number): number =>
+      this.#regionCount === null
+        ? offered
+        : neededRows(this.#regionCount, width, offered, depth === 0 || ascii);
     // A chart throws if it has no room, even while it is hidden.
-    const layout = layOutWallboard(Math.max(columns, COLUMNS_MIN), Math.max(rows, ROWS_MIN));
+    const layout = layOutWallboard(
+      Math.max(columns, COLUMNS_MIN),
+      Math.max(rows, ROWS_MIN),
+      mapRows,
+    );
     return { ...layout, summary: layOutWallboard(columns, rows).summary };
   }
 
@@ -298,12 +315,15 @@ function chartOptions(label: string, box: Box, theme: Theme): contrib.Widgets.Li
   } as contrib.Widgets.LineOptions;
 }
 
+function donutSize({ width, height }: Box): { radius: number; arcWidth: number } {
+  const radius = Math.max(6, Math.min(height * 2 - 5, Math.floor(width / 2)));
+  return { radius, arcWidth: Math.max(2, Math.floor(radius / 4)) };
+}
+
 function donutOptions(box: Box, theme: Theme): contrib.Widgets.DonutOptions {
-  const radius = Math.max(6, Math.min(box.height * 2 - 5, Math.floor(box.width / 2)));
   return {
     ...boxOptions('In sync', box, theme),
-    radius,
-    arcWidth: Math.max(2, Math.floor(radius / 4)),
+    ...donutSize(box),
     remainColor: theme.regions.nosync.rgb,
     yPadding: 1,
     data: [],

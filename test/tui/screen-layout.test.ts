@@ -25,7 +25,7 @@ test('the map has no empty row, and the panels fill the rest of the screen', () 
           layOutOverview(columns, rows, list, needs),
         ]) {
           const { y, height } = layout.map;
-          const panels = placePanels(layout, focused).flat();
+          const panels = placePanels(layout, focused, PANELS).flat();
           const area = panels.reduce((sum, { rect }) => sum + rect.width * rect.height, 0);
           expect(area).toBe(columns * (rows - 1 - y - height));
           if (height === 0) continue;
@@ -48,6 +48,7 @@ test('at 80×24 a healthy mirror shows events and backups, and another one a lar
     placePanels(
       layOutScreen(80, 24, 'all', { regionCount: 80_000, isCalm, usesGlyphs: false }),
       'legs',
+      PANELS.filter((name) => name !== 'machines'),
     )
       .flat()
       .map(({ name }) => name);
