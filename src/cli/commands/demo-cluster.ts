@@ -42,17 +42,11 @@ const POLL_MS = 250;
 /** For the dashboard: 1,024 regions, whose recovery can be watched. */
 const WATCHED_FLAGS = ['--region-size', '64k', '--yes'];
 /** Without kept extents, the marks show where a host writes. */
-const WATCHED_SETTINGS = ['throttle=4MiB/s', 'keep-marked=0'];
+const WATCHED_SETTINGS = ['throttle=3MiB/s', 'keep-marked=0'];
 const BATCH_PAUSE_MS = 100;
 const READING_MS = 4_000;
-const AREAS: Readonly<Record<Host, Workload['areas']>> = {
-  host1: [
-    [0.25, 0.28],
-    [0.45, 0.48],
-    [0.66, 0.69],
-  ],
-  host2: [[0.9, 0.93]],
-};
+/** Where the hosts write: host1 at first ahead of recovery, and then behind it. */
+const AREAS = { ahead: [0.34, 0.53, 0.73], behind: [0.08, 0.28], own: [0.92] } as const;
 
 type Host = 'host1' | 'host2';
 type Leg = 'a' | 'b';
@@ -94,6 +88,7 @@ export class ClusterDemo {
     await this.#command('host1', 'create', NAME, first.uri, second.uri, ...log);
     await this.#command('host2', 'import', NAME, this.#etcdUri);
     const dying = await this.#activate('host1', isWatched);
+    if (isWatched) await this.#command('host1', 'recovery', 'pause', NAME);
     const workload = await this.#activate('host2', isWatched);
     if (isWatched) await this.#showRecovery(dying, workload, [first.uri, second.uri]);
     await Promise.all([this.#writeFor(dying), this.#writeFor(workload)]);
@@ -124,7 +119,8 @@ export class ClusterDemo {
 
   /** Opens the dashboard of host2, whose recovery meets the writes of host1. */
   async #showRecovery(other: Workload, own: Workload, legs: readonly string[]): Promise<void> {
-    [other.areas, own.areas] = [AREAS.host1, AREAS.host2];
+    [other.areas, own.areas] = [AREAS.ahead, AREAS.own];
+    await Promise.all([other.writeBatch(), own.writeBatch()]);
     const { nodes } = await this.#statusOf('host2');
     const members = this.#etcdUri.replace('etcd://', '').split(',');
     const cast = {
@@ -137,18 +133,13 @@ export class ClusterDemo {
     const paths = this.#pathsOf('host2');
     const source = daemonSource(new Mirror(paths, NAME, this.#environment));
     await this.#screen.open(this.#flags, source, cast, { ...paths, table: this.#table });
-    this.#say('both hosts write, and mark their regions in etcd first');
-    await Promise.all([this.#writeFor(other), this.#writeFor(own)]);
-    await this.#command('host2', 'recovery', 'resume', NAME);
     this.#say('host2 claims and copies regions, and goes around the marks of host1');
     const share = ({ inSyncRegions, regionCount }: MirrorStatus) =>
       (inSyncRegions ?? 0) / regionCount;
-    await this.#until((status) => share(status) > 0.88, other, own);
+    await this.#until((status) => share(status) > 0.8, other, own);
+    await Promise.all([this.#writeFor(other), this.#writeFor(own)]);
     this.#say('host1 writes elsewhere and clears those marks, so host2 copies the rest');
-    other.areas = [
-      [0.1, 0.15],
-      [0.36, 0.4],
-    ];
+    other.areas = AREAS.behind;
     await this.#until((status) => share(status) === 1, other, own);
   }
 
@@ -265,7 +256,6 @@ export class ClusterDemo {
   async #activate(host: Host, isWatched: boolean): Promise<Workload> {
     if (isWatched) await this.#command(host, 'set', NAME, ...WATCHED_SETTINGS);
     await this.#command(host, 'activate', NAME, '--shared', '--detach');
-    if (isWatched) await this.#command(host, 'recovery', 'pause', NAME);
     this.#active.set(host, (await this.#statusOf(host)).pid as number);
     return await Workload.connect(this.#nbd(host), NAME, host === 'host1' ? 'even' : 'odd');
   }

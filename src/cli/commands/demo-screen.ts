@@ -86,17 +86,12 @@ function withCast(source: Source, cast: Cast): Source {
 
 function recast(answer: ControlAnswer, { hosts, addresses }: Cast): ControlAnswer {
   if (!('status' in answer || 'events' in answer)) return answer;
-  // The dashboard is that of host2, so events about another machine mean host1.
-  const names = [
-    ...addresses,
-    [`"text":"${hostname()}: `, '"text":"host1: '],
-    [`"text":"${hostname()} `, '"text":"host1 '],
-  ] as const;
-  const line = names.reduce(
-    (text, [real, shown]) => text.replaceAll(real, shown),
-    JSON.stringify(answer),
-  );
-  return JSON.parse(line, (_, value) =>
-    hosts.has(value?.node) ? { ...value, host: hosts.get(value.node) } : value,
-  );
+  let line = JSON.stringify(answer);
+  for (const [real, shown] of addresses) line = line.replaceAll(real, shown);
+  return JSON.parse(line, (key, value) => {
+    if (hosts.has(value?.node)) return { ...value, host: hosts.get(value.node) };
+    if (typeof value !== 'string' || (key !== 'text' && key !== 'status')) return value;
+    // The dashboard is that of host2, so a sentence about another machine means host1.
+    return value.replaceAll(/[\w-]+(\.[\w-]+)*/g, (word) => (word === hostname() ? 'host1' : word));
+  });
 }

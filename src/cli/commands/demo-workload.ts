@@ -88,8 +88,8 @@ type Pattern = 'random' | 'moving' | 'even' | 'odd';
  * never writes a block twice, so the last write to each block is known.
  */
 export class Workload {
-  /** The parts of the mirror that `even` and `odd` write, in shares of its size. */
-  areas: readonly (readonly [from: number, to: number])[] = [[0, 1]];
+  /** Where the areas begin that `even` and `odd` write, in shares of the size; none: anywhere. */
+  areas: readonly number[] = [];
   readonly #client: NbdClient;
   readonly #pattern: Pattern;
   /** Block → the number in its last acknowledged write. */
@@ -144,8 +144,8 @@ export class Workload {
 
   #pickBlock(index: number, blocks: number): number {
     if (this.#pattern === 'even' || this.#pattern === 'odd') {
-      const [from = 0, to = 1] = this.areas[index % this.areas.length] ?? [];
-      const share = from + Math.random() * (to - from);
+      const from = this.areas[index % this.areas.length];
+      const share = from === undefined ? Math.random() : from + Math.random() * WINDOW_SHARE;
       return 2 * Math.floor((share * blocks) / 2) + Number(this.#pattern === 'odd');
     }
     const isRandom = index === 0 && this.#batches % RANDOM_EVERY === 0;

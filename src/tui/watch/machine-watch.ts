@@ -38,7 +38,7 @@ export const USE = {
 const PAUSE_MS_MIN = 200;
 const PAUSE_MS_MAX = 5_000;
 /** The clients of the mirror need etcd too, so the pause is this many times as long as the read. */
-const PAUSES_PER_READ = 9;
+const PAUSES_PER_READ = 4;
 const COMPARED_REGIONS = 1024;
 
 export class MachineWatch {
