@@ -1,9 +1,16 @@
 /** Colour properties for ink's components, by meaning; empty on terminals without colours. */
-import type { Dashboard } from './dashboard.ts';
+
 import { themeColourOf } from './map/cell-styles.ts';
-import { toHex } from './theme.ts';
+import type { TerminalTraits } from './terminal/terminal-traits.ts';
+import { type Theme, toHex } from './theme.ts';
 
 export type Meaning = 'accent' | 'good' | 'warning' | 'bad' | 'faint' | 'reads' | 'writes';
+
+/** The parts of the dashboard that decide its colours. */
+interface Coloured {
+  readonly settings: { readonly traits: TerminalTraits };
+  readonly map: { readonly theme: Theme };
+}
 
 const ANSI_NAMES: Readonly<Record<Meaning, string>> = {
   accent: 'cyan',
@@ -16,20 +23,20 @@ const ANSI_NAMES: Readonly<Record<Meaning, string>> = {
 };
 
 /** Properties for `<Text>`. */
-export function textColour(dashboard: Dashboard, meaning: Meaning | null): { color?: string } {
+export function textColour(dashboard: Coloured, meaning: Meaning | null): { color?: string } {
   const { depth } = dashboard.settings.traits;
   if (depth === 0 || meaning === null) return {};
   return { color: depth === 16 ? ANSI_NAMES[meaning] : toHex(dashboard.map.theme[meaning]) };
 }
 
 /** Properties for `<Box>`. */
-export function borderColour(dashboard: Dashboard, meaning: Meaning): { borderColor?: string } {
+export function borderColour(dashboard: Coloured, meaning: Meaning): { borderColor?: string } {
   const { color } = textColour(dashboard, meaning);
   return color === undefined ? {} : { borderColor: color };
 }
 
 /** The colour that the map uses for a map colour, for the legend. */
-export function legendColour(dashboard: Dashboard, mapColour: number): { color?: string } {
+export function legendColour(dashboard: Coloured, mapColour: number): { color?: string } {
   const { depth } = dashboard.settings.traits;
   const colour = depth === 0 ? null : themeColourOf(dashboard.map.theme, mapColour);
   if (colour === null) return {};

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { describeMirror } from '../../src/tui/screen-reader.ts';
+import { DEFAULT_THEME } from '../../src/tui/theme.ts';
 import { legLines } from '../../src/tui/wallboard-content.ts';
 import { RUNNING } from '../schema/status/mirror-status-example.ts';
 import { DashboardOnTerminal } from './dashboard-on-terminal.tsx';
@@ -62,7 +63,8 @@ test('the first screen of a large mirror shows its kept extents', async () => {
 });
 
 test('the wallboard and a screen reader have the checksum errors of a leg', () => {
-  expect(legLines({ ...RUNNING, ...DAMAGED }, [], 60)).toMatch(/b\.img .* 3 errors/);
+  const look = { theme: DEFAULT_THEME, traits: { depth: 0, ascii: true } } as const;
+  expect(legLines({ ...RUNNING, ...DAMAGED }, [], 60, look)).toMatch(/b\.img .* 3 errors/);
   const spoken = describeMirror(dashboardIn({ status: DAMAGED }).watch.snapshot, 'm0').join(' ');
   expect(spoken).toContain('with 3 checksum errors');
   expect(spoken).toContain('Checksums cover 75 percent.');

@@ -7,8 +7,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
-import type { Dashboard } from '../dashboard.ts';
-import { listHeight } from '../screen-layout.ts';
+import { listHeight, type ScreenLayout } from '../screen-layout.ts';
 import { NO_MIRROR, type StateDirectory } from '../state-directory.ts';
 import type { Source } from '../watch/mirror-watch.ts';
 import {
@@ -28,6 +27,18 @@ const FIRST_ROW = 3;
 /** The edges of the frame and the titles. */
 const FRAME_ROWS = 3;
 
+/** What the overview uses of the dashboard. */
+interface OverviewOwner {
+  readonly watch: { readonly source: Source };
+  readonly settings: { readonly showMirrors?: boolean };
+  readonly layout: ScreenLayout;
+  readonly overlay: object | null;
+  showMirror(source: Source): void;
+  showOverview(isShown: boolean): void;
+  showMessage(text: string, isError: boolean): void;
+  changed(): void;
+}
+
 interface Entry {
   row: MirrorRow;
   /** The round of the question that is still open; null: there is none. */
@@ -39,7 +50,7 @@ export class Overview {
   rows: readonly MirrorRow[] = [];
   /** All mirrors have answered, or have had a round to do so. */
   isSettled = false;
-  readonly #dashboard: Dashboard;
+  readonly #dashboard: OverviewOwner;
   readonly #directory: StateDirectory;
   /** What was shown before. */
   readonly #origin: Source;
@@ -50,7 +61,7 @@ export class Overview {
   #round = 0;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(dashboard: Dashboard, directory: StateDirectory) {
+  constructor(dashboard: OverviewOwner, directory: StateDirectory) {
     this.#dashboard = dashboard;
     this.#directory = directory;
     this.#origin = dashboard.watch.source;

@@ -293,7 +293,7 @@ test('Esc, Ctrl-C and q ask before they stop a rollback, also if they are repeat
     await press(key, /partly old/, /s: stop it now/, /any other key: let it finish/);
     await press(key, /esc: stop it/);
   }
-  await press('J\x03', /partly old/, /s: stop it and quit/);
+  await press('J\x03', /partly\W+old/, /s: stop it and quit/);
   await press('\x03J', /esc: stop it/);
   expect([job.isCancelled, quit.mock.calls]).toEqual([false, []]);
   await press('\x1b', /stop it now/);
