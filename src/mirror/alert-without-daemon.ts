@@ -240,15 +240,15 @@ function explainMissingDaemon(
   hasCrashed: boolean,
 ): Condition | null {
   if (status instanceof MirrorError) return withoutDaemon(status.message, status.advice);
-  const { waiting, active, pid, health, attention } = status;
+  const { waiting, active, pid, health, attention, verdict } = status;
   if (waiting !== null) {
     const cause = `its activation waits ${waiting.reason}`;
     return waiting.kind === 'machine'
       ? null
-      : withoutDaemon(cause, stepsOrText(waiting.advice, waiting.action));
+      : withoutDaemon(cause, stepsOrText(waiting.advice, waiting.action), verdict);
   }
   if (pid !== null) {
-    return health === 'unknown' ? withoutDaemon(attention.status, status.advice) : null;
+    return health === 'unknown' ? withoutDaemon(attention.status, status.advice, verdict) : null;
   }
   if (active && !hasCrashed) return null;
   const cause = [
@@ -259,7 +259,7 @@ function explainMissingDaemon(
     step('', command`mirrorctl activate ${name} --detach`),
     step('to end these alerts: ', command`mirrorctl deactivate ${name}`),
   ];
-  return withoutDaemon(cause.filter((text) => text !== '').join('; '), action);
+  return withoutDaemon(cause.filter((text) => text !== '').join('; '), action, verdict);
 }
 
 async function sendIfDue(

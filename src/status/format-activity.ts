@@ -1,5 +1,6 @@
 /** The words for the state of a mirror that the lists of the command line and the dashboard share. */
 import { EXIT, type MirrorError } from '../core/errors.ts';
+import { formatLocalTime } from '../io/local-time.ts';
 import { isUnknown, type MirrorStatus } from '../schema/status/mirror-status.ts';
 
 export function formatActivity(status: MirrorStatus): string {
@@ -14,4 +15,9 @@ export function formatInactive(status: MirrorStatus): string {
 /** For a mirror whose status cannot be read. */
 export function formatFaultState({ exitCode }: Pick<MirrorError, 'exitCode'>): string {
   return exitCode === EXIT.badConfig ? 'INVALID' : 'UNKNOWN';
+}
+
+/** `at`: RFC 3339. What is no time is shown as it is. */
+export function localTimeOf(at: string): string {
+  return Number.isNaN(Date.parse(at)) ? at : formatLocalTime(new Date(at));
 }

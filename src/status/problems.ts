@@ -61,7 +61,7 @@ interface Row<Source, Seen> {
   readonly id: string;
   /** One sentence for administrators. */
   readonly meaning: string;
-  /** What has happened, in at most 35 columns; see `News`. A finding may have a more exact one. */
+  /** What has happened, in at most 34 columns; see `News`. A finding may have a more exact one. */
   readonly headline: string;
   /** Stands in for the first step of the advice, if there is none or it does not fit into a line. */
   readonly step: string;

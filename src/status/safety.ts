@@ -18,26 +18,30 @@ import { NOT_KNOWN, type Safety } from '../schema/status/verdict.ts';
 import { areAllDeleted } from './leg-problem.ts';
 import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
 
-const atRisk = (reason: string): Safety => ({
-  safety: 'at-risk',
-  sentence: `Data is at risk: ${reason}.`,
-});
+export const RISKS = {
+  rollback: 'Data is at risk: it is half old, half new.',
+  deleted: 'Data is at risk: only the daemon has it.',
+  incomplete: 'Data is at risk: no good leg has it all.',
+  differing: 'Data is at risk: any leg may be wrong.',
+};
+
+const atRisk = (sentence: string): Safety => ({ safety: 'at-risk', sentence });
 
 export function judgeSafety(seen: Observation): Safety {
   if (isOutOfDate(seen)) return NOT_KNOWN;
   const lost = bytesIn(findLostBytes(seen));
   if (lost > 0)
     return { safety: 'lost', sentence: `Data is lost: ${formatBytes(lost)} cannot be read.` };
-  if (seen.interruptedRollback !== null) return atRisk('it is half old, half new');
+  if (seen.interruptedRollback !== null) return atRisk(RISKS.rollback);
   if (seen.source === 'daemon' && areAllDeleted(seen.engine.inSync, seen.targets))
-    return atRisk('only the daemon has it');
+    return atRisk(RISKS.deleted);
   if (seen.source === 'store' && !seen.plan.ok && seen.canServe) return NOT_KNOWN;
   const complete = seen.source === 'daemon' ? completeWhileActive(seen) : completeAtStart(seen);
   const records = seen.damage.legs.map(({ damage }) => damage);
   const legs = complete.filter((leg) => records[leg] !== undefined && !namesBytes(records[leg]));
-  if (legs.length === 0) return atRisk('no good leg has it all');
+  if (legs.length === 0) return atRisk(RISKS.incomplete);
   const known = { definition: seen.definition, legs: seen.damage.legs, disputed: seen.mismatches };
-  if (undecidedBytes(known).length > 0) return atRisk('any leg may be wrong');
+  if (undecidedBytes(known).length > 0) return atRisk(RISKS.differing);
   return isUnconfirmed(seen) ? NOT_KNOWN : { safety: 'safe', legs };
 }
 

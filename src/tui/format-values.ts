@@ -3,6 +3,7 @@
 import * as sizes from '../core/sizes.ts';
 import { endOf, startOf, widthOf } from '../core/text-width.ts';
 import type { BackupStatus } from '../schema/backup-record.ts';
+import { withShortNames } from '../schema/leg-names.ts';
 import type { CheckSchedule } from '../schema/status/hooks-and-schedule.ts';
 import { isUnknown, type MirrorStatus } from '../schema/status/mirror-status.ts';
 
@@ -87,19 +88,22 @@ export function truncateEnd(text: string, width: number): string {
   return widthOf(text) <= width ? text : `${startOf(text, width - 1)}…`;
 }
 
+/** The last region may be shorter than the others. */
+export function formatRegionBytes(
+  regions: number,
+  { regionSizeBytes, sizeBytes }: Pick<MirrorStatus, 'regionSizeBytes' | 'sizeBytes'>,
+): string {
+  return regions === 0 ? '0' : sizes.formatBytes(Math.min(regions * regionSizeBytes, sizeBytes));
+}
+
 export function baseName(path: string): string {
   const [, remote] = /^nbds?(?:\+unix)?:\/\/\/?([^?]*)/.exec(path) ?? [];
   return remote ?? path.slice(path.lastIndexOf('/') + 1);
 }
 
-/** Replaces the paths of legs by their file names if these are unique. Not for commands. */
+/** Not for commands. */
 export function shortenLegPaths(text: string, { legs }: Pick<MirrorStatus, 'legs'>): string {
-  const names = legs.map(({ path }) => baseName(path));
-  if (new Set(names).size < names.length) return text;
-  return legs.reduce((short, { path }) => {
-    const whole = new RegExp(`(?<![\\w.])${path.replaceAll(/\W/g, '\\$&')}(?!\\.?[\\w/-])`, 'g');
-    return short.replaceAll(whole, () => baseName(path));
-  }, text);
+  return withShortNames(text, legs);
 }
 
 /** Breaks lines at spaces where possible. */

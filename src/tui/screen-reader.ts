@@ -272,6 +272,7 @@ export function describeMirror(snapshot: Snapshot, name: string): string[] {
   if (name === '') return ['No mirror is open; type actions or mirrors.'];
   if (status === null) return [`Connecting to the engine of ${name}.`];
   return [
+    ...describeVerdict(status),
     describeHealth(status),
     ...(snapshot.stored === null
       ? []
@@ -304,6 +305,7 @@ function describeChange(before: Snapshot, after: Snapshot, name: string): string
   const isSameProgress = old === null || progressStep(old) === progressStep(status);
   return [
     ...describeNewEvents(before, after),
+    ...(old?.verdict.text === status.verdict.text ? [] : describeVerdict(status)),
     ...(isSameHealth ? [] : [describeHealth(status)]),
     ...(attentionWithoutNumbers(old) === attentionWithoutNumbers(status)
       ? []
@@ -318,6 +320,10 @@ function describeChange(before: Snapshot, after: Snapshot, name: string): string
 function describeNewEvents(before: Snapshot, after: Snapshot): string[] {
   const last = before.events.at(-1)?.number ?? 0;
   return after.events.filter(({ number }) => number > last).map(({ text }) => toSentence(text));
+}
+
+function describeVerdict({ verdict: { text, step } }: MirrorStatus): string[] {
+  return [text, ...(step === '' ? [] : [`Next: ${step}.`])];
 }
 
 function describeHealth({ name, health, activity }: MirrorStatus): string {

@@ -33,7 +33,7 @@ test('a crash is an alert, and stays in the status of a healthy mirror until it 
   }
   await mirror.do('deactivate', 'm');
   expect(await mirror.do('status', 'm', '--check')).toMatch(
-    /incident: \S+ the previous .*\(2 times\)/,
+    /incident: \S+ \S+ the previous .*\(2 times\)/,
   );
   await mirror.do('acknowledge', 'm', '--dry-run');
   expect(await kindsOf(mirror)).toEqual(['2 crash']);

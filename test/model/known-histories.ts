@@ -9,6 +9,7 @@ const SUMMED = `${TWO} --checksums`;
 const BACKED_UP = `${TWO}; set m backups=on read-policy=primary`;
 
 export const KNOWN_HISTORIES = {
+  'a leg that has missed a write is not called safe on its return': `${TWO}; ${ACTIVATE}; leg fail m b; write 0+4k; recovery pause m; leg clear m b`,
   'a crash during a copy keeps a failing primary from the right leg': `${SUMMED}; damage a 0+36k; ${ACTIVATE}; check m; recovery pause m; leg add m c; crash; ${ACTIVATE}; sleep 1`,
   'after a crash the other leg takes over': `${TWO}; ${ACTIVATE}; sleep 6; write 0+48k; crash; ${ACTIVATE} --throttle 1B/s; leave a; read 0+48k; write 0+4k`,
   'a leg that fails after a crash is detached when it is replaced': `${SUMMED} --log core; leg add m c; ${ACTIVATE}; crash; ${ACTIVATE}; leave c; leg replace m c d; sleep 10; mend 0`,

@@ -367,6 +367,7 @@ export class Oracle {
     if (isRemoval) this.#loseSumsWithoutGoodLeg();
     if (status.active && status.health === 'ok') this.#refuseForgotten();
     this.#refuseFalseAlarm();
+    this.#refuseFalseComfort();
     this.#dropUselessHints();
     this.#learn();
     if (!status.active) this.#restart();
@@ -377,6 +378,27 @@ export class Oracle {
     if (this.status.checksums?.healingStopped && !this.#legs.some(({ hadDamage }) => hadDamage)) {
       throw new Violation('advice', 'healing has stopped, although no leg was ever damaged');
     }
+  }
+
+  /** Each leg that the verdict names has all data, except for damage that nothing has met. */
+  #refuseFalseComfort(): void {
+    const { verdict } = this.status;
+    if (verdict.safety !== 'safe') return;
+    const named = this.#legs.filter((_, index) => verdict.legs.includes(index));
+    if (named.length === 0) throw new Violation('verdict', `no leg is named: ${verdict.text}`);
+    for (const leg of named) {
+      const lacked = this.#sectors.find((sector) => this.#isKnownToLack(leg, sector));
+      if (lacked === undefined) continue;
+      const truth = `at byte ${lacked.offset} ${this.#describe(lacked)}`;
+      throw new Violation('verdict', `"${verdict.text}", but ${truth}`);
+    }
+  }
+
+  #isKnownToLack(leg: Leg, sector: Sector): boolean {
+    const value = this.#valueOn(leg, sector);
+    if (isRight(sector, value) || sector.block.doubts.has(value)) return false;
+    if (Number.isNaN(value)) return leg.reported.has(sector);
+    return !isDamage(value) || this.#known.has(value);
   }
 
   /** A replacement that was complete has ended before the step could find any damage. */

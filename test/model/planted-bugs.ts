@@ -26,6 +26,16 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     history: 'a crash during a copy keeps a failing primary from the right leg',
     check: 'last copy',
   },
+  'the verdict names every leg that is online': {
+    patches: [{ text: '(engine.current ?? engine.inSync)', by: 'engine.online' }],
+    history: 'a leg that has missed a write is not called safe on its return',
+    check: 'verdict',
+  },
+  'the verdict ignores the record of damage': {
+    patches: [{ text: '!namesBytes(records[leg])', by: 'true' }],
+    history: 'the only right leg is not dropped unasked',
+    check: 'verdict',
+  },
   'a crash leaves the other legs behind': {
     patches: [{ text: 'const current = findCurrent(start, range);', by: 'const current = 0;' }],
     history: 'after a crash the other leg takes over',

@@ -467,6 +467,6 @@ export class Run {
 const pathOf = (leg: string): string => path.resolve(HOME, leg);
 
 const damageIn = ({ legs }: MirrorStatus): string =>
-  JSON.stringify(legs.map(({ damagedRanges }) => damagedRanges));
+  JSON.stringify(legs.map(({ damagedRanges, damage }) => [damagedRanges, damage?.unreadable]));
 
 const isRefused = ({ exitCode }: Command): boolean => (exitCode ?? EXIT.ok) > EXIT.findings;

@@ -63,6 +63,7 @@ export type Check =
   | 'wrong read'
   | 'no service'
   | 'advice'
+  | 'verdict'
   | 'backup'
   | 'not compared'
   | 'evidence'

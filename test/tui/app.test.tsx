@@ -207,7 +207,7 @@ test('w shows a problem and its advice in full, if the screen cuts them off', as
   const attention = { status: '/data/b.img is slow', action: texts.join('; ') };
   const advice = texts.map((text) => ({ text, command: null, sentence: text, commands: [] }));
   const { app } = openApp(new ScriptedEngine(100, { attention, advice }));
-  await app.until(/… \(w: more\)/);
+  await app.until(/Press w for details/);
   app.press('w');
   await app.until(
     /What is wrong[\s\S]* b\.img is slow[\s\S]* to give up: mirrorctl recovery skip m0/,

@@ -41,7 +41,7 @@ test('the screen shows damaged and healed regions, errors, coverage and the last
     /^\.\.H\.\.!\.{74}$/m,
     /H healed 1 +! damaged 1/,
     /checksums cover 75\.0 %/,
-    /STATE +ERR CKSUM NOSYNC[\s\S]*b\.img +alive +0 +3 +0/,
+    /STATE +ERRORS +TO SYNC[\s\S]*b\.img +alive +3 +0/,
     /last check 3 days ago/,
     /S +settings/,
   );

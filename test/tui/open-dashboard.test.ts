@@ -164,7 +164,9 @@ test('--screen-reader prints sentences and works in a pipe', async () => {
   }
   const { exitCode, stdout } = await reader;
   expect(exitCode).toBe(0);
-  expect(stdout).toMatch(/^Watching m\.[^\n]*\nm is ok\.\n(Leg \d, .*\n){2}The log, /);
+  expect(stdout).toMatch(
+    /^Watching m\.[^\n]*\nAll data is safe on a\.img and b\.img\.\nm is ok\.\n(Leg \d, .*\n){2}The log, /,
+  );
   expect(stdout).toMatch(/\nThere is no command xyzzy; help lists them\.$/);
   expect(stdout).not.toContain('\u001b');
 });

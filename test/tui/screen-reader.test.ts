@@ -61,6 +61,7 @@ test('the mirror is described at the start and on Enter', async () => {
   await reader.until(/^Watching m0/);
   const lines = await reader.until(/^The log/);
   expect(lines).toEqual([
+    'All data is safe on a.img and b.img.',
     'm0 is degraded and recovering.',
     '58 regions are out of sync.',
     'What to do: wait.',

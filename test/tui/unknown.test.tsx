@@ -21,7 +21,7 @@ test('a mirror whose etcd does not answer may be active elsewhere', () => {
 
 test('without an answer, the recovery panel has neither an inactive mirror nor 0 regions', () => {
   const text = textOfPanel(RecoveryPanel, dashboardIn({ status: UNREACHED }), 50, 6);
-  expect(text).toContain('–/128\nthe daemon does not answer');
+  expect(text).toContain(' –\nthe daemon does not answer');
 });
 
 test('a last check that is unknown is not called missing', () => {

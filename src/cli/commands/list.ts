@@ -4,6 +4,7 @@ import { EXIT } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { type Listed, listStatuses } from '../../mirror/mirror.ts';
+import { shortLegNames } from '../../schema/leg-names.ts';
 import type { WaitingActivation } from '../../schema/status/mirror-status.ts';
 import { listMirrors } from '../../state-dir/definition-file.ts';
 import { formatActivity, formatFaultState } from '../../status/format-activity.ts';
@@ -60,12 +61,20 @@ export function formatList(listed: readonly Listed[]): string[] {
   if (listed.length === 0) return ['there are no mirrors'];
   const rows = listed.map((one) => {
     if ('fault' in one)
-      return [one.name, formatFaultState(one.fault), '', '', printable(one.fault.message)];
-    const { name, health, sizeBytes, legs, waiting } = one.status;
+      return [
+        one.name,
+        formatFaultState(one.fault),
+        '',
+        '',
+        'unknown',
+        printable(one.fault.message),
+      ];
+    const { name, health, sizeBytes, legs, waiting, verdict } = one.status;
     const doing = waiting === null ? formatActivity(one.status) : formatWaiting(waiting);
-    const paths = legs.map(({ path }) => printable(path)).join(' ');
-    return [name, health.toUpperCase(), doing, formatBytes(sizeBytes), paths];
+    const names = printable(shortLegNames(legs).join(' '));
+    const data = verdict.safety.replace('-', ' ');
+    return [name, health.toUpperCase(), doing, formatBytes(sizeBytes), data, names];
   });
-  const head = ['NAME', 'HEALTH', 'ACTIVITY', 'SIZE', 'LEGS'];
-  return tableLines([head, ...rows], ['left', 'left', 'left', 'right', 'left']);
+  const head = ['NAME', 'HEALTH', 'ACTIVITY', 'SIZE', 'DATA', 'LEGS'];
+  return tableLines([head, ...rows], ['left', 'left', 'left', 'right', 'left', 'left']);
 }

@@ -9,13 +9,7 @@
  */
 
 import { printable } from '../../core/printable.ts';
-import {
-  formatBytes,
-  formatCount,
-  formatDuration,
-  formatRegions,
-  toTheSecond,
-} from '../../core/sizes.ts';
+import { formatBytes, formatCount, formatDuration, formatRegions } from '../../core/sizes.ts';
 import { shortName } from '../../legs/leg-address.ts';
 import type {
   CheckFinding,
@@ -27,6 +21,7 @@ import { countMismatches, unrepairedIn } from '../../schema/check-report.ts';
 import { formatOneLeg } from '../../schema/definition.ts';
 import type { DamageGroup } from '../../status/damage-problem.ts';
 import { actionForDamage, formatDamage, groupDamage } from '../../status/damage-problem.ts';
+import { localTimeOf } from '../../status/format-activity.ts';
 import { formatShare, speedParts } from './progress.ts';
 import { tableLines } from './text-layout.ts';
 
@@ -62,7 +57,7 @@ export function formatCheckStatus(check: CheckStatus, mismatched: number | null)
   const left = state === 'finished' ? mismatched : null;
   const result = formatResult(tally, left ?? differentRegions, ', repaired since');
   const skipped = skippedRegions === 0 ? '' : `, ${formatRegions(skippedRegions)} not compared`;
-  const when = toTheSecond(updatedAt);
+  const when = localTimeOf(updatedAt);
   if (state === 'finished') return `finished ${when}, ${result}${skipped}`;
   const share = formatShare(nextRegion - firstRegion, endRegion - firstRegion);
   return [

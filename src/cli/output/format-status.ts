@@ -2,14 +2,16 @@
  * Formats the status of mirrors as text, in the style of `zpool status`, and in the style of
  * /proc/mdstat.
  *
+ *   b.img has failed. All data is safe on a.img.
+ *   Next: check b.img
  *     mirror: m0
  *      state: DEGRADED, recovering
  *     status: leg b.img failed a write; …
  *     action: check b.img, then …
  *   recovery: 30.0 % of 4.0 GiB, 212 MiB/s, 0:00:13 to go
- *      check: finished 2026-11-22T18:55:23Z, no differences
- *       legs: INDEX  LEG    STATE  READ  WRITE  SYNC  FLUSH
- *             0      a.img  alive     0      0     0      0  primary
+ *      check: finished 2026-11-22 18:55:23, no differences
+ *       legs: INDEX  LEG    STATE  ERRORS: READ  WRITE  SYNC  FLUSH
+ *             0      a.img  alive             0      0     0      0  primary
  *     remote: leg 1 connected to host2:10809, 0.4 ms round trip, no reconnects
  *        log: disk m0.log, 128 regions of 512 KiB, 124 clean
  */
@@ -21,7 +23,6 @@ import {
   formatPeriod,
   formatRate,
   formatRegions,
-  toTheSecond,
 } from '../../core/sizes.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { formatBackupFailure } from '../../schema/backup-record.ts';
@@ -36,8 +37,9 @@ import {
   type UnknownKey,
 } from '../../schema/status/mirror-status.ts';
 import { formatSpare, formatTakeover } from '../../schema/status/spare-status.ts';
+import { unknownVerdict, type Verdict } from '../../schema/status/verdict.ts';
 import { formatIncident } from '../../schema/trouble-record.ts';
-import { formatFaultState } from '../../status/format-activity.ts';
+import { formatFaultState, localTimeOf } from '../../status/format-activity.ts';
 import {
   formatAttached,
   formatClients,
@@ -68,6 +70,7 @@ export function formatStatus(status: ObservedStatus): string[] {
   const { attention } = status;
   const nodes = formatNodes(status);
   return [
+    ...verdictLines(status.verdict),
     labelled('mirror', status.name),
     labelled('state', formatState(status)),
     ...(attention.status === '' ? [] : [labelled('status', attention.status)]),
@@ -109,11 +112,16 @@ export function formatListed(listed: Listed): string[] {
   if ('status' in listed) return formatStatus(listed.status);
   const { name, fault } = listed;
   return [
+    unknownVerdict('The status cannot be read').text,
     labelled('mirror', name),
     labelled('state', formatFaultState(fault)),
     labelled('status', `${fault.message} [${fault.code}]`),
     ...(fault.hint === '' ? [] : [labelled('action', fault.hint)]),
   ];
+}
+
+function verdictLines({ text, step }: Verdict): string[] {
+  return [text, ...(step === '' ? [] : [`Next: ${step}`])].map(printable);
 }
 
 function labelled(label: string, text: string): string {
@@ -152,7 +160,7 @@ function incidentLines({ name, incidents }: MirrorStatus): string[] {
   if (incidents.length === 0) return [];
   return [
     ...incidents.map((one) =>
-      labelled('incident', `${toTheSecond(one.at)} ${formatIncident(one)}`),
+      labelled('incident', `${localTimeOf(one.at)} ${formatIncident(one)}`),
     ),
     `${' '.repeat(LABEL_WIDTH)}  to clear ${incidents.length === 1 ? 'this notice' : 'these notices'}: mirrorctl acknowledge ${name}`,
   ];
@@ -170,12 +178,12 @@ function backupLines(status: MirrorStatus): string[] {
     last === null ? none : `${formatPeriod(last.ageSeconds)} ago to ${last.directory}`,
     everySeconds === null || dueAt === null
       ? 'not scheduled'
-      : `every ${formatPeriod(everySeconds)}${elsewhere}, due ${toTheSecond(dueAt)}`,
+      : `every ${formatPeriod(everySeconds)}${elsewhere}, due ${localTimeOf(dueAt)}`,
     ...(running ? ['a job is running'] : []),
   ];
   const failure =
     lastFailure &&
-    `last failure ${toTheSecond(lastFailure.at)}: ${formatBackupFailure(lastFailure)}`;
+    `last failure ${localTimeOf(lastFailure.at)}: ${formatBackupFailure(lastFailure)}`;
   return [parts.join('; ')].concat(failure ?? []).map((text) => labelled('backup', text));
 }
 
@@ -191,7 +199,7 @@ function hookLines({ name, hooks, undeliveredAlerts }: MirrorStatus): string[] {
 /** A hook that runs longer is shown as running. */
 const HOOK_SECONDS_USUAL = 2;
 
-/** `3 days ago; every 30 days, next 2027-01-22T08:00:00Z` */
+/** `3 days ago; every 30 days, due 2027-01-22 08:00:00` */
 function formatSchedule(
   { ageSeconds, everySeconds, dueAt }: CheckSchedule,
   status: MirrorStatus,
@@ -201,7 +209,7 @@ function formatSchedule(
   const last = ageSeconds === null ? none : `${formatPeriod(ageSeconds)} ago`;
   if (isUnknown(status, 'checkSchedule.everySeconds')) return `${last}; schedule unknown`;
   if (everySeconds === null) return `${last}; not scheduled`;
-  const due = dueAt === null ? '' : `, due ${toTheSecond(dueAt)}`;
+  const due = dueAt === null ? '' : `, due ${localTimeOf(dueAt)}`;
   return `${last}; every ${formatPeriod(everySeconds)}${due}`;
 }
 
@@ -209,7 +217,7 @@ function formatSchedule(
 function formatHook({ event, command, runningSeconds, failure }: HookStatus): string {
   const isSlow = runningSeconds !== null && runningSeconds >= HOOK_SECONDS_USUAL;
   const states = [
-    ...(failure === null ? [] : [`FAILED ${toTheSecond(failure.at)}, ${failure.reason}`]),
+    ...(failure === null ? [] : [`FAILED ${localTimeOf(failure.at)}, ${failure.reason}`]),
     ...(isSlow ? [`running for ${runningSeconds} s`] : []),
   ];
   return `${event}${states.length === 0 ? '' : ` (${states.join('; ')})`}: ${mailSettingOf(command) ?? command}`;
@@ -279,7 +287,7 @@ function legLines(status: MirrorStatus): string[] {
     ...(hasChecksums ? [count(leg.checksumErrors)] : []),
     formatRole(leg, status),
   ]);
-  const errors = ['READ', 'WRITE', 'SYNC', 'FLUSH', ...(hasChecksums ? ['CKSUM'] : [])];
+  const errors = ['ERRORS: READ', 'WRITE', 'SYNC', 'FLUSH', ...(hasChecksums ? ['CKSUM'] : [])];
   const head = ['INDEX', 'LEG', 'STATE', ...errors, ''];
   const numbers = errors.map(() => 'right' as const);
   const lines = tableLines([head, ...rows], ['left', 'left', 'left', ...numbers, 'left']);

@@ -18,9 +18,14 @@ export function formatMail(
   steps?: readonly string[],
 ): string {
   const { cause = '', action = '', undelivered = '', host = '' } = fields;
+  // A test has none, and neither has an alert that an earlier release has stored.
+  const { verdict = '' } = fields;
+  const answer = verdict === '' ? [] : [shortened(verdict)];
+  const subject = answer.length === 0 ? summaryOf(text) : `${answer[0]} (${summaryOf(text)})`;
   const [head = ''] = text.split(': ', 1);
   const ways = indented((steps ?? [action]).map(shortened));
   const body = [
+    ...answer,
     `${head}, at ${at}:`,
     indented([shortened(cause)]),
     ...(action === '' ? [] : ['What to do:', ways.slice(0, PART_LENGTH_MAX)]),
@@ -32,7 +37,7 @@ export function formatMail(
   ].join('\n\n');
   const fits = body.split('\n').every((line) => Buffer.byteLength(line) <= LINE_BYTES_MAX);
   return [
-    `Subject: ${formatSubject(summaryOf(text))}`,
+    `Subject: ${formatSubject(subject)}`,
     'Auto-Submitted: auto-generated',
     'MIME-Version: 1.0',
     'Content-Type: text/plain; charset=UTF-8',

@@ -9,12 +9,15 @@ import type { Alert, ReportedHealth } from '../../schema/health-record.ts';
 import { isKeyOfRisk, keyOfRisk, risksAmong } from '../../schema/status/cluster-status.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { formatTakeover } from '../../schema/status/spare-status.ts';
+import { unknownVerdict } from '../../schema/status/verdict.ts';
 import { formatIncident, type Incident } from '../../schema/trouble-record.ts';
 import { backupProblems } from '../../status/backup-problem.ts';
 import { adviseOnRisks, formatAllClear } from '../../status/cluster-risks.ts';
 import { type Notice, notice } from './event-text.ts';
 
 export interface Condition extends HealthSample {
+  /** See `Verdict.text`. */
+  readonly verdict?: string;
   readonly cause: string;
   readonly action: Advice;
 }
@@ -67,6 +70,7 @@ export function conditionOf(status: MirrorStatus, losses: ReadonlyMap<string, st
     condition.health === 'ok' ? [...texts, condition.cause] : [condition.cause, ...texts];
   return {
     ...condition,
+    verdict: status.verdict.text,
     problems: [...condition.problems, ...risks.map(keyOfRisk)],
     mayPass: MAY_PASS.includes(problems[0] ?? ''),
     cause: causes.join('; '),
@@ -138,8 +142,12 @@ export function withNews(
 }
 
 /** No daemon serves the mirror, although one should. */
-export function withoutDaemon(cause: string, action: Advice): Condition {
-  return { health: 'failed', problems: ['daemon'], healing: [], cause, action };
+export function withoutDaemon(
+  cause: string,
+  action: Advice,
+  { text: verdict } = unknownVerdict('The daemon is not running'),
+): Condition {
+  return { health: 'failed', problems: ['daemon'], healing: [], verdict, cause, action };
 }
 
 type AlertWords = Pick<Alert, 'health' | 'text' | 'fields'>;
@@ -157,6 +165,7 @@ export function wordAlert(
     cause,
     action: advice,
     problems = [],
+    verdict = '',
   }: Pick<Condition, 'health' | 'cause' | 'action'> & Partial<Condition>,
   previous: ReportedHealth,
   reason: AlertReason | 'incident' | 'test',
@@ -169,7 +178,7 @@ export function wordAlert(
   const head = `mirror ${mirror} on ${host}${reason === 'test' ? '' : ` ${state}`}`;
   const action = formatAdvice(advice);
   const text = `${head}: ${cause}${action === '' ? '' : NEXT_STEP + action}`;
-  const fields = { health, previous, reason, host, cause, action };
+  const fields = { health, previous, reason, host, verdict, cause, action };
   return { health, text: printable(text), fields };
 }
 

@@ -1,11 +1,13 @@
-/** The first three rows: health and progress of the mirror, what is wrong, and what to do. */
+/** The first three rows: health and progress of the mirror, whether its data is safe, and what to do. */
 
 import { Text } from 'ink';
 import { formatPeriod } from '../../core/sizes.ts';
 import { widthOf } from '../../core/text-width.ts';
-import { formatLastAlive } from '../../forensics/log/outlook.ts';
 import type { MirrorStatus, ShownStatus } from '../../schema/status/mirror-status.ts';
+import { unknownVerdict } from '../../schema/status/verdict.ts';
+import { localTimeOf } from '../../status/format-activity.ts';
 import { formatAttached, formatNodes } from '../../status/format-peers.ts';
+import { advisedActions } from '../actions/advised-actions.ts';
 import type { Dashboard } from '../dashboard.ts';
 import {
   formatElapsed,
@@ -15,13 +17,12 @@ import {
   formatLatency,
   formatPercent,
   formatRate,
-  shortenLegPaths,
   truncateEnd,
   truncateStart,
 } from '../format-values.ts';
 import { type Meaning, textColour } from '../ink-colours.ts';
-import { conditionOf } from '../mirror-condition.ts';
-import { needsAction, type Snapshot } from '../watch/mirror-watch.ts';
+import { conditionOf, meaningOfVerdict } from '../mirror-condition.ts';
+import type { Snapshot } from '../watch/mirror-watch.ts';
 import { doneShare } from '../watch/recovery-estimate.ts';
 import type { StoredState } from '../watch/stored-state.ts';
 import { ProgressBar } from './panel.tsx';
@@ -80,10 +81,10 @@ function LastAlive({ dashboard, stored: { outlook, readAtMs }, width }: LastAliv
     lastAliveAt === null
       ? []
       : [
-          ` last known alive ${formatLastAlive(lastAliveAt)}${age}`,
-          ` last known alive ${formatLastAlive(lastAliveAt)}`,
-          ` last alive ${formatLastAlive(lastAliveAt)}`,
-          ` ${formatLastAlive(lastAliveAt)}`,
+          ` last known alive ${localTimeOf(lastAliveAt)}${age}`,
+          ` last known alive ${localTimeOf(lastAliveAt)}`,
+          ` last alive ${localTimeOf(lastAliveAt)}`,
+          ` ${localTimeOf(lastAliveAt)}`,
         ];
   return (
     <>
@@ -147,23 +148,30 @@ function formatMode({ watch, map, settings, eventFilter }: Dashboard): string {
   return modes.length === 0 ? '' : ` ${modes.join(', ')} `;
 }
 
-/** Always has two rows, so that the map keeps its place. Without a problem it shows the clients. */
+/** Always has two rows, so that the map keeps its place. Without a step it shows the clients. */
 export function Alert({ dashboard }: { readonly dashboard: Dashboard }) {
-  const { meaning, problem, advice } = fitAlert(alertOf(dashboard), dashboard);
-  const arrow = dashboard.settings.traits.ascii ? '->' : '→';
+  const { meaning, answer, notes, step, keys } = alertOf(dashboard);
+  const { columns } = dashboard.layout;
+  const arrow = step === '' ? ' ' : dashboard.settings.traits.ascii ? ' -> ' : ' → ';
+  const width = columns - arrow.length;
+  // The key is never cut off.
+  const key = keys.find((one) => widthOf(step + one) <= width) ?? keys.at(-1) ?? '';
+  const isQuiet = meaning === 'good' && keys.length === 0;
   return (
     <>
       <Text wrap="truncate">
-        <Text {...textColour(dashboard, 'faint')}>{formatAlarmTime(dashboard)}</Text>
-        <Text {...textColour(dashboard, meaning)}>{problem}</Text>
+        <Text bold {...textColour(dashboard, meaning)}>{` ${answer}`}</Text>
+        <Text {...textColour(dashboard, 'faint')}>
+          {fitNotes(notes, columns - 1 - widthOf(answer))}
+        </Text>
       </Text>
       <Text wrap="truncate">
-        <Text {...textColour(dashboard, 'faint')}>{advice === '' ? ' ' : ` ${arrow} `}</Text>
-        <Text
-          bold={meaning !== 'faint'}
-          {...textColour(dashboard, meaning === 'faint' ? 'faint' : null)}
-        >
-          {advice}
+        <Text {...textColour(dashboard, 'faint')}>{arrow}</Text>
+        <Text {...textColour(dashboard, isQuiet ? 'faint' : null)}>
+          {truncateEnd(step, width - key.length)}
+        </Text>
+        <Text bold {...textColour(dashboard, 'accent')}>
+          {key}
         </Text>
       </Text>
     </>
@@ -172,57 +180,52 @@ export function Alert({ dashboard }: { readonly dashboard: Dashboard }) {
 
 interface AlertText {
   readonly meaning: Meaning;
-  readonly problem: string;
-  readonly advice: string;
+  readonly answer: string;
+  /** They follow the answer as far as they fit. */
+  readonly notes: readonly string[];
+  readonly step: string;
+  /** The ways to name the keys after the step, the longest first. */
+  readonly keys: readonly string[];
 }
 
-const ARROW_WIDTH = 4;
-const KEY_FOR_MORE = ' (w: more)';
-
-/** Names the key that shows the whole text of a problem, if a row is too short for it. */
-function fitAlert(alert: AlertText, dashboard: Dashboard): AlertText {
-  const { meaning, problem, advice } = alert;
-  const { columns } = dashboard.layout;
-  const fits =
-    widthOf(formatAlarmTime(dashboard) + problem) <= columns &&
-    ARROW_WIDTH + widthOf(advice) <= columns;
-  if (fits || meaning === 'faint') return alert;
-  const width = columns - ARROW_WIDTH - KEY_FOR_MORE.length;
-  return { ...alert, advice: `${truncateEnd(advice, width)}${KEY_FOR_MORE}`.trimStart() };
+function fitNotes(notes: readonly string[], width: number): string {
+  const text = notes.length === 0 ? '' : `  ${notes.join('; ')}`;
+  return text === '' || widthOf(text) <= width ? text : fitNotes(notes.slice(0, -1), width);
 }
+
+const WHY = ['   Press w for details.', '   Press w', ' (w)'];
 
 function alertOf(dashboard: Dashboard): AlertText {
-  const { connectionError, status } = dashboard.watch.snapshot;
+  const { connectionError, status, at, alarmSince } = dashboard.watch.snapshot;
   if (connectionError !== null) {
     const { message, hint } = connectionError;
-    const shown = status === null ? '' : '; this is its last known state';
-    return { meaning: 'bad', problem: `${message}${shown}`, advice: hint };
+    const { text } = unknownVerdict(message.replace(/ \(.*\)$/, '').replace(/^the /, 'The '));
+    const fits = widthOf(text) < dashboard.layout.columns;
+    const answer = fits ? text : unknownVerdict('The status cannot be read').text;
+    const notes = status === null ? [] : ['this is its last known state'];
+    return { meaning: 'bad', answer, notes, step: hint || message, keys: WHY };
   }
-  if (status === null) return { meaning: 'faint', problem: '', advice: '' };
-  const { attention, health } = status;
-  if (attention.status === '') {
-    return {
-      meaning: 'faint',
-      problem: `every region is in sync${describeCheckAndHooks(status)}`,
-      advice: describeClients(status),
-    };
-  }
+  if (status === null) return { meaning: 'faint', answer: '', notes: [], step: '', keys: [] };
+  const { text, step } = status.verdict;
+  const lasted = alarmSince === null ? [] : [`for ${formatElapsed(at - alarmSince)}`];
   return {
-    meaning: health === 'failed' ? 'bad' : needsAction(status) ? 'warning' : 'accent',
-    problem: shortenLegPaths(attention.status, status),
-    advice: (attention.action === '' && formatNodes(status)) || addKeys(dashboard, status),
+    meaning: meaningOfVerdict(status),
+    answer: text,
+    notes: status.attention.status === '' ? describeCheckAndHooks(status) : lasted,
+    step: step || describeClients(status),
+    keys: keysFor(dashboard, status),
   };
 }
 
-function describeCheckAndHooks(status: MirrorStatus): string {
+/** The most urgent comes first. */
+function describeCheckAndHooks(status: MirrorStatus): string[] {
   const { checkSchedule, hooks, incidents, backup } = status;
-  const parts = [
+  return [
+    ...(hooks?.some(({ failure }) => failure !== null) ? ['a hook has failed'] : []),
     ...(incidents.length === 0 ? [] : ['`status` lists incidents']),
     ...(backup === null ? [] : [formatLastBackup(backup, status)]),
     ...(checkSchedule === null ? [] : [formatLastCheck(checkSchedule, status)]),
-    ...(hooks?.some(({ failure }) => failure !== null) ? ['a hook has failed'] : []),
   ];
-  return parts.map((part) => `; ${part}`).join('');
 }
 
 function describeClients(status: ShownStatus): string {
@@ -235,17 +238,14 @@ function describeClients(status: ShownStatus): string {
   return exports.length === 0 ? '' : `${count} connected to ${exports.join(' ')}`;
 }
 
-/** Adds the keys for what the engine advises. */
-function addKeys({ canChangeMirror }: Dashboard, status: MirrorStatus): string {
-  const advice = status.attention.action;
-  if (!canChangeMirror) return advice;
-  if (advice !== '') return `${advice}   (a: actions)`;
-  return status.activity === 'recovering' ? 'p pauses recovery, < and > limit it' : '';
-}
-
-/** How long the problem has lasted. It stands left of the problem, where it is never cut off. */
-function formatAlarmTime({ watch }: Dashboard): string {
-  const { at, alarmSince, connection } = watch.snapshot;
-  if (alarmSince === null || connection === 'failed') return ' ';
-  return ` ${formatElapsed(at - alarmSince).padStart(6)}  `;
+/** `!` takes the first step of the advice that needs no other program. */
+function keysFor(dashboard: Dashboard, status: MirrorStatus): readonly string[] {
+  const { advice, attention, activity } = status;
+  const hasAction = dashboard.canChangeMirror && advisedActions(dashboard).length > 0;
+  if (attention.status === '') return hasAction ? ['   Press ! to activate it.', ' (!)'] : [];
+  if (hasAction && advice[0]?.command === null)
+    return ['   Press ! for another way, w for details.', ...WHY];
+  if (hasAction) return ['   Press ! to do it, w for details.', '   Press !', ' (!)'];
+  const canPause = dashboard.canChangeMirror && activity === 'recovering';
+  return canPause ? ['   Press p to pause, w for details.', ...WHY] : WHY;
 }

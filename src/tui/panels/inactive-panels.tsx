@@ -23,7 +23,7 @@ export const INACTIVE_PANELS: Readonly<Partial<Record<PanelName, TextPanel>>> = 
     Content: (props) => <Paragraphs {...props} name="traffic" describe={describeNext} />,
   },
   recovery: {
-    title: 'Last session',
+    title: 'Last run',
     Content: (props) => <Paragraphs {...props} name="recovery" describe={describeEnd} />,
   },
   log: {

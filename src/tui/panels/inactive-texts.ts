@@ -5,7 +5,8 @@ import type { RegionBitset } from '../../engine/log/region-bitset.ts';
 import { describeSession, MARKED_AT_CRASH } from '../../forensics/log/outlook.ts';
 import { formatRange, spansOf } from '../../forensics/log/region-ranges.ts';
 import { formatIncident } from '../../schema/trouble-record.ts';
-import { truncateStart } from '../format-values.ts';
+import { localTimeOf } from '../../status/format-activity.ts';
+import { formatRegionBytes, truncateStart } from '../format-values.ts';
 import type { Meaning } from '../ink-colours.ts';
 import type { StoredState } from '../watch/stored-state.ts';
 
@@ -28,9 +29,14 @@ export function describeNext({ outlook, inSync }: StoredState): Paragraph[] {
 }
 
 export function describeEnd({ outlook, status }: StoredState): Paragraph[] {
-  const [ending = 'the last session is unknown', ...alive] = describeSession(outlook);
+  const { lastSession, lastAliveAt } = outlook;
+  const [ending = 'it is not known how it has ended'] = describeSession({
+    lastSession,
+    lastAliveAt: null,
+  });
+  const alive = lastAliveAt === null ? [] : [`last known alive ${localTimeOf(lastAliveAt)}`];
   return [
-    [ending, outlook.lastSession === 'crashed' ? 'bad' : null],
+    [ending, lastSession === 'crashed' ? 'bad' : null],
     ...alive.map((text): Paragraph => [text, null]),
     ...status.incidents.map((one): Paragraph => [`incident: ${formatIncident(one)}`, 'warning']),
   ];
@@ -54,7 +60,10 @@ function describeMarks({ logBits, status, outlook }: StoredState): Paragraph {
   const marked = logBits.regionCount - logBits.count();
   if (marked === 0) return ['no region is marked', 'good'];
   const meaning = outlook.lastSession === 'crashed' ? MARKED_AT_CRASH : 'not in sync';
-  return [`${formatRegions(marked)} ${marked === 1 ? 'was' : 'were'} ${meaning}`, 'warning'];
+  return [
+    `${formatRegionBytes(marked, status)} in ${formatRegions(marked)} ${marked === 1 ? 'was' : 'were'} ${meaning}`,
+    'warning',
+  ];
 }
 
 function listMarks(cleanBits: RegionBitset): string {

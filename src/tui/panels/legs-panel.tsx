@@ -3,6 +3,7 @@
 import { Text } from 'ink';
 import { formatCount, formatDuration } from '../../core/sizes.ts';
 import { padEnd, widthOf } from '../../core/text-width.ts';
+import { shortLegNames } from '../../schema/leg-names.ts';
 import type { LegLetter, LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { SpareStatus } from '../../schema/status/spare-status.ts';
 import type { Dashboard } from '../dashboard.ts';
@@ -12,6 +13,7 @@ import {
   formatLastCheck,
   formatLatency,
   formatRate,
+  formatRegionBytes,
   formatShortCount,
   truncateStart,
   UNKNOWN,
@@ -23,6 +25,7 @@ import type { PanelProps } from './panel.tsx';
 interface LegData {
   readonly leg: LegStatus;
   readonly sample: LegSample | undefined;
+  readonly status: MirrorStatus;
 }
 
 interface Column {
@@ -42,29 +45,29 @@ const COLUMNS: readonly Column[] = [
     title: 'STATE',
     /** As wide as the longest state. */
     width: 0,
-    text: ({ leg }) => leg.state,
+    text: ({ leg }) => formatState(leg),
     meaning: ({ leg: { letter, cause } }) =>
       letter === 'U' && cause !== null ? 'bad' : (LETTER_MEANING[letter] ?? 'bad'),
   },
-  errorColumn('READ', 'readErrors'),
-  errorColumn('WRITE', 'writeErrors'),
-  errorColumn('SYNC', 'syncErrors'),
-  errorColumn('FLUSH', 'flushErrors'),
+  errorColumn('READ ERR', 'readErrors'),
+  errorColumn('WRITE ERR', 'writeErrors'),
+  errorColumn('COPY ERR', 'syncErrors'),
+  errorColumn('FLUSH ERR', 'flushErrors'),
   {
-    title: 'ERR',
-    width: 4,
+    title: 'ERRORS',
+    width: 7,
     text: ({ leg }) => (leg.readErrors === null ? UNKNOWN : formatShortCount(countErrors(leg))),
     meaning: ({ leg }) => (countErrors(leg) > 0 ? 'bad' : 'faint'),
   },
   {
-    ...errorColumn('CKSUM', 'checksumErrors', (errors) => formatShortCount(errors, 10_000)),
-    width: 6,
+    ...errorColumn('BAD BLOCKS', 'checksumErrors', (errors) => formatShortCount(errors, 10_000)),
+    width: 11,
   },
   {
-    title: 'NOSYNC',
-    width: 7,
-    text: ({ leg }) =>
-      leg.outOfSyncRegions === null ? UNKNOWN : formatShortCount(leg.outOfSyncRegions),
+    title: 'TO SYNC',
+    width: 9,
+    text: ({ leg: { outOfSyncRegions: regions }, status }) =>
+      regions === null ? UNKNOWN : formatRegionBytes(regions, status),
     meaning: ({ leg }) => (leg.outOfSyncRegions === 0 ? 'faint' : null),
   },
   {
@@ -77,11 +80,11 @@ const COLUMNS: readonly Column[] = [
     width: 11,
     text: ({ sample }) => formatRate(sample?.writeBytesPerSecond ?? null).replace('/s', ''),
   },
-  { title: 'P50', width: 8, text: ({ sample }) => formatLatency(sample?.p50Micros ?? null) },
-  { title: 'P99', width: 8, text: ({ sample }) => formatLatency(sample?.p99Micros ?? null) },
+  { title: 'MEDIAN', width: 8, text: ({ sample }) => formatLatency(sample?.p50Micros ?? null) },
+  { title: 'LATENCY', width: 8, text: ({ sample }) => formatLatency(sample?.p99Micros ?? null) },
   {
-    title: 'QD',
-    width: 4,
+    title: 'QUEUE',
+    width: 6,
     text: ({ sample }) => (sample === undefined ? UNKNOWN : formatCount(sample.inFlight)),
   },
 ];
@@ -89,13 +92,13 @@ const COLUMNS: readonly Column[] = [
 /** Shown if a leg is on another machine. */
 const CONNECTION_COLUMNS: readonly Column[] = [
   {
-    title: 'RTT',
+    title: 'PING',
     width: 9,
     text: ({ leg: { connection } }) =>
       connection?.roundTripMs == null ? UNKNOWN : formatLatency(connection.roundTripMs * 1000),
   },
   {
-    title: 'RECONN',
+    title: 'DROPS',
     width: 7,
     text: ({ leg: { connection } }) =>
       connection === null ? UNKNOWN : formatShortCount(connection.reconnects),
@@ -103,14 +106,26 @@ const CONNECTION_COLUMNS: readonly Column[] = [
   },
 ];
 
-/** Most important first. `ERR`, the sum of the I/O errors, replaces their four columns. */
+/** Most important first. `ERRORS`, the sum of all errors, replaces the four columns of I/O errors. */
 const PRIORITIES = [
-  ...['STATE', 'ERR', 'CKSUM', 'NOSYNC', 'RTT', 'RECONN', 'P99', 'QD', 'WRITE/S', 'READ/S', 'P50'],
-  ...['READ', 'WRITE', 'SYNC', 'FLUSH'],
+  ...[
+    'STATE',
+    'ERRORS',
+    'TO SYNC',
+    'BAD BLOCKS',
+    'PING',
+    'DROPS',
+    'LATENCY',
+    'QUEUE',
+    'WRITE/S',
+    'READ/S',
+    'MEDIAN',
+  ],
+  ...['READ ERR', 'WRITE ERR', 'COPY ERR', 'FLUSH ERR'],
 ];
-const ERROR_COLUMNS = ['READ', 'WRITE', 'SYNC', 'FLUSH'];
+const ERROR_COLUMNS = ['READ ERR', 'WRITE ERR', 'COPY ERR', 'FLUSH ERR'];
 /** Only a daemon has values for the others. */
-const STORED_COLUMNS = ['STATE', 'CKSUM'];
+const STORED_COLUMNS = ['STATE', 'BAD BLOCKS'];
 
 export function LegsPanel(props: PanelProps) {
   const { dashboard, status, width, height } = props;
@@ -205,8 +220,8 @@ interface LegRowProps {
 
 function LegRow({ panel, leg, pathWidth, columns }: LegRowProps) {
   const { dashboard, status } = panel;
-  const data: LegData = { leg, sample: dashboard.watch.snapshot.latest?.legs[leg.index] };
-  const shortName = baseName(leg.connection?.server.replace(/:\d+$/, '') ?? leg.path);
+  const data: LegData = { leg, status, sample: dashboard.watch.snapshot.latest?.legs[leg.index] };
+  const shortName = shortLegNames(status.legs)[leg.index] ?? '';
   const path = pathWidth < widthOf(leg.path) ? shortName : leg.path;
   const isLast = leg.index === status.legs.length - 1;
   const [branch, corner, star] = dashboard.settings.traits.ascii
@@ -235,10 +250,10 @@ function align(text: string, width: number, column: number): string {
 }
 
 function columnsFor(panelWidth: number, { legs, checksums }: MirrorStatus): readonly Column[] {
-  const stateWidth = Math.max('STATE'.length, ...legs.map(({ state }) => state.length)) + 1;
+  const stateWidth = Math.max('STATE'.length, ...legs.map((leg) => formatState(leg).length)) + 1;
   const hasRemoteLeg = legs.some(({ connection }) => connection !== null);
   const columns = [...COLUMNS, ...(hasRemoteLeg ? CONNECTION_COLUMNS : [])]
-    .filter(({ title }) => title !== 'CKSUM' || checksums !== null)
+    .filter(({ title }) => title !== 'BAD BLOCKS' || checksums !== null)
     .map((column) => (column.title === 'STATE' ? { ...column, width: stateWidth } : column));
   const fitting = new Set<string>();
   let width = panelWidth - BRANCH_WIDTH - 1 - PATH_WIDTH_MIN;
@@ -247,7 +262,7 @@ function columnsFor(panelWidth: number, { legs, checksums }: MirrorStatus): read
     if (width < 0) break;
     fitting.add(title);
   }
-  if (ERROR_COLUMNS.every((title) => fitting.has(title))) fitting.delete('ERR');
+  if (ERROR_COLUMNS.every((title) => fitting.has(title))) fitting.delete('ERRORS');
   else for (const title of ERROR_COLUMNS) fitting.delete(title);
   return columns.filter(({ title }) => fitting.has(title));
 }
@@ -261,12 +276,21 @@ function errorColumn(
 ): Column {
   return {
     title,
-    width: 7,
+    width: 10,
     text: ({ leg }) => (leg[count] === null ? UNKNOWN : format(leg[count])),
     meaning: ({ leg }) => ((leg[count] ?? 0) > 0 ? 'bad' : 'faint'),
   };
 }
 
-function countErrors({ readErrors, writeErrors, syncErrors, flushErrors }: LegStatus): number {
-  return (readErrors ?? 0) + (writeErrors ?? 0) + (syncErrors ?? 0) + (flushErrors ?? 0);
+function countErrors(leg: LegStatus): number {
+  const { readErrors, writeErrors, syncErrors, flushErrors, checksumErrors } = leg;
+  const counts = [readErrors, writeErrors, syncErrors, flushErrors, checksumErrors];
+  return counts.reduce((sum: number, count) => sum + (count ?? 0), 0);
+}
+
+/** The columns of the errors say which operation has failed. */
+function formatState({ state, cause }: LegStatus): string {
+  if (state === 'out') return 'offline';
+  if (state === 'unknown' && cause !== null) return 'unusable';
+  return state.endsWith('-failed') ? 'failing' : state;
 }

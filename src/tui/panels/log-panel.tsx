@@ -1,11 +1,12 @@
 /** Panel with the dirty log: its state and load, and the number of dirty regions over time. */
 
 import { Box, Text } from 'ink';
-import { formatBytes, formatCount } from '../../core/sizes.ts';
+import { formatBytes } from '../../core/sizes.ts';
 import {
   formatFrequency,
   formatPercent,
   formatRate,
+  formatRegionBytes,
   truncateStart,
   UNKNOWN,
 } from '../format-values.ts';
@@ -43,7 +44,7 @@ export function LogPanel({ dashboard, status, width, height }: PanelProps) {
         <Chart
           {...chart}
           label="dirty"
-          value={dirtyRegions === null ? UNKNOWN : formatCount(dirtyRegions)}
+          value={dirtyRegions === null ? UNKNOWN : formatRegionBytes(dirtyRegions, status)}
           select={(sample) => sample.dirtyRegions}
           meaning="warning"
         />

@@ -3,7 +3,7 @@
 import { Text } from 'ink';
 import { formatCount } from '../../core/sizes.ts';
 import { isUnknown, type MirrorStatus } from '../../schema/status/mirror-status.ts';
-import { formatEta, formatPercent, formatRate, UNKNOWN } from '../format-values.ts';
+import { formatEta, formatPercent, formatRate, formatRegionBytes } from '../format-values.ts';
 import { type Meaning, textColour } from '../ink-colours.ts';
 import type { Rect } from '../map/painter.ts';
 import { doneShare } from '../watch/recovery-estimate.ts';
@@ -23,7 +23,8 @@ export function RecoveryPanel(props: PanelProps) {
   const share = doneShare(status.recovery);
   const { doneRegions, totalRegions, bytesPerSecond, etaSeconds } = status.recovery;
   const [text, meaning] = stateText(status);
-  const counts = ` ${doneRegions === null ? UNKNOWN : formatCount(doneRegions)}/${formatCount(totalRegions)}`;
+  const left = totalRegions - (doneRegions ?? totalRegions);
+  const counts = left > 0 ? ` ${formatRegionBytes(left, status)} to go` : '';
   const percent = ` ${formatPercent(share).padStart(6)}`;
   return (
     <>

@@ -285,7 +285,9 @@ function showProblem(dashboard: Dashboard): void {
   const advice = connectionError
     ? [connectionError.hint]
     : (status?.advice.map(({ text }) => text) ?? []);
-  const paragraphs = [shortenLegPaths(problem, status ?? { legs: [] }), ...advice].filter(Boolean);
+  const answer = connectionError ? '' : (status?.verdict.text ?? '');
+  const cause = shortenLegPaths(problem, status ?? { legs: [] });
+  const paragraphs = [answer, cause, ...advice].filter(Boolean);
   if (problem === '') dashboard.showMessage('nothing is wrong');
   else dashboard.showOverlay({ kind: 'text', title: 'What is wrong', paragraphs });
 }

@@ -5,6 +5,7 @@ import { MirrorError } from '../../../src/core/errors.ts';
 import type { ControlRequest } from '../../../src/daemon/control/protocol/messages.ts';
 import type { CheckReport } from '../../../src/schema/check-report.ts';
 import { checkStatusOf, EMPTY_TALLY } from '../../../src/schema/check-report.ts';
+import { localTimeOf } from '../../../src/status/format-activity.ts';
 import { RUNNING } from '../../schema/status/mirror-status-example.ts';
 import { Bench } from '../run-command.ts';
 
@@ -52,7 +53,9 @@ test.each([
 ])('status says so if a check compared %i regions and skipped %i', (compared, skipped, result) => {
   const tally = { ...EMPTY_TALLY, compared, skipped };
   const check = checkStatusOf({ ...FINISHED, tally, findings: [], differing: [] }, null);
-  expect(check && formatCheckStatus(check, 0)).toBe(`finished 2026-01-01T00:00:02Z, ${result}`);
+  expect(check && formatCheckStatus(check, 0)).toBe(
+    `finished ${localTimeOf('2026-01-01T00:00:02Z')}, ${result}`,
+  );
 });
 
 /** An engine whose check is at these reports one look after another; the last one stays. */

@@ -19,10 +19,10 @@ test('list prints one line for each mirror, also with a damaged definition', asy
     code: 0,
     aside: '',
     out: [
-      'NAME    HEALTH   ACTIVITY      SIZE  LEGS',
-      `broken  INVALID                      ${bench.at('state/broken.json')} is not JSON: line 1, column 2: expected a key in double quotes or "}", found the end of the text`,
-      'home    FAILED   not active  64 MiB  /data/a.img /data/b.img',
-      'm0      OK       idle        64 MiB  /data/a.img /data/b.img',
+      'NAME    HEALTH   ACTIVITY      SIZE  DATA     LEGS',
+      `broken  INVALID                      unknown  ${bench.at('state/broken.json')} is not JSON: line 1, column 2: expected a key in double quotes or "}", found the end of the text`,
+      'home    FAILED   not active  64 MiB  at risk  a.img b.img',
+      'm0      OK       idle        64 MiB  safe     a.img b.img',
       '',
     ].join('\n'),
   });

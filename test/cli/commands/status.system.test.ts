@@ -36,6 +36,13 @@ const RECOVERING: ObservedStatus = {
     ...{ active: true, paused: false, doneRegions: 38, totalRegions: 128 },
     ...{ bytesPerSecond: 212 * MIB, etaSeconds: 12.2, throttle: null },
   },
+  verdict: {
+    safety: 'safe',
+    legs: [0],
+    problem: 'leg-failed',
+    text: 'b.img has failed. All data is safe on a.img.',
+    step: 'check b.img',
+  },
   attention: { status: 'leg b.img failed a write', action: 'check b.img' },
   advice: [{ text: 'check b.img', sentence: 'check b.img', command: null, commands: [] }],
 };
@@ -53,15 +60,17 @@ const statusOf = async (bench: Bench, ...words: string[]): Promise<MirrorStatus>
 
 test('formatStatus shows a recovery', () => {
   expect(formatStatus(RECOVERING)).toEqual([
+    'b.img has failed. All data is safe on a.img.',
+    'Next: check b.img',
     '  mirror: m0',
     '   state: DEGRADED, recovering (process 4711)',
     '  status: leg b.img failed a write',
     '  action: check b.img',
     'recovery: 29.6 % of 64 MiB, 212 MiB/s, 0:00:13 to go',
     '    size: 64 MiB',
-    '    legs: INDEX  LEG          STATE         READ  WRITE  SYNC  FLUSH',
-    '          0      /data/a.img  alive            0      0     0      0  primary',
-    '          1      /data/b.img  write-failed     0      1     0      0',
+    '    legs: INDEX  LEG          STATE         ERRORS: READ  WRITE  SYNC  FLUSH',
+    '          0      /data/a.img  alive                    0      0     0      0  primary',
+    '          1      /data/b.img  write-failed             0      1     0      0',
     '     log: disk /data/m0.log, 128 regions of 512 KiB, 34 clean',
     '  export: nbd+unix:///m0?socket=/run/m0.nbd',
     ' clients: qemu-nbd (process 4712)',
@@ -86,11 +95,12 @@ test('formatStatus shows the block device and where it is mounted', () => {
 });
 
 test('formatStatus leaves out empty lines for a healthy mirror', () => {
-  expect(formatStatus({ ...OBSERVED, exports: [] }).slice(0, 4)).toEqual([
+  expect(formatStatus({ ...OBSERVED, exports: [] }).slice(0, 5)).toEqual([
+    'All data is safe on a.img and b.img.',
     '  mirror: m0',
     '   state: OK (process 4711)',
     '    size: 64 MiB',
-    '    legs: INDEX  LEG          STATE  READ  WRITE  SYNC  FLUSH',
+    '    legs: INDEX  LEG          STATE  ERRORS: READ  WRITE  SYNC  FLUSH',
   ]);
 });
 
@@ -361,7 +371,11 @@ describe('a damaged definition', () => {
     const { code, out, aside } = await bench.run('status');
     expect([code, aside]).toEqual([78, '']);
     const [broken, m0] = out.split('\n\n');
-    expect(broken?.split('\n').slice(0, 2)).toEqual(['  mirror: broken', '   state: INVALID']);
+    expect(broken?.split('\n').slice(0, 3)).toEqual([
+      'The status cannot be read. It is not known whether the data is safe.',
+      '  mirror: broken',
+      '   state: INVALID',
+    ]);
     expect(broken).toMatch(
       /^ {2}status: .*state\/broken\.json is not JSON.* \[REGISTRY_INVALID\]$/m,
     );
@@ -466,7 +480,7 @@ test('text longer than the terminal is truncated', async () => {
   const { out } = await watched(bench, '1');
   const { lines, scrolled } = await shownOn(60, 8, out);
   expect(scrolled).toBe(0);
-  expect(lines[1]).toBe('  mirror: m0');
+  expect(lines[1]).toBe('The legs are not in sync. All data is safe on a.img.');
   expect(lines[6]).toMatch(/^\.{3} and \d+ more rows$/);
 });
 

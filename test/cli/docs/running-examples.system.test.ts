@@ -92,7 +92,7 @@ function asInDocument(text: string, folder: string): string[] {
     .replaceAll(`${folder}/state`, '/home/me/.local/state/mirrorctl')
     .replaceAll(folder, '/srv')
     .replaceAll(/process \d+/g, 'process 4711')
-    .replaceAll(/due \S+Z/g, 'due TIME')
+    .replaceAll(/due \S+ \S+/g, 'due TIME')
     .replaceAll(/[\d,]+ clean$/gm, '8,192 clean')
     .split('\n')
     .map((line) => line.trim().replaceAll(/ +/g, ' '))

@@ -22,6 +22,7 @@ for (const [what, leg] of [
   testUnless(missing('python3'))(`a mail program reads ${what} as the text that it is`, () => {
     const condition = {
       health: 'degraded',
+      verdict: 'Leg 1 is gone. All data is safe on leg 0.',
       cause: `leg ${leg} is gone`,
       action: [step('', ['mv', 'x; y', 'a']), step('b')],
     } as const;
@@ -33,6 +34,7 @@ for (const [what, leg] of [
     );
     const read = JSON.parse(execFileSync('python3', ['-c', PARSE], { input, encoding: 'utf8' }));
     expect(read.headers).toHaveLength(5);
+    expect(read.subject).toMatch(/^Leg 1 is gone\. All data is safe on leg 0\. \(mirror m on /);
     expect(read.subject).toContain(`is DEGRADED, was OK: leg ${printable(leg).slice(0, 30)}`);
     expect(read.body).toContain(
       `leg ${printable(leg)} is gone\n\nWhat to do:\n\n  mv 'x; y' a\n  b\n`,

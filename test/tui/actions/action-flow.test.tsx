@@ -171,7 +171,11 @@ test('a lists only what fits the leg that a key or a click has selected', async 
   await press('grow', /resize m0/);
   await press('\x15take\r', /\$ mirrorctl leg fail m0 \/data\/b\.img/, /y: run/);
   const rows = (await press('n', /Legs/, /a\.img/)).split('\n');
-  handleMouse(dashboard, { kind: 'press', x: 9, y: rows.findIndex((row) => /a\.img/.test(row)) });
+  handleMouse(dashboard, {
+    kind: 'press',
+    x: 9,
+    y: rows.findLastIndex((row) => /a\.img/.test(row)),
+  });
   await press('a', /Actions for a\.img/);
   await press('qla', /Explain region/);
 });
@@ -194,11 +198,11 @@ test('advice keeps the paths that its commands need', async () => {
   };
   const advice = describeAdvice([step(action)]);
   const app = renderApp(new ScriptedEngine(100, { attention, advice }));
-  const screen = await app.until(/is older/);
-  expect(screen).toContain(' b.img is older than /old/data/b.img and /data/b.img2');
-  expect(screen).toContain(action);
+  await app.until(/Press w/);
   app.press('w');
-  expect(await app.until(/What is wrong/)).toContain(`| ${action}`);
+  const screen = await app.until(/What is wrong/);
+  expect(screen).toContain(' b.img is older than /old/data/b.img and /data/b.img2');
+  expect(screen).toContain(`| ${action}`);
 });
 
 test('an attached mirror shows its place, and only it is offered for detach', async () => {

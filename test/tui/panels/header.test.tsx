@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest';
+import { command, formatAdvice, type Step, step } from '../../../src/core/advice.ts';
+import { describeAdvice } from '../../../src/schema/status/advice-step.ts';
+import { STEP_COLUMNS_MAX, TEXT_COLUMNS_MAX } from '../../../src/schema/status/verdict.ts';
 import { Alert, Header } from '../../../src/tui/panels/header.tsx';
 import { RUNNING } from '../../schema/status/mirror-status-example.ts';
 import { dashboardIn, textOf } from '../render-dashboard.tsx';
 import { ScriptedDirectory } from '../scripted-directory.ts';
-import { ScriptedEngine } from '../scripted-engine.ts';
 
 const headerOf = (...state: Parameters<typeof dashboardIn>) =>
   textOf(<Header dashboard={dashboardIn(...state)} />);
@@ -57,7 +59,7 @@ test('the header shows why the screen is not up to date or keys are missing', ()
 
 test('the alert shows the clients if every region is in sync', () => {
   expect(alertOf()).toEqual([
-    ' every region is in sync',
+    ' All data is safe on a.img and b.img.',
     ' -> 1 client connected to nbd+unix:///m0?socket=/run/m0.nbd',
   ]);
 });
@@ -67,35 +69,49 @@ test('the alert shows the last check and a failed hook within 80 columns', () =>
   const failure = { at: '', reason: 'exit code 1' };
   const hooks = [{ event: 'any', command: 'false', runningSeconds: null, failure }];
   const [line] = alertOf({ status: { checkSchedule, hooks } });
-  expect(line).toBe(' every region is in sync; last check 3 days ago; a hook has failed');
+  expect(line).toBe(
+    ' All data is safe on a.img and b.img.  a hook has failed; last check 3 days ago',
+  );
 });
 
-test('the alert shows a problem, for how long it has lasted, and what to do', () => {
-  const engine = new ScriptedEngine(0);
-  const directory = new ScriptedDirectory([engine]);
-  const attention = { status: '/data/b.img is missing', action: 'attach its disk' };
-  const state = { status: { health: 'degraded', attention }, alarmSince: 0.001 } as const;
-  expect(alertOf(state)).toEqual([
-    expect.stringMatching(/^ +\d+ (s|min|h) {2}b\.img is missing$/),
-    ' -> attach its disk',
+function troubled(text: string, ...steps: Step[]) {
+  const advice = describeAdvice(steps);
+  const verdict = { ...RUNNING.verdict, text, step: advice[0]?.text ?? 'nothing to do' };
+  const attention = { status: 'the cause', action: formatAdvice(steps) };
+  return { health: 'degraded', verdict, attention, advice } as const;
+}
+
+const GONE = 'b.img is gone. All data is safe on a.img.';
+const CLEAR = command`mirrorctl leg clear m0 1`;
+
+test('the alert shows the verdict, for how long it has lasted, and its step', () => {
+  expect(alertOf({ status: troubled(GONE, step('put it back')), alarmSince: 0.001 })).toEqual([
+    expect.stringMatching(/^ b\.img is gone\. All data is safe on a\.img\. {2}for \d+ (s|min|h)$/),
+    ' -> put it back   Press w for details.',
   ]);
-  expect(alertOf(state, { directory })[1]).toBe(' -> attach its disk   (a: actions)');
 });
 
-test('the alert shows the keys for recovery while it runs', () => {
-  const directory = new ScriptedDirectory([]);
-  const attention = { status: '64 regions are out of sync', action: '' };
-  expect(alertOf({ status: { ...RECOVERING, attention } }, { directory })).toEqual([
-    ' 64 regions are out of sync',
-    ' -> p pauses recovery, < and > limit it',
-  ]);
+test.each([
+  ['Press ! to do it, w for details.', troubled(GONE, step('', CLEAR))],
+  ['Press ! for another way, w for details.', troubled(GONE, step('put it back'), step('', CLEAR))],
+  ['Press p to pause, w for details.', { ...troubled(GONE), ...RECOVERING }],
+])('the alert names the key: %s', (keys, status) => {
+  const [, line] = alertOf({ status }, { directory: new ScriptedDirectory([]) });
+  expect(line).toBe(` -> ${status.verdict.step}   ${keys}`);
+});
+
+test('the longest verdict and step leave room for the key in 80 columns', () => {
+  const [text, next] = ['t'.repeat(TEXT_COLUMNS_MAX), 's'.repeat(STEP_COLUMNS_MAX)];
+  const dashboard = dashboardIn({ status: troubled(text, step(next)), alarmSince: 0.001 });
+  dashboard.resize(80, 24);
+  expect(textOf(<Alert dashboard={dashboard} />)).toBe(` ${text}\n -> ${next} (w)`);
 });
 
 test('the alert shows why the engine does not answer', () => {
   const connectionError = { message: 'm0 is not active', hint: 'start it' };
   expect(alertOf({ connection: 'failed', connectionError })).toEqual([
-    ' m0 is not active; this is its last known state',
-    ' -> start it',
+    ' m0 is not active. It is not known whether the data is safe.  this is its last known state',
+    ' -> start it   Press w for details.',
   ]);
 });
 

@@ -16,9 +16,9 @@ function withFailedLeg(): Partial<typeof RUNNING> {
 test('a row shows state, errors and out-of-sync regions of a leg; a star marks the primary', () => {
   const dashboard = dashboardIn({ status: withFailedLeg() });
   const [heading, first, second] = linesOf(dashboard, 60);
-  expect(heading).toMatch(/^ {5}LEG +STATE +ERR +NOSYNC +P99 +QD$/);
+  expect(heading).toMatch(/^ {5}LEG +STATE +ERRORS +TO SYNC +LATENCY +QUEUE$/);
   expect(first).toMatch(/^ \| \* \/data\/a\.img +alive +0 +0 /);
-  expect(second).toMatch(/^ ` {3}\/data\/b\.img +write-failed +3 +20 /);
+  expect(second).toMatch(/^ ` {3}\/data\/b\.img +failing +3 +10 MiB /);
 });
 
 test('spares follow the legs, also in the narrow panel of a screen of 80 columns', () => {
@@ -37,9 +37,9 @@ test('spares follow the legs, also in the narrow panel of a screen of 80 columns
 });
 
 test('a wide panel shows paths and each kind of error', () => {
-  const [heading, , second] = linesOf(dashboardIn({ status: withFailedLeg() }), 120);
-  expect(heading).toMatch(/STATE +READ +WRITE +SYNC +FLUSH +NOSYNC +READ\/S +WRITE\/S +P50 +P99/);
-  expect(second).toMatch(/\/data\/b\.img +write-failed +0 +3 +0 +0 /);
+  const [heading, , second] = linesOf(dashboardIn({ status: withFailedLeg() }), 150);
+  expect(heading).toMatch(/STATE +READ ERR +WRITE ERR +COPY ERR +FLUSH ERR +TO SYNC +READ\/S/);
+  expect(second).toMatch(/\/data\/b\.img +failing +0 +3 +0 +0 /);
 });
 
 test('for a leg on another machine, server, round-trip time and reconnects are shown', () => {
@@ -53,7 +53,7 @@ test('for a leg on another machine, server, round-trip time and reconnects are s
     { ...second, path: 'nbds://mirror@host2/b?tls-psk-file=/etc/mirror.psk', connection },
   ];
   const [heading, local, remote] = linesOf(dashboardIn({ status: { legs } }), 70);
-  expect(heading).toMatch(/NOSYNC .*RTT +RECONN$/);
+  expect(heading).toMatch(/TO SYNC .*PING +DROPS$/);
   expect(local).toMatch(/alive .* – +–$/);
   expect(remote).toMatch(/ host2 +alive .* 400 µs +3$/);
 });

@@ -49,7 +49,7 @@ test('the log panel shows place, state and the share of time with a write in fli
   const lines = textOfPanel(LogPanel, dashboard, 60, 4).split('\n');
   expect(lines[0]).toBe('disk /data/m0.log alive');
   expect(lines[1]).toBe('busy 25.0 % writes 512 bytes/s');
-  expect(lines[2]).toMatch(/^dirty 3 +flushes 5\/s$/);
+  expect(lines[2]).toMatch(/^dirty 1\.5 MiB +flushes 5\/s$/);
 });
 
 test('the region panel describes the region under the cursor', () => {

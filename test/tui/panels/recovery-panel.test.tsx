@@ -16,7 +16,7 @@ const CHECK = {
 
 test('the panel shows progress, speed and time left', () => {
   const lines = linesFor({ activity: 'recovering', recovery: { ...recovery, active: true } });
-  expect(lines[0]).toMatch(/^=+-+ 25\.0 % 32\/128$/);
+  expect(lines[0]).toMatch(/^=+-+ 25\.0 % 48 MiB to go$/);
   expect(lines[1]).toBe('copying');
   expect(lines[2]).toMatch(/^speed 1 MiB\/s, 0:00:48 left$/);
   expect(lines[3]).toMatch(/^limit -{9}O no limit/);
