@@ -11,10 +11,10 @@ import type { ConnectedClient, MirrorStatus } from '../schema/status/mirror-stat
 import type { Throttle } from '../schema/throttle.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
 import { refuseAcceptance } from '../status/bytes-problem.ts';
-import { formatDisconnection } from '../status/format-peers.ts';
 import { areAllDeleted } from '../status/leg-problem.ts';
 import type { ActiveStore } from './active-store.ts';
 import { answerSettings } from './apply-settings.ts';
+import { describeDisconnection } from './attach/attached-use.ts';
 import type { ChangePlan, ChangeRequest } from './control/protocol/change-plan.ts';
 import type { CheckRequest, ControlAnswer, ControlRequest } from './control/protocol/messages.ts';
 import { FIRST_EVENT_NAMES } from './control/protocol/messages.ts';
@@ -247,7 +247,7 @@ export class RequestHandler {
     const { name } = this.#activeStore.table.definition;
     const clients = await this.#findClients();
     if (clients.length > 0) {
-      const message = formatDisconnection(name, clients);
+      const message = describeDisconnection(this.#activeStore.request.paths, name, clients);
       const attachment = attempt(() => readAttachment(this.#activeStore.request.paths, name));
       const detach =
         attachment.ok && attachment.value

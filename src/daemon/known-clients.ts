@@ -130,7 +130,7 @@ export class KnownClients {
 
   /** A rollback and other clients exclude each other. */
   #findConflict(isRollback: boolean): string | null {
-    if (this.hasRollback) return 'a rollback is running';
+    if (this.hasRollback) return 'a rollback is running, or a file system is being made';
     if (!isRollback) return this.interruptedRollback?.message ?? null;
     const others = [...this.#connections.values()];
     return others.length === 0 ? null : `it is in use by ${describe(others)}`;

@@ -1,7 +1,7 @@
 /**
  * Provides a mirror as a block device and mounts it, and undoes that.
  *
- *   attach   activate ─▶ start the attacher ─▶ mount      each step only if it is not done yet
+ *   attach   activate ─▶ [mkfs] ─▶ start the attacher ─▶ mount      each only if it is not done yet
  *   detach   unmount ─▶ disconnect the device ─▶ the attacher ends ─▶ deactivate
  *
  * The attacher is `mirrorctl attach` in a process of its own; see attach/attacher.ts.
@@ -11,9 +11,10 @@ import { execFile, spawnSync } from 'node:child_process';
 import { rmSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { command, step } from '../core/advice.ts';
-import { MirrorError } from '../core/errors.ts';
+import { type Advice, command, retry, step } from '../core/advice.ts';
+import { expected, MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
+import { findMountOf } from '../daemon/attach/attached-use.ts';
 import { attachedPath, devicePath, isStarting, kernelName } from '../daemon/attach/attacher.ts';
 import { findHolder } from '../daemon/attach/find-holder.ts';
 import {
@@ -22,7 +23,6 @@ import {
   findKernelDevice,
 } from '../daemon/attach/kernel-device.ts';
 import { deviceNumber, identityOf, readSysfs, statOf } from '../io/identity/device-identity.ts';
-import { findMountPoint } from '../io/open/device-holders.ts';
 import { pollUntil } from '../io/timers.ts';
 import type { AttachedDevice, ConnectedClient } from '../schema/status/mirror-status.ts';
 import {
@@ -38,6 +38,7 @@ import { filePath, refuseForeignState } from '../state-dir/paths.ts';
 import { refuseUnfinishedRollback } from '../state-dir/rollback-file.ts';
 import { type PlannedActivation, planActivation, startCommand } from './activate-mirror.ts';
 import { ANSWER_MS_MAX, refuseWaiting } from './daemon-connection.ts';
+import { deactivate } from './deactivate-mirror.ts';
 import { startFollower } from './follow-mirror.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -59,11 +60,13 @@ export interface AttachOptions {
   readonly confirmed: boolean;
   /** An activation that waits is no error. Not together with `directory`. */
   readonly whenActive: boolean;
+  /** Runs between the activation and the attachment. `directory` is then created if it is missing. */
+  readonly makeFileSystem?: (() => Promise<void>) | undefined;
 }
 
 export async function prepareAttachment(
   mirror: MirrorAccess,
-  { directory, confirmed, whenActive }: AttachOptions,
+  { directory, confirmed, whenActive, makeFileSystem }: AttachOptions,
 ): Promise<PlannedAttachment> {
   const { paths, name, caller } = mirror;
   if (!whenActive) await refuseWaiting(mirror);
@@ -90,7 +93,11 @@ export async function prepareAttachment(
   const activation = mirror.isActiveHere() ? null : await planActivation(mirror, confirmed);
   const apply: PlannedAttachment['apply'] = async (onActivated) => {
     if (activation !== null) onActivated((await activation.apply()).notes);
-    await attach(mirror, wanted, activation !== null);
+    await makeFileSystem?.().catch(async (error: unknown) => {
+      if (activation !== null) await deactivate(mirror, false).catch(expected);
+      throw error;
+    });
+    await attach(mirror, wanted, activation !== null, makeFileSystem !== undefined);
   };
   return { ...wanted, activation, obstacle, isDeferred: false, apply };
 }
@@ -130,14 +137,11 @@ function checkMount(
   obstacle: string | null,
 ): void {
   if (mountPoint === null) return;
-  if (obstacle !== null) {
-    const hint = [
-      step('', command`mirrorctl attach ${mirror}`),
-      step(`then mount ${quoted(device)} with fuse2fs or, as root, mount -o loop`),
-    ];
+  if (obstacle !== null && process.getuid?.() !== 0) {
+    const hint = `omit --mount, then mount ${quoted(device)} with fuse2fs; or run this as root`;
     throw new MirrorError('NOT_PERMITTED', `cannot mount ${mirror}: ${obstacle}`, {}, hint);
   }
-  const mounted = findMountPoint(device);
+  const mounted = findMountOf(device);
   if (mounted === null || mounted === mountPoint) return;
   const message = `${mirror} is already mounted on ${mounted}`;
   throw new MirrorError('MIRROR_BUSY', message, { mirror, mounted }, `umount ${quoted(mounted)}`);
@@ -162,6 +166,7 @@ async function attach(
   mirror: MirrorAccess,
   { device, mountPoint }: AttachedDevice,
   activated: boolean,
+  isFormatted: boolean,
 ): Promise<void> {
   const { paths, name } = mirror;
   // The activation may have found that out.
@@ -182,10 +187,24 @@ async function attach(
     if (before === null) removeAttachment(paths, name);
     throw error;
   }
-  if (mountPoint !== null && findMountPoint(device) === null) {
-    const hint = `if it has no file system yet: mkfs.ext4 ${quoted(device)}`;
+  if (mountPoint !== null && findMountOf(device) === null) {
+    const hint = isFormatted
+      ? [
+          step(
+            'the file system is made; to mount it: ',
+            command`mirrorctl attach ${name} --mount DIR`,
+          ),
+        ]
+      : [retry('if it has no file system yet', command`--mkfs ext4`)];
     // With this option, systemd unmounts it before it stops the service of the mirror, or the network.
-    await runMount(hint, 'mount', '-o', '_netdev', device, mountPoint);
+    await runMount(
+      hint,
+      'mount',
+      '-o',
+      isFormatted ? '_netdev,X-mount.mkdir' : '_netdev',
+      device,
+      mountPoint,
+    );
     updateAttachment(paths, name, { mountPoint });
   }
 }
@@ -215,8 +234,7 @@ export function prepareDetachment(mirror: MirrorAccess): PlannedDetachment {
   const stored = readAttachment(paths, name);
   if (stored === null) return prepareCancellation(mirror);
   const { device, mountPoint, activated } = stored;
-  const attachment =
-    findMountPoint(device) === mountPoint ? stored : { ...stored, mountPoint: null };
+  const attachment = findMountOf(device) === mountPoint ? stored : { ...stored, mountPoint: null };
   const isActive = mirror.isActiveHere();
   return {
     attachment,
@@ -270,15 +288,19 @@ async function detach(
   const unmount = async (): Promise<void> => {
     if (mountPoint !== null) await runMount(UNMOUNT_HINT, 'umount', mountPoint);
   };
-  if (isActive) await unmount();
   // The file may be in the runtime directory of another environment.
   const isFuseFile = path.basename(device) === path.basename(filePath(paths, name, 'fuseDisk'));
+  // Requests on the file fail once its attacher has ended.
+  const endsAttacher = isFuseFile && !isActive && mountPoint !== null;
+  const attacher = endsAttacher && findDaemon(paths, name, 'attach')?.pid;
+  if (attacher) process.kill(attacher, 'SIGKILL');
+  if (isActive || isFuseFile) await unmount();
   if (!isFuseFile) disconnect(name, device, isActive);
   else if (isMountedFile(device)) await runMount(UNMOUNT_HINT, 'fusermount3', '-u', device);
   // It would provide the next disk.
   const follower = units && findDaemon(paths, name, 'attach')?.pid;
   if (follower) process.kill(follower, 'SIGTERM');
-  if (!isActive) await unmount();
+  if (!isActive && !isFuseFile) await unmount();
   await awaitAttacherEnd(mirror);
   rmSync(device, { force: true });
   removeAttachment(paths, name);
@@ -327,7 +349,7 @@ async function findOtherClients(mirror: MirrorAccess): Promise<readonly Connecte
  * Runs mount(8) and its relatives.
  * Throws MOUNT_FAILED with the first line of the program's messages.
  */
-async function runMount(hint: string, program: string, ...words: string[]): Promise<void> {
+async function runMount(hint: string | Advice, program: string, ...words: string[]): Promise<void> {
   try {
     await promisify(execFile)(program, words);
   } catch (cause) {

@@ -9,9 +9,11 @@
 import fs, { rmSync } from 'node:fs';
 import { command, step } from '../core/advice.ts';
 import { expected, MirrorError } from '../core/errors.ts';
+import { printable } from '../core/printable.ts';
 import { formatRegions } from '../core/sizes.ts';
 import { type ByteCount, byteCount, legIndex } from '../core/units.ts';
 import type { ChangePlan } from '../daemon/control/protocol/change-plan.ts';
+import { withoutOldAdvice } from '../daemon/events/alert-text.ts';
 import { addedPlace, clearedPlace, type MirrorChange } from '../engine/changes/change-rules.ts';
 import { type NamedChange, newLegOf } from '../engine/changes/named-change.ts';
 import { findBackupLoss } from '../io/identity/backup-files.ts';
@@ -31,14 +33,16 @@ import {
   formatLosses,
   joinLosses,
 } from '../legs/examine-legs.ts';
-import { examineSpares } from '../legs/examine-spares.ts';
+import { examineSpare, examineSpares } from '../legs/examine-spares.ts';
 import { commandToRead, parseLeg, resolveLeg } from '../legs/leg-address.ts';
 import { openLeg } from '../legs/local-or-remote.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import { formatPlace, isSameLeg } from '../schema/definition.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
+import { TroubleFile } from '../state-dir/health-file.ts';
 import { refuseForeignState } from '../state-dir/paths.ts';
 import { settleSettings } from '../state-dir/settings-file.ts';
+import { growSpare, planSpareGrowth } from './grow-spares.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 import { readStatus, withBackupAdvice } from './read-status.ts';
 import { type ResolvedChange, resolveChange } from './resolve-change.ts';
@@ -66,6 +70,7 @@ export async function prepareChange(
   mirror: MirrorAccess,
   named: NamedChange,
 ): Promise<PlannedMirrorChange> {
+  if (named.change === 'resize') return await prepareResize(mirror, named);
   const word = newLegOf(named);
   if (word === null) return await prepareInStore(mirror, named);
   const place = parseLeg(word, mirror.caller.cwd);
@@ -88,6 +93,43 @@ export async function prepareChange(
     makes: file === null ? [] : [file],
     missingProtection: [...planned.missingProtection, ...findSharedDisks(others, [place])],
   };
+}
+
+/** Extending a spare counts as a write to it, so one that is not empty is then added again. */
+async function prepareResize(
+  mirror: MirrorAccess,
+  named: Extract<NamedChange, { change: 'resize' }>,
+): Promise<PlannedMirrorChange> {
+  const before = await (await mirror.store()).readDefinition();
+  const growth = await planSpareGrowth(before, named.sizeBytes);
+  const spares = (before.spares ?? []).filter((one) => !growth.some(({ spare }) => spare === one));
+  const outgrown = await findOutgrownSpares({ ...before, spares }, byteCount(named.sizeBytes));
+  const planned = await prepareInStore(mirror, named);
+  const files = growth.map(({ path, sizeBytes }) => ({ path, sizeBytes }));
+  const withSpares = (plan: ChangePlan): ChangePlan => ({
+    ...plan,
+    lengthens: [...plan.lengthens, ...files],
+  });
+  let isOpen = true;
+  const close = (): void => {
+    if (isOpen) planned.close();
+    isOpen = false;
+  };
+  const apply = async (): Promise<ChangePlan> => {
+    const { sizeBytes } = named;
+    const current = await planSpareGrowth(before, sizeBytes);
+    for (const one of current) growSpare(one);
+    const done = await planned.apply();
+    close();
+    for (const { spare } of current) {
+      if ((await examineSpare(spare, sizeBytes)).state !== 'changed') continue;
+      const again = await prepareInStore(mirror, { change: 'addSpare', leg: formatPlace(spare) });
+      await again.apply().finally(again.close);
+    }
+    return withSpares(done);
+  };
+  const missingProtection = [...planned.missingProtection, ...outgrown];
+  return { ...planned, plan: withSpares(planned.plan), missingProtection, apply, close };
 }
 
 /** `newFile`: see `ChangeRequest`. */
@@ -127,6 +169,7 @@ async function prepareInStore(
       apply: async () => {
         await settleSettings(mirror.paths, mirror.name, () => mirror.definition());
         const done = await apply(losses);
+        if (change.change === 'moveLeg') noteMovedLeg(mirror, change.leg.path, change.to.path);
         return done.reason === plan.reason ? { ...done, reason } : done;
       },
       close,
@@ -135,6 +178,21 @@ async function prepareInStore(
     close();
     throw error;
   }
+}
+
+/** Incidents and waiting alerts must not send anyone to the old path, where another disk may be by now. */
+function noteMovedLeg({ paths, name }: MirrorAccess, from: string, to: string): void {
+  const file = new TroubleFile(paths, name);
+  const { incidents, undelivered } = file.read();
+  const note = `; the leg ${from} is now ${to}`;
+  file.update({
+    incidents: incidents.map((one) =>
+      one.path === from ? { ...one, path: to, text: one.text + note } : one,
+    ),
+    undelivered: undelivered.map((one) =>
+      one.text.includes(from) ? { ...one, ...withoutOldAdvice(name, one, printable(note)) } : one,
+    ),
+  });
 }
 
 /** The daemon counts its clients, and does not say that one of them is the attached device. */
@@ -169,8 +227,7 @@ async function findUnprotected(
   if (added !== null) return await findMissingProtection([added], sizeBytes);
   if (change.change === 'moveLeg') return findWeakName(change.to);
   if (change.change !== 'resize') return [];
-  const outgrown = await findOutgrownSpares(definition, change.sizeBytes);
-  return [...(await findLostProtection(legs, sizeBytes, change.sizeBytes)), ...outgrown];
+  return await findLostProtection(legs, sizeBytes, change.sizeBytes);
 }
 
 /** A sentence without full stop for each spare that is too small for `sizeBytes`. */

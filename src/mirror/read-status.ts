@@ -5,9 +5,9 @@
 
 import { formatAdvice } from '../core/advice.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
+import { findMountOf } from '../daemon/attach/attached-use.ts';
 import { checkEveryMs, describeSchedule } from '../daemon/check/scheduled-checks.ts';
 import { describeHook } from '../daemon/events/alerts.ts';
-import { findMountPoint } from '../io/open/device-holders.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { describeAdvice } from '../schema/status/advice-step.ts';
 import type { MirrorStatus, ObservedStatus } from '../schema/status/mirror-status.ts';
@@ -85,8 +85,7 @@ export function readAttached({ paths, name }: MirrorAccess): ObservedStatus['att
   const attachment = readAttachment(paths, name);
   if (attachment === null) return null;
   const { device, stale } = attachment;
-  // The file of nbdfuse has no mount point, and `stat` would wait for nbdfuse.
-  const mountPoint = device.endsWith(`/${name}.disk`) ? null : findMountPoint(device);
+  const mountPoint = findMountOf(device);
   return { device, mountPoint, ...(stale && { stale }) };
 }
 

@@ -29,7 +29,7 @@ import { refuseExisting } from './create/create-mirror.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 import { refuseAttached } from './remove-mirror.ts';
 
-const MOVED = ['sums', 'changes'] as const;
+const MOVED = ['sums', 'changes', 'mkfs'] as const;
 
 /** Throws USAGE, NAME_MALFORMED, MIRROR_EXISTS, MIRROR_ACTIVE, MIRROR_BUSY or CANNOT_CREATE. */
 export async function renameMirror(

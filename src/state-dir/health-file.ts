@@ -9,9 +9,15 @@ import { isDeepStrictEqual } from 'node:util';
 import { attempt } from '../core/errors.ts';
 import { FORMATS } from '../core/format-versions.ts';
 import { type BackupLine, NO_LINE } from '../schema/backup-line.ts';
-import { type BackupRecord, backupRecord, NO_BACKUPS } from '../schema/backup-record.ts';
+import {
+  type BackupFailure,
+  type BackupRecord,
+  backupRecord,
+  NO_BACKUPS,
+} from '../schema/backup-record.ts';
 import { type HealthRecord, healthRecord, NO_HEALTH_RECORD } from '../schema/health-record.ts';
 import { findProtections } from '../schema/settings/protections.ts';
+import { stepsWithPresentName, withPresentName } from '../schema/status/advice-step.ts';
 import { NO_TROUBLE, type TroubleRecord, troubleRecord } from '../schema/trouble-record.ts';
 import { bootId } from './attachment-file.ts';
 import { findValidDefinition, readDefinition } from './definition-file.ts';
@@ -128,6 +134,22 @@ export class BackupFile extends FileOrMemory<BackupRecord> {
     super(BACKUPS, NO_BACKUPS, paths, name, isReadOnly);
   }
 
+  /** The advice of a failure gets the name that the mirror has now. */
+  override read(): BackupRecord {
+    const found = super.read();
+    const rename = (failure: BackupFailure): BackupFailure => ({
+      ...failure,
+      advice: stepsWithPresentName(failure.advice, this.name),
+    });
+    const { failures, lastFailure } = found;
+    if (lastFailure === null && failures.length === 0) return found;
+    return {
+      ...found,
+      failures: failures.map(rename),
+      lastFailure: lastFailure && rename(lastFailure),
+    };
+  }
+
   get line(): BackupLine {
     return this.read().line ?? NO_LINE;
   }
@@ -150,7 +172,7 @@ export class TroubleFile extends FileOrMemory<TroubleRecord> {
     super(TROUBLE, NO_TROUBLE, paths, name, isReadOnly);
   }
 
-  /** Leaves out the protections that were set again. */
+  /** Leaves out the protections that were set again. The others get the name that the mirror has now. */
   override read(): TroubleRecord {
     const found = super.read();
     if (!found.incidents.some(({ kind }) => kind === 'protection')) return found;
@@ -158,9 +180,9 @@ export class TroubleFile extends FileOrMemory<TroubleRecord> {
       const definition = readDefinition(this.paths, this.name);
       return findProtections(readStoredSettings(this.paths, definition), definition);
     });
-    const incidents = found.incidents.filter(
-      ({ path }) => !(on.ok && on.value.includes(path ?? '')),
-    );
+    const incidents = found.incidents
+      .filter(({ path }) => !(on.ok && on.value.includes(path ?? '')))
+      .map((one) => ({ ...one, text: withPresentName(one.text, this.name) }));
     return { ...found, incidents };
   }
 

@@ -18,7 +18,6 @@ export function formatClients(clients: readonly ConnectedClient[]): string {
   return [...new Set(names)].join(', ');
 }
 
-/** The loss of a deactivation, in the daemon's refusal and in the dry run. */
 export function formatDisconnection(name: string, clients: readonly ConnectedClient[]): string {
   return `${name} is in use; this would disconnect ${formatClients(clients)}`;
 }

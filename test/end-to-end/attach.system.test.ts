@@ -128,10 +128,4 @@ describeUnless(noFuse)('attach', () => {
     await mirror.do('detach', 'm', '--yes');
     expect((await mirror.run('detach', 'm')).stderr).toContain('m is not attached [NOT_ATTACHED]');
   });
-
-  test('--mount says how the file can be mounted, and attaches nothing', async () => {
-    const { stderr } = await mirror.run('attach', 'm', '--mount', mirror.directory);
-    expect(stderr).toContain(`then mount ${device} with fuse2fs`);
-    expect(await mirror.status()).toMatchObject({ active: false, attached: null });
-  });
 });

@@ -138,8 +138,8 @@ testUnless(noFuse)('create without arguments guides to an attached mirror', asyn
   await user.press('\r', /y: run/);
   await user.press('y', /enter: attach/);
   await user.writeAndCompare(0);
-  await user.press('\r\r', /would attach m/, /y: run/);
-  await user.press('y', /: done/, /mkfs\.ext4[\s\S]*to mount it/);
+  await user.press('\r\r\r', /would attach m/, /y: run/);
+  await user.press('y', /: done/, /--mkfs[\s\S]*to mount it/);
   await user.press('\r', NO_DIALOG, /attached as/);
   user.expectData('state/run/m.disk');
   await user.run('aunmount\r', /would detach m/);

@@ -13,6 +13,7 @@ import { expect } from 'vitest';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { noFuse } from '../end-to-end/no-fuse.ts';
 import { MIB } from '../end-to-end/scratch-mirror.ts';
+import { missing } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import type { Scene } from './scene.ts';
@@ -100,6 +101,20 @@ const USING = [
       expect(existsSync(device)).toBe(false);
     }),
     unless: noFuse,
+  },
+  {
+    ...scenario('attach --mkfs', async (scene) => {
+      await scene.withClient((client) => client.zero(0, scene.data.length));
+      scene.data.fill(0);
+      const { device } = await scene.json('attach m --mkfs ext4');
+      const file = await open(device, 'r');
+      (await file.readFile()).copy(scene.data);
+      await file.close();
+      // The magic number of ext4.
+      expect(scene.data.readUInt16LE(1080)).toBe(0xef53);
+      await scene.do('detach m');
+    }),
+    unless: noFuse ?? missing('mkfs.ext4'),
   },
 ];
 

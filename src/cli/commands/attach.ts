@@ -5,11 +5,12 @@
 
 import { EXIT, type ExitCode } from '../../core/errors.ts';
 import { printable, quoted } from '../../core/printable.ts';
+import { findMountOf } from '../../daemon/attach/attached-use.ts';
 import { keepAttached } from '../../daemon/attach/attacher.ts';
 import { type DaemonParent, findParent } from '../../daemon/process/background-process.ts';
-import { findMountPoint } from '../../io/open/device-holders.ts';
 import { restartAsIoFlusher } from '../../io/syscalls/io-flusher.ts';
 import { type PlannedAttachment, prepareToFollow } from '../../mirror/attach-and-detach.ts';
+import { FILE_SYSTEM_TYPES } from '../../mirror/file-system/mkfs-programs.ts';
 import { followMirror } from '../../mirror/follow-mirror.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
@@ -17,11 +18,13 @@ import type { StatePaths } from '../../state-dir/paths.ts';
 import { formatAttached } from '../../status/format-peers.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
-import { type Flags, refuseTogether } from '../args/parse-arguments.ts';
+import { type Flags, invalidFlag, refuseTogether } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { announceStandby } from '../output/announce-serving.ts';
 import { printAnswer, printNotes } from '../output/print-answer.ts';
+import { PROGRESS_FLAG } from '../output/progress.ts';
+import { watchJob } from '../output/watch-backup.ts';
 import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 
 export const command: Command = {
@@ -32,33 +35,56 @@ export const command: Command = {
       completes: 'directory',
       help: 'mount the file system of the mirror on DIR',
     },
+    mkfs: {
+      metavar: 'TYPE',
+      choices: FILE_SYSTEM_TYPES,
+      help: 'if the mirror is empty, first make a file system: ext4, xfs or btrfs',
+    },
     'when-active': {
       help: 'if an activation waits, such as a standby: return now, and attach the mirror when it is served; with a log in etcd, start --follow in the background',
     },
     follow: {
       help: 'with a log in etcd: until Ctrl-C, provide the disk and start the units of the setting run whenever this machine has the mirror',
     },
+    ...PROGRESS_FLAG,
   },
   changes: true,
   losesData: true,
   dashboard: {
     label: 'Attach and mount',
-    usual: ['--mount'],
+    usual: ['--mount', '--mkfs'],
     never: ['--follow'],
-    offers: ({ attached }) => [!attached?.mountPoint && { rank: 'often' }],
+    ifStopped: (words) =>
+      words.includes('--mkfs')
+        ? 'The file system may stay incomplete, and cannot be mounted until you repeat the command.'
+        : null,
+    offers: ({ attached }) => [
+      !attached?.mountPoint && { rank: 'often' },
+      !attached?.mountPoint && {
+        label: 'Make a file system and mount it',
+        words: ['--mkfs', 'ext4'],
+        usual: ['--mount', '--mkfs'],
+      },
+    ],
   },
   examples: [
     { words: 'mirrorctl attach m0', does: 'provide m0 as /dev/mirrorctl/m0' },
     { words: 'mirrorctl attach m0 --mount /srv', does: 'mount the file system of m0, too' },
+    {
+      words: 'mirrorctl attach m0 --mkfs ext4 --mount /srv',
+      does: 'make a file system on the empty m0, and mount it',
+    },
   ],
   notes: [
     'Activates the mirror if it is not active. While it is deactivated, restarted or upgraded, or after a crash, programs that use the device wait, up to a day, and see no error.',
-    "Needs root and the kernel's nbd driver. Otherwise nbdfuse provides a file instead of a block device; `fuse2fs` mounts a file system in it without root, `mount -o loop` with root.",
+    "Needs root and the kernel's nbd driver. Otherwise nbdfuse provides a file instead of a block device; root can mount that with --mount, other users with `fuse2fs`.",
+    '--mkfs first reads the whole mirror, and refuses unless that is all zeroes; --yes does not change this. It also refuses a mirror whose backups hold data. No other client is served meanwhile. After an interruption, repeat the command.',
     'The legs, the log, the state directory, swap space and mirrorctl itself must not be on the device. A block device follows `resize`; the file that is provided without root must be detached and attached again.',
   ],
 
   async run(environment, input, flags) {
     refuseTogether(flags, 'mount', 'when-active');
+    refuseTogether(flags, 'mkfs', 'when-active', 'follow');
     refuseTogether(flags, 'follow', 'mount', 'when-active', 'dry-run');
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const { paths, name } = mirror;
@@ -66,6 +92,7 @@ export const command: Command = {
     if (flags.has('follow')) return await follow(environment, mirror, parent);
     if (parent !== null) return await runAttacher(paths, name, parent);
     const planned = await mirror.prepareAttachment({
+      makeFileSystem: await planFileSystem(environment, flags, mirror),
       directory: flags.value('mount'),
       confirmed: flags.has('yes'),
       whenActive: flags.has('when-active'),
@@ -79,14 +106,42 @@ export const command: Command = {
       await confirmLoss(environment, flags, loss);
       await planned.apply((notes) => printNotes(environment, notes));
     } else if (loss !== null) printNotes(environment, [loss], name);
-    explainFile(environment, flags, name, obstacle);
+    if (mountPoint === null) explainFile(environment, flags, name, obstacle);
+    const mkfs = flags.value('mkfs');
     const activates = activation !== null;
-    const document = { mirror: name, activates, device, mountPoint, deferred, dryRun };
-    printAnswer(environment, flags, document, [formatPlan(name, planned, dryRun)]);
+    const document = { mirror: name, activates, device, mountPoint, deferred, mkfs, dryRun };
+    printAnswer(environment, flags, document, [
+      ...formatMaking(name, mkfs, dryRun),
+      formatPlan(name, planned, dryRun),
+    ]);
     if (!dryRun) adviseOnMount(environment, flags, name, planned);
     return EXIT.ok;
   },
 };
+
+/** Undefined without `--mkfs`. */
+async function planFileSystem(
+  environment: Environment,
+  flags: Flags,
+  mirror: Mirror,
+): Promise<(() => Promise<void>) | undefined> {
+  const word = flags.value('mkfs');
+  if (word === null) return undefined;
+  const type = FILE_SYSTEM_TYPES.find((one) => one === word);
+  if (type === undefined) throw invalidFlag('mkfs', word, `use ${FILE_SYSTEM_TYPES.join(', ')}`);
+  const { checkFileSystem } = await import('../../mirror/file-system/plan-file-system.ts');
+  const { makeFileSystem } = await import('../../mirror/file-system/make-file-system.ts');
+  const job = { name: 'mkfs', subject: mirror.name };
+  await watchJob(environment, flags, job, (watcher) => checkFileSystem(mirror, type, watcher));
+  return () =>
+    watchJob(environment, flags, job, (watcher) => makeFileSystem(mirror, type, watcher));
+}
+
+function formatMaking(name: string, type: string | null, dryRun: boolean): string[] {
+  if (type === null) return [];
+  if (!dryRun) return [`made a file system (${type}) on ${name}`];
+  return [`would read all of ${name}, and make a file system (${type}) only if that is all zeroes`];
+}
 
 function explainFile(
   environment: Environment,
@@ -108,11 +163,12 @@ function adviseOnMount(
   { device, obstacle, isDeferred }: PlannedAttachment,
 ): void {
   if (!environment.canAsk || flags.has('json') || isDeferred) return;
-  if (findMountPoint(device) !== null) return;
-  const mountFile = `${environment.uid === 0 ? 'mount -o loop' : 'fuse2fs'} ${quoted(device)}`;
+  if (findMountOf(device) !== null) return;
+  const canMount = obstacle === null || environment.uid === 0;
+  const make = `if it is empty: mirrorctl detach ${name} && mirrorctl attach ${name} --mkfs ext4`;
   printNotes(environment, [
-    `only if it holds no data yet: mkfs.ext4 ${quoted(device)}`,
-    `to mount it: ${obstacle === null ? `mirrorctl attach ${name} --mount` : mountFile} DIR`,
+    ...(flags.has('mkfs') ? [] : [make]),
+    `to mount it: ${canMount ? `mirrorctl attach ${name} --mount` : `fuse2fs ${quoted(device)}`} DIR`,
   ]);
 }
 

@@ -45,6 +45,7 @@ export const command: Command = {
   ],
   notes: [
     'After growing, recovery copies the new regions. The block device of `attach` grows while it is in use, and the command names the next step, such as resize2fs. Other clients must reconnect, because NBD cannot announce a resize.',
+    'Spares that are image files on this machine grow with the mirror.',
     'Before shrinking, shrink the file system and disconnect all clients. The data beyond the new size is lost. Image files keep their size.',
     'The region size does not change. A log in a file grows if necessary; a log on a device must be large enough.',
   ],

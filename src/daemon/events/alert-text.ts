@@ -184,10 +184,16 @@ export function wordAlert(
 
 /** The advice of an alert from before a rename would fail, or change another mirror of the old name. */
 export function withCurrentName(mirror: string, alert: AlertWords): AlertWords {
-  const { health, text, fields } = alert;
+  const { text } = alert;
   const [, named = mirror] = /^mirror (\S+) on /.exec(text) ?? [];
   if (named === mirror) return alert;
-  const [note, action] = [`; the mirror is now named ${mirror}`, `mirrorctl status ${mirror}`];
+  return withoutOldAdvice(mirror, alert, `; the mirror is now named ${mirror}`);
+}
+
+/** Adds `note` to the cause, and leaves the advice to the present status. */
+export function withoutOldAdvice(mirror: string, alert: AlertWords, note: string): AlertWords {
+  const { health, text, fields } = alert;
+  const action = `mirrorctl status ${mirror}`;
   const [head = ''] = text.split(NEXT_STEP, 1);
   const { cause = '' } = fields;
   return {

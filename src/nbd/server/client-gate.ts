@@ -3,7 +3,8 @@
  * (daemon/known-clients.ts). A refused client is connected, but each of its requests fails: if the
  * connection were refused, it would go on waiting.
  *
- * A rollback asks for the mirror under a name that is not listed, and is then its only client.
+ * A rollback, or `attach --mkfs`, asks for the mirror under a name that is not listed, and is then its
+ * only client.
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { Peer } from '../connection-peer.ts';

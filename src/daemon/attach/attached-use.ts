@@ -1,0 +1,45 @@
+/** Finds where an attached mirror is mounted, and what its deactivation would do to its users. */
+
+import { existsSync, realpathSync } from 'node:fs';
+import path from 'node:path';
+import { attempt } from '../../core/errors.ts';
+import { readSysfs } from '../../io/identity/device-identity.ts';
+import { findMountPoint, namesIn } from '../../io/open/device-holders.ts';
+import type { ConnectedClient } from '../../schema/status/mirror-status.ts';
+import { readAttachment } from '../../state-dir/attachment-file.ts';
+import { findDaemon } from '../../state-dir/mirror-lock.ts';
+import type { StatePaths } from '../../state-dir/paths.ts';
+import { formatAttached, formatClients, formatDisconnection } from '../../status/format-peers.ts';
+
+/** Null: nowhere. The file of nbdfuse is mounted through a loop device; `stat` on it would wait for the mirror. */
+export function findMountOf(device: string): string | null {
+  if (device.startsWith('/dev/mirrorctl/') || !device.endsWith('.disk'))
+    return findMountPoint(device);
+  const directory = path.dirname(device);
+  const file = path.join(
+    existsSync(directory) ? realpathSync(directory) : directory,
+    path.basename(device),
+  );
+  const loops = namesIn('/sys/block').filter(
+    (name) => readSysfs(`/sys/block/${name}/loop/backing_file`) === file,
+  );
+  return (
+    loops.map((name) => findMountPoint(`/dev/${name}`)).find((found) => found !== null) ?? null
+  );
+}
+
+/** The loss of a deactivation, in the daemon's refusal and in the dry run. */
+export function describeDisconnection(
+  paths: StatePaths,
+  name: string,
+  clients: readonly ConnectedClient[],
+): string {
+  const attachment = attempt(() => readAttachment(paths, name));
+  if (!attachment.ok || attachment.value === null) return formatDisconnection(name, clients);
+  const { device } = attachment.value;
+  const attacher = findDaemon(paths, name, 'attach')?.pid;
+  const others = clients.filter(({ pid }) => pid === null || pid !== attacher);
+  const where = formatAttached({ device, mountPoint: findMountOf(device) });
+  const also = others.length === 0 ? '' : `, and this would disconnect ${formatClients(others)}`;
+  return `${name} is in use: it is attached as ${where}; unless you detach it first, programs that use it would hang until the next activation${also}`;
+}

@@ -1,0 +1,75 @@
+/** Runs the mkfs programs on an image file. */
+
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { retry } from '../../core/advice.ts';
+import { MirrorError } from '../../core/errors.ts';
+import { codeOf } from '../../io/syscalls/io-error.ts';
+import type { MirrorAccess } from '../mirror-access.ts';
+
+interface Maker {
+  readonly debianPackage: string;
+  /** An image has no sector size of its own, so the options name that of the mirror. */
+  options(sectorBytes: number): readonly string[];
+}
+
+const MAKERS = {
+  ext4: {
+    debianPackage: 'e2fsprogs',
+    // The mirror has the zeroes of the journal already. A user without root must own the top directory.
+    options: (sectorBytes) => [
+      '-E',
+      'lazy_journal_init=1,root_owner',
+      ...(sectorBytes > 1024 ? ['-b', '4096'] : []),
+    ],
+  },
+  xfs: { debianPackage: 'xfsprogs', options: (sectorBytes) => ['-s', `size=${sectorBytes}`] },
+  btrfs: { debianPackage: 'btrfs-progs', options: () => [] },
+} as const satisfies Readonly<Record<string, Maker>>;
+
+export type FileSystemType = keyof typeof MAKERS;
+export const FILE_SYSTEM_TYPES = Object.keys(MAKERS) as readonly FileSystemType[];
+
+/** Throws IO_UNAVAILABLE if the program is not installed. */
+export function requireProgram(mirror: MirrorAccess, type: FileSystemType): Promise<void> {
+  return runProgram(mirror, type, ['-V']);
+}
+
+/** Throws IO_UNAVAILABLE, or CANNOT_CREATE with the first line of the program's messages. */
+export function formatImage(
+  mirror: MirrorAccess,
+  type: FileSystemType,
+  image: string,
+  sectorBytes: number,
+): Promise<void> {
+  return runProgram(mirror, type, ['-q', ...MAKERS[type].options(sectorBytes), image]);
+}
+
+async function runProgram(
+  { name, caller }: MirrorAccess,
+  type: FileSystemType,
+  words: readonly string[],
+): Promise<void> {
+  const program = `mkfs.${type}`;
+  // The PATH of a user without root lacks these directories.
+  const { PATH = '/usr/bin:/bin' } = caller.env;
+  const env = { ...caller.env, PATH: `${PATH}:/usr/sbin:/sbin` };
+  try {
+    await promisify(execFile)(program, words, { env });
+  } catch (cause) {
+    const { message, stderr = '' } = cause as Error & { stderr?: string };
+    if (codeOf(cause) === 'ENOENT') {
+      const hint = [retry(`install it (Debian: ${MAKERS[type].debianPackage})`)];
+      throw new MirrorError('IO_UNAVAILABLE', `${program} is not installed`, { program }, hint);
+    }
+    const [reason = ''] = (stderr.trim() || message).split('\n');
+    const hint = `${name} is still empty; choose another file system, or remove the cause`;
+    throw new MirrorError(
+      'CANNOT_CREATE',
+      `${program} has failed: ${reason}`,
+      { program },
+      hint,
+      cause,
+    );
+  }
+}

@@ -1,0 +1,152 @@
+/** Refuses a new file system for the reasons that are known without reading the whole mirror. */
+
+import { withDirectory } from '../../backup/backup-directory.ts';
+import { nameOf } from '../../backup/backup-series.ts';
+import type { JobWatcher } from '../../backup/job-watcher.ts';
+import { chooseBackup, overwrite } from '../../backup/restore-backup.ts';
+import { type Advice, command, type Step, step } from '../../core/advice.ts';
+import { between } from '../../core/byte-ranges.ts';
+import { expected, MirrorError, type MirrorErrorCode } from '../../core/errors.ts';
+import { areZeroes } from '../../io/block-digests.ts';
+import { describeContent } from '../../io/identity/device-content.ts';
+import { whyTooLarge } from '../../io/open/file-size-limit.ts';
+import { openLeg } from '../../legs/local-or-remote.ts';
+import type { MirrorDefinition } from '../../schema/definition.ts';
+import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
+import { BackupFile } from '../../state-dir/health-file.ts';
+import { refuseUnfinishedRollback } from '../../state-dir/rollback-file.ts';
+import { readSettings } from '../../state-dir/settings-file.ts';
+import { restoreAsNewMirror } from '../../status/backup-advice.ts';
+import { formatClients } from '../../status/format-peers.ts';
+import type { MirrorAccess } from '../mirror-access.ts';
+import { readStatus } from '../read-status.ts';
+import { refuseAttached } from '../remove-mirror.ts';
+import { findShared } from '../shared-settings.ts';
+import { type FileSystemType, requireProgram } from './mkfs-programs.ts';
+
+export const refusal = (
+  name: string,
+  code: MirrorErrorCode,
+  why: string,
+  ...advice: Advice
+): MirrorError =>
+  new MirrorError(code, `no file system is made on ${name}: ${why}`, { mirror: name }, advice);
+
+const BY_HAND = step('if you are sure, attach it without --mkfs, and run mkfs on its device');
+
+export function holdsData(name: string, what: string): MirrorError {
+  const use = step('to use that: ', command`mirrorctl attach ${name} --mount DIR`);
+  return refusal(name, 'CANNOT_CREATE', `it holds ${what}`, use, BY_HAND);
+}
+
+export async function checkFileSystem(
+  mirror: MirrorAccess,
+  type: FileSystemType,
+  watcher: JobWatcher,
+): Promise<void> {
+  const { paths, name } = mirror;
+  const definition = await (await mirror.store()).readDefinition();
+  refuseUnfinishedRollback(paths, name);
+  await requireProgram(mirror, type);
+  const status = await readStatus(mirror);
+  // Before any advice to detach it, which would be in vain.
+  await refuseSignature(definition, status);
+  await refuseLostData(mirror, definition, watcher);
+  if (definition.readOnly) throw isReadOnly(mirror);
+  await refuseUncertain(mirror, status);
+  refuseAttached(paths, name);
+  if (status.clients?.length) {
+    const why = `it is in use by ${formatClients(status.clients)}`;
+    throw refusal(name, 'MIRROR_BUSY', why, step('stop that, then try again'));
+  }
+  const why = whyTooLarge(paths.stateDir, definition.sizeBytes);
+  if (why === null) return;
+  const cause = `it is prepared as a sparse file in ${paths.stateDir}, and ${why}`;
+  throw refusal(name, 'CANNOT_CREATE', cause, BY_HAND);
+}
+
+export function isReadOnly(mirror: MirrorAccess): MirrorError {
+  const { name } = mirror;
+  const stop = mirror.isActiveHere() ? [command`mirrorctl deactivate ${name}`] : [];
+  const allow = command`mirrorctl activate ${name} --read-write --detach`;
+  return refusal(name, 'USAGE', 'it is read-only', step('', ...stop, allow));
+}
+
+/** Throws unless what this machine reads is all that the mirror holds, and stays so. */
+export async function refuseUncertain(mirror: MirrorAccess, status: MirrorStatus): Promise<void> {
+  const { paths, name } = mirror;
+  const shared = await findShared(mirror);
+  const definition = await (await mirror.store()).readDefinition();
+  const willShare = !status.active && readSettings(paths, definition).join === 'shared';
+  if (shared?.isInSharedUse || willShare) {
+    const alone = step(
+      'deactivate it on all machines, then: ',
+      command`mirrorctl activate ${name} --join exclusive --detach`,
+    );
+    throw refusal(name, 'USAGE', 'in shared use, other machines could write meanwhile', alone);
+  }
+  if (status.mismatchedRegions || status.uncomparedRegions) {
+    const why = 'its legs may differ, so one of them may hold data';
+    throw refusal(name, 'CANNOT_CREATE', why, step('', command`mirrorctl check ${name}`), BY_HAND);
+  }
+}
+
+async function refuseSignature(
+  { name, legs, sizeBytes }: MirrorDefinition,
+  status: MirrorStatus,
+): Promise<void> {
+  const primary = legs[status.legs.findIndex((leg) => leg.primary && leg.cause === null)];
+  if (primary === undefined) return;
+  const content = await openLeg({ ...primary, lengthBytes: sizeBytes })
+    .readContent()
+    .catch(expected);
+  if (!(content instanceof MirrorError) && content.kind === 'known')
+    throw holdsData(name, describeContent(content));
+}
+
+/** New backups would displace those that have the data. A backup of the mirror while it was empty does not count. */
+async function refuseLostData(
+  { paths, name, caller }: MirrorAccess,
+  definition: MirrorDefinition,
+  watcher: JobWatcher,
+): Promise<void> {
+  const wayTo = (backup: readonly string[]): Step =>
+    definition.log.type === 'etcd'
+      ? restoreAsNewMirror(name, backup, 'to get the data back: ')
+      : step('to get the data back: ', command`mirrorctl backup rollback ${name} ${backup}`);
+  for (const { directory } of new BackupFile(paths, name).read().series.toReversed()) {
+    const found = await findBackupWithData(directory, caller.now(), watcher).catch(expected);
+    watcher.interruption.throwIfAborted();
+    if (found === null) continue;
+    const [why, words] =
+      found instanceof MirrorError
+        ? [`its backups in ${directory} may hold data: ${found.message}`, [directory]]
+        : [`it had data, which is in backup ${found} of ${directory}`, [directory, '--at', found]];
+    throw refusal(name, 'CANNOT_CREATE', why, wayTo(words), BY_HAND);
+  }
+}
+
+/** The name of the newest one. */
+function findBackupWithData(place: string, now: Date, watcher: JobWatcher): Promise<string | null> {
+  return withDirectory(place, async (directory) => {
+    directory.load('read');
+    directory.find(null);
+    for (const at of directory.backups.map(nameOf).toReversed()) {
+      const chosen = chooseBackup(directory, { at, isPartial: false }, now);
+      const hasData = new AbortController();
+      const target = {
+        zero: async () => {},
+        write: async (_: number, data: Buffer) => void (areZeroes(data) || hasData.abort()),
+      };
+      const interruption = AbortSignal.any([hasData.signal, watcher.interruption]);
+      const silent = { ...watcher, interruption, begin: () => () => {} };
+      await overwrite(chosen, [between(0, chosen.backup.image.sizeBytes)], target, silent).catch(
+        (error: unknown) => {
+          if (!hasData.signal.aborted) throw error;
+        },
+      );
+      if (hasData.signal.aborted) return at;
+    }
+    return null;
+  });
+}
