@@ -29,7 +29,10 @@ const SIGHUP = 1;
 const BLOCK = new Uint8Array(4096).fill(7);
 const FAILING = 'activate m --inject 1:write:eio@1M+64k';
 /** The first and the last row of each screen. */
-const SCREENS = { tui: /^.*\bm\b[\s\S]*0\.img[\s\S]*quit.*$/, top: /^.*MiB\/s[\s\S]*0\.img/ };
+const SCREENS = {
+  tui: /^.*\bm\b[\s\S]*0\.img[\s\S]*quit.*$/,
+  top: /^ m .*\n.*\n.*MiB\/s[\s\S]*0\.img/,
+};
 /** The present health, and not the text of an event. */
 const DEGRADED = /(?<!is |was )DEGRADED(?![,…])/;
 
