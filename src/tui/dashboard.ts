@@ -254,8 +254,11 @@ export class Dashboard {
 
   /** Only a mirror with a log in etcd has machines. */
   get panels(): readonly PanelName[] {
-    const hasMachines = this.watch.snapshot.status?.log.type === 'etcd';
-    return PANELS.filter((name) => hasMachines || name !== 'machines');
+    const { status, stored } = this.watch.snapshot;
+    const others: PanelName[] = PANELS.filter((name) => name !== 'machines');
+    if (status?.log.type !== 'etcd') return others;
+    // The next activation of an inactive mirror stays on the first page.
+    return others.toSpliced(stored === null ? 1 : 2, 0, 'machines');
   }
 
   get showsMachines(): boolean {

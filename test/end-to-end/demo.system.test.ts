@@ -5,6 +5,7 @@ import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { noEtcd } from '../cluster/etcd-cluster.ts';
 import { testUnless } from '../io/scratch-devices.ts';
+import { IS_SAMPLE } from '../sample.ts';
 import { PtyScreen } from '../tui/terminal/pty-screen.ts';
 
 const MIRRORCTL = path.resolve(import.meta.dirname, '../../bin/mirrorctl');
@@ -50,6 +51,16 @@ testUnless(noEtcd)(
     expect(exitCode).toBe(0);
   },
 );
+
+// It takes most of a minute.
+if (!IS_SAMPLE) {
+  testUnless(noEtcd)('demo --cluster on a terminal shows the marks of both machines', async () => {
+    const screen = new PtyScreen(MIRRORCTL, ['demo', '--cluster'], { env: { NO_COLOR: '1' } });
+    await screen.until(/1 host1 +serves/, /2 host2 \(here\) +serves/, /111.*\n[\s\S]*222/, /XXX/);
+    expect((await screen.exited).exitCode).toBe(0);
+    expect(await screen.text()).toMatch(EQUAL);
+  });
+}
 
 /** Resolves when the dashboard is shown. */
 async function openDemo(): Promise<{ screen: PtyScreen; scratch: string }> {

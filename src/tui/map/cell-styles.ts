@@ -63,6 +63,8 @@ export const MAP_CONTENTS: Readonly<
     values: {
       count: USE.count,
       firstProblem: USE.marks,
+      // No machine is worse than another, so each one gets all its dots.
+      marksMax: 1,
       of: (map: RegionMap, region) =>
         map.users?.[region] || (map.isInSync(region) ? USE.inSync : USE.outOfSync),
     },

@@ -86,9 +86,12 @@ export function missingItems({ legs }: MirrorStatus): LegendItem[] {
 export function machineItems(status: MirrorStatus, watch: MachineWatch): LegendItem[] {
   const item = (use: number, label: string) => ({ colour: USE_COLOUR + use, label });
   const users = findMachines(status).filter(({ role }) => role === 'serves' || role === 'ended');
-  const ofMachines = users.flatMap(({ node, name, role }) => [
+  const mayCopy = status.activity !== 'idle';
+  const ofMachines = users.flatMap(({ node, name, role, claimedRegions }) => [
     item(USE.marks + watch.numberOf(node), `${name} ${role === 'ended' ? 'left marks' : 'marks'}`),
-    ...(role === 'ended' ? [] : [item(USE.claims + watch.numberOf(node), 'copies')]),
+    ...(claimedRegions > 0 || (mayCopy && role === 'serves')
+      ? [item(USE.claims + watch.numberOf(node), 'copies')]
+      : []),
   ]);
   return [
     item(USE.inSync, 'in sync'),

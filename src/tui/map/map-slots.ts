@@ -28,6 +28,8 @@ export interface RegionValues {
   readonly count: number;
   /** Values from this one on are problems. */
   readonly firstProblem: number;
+  /** In place of `MARKS_MAX`. */
+  readonly marksMax?: number;
   readonly of: (regionMap: RegionMap, region: number) => number;
 }
 
@@ -160,7 +162,7 @@ export class MapSlots {
     const { largeMark, smallMark } = this.#shape;
     const needed = this.#estimateMarks();
     const shares = new Float64Array(this.#values.count);
-    let left = Math.max(largeMark, MARKS_MAX * this.layout.slotCount);
+    let left = Math.max(largeMark, (this.#values.marksMax ?? MARKS_MAX) * this.layout.slotCount);
     for (let value = shares.length - 1; value >= 0; value -= 1) {
       const count = needed[value] ?? 0;
       const isLarge = value >= this.#values.firstProblem && count * largeMark <= left;

@@ -3,7 +3,7 @@
 import { Text } from 'ink';
 import { formatCount } from '../../core/sizes.ts';
 import { padEnd, widthOf } from '../../core/text-width.ts';
-import { findMachines, type Machine } from '../../status/machines.ts';
+import { areNodesKnown, findMachines, type Machine } from '../../status/machines.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { truncateEnd, wrapText } from '../format-values.ts';
 import { legendColour, textColour } from '../ink-colours.ts';
@@ -111,7 +111,8 @@ export function formatMembers({ status }: PanelProps): string {
   const members = findMachines(status).flatMap((one) => one.members);
   const answering = members.filter((state) => state === 'answers').length;
   const voters = members.filter((state) => state !== 'learner').length;
-  return voters === 0 ? '' : `etcd: ${answering} of ${voters} up`;
+  if (voters > 0) return `etcd: ${answering} of ${voters} up`;
+  return areNodesKnown(status) ? 'etcd answers' : 'etcd: unknown';
 }
 
 export function formatMachineKeys({ dashboard, status, height }: PanelProps): string {

@@ -27,7 +27,12 @@ test('a screen reader hears what the failure of each machine would do', () => {
 });
 
 test('the map has the marks and claims of each machine, and reads them only while it shows them', async () => {
-  const engine = new ScriptedEngine(1_000, { ...CLUSTER, nodes: [HOST1, HOST2], standbys: [] });
+  const engine = new ScriptedEngine(1_000, {
+    ...CLUSTER,
+    activity: 'recovering',
+    nodes: [HOST1, HOST2],
+    standbys: [],
+  });
   engine.states.fill(2);
   const range = (first, count) => Array.from({ length: count }, (_, index) => first + index);
   const first = { ...HOST1, marks: range(0, 20), claims: [] };
@@ -48,4 +53,18 @@ test('the map has the marks and claims of each machine, and reads them only whil
 
   screen.press('C');
   await expect.poll(() => log.close, WAIT_LIMIT).toHaveBeenCalled();
+});
+
+test('many scattered marks of one machine do not hide those of another', async () => {
+  const engine = new ScriptedEngine(8_000, { ...CLUSTER, nodes: [HOST1, HOST2], standbys: [] });
+  const scattered = Array.from({ length: 400 }, (_, index) => 4_000 + 10 * index);
+  const uses = [
+    { ...HOST1, marks: [5], claims: [] },
+    { ...HOST2, marks: scattered, claims: [] },
+  ];
+  const openLog = async () => ({ readUse: async () => uses, close: () => {} });
+  const screen = new DashboardOnTerminal(Object.assign(engine, { openLog }));
+  await screen.until(/Machines/);
+  screen.press('C');
+  await screen.until(/^1\.\./m, /^\.*2/m);
 });
