@@ -269,7 +269,7 @@ class ActiveMirror {
       case 'viewEnded':
         return this.#report(viewEndedNotice(message.cause));
       case 'lineChanged':
-        this.monitor.backups.file.storeLine(message.line);
+        this.#activeStore.backups.storeLine(message.line);
         return this.#activeStore.shareBackups?.();
       case 'reconnected':
         return this.#events.record(reconnectedNotice(message, this.definition));
@@ -398,7 +398,7 @@ function engineStart(
   };
 }
 
-function viewsStart({ request, backupLine }: ActiveStore): EngineStart['views'] {
+function viewsStart({ request, backups }: ActiveStore): EngineStart['views'] {
   const { paths, settings } = request;
   const found = attempt(() =>
     listenAddresses(settings.current, () => findCertificates(process.env), 'backup-listen'),
@@ -410,7 +410,7 @@ function viewsStart({ request, backupLine }: ActiveStore): EngineStart['views'] 
     failure: found.ok ? null : found.error.message,
     scratch: settings.current['backup-scratch'] ?? paths.stateDir,
     rollbackFile: filePath(paths, request.name, 'rollback'),
-    line: backupLine,
+    line: backups.line,
   };
 }
 

@@ -13,10 +13,10 @@ import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
 import type { LegSyncState } from '../engine/changes/change-rules.ts';
 import type { MirrorEvent, PersistentState } from '../engine/effect.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
-import type { BackupLine } from '../schema/backup-line.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { OtherUse } from '../schema/recorded-state.ts';
+import type { BackupFile } from '../state-dir/health-file.ts';
 import type { MirrorLock } from '../state-dir/mirror-lock.ts';
 import type { EngineSnapshot, StoreStatus } from '../status/observation.ts';
 import type { ActivationRequest } from './activation-request.ts';
@@ -45,8 +45,8 @@ export interface ActiveStore {
   readonly lock: Pick<MirrorLock, 'isInPlace' | 'renew'>;
   /** Judged by what was written since the previous activation on this machine. */
   readonly clients: KnownClients;
-  /** As it is at the start of this activation. */
-  readonly backupLine: BackupLine;
+  /** One for the whole activation, because it keeps in memory what could not be written. */
+  readonly backups: BackupFile;
   /** The legs without which the engine starts. Some may return by themselves. */
   readonly missingAtStart: ReadonlyMap<number, MirrorError>;
   /** The only leg that a repair may copy from, while other machines read it; null: any leg. */

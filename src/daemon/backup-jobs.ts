@@ -8,7 +8,7 @@ import { EXIT } from '../core/errors.ts';
 import type { BackupReport, BackupStatus } from '../schema/backup-record.ts';
 import { formatBackupFailure } from '../schema/backup-record.ts';
 import { hasFrozenMarks, markPrefix, THAW_FUNCTIONS } from '../state-dir/frozen-marks.ts';
-import { BackupFile } from '../state-dir/health-file.ts';
+import type { BackupFile } from '../state-dir/health-file.ts';
 import { filePath, withOwnSockets } from '../state-dir/paths.ts';
 import { describeBackups, withReport } from '../status/backup-schedule.ts';
 import type { ActiveStore } from './active-store.ts';
@@ -63,8 +63,8 @@ export class BackupJobs {
   #isThawing = false;
 
   constructor(activeStore: ActiveStore, report: (notice: Notice) => void) {
-    const { paths, name, settings } = activeStore.request;
-    this.file = new BackupFile(paths, name, activeStore.isReadOnly);
+    const { settings } = activeStore.request;
+    this.file = activeStore.backups;
     this.#activeStore = activeStore;
     this.#report = report;
     settings.onChange((current, before) => {

@@ -4,6 +4,7 @@ import fs from 'node:fs';
 import { expect, test } from 'vitest';
 import { createBackup } from '../../src/backup/create-backup.ts';
 import { MIB } from '../end-to-end/scratch-mirror.ts';
+import { WAIT_LIMIT } from '../wait-limit.ts';
 import { BackedUpMirror, flipByte, UNIT } from './backed-up-mirror.ts';
 
 const LEGS = ['a.img', 'b.img'];
@@ -123,6 +124,33 @@ test('a mirror that has shrunk keeps its larger backup', async () => {
   const m = await withOneBackup();
   await restart(m, () => m.do('resize m 512k --yes'));
   await expectKept(m, /shrunk/);
+});
+
+test.each(['active', 'inactive'])(
+  'an %s mirror that shrinks and grows again between two jobs keeps its backup',
+  async (state) => {
+    const m = await withOneBackup();
+    const resize = () => m.do('resize m 512k --yes').then(() => m.do('resize m 1M --yes'));
+    await (state === 'active' ? resize() : restart(m, resize));
+    await m.write(0);
+    await expectKept(m, /shrunk/);
+  },
+);
+
+test('a break that the activation could not store is stored as soon as that is possible', async () => {
+  const m = await withOneBackup();
+  const obstacle = m.at('state/m.backups.new');
+  const lose = async () => {
+    blankLegs(m);
+    fs.mkdirSync(obstacle);
+  };
+  await restart(m, lose, '--source', '0', '--yes');
+  fs.rmdirSync(obstacle);
+  await expect
+    .poll(() => fs.readFileSync(m.at('state/m.backups'), 'utf8'), WAIT_LIMIT)
+    .toContain('--source');
+  await restart(m);
+  await expectKept(m, /--source/);
 });
 
 test('whatever only makes a job compare everything does not stop the removal', async () => {

@@ -155,6 +155,19 @@ test('the line of backups follows the mirror to the next machine, and so does it
   expect(await b.backUp()).toMatchObject({ exitCode: 1, backups: 2, warnings });
 });
 
+test('a mirror that another machine has shrunk and grown again keeps its backup', async () => {
+  const { a, b } = await twoMachines();
+  await a.do('set m backups=on');
+  await a.mirror.activate();
+  await a.backUp('--keep', '1');
+  await a.do('deactivate m');
+  for (const size of [MIB, SIZE]) await b.do(`resize m ${size} --yes`);
+  await a.mirror.activate();
+  await a.write(0);
+  const warnings = [expect.stringContaining('shrunk')];
+  expect(await a.backUp()).toMatchObject({ exitCode: 1, backups: 2, warnings });
+});
+
 test('a machine that cannot know whether it was cut off opens no view', async () => {
   const { a } = await twoMachines();
   await a.do('set m backups=on');

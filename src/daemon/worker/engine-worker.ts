@@ -13,6 +13,7 @@ import type { Unanswered } from '../../cluster/rules/shared-engine.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { invariant } from '../../core/invariant.ts';
 import { findReplacedLeg } from '../../engine/changes/change-rules.ts';
+import { LINE_AFTER_SHRINKING } from '../../engine/changes/last-backup.ts';
 import type { MirrorEvent } from '../../engine/effect.ts';
 import { Lifecycle, type LifecycleAction } from '../../engine/lifecycle.ts';
 import { FaultPlan } from '../../io/injected-faults.ts';
@@ -371,6 +372,8 @@ class EngineWorker {
     const before = this.#table;
     const { definition, legs, log, known, missing } = load;
     await before.close();
+    if (definition.sizeBytes < before.definition.sizeBytes)
+      this.#views.setLine(LINE_AFTER_SHRINKING);
     // The servers of the legs have ended all operations of an abandoned engine.
     const { abandonsEngines } = before.keeper;
     // Its views have ended with it, but their connections last until the next engine answers their reads.

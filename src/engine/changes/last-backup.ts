@@ -39,12 +39,17 @@ export function withCheckpoint(line: BackupLine, checkpoint: string | null): Bac
 /** `doubt` continues "because …". */
 export const brokenBy = (doubt: string): BackupLine => ({ runs: [], doubt });
 
+/** It may grow again before a job sees the smaller size. */
+export const LINE_AFTER_SHRINKING = brokenBy('the mirror has shrunk');
+
+export const LINE_AFTER_SOURCE = brokenBy('the mirror was activated with --source');
+
 /** Both options declare data right of which the mirror has no proof. */
 export function lineAtActivation(
   line: BackupLine,
   { hasSource, acceptsLog }: { readonly hasSource: boolean; readonly acceptsLog: boolean },
 ): BackupLine {
-  if (hasSource) return brokenBy('the mirror was activated with --source');
+  if (hasSource) return LINE_AFTER_SOURCE;
   return acceptsLog ? brokenBy('the mirror was activated with --accept-log') : line;
 }
 
@@ -103,7 +108,7 @@ export interface Succession {
 
 /** Why a new backup does not continue the previous one; continues "because …". Null: it does. */
 export function findBreak({ answer, hasShrunk, areEqual }: Succession): string | null {
-  if (hasShrunk) return 'the mirror has shrunk';
+  if (hasShrunk) return LINE_AFTER_SHRINKING.doubt;
   if (areEqual) return null;
   if (answer.doubt !== undefined) return answer.doubt;
   return answer.isIncremental

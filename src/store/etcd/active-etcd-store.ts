@@ -28,10 +28,10 @@ import { closeDevices } from '../../io/open/open-device.ts';
 import { within } from '../../io/timers.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
 import { BACKED_UP_BYTES_MAX } from '../../schema/backup.ts';
-import type { BackupLine } from '../../schema/backup-line.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import { copyDefinition } from '../../state-dir/definition-file.ts';
+import type { BackupFile } from '../../state-dir/health-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { sharedUseError } from '../../status/backup-problem.ts';
 import type { Obstacle, StoreStatus } from '../../status/observation.ts';
@@ -60,7 +60,7 @@ export class ActiveEtcdStore implements ActiveStore {
   readonly request: ActivationRequest;
   readonly plan: ActivationPlan;
   readonly clients: KnownClients;
-  readonly backupLine: BackupLine;
+  readonly backups: BackupFile;
   readonly notes: readonly string[];
   readonly isReadOnly: boolean;
   readonly missingAtStart: ActiveTable['missing'];
@@ -81,7 +81,7 @@ export class ActiveEtcdStore implements ActiveStore {
     request: ActivationRequest,
     session: SharedSession,
     lock: MirrorLock,
-    backupLine: BackupLine,
+    backups: BackupFile,
   ) {
     const { definition, devices, missing, contents } = session.table;
     const { log, primary, hasLostPrimary } = contents;
@@ -91,7 +91,7 @@ export class ActiveEtcdStore implements ActiveStore {
     const { allLegs, legsBehind } = contents.createSyncMap();
     const complete = legsOf(without(allLegs, legsBehind)).filter((leg) => !missing.has(leg));
     this.request = request;
-    this.backupLine = backupLine;
+    this.backups = backups;
     this.plan = {
       ...plan,
       damage: contents.damage.loaded,
@@ -106,7 +106,7 @@ export class ActiveEtcdStore implements ActiveStore {
     // Legs that cannot be reached are offline only until they are connected.
     this.table = createTable({ definition, devices, missing: findOfflineLegs(definition) });
     this.#session = session;
-    this.#follower = new SettingsFollower(request, session.stored, this.isReadOnly);
+    this.#follower = new SettingsFollower(request, session.stored, backups);
     this.#members = new MemberWatch(session.stored, definition);
     this.#takeovers = takeoverNotices(contents);
     this.lock = lock;

@@ -25,6 +25,7 @@ import {
   findReplacedLeg,
   previousLegs,
 } from '../../engine/changes/change-rules.ts';
+import { LINE_AFTER_SHRINKING } from '../../engine/changes/last-backup.ts';
 import { isProved } from '../../engine/identity/judge-leg.ts';
 import { pollUntil } from '../../io/timers.ts';
 import type { ExaminedLegs } from '../../legs/examine-legs.ts';
@@ -34,12 +35,14 @@ import {
   type Policies,
   withLegOnline,
 } from '../../schema/definition.ts';
+import { BackupFile } from '../../state-dir/health-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { estimateFromMap, planChange } from '../plan-change.ts';
 import type { SharedLegs } from './examine-shared-legs.ts';
 import { examineSharedLegs, findServed, refuseTwice, servedIn } from './examine-shared-legs.ts';
 import { adoptLeg, followExchange } from './open-shared-legs.ts';
 import { activeOn } from './report-wait.ts';
+import { shareLine } from './shared-settings.ts';
 import { forgetExplained, readDamage, readMismatches, releaseLeg } from './stored-damage.ts';
 import type { StoredMirror } from './stored-mirror.ts';
 
@@ -146,6 +149,7 @@ async function prepareFrom(
       const staying = table.legs.filter((id) => !next.added.includes(id));
       await forgetExplained(stored, latest, before, staying);
       await stored.claimLegs(table, next.added);
+      await noteShrinking(paths, stored, next);
       const puts = change.change === 'setPrimary' ? [putChosen] : [];
       if (!isSame || puts.length > 0) await commit(stored, log, { ...next, table }, puts);
       else if (change.change === 'clearLeg') await refreshServers(stored, log, legs);
@@ -267,6 +271,14 @@ function refuseShrinking(log: LogSummary, { name }: MirrorDefinition): void {
   const message = `${name} can shrink only when it is in sync and deactivated on all machines`;
   const hint = `while it is active with all legs: mirrorctl wait ${name} --until in-sync; then on each machine: mirrorctl deactivate ${name}`;
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
+}
+
+async function noteShrinking(
+  paths: StatePaths,
+  stored: StoredMirror,
+  { shrinks }: TableChange,
+): Promise<void> {
+  if (shrinks) await shareLine(new BackupFile(paths, stored.name), stored, LINE_AFTER_SHRINKING);
 }
 
 async function commit(

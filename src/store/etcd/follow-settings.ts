@@ -3,7 +3,7 @@
 import type { EtcdWatch } from '../../cluster/etcd/etcd-client.ts';
 import { MirrorError } from '../../core/errors.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
-import { BackupFile } from '../../state-dir/health-file.ts';
+import type { BackupFile } from '../../state-dir/health-file.ts';
 import { withSeries } from '../../status/backup-schedule.ts';
 import { shareBackups, shareSettings } from './shared-settings.ts';
 import type { StoredMirror } from './stored-mirror.ts';
@@ -22,10 +22,10 @@ export class SettingsFollower {
   #storing: Promise<void> = Promise.resolve();
   #isClosed = false;
 
-  constructor(request: ActivationRequest, stored: StoredMirror, isReadOnly: boolean) {
+  constructor(request: ActivationRequest, stored: StoredMirror, file: BackupFile) {
     this.#request = request;
     this.#stored = stored;
-    this.#file = new BackupFile(request.paths, request.name, isReadOnly);
+    this.#file = file;
   }
 
   /** Reads the keys now, and again after each change. Does not wait until the settings are carried out. */

@@ -12,7 +12,7 @@ import type { ActiveStore } from '../../daemon/active-store.ts';
 import type { ActivationWait } from '../../daemon/control-sockets.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import { findLegIndex } from '../../engine/changes/change-rules.ts';
-import { lineAtActivation } from '../../engine/changes/last-backup.ts';
+import { LINE_AFTER_SOURCE } from '../../engine/changes/last-backup.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
 import { rememberAddresses } from '../../legs/remote/own-address.ts';
@@ -28,7 +28,7 @@ import { hostOf, nodeName, nodeOrigin, ownNodeIn } from './node-name.ts';
 import { predictActivation } from './plan-from-log.ts';
 import { activeOn } from './report-wait.ts';
 import { activeError } from './shared-session.ts';
-import { shareBackups, takeBackups } from './shared-settings.ts';
+import { shareLine, takeBackups } from './shared-settings.ts';
 import { openSession } from './stand-by.ts';
 import { storeEarlierVotes } from './stored-damage.ts';
 import { StoredMirror } from './stored-mirror.ts';
@@ -73,11 +73,12 @@ async function acquire(
 ): Promise<ActiveStore> {
   const { source, degraded } = request;
   if (request.readOnly === false) await StoredMirror.with(known, allowWrites);
-  const backups = new BackupFile(request.paths, request.name, request.readOnly ?? known.readOnly);
+  const backupsOf = ({ readOnly }: MirrorDefinition): BackupFile =>
+    new BackupFile(request.paths, request.name, request.readOnly ?? readOnly);
   await StoredMirror.with(known, async (stored) => {
     if (source === null) return await storeEarlierVotes(request.paths, stored);
     // First, because another machine may be the one that takes the mirror.
-    await breakLine(backups, stored);
+    await shareLine(backupsOf(known), stored, LINE_AFTER_SOURCE);
     await resetSharedLog(stored, source, wait);
   });
   await rememberAddresses(known.legs.map(({ path }) => path));
@@ -85,8 +86,9 @@ async function acquire(
   try {
     const [missingLeg] = session.table.missing.values();
     if (degraded === 'no' && missingLeg !== undefined) throw missingLeg;
-    const line = await takeBackups(backups, session.stored);
-    const activeStore = new ActiveEtcdStore(request, session, lock, line);
+    const backups = backupsOf(session.table.definition);
+    await takeBackups(backups, session.stored);
+    const activeStore = new ActiveEtcdStore(request, session, lock, backups);
     // Another machine may have written since the activation was prepared.
     const { question } = activeStore.clients;
     if (question !== null && !request.confirmed) {
@@ -99,12 +101,6 @@ async function acquire(
     await session.close();
     throw error;
   }
-}
-
-async function breakLine(file: BackupFile, stored: StoredMirror): Promise<void> {
-  const line = await takeBackups(file, stored);
-  file.storeLine(lineAtActivation(line, { hasSource: true, acceptsLog: false }));
-  await shareBackups(stored, file.read());
 }
 
 /** What `acquire` would find, or throw, if nothing changes until then. */

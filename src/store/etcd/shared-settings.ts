@@ -74,12 +74,22 @@ export async function readShared(paths: StatePaths, stored: StoredMirror): Promi
   };
 }
 
-/** Copies what etcd knows of backups into `file`, and returns the line. */
-export async function takeBackups(file: BackupFile, stored: StoredMirror): Promise<BackupLine> {
+/** Copies what etcd knows of backups into `file`. */
+export async function takeBackups(file: BackupFile, stored: StoredMirror): Promise<void> {
   const { series, line = file.line } = await readShared(file.paths, stored);
   file.update(withSeries(file.read(), series));
   file.storeLine(line);
-  return line;
+}
+
+/** Replaces the line in etcd, from which the next activation takes it. */
+export async function shareLine(
+  file: BackupFile,
+  stored: StoredMirror,
+  line: BackupLine,
+): Promise<void> {
+  await takeBackups(file, stored);
+  file.storeLine(line);
+  await shareBackups(stored, file.read());
 }
 
 export async function shareBackups(

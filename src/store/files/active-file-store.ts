@@ -17,14 +17,13 @@ import type { RecordWrites } from '../../engine/activation/record-order.ts';
 import type { PersistentState } from '../../engine/effect.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { every, sleep } from '../../io/timers.ts';
-import type { BackupLine } from '../../schema/backup-line.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import { type OtherUse, onceCompleteLegs, withOtherUse } from '../../schema/recorded-state.ts';
 import { findProtections, formatProtections } from '../../schema/settings/protections.ts';
 import { COUNTERS } from '../../schema/status/engine-counters.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
-import { TroubleFile } from '../../state-dir/health-file.ts';
+import { type BackupFile, TroubleFile } from '../../state-dir/health-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { isRollingBack } from '../../state-dir/rollback-file.ts';
 import { recordDamage } from '../../state-dir/state-file.ts';
@@ -36,7 +35,7 @@ export class ActiveFileStore implements ActiveStore {
   readonly request: ActivationRequest;
   readonly plan: ActivationPlan;
   readonly clients: KnownClients;
-  readonly backupLine: BackupLine;
+  readonly backups: BackupFile;
   readonly notes = [];
   readonly isReadOnly: boolean;
   readonly missingAtStart: ActiveTable['missing'];
@@ -57,12 +56,12 @@ export class ActiveFileStore implements ActiveStore {
     files: StateAndLabels,
     clients: KnownClients,
     lock: MirrorLock,
-    backupLine: BackupLine,
+    backups: BackupFile,
   ) {
     this.request = request;
     this.plan = plan;
     this.clients = clients;
-    this.backupLine = backupLine;
+    this.backups = backups;
     this.isReadOnly = files.isReadOnly;
     this.missingAtStart = files.table.missing;
     this.#files = files;

@@ -18,6 +18,7 @@ import type {
 import { outdatedError, planNextActivation } from '../../engine/activation/activation-plan.ts';
 import type { LegSyncState, MirrorChange } from '../../engine/changes/change-rules.ts';
 import { clearedPlace, findLegIndex, previousLegs } from '../../engine/changes/change-rules.ts';
+import { LINE_AFTER_SHRINKING } from '../../engine/changes/last-backup.ts';
 import { type FoundLeg, isProved, UNRECOGNIZABLE } from '../../engine/identity/judge-leg.ts';
 import type { RecognizedLegs } from '../../engine/identity/recognize-legs.ts';
 import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
@@ -42,6 +43,7 @@ import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/de
 import type { StateFile } from '../../schema/recorded-state.ts';
 import { readDisputed } from '../../state-dir/check-file.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
+import { BackupFile } from '../../state-dir/health-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { matchLegs, readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
@@ -177,6 +179,7 @@ async function applyChange(
 ): Promise<ChangePlan> {
   const { before, definition, stateFile, devices, fileGrowth, logGrowth } = planned;
   if (definition.sizeBytes < before.sizeBytes) {
+    new BackupFile(paths, before.name).storeLine(LINE_AFTER_SHRINKING);
     shrinkSums(paths, before.name, definition.sizeBytes);
     removeSideFile(filePath(paths, before.name, 'changes'));
   }

@@ -37,7 +37,6 @@ import {
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import type { OpenedDevices } from '../../legs/open-legs.ts';
 import { closeLeg, deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
-import type { BackupLine } from '../../schema/backup-line.ts';
 import { type MirrorDefinition, withLegOnline } from '../../schema/definition.ts';
 import { nameActivation } from '../../schema/lineage.ts';
 import { readClients } from '../../state-dir/clients-file.ts';
@@ -107,7 +106,8 @@ export async function prepareActivation(
       acquire: async () => {
         clients.commit();
         comparison?.store();
-        const line = carryLine(request, input, isReadOnly);
+        const backups = new BackupFile(request.paths, request.name, isReadOnly);
+        carryLine(backups, input);
         const table = createTable({ definition, devices, missing });
         const activation = nameActivation(new Date().toISOString(), randomUUID());
         const planned = createStateFile(definition, plan, input.found, randomUUID, activation);
@@ -119,7 +119,7 @@ export async function prepareActivation(
         changes.open(input, activation);
         await files.open(plan, answer);
         const compared = withComparison(request, plan, input);
-        return new ActiveFileStore(compared, plan, files, clients, lock, line);
+        return new ActiveFileStore(compared, plan, files, clients, lock, backups);
       },
       close: () => {
         closeDevices(devices);
@@ -133,16 +133,9 @@ export async function prepareActivation(
 }
 
 /** A break is stored before the state file forgets its cause. */
-function carryLine(
-  { paths, name }: ActivationRequest,
-  { source, definition }: PlanInput,
-  isReadOnly: boolean,
-): BackupLine {
-  const file = new BackupFile(paths, name, isReadOnly);
+function carryLine(file: BackupFile, { source, definition }: PlanInput): void {
   const options = { hasSource: source !== null, acceptsLog: definition.logIntent === 'accept' };
-  const line = lineAtActivation(file.line, options);
-  file.storeLine(line);
-  return line;
+  file.storeLine(lineAtActivation(file.line, options));
 }
 
 /** Legs that were written while the mirror was inactive are refused without one of these options. */
