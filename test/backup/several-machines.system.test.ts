@@ -149,6 +149,7 @@ test('the line of backups follows the mirror to the next machine, and so does it
   await b.do('deactivate m');
   flipByte(files[1], UNIT);
   await a.mirror.activate('--source', '1', '--yes');
+  await a.do('wait m --until in-sync');
   await a.do('deactivate m');
   await b.mirror.activate('--yes');
   const warnings = [expect.stringContaining('--source')];
