@@ -138,7 +138,7 @@ export function blockDeviceSize(fd: number): BlockDeviceSize | number {
   return { sizeBytes, logicalBlockBytes: view.getInt32(0, true) };
 }
 
-/** Makes the kernel forget the old partitions of a disk. A failure means that it can have none. */
+/** Makes the kernel forget the old partitions of a disk. It fails if it can have none, or one is open. */
 export function rereadPartitions(fd: number): void {
   libc().ioctl(fd, BLKRRPART, new Uint8Array(1));
 }
