@@ -9,6 +9,7 @@ import { legIndex } from '../core/units.ts';
 import { sparesOfEtcd } from '../status/survivable-failures.ts';
 import { syncStateOf } from '../store/etcd/change-shared-mirror.ts';
 import { examineSharedLegs } from '../store/etcd/examine-shared-legs.ts';
+import { timeOf } from '../store/etcd/member-watch.ts';
 import { hostOf } from '../store/etcd/node-name.ts';
 import { askNode } from '../store/etcd/other-machines.ts';
 import { StoredMirror } from '../store/etcd/stored-mirror.ts';
@@ -65,12 +66,7 @@ async function examineMachines(
   const report = (host: string, etcd: Role, seenMs: number | null): MachineReport => {
     const local = host === cluster.host;
     const endsMs = local ? ownCertificateExpiresMs(client.access) : seenMs;
-    return {
-      host,
-      local,
-      etcd,
-      certificateExpiresAt: endsMs === null ? null : new Date(endsMs).toISOString(),
-    };
+    return { host, local, etcd, certificateExpiresAt: timeOf(endsMs) };
   };
   try {
     const members = await examineHosts(client, cluster);

@@ -1,7 +1,7 @@
 /** Decides what needs attention in a cluster. */
 
 import { type Attention, command, step } from '../core/advice.ts';
-import { CERTIFICATE_WARNING_MS } from '../status/cluster-risks.ts';
+import { expiresSoon } from '../status/cluster-risks.ts';
 import { type ServedMirror, sparesOfData, type Voter } from '../status/survivable-failures.ts';
 import { joinFileName } from './join-file.ts';
 
@@ -23,10 +23,7 @@ export function judgeMachine(
 ): Attention[] {
   const renew = command`mirrorctl cluster renew`;
   const replace = command`mirrorctl cluster replace ${host}`;
-  if (
-    certificateExpiresAt !== null &&
-    Date.parse(certificateExpiresAt) - nowMs <= CERTIFICATE_WARNING_MS
-  ) {
+  if (certificateExpiresAt !== null && expiresSoon(certificateExpiresAt, nowMs)) {
     const status = `the certificate of ${host} is valid until ${certificateExpiresAt.slice(0, 10)}`;
     return [{ status, action: [step('there: ', renew)] }];
   }

@@ -18,7 +18,7 @@ import {
 
 /** An election, the restart of a member and a handover to the standby take less. */
 const LASTS_MS = 8_000;
-export const CERTIFICATE_WARNING_MS = 30 * 86_400_000;
+const CERTIFICATE_WARNING_MS = 30 * 86_400_000;
 
 interface RiskWords {
   found(subject: string): string;
@@ -75,12 +75,15 @@ export function adviseOnRisks(mirror: string, risks: readonly Risk[]): Advice {
 export const formatMember = ({ name, address }: MemberStatus): string =>
   name === '' ? `etcd member ${address}` : `etcd member ${name} (${address})`;
 
+export const expiresSoon = (expiresAt: string, nowMs: number): boolean =>
+  Date.parse(expiresAt) - nowMs <= CERTIFICATE_WARNING_MS;
+
 export function findCertificateRisks(
   owner: string,
   expiresAt: string | null,
   nowMs: number,
 ): Risk[] {
-  if (expiresAt === null || Date.parse(expiresAt) - nowMs > CERTIFICATE_WARNING_MS) return [];
+  if (expiresAt === null || !expiresSoon(expiresAt, nowMs)) return [];
   return [riskOf('certificate-expires', owner, `: it is valid until ${toTheSecond(expiresAt)}`)];
 }
 

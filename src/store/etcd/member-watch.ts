@@ -57,5 +57,5 @@ function reportMember(member: EtcdMember): MemberStatus {
   return { name, address, answers, learner, certificateExpiresAt: timeOf(certificateExpiresMs) };
 }
 
-const timeOf = (ms: number | null): string | null =>
+export const timeOf = (ms: number | null): string | null =>
   ms === null ? null : new Date(ms).toISOString();
