@@ -56,8 +56,8 @@ test.each([
 test.each([
   [
     '--source continues the line',
-    'if (hasSource) return brokenBy(',
-    'if (false) return brokenBy(',
+    'if (hasSource) return LINE_AFTER_SOURCE',
+    'if (false) return LINE_AFTER_SOURCE',
     'all legs are lost',
   ],
   [
