@@ -84,7 +84,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   'a crash loses the damage that a copy has reported': {
     patches: [RECORD_NOT_STORED],
     history: 'a block that was reported as damaged is not served after a crash',
-    check: 'wrong read',
+    check: 'verdict',
   },
   'a read fails if its block has lost bytes': {
     patches: [
