@@ -6,7 +6,7 @@ import { terminalGrid } from './memory-terminal.ts';
 import { PtyScreen } from './pty-screen.ts';
 
 const SIZE = { columns: 80, rows: 24 };
-const FRAME_MS = 500;
+const FRAME_MS = 600;
 const LAST_FRAME_MS = 3_000;
 
 /** Returns an animated SVG. Needs etcd. */
