@@ -39,7 +39,7 @@ export function judgeSafety(seen: Observation): Safety {
   const complete = seen.source === 'daemon' ? completeWhileActive(seen) : completeAtStart(seen);
   const records = seen.damage.legs.map(({ damage }) => damage);
   const legs = complete.filter((leg) => records[leg] !== undefined && !namesBytes(records[leg]));
-  if (legs.length === 0) return atRisk(RISKS.incomplete);
+  if (legs.length === 0 || unreadableIn(seen).length > 0) return atRisk(RISKS.incomplete);
   const known = { definition: seen.definition, legs: seen.damage.legs, disputed: seen.mismatches };
   if (undecidedBytes(known).length > 0) return atRisk(RISKS.differing);
   return isUnconfirmed(seen) ? NOT_KNOWN : { safety: 'safe', legs };
@@ -60,9 +60,16 @@ function findLostBytes(seen: Observation): ByteRanges {
   const { legs } = seen.damage;
   const wrong = joinRanges(legs.flatMap(({ damage }) => damage.wrong));
   const nowhere = legs.reduce((rest, leg) => withoutBytes(rest, mayHave(leg, rest)), wrong);
-  const unreadable = seen.source === 'daemon' ? seen.engine.unreadable : [];
-  return joinRanges([...seen.lostRanges, ...unreadable, ...nowhere]);
+  const isEveryLegAsked = legs.every(({ isOnline }) => isOnline);
+  return joinRanges([
+    ...seen.lostRanges,
+    ...(isEveryLegAsked ? unreadableIn(seen) : []),
+    ...nowhere,
+  ]);
 }
+
+const unreadableIn = (seen: Observation): ByteRanges =>
+  seen.source === 'daemon' ? seen.engine.unreadable : [];
 
 /** The legs that have missed no write, and that work. A full leg keeps what it has. */
 function completeWhileActive({ engine, legProblems }: ActiveObservation): readonly number[] {

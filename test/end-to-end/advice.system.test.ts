@@ -224,6 +224,9 @@ function waitFor(id: string): Promise<MirrorStatus> {
   return vi.waitFor(async () => {
     const status = await mirror.status();
     expect(status.problems, JSON.stringify(status.attention)).toContain(id);
+    const { text, step } = status.verdict;
+    expect(text).toMatch(/^(?!A leg ).{1,78}$/);
+    expect(step).toMatch(/^.{1,70}$/);
     return status;
   }, SELDOM);
 }
