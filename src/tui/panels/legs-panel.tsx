@@ -19,6 +19,7 @@ import {
   UNKNOWN,
 } from '../format-values.ts';
 import { type Meaning, textColour } from '../ink-colours.ts';
+import { formatLegState } from '../mirror-condition.ts';
 import type { LegSample } from '../watch/rate-samples.ts';
 import type { PanelProps } from './panel.tsx';
 
@@ -45,7 +46,7 @@ const COLUMNS: readonly Column[] = [
     title: 'STATE',
     /** As wide as the longest state. */
     width: 0,
-    text: ({ leg }) => formatState(leg),
+    text: ({ leg }) => formatLegState(leg),
     meaning: ({ leg: { letter, cause } }) =>
       letter === 'U' && cause !== null ? 'bad' : (LETTER_MEANING[letter] ?? 'bad'),
   },
@@ -250,7 +251,7 @@ function align(text: string, width: number, column: number): string {
 }
 
 function columnsFor(panelWidth: number, { legs, checksums }: MirrorStatus): readonly Column[] {
-  const stateWidth = Math.max('STATE'.length, ...legs.map((leg) => formatState(leg).length)) + 1;
+  const stateWidth = Math.max('STATE'.length, ...legs.map((leg) => formatLegState(leg).length)) + 1;
   const hasRemoteLeg = legs.some(({ connection }) => connection !== null);
   const columns = [...COLUMNS, ...(hasRemoteLeg ? CONNECTION_COLUMNS : [])]
     .filter(({ title }) => title !== 'BAD BLOCKS' || checksums !== null)
@@ -286,11 +287,4 @@ function countErrors(leg: LegStatus): number {
   const { readErrors, writeErrors, syncErrors, flushErrors, checksumErrors } = leg;
   const counts = [readErrors, writeErrors, syncErrors, flushErrors, checksumErrors];
   return counts.reduce((sum: number, count) => sum + (count ?? 0), 0);
-}
-
-/** The columns of the errors say which operation has failed. */
-function formatState({ state, cause }: LegStatus): string {
-  if (state === 'out') return 'offline';
-  if (state === 'unknown' && cause !== null) return 'unusable';
-  return state.endsWith('-failed') ? 'failing' : state;
 }
