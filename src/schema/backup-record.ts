@@ -14,6 +14,7 @@ import {
   oneOf,
   optional,
   text,
+  withDefault,
 } from '../core/json-reader.ts';
 import { backupLine } from './backup-line.ts';
 import { adviceSteps } from './status/advice-step.ts';
@@ -74,6 +75,8 @@ export const backupRecord = object({
   /** The first start of a scheduled job that has made no backup yet. */
   pending: nullable(object({ directory: text, sinceMs: count })),
   line: optional(backupLine),
+  /** How often the line has begun anew. Of two records, the one with fewer has missed a break. */
+  breaks: withDefault(count, 0),
 });
 export type BackupRecord = ValueOf<typeof backupRecord>;
 
@@ -84,6 +87,7 @@ export const NO_BACKUPS: BackupRecord = {
   lastFailure: null,
   pending: null,
   line: undefined,
+  breaks: 0,
 };
 
 export const backupStatus = object({

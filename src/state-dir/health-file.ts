@@ -25,6 +25,7 @@ import { isFrozen } from './frozen-directory.ts';
 import { isOfLaterVersion, type JsonRecord, record } from './json-file.ts';
 import { filePath, type StatePaths } from './paths.ts';
 import { readStoredSettings } from './settings-file.ts';
+import { removeQuietly } from './write-file.ts';
 
 const BACKUPS = record({ kind: 'backups', format: FORMATS.backupRecord, reader: backupRecord });
 const HEALTH = record({
@@ -157,8 +158,18 @@ export class BackupFile extends FileOrMemory<BackupRecord> {
   /** A mirror that has no checkpoint, neither here nor in its record of changes, has no line to break. */
   storeLine(line: BackupLine): void {
     const hasRuns = line.runs.length + this.line.runs.length > 0;
-    if (hasRuns || (line.doubt !== null && existsSync(filePath(this.paths, this.name, 'changes'))))
-      this.update({ line });
+    const hasEras = line.doubt !== null && existsSync(filePath(this.paths, this.name, 'changes'));
+    if (!(hasRuns || hasEras) || isDeepStrictEqual(line, this.line)) return;
+    const isBreak = line.runs.length === 0;
+    const change = { line, breaks: this.read().breaks + Number(isBreak) };
+    if (this.isReadOnly || !isBreak) this.update(change);
+    else if (!attempt(() => this.store(change)).ok) this.#forgetCheckpoints();
+  }
+
+  /** A full disk takes no new record, but lets go of the files that would vouch for the old line. */
+  #forgetCheckpoints(): void {
+    for (const kind of ['backups', 'changes'] as const)
+      removeQuietly(filePath(this.paths, this.name, kind));
   }
 
   /** The failures in `scheduled` count for the health, so only a success ends them. */

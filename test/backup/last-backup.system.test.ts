@@ -137,6 +137,16 @@ test.each(['active', 'inactive'])(
   },
 );
 
+test('a break that can never be stored leaves nothing that vouches for the old line', async () => {
+  const m = await withOneBackup();
+  const obstacle = m.at('state/m.backups.new');
+  fs.mkdirSync(obstacle);
+  flipByte(m.at('a.img'), 0);
+  await m.run('check m --repair --from 0 --yes');
+  await restart(m, async () => fs.rmdirSync(obstacle));
+  await expectKept(m, /does not know that backup/);
+});
+
 test('a break that the activation could not store is stored as soon as that is possible', async () => {
   const m = await withOneBackup();
   const obstacle = m.at('state/m.backups.new');

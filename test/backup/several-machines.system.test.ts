@@ -147,9 +147,15 @@ test('the line of backups follows the mirror to the next machine, and so does it
   await b.write(0);
   expect(await b.backUp()).toMatchObject({ exitCode: 0, backups: 1 });
   await b.do('deactivate m');
+  const [unbroken] = (await commit({ reads: [{ key: 'backups' }] })).entries;
   flipByte(files[1], UNIT);
   await a.mirror.activate('--source', '1', '--yes');
   await a.do('wait m --until in-sync');
+  await a.do('deactivate m');
+  // As if the break had not reached etcd: the machine that knows of it tells it at its next job.
+  await commit({ puts: [{ key: 'backups', value: unbroken.value }] });
+  await a.mirror.activate('--yes');
+  (await openView(a)).close();
   await a.do('deactivate m');
   await b.mirror.activate('--yes');
   const warnings = [expect.stringContaining('--source')];

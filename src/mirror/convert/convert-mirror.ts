@@ -195,7 +195,7 @@ async function finish(
   if (to.log.type === 'etcd') {
     await relabelLegs(stored);
     await shareSettings(paths, stored, pairs);
-    await shareBackups(stored, new BackupFile(paths, name).read());
+    await shareBackups(new BackupFile(paths, name), stored);
     removeFile(filePath(paths, name, 'stateFile'));
   }
   for (const { log } of [from, to]) if (log.type === 'disk' && log.ours) removeFile(log.path);

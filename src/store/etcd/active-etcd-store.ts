@@ -286,7 +286,7 @@ export class ActiveEtcdStore implements ActiveStore {
   async release(): Promise<void> {
     closeDevices(this.table.devices);
     this.succession?.close();
-    this.#follower.close();
+    await this.#follower.close();
     await this.#session.close();
     this.lock.release();
   }

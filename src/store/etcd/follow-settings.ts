@@ -3,6 +3,7 @@
 import type { EtcdWatch } from '../../cluster/etcd/etcd-client.ts';
 import { MirrorError } from '../../core/errors.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
+import { within } from '../../io/timers.ts';
 import type { BackupFile } from '../../state-dir/health-file.ts';
 import { withSeries } from '../../status/backup-schedule.ts';
 import { shareBackups, shareSettings } from './shared-settings.ts';
@@ -58,11 +59,13 @@ export class SettingsFollower {
   /** Tries until etcd has the record, or the mirror ends. */
   storeBackups(): void {
     this.#storing = this.#storing
-      .then(() => (this.#isClosed ? undefined : shareBackups(this.#stored, this.#file.read())))
+      .then(() => (this.#isClosed ? undefined : shareBackups(this.#file, this.#stored)))
       .catch(() => void setTimeout(() => this.storeBackups(), RETRY_MS).unref());
   }
 
-  close(): void {
+  /** The next machine needs the last checkpoint, so that is given a moment to arrive. */
+  async close(): Promise<void> {
+    await within(RETRY_MS, () => this.#storing, { ref: false });
     this.#isClosed = true;
     this.#watch?.close();
   }

@@ -38,6 +38,7 @@ export interface SharedFacts {
   readonly pairs: readonly SettingPair[];
   readonly series: BackupRecord['series'];
   readonly line: BackupRecord['line'];
+  readonly breaks: number;
   /** The mirror is active with `--shared`. */
   readonly isInSharedUse: boolean;
   /** Another machine on which it is active. */
@@ -61,7 +62,7 @@ export async function readShared(paths: StatePaths, stored: StoredMirror): Promi
   };
   // Without this record, the next backup only comes early, and asks before it removes others.
   const found = attempt(() => read('backups', backupsReader));
-  const { series, line } = (found.ok && found.value) || NO_BACKUPS;
+  const { series, line, breaks } = (found.ok && found.value) || NO_BACKUPS;
   const nodes = findAll(snapshot, 'sess/').map(partOf);
   const other = nodes.find((node) => node !== ownNodeIn(snapshot, paths));
   return {
@@ -69,16 +70,17 @@ export async function readShared(paths: StatePaths, stored: StoredMirror): Promi
     pairs: read('settings', settingsReader)?.values ?? [],
     series,
     line,
+    breaks,
     isInSharedUse: nodes.length > 0 && find(snapshot, 'alone') === undefined,
     otherHost: other === undefined ? null : hostOf(other),
   };
 }
 
-/** Copies what etcd knows of backups into `file`. */
+/** Copies what etcd knows of backups into `file`, unless etcd has missed a break of the line. */
 export async function takeBackups(file: BackupFile, stored: StoredMirror): Promise<void> {
-  const { series, line = file.line } = await readShared(file.paths, stored);
+  const { series, line, breaks } = await readShared(file.paths, stored);
   file.update(withSeries(file.read(), series));
-  file.storeLine(line);
+  if (line !== undefined && breaks >= file.read().breaks) file.update({ line, breaks });
 }
 
 /** Replaces the line in etcd, from which the next activation takes it. */
@@ -89,17 +91,20 @@ export async function shareLine(
 ): Promise<void> {
   await takeBackups(file, stored);
   file.storeLine(line);
-  await shareBackups(stored, file.read());
+  await shareBackups(file, stored);
 }
 
-export async function shareBackups(
-  stored: StoredMirror,
-  { uuid, series, line }: BackupRecord,
-): Promise<void> {
-  if (series.length === 0 && line === undefined) return;
-  const { schema } = FORMATS.backupRecord;
-  const value = JSON.stringify({ schema, ...NO_BACKUPS, uuid, series, line });
-  await stored.commit({ puts: [{ key: 'backups', value }] });
+/** A machine that was cut off may try this late, so it never undoes a break that it has missed. */
+export async function shareBackups(file: BackupFile, stored: StoredMirror): Promise<void> {
+  for (;;) {
+    const found = await readShared(file.paths, stored);
+    const { uuid, series, line, breaks } = file.read();
+    if (breaks < found.breaks || (series.length === 0 && line === undefined)) return;
+    const { schema } = FORMATS.backupRecord;
+    const value = JSON.stringify({ schema, ...NO_BACKUPS, uuid, series, line, breaks });
+    const compares = [isAsIn(found.snapshot, 'backups')];
+    if ((await stored.commit({ compares, puts: [{ key: 'backups', value }] })).isCommitted) return;
+  }
 }
 
 /** Of the shared settings, stores those in `changed`, and those in `own` for which etcd has no value. */
