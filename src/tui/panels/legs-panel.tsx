@@ -68,7 +68,8 @@ const COLUMNS: readonly Column[] = [
     title: 'TO SYNC',
     width: 9,
     text: ({ leg: { outOfSyncRegions: regions }, status }) =>
-      regions === null ? UNKNOWN : formatRegionBytes(regions, status),
+      // A fourth digit would touch the column before it.
+      regions === null ? UNKNOWN : formatRegionBytes(regions, status).replace(/(?<=\d{3})\.\d/, ''),
     meaning: ({ leg }) => (leg.outOfSyncRegions === 0 ? 'faint' : null),
   },
   {
