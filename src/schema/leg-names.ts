@@ -46,7 +46,11 @@ export function withShortNames(text: string, legs: readonly Place[]): string {
   return legs.reduce((short, { path }, leg) => {
     // A path that several legs share does not say which of them is meant.
     if (legs.some((other, at) => at !== leg && other.path === path)) return short;
-    const whole = new RegExp(`(?<![\\w./-])${path.replaceAll(/\W/g, '\\$&')}(?!\\.?[\\w/-])`, 'g');
-    return short.replaceAll(whole, () => names[leg] ?? path);
+    // A regular expression with the path in it could be too long.
+    return short.replaceAll(path, (found, at: number) => {
+      const [before, after] = [short.charAt(at - 1), short.slice(at + found.length)];
+      const isPart = /[\w./-]/.test(before) || /^\.?[\w/-]/.test(after);
+      return isPart ? found : (names[leg] ?? found);
+    });
   }, text);
 }
