@@ -46,6 +46,7 @@ const FROZEN_BEFORE = 300;
  * that is frozen. fsfreeze exits with 1 if it has frozen nothing.
  * timeout holds the output open as descriptor 6, so that the job waits for a command that outlives the shell.
  * fsfreeze also keeps the lock, descriptor 9, so that nobody thaws before the freeze has taken effect.
+ * Descriptor 5 keeps the file system mounted: unmounted, it would stay frozen and hold its disk.
  * Only an attempt to freeze tells whether another program has done so.
  */
 const SCRIPT = `trap : HUP INT PIPE TERM
@@ -70,6 +71,7 @@ done
 run sh -c "$before"; began=$?
 [ $began = 0 ] || mount=
 if [ -n "$mount" ]; then
+  { command exec 5<"$mount"; } 2>/dev/null
   mark 0 "$mount"
   limited fsfreeze -f "$mount" 2>/dev/null; frozen=$?
   if [ $frozen = 1 ]; then
@@ -80,6 +82,7 @@ fi
 tell $began $frozen
 timeout ${FROZEN_SECONDS_MAX} cat 9<&-; waited=$?
 [ -z "$mount" ] || thaw "$mount" || waited=1
+exec 5<&-
 unmark 0
 tell $waited
 run sh -c "$after"; tell $?

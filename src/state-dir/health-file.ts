@@ -162,7 +162,9 @@ export class BackupFile extends FileOrMemory<BackupRecord> {
     if (!(hasRuns || hasEras) || isDeepStrictEqual(line, this.line)) return;
     const isBreak = line.runs.length === 0;
     const change = { line, breaks: this.read().breaks + Number(isBreak) };
-    if (this.isReadOnly || !isBreak) this.update(change);
+    // Also for a read-only mirror, because the next activation continues its backups.
+    if (!isBreak) attempt(() => this.store(change));
+    else if (this.isReadOnly) this.update(change);
     else if (!attempt(() => this.store(change)).ok) this.#forgetCheckpoints();
   }
 

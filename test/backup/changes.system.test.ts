@@ -40,7 +40,7 @@ test.each([
     '--source, read-only',
     (m) => writeLegs(m, ['b.img']),
     ['--source=b.img', '--read-only', '--yes'],
-    8 * MIB,
+    4 * MIB,
   ],
   ['an edited log', commands('log edit state/m.log --set-dirty 3 --yes'), [], 4 * MIB],
   ['--accept-log', (m) => writeLegs(m, ['a.img', 'b.img']), ['--accept-log'], 4 * MIB],

@@ -291,6 +291,21 @@ async function startWithFreeze() {
 }
 
 testUnless(noMounts ?? noLoopDevices ?? missing('mkfs.ext4'))(
+  'a file system cannot be unmounted while a job has frozen it, because nothing could thaw it then',
+  async () => {
+    const { m, sh, isFrozen } = await startWithFreeze();
+    const unmounter = `#!/bin/sh
+[ $1 = -f ] || umount mnt
+PATH=/usr/sbin:/sbin exec fsfreeze "$@"`;
+    fs.writeFileSync(m.at('fsfreeze'), unmounter, { mode: 0o755 });
+    const { exitCode } = await inShell(m, 'backups', 'env PATH=$PWD:$PATH');
+    const isMounted = sh('mountpoint mnt') === 0;
+    if (!isMounted) sh('mount -o loop fs mnt');
+    expect([exitCode, isMounted, isFrozen()]).toEqual([0, true, false]);
+  },
+);
+
+testUnless(noMounts ?? noLoopDevices ?? missing('mkfs.ext4'))(
   'backup-freeze also holds with --before, and a job that does not freeze says so',
   async () => {
     const { m, sh, isFrozen } = await startWithFreeze();

@@ -163,6 +163,23 @@ test('a break that the activation could not store is stored as soon as that is p
   await expectKept(m, /--source/);
 });
 
+test('a read-only activation remembers its backups', async () => {
+  const m = await withOneBackup({ flags: ['--log', 'core'] });
+  await restart(m, undefined, '--read-only');
+  await m.backUp();
+  await restart(m, undefined, '--read-write');
+  await m.write(0);
+  expect(await m.backUp()).toMatchObject({ exitCode: 0, backups: 1 });
+});
+
+test('a read-only activation does not mend a break', async () => {
+  const m = await withOneBackup();
+  flipByte(m.at('a.img'), 0);
+  await m.run('check m --repair --from 0 --yes');
+  await restart(m, undefined, '--read-only');
+  await expectKept(m, /legs differ/);
+});
+
 test('whatever only makes a job compare everything does not stop the removal', async () => {
   const m = await withOneBackup({ flags: ['--log', 'core'] });
   const steps = [
@@ -198,7 +215,9 @@ test('a shorter period says how much history it costs, and asks', async () => {
   const refused = await m.run('set m backup-to=backups backup-every=1m');
   expect(refused.stderr).toMatch(/at most 3 minutes instead of 20 days.*--yes/s);
   expect(await m.do('set m')).not.toContain(m.directory);
-  expect((await m.run('set m backup-to=backups')).stderr).toContain('3 days instead of 20 days');
+  const daily = await m.run('set m backup-to=backups');
+  expect(daily.stderr).toMatch(/3 days instead of 20 days.*--yes/s);
+  await m.do('set m backup-to=backups --yes');
   expect(await m.run('set m backup-every=10d')).toMatchObject({ exitCode: 0, stderr: '' });
   expect(await m.run('set m backup-every=7d')).toMatchObject({ exitCode: 0, stderr: '' });
   expect((await m.run('set m backup-every=')).stderr).toContain('--yes');

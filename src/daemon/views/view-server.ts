@@ -75,7 +75,11 @@ export class ViewServer implements ExportSet {
     this.scratch = start.scratch;
     this.isOn = start.isOn;
     this.#line = start.line;
-    this.gate = new ViewGate((write) => mirror.submit(write));
+    this.gate = new ViewGate(
+      (write) => mirror.submit(write),
+      // A view adds its checkpoint to the line, so one from before a break would undo that break.
+      (last) => last !== null && findDoubtSince(this.#line, last, true) === null,
+    );
     this.mirror = withSubmit(mirror, (request) => {
       const { verb } = request;
       if (verb === 'write' || verb === 'zero' || verb === 'discard') this.gate.write(request);

@@ -39,6 +39,7 @@ interface OpenView {
 
 export class ViewGate<Write extends ByteRange> {
   readonly #submit: (write: Write) => void;
+  readonly #isContinued: (checkpoint: string | null) => boolean;
   readonly #asking = new Set<Viewer>();
   readonly #views = new Map<Viewer, OpenView>();
   /** In the order of their arrival, with its time. */
@@ -48,8 +49,10 @@ export class ViewGate<Write extends ByteRange> {
   #isReleasing = false;
   #mustRelease = false;
 
-  constructor(submit: (write: Write) => void) {
+  /** `isContinued`: whether the views of a read-only mirror may carry the last checkpoint, instead of a new one. */
+  constructor(submit: (write: Write) => void, isContinued = (_: string | null): boolean => true) {
     this.#submit = submit;
+    this.#isContinued = isContinued;
   }
 
   /** A viewer waits for the next `tick`. */
@@ -121,7 +124,7 @@ export class ViewGate<Write extends ByteRange> {
   #takeCheckpoint(state: MirrorState, eras: EraTable, tag: number): void {
     const asking = [...this.#asking].map((viewer) => [viewer, eras.eraOf(viewer.since)] as const);
     this.#asking.clear();
-    if (!state.isReadOnly) eras.endEra(tag);
+    if (!state.isReadOnly || !this.#isContinued(eras.lastCheckpoint)) eras.endEra(tag);
     // In the new era, so that this view and the next one list them.
     for (const range of disputedRanges(state)) eras.noteWrite(range);
     for (const [viewer, era] of asking) {

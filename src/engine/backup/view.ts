@@ -24,7 +24,6 @@ const PIECE_BLOCKS_MAX = 16;
 const SAVES_MAX = 32;
 
 export class View {
-  /** Null: a read-only mirror has none. */
   readonly checkpoint: string | null;
   listedBytes = 0;
   readonly #eras: EraTable;
