@@ -7,27 +7,34 @@ import { expected, MirrorError } from '../core/errors.ts';
 import { printable } from '../core/printable.ts';
 import { findLossOfHistory } from '../engine/changes/last-backup.ts';
 import type { BackupHistory } from '../schema/backup-record.ts';
+import { settingsOf } from '../schema/settings/setting-rules.ts';
 import type { Settings } from '../schema/settings/setting-table.ts';
 import { BackupFile } from '../state-dir/health-file.ts';
 import { withSeries } from '../status/backup-schedule.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 import { findShared } from './shared-settings.ts';
 
-/** Null: no backup is removed earlier than before. */
+export interface ShorterHistory {
+  readonly text: string;
+  /** False: a directory is only put on the default schedule. */
+  readonly needsAnswer: boolean;
+}
+
 export async function findShorterHistory(
   mirror: MirrorAccess,
   before: Settings,
   after: Settings,
-): Promise<string | null> {
+): Promise<ShorterHistory | null> {
   const { 'backup-to': directory, 'backup-every': everyMs } = after;
   if (directory === null || everyMs === null) return null;
   const isSame = directory === before['backup-to'];
-  if (isSame && everyMs >= (before['backup-every'] ?? Infinity)) return null;
+  const usualMs = (isSame ? before : settingsOf([]))['backup-every'] ?? Infinity;
+  if (isSame && everyMs >= usualMs) return null;
   const history = await readHistory(mirror, directory);
   const text = history && findLossOfHistory(directory, history, everyMs / 1000);
   if (text === null) return null;
   const remedy = 'to keep more, run a job with --keep first, or use another directory';
-  return printable(`${text} (${remedy})`);
+  return { text: printable(`${text} (${remedy})`), needsAnswer: everyMs < usualMs };
 }
 
 /** While the disk is not mounted, the last report of a job counts. Null: there are no backups. */

@@ -169,13 +169,13 @@ async function confirmLosses(
 ): Promise<string[]> {
   const history = await findShorterHistory(mirror, settingsOf(before), settingsOf(after));
   const ofSums = await findLoss(mirror, changes);
-  const loss = joinLosses(ofSums, history);
+  const loss = joinLosses(ofSums, history?.needsAnswer ? history.text : null);
   if (change.dryRun) change.foresee?.(loss);
   if (loss !== null && !change.dryRun) {
     await change.confirm(loss);
     refuseUnnamedLoss(await findLoss(mirror, changes), loss);
   }
-  return [ofSums, history].filter((text) => text !== null);
+  return [ofSums, history?.text ?? null].filter((text) => text !== null);
 }
 
 async function findLoss(

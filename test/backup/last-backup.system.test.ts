@@ -215,9 +215,7 @@ test('a shorter period says how much history it costs, and asks', async () => {
   const refused = await m.run('set m backup-to=backups backup-every=1m');
   expect(refused.stderr).toMatch(/at most 3 minutes instead of 20 days.*--yes/s);
   expect(await m.do('set m')).not.toContain(m.directory);
-  const daily = await m.run('set m backup-to=backups');
-  expect(daily.stderr).toMatch(/3 days instead of 20 days.*--yes/s);
-  await m.do('set m backup-to=backups --yes');
+  expect((await m.run('set m backup-to=backups')).stderr).toContain('3 days instead of 20 days');
   expect(await m.run('set m backup-every=10d')).toMatchObject({ exitCode: 0, stderr: '' });
   expect(await m.run('set m backup-every=7d')).toMatchObject({ exitCode: 0, stderr: '' });
   expect((await m.run('set m backup-every=')).stderr).toContain('--yes');
