@@ -10,7 +10,8 @@ export function advisedActions(dashboard: Dashboard): readonly Action[] {
   const { watch, settings } = dashboard;
   const { status, connection } = watch.snapshot;
   const advised = actionsOfAdvice(dashboard, status?.advice ?? []);
-  const isInactive = status === null ? connection === 'failed' : !status.active;
+  const hasSilentDaemon = status?.problems.some((id) => id.endsWith('daemon-silent'));
+  const isInactive = status === null ? connection === 'failed' : !status.active && !hasSilentDaemon;
   if (advised.length > 0 || !isInactive) return advised;
   const activation = settings.directory?.commands.read(['activate', watch.source.name]);
   return activation ? [activation] : [];

@@ -114,8 +114,9 @@ function Progress({ dashboard, status, snapshot, width }: ProgressProps) {
           `${formatEta(status.recovery.etaSeconds)} left`,
         ]
       : [];
+  const done = formatPercent(share) + (share === 1 && status.health === 'ok' ? ' in sync' : '');
   const [text = ''] = [speed, speed.slice(1), []]
-    .map((shown) => ['', formatPercent(share), ...shown, formatClientLatency(snapshot)])
+    .map((shown) => ['', done, ...shown, formatClientLatency(snapshot)])
     .map((values) => values.join('  '))
     .filter((values, index) => values.length + BAR_MIN <= width || index === 2);
   const barWidth = Math.max(BAR_MIN, Math.min(BAR_MAX, width - text.length));

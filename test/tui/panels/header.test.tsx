@@ -22,7 +22,7 @@ const RECOVERING = {
 } as const;
 
 test('the header shows name, health, activity and progress', () => {
-  expect(headerOf()).toMatch(/^ mirrorctl {2}m0 {2}OK {2}=+ {2}100 % {2}latency –$/);
+  expect(headerOf()).toMatch(/^ mirrorctl {2}m0 {2}OK {2}=+ {2}100 % in sync {2}latency –$/);
 });
 
 test('the header shows speed and time left during recovery', () => {
@@ -98,6 +98,12 @@ test.each([
 ])('the alert names the key: %s', (keys, status) => {
   const [, line] = alertOf({ status }, { directory: new ScriptedDirectory([]) });
   expect(line).toBe(` -> ${status.verdict.step}   ${keys}`);
+});
+
+test('a mirror whose daemon is silent is not offered an activation', () => {
+  const status = { ...troubled(GONE, step('wait')), active: false, problems: ['daemon-silent'] };
+  const [, line] = alertOf({ status }, { directory: new ScriptedDirectory([]) });
+  expect(line).toBe(' -> wait   Press w for details.');
 });
 
 test('the longest verdict and step leave room for the key in 80 columns', () => {
