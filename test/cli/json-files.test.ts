@@ -25,7 +25,7 @@ describe('a definition', () => {
     const out = await listAfter((file) =>
       fs.writeFileSync(file, save(fs.readFileSync(file, 'utf8'))),
     );
-    expect(out).toContain('/data/a.img /data/b.img');
+    expect(out).toContain('a.img b.img');
   });
 
   test.each([

@@ -15,7 +15,7 @@ const CLEAN_MAP = /(^\.{80}\n){5}/m;
 test('a mirror in sync is shown as ok, with every region on the map', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(800));
   const lines = await dashboard.until(/OK/, /clean 800/, CLEAN_MAP);
-  expect(lines[0]).toMatch(/^ m0 {2}OK {2}=+ {2}100 % {2}latency -/);
+  expect(lines[0]).toMatch(/^ m0 {2}OK {2}=+ {2}100 % in sync {2}latency -/);
   expect(lines[1]).toContain('All data is safe on a.img and b.img.');
   expect(lines.slice(MAP_ROW, MAP_ROW + MAP_ROWS).join('')).toBe('.'.repeat(400));
 });
