@@ -4,6 +4,7 @@ import { type Advice, command, type Step, step, type Word } from '../core/advice
 import type { Observation } from './observation.ts';
 
 const IF_LOST = 'if the data is lost for good, ';
+const SERVE_AGAIN = 'after that, serve the leg again, then: ';
 
 /** With a log in etcd a rollback is refused. `backup`: the words that choose one. */
 export function restoreAsNewMirror(name: string, backup: readonly Word[], purpose: string): Step {
@@ -15,22 +16,30 @@ export function restoreAsNewMirror(name: string, backup: readonly Word[], purpos
   );
 }
 
-/** Null: the mirror knows of no backup. */
-function stepToBackup({ backup, definition, ...seen }: Observation): Step | null {
+/** Empty: the mirror knows of no backup. */
+function stepsToBackup({ backup, definition, ...seen }: Observation): Advice {
   const directory = backup?.lastSuccess?.directory ?? backup?.directory;
-  if (directory == null) return null;
+  if (directory == null) return [];
   const { name, log } = definition;
   const last = backup?.lastSuccess ? `backup ${backup.lastSuccess.name}` : 'the last backup';
-  if (log.type === 'etcd')
-    return restoreAsNewMirror(name, [directory], `${IF_LOST}to make a new mirror of ${last}: `);
+  if (log.type === 'etcd') {
+    const how = `deactivate ${name} on all machines, stop the server of a leg, and restore onto its file or disk`;
+    const restore = command`mirrorctl backup restore ${directory} FILE`;
+    return [
+      step(`${IF_LOST}to return to ${last}, ${how}: `, restore),
+      step(SERVE_AGAIN, command`mirrorctl activate ${name} --source LEG --detach`),
+    ];
+  }
   const place = directory === backup?.directory ? [] : [directory];
   const newLeg = seen.source === 'store' && seen.lostData?.needsLeg ? command`--new-leg NEW` : [];
-  return step(
-    `${IF_LOST}to return to ${last}: `,
-    ...(seen.active ? [command`mirrorctl deactivate ${name}`] : []),
-    command`mirrorctl backup rollback ${name} ${place} ${newLeg}`,
-    command`mirrorctl activate ${name} --detach`,
-  );
+  return [
+    step(
+      `${IF_LOST}to return to ${last}: `,
+      ...(seen.active ? [command`mirrorctl deactivate ${name}`] : []),
+      command`mirrorctl backup rollback ${name} ${place} ${newLeg}`,
+      command`mirrorctl activate ${name} --detach`,
+    ),
+  ];
 }
 
 /**
@@ -39,24 +48,27 @@ function stepToBackup({ backup, definition, ...seen }: Observation): Step | null
  */
 export function withWayToBackup(seen: Observation, advice: Advice): Advice {
   const isLost = seen.source === 'store' ? seen.lostData !== null : !seen.canServe;
-  const way = isLost ? stepToBackup(seen) : null;
-  if (way === null) return advice;
+  const way = isLost ? stepsToBackup(seen) : [];
+  if (way.length === 0) return advice;
   return insertWay(advice, way, seen.source === 'store' && seen.lostData?.isBackupNewest === true);
 }
 
 /** Gives the advice of an error the way to the backup that `ofStatus` has, if any. */
 export function withWayOfStatus(advice: Advice, ofStatus: Advice): Advice {
-  const way = ofStatus.find(({ sentence }) => sentence.startsWith(IF_LOST));
-  if (way === undefined) return advice;
-  return insertWay(advice, step(way.sentence, ...way.commands), ofStatus.find(isTyped) === way);
+  const way = ofStatus.filter(
+    ({ sentence }) => sentence.startsWith(IF_LOST) || sentence === SERVE_AGAIN,
+  );
+  if (way.length === 0) return advice;
+  const steps = way.map(({ sentence, commands }) => step(sentence, ...commands));
+  return insertWay(advice, steps, ofStatus.find(isTyped) === way[0]);
 }
 
 const isTyped = ({ commands, retryWith }: Step): boolean =>
   commands.length > 0 || Boolean(retryWith?.length);
 
-function insertWay(advice: Advice, way: Step, isFirst: boolean): Advice {
-  if (!isFirst) return [...advice, way];
+function insertWay(advice: Advice, way: Advice, isFirst: boolean): Advice {
+  if (!isFirst) return [...advice, ...way];
   // An empty file would not have the data, and the rollback creates what it needs.
   const others = advice.filter((one) => isTyped(one) && one.commands[0]?.[0] !== 'truncate');
-  return [...advice.filter((one) => !isTyped(one)), way, ...others];
+  return [...advice.filter((one) => !isTyped(one)), ...way, ...others];
 }

@@ -38,7 +38,7 @@ async function twoMachines() {
   await etcd.clear();
   await a.mirror.do('create', 'm', ...uris, '--log', etcd.uri, '--nosync');
   await b.do(`import m ${etcd.uri}`);
-  return { a, b, files };
+  return { a, b, files, legs };
 }
 
 const commit = (transaction) =>
@@ -160,6 +160,36 @@ test('the line of backups follows the mirror to the next machine, and so does it
   await b.mirror.activate('--yes');
   const warnings = [expect.stringContaining('--source')];
   expect(await b.backUp()).toMatchObject({ exitCode: 1, backups: 2, warnings });
+});
+
+test('with blank legs, the advice ends with the mirror and the data of its last backup', async () => {
+  const { a, files, legs } = await twoMachines();
+  await a.do('set m backups=on');
+  await a.mirror.activate();
+  await a.write(0, SIZE);
+  await a.backUp('--keep', '1');
+  await a.do('deactivate m');
+  for (const leg of legs) await leg.kill('SIGTERM');
+  for (const file of files) {
+    fs.rmSync(file);
+    makeFile(file, SIZE, 'zero');
+  }
+  for (const leg of legs) await leg.start();
+  const { advice } = await a.mirror.status();
+  const first = advice.findIndex(({ text }) => text.includes('lost for good'));
+  const [restore, activate] = advice.slice(first).map(({ commands }) => commands[0]);
+  const filled = (words, value) => words.slice(1).map((word) => (word.placeholder ? value : word));
+  await legs[0].kill('SIGTERM');
+  await a.mirror.do(...filled(restore, files[0]), '--yes');
+  await legs[0].start();
+  await a.mirror.do(...filled(activate, '0'), '--yes');
+  onTestFinished(async () => void (await a.run('deactivate m --yes')));
+  expect(await a.backUp()).toMatchObject({ exitCode: 0, backups: 1 });
+  await a.expectRestorable();
+  expect(await a.do('status m')).toContain('mirrorctl leg clear m 1');
+  await a.do('leg clear m 1 --yes');
+  await a.do('wait m --until in-sync');
+  expect(fs.readFileSync(files[1]).equals(a.data)).toBe(true);
 });
 
 test('a mirror that another machine has shrunk and grown again keeps its backup', async () => {
