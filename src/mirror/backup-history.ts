@@ -16,7 +16,7 @@ import { findShared } from './shared-settings.ts';
 
 export interface ShorterHistory {
   readonly text: string;
-  /** False: a directory is only put on the default schedule. */
+  /** False: a directory is only put on the default schedule, as scripts do that set a mirror up. */
   readonly needsAnswer: boolean;
 }
 

@@ -70,6 +70,8 @@ export interface SettingsChange {
   readonly dryRun: boolean;
   /** Gets the data that would be lost, and throws unless that is accepted. */
   confirm(loss: string): Promise<void> | void;
+  /** A person is there to answer, so `confirm` also gets what a script is only warned of. */
+  readonly canAsk?: boolean;
   /** Gets it in a dry run. */
   foresee?(loss: string | null): void;
 }
@@ -169,7 +171,10 @@ async function confirmLosses(
 ): Promise<string[]> {
   const history = await findShorterHistory(mirror, settingsOf(before), settingsOf(after));
   const ofSums = await findLoss(mirror, changes);
-  const loss = joinLosses(ofSums, history?.needsAnswer ? history.text : null);
+  const loss = joinLosses(
+    ofSums,
+    history?.needsAnswer || change.canAsk ? (history?.text ?? null) : null,
+  );
   if (change.dryRun) change.foresee?.(loss);
   if (loss !== null && !change.dryRun) {
     await change.confirm(loss);

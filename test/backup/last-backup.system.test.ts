@@ -1,7 +1,7 @@
 /** A job removes an old backup only if the new one continues it. */
 
 import fs from 'node:fs';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { createBackup } from '../../src/backup/create-backup.ts';
 import { MIB } from '../end-to-end/scratch-mirror.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -215,6 +215,10 @@ test('a shorter period says how much history it costs, and asks', async () => {
   const refused = await m.run('set m backup-to=backups backup-every=1m');
   expect(refused.stderr).toMatch(/at most 3 minutes instead of 20 days.*--yes/s);
   expect(await m.do('set m')).not.toContain(m.directory);
+  const question = vi.fn(async () => {});
+  await m.mirror.confirmAfter(question, 'set', 'm', 'backup-to=backups');
+  expect(question).toHaveBeenCalledOnce();
+  await m.do('set m backup-to=off');
   expect((await m.run('set m backup-to=backups')).stderr).toContain('3 days instead of 20 days');
   expect(await m.run('set m backup-every=10d')).toMatchObject({ exitCode: 0, stderr: '' });
   expect(await m.run('set m backup-every=7d')).toMatchObject({ exitCode: 0, stderr: '' });

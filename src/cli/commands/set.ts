@@ -81,7 +81,7 @@ export const command: Command = {
     const foresee = (loss: string | null): void => foreseeLoss(environment, loss);
     const report = await (shows
       ? mirror.settings()
-      : mirror.set({ pairs, resets, dryRun, confirm, foresee }));
+      : mirror.set({ pairs, resets, dryRun, confirm, foresee, canAsk: environment.canAsk }));
     printNotes(environment, report.warnings, name);
     const lines = shows ? formatSettings(report) : formatSettingChanges(name, report, dryRun);
     const document = { schema: SCHEMA, mirror: name, dryRun, ...report };
