@@ -82,6 +82,13 @@ describeUnless(noFuse ?? noRoot ?? missing('mkfs.ext4'))('attach --mkfs', () => 
     expect((await mirror.status()).active).toBe(false);
   });
 
+  test('refuses a file system that only the second leg still has', async () => {
+    await mirror.activate();
+    expect(spawnSync('mkfs.ext4', ['-q', '-F', at('b'), '16M']).status).toBe(0);
+    expect(await refusalOf('--yes')).toMatch(/legs differ: .*b holds an ext4 .*mirrorctl check m/);
+    expect(byteAt(at('a'), 1080)).toBe(0);
+  });
+
   test('admits no other client, and can be repeated after an interruption', async () => {
     const socket = { path: path.join(mirror.stateDir, 'run/m.nbd') };
     await interrupt(() => expect(NbdClient.connect(socket, 'm')).rejects.toThrow(/being made/));

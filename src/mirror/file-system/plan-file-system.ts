@@ -91,17 +91,32 @@ export async function refuseUncertain(mirror: MirrorAccess, status: MirrorStatus
   }
 }
 
+/** A read of the mirror asks one leg, but a write overwrites all. So each leg is looked at, the primary first. */
 async function refuseSignature(
   { name, legs, sizeBytes }: MirrorDefinition,
   status: MirrorStatus,
 ): Promise<void> {
-  const primary = legs[status.legs.findIndex((leg) => leg.primary && leg.cause === null)];
-  if (primary === undefined) return;
-  const content = await openLeg({ ...primary, lengthBytes: sizeBytes })
-    .readContent()
-    .catch(expected);
-  if (!(content instanceof MirrorError) && content.kind === 'known')
-    throw holdsData(name, describeContent(content));
+  const usable = status.legs.filter((leg) => leg.cause === null);
+  const others = usable.filter((leg) => !leg.primary && leg.state === 'alive');
+  for (const { index, path, primary } of [...usable.filter((leg) => leg.primary), ...others]) {
+    const leg = legs[index];
+    if (leg === undefined) continue;
+    const content = await openLeg({ ...leg, lengthBytes: sizeBytes })
+      .readContent()
+      .catch(expected);
+    if (content instanceof MirrorError || content.kind !== 'known') continue;
+    if (primary) throw holdsData(name, describeContent(content));
+    const why = `its legs differ: ${path} holds ${describeContent(content)}`;
+    throw refusal(name, 'CANNOT_CREATE', why, settleLegs(name, status), BY_HAND);
+  }
+}
+
+/** A recovery that is due ends the difference; otherwise a check shows it, and how to repair it. */
+function settleLegs(name: string, { active, inSyncRegions, regionCount }: MirrorStatus): Step {
+  const start = active ? [] : [command`mirrorctl activate ${name} --detach`];
+  return inSyncRegions === regionCount
+    ? step('', ...start, command`mirrorctl check ${name}`)
+    : step('', ...start, command`mirrorctl wait ${name} --until in-sync`);
 }
 
 /** New backups would displace those that have the data. A backup of the mirror while it was empty does not count. */
