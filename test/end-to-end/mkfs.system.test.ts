@@ -3,12 +3,14 @@
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { makeFileSystem } from '../../src/mirror/file-system/make-file-system.ts';
 import { Mirror } from '../../src/mirror/mirror.ts';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { withOwnSockets } from '../../src/state-dir/paths.ts';
 import { describeUnless, missing } from '../io/scratch-devices.ts';
+import { overwrite } from '../overwrite-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { noFuse } from './no-fuse.ts';
 import { byteAt, MIB, ScratchMirror } from './scratch-mirror.ts';
@@ -39,7 +41,7 @@ async function interrupt(meanwhile = async () => {}) {
     });
   await mirror.activate();
   const { signal } = new AbortController();
-  const caller = { env: process.env, interruption: () => signal };
+  const caller = { env: process.env, interruption: () => signal, sleep: setTimeout };
   const watcher = { interruption: signal, begin: () => () => {} };
   const made = makeFileSystem(new Mirror(withOwnSockets(mirror), 'm', caller), 'ext4', watcher);
   await expect(made.finally(() => spy.mockRestore())).rejects.toThrow('not complete: cut off');
@@ -80,6 +82,13 @@ describeUnless(noFuse ?? noRoot ?? missing('mkfs.ext4'))('attach --mkfs', () => 
     expect(await refusalOf('--yes')).toMatch(/holds data, from byte 5368713216 on/);
     expect([byteAt(at('a'), FAR), byteAt(at('a'), 1080)]).toEqual([7, 0]);
     expect((await mirror.status()).active).toBe(false);
+  });
+
+  test('refuses data without a signature that only the second leg still has', async () => {
+    await mirror.activate();
+    overwrite(at('b'), FAR, Buffer.of(1));
+    expect(await refusalOf('--yes')).toContain('its legs may differ');
+    expect(byteAt(at('a'), 1080)).toBe(0);
   });
 
   test('refuses a file system that only the second leg still has', async () => {

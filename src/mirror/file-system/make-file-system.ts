@@ -2,7 +2,7 @@
  * Makes a file system on an active mirror that is empty. As in a rollback, the daemon admits no other
  * client from the first read to the last write. So mkfs runs on a sparse image, STATE_DIR/NAME.mkfs:
  *
- *   connect ─▶ read all ─▶ mkfs on the image ─▶ copy it, the superblock last ─▶ remove the image
+ *   connect ─▶ compare the legs ─▶ read all ─▶ mkfs on the image ─▶ copy it, the superblock last ─▶ remove the image
  *
  * After an interruption, the image tells which sectors the earlier attempt has written. Only these
  * may be other than zeroes, and they are cleared first.
@@ -24,6 +24,7 @@ import { cannotWrite } from '../../state-dir/file-errors.ts';
 import { locateSockets } from '../../state-dir/locate-daemon.ts';
 import { filePath } from '../../state-dir/paths.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
+import { openCheck } from '../check-legs.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
 import { type FileSystemType, formatImage } from './mkfs-programs.ts';
 import { holdsData, isReadOnly, refusal, refuseUncertain } from './plan-file-system.ts';
@@ -46,6 +47,7 @@ export async function makeFileSystem(
   const client = await connectAlone(mirror);
   try {
     if ((client.flags & TRANSMISSION_FLAG.READ_ONLY) !== 0) throw isReadOnly(mirror);
+    await compareLegs(mirror, watcher);
     await refuseUncertain(mirror, await mirror.activeStatus());
     for (const { offset, length } of await proveEmpty(name, client, image, watcher))
       await client.zero(offset, length);
@@ -76,6 +78,17 @@ async function connectAlone({ paths, name, caller }: MirrorAccess): Promise<NbdC
     const remedy = retry('make sure that it has no clients, and a daemon of this release');
     throw refusal(name, 'MIRROR_BUSY', (cause as Error).message, remedy);
   }
+}
+
+/** A read asks one leg, but a write overwrites all. The status then has the regions that differ. */
+async function compareLegs(mirror: MirrorAccess, watcher: JobWatcher): Promise<void> {
+  const { legs, regionCount: end, regionSizeBytes, sizeBytes } = await mirror.activeStatus();
+  if (legs.filter(({ letter }) => letter === 'A').length < 2) return;
+  const check = await openCheck(mirror);
+  const options = { repairFrom: null, repairs: undefined, throttle: null, anew: false };
+  await check.start({ ask: 'startCheck', first: 0, end, ...options });
+  const advance = watcher.begin('comparing the legs', sizeBytes);
+  await check.finish(({ next }) => advance(Math.min(next * regionSizeBytes, sizeBytes)));
 }
 
 /** Returns the pieces that an earlier attempt has written. Throws CANNOT_CREATE if there is other data. */
