@@ -165,11 +165,11 @@ export class BackupFile extends FileOrMemory<BackupRecord> {
     // Also for a read-only mirror, because the next activation continues its backups.
     if (!isBreak) attempt(() => this.store(change));
     else if (this.isReadOnly) this.update(change);
-    else if (!attempt(() => this.store(change)).ok) this.#forgetCheckpoints();
+    else if (!attempt(() => this.store(change)).ok) this.#removeProofs();
   }
 
   /** A full disk takes no new record, but lets go of the files that would vouch for the old line. */
-  #forgetCheckpoints(): void {
+  #removeProofs(): void {
     for (const kind of ['backups', 'changes'] as const)
       removeQuietly(filePath(this.paths, this.name, kind));
   }

@@ -9,14 +9,11 @@
  */
 
 import fs from 'node:fs';
-import { isDeepStrictEqual } from 'node:util';
 import { between } from '../../core/byte-ranges.ts';
 import { expected } from '../../core/errors.ts';
 import { FORMATS } from '../../core/format-versions.ts';
 import type { View } from '../../engine/backup/view.ts';
 import { type Viewer, ViewGate } from '../../engine/backup/view-gate.ts';
-import { findDoubtSince, lineAfter, withCheckpoint } from '../../engine/changes/last-backup.ts';
-import type { MirrorEvent } from '../../engine/effect.ts';
 import { formatErrno } from '../../io/syscalls/io-error.ts';
 import type { DataPath } from '../../legs/data-path.ts';
 import { VIEW_CONTEXTS } from '../../nbd/protocol/constants.ts';
@@ -31,10 +28,10 @@ import type {
 import { describeExport, withSubmit } from '../../nbd/server/nbd-export.ts';
 import { NbdListener } from '../../nbd/server/nbd-listener.ts';
 import type { ViewDescription } from '../../schema/backup.ts';
-import type { BackupLine } from '../../schema/backup-line.ts';
 import type { EngineSnapshot } from '../../status/observation.ts';
 import type { LiveTable } from '../worker/live-table.ts';
 import type { ViewsStart } from '../worker/worker-messages.ts';
+import type { LineKeeper } from './line-keeper.ts';
 import { ScratchFile } from './scratch-file.ts';
 import { ViewExport } from './view-export.ts';
 
@@ -45,11 +42,10 @@ const SESSION_ENDED = { refusal: 'busy: the session in etcd has ended' };
 interface ViewHost {
   readonly mirror: NbdExport;
   readonly path: DataPath;
+  readonly line: LineKeeper;
   table(): LiveTable;
   tickSoon(): void;
   reportEnd(cause: string): void;
-  /** The main thread stores it. */
-  reportLine(line: BackupLine): void;
 }
 
 export class ViewServer implements ExportSet {
@@ -66,7 +62,6 @@ export class ViewServer implements ExportSet {
   #listener: NbdListener | null = null;
   #listenFailure: string | null = null;
   #lastEnd: string | null = null;
-  #line: BackupLine;
 
   constructor(start: ViewsStart, host: ViewHost) {
     const { mirror } = host;
@@ -74,11 +69,10 @@ export class ViewServer implements ExportSet {
     this.#start = start;
     this.scratch = start.scratch;
     this.isOn = start.isOn;
-    this.#line = start.line;
     this.gate = new ViewGate(
       (write) => mirror.submit(write),
       // A view adds its checkpoint to the line, so one from before a break would undo that break.
-      (last) => last !== null && findDoubtSince(this.#line, last, true) === null,
+      (last) => last !== null && host.line.doubtSince(last, true) === null,
     );
     this.mirror = withSubmit(mirror, (request) => {
       const { verb } = request;
@@ -120,18 +114,6 @@ export class ViewServer implements ExportSet {
     const { engine, changes } = this.#host.table();
     if (changes === null) this.gate.endAll('changes are not recorded');
     else this.gate.tick(now, isServing ? engine.state : null, changes.tag);
-  }
-
-  /** In this thread, so that a job learns of a doubt that its own read has raised. */
-  noteEvent(event: MirrorEvent): void {
-    const line = lineAfter(event);
-    if (line !== null) this.setLine(line);
-  }
-
-  setLine(line: BackupLine): void {
-    if (isDeepStrictEqual(line, this.#line)) return;
-    this.#line = line;
-    this.#host.reportLine(line);
   }
 
   list(): readonly ExportInfo[] {
@@ -176,7 +158,7 @@ export class ViewServer implements ExportSet {
       isIncremental,
       changedBytes,
       legsDiffer,
-      doubt: findDoubtSince(this.#line, since, isIncremental),
+      doubt: this.#host.line.doubtSince(since, isIncremental),
       lastEnd,
     };
   }
@@ -218,7 +200,7 @@ export class ViewServer implements ExportSet {
       ...(parseName(name) as Asked),
       ...{ client, mirror, gate: this.gate, buffers: path.payloadPool },
       scratch: new ScratchFile(this.scratch),
-      reportOpen: ({ checkpoint }) => this.setLine(withCheckpoint(this.#line, checkpoint)),
+      reportOpen: ({ checkpoint }) => this.#host.line.noteCheckpoint(checkpoint),
       reportEnd: (cause) => {
         this.#lastEnd = cause;
         this.#host.reportEnd(cause);

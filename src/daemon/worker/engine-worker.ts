@@ -24,6 +24,7 @@ import { type BlockRequest, REQUEST_DEFAULTS } from '../../nbd/server/nbd-export
 import { NbdListener } from '../../nbd/server/nbd-listener.ts';
 import { carryOver, setConnections } from '../../schema/status/engine-counters.ts';
 import { ChangesIo } from '../views/changes-io.ts';
+import { LineKeeper } from '../views/line-keeper.ts';
 import { ViewServer } from '../views/view-server.ts';
 import { describeEngine, findSyncState, readRegion } from './engine-snapshot.ts';
 import { LegAvailability } from './leg-availability.ts';
@@ -60,6 +61,7 @@ class EngineWorker {
   readonly #export: SuspendableExport;
   readonly #listener: NbdListener;
   readonly #views: ViewServer;
+  readonly #line: LineKeeper;
   readonly #clock: TickClock;
   #table: LiveTable;
   #listenerClosed: Promise<void> | null = null;
@@ -79,6 +81,9 @@ class EngineWorker {
     const path = openDataPath(io);
     this.#port = port;
     this.#start = start;
+    this.#line = new LineKeeper(start.views.line, (line) =>
+      this.#post({ kind: 'lineChanged', line }),
+    );
     this.#wasRecoveryPaused = readOnly;
     this.#legs = new LegAvailability(path, io, {
       lifecycle: this.#lifecycle,
@@ -114,7 +119,7 @@ class EngineWorker {
       ...{ mirror: this.#export, path, table: () => this.#table },
       tickSoon: () => this.#clock.schedule(0),
       reportEnd: (cause) => this.#post({ kind: 'viewEnded', cause }),
-      reportLine: (line) => this.#post({ kind: 'lineChanged', line }),
+      line: this.#line,
     });
     const exports = gateClients(this.#views.mirror, start.gate);
     this.#listener = new NbdListener(exports, countConnections, path.transports);
@@ -144,7 +149,7 @@ class EngineWorker {
   }
 
   #postEvent(event: MirrorEvent): void {
-    this.#views.noteEvent(event);
+    this.#line.noteEvent(event);
     const { remoteLegs, failures, writers } = this.#legs;
     const connection = ('leg' in event && remoteLegs.statusOf(event.leg)) || null;
     const writtenBy = ('leg' in event && writers[event.leg]) || null;
@@ -273,7 +278,7 @@ class EngineWorker {
         else await this.#views.close('the size or the setting has changed');
         break;
       case 'setLine':
-        this.#views.setLine(command.line);
+        this.#line.replace(command.line);
         break;
       case 'setScratch':
         this.#views.scratch = command.directory;
@@ -373,7 +378,7 @@ class EngineWorker {
     const { definition, legs, log, known, missing } = load;
     await before.close();
     if (definition.sizeBytes < before.definition.sizeBytes)
-      this.#views.setLine(LINE_AFTER_SHRINKING);
+      this.#line.replace(LINE_AFTER_SHRINKING);
     // The servers of the legs have ended all operations of an abandoned engine.
     const { abandonsEngines } = before.keeper;
     // Its views have ended with it, but their connections last until the next engine answers their reads.
