@@ -13,10 +13,10 @@ export function actionForSilentDaemon(
 ): Advice {
   if (isStopped)
     return [
-      step('it was stopped by a signal; to continue it: ', command`kill -CONT ${String(pid)}`),
+      step('it was stopped by a signal, so continue it: ', command`kill -CONT ${String(pid)}`),
     ];
   if (isZombie)
-    return [step('it ends when its last request does; let the disk answer, or disconnect it')];
+    return [step('it ends when its last request does, so let the disk answer, or disconnect it')];
   const wait = step('if it is starting or stopping, wait');
   const save = lacksLegs
     ? [step(`if legs were deleted, first copy them from /proc/${pid ?? 'PID'}/fd`)]
