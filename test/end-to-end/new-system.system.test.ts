@@ -132,6 +132,7 @@ test.each([
   m.rot('a');
   await m.do(`import m a b c${isStale ? ' --yes' : ''}`);
   await m.start();
+  await m.do('wait m --until idle');
   await m.errorOf('check m --repair --yes');
   expect(m.versions()).toEqual(versions);
 });
@@ -376,7 +377,10 @@ test.each([
   await m.start();
   expect(m.versions()).toEqual([9, 1]);
   await expect.poll(() => m.mirror.status(), WAIT_LIMIT).toMatchObject({ mismatchedRegions: 1 });
+  // The running comparison would refuse the repair, and recovery copies what that has marked.
+  await m.do('wait m --until idle');
   await m.errorOf('check m --repair --from 1 --yes');
+  await m.do('wait m --until in-sync');
   expect(m.versions()).toEqual([1, 1]);
   await m.do('deactivate m');
   if (flags === '') expect(m.mirror.logBits(1)).toBe('0f');

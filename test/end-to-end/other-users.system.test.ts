@@ -192,7 +192,7 @@ testUnless(noMounts)(
     const said = await onNewMachine(`
     mkdir -p /etc/systemd/system/multi-user.target.wants
     ln -s /absent /etc/systemd/system/multi-user.target.wants/mirrorctl@m0.service
-    say mirrorctl status --check | grep -E 'daemon|exit'
+    say mirrorctl status --check | grep -E 'daemon:|exit'
     say mirrorctl recovery pause m0
     mirrorctl deactivate m0 2>/dev/null
     say mirrorctl status --check | tail -n 1
@@ -234,7 +234,7 @@ testUnless(noMounts)('text, steps and dashboard all advise the service', async (
     mirrorctl activate m0 --detach >&2
     rm /var/lib/mirrorctl/m0.state.json
     mirrorctl tui m0 --export /var/lib/screen.txt >&2
-    grep 'writes it again' /var/lib/screen.txt
+    grep -A1 'writes it again' /var/lib/screen.txt | sed 's/││.*//; s/│//g' | tr -s ' \\n' ' '; echo
     mirrorctl status m0 --json
     mirrorctl deactivate m0 >&2`);
   const [shown, ...json] = said.split('\n');

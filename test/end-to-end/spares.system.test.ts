@@ -125,9 +125,9 @@ test('a spare that is too small, missing or another file is seen before it is ne
   makeFile(at('small.img'), MIB, 'zero');
   const small = await mirror.run('leg', 'add', 'm', 'small.img', '--spare');
   expect(small).toMatchObject(refused('LEG_TOO_SMALL'));
-  expect((await mirror.run('resize', 'm', '5M', '--grow-legs')).stderr).toContain(
-    'cannot take over',
-  );
+  await mirror.do('resize', 'm', '5M', '--grow-legs');
+  expect(await states()).toEqual(['ready']);
+  truncateSync(at('s.img'), 4 * MIB);
   expect(await states()).toEqual(['too-small']);
   truncateSync(at('s.img'), 5 * MIB);
   expect(await mirror.do('status', 'm')).toContain(`spare: ${at('s.img')} is ready`);

@@ -130,7 +130,7 @@ const CHANGING: Step[] = [
   ['backup create', (m) => backUp(m, { full: true })],
   ['resize', (m) => resize(m, m.size - 5 * GIB, '--yes')],
   // It merges the second backup into base.raw.
-  ['backup create', (m) => backUp(m, { backups: 3 })],
+  ['backup create', (m) => backUp(m, { backups: 3 }, ' --yes')],
   prints('deactivate', 'm', () => 'all regions are in sync and clean'),
   ['check', (m) => m.type('check m')],
 ];
@@ -307,8 +307,8 @@ async function resize(m: ThinMirror, sizeBytes: number, flag: string): Promise<v
   await m.write();
 }
 
-async function backUp(m: ThinMirror, wanted: object): Promise<void> {
-  const made = await m.json('backup create m backups --keep 3');
+async function backUp(m: ThinMirror, wanted: object, flags = ''): Promise<void> {
+  const made = await m.json(`backup create m backups --keep 3${flags}`);
   expect(made).toMatchObject({ ...wanted, sizeBytes: m.size, findings: [] });
   expect(made.readBytes).toBeLessThan(64 * MIB);
   m.backups.push(m.content);

@@ -12,7 +12,7 @@ await runScenarios('disk log');
 const TESTED_ELSEWHERE = [
   / --(plain|progress|tui|no-tui|tls-certificates)$/,
   /^attach --(mount|when-active|follow)$/,
-  /^backup \w+ --(freeze|quiet)$/,
+  /^backup \w+ --(freeze|quiet|new-leg)$/,
   /^cluster /,
   /^create --mail$/,
   /^import --(lvm|lv|read-write)$/,
