@@ -11,7 +11,11 @@ export function advisedActions(dashboard: Dashboard): readonly Action[] {
   const { status, connection } = watch.snapshot;
   const advised = actionsOfAdvice(dashboard, status?.advice ?? []);
   const hasSilentDaemon = status?.problems.some((id) => id.endsWith('daemon-silent'));
-  const isInactive = status === null ? connection === 'failed' : !status.active && !hasSilentDaemon;
+  // A source that can read the files of an inactive mirror fails only for other reasons.
+  const isInactive =
+    connection === 'failed'
+      ? watch.source.readStored === undefined
+      : status !== null && !status.active && !hasSilentDaemon;
   if (advised.length > 0 || !isInactive) return advised;
   const activation = settings.directory?.commands.read(['activate', watch.source.name]);
   return activation ? [activation] : [];

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { command, formatAdvice, type Step, step } from '../../../src/core/advice.ts';
 import { describeAdvice } from '../../../src/schema/status/advice-step.ts';
 import { STEP_COLUMNS_MAX, TEXT_COLUMNS_MAX } from '../../../src/schema/status/verdict.ts';
+import { advisedActions } from '../../../src/tui/actions/advised-actions.ts';
 import { Alert, Header } from '../../../src/tui/panels/header.tsx';
 import { RUNNING } from '../../schema/status/mirror-status-example.ts';
 import { dashboardIn, textOf } from '../render-dashboard.tsx';
@@ -104,6 +105,13 @@ test('a mirror whose daemon is silent is not offered an activation', () => {
   const status = { ...troubled(GONE, step('wait')), active: false, problems: ['daemon-silent'] };
   const [, line] = alertOf({ status }, { directory: new ScriptedDirectory([]) });
   expect(line).toBe(' -> wait   Press w for details.');
+});
+
+test('a connection that has failed is no reason to activate, if the files would show that', () => {
+  const [directory, connectionError] = [new ScriptedDirectory([]), { message: 'x', hint: 'y' }];
+  const source = { name: 'm0', kind: 'live', open: () => {}, readStored: async () => null };
+  const snapshot = { connection: 'failed', connectionError, status: null };
+  expect(advisedActions(dashboardIn(snapshot, { directory }, source))).toEqual([]);
 });
 
 test('the longest verdict and step leave room for the key in 80 columns', () => {
