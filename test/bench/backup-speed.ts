@@ -166,7 +166,7 @@ const MEASUREMENTS = {
     const write = async () =>
       (await runFio(served.uri, [...RANDOM_WRITES, '--size=256m', '--ramp_time=1'], 2)).iops;
     const alone = await write();
-    const job = run(`backup create ${remote} remote`);
+    const job = run(`backup create ${remote} remote --yes`);
     await once(job.stderr, 'data');
     const beside = await write();
     job.kill('SIGKILL');
