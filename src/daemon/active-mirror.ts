@@ -20,6 +20,7 @@ import { plannedStartOf } from '../engine/activation/engine-options.ts';
 import { deviceNumber, statOf } from '../io/identity/device-identity.ts';
 import { within } from '../io/timers.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
+import type { BackupLine } from '../schema/backup-line.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { thawed, watchForFreeze, whenThawed } from '../state-dir/frozen-directory.ts';
@@ -269,8 +270,7 @@ class ActiveMirror {
       case 'viewEnded':
         return this.#report(viewEndedNotice(message.cause));
       case 'lineChanged':
-        this.#activeStore.backups.storeLine(message.line);
-        return this.#activeStore.shareBackups?.();
+        return this.#storeLine(message.line);
       case 'reconnected':
         return this.#events.record(reconnectedNotice(message, this.definition));
       case 'deviceUnused':
@@ -278,6 +278,14 @@ class ActiveMirror {
       case 'stopped':
         this.#stopReport = message;
     }
+  }
+
+  /** A read-only look at a named leg shows other data than the next activation continues. */
+  #storeLine(line: BackupLine): void {
+    const { isReadOnly, request, backups } = this.#activeStore;
+    if (isReadOnly && (request.source !== null || request.logIntent === 'accept')) return;
+    backups.storeLine(line);
+    this.#activeStore.shareBackups?.();
   }
 
   async #rejoin(end: SessionEnd): Promise<void> {

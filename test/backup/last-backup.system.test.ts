@@ -120,6 +120,17 @@ test('a rollback continues the backup that it has written, but no later one', as
   expect(await m.backUp()).toMatchObject({ exitCode: 1, backups: 3 });
 });
 
+test('the mirror does not continue a backup of a leg that was only looked at', async () => {
+  const m = await BackedUpMirror.start({ bytes: MIB });
+  await m.do('leg fail m 1');
+  const onLeg = Buffer.from(m.data);
+  await m.write(0);
+  await restart(m, undefined, '--read-only', '--source', '1', '--yes');
+  m.contents.set((await m.backUp('--keep', '1')).backup, onLeg);
+  await restart(m);
+  await expectKept(m, /may lack data/);
+});
+
 test('a mirror that has shrunk keeps its larger backup', async () => {
   const m = await withOneBackup();
   await restart(m, () => m.do('resize m 512k --yes'));
