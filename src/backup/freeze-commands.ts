@@ -45,7 +45,7 @@ const FROZEN_BEFORE = 300;
  * The output of the commands is kept in memory until the end, because the job's own may go to a file
  * that is frozen. fsfreeze exits with 1 if it has frozen nothing.
  * timeout holds the output open as descriptor 6, so that the job waits for a command that outlives the shell.
- * fsfreeze also keeps the lock, descriptor 9, so that nobody thaws before the freeze has taken effect.
+ * fsfreeze also keeps the lock, descriptor 9, so that no job or daemon thaws before the freeze has taken effect.
  * Descriptor 5 keeps the file system mounted: unmounted, it would stay frozen and hold its disk.
  * Only an attempt to freeze tells whether another program has done so.
  */

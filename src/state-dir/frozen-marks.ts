@@ -1,7 +1,7 @@
 /**
  * Marks the file systems that a backup job freezes, so that they are thawed if the job and its shell
  * are killed. A mark is a link RUNTIME_DIR/.frozen-BOOT-*. Its shell has locked the state directory
- * with flock(1), so whoever gets that lock knows that all marks were left behind.
+ * with flock(1), so a process that gets that lock knows that all marks were left behind.
  */
 
 import path from 'node:path';

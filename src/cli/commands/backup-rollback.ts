@@ -41,7 +41,7 @@ export const command: Command = {
     usual: ['DIR', '--at', '--backup-first'],
     needs: ['DIR'],
     ifStopped: () =>
-      'Once writing has begun, the data is partly old and partly new, and the mirror serves nobody until you repeat the rollback.',
+      'Once writing has begun, the data is partly old and partly new, and the mirror serves no client until you repeat the rollback.',
     offers: () => [{ rank: 'last' }],
   },
   examples: [
