@@ -49,7 +49,7 @@ export async function planBackup(
   const facts = await describeView(wishes.source, { kind: 'live', since, interruption });
   // Also for an increment: it will be merged into base.raw.
   refuseTooLarge(directory.pathOf(BASE), facts.sizeBytes, `use a directory on ${LARGER_FILES}`);
-  const keep = wishes.keep ?? (directory.chain.at(-1)?.image.header.note.keep || KEEP.initial);
+  const keep = wishes.keep ?? keepOf(directory);
   const plan = { facts, previous, keep, loss: findLoss(directory, facts) };
   const size = formatBytes(facts.sizeBytes);
   if (previous === null) {
@@ -63,6 +63,10 @@ export async function planBackup(
       : `comparing all ${size} with ${nameOf(previous)}, because ${reason}`;
   return { ...plan, isFull: reason !== null, summary };
 }
+
+/** The number of backups that the jobs in a loaded directory keep. */
+export const keepOf = ({ chain }: BackupDirectory): number =>
+  chain.at(-1)?.image.header.note.keep || KEEP.initial;
 
 export function refuseWithoutBase({ path, base, backups }: BackupDirectory): void {
   if (base === null && backups.length > 0) {

@@ -7,7 +7,7 @@ import { claimDirectory, findMissingDisk, realPlace } from '../backup/missing-di
 import { findLoss } from '../backup/plan-backup.ts';
 import { BASE } from '../backup/qcow2-format.ts';
 import { type Advice, command, step } from '../core/advice.ts';
-import { attempt, expected, MirrorError } from '../core/errors.ts';
+import { attempt, MirrorError } from '../core/errors.ts';
 import { lockFile } from '../io/open/file-locks.ts';
 import { LARGER_FILES, openNameless } from '../io/open/file-size-limit.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
@@ -15,22 +15,21 @@ import type { SettingPair } from '../schema/settings/setting-rules.ts';
 import { listMirrors, readDefinition } from '../state-dir/definition-file.ts';
 import { reasonOf } from '../state-dir/file-errors.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
+import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import type { MirrorAccess } from './mirror-access.ts';
-import { findShared } from './shared-settings.ts';
 
 /** `given`: checked pairs, whose directory or its parent exists. Returns warnings. Throws USAGE or BACKUP_FAILED. */
-export async function prepareTarget(
+export function prepareTarget(
   mirror: MirrorAccess,
   { uuid, sizeBytes }: MirrorDefinition,
   given: readonly SettingPair[],
+  shared: SharedFacts | null,
   isDryRun: boolean,
-): Promise<string[]> {
+): string[] {
   const { paths, name } = mirror;
   const place = new Map(given).get('backup-to') || 'none';
   if (place === 'none') return [];
-  const shared = await findShared(mirror).catch(expected);
-  const series = shared instanceof MirrorError ? [] : (shared?.series ?? []);
-  const elsewhere = series.map((one) => one.directory);
+  const elsewhere = shared?.series.map((one) => one.directory);
   const missing = findMissingDisk(paths, place, elsewhere);
   if (missing !== null) return [`${missing}; no backup is made there until it is mounted`];
   const unfit = whyTaken(mirror, place) ?? whyUnwritable(place);

@@ -97,7 +97,7 @@ export async function changeSettings(
     const plan = await planSettings(mirror, given, change.resets === true);
     const { changes, after } = plan;
     const losses = await confirmLosses(mirror, change, plan);
-    const ofTarget = await prepareTarget(mirror, plan.definition, given, change.dryRun);
+    const ofTarget = prepareTarget(mirror, plan.definition, given, plan.shared, change.dryRun);
     const policies = changes.filter(({ key, before, after }) => isPolicy(key) && before !== after);
     const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
     if (policies.length > 0) prepared = await preparePolicies(mirror, changed);
@@ -167,9 +167,9 @@ async function labelProtections(
 async function confirmLosses(
   mirror: MirrorAccess,
   change: SettingsChange,
-  { before, after, changes }: SettingsPlan,
+  { before, after, changes, shared }: SettingsPlan,
 ): Promise<string[]> {
-  const history = await findShorterHistory(mirror, settingsOf(before), settingsOf(after));
+  const history = await findShorterHistory(mirror, settingsOf(before), settingsOf(after), shared);
   const ofSums = await findLoss(mirror, changes);
   const loss = joinLosses(
     ofSums,
@@ -257,6 +257,7 @@ function withPolicies(local: readonly SettingPair[], definition: MirrorDefinitio
 
 interface SettingsPlan {
   readonly definition: MirrorDefinition;
+  readonly shared: SharedFacts | null;
   /** The stored settings of this machine, before the change. */
   readonly local: readonly SettingPair[];
   /** All settings before and after the change, including the policies of the definition. */
@@ -294,7 +295,7 @@ async function planSettings(
     before: textOf(before, key),
     after: textOf(after, key),
   }));
-  return { definition, local, before, after, changes };
+  return { definition, shared, local, before, after, changes };
 }
 
 /** Refuses what would let the next activation fail, as far as `keys` are the cause. */

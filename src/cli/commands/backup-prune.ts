@@ -5,7 +5,7 @@ import type { BackupDirectory } from '../../backup/backup-directory.ts';
 import { withDirectory, withLockedDirectory } from '../../backup/backup-directory.ts';
 import type { JobWatcher } from '../../backup/job-watcher.ts';
 import { mendChain } from '../../backup/mend-chain.ts';
-import { KEEP, refuseWithoutBase } from '../../backup/plan-backup.ts';
+import { keepOf, refuseWithoutBase } from '../../backup/plan-backup.ts';
 import {
   lossOf,
   type PrunePlan,
@@ -90,7 +90,7 @@ async function prune(
     const message = `no backup in ${directory.path} can be read`;
     throw new MirrorError('BACKUP_DAMAGED', message, { path: directory.path }, 'make one first');
   }
-  const found = await planPrune(directory, keep ?? (note.keep || KEEP.initial), watcher);
+  const found = await planPrune(directory, keep ?? keepOf(directory), watcher);
   const doubt =
     found.doubt ?? (await findMirrorDamage(localMirrors(environment, flags), note.uuid));
   const plan = { ...found, doubt };
