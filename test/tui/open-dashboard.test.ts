@@ -90,7 +90,9 @@ test('Ctrl-Z returns to the shell, and fg shows the dashboard again', async () =
   screens.push(shell);
   await shell.until(/shell> /);
   shell.send(`${MIRRORCTL} tui m --state-dir ${stateDir}\r`);
-  const before = await shell.until(...COMPLETE, /3 per cell/);
+  // The painter fills the rows of the map after the frame is drawn.
+  const isPainted = (text: string) => !text.split('\n').slice(5, 13).includes('');
+  const before = await shell.until(...COMPLETE, /3 per cell/, isPainted);
   shell.send('\x1a');
   await shell.until(/Stopped[\s\S]*shell> /);
   expect(shell.isAlternate).toBe(false);
