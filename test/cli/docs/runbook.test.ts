@@ -18,5 +18,6 @@ test('the runbook quotes only texts that occur in src/status', () => {
   const source = readdirSync(path.join(ROOT, 'src/status'))
     .map((name) => readDocument(`src/status/${name}`))
     .join('');
-  expect(Object.values(ENTRIES).filter(({ says = '' }) => !source.includes(says))).toEqual([]);
+  const quotes = Object.values(ENTRIES).flatMap(({ says = [] }) => says);
+  expect(quotes.filter((quote) => !source.includes(`'${quote}'`))).toEqual([]);
 });

@@ -5,8 +5,8 @@
 import { PROBLEMS } from '../../../src/status/problems.ts';
 
 interface Entry {
-  /** A part of the text of `status`; absent if that has no fixed words. */
-  readonly says?: string;
+  /** The most common headlines that `status` prints instead of the one in its table. */
+  readonly says?: readonly string[];
   readonly remedy: string;
 }
 
@@ -15,22 +15,19 @@ const MEND_FILE =
 
 export const ENTRIES: Readonly<Record<string, Entry>> = {
   'daemon-silent': {
-    says: 'but does not answer',
     remedy:
       'Wait if it is starting or stopping; otherwise send the signal that `status` names. If legs were deleted, first copy them from `/proc/PID/fd`.',
   },
   'remote-daemon-silent': { remedy: 'Run `mirrorctl status m0` on that machine.' },
   'requests-wait': {
-    says: 'requests wait meanwhile',
     remedy: 'Bring back what `status` names; see [Failures](cluster.md#failures).',
   },
-  reloading: { says: 'the log is loaded again', remedy: 'Wait.' },
+  reloading: { remedy: 'Wait.' },
   'no-usable-copy': {
     remedy:
-      'Bring back the leg that `status` names. If it is lost for good, deactivate the mirror; `mirrorctl activate m0 --source LEG --yes --detach` continues with the older data of another leg, also of one that is held or was taken offline. If no leg is left, `mirrorctl backup rollback m0` [returns to the last backup](backups.md#roll-a-mirror-back).',
+      'Bring back the leg that `status` names. If it is lost for good, deactivate the mirror; `mirrorctl activate m0 --source LEG --yes --detach` continues with the older data of another leg. If no leg is left, `mirrorctl backup rollback m0` [returns to the last backup](backups.md#roll-a-mirror-back).',
   },
   'state-file-unwritable': {
-    says: 'writes that a leg misses fail',
     remedy: 'Make the state directory writable, or free space there.',
   },
   'state-file-unreadable': {
@@ -39,33 +36,31 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   },
   'device-stalled': {
     remedy:
-      'Check its disk and whether its file system is frozen, or its server and the network. The mirror then continues by itself. For a remote leg, `mirrorctl set m0 wait-for-last-leg=off` lets [requests fail instead](remote-legs.md#the-last-complete-leg).',
+      'Check its disk and whether its file system is frozen, or its server and the network. For a remote leg, `mirrorctl set m0 wait-for-last-leg=off` lets [requests fail instead](remote-legs.md#the-last-complete-leg).',
   },
   'log-failed': {
-    says: 'the dirty log cannot be written:',
     remedy: 'Make the log writable, then run `mirrorctl log reattach m0`.',
   },
   'writes-blocked': {
-    says: 'blocked by the failure of leg',
     remedy:
       'Run `mirrorctl leg clear m0 LEG` if the leg works again, or else `mirrorctl leg replace m0 LEG NEW`.',
   },
   'legs-full': { remedy: 'Free space, then run `mirrorctl recovery resume m0`.' },
   'bytes-unreadable': {
-    says: 'no leg can read',
     remedy:
       'Bring back an offline leg, or write the bytes from a backup. `mirrorctl recovery skip m0` [gives them up](repairing.md#bad-sectors).',
   },
   'legs-deleted': {
-    says: 'all legs that are in sync were deleted',
     remedy:
       '**Keep the mirror active.** Run `mirrorctl leg replace m0 LEG NEW`, then `mirrorctl wait m0 --until in-sync`.',
   },
   'leg-failed': {
+    says: ['LEG is gone', 'LEG is offline', 'LEG is full'],
     remedy:
       'For a dead disk, run `mirrorctl leg replace m0 LEG NEW`. Otherwise remove the cause, such as [a mount](repairing.md#if-a-leg-is-mounted); then `mirrorctl leg clear m0 LEG` brings back an offline leg, and `mirrorctl recovery resume m0` retries after errors.',
   },
   'leg-unusable': {
+    says: ['LEG was changed from outside'],
     remedy:
       'Put the leg back, or run `mirrorctl leg replace m0 LEG NEW`. `mirrorctl leg clear m0 LEG` brings back an offline leg, and overwrites a changed one.',
   },
@@ -73,106 +68,88 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
     remedy: 'Follow the advice of `status`; see [the causes](failures.md#at-an-activation).',
   },
   'leg-disconnected': {
-    says: 'is not connected',
     remedy: 'Check its server and the network. The mirror reconnects by itself.',
   },
   'leg-damaged': {
-    remedy: 'Run `mirrorctl check m0 --repair`. If damage remains, `status` names the next step.',
+    remedy: 'Run `mirrorctl check m0 --repair`.',
   },
   'checksums-unwritable': {
-    says: 'the checksums cannot be stored',
     remedy: 'Make the state directory writable, or free space there.',
   },
   'rollback-unfinished': {
     remedy: 'Repeat the `backup rollback` that `status` prints, or roll back to another backup.',
   },
   'checksums-missing': {
-    says: 'there are no stored checksums',
     remedy: 'Remove the cause, restart the mirror, and run `mirrorctl check m0`.',
   },
   'backups-failed': {
-    says: 'no backup can be made',
     remedy:
       'Remove the cause that `status` names. If the problem stays, run `mirrorctl set m0 backups=off`, and switch them on again.',
   },
   'backup-job-failed': {
-    says: 'the backup to',
     remedy:
-      'Mount the backup disk, or remove the other cause that `status` names. The job is repeated within an hour, or now with `mirrorctl backup create m0 /backup/m0`. After damage, follow `mirrorctl backup verify /backup/m0`.',
+      'Remove the cause, such as an unmounted disk. The job is repeated within an hour. After damage, follow `mirrorctl backup verify /backup/m0`.',
   },
   'backup-overdue': {
-    says: 'is overdue',
     remedy:
       'Activate the mirror. If a job is still running, check that its disk answers, or raise `backup-every`.',
   },
   'manual-backup-failed': {
-    says: 'the backup to',
     remedy: 'Remove the cause and repeat the job, or run `mirrorctl acknowledge m0`.',
   },
   'legs-differ': {
-    says: 'the legs differ in',
     remedy:
       '[Decide which leg is right](repairing.md#compare-the-legs), then run `mirrorctl check m0 --repair --from LEG`. With checksums or three legs, try it without `--from` first.',
   },
-  'legs-may-differ': { says: 'the legs differ in', remedy: 'Proceed as for `legs-differ`.' },
+  'legs-may-differ': { remedy: 'Proceed as for `legs-differ`.' },
   'leg-held': {
-    says: 'may have the only right version',
     remedy:
       'Copy the leg if you may need [its version](new-system.md#which-data-is-used), then run `mirrorctl leg clear m0 LEG`.',
   },
   'legs-uncompared': {
-    says: 'are not compared yet',
     remedy:
       'Activate the mirror, and [wait for the comparison](new-system.md). If it was stopped, run `mirrorctl check m0`.',
   },
   'out-of-sync': {
-    says: 'out of sync',
+    says: ['Recovery is paused'],
     remedy:
       'Wait. If recovery is paused, run `mirrorctl recovery resume m0`. A read-only mirror must be activated again with `--read-write`.',
   },
   'log-lost': {
-    says: 'it was deleted, renamed or replaced',
     remedy: 'Run `mirrorctl log reattach m0`.',
   },
   'file-unreadable': { remedy: MEND_FILE },
   'bytes-lost': {
-    says: 'reads of them fail',
     remedy:
       'Write them through the mirror, for example by restoring [the affected file](repairing.md#which-file-is-affected).',
   },
   'core-log': { remedy: 'Run `mirrorctl activate m0 --detach`.' },
   'copy-planned': {
-    says: 'the next activation copies',
+    says: ['The mirror has crashed'],
     remedy: 'Run `mirrorctl activate m0 --detach`.',
   },
-  'writes-unconfirmed': { says: 'not all legs have confirmed', remedy: 'Wait.' },
+  'writes-unconfirmed': { remedy: 'Wait.' },
   'file-unreadable-while-active': { remedy: 'Proceed as for `file-unreadable`.' },
   'disk-dead': {
-    says: 'does not work',
     remedy:
       'On the machine that `status` names, stop the programs that use the disk and unmount it. Then run `mirrorctl detach m0` and `mirrorctl attach m0`. For a unit, remove the cause that `journalctl --unit mirrorctl-run@m0` shows.',
   },
   'etcd-member-dead': {
-    says: 'does not answer',
     remedy:
       'Start etcd on that machine, or replace the member. Until then, restart no other machine of [the cluster](cluster.md).',
   },
   'no-standby': {
-    says: 'no standby waits',
     remedy:
       'Run `systemctl start mirrorctl@m0` on the other machine. To do without one, activate the mirror with `join=exclusive`, and run `mirrorctl acknowledge m0`.',
   },
   'certificate-expires': {
-    says: 'must be renewed',
     remedy:
       'Run `mirrorctl cluster renew` on that machine. With your own etcd, replace the files of the certificate or of its authority.',
   },
   'blocks-healed': {
-    says: 'all of that damage is repaired',
     remedy: 'If it happens again, run `mirrorctl leg replace m0 LEG NEW`.',
   },
   'leg-slow': {
-    says: 'is slow: a read takes',
     remedy: 'Check its disk or connection, or replace it.',
   },
   'spare-unusable': {
@@ -191,9 +168,12 @@ $ mirrorctl status m0                              # whether the data is safe, a
 $ mirrorctl status m0 --json | jq '.mirrors[].problems'   # the names in the tables below
 \`\`\`
 
-Prefer the command that \`status\` prints, because it takes the rest of your mirror into account, and
-repeat until the health is \`ok\`. Each problem stands under the health that it causes; the worst one
-counts. \`LEG\` is the index or path of a leg, and \`NEW\` is a new file or disk.
+The first line says what has happened, and then whether the data is *safe* on the named legs, *at
+risk* because no working leg is sure to have all of it, or partly *lost*. That is *not known* while,
+for example, the daemon is silent or the legs are not compared yet.
+
+Prefer the command that \`status\` prints, which fits your mirror, and repeat until the health is
+\`ok\`. Each problem stands under the health that it causes. \`NEW\` is a new file or disk.
 `;
 
 const HEADINGS = { failed: 'Failed', degraded: 'Degraded', unknown: 'Unknown', ok: 'Still OK' };
@@ -210,6 +190,6 @@ export function formatRunbook(): string {
 function formatRow({ id, headline, meaning }: (typeof PROBLEMS)[number]): string {
   const entry = ENTRIES[id];
   if (entry === undefined) throw new Error(`runbook.ts has no entry for the problem ${id}`);
-  const quote = entry.says === undefined ? '' : `, "${entry.says}"`;
-  return `| \`${id}\`: "${headline}."${quote} | ${meaning} | ${entry.remedy} |\n`;
+  const quotes = [headline, ...(entry.says ?? [])].map((text) => `"${text}."`).join(' ');
+  return `| \`${id}\`: ${quotes} | ${meaning} | ${entry.remedy} |\n`;
 }
