@@ -140,8 +140,10 @@ export interface StoreStatus {
   readonly markedRegions: number | null;
   /** Marked by a machine whose writes an offline leg has missed. The engine learns that later. */
   readonly indebted: readonly number[];
-  /** Marked by machines that are dead or have debts, so any leg may lack their writes. */
+  /** Marked by machines that are dead or have debts, so a leg may lack their writes. */
   readonly unconfirmed: { readonly regions: number; readonly hosts: readonly string[] };
+  /** By the shared log, these have the acknowledged writes of all machines. Absent: the engine knows. */
+  readonly completeLegs?: readonly number[];
 }
 
 export interface Obstacle extends Pick<MirrorError, 'message' | 'advice'> {

@@ -42,7 +42,8 @@ export function judgeSafety(seen: Observation): Safety {
   if (legs.length === 0 || unreadableIn(seen).length > 0) return atRisk(RISKS.incomplete);
   const known = { definition: seen.definition, legs: seen.damage.legs, disputed: seen.mismatches };
   if (undecidedBytes(known).length > 0) return atRisk(RISKS.differing);
-  return isUnconfirmed(seen) ? NOT_KNOWN : { safety: 'safe', legs };
+  const confirmed = legs.filter((leg) => isConfirmed(seen, leg));
+  return confirmed.length === 0 ? NOT_KNOWN : { safety: 'safe', legs: confirmed };
 }
 
 function isOutOfDate(seen: Observation): boolean {
@@ -50,9 +51,11 @@ function isOutOfDate(seen: Observation): boolean {
   return seen.store.obstacle !== null || seen.store.isReloading;
 }
 
-function isUnconfirmed(seen: Observation): boolean {
-  if (seen.mismatchedRegions === null || countUncompared(seen.check) > 0) return true;
-  return seen.source === 'daemon' && seen.store.unconfirmed.regions > 0;
+function isConfirmed(seen: Observation, leg: number): boolean {
+  if (seen.mismatchedRegions === null || countUncompared(seen.check) > 0) return false;
+  // The engine learns that a leg has missed a write of another machine only when that region is
+  // cleared. The shared log has the debt before the write is acknowledged.
+  return seen.source === 'store' || (seen.store.completeLegs?.includes(leg) ?? true);
 }
 
 /** Given up, unreadable, or wrong on every leg. */

@@ -355,3 +355,12 @@ test('a policy changes for all machines, and a hook stays on its own', async () 
   const asked = relayed.ask({ ask: 'settings', changed: null }).finally(relayed.close);
   await expect(asked).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
 });
+
+test('while both machines write without a leg, the verdict names the leg that has all writes', async () => {
+  const { first, second, load } = await shareMirror();
+  await first.do('leg', 'fail', 'm', '1');
+  await load.round();
+  for (const machine of [first, second])
+    expect((await machine.status()).verdict).toMatchObject({ safety: 'safe', legs: [0] });
+  await load.end();
+});

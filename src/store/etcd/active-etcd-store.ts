@@ -181,6 +181,9 @@ export class ActiveEtcdStore implements ActiveStore {
     const wasRejoining = this.#rejoining !== null;
     const { client, others } = this.#session;
     const nodes = client.port.problem === null ? await others.read() : [];
+    const marks = reportMarks(nodes);
+    const mayLag = this.request.mode === 'shared' || marks.unconfirmed.regions > 0;
+    const { legs } = this.#session.table.stored;
     return {
       stateError: null,
       changesError:
@@ -189,8 +192,9 @@ export class ActiveEtcdStore implements ActiveStore {
       isReloading: wasRejoining || this.#rejoining !== null,
       nodes: reportNodes(nodes, others.node),
       standbys: reportStandbys(nodes.length === 0 ? [] : others.standbys, others.node),
-      etcd: nodes.length === 0 ? null : this.#members.read(others.completeLegs),
-      ...reportMarks(nodes),
+      etcd: nodes.length === 0 ? null : this.#members.read(others.completeLegs.length),
+      ...marks,
+      ...(mayLag && { completeLegs: others.completeLegs.map((leg) => legs.indexOf(leg)) }),
     };
   }
 

@@ -49,8 +49,8 @@ export class OtherNodes {
   marked: readonly number[] = [];
   /** The nodes that waited as a standby then. */
   standbys: readonly string[] = [];
-  /** The number of legs that had all acknowledged writes then. */
-  completeLegs = 0;
+  /** The legs that had all acknowledged writes then. */
+  completeLegs: readonly string[] = [];
   readonly #stored: StoredMirror;
   /** Of the latest requests, because etcd may process a transaction twice. */
   #answeredIds: readonly string[] = [];
@@ -108,7 +108,7 @@ export class OtherNodes {
     });
     const found = read?.log.nodes() ?? [];
     this.standbys = read?.log.standbys() ?? [];
-    this.completeLegs = read?.log.table.legs.filter((leg) => read.log.isComplete(leg)).length ?? 0;
+    this.completeLegs = read?.log.table.legs.filter((leg) => read.log.isComplete(leg)) ?? [];
     this.marked = marksOf(found.filter(({ node }) => node !== this.node));
     return found;
   }
