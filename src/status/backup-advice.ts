@@ -63,6 +63,15 @@ export function withWayOfStatus(advice: Advice, ofStatus: Advice): Advice {
   return insertWay(advice, steps, ofStatus.find(isTyped) === way[0]);
 }
 
+/** The step of the verdict, if the first command of the advice leads to the backup; else null. */
+export function stepToBackup(advice: Advice): string | null {
+  const first = advice.find(isTyped);
+  if (first === undefined || !first.sentence.startsWith(IF_LOST)) return null;
+  return first === advice[0]
+    ? `${IF_LOST}return to the last backup`
+    : 'bring a leg back, or return to the last backup';
+}
+
 const isTyped = ({ commands, retryWith }: Step): boolean =>
   commands.length > 0 || Boolean(retryWith?.length);
 

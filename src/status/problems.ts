@@ -22,7 +22,7 @@ import {
   withNews,
   wordVerdict,
 } from '../schema/status/verdict.ts';
-import { withWayToBackup } from './backup-advice.ts';
+import { stepToBackup, withWayToBackup } from './backup-advice.ts';
 import { backupAttention, findBackupProblem } from './backup-problem.ts';
 import { lostAttention } from './bytes-problem.ts';
 import { adviseOnRisks } from './cluster-risks.ts';
@@ -611,7 +611,12 @@ export function chooseStep(
   legs: Parameters<typeof firstStep>[1],
   problem: string | null,
 ): string {
-  return firstStep(advice, legs) ?? PROBLEMS.find(({ id }) => id === problem)?.step ?? '';
+  return (
+    stepToBackup(advice) ??
+    firstStep(advice, legs) ??
+    PROBLEMS.find(({ id }) => id === problem)?.step ??
+    ''
+  );
 }
 
 function textOf(seen: Observation, problem: Problem, found: Attention): Attention | null {

@@ -56,6 +56,7 @@ test('deleted legs and log: each refusal leads to the backup, and the settings s
   await m.do('set m backup-to=backups');
   const settings = await m.do('set m');
   remove(m, ...LEGS, 'state/m.log');
+  expect((await m.mirror.status()).verdict.step).toContain('the last backup');
   for (const line of ['activate m', 'leg replace m 0 c.img'])
     expect((await m.run(line)).stderr, line).toMatch(/^[^`]*?: mirrorctl backup rollback m && /);
   expect((await m.run('backup rollback m')).stderr).toMatch(/a.img is missing, and is created/);
