@@ -56,13 +56,18 @@ export function isFree({ usedBy, content, labels }: ScannedDevice): boolean {
   return usedBy === null && content.kind === 'empty' && labels.length === 0;
 }
 
-/** Those that can become legs of at least `sizeBytes`, without data first. */
+/**
+ * Those that can become legs of at least `sizeBytes`, without data first. A leg that its mirror may
+ * know under another name, such as the file behind a remote leg, is not among them.
+ */
 export function usableAsLegs(
+  paths: StatePaths,
   devices: readonly ScannedDevice[],
   sizeBytes = 1,
 ): readonly ScannedDevice[] {
+  const moved = findMovedLegs(paths, devices).map((leg) => leg.path);
   const usable = devices.filter((device) => {
-    return device.usedBy === null && device.sizeBytes >= sizeBytes;
+    return device.usedBy === null && device.sizeBytes >= sizeBytes && !moved.includes(device.path);
   });
   return [...usable.filter(isFree), ...usable.filter((device) => !isFree(device))];
 }

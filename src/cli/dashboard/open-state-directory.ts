@@ -7,6 +7,7 @@ import { Mirror } from '../../mirror/mirror.ts';
 import { formatPlace } from '../../schema/definition.ts';
 import { listMirrors } from '../../state-dir/definition-file.ts';
 import { locateMirror } from '../../state-dir/locate-daemon.ts';
+import type { StatePaths } from '../../state-dir/paths.ts';
 import type { Candidate, Scan, StateDirectory } from '../../tui/state-directory.ts';
 import { completeLine } from '../args/complete-line.ts';
 import { daemonSource } from '../args/find-mirror.ts';
@@ -38,7 +39,7 @@ export async function openStateDirectory(
     commands: await loadCommands(table),
     names: () => listMirrors(paths),
     status: (name) => new Mirror(paths, name, environment).status(),
-    scan: () => scan(run),
+    scan: () => scan(paths, run),
     backups: (directory, signal) => listBackups(run, directory, signal),
     source: (name) => daemonSource(open(name)),
     explain: (name, region) => explainRegion(open(name), region).catch(() => []),
@@ -52,14 +53,14 @@ async function explainRegion(mirror: Mirror, region: number): Promise<readonly s
   return formatRegion(await mirror.definition(), region, await mirror.why(region), '');
 }
 
-async function scan(run: StateDirectory['run']): Promise<Scan> {
+async function scan(paths: StatePaths, run: StateDirectory['run']): Promise<Scan> {
   let output = '';
   const { exitCode } = run(['scan', '--json'], Infinity, (message) => {
     if ('output' in message) output += message.output;
   });
   if ((await exitCode) !== EXIT.ok) throw new Error(output.trim());
   const { devices, mirrors } = JSON.parse(output);
-  const usable = usableAsLegs(devices);
+  const usable = usableAsLegs(paths, devices);
   const details = describeDevices(usable);
   return {
     disks: usable.map(({ path: value, sizeBytes }, index) => ({

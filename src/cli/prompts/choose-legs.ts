@@ -18,7 +18,7 @@ export async function chooseLegs(
   sizeBytes?: number,
 ): Promise<readonly string[]> {
   if (!environment.canAsk) throw missing;
-  const devices = usableAsLegs(await scanStorage(paths, [], environment.cwd), sizeBytes);
+  const devices = usableAsLegs(paths, await scanStorage(paths, [], environment.cwd), sizeBytes);
   if (devices.length > 0) environment.printError(`${formatDevices(devices, true).join('\n')}\n`);
   const answer = await environment.prompt(`${question}: `);
   const words = answer.split(/\s+/).filter(Boolean);
