@@ -32,7 +32,7 @@
  * Run it on a machine without other load; otherwise it warns that the figures are not reliable.
  * Requires fio; servers that are not installed are skipped with a message. `--quick` runs one short
  * round. `--seconds N` sets the time of each server in a round, and `--only PATTERN` selects loads by their names.
- * With `--against COMMAND`, `disk`, `postgres`, `matrix`, `tracking`, `recovery` and `thin` also run that build of mirrorctl.
+ * With `--against COMMAND`, `disk`, `postgres`, `matrix`, `tracking`, `recovery`, `thin` and `screen` also run that build of mirrorctl.
  * All builds run on the Node.js of this command, or on $MIRRORCTL_NODE.
  *
  * `disk` needs 24 GiB in $TMPDIR, and `postgres` 15. They also take:
@@ -169,7 +169,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<string> | Promise<void>>> 
   failover: () => benchFailover(rounds, IN_MEMORY, local.only),
   scale: () => benchScale(rounds, IN_MEMORY),
   crowd: () => benchCrowd(seconds, IN_MEMORY),
-  screen: () => benchScreen(rounds, seconds, IN_MEMORY),
+  screen: () => benchScreen(rounds, seconds, IN_MEMORY, against),
 };
 /** Programs that a section requires; the other sections require fio. */
 const PROGRAMS: Readonly<Record<string, readonly string[]>> = {

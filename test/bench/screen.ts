@@ -35,7 +35,13 @@ interface Measured {
   readonly many: number;
 }
 
-export async function benchScreen(rounds: number, seconds: number, parent: string) {
+/** `against`: the command of another build, whose dashboard takes turns with this one. */
+export async function benchScreen(
+  rounds: number,
+  seconds: number,
+  parent: string,
+  against?: string,
+) {
   return inScratch(parent, async (directory) => {
     const state = path.join(directory, 'state');
     const legs = ['a.img', 'b.img'].map((name) => path.join(directory, name));
@@ -52,19 +58,29 @@ export async function benchScreen(rounds: number, seconds: number, parent: strin
     const engine = await startMirror(state, socket);
     try {
       await runFio(uri, RANDOM_WRITES, WARM_UP_SECONDS);
-      const runs: Measured[] = [];
-      for (let round = 0; round < rounds; round += 1) runs.push(await measure(state, uri, seconds));
-      return report(runs);
+      const programs = against === undefined ? [MIRRORCTL] : [MIRRORCTL, against];
+      const builds = programs.map((program) => ({ program, runs: [] as Measured[] }));
+      for (let round = 0; round < rounds; round += 1) {
+        for (const { program, runs } of round % 2 === 0 ? builds : builds.toReversed()) {
+          runs.push(await measure(program, state, uri, seconds));
+        }
+      }
+      return report(builds.map(({ runs }, at) => [at === 0 ? 'this' : 'other', ...cellsOf(runs)]));
     } finally {
       await stopServer(engine);
     }
   });
 }
 
-async function measure(state: string, uri: string, seconds: number): Promise<Measured> {
+async function measure(
+  program: string,
+  state: string,
+  uri: string,
+  seconds: number,
+): Promise<Measured> {
   const started = performance.now();
   const words = ['tui', 'm', '--state-dir', state];
-  const screen = new PtyScreen(MIRRORCTL, words, { columns: COLUMNS, rows: ROWS });
+  const screen = new PtyScreen(program, words, { columns: COLUMNS, rows: ROWS });
   await screen.until(/clean [\d,]{6,}/);
   const firstFrameSeconds = (performance.now() - started) / 1000;
   await runFio(uri, RANDOM_WRITES, WARM_UP_SECONDS);
@@ -97,18 +113,21 @@ async function watchedByAlone(screen: PtyScreen, load: () => Promise<Load>): Pro
   return median(ratios);
 }
 
-function report(runs: readonly Measured[]): string {
+function cellsOf(runs: readonly Measured[]): string[] {
   const of = (value: (run: Measured) => number, digits: number) =>
     median(runs.map(value)).toFixed(digits);
-  const head = ['first frame, s', 'CPU, % of a core', 'KiB/s to the terminal'];
-  const ratios = ['IOPS QD1, watched × alone', 'QD32'];
-  const row = [
+  return [
     of((run) => run.firstFrameSeconds, 2),
     of((run) => run.cpu, 1),
     of((run) => run.kibPerSecond, 1),
     of((run) => run.one, 3),
     of((run) => run.many, 3),
   ];
+}
+
+function report(rows: readonly string[][]): string {
+  const head = ['first frame, s', 'CPU, % of a core', 'KiB/s to the terminal'];
+  const ratios = ['IOPS QD1, watched × alone', 'QD32'];
   const title = `The dashboard at ${COLUMNS} × ${ROWS}, 1048576 regions, random 4k writes (medians)`;
-  return `### ${title}\n\n${table(['mirror', ...head, ...ratios], [['4 GiB', ...row]])}`;
+  return `### ${title}\n\n${table(['build', ...head, ...ratios], rows)}`;
 }

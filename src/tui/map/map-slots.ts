@@ -55,7 +55,11 @@ export class MapSlots {
   readonly #shape: SlotShape;
   /** By slot and value: number of regions. */
   readonly #counts: Uint32Array;
-  readonly #isStale: Uint8Array;
+  /**
+   * By region of the window: the value under which it is counted. Scattered writes change most slots
+   * in each frame, so counting whole slots again would visit most regions.
+   */
+  readonly #counted: Uint8Array;
   #hasChanged = true;
 
   constructor(layout: MapLayout, regionMap: RegionMap, values: RegionValues, shape: SlotShape) {
@@ -68,25 +72,32 @@ export class MapSlots {
     this.#values = values;
     this.#shape = shape;
     this.#counts = new Uint32Array(layout.slotCount * values.count);
-    this.#isStale = new Uint8Array(layout.slotCount).fill(1);
+    this.#counted = new Uint8Array(layout.window.count);
+    for (let slot = 0; slot < layout.slotCount; slot += 1) {
+      this.#add(slot, 0, layout.firstRegion(slot + 1) - layout.firstRegion(slot));
+    }
+    this.changed(layout.window.first, layout.window.count);
   }
 
   changed(first: number, count: number): void {
     const { window } = this.layout;
-    const from = Math.max(first, window.first);
-    const last = Math.min(first + count, window.first + window.count) - 1;
-    if (from > last) return;
-    this.#isStale.fill(1, this.layout.slotOf(from), this.layout.slotOf(last) + 1);
-    this.#hasChanged = true;
+    const end = Math.min(first + count, window.first + window.count);
+    for (let region = Math.max(first, window.first); region < end; region += 1) {
+      const before = this.#counted[region - window.first] ?? 0;
+      const value = this.#values.of(this.#regionMap, region);
+      if (value === before) continue;
+      const slot = this.layout.slotOf(region);
+      this.#add(slot, before, -1);
+      this.#add(slot, value, 1);
+      this.#counted[region - window.first] = value;
+      this.#hasChanged = true;
+    }
   }
 
   /** Chooses parts and marks again if regions have changed; called before each frame. */
   update(): void {
     if (!this.#hasChanged) return;
     this.#hasChanged = false;
-    for (let slot = 0; slot < this.layout.slotCount; slot += 1) {
-      if (this.#isStale[slot] === 1) this.#count(slot);
-    }
     const markedShares = this.#shareRoom();
     const due = new Float64Array(this.#values.count);
     for (let slot = 0; slot < this.layout.slotCount; slot += 1) {
@@ -97,15 +108,8 @@ export class MapSlots {
     }
   }
 
-  #count(slot: number): void {
-    const at = slot * this.#values.count;
-    this.#counts.fill(0, at, at + this.#values.count);
-    const end = this.layout.firstRegion(slot + 1);
-    for (let region = this.layout.firstRegion(slot); region < end; region += 1) {
-      const index = at + this.#values.of(this.#regionMap, region);
-      this.#counts[index] = (this.#counts[index] ?? 0) + 1;
-    }
-    this.#isStale[slot] = 0;
+  #add(slot: number, value: number, regions: number): void {
+    this.#counts[slot * this.#values.count + value] = this.#countOf(slot, value) + regions;
   }
 
   #countOf(slot: number, value: number): number {

@@ -79,7 +79,10 @@ export class MachineWatch {
   stop(): void {
     this.#stop?.();
     this.#stop = null;
-    if (this.#watch.regionMap !== null) this.#watch.regionMap.users = null;
+    const { regionMap, onMap } = this.#watch;
+    if (regionMap?.users == null) return;
+    regionMap.users = null;
+    onMap.changed(0, regionMap.regionCount);
   }
 
   async #poll(): Promise<void> {
