@@ -12,8 +12,9 @@ import type { MirrorDefinition } from '../schema/definition.ts';
 import type { WaitingActivation } from '../schema/status/mirror-status.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
 import { locateSockets } from '../state-dir/locate-daemon.ts';
-import { findDaemon } from '../state-dir/mirror-lock.ts';
+import { examineDaemon, findDaemon } from '../state-dir/mirror-lock.ts';
 import { checkMirrorName, filePath, type StatePaths, withOwnSockets } from '../state-dir/paths.ts';
+import { actionForSilentDaemon } from '../status/daemon-problem.ts';
 import type { OtherMachines } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
 
@@ -75,11 +76,21 @@ export class DaemonConnection {
       const definition = readDefinition(this.#paths, this.#name);
       // Without a cause the daemon has accepted the connection, and may have received the request.
       const isAbsent = (error as MirrorError).cause !== undefined;
-      if (!isAbsent || !this.#mayAskOthers) throw error;
+      if (!isAbsent) throw this.#withRemedy(error as MirrorError);
+      if (!this.#mayAskOthers) throw error;
       this.#other ??= this.#findOther(definition, error);
       const { machines, node } = await this.#other;
       return await machines.ask(node, request, this.#timeoutMs);
     }
+  }
+
+  /** Advice to end a daemon is left to the status, which knows whether it has the only copy. */
+  #withRemedy(silence: MirrorError): MirrorError {
+    if (this.#isClosed) return silence;
+    const daemon = examineDaemon(this.#name, findDaemon(this.#paths, this.#name)?.pid ?? null);
+    if (!daemon.isStopped) return silence;
+    const { code, message, facts } = silence;
+    return new MirrorError(code, message, facts, actionForSilentDaemon(daemon));
   }
 
   readonly close = (): void => {

@@ -11,6 +11,7 @@ import { withOwnSockets } from '../../src/state-dir/paths.ts';
 import { InProcessMirror, needDaemonProcess } from '../end-to-end/in-process-mirror.ts';
 import { MIB, makeFile } from '../end-to-end/scratch-mirror.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { stopProcess } from '../stop-process.ts';
 import { DashboardOnTerminal } from '../tui/dashboard-on-terminal.tsx';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 
@@ -161,4 +162,20 @@ test('each event of the daemon shows that it was alive, but a later alert does n
   const aliveMs = Date.parse((await dumpOf(m)).lastAliveAt);
   expect(aliveMs).toBeGreaterThanOrEqual(Date.parse(times.get('recovery-paused')));
   expect(aliveMs).toBeLessThan(Date.parse(times.get('health-changed')));
+});
+
+test('the dashboard says how a stopped daemon is continued', async () => {
+  needDaemonProcess();
+  const m = await create();
+  await m.activate();
+  const { pid } = await m.status();
+  stopProcess(pid);
+  try {
+    const connection = sourceOf(m).open();
+    await expect(connection.ask({ ask: 'status' })).rejects.toMatchObject({
+      hint: expect.stringContaining(`kill -CONT ${pid}`),
+    });
+  } finally {
+    process.kill(pid, 'SIGCONT');
+  }
 });
