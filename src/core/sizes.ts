@@ -116,6 +116,12 @@ export function formatRegions(count: number, total: number | null = null): strin
   return `${part}${formatCount(named)} ${named === 1 ? 'region' : 'regions'}`;
 }
 
+/** `12 MiB (3 regions)` */
+export function formatAmount(regions: number, regionBytes: number): string {
+  if (regions === 0) return 'no region';
+  return `${formatBytes(regions * regionBytes)} (${formatRegions(regions)})`;
+}
+
 /** Returns `2.8 GiB`, `512 KiB` or `17 bytes`, with at most one decimal. */
 export function formatBytes(bytes: number): string {
   let value = bytes;

@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs';
 import { command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
-import { formatBytes, formatRegions } from '../core/sizes.ts';
+import { formatAmount } from '../core/sizes.ts';
 import { findLastCopies } from '../engine/changes/last-copy.ts';
 import { announceDisks } from '../io/open/notify-udev.ts';
 import { joinLosses } from '../legs/examine-legs.ts';
@@ -134,5 +134,5 @@ function formatDamage({ legs }: MirrorStatus): string | null {
 function extentOf({ inSyncRegions, regionCount, regionSizeBytes }: MirrorStatus): string {
   if (inSyncRegions === null) return 'in unknown regions';
   const count = regionCount - inSyncRegions;
-  return `in up to ${formatRegions(count)} (${formatBytes(count * regionSizeBytes)})`;
+  return `in up to ${formatAmount(count, regionSizeBytes)}`;
 }

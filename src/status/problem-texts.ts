@@ -15,7 +15,7 @@ import {
 } from '../core/advice.ts';
 import { commonBytes, joinRanges } from '../core/byte-ranges.ts';
 import { quoted } from '../core/printable.ts';
-import { formatBytes, formatCount, formatRegions } from '../core/sizes.ts';
+import { formatAmount, formatBytes, formatCount, formatRegions } from '../core/sizes.ts';
 import { describeChoice } from '../engine/activation/activation-plan.ts';
 import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
@@ -42,13 +42,7 @@ import type {
   Observation,
 } from './observation.ts';
 
-/** `3 regions (12 MiB)` */
-function formatAmount(regions: number, regionBytes: number): string {
-  if (regions === 0) return 'no region';
-  return `${formatRegions(regions)} (${formatBytes(regions * regionBytes)})`;
-}
-
-/** `3 regions (12 MiB) out of sync` */
+/** `12 MiB (3 regions) out of sync` */
 function formatOutOfSync({ definition, regionCount, engine }: ActiveObservation): string {
   const regions = regionCount - engine.inSyncRegions;
   return `${formatAmount(regions, definition.regionSizeBytes)} out of sync`;
@@ -379,7 +373,7 @@ export function plannedCopyAttention(seen: InactiveObservation): Finding | null 
   const { definition, plan } = seen;
   if (!plan.ok || plan.value.copyRegions === 0) return null;
   const { copyRegions, copyBytes, sourcePath, reason } = plan.value;
-  const amount = `${formatRegions(copyRegions)} (${formatBytes(copyBytes)})`;
+  const amount = `${formatBytes(copyBytes)} (${formatRegions(copyRegions)})`;
   if (seen.readOnly) {
     return {
       status: `read-only: ${amount} are out of sync and read from ${sourcePath} only: ${reason}`,

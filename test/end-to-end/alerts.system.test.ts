@@ -150,7 +150,7 @@ test('a scheduled check finds a mismatch, alerts, and repairs nothing', async ()
   await mirror.activate();
   overwrite(mirror.legs[1] ?? '', 0, 'x');
   await mirror.do('set', 'm', 'check-every=1s');
-  expect(await inbox.until(1)).toContain('the legs differ in 1 region');
+  expect(await inbox.until(1)).toContain('the legs differ in 512 KiB (1 region)');
   await mirror.do('deactivate', 'm');
   expect(mirror.legsAreEqual()).toBe(false);
   expect(await mirror.do('status', 'm')).toMatch(/checked: \d+ seconds? ago; every 1 second, due/);

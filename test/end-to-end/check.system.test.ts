@@ -74,7 +74,7 @@ describe('a check of an active mirror', () => {
     const { health, mismatchedRegions, legs: states, attention } = await mirror.status();
     expect([health, mismatchedRegions]).toEqual(['degraded', 1]);
     expect(states.map(({ letter }) => letter)).toEqual(['A', 'A']);
-    expect(attention.status).toContain(`the legs differ in 1 region (512 KiB)`);
+    expect(attention.status).toContain(`the legs differ in 512 KiB (1 region)`);
     const plan = await mirror.do('leg', 'set', 'm', '1', '--primary', '--dry-run');
     expect(plan).toContain(`the legs differ in 1 region, read from ${legs[1]} from now on`);
   });

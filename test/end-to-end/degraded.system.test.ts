@@ -66,7 +66,7 @@ describe('a missing leg', () => {
       attention,
     } = await mirror.status();
     expect([health, activity, leg?.state]).toEqual(['degraded', 'idle', 'missing']);
-    expect(attention.status).toContain(`${legs[1]} does not exist; 2 regions (1 MiB)`);
+    expect(attention.status).toContain(`${legs[1]} does not exist; 1 MiB (2 regions)`);
     expect([await firstByte(2), mirror.logBits(1)]).toEqual([3, 'db']);
     expect((await mirror.run('leg', 'clear', 'm', '1')).stderr).toContain('[LEG_NOT_FOUND]');
     expect(await mirror.do('events', 'm')).toContain(`${legs[1]} does not exist`);

@@ -6,7 +6,7 @@
 import { formatAdvice } from '../../core/advice.ts';
 import { bytesIn } from '../../core/byte-ranges.ts';
 import type { MirrorError } from '../../core/errors.ts';
-import { formatBytes, formatRegions } from '../../core/sizes.ts';
+import { formatAmount, formatBytes, formatRegions } from '../../core/sizes.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import { findLegIndex, type MirrorChange } from '../../engine/changes/change-rules.ts';
 import type { MirrorEvent } from '../../engine/effect.ts';
@@ -104,7 +104,7 @@ function describeEvent(
   definition: MirrorDefinition,
   cause: string,
 ): Notice {
-  const { legs, onLogFailure } = definition;
+  const { legs, onLogFailure, regionSizeBytes } = definition;
   if ('ranges' in event) return formatBytesEvent(event, definition);
   if ('tally' in event) return formatCheckEvent(event, legs.length);
   if ('leg' in event) return formatLegEvent(event, legs[event.leg]?.path ?? '', cause);
@@ -125,12 +125,12 @@ function describeEvent(
       return notice('checksums-written', 'good', 'checksums: writable again');
     case 'recoveryStarted': {
       const { regions } = event;
-      const text = `recovery started: ${formatRegions(regions)} to copy`;
+      const text = `recovery started: ${formatAmount(regions, regionSizeBytes)} to copy`;
       return notice('recovery-started', 'plain', text, { regions });
     }
     case 'recoveryStalled': {
       const { regions } = event;
-      const text = `recovery stalled: ${formatRegions(regions)} to copy${cause}`;
+      const text = `recovery stalled: ${formatAmount(regions, regionSizeBytes)} to copy${cause}`;
       return notice('recovery-stalled', 'bad', text, { regions });
     }
     case 'mismatch': {

@@ -56,7 +56,7 @@ describe('import', () => {
     });
     const { attention } = JSON.parse((await bench.run('status', 'home', '--json')).out).mirrors[0];
     expect(attention).toEqual({
-      status: `read-only: 3 regions (192 KiB) are out of sync and read from ${bench.at('vda.img')} only: the log says so`,
+      status: `read-only: 192 KiB (3 regions) are out of sync and read from ${bench.at('vda.img')} only: the log says so`,
       action: 'to copy them: mirrorctl activate home --read-write --detach',
     });
   });

@@ -97,8 +97,8 @@ test('remove fails for an active mirror, also with -n', async () => {
 });
 
 test.each<[string, Partial<StateFile>, number[], string]>([
-  ['the log', {}, [0xff, 0x0f], 'in up to 4 regions (2 MiB)'],
-  ['the state file', { logTrusted: false }, [0xff, 0xff], 'in up to 16 regions (8 MiB)'],
+  ['the log', {}, [0xff, 0x0f], 'in up to 2 MiB (4 regions)'],
+  ['the state file', { logTrusted: false }, [0xff, 0xff], 'in up to 8 MiB (16 regions)'],
 ])('remove requires --yes if the legs differ according to %s', async (_, edit, bits, extent) => {
   const bench = await benchWithMirror();
   letItRun(bench, edit, ...bits);

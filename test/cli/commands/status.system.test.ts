@@ -213,7 +213,7 @@ test('the regions in sync of an inactive mirror come from its log', async () => 
     log: { type: 'disk', letter: 'A' },
     recovery: { active: false, doneRegions: 12, totalRegions: 16 },
     attention: {
-      status: `the next activation copies 4 regions (2 MiB) from ${bench.at('a.img')}: the log says so`,
+      status: `the next activation copies 2 MiB (4 regions) from ${bench.at('a.img')}: the log says so`,
       action: 'mirrorctl activate m0 --detach',
     },
   });
