@@ -175,3 +175,8 @@ export const storedEvent: Reader<EngineEvent> = versioned(FORMATS.event, engineE
 export function encodeEvent(event: EngineEvent): string {
   return JSON.stringify({ schema: FORMATS.event.schema, ...event });
 }
+
+/** Precedes the advice in the text of `health-changed`. */
+export const NEXT_STEP = '. Next step: ';
+
+export const withoutNextStep = (alert: string): string => alert.split(NEXT_STEP, 1)[0] ?? '';

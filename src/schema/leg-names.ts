@@ -23,6 +23,11 @@ export function shortLegNames(legs: readonly Place[]): string[] {
   }
 }
 
+/** `leg` is one of `legs`. */
+export function shortNameOf(leg: Place, legs: readonly Place[]): string {
+  return shortLegNames(legs)[legs.indexOf(leg)] ?? leg.path;
+}
+
 /** The shortest comes first. */
 function namesOf(path: string): string[] {
   const uri = /^nbds?(?:\+unix)?:\/\/(?:[^@/]*@)?([^/?]*)\/?([^?]*)/.exec(path);

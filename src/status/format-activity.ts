@@ -21,3 +21,8 @@ export function formatFaultState({ exitCode }: Pick<MirrorError, 'exitCode'>): s
 export function localTimeOf(at: string): string {
   return Number.isNaN(Date.parse(at)) ? at : formatLocalTime(new Date(at));
 }
+
+/** Stored texts and JSON say in UTC when a leg was taken offline; screens say it in local time. */
+export function withLocalTimes(text: string): string {
+  return text.replaceAll(/(?<= at )\d{4}-\d\d-\d\dT[\d:.]+Z/g, localTimeOf);
+}

@@ -3,9 +3,11 @@
 import * as sizes from '../core/sizes.ts';
 import { endOf, startOf, widthOf } from '../core/text-width.ts';
 import type { BackupStatus } from '../schema/backup-record.ts';
+import { type EngineEvent, withoutNextStep } from '../schema/event.ts';
 import { withShortNames } from '../schema/leg-names.ts';
 import type { CheckSchedule } from '../schema/status/hooks-and-schedule.ts';
 import { isUnknown, type MirrorStatus } from '../schema/status/mirror-status.ts';
+import { withLocalTimes } from '../status/format-activity.ts';
 
 export const UNKNOWN = '–';
 
@@ -96,14 +98,14 @@ export function formatRegionBytes(
   return regions === 0 ? '0' : sizes.formatBytes(Math.min(regions * regionSizeBytes, sizeBytes));
 }
 
-export function baseName(path: string): string {
-  const [, remote] = /^nbds?(?:\+unix)?:\/\/\/?([^?]*)/.exec(path) ?? [];
-  return remote ?? path.slice(path.lastIndexOf('/') + 1);
+/** With short names of legs, and local times. Not for commands. */
+export function formatSentence(text: string, status: Pick<MirrorStatus, 'legs'> | null): string {
+  return withLocalTimes(withShortNames(text, status?.legs ?? []));
 }
 
-/** Not for commands. */
-export function shortenLegPaths(text: string, { legs }: Pick<MirrorStatus, 'legs'>): string {
-  return withShortNames(text, legs);
+/** The advice of an alert may be outdated, so only the header gives advice. */
+export function formatEventText({ event, text }: EngineEvent, status: MirrorStatus | null): string {
+  return formatSentence(event === 'health-changed' ? withoutNextStep(text) : text, status);
 }
 
 /** Breaks lines at spaces where possible. */

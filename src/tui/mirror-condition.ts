@@ -1,7 +1,9 @@
 /** One word and a colour for the condition of a mirror, the same on every screen. */
 
+import { widthOf } from '../core/text-width.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { LegStatus, MirrorStatus } from '../schema/status/mirror-status.ts';
+import { unknownVerdict } from '../schema/status/verdict.ts';
 import { formatInactive } from '../status/format-activity.ts';
 import type { Meaning } from './ink-colours.ts';
 import { needsAction } from './watch/mirror-watch.ts';
@@ -36,6 +38,12 @@ export function meaningOfVerdict(status: MirrorStatus): Meaning {
   if (safety === 'lost' || safety === 'at-risk' || status.health === 'failed') return 'bad';
   if (safety === 'unknown') return 'warning';
   return onlyRecovers(status) ? 'accent' : step === '' ? 'good' : 'warning';
+}
+
+/** That sentence if no status can be read. `message`: why not. */
+export function verdictOfFailure(message: string, width: number): string {
+  const { text } = unknownVerdict(message.replace(/ \(.*\)$/, '').replace(/^the /, 'The '));
+  return widthOf(text) <= width ? text : unknownVerdict('The status cannot be read').text;
 }
 
 const MEANING_OF: Readonly<Record<MirrorStatus['health'], Meaning>> = {

@@ -9,16 +9,17 @@
  *   └───────────────────┴───────────────────┘
  */
 
+import type { MirrorError } from '../core/errors.ts';
 import { formatCount } from '../core/sizes.ts';
 import { shortLegNames } from '../schema/leg-names.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import {
   formatEta,
+  formatEventText,
   formatEventTime,
   formatLatency,
   formatPercent,
   formatRate,
-  shortenLegPaths,
   truncateEnd,
   truncateStart,
 } from './format-values.ts';
@@ -32,6 +33,7 @@ import {
   formatLegState,
   meaningOfEvent,
   meaningOfVerdict,
+  verdictOfFailure,
 } from './mirror-condition.ts';
 import type { TerminalTraits } from './terminal/terminal-traits.ts';
 import { type Theme, toHex } from './theme.ts';
@@ -192,12 +194,8 @@ export function eventLines(
   return events
     .slice(-height)
     .map((event) => {
-      const { at, text } = event;
-      const visible = truncateEnd(
-        shortenLegPaths(text, status ?? { legs: [] }),
-        width - TIME_WIDTH,
-      );
-      return `${tagged(formatEventTime(at), 'faint', look)} ${tagged(visible, meaningOfEvent(event), look)}`;
+      const visible = truncateEnd(formatEventText(event, status), width - TIME_WIDTH);
+      return `${tagged(formatEventTime(event.at), 'faint', look)} ${tagged(visible, meaningOfEvent(event), look)}`;
     })
     .join('\n');
 }
@@ -215,6 +213,18 @@ export function summaryLines(status: MirrorStatus, width: number, look: Look): s
   return [
     ` {bold}${escapeTags(name)}  ${tagged(condition, meaning, look)}  ${rest}`,
     ` ${tagged(truncateEnd(verdict.text, width - 1), meaningOfVerdict(status), look)}`,
+  ].join('\n');
+}
+
+/** They take the place of the summary while no status can be read. */
+export function failureLines(
+  { message, hint }: Pick<MirrorError, 'message' | 'hint'>,
+  width: number,
+  look: Look,
+): string {
+  return [
+    ` {bold}${tagged(truncateEnd(verdictOfFailure(message, width - 1), width - 1), 'bad', look)}`,
+    ` ${escapeTags(truncateEnd(hint || message, width - 1))}`,
   ].join('\n');
 }
 

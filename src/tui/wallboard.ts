@@ -11,7 +11,7 @@
 import blessed from 'blessed';
 import contrib from 'blessed-contrib';
 import { EXIT, type ExitCode } from '../core/errors.ts';
-import { toAscii, truncateEnd, UNKNOWN } from './format-values.ts';
+import { toAscii, UNKNOWN } from './format-values.ts';
 import type { Meaning } from './ink-colours.ts';
 import { neededRows } from './map/map-layout.ts';
 import { conditionOf } from './mirror-condition.ts';
@@ -23,6 +23,7 @@ import type { Box, Look, WallboardLayout } from './wallboard-content.ts';
 import {
   COLUMNS_MIN,
   eventLines,
+  failureLines,
   layOutWallboard,
   legendLine,
   legLines,
@@ -30,7 +31,6 @@ import {
   regionLines,
   removeColours,
   summaryLines,
-  tagged,
 } from './wallboard-content.ts';
 import { MirrorWatch, type Snapshot, type Source } from './watch/mirror-watch.ts';
 import type { Sample } from './watch/rate-samples.ts';
@@ -169,8 +169,7 @@ class Wallboard {
       this.#summary.setContent(summaryLines(status, layout.summary.width, look));
     }
     if (connectionError !== null) {
-      const message = truncateEnd(connectionError.message, layout.summary.width);
-      this.#summary.setContent(`{bold}${tagged(message, 'bad', look)}`);
+      this.#summary.setContent(failureLines(connectionError, layout.summary.width, look));
     }
     const { width, height } = layout.events;
     this.#events.setContent(eventLines(snapshot, width - BORDER, height - BORDER, look));

@@ -54,7 +54,7 @@ test('the screen shows damaged and healed regions, errors, coverage and the last
 
   terminal.press('\x1b');
   engine.status = { ...engine.status, legs: RUNNING.legs };
-  await terminal.until(/^\.\.H\.{77}$/m, /H healed 1 +$/m);
+  await terminal.until(/^\.\.H\.{77}$/m, /H healed 1 +\(regions of/);
 });
 
 test('the first screen of a large mirror shows its kept extents', async () => {

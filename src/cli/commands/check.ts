@@ -26,11 +26,11 @@ import {
   unrepairedIn,
 } from '../../schema/check-report.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
+import { shortNameOf } from '../../schema/leg-names.ts';
 import { isOnline, type MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { parseThrottle } from '../../schema/throttle.ts';
 import { refuseUnnamedLoss } from '../../status/damage-advice.ts';
 import { legWord } from '../../tui/actions/action.ts';
-import { baseName } from '../../tui/format-values.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { warnWithoutEffect } from '../args/flags-without-effect.ts';
@@ -127,7 +127,7 @@ function repairOffers({ mismatchedRegions, legs }: MirrorStatus): Offer[] {
   if (!isDamaged && !mismatchedRegions) return [];
   const fromLegs = legs.filter(isOnline).map(
     (leg): Offer => ({
-      label: `Repair from ${baseName(leg.path)}`,
+      label: `Repair from ${shortNameOf(leg, legs)}`,
       words: ['--repair', '--from', legWord(leg)],
       rank: 'needed',
     }),

@@ -8,10 +8,10 @@ import type { NamedChange } from '../../engine/changes/named-change.ts';
 import { resolveLeg } from '../../legs/leg-address.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import { formatPlace, isSameLeg, type MirrorDefinition } from '../../schema/definition.ts';
+import { shortNameOf } from '../../schema/leg-names.ts';
 import { isOnline } from '../../schema/status/mirror-status.ts';
 import { resolveHosts } from '../../setup/legs-by-host.ts';
 import { legWord } from '../../tui/actions/action.ts';
-import { baseName } from '../../tui/format-values.ts';
 import { MIRROR, PLAIN_FLAG } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { type Flags, usageError } from '../args/parse-arguments.ts';
@@ -43,7 +43,7 @@ export const legFail: Command = {
   dashboard: {
     offers: ({ legs }) =>
       legs.filter(isOnline).map((leg) => ({
-        label: `Take ${baseName(leg.path)} offline`,
+        label: `Take ${shortNameOf(leg, legs)} offline`,
         words: [legWord(leg)],
         rank: 'sometimes',
       })),
@@ -70,7 +70,7 @@ export const legClear: Command = {
       legs
         .filter(({ letter }) => letter !== 'A' && letter !== 'U')
         .map((leg) => ({
-          label: `Bring ${baseName(leg.path)} back online`,
+          label: `Bring ${shortNameOf(leg, legs)} back online`,
           words: [legWord(leg)],
           rank: 'needed',
         })),
@@ -137,13 +137,13 @@ export const legRemove: Command = {
         .filter((leg) => legs.some((other) => other !== leg && isOnline(other)))
         .map(
           (leg): Offer => ({
-            label: `Remove ${baseName(leg.path)}`,
+            label: `Remove ${shortNameOf(leg, legs)}`,
             words: [legWord(leg)],
             rank: 'sometimes',
           }),
         ),
       ...spares.map((spare) => ({
-        label: `Remove spare ${baseName(spare.path)}`,
+        label: `Remove spare ${shortNameOf(spare, spares)}`,
         words: [formatPlace(spare)],
       })),
     ],
@@ -169,7 +169,7 @@ export const legReplace: Command = {
     disks: 'NEW',
     offers: ({ legs }) =>
       legs.map((leg) => ({
-        label: `Replace ${baseName(leg.path)}`,
+        label: `Replace ${shortNameOf(leg, legs)}`,
         words: [legWord(leg), ''],
         rank: isOnline(leg) ? 'sometimes' : 'often',
       })),
@@ -208,7 +208,7 @@ export const legSet: Command = {
       legs
         .filter((leg) => isOnline(leg) && !leg.primary)
         .map((leg) => ({
-          label: `Make ${baseName(leg.path)} the primary`,
+          label: `Make ${shortNameOf(leg, legs)} the primary`,
           words: [legWord(leg), '--primary'],
         })),
   },

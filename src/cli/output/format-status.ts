@@ -39,7 +39,7 @@ import {
 import { formatSpare, formatTakeover } from '../../schema/status/spare-status.ts';
 import { unknownVerdict, type Verdict } from '../../schema/status/verdict.ts';
 import { formatIncident } from '../../schema/trouble-record.ts';
-import { formatFaultState, localTimeOf } from '../../status/format-activity.ts';
+import { formatFaultState, localTimeOf, withLocalTimes } from '../../status/format-activity.ts';
 import {
   formatAttached,
   formatClients,
@@ -73,7 +73,7 @@ export function formatStatus(status: ObservedStatus): string[] {
     ...verdictLines(status.verdict),
     labelled('mirror', status.name),
     labelled('state', formatState(status)),
-    ...(attention.status === '' ? [] : [labelled('status', attention.status)]),
+    ...(attention.status === '' ? [] : [labelled('status', withLocalTimes(attention.status))]),
     ...(attention.action === '' ? [] : [labelled('action', attention.action)]),
     ...riskLines(status),
     ...waitingLines(status),

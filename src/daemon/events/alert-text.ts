@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { type Advice, command, formatAdvice, step } from '../../core/advice.ts';
 import { printable } from '../../core/printable.ts';
 import type { AlertReason, HealthSample } from '../../schema/alert-rule.ts';
-import type { EngineEvent } from '../../schema/event.ts';
+import { type EngineEvent, NEXT_STEP, withoutNextStep } from '../../schema/event.ts';
 import type { Alert, ReportedHealth } from '../../schema/health-record.ts';
 import { isKeyOfRisk, keyOfRisk, risksAmong } from '../../schema/status/cluster-status.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
@@ -152,8 +152,6 @@ export function withoutDaemon(
 
 type AlertWords = Pick<Alert, 'health' | 'text' | 'fields'>;
 
-const NEXT_STEP = '. Next step: ';
-
 const stateOf = (health: ReportedHealth, problems: readonly string[]): string =>
   health === 'ok' && problems.some(isKeyOfRisk) ? 'AT RISK' : health.toUpperCase();
 
@@ -194,7 +192,7 @@ export function withCurrentName(mirror: string, alert: AlertWords): AlertWords {
 export function withoutOldAdvice(mirror: string, alert: AlertWords, note: string): AlertWords {
   const { health, text, fields } = alert;
   const action = `mirrorctl status ${mirror}`;
-  const [head = ''] = text.split(NEXT_STEP, 1);
+  const head = withoutNextStep(text);
   const { cause = '' } = fields;
   return {
     health,
@@ -208,7 +206,7 @@ const SUMMARY_LENGTH_MAX = 240;
 
 /** The text of an alert without its advice. */
 export function summaryOf(text: string): string {
-  const [head = ''] = text.split(NEXT_STEP, 1);
+  const head = withoutNextStep(text);
   const points = [...head.slice(0, 2 * SUMMARY_LENGTH_MAX + 1)];
   return points.length > SUMMARY_LENGTH_MAX
     ? `${points.slice(0, SUMMARY_LENGTH_MAX).join('')}...`

@@ -1,15 +1,16 @@
 /** Makes actions of the advice in a status or an error. */
 
-import type { AdviceStep } from '../../schema/status/advice-step.ts';
+import { type AdviceStep, describeAdvice } from '../../schema/status/advice-step.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { type Action, legWord, withLegsAs, wordsOf } from './action.ts';
 import type { Job } from './job.ts';
 
-/** What the status advises; otherwise, the activation of an inactive mirror. */
+/** What the status or the failed connection advises; otherwise, the activation of an inactive mirror. */
 export function advisedActions(dashboard: Dashboard): readonly Action[] {
   const { watch, settings } = dashboard;
-  const { status, connection } = watch.snapshot;
-  const advised = actionsOfAdvice(dashboard, status?.advice ?? []);
+  const { status, connection, connectionError } = watch.snapshot;
+  const advice = connectionError === null ? status?.advice : describeAdvice(connectionError.advice);
+  const advised = actionsOfAdvice(dashboard, advice ?? []);
   const hasSilentDaemon = status?.problems.some((id) => id.endsWith('daemon-silent'));
   // A source that can read the files of an inactive mirror fails only for other reasons.
   const isInactive =

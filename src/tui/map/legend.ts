@@ -1,9 +1,10 @@
 /** The entries of the map's legend, with the number of regions in each state. */
 
 import { formatCount } from '../../core/sizes.ts';
+import { shortNameOf } from '../../schema/leg-names.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { findMachines } from '../../status/machines.ts';
-import { baseName, UNKNOWN } from '../format-values.ts';
+import { UNKNOWN } from '../format-values.ts';
 import { APPEARANCE_LABELS } from '../panels/region-detail.ts';
 import { type MachineWatch, USE } from '../watch/machine-watch.ts';
 import { countDamage, countRegions } from '../watch/region-counts.ts';
@@ -22,17 +23,21 @@ export function formatItem({ label, count }: LegendItem): string {
   return `${label} ${count === null ? UNKNOWN : formatCount(count)}`;
 }
 
+/** `gap`: the number of cells around the text of each item. */
+export function widthOfItems(items: readonly LegendItem[], gap: number): number {
+  return items.reduce((sum, item) => sum + formatItem(item).length + gap, 0);
+}
+
 /**
  * Omits items until the others fit: those without a number, those without regions, then the least
- * severe states. `gap`: the number of cells around the text of each item.
+ * severe states.
  */
 export function fitItems(
   items: readonly LegendItem[],
   columns: number,
   gap: number,
 ): readonly LegendItem[] {
-  const width = items.reduce((sum, item) => sum + formatItem(item).length + gap, 0);
-  if (width <= columns || items.length <= 1) return items;
+  if (widthOfItems(items, gap) <= columns || items.length <= 1) return items;
   const omitted =
     items.find(({ count }) => count === undefined) ?? items.find(({ count }) => count === 0);
   return fitItems(
@@ -73,10 +78,10 @@ const NOSYNC = REGION_APPEARANCES.indexOf('nosync');
 export function missingItems({ legs }: MirrorStatus): LegendItem[] {
   return [
     { colour: missingColour(0), label: 'in sync' },
-    ...legs.map(({ index, path, outOfSyncRegions }) => ({
-      colour: missingColour(1 << index),
-      label: `out of sync on ${baseName(path)}`,
-      count: outOfSyncRegions,
+    ...legs.map((leg) => ({
+      colour: missingColour(1 << leg.index),
+      label: `out of sync on ${shortNameOf(leg, legs)}`,
+      count: leg.outOfSyncRegions,
     })),
     ...(legs.length > 2 ? [{ colour: missingColour(3), label: 'on several' }] : []),
   ];

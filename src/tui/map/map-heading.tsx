@@ -9,7 +9,14 @@ import { legendColour, textColour } from '../ink-colours.ts';
 import { APPEARANCE_LABELS, appearanceOf } from '../panels/region-detail.ts';
 import type { TerminalTraits } from '../terminal/terminal-traits.ts';
 import { glyphOf } from './cell-styles.ts';
-import { fitItems, formatItem, machineItems, missingItems, stateItems } from './legend.ts';
+import {
+  fitItems,
+  formatItem,
+  machineItems,
+  missingItems,
+  stateItems,
+  widthOfItems,
+} from './legend.ts';
 
 /** Least width of the terminal for a legend with states that do not occur. */
 const WIDE_COLUMNS = 110;
@@ -24,7 +31,11 @@ export function Legend({ dashboard }: { readonly dashboard: Dashboard }) {
     if (map.content === 'missing') return missingItems(mirror);
     return stateItems(mirror, map.canvas.head !== null, isWide);
   };
-  const shown = status === null ? [] : fitItems(itemsFor(status), layout.columns, isWide ? 6 : 4);
+  const gap = isWide ? 6 : 4;
+  const shown = status === null ? [] : fitItems(itemsFor(status), layout.columns, gap);
+  const hasCounts = status !== null && shown.some(({ count }) => count !== undefined);
+  const unit = hasCounts ? ` (regions of ${formatBytes(status.regionSizeBytes)})` : '';
+  const hasRoom = widthOfItems(shown, gap) + unit.length <= layout.columns;
   return (
     <Text wrap="truncate">
       {/* ink omits rows without text. */}
@@ -39,6 +50,7 @@ export function Legend({ dashboard }: { readonly dashboard: Dashboard }) {
           </Text>
         </Text>
       ))}
+      <Text {...textColour(dashboard, 'faint')}>{hasRoom ? unit : ''}</Text>
     </Text>
   );
 }

@@ -1,13 +1,13 @@
 /** The menus of actions and of settings. */
 
 import { printable } from '../../core/printable.ts';
+import { shortLegNames } from '../../schema/leg-names.ts';
 import { findSetting, HOOK_PREFIX } from '../../schema/settings/setting-rules.ts';
 import { HOOK } from '../../schema/settings/setting-table.ts';
 import { type Action, formatCommand, withLegsAs } from '../actions/action.ts';
 import { openAction, openUsual } from '../actions/action-flow.ts';
 import { advisedActions } from '../actions/advised-actions.ts';
 import type { Dashboard } from '../dashboard.ts';
-import { baseName } from '../format-values.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { MenuItem } from './overlay.ts';
 
@@ -50,7 +50,9 @@ export function openActionMenu(dashboard: Dashboard): void {
     ...itemOf(dashboard, action),
     needsSearch: !listed.includes(action),
   }));
-  const title = name === '' ? 'First steps' : `Actions for ${leg ? baseName(leg) : name}`;
+  const { legs = [], spares = [] } = dashboard.watch.snapshot.status ?? {};
+  const subject = shortLegNames([...legs, ...spares])[dashboard.selectedRow] ?? name;
+  const title = name === '' ? 'First steps' : `Actions for ${subject}`;
   dashboard.showOverlay({ kind: 'menu', title, items, selected: 0, text: '' });
   if (name === '') void addImports(dashboard, directory, items);
 }

@@ -2,7 +2,7 @@
 import { Text } from 'ink';
 import type { EngineEvent } from '../../schema/event.ts';
 import type { Dashboard } from '../dashboard.ts';
-import { formatEventTime, shortenLegPaths, wrapText } from '../format-values.ts';
+import { formatEventText, formatEventTime, wrapText } from '../format-values.ts';
 import { textColour } from '../ink-colours.ts';
 import { meaningOfEvent } from '../mirror-condition.ts';
 import type { PanelProps } from './panel.tsx';
@@ -21,7 +21,7 @@ export function EventsPanel({ dashboard, status, width, height }: PanelProps) {
   let spareRows = height - events.length;
   // The newest events get the spare rows for the rest of their text.
   const rows = events.toReversed().map((event) => {
-    const text = shortenLegPaths(event.text, status);
+    const text = formatEventText(event, status);
     const wrapped = wrapText(text, width - TIME_WIDTH);
     const lines = wrapped.length - 1 <= spareRows ? wrapped : [text];
     spareRows -= lines.length - 1;

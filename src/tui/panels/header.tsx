@@ -4,7 +4,6 @@ import { Text } from 'ink';
 import { formatPeriod } from '../../core/sizes.ts';
 import { widthOf } from '../../core/text-width.ts';
 import type { MirrorStatus, ShownStatus } from '../../schema/status/mirror-status.ts';
-import { unknownVerdict } from '../../schema/status/verdict.ts';
 import { localTimeOf } from '../../status/format-activity.ts';
 import { formatAttached, formatNodes } from '../../status/format-peers.ts';
 import { advisedActions } from '../actions/advised-actions.ts';
@@ -21,7 +20,7 @@ import {
   truncateStart,
 } from '../format-values.ts';
 import { type Meaning, textColour } from '../ink-colours.ts';
-import { conditionOf, meaningOfVerdict } from '../mirror-condition.ts';
+import { conditionOf, meaningOfVerdict, verdictOfFailure } from '../mirror-condition.ts';
 import type { Snapshot } from '../watch/mirror-watch.ts';
 import { doneShare } from '../watch/recovery-estimate.ts';
 import type { StoredState } from '../watch/stored-state.ts';
@@ -195,16 +194,19 @@ function fitNotes(notes: readonly string[], width: number): string {
 }
 
 const WHY = ['   Press w for details.', '   Press w', ' (w)'];
+const DO_IT = ['   Press ! to do it, w for details.', '   Press !', ' (!)'];
+
+const hasAction = (dashboard: Dashboard): boolean =>
+  dashboard.canChangeMirror && advisedActions(dashboard).length > 0;
 
 function alertOf(dashboard: Dashboard): AlertText {
   const { connectionError, status, at, alarmSince } = dashboard.watch.snapshot;
   if (connectionError !== null) {
     const { message, hint } = connectionError;
-    const { text } = unknownVerdict(message.replace(/ \(.*\)$/, '').replace(/^the /, 'The '));
-    const fits = widthOf(text) < dashboard.layout.columns;
-    const answer = fits ? text : unknownVerdict('The status cannot be read').text;
+    const answer = verdictOfFailure(message, dashboard.layout.columns - 1);
     const notes = status === null ? [] : ['this is its last known state'];
-    return { meaning: 'bad', answer, notes, step: hint || message, keys: WHY };
+    const keys = hasAction(dashboard) ? DO_IT : WHY;
+    return { meaning: 'bad', answer, notes, step: hint || message, keys };
   }
   if (status === null) return { meaning: 'faint', answer: '', notes: [], step: '', keys: [] };
   const { text, step } = status.verdict;
@@ -242,11 +244,11 @@ function describeClients(status: ShownStatus): string {
 /** `!` takes the first step of the advice that needs no other program. */
 function keysFor(dashboard: Dashboard, status: MirrorStatus): readonly string[] {
   const { advice, attention, activity } = status;
-  const hasAction = dashboard.canChangeMirror && advisedActions(dashboard).length > 0;
-  if (attention.status === '') return hasAction ? ['   Press ! to activate it.', ' (!)'] : [];
-  if (hasAction && advice[0]?.command === null)
+  const canAct = hasAction(dashboard);
+  if (attention.status === '') return canAct ? ['   Press ! to activate it.', ' (!)'] : [];
+  if (canAct && advice[0]?.command === null)
     return ['   Press ! for another way, w for details.', ...WHY];
-  if (hasAction) return ['   Press ! to do it, w for details.', '   Press !', ' (!)'];
+  if (canAct) return DO_IT;
   const canPause = dashboard.canChangeMirror && activity === 'recovering';
   return canPause ? ['   Press p to pause, w for details.', ...WHY] : WHY;
 }

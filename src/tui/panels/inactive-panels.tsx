@@ -2,7 +2,7 @@
 
 import { Text } from 'ink';
 import type { ReactNode } from 'react';
-import { shortenLegPaths, truncateEnd, wrapText } from '../format-values.ts';
+import { formatSentence, truncateEnd, wrapText } from '../format-values.ts';
 import { textColour } from '../ink-colours.ts';
 import type { PanelName } from '../screen-layout.ts';
 import type { StoredState } from '../watch/stored-state.ts';
@@ -47,7 +47,7 @@ function Paragraphs({
 }: ParagraphsProps): ReactNode {
   const { stored } = dashboard.watch.snapshot;
   const lines = (stored === null ? [] : describe(stored, width)).flatMap(([text, meaning]) =>
-    wrapText(shortenLegPaths(text, status), width).map((line): Paragraph => [line, meaning]),
+    wrapText(formatSentence(text, status), width).map((line): Paragraph => [line, meaning]),
   );
   const rest = lines.slice(Math.min(dashboard.scrolls[name], Math.max(0, lines.length - height)));
   return rest.slice(0, height).map(([line, meaning], row) => (

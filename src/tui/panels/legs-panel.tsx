@@ -3,12 +3,11 @@
 import { Text } from 'ink';
 import { formatCount, formatDuration } from '../../core/sizes.ts';
 import { padEnd, widthOf } from '../../core/text-width.ts';
-import { shortLegNames } from '../../schema/leg-names.ts';
+import { shortLegNames, shortNameOf } from '../../schema/leg-names.ts';
 import type { LegLetter, LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { SpareStatus } from '../../schema/status/spare-status.ts';
 import type { Dashboard } from '../dashboard.ts';
 import {
-  baseName,
   formatLastBackup,
   formatLastCheck,
   formatLatency,
@@ -200,8 +199,9 @@ interface SpareRowProps {
   readonly pathWidth: number;
 }
 
-function SpareRow({ panel: { dashboard }, spare, pathWidth }: SpareRowProps) {
-  const path = pathWidth < widthOf(spare.path) ? baseName(spare.path) : spare.path;
+function SpareRow({ panel: { dashboard, status }, spare, pathWidth }: SpareRowProps) {
+  const short = shortNameOf(spare, [...status.legs, ...status.spares]);
+  const path = pathWidth < widthOf(spare.path) ? short : spare.path;
   const meaning = spare.state === 'ready' || spare.state === 'unknown' ? 'faint' : 'bad';
   return (
     <Text wrap="truncate">

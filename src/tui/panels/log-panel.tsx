@@ -45,7 +45,9 @@ export function LogPanel({ dashboard, status, width, height }: PanelProps) {
           {...chart}
           label="dirty"
           value={dirtyRegions === null ? UNKNOWN : formatRegionBytes(dirtyRegions, status)}
-          select={(sample) => sample.dirtyRegions}
+          select={(sample) => sample.dirtyRegions * regionSizeBytes}
+          scaleMin={SCALE_MIN * regionSizeBytes}
+          base={1024}
           meaning="warning"
         />
         <Chart

@@ -6,8 +6,9 @@
 import { bytesIn, commonBytes } from '../../core/byte-ranges.ts';
 import { formatBytes, formatCount } from '../../core/sizes.ts';
 import { cleanBitPosition } from '../../engine/log/disk-format.ts';
+import { shortNameOf } from '../../schema/leg-names.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
-import { baseName, formatElapsed } from '../format-values.ts';
+import { formatElapsed } from '../format-values.ts';
 import type { RegionAppearance, RegionMap } from '../watch/region-states.ts';
 import { REGION_APPEARANCES } from '../watch/region-states.ts';
 
@@ -62,7 +63,7 @@ export function describeRegion(
     ...describeTime('since', regionMap.changedAt(region), now),
     ...(legs.length === 0
       ? []
-      : [['out of sync on', legs.map(({ path }) => baseName(path)).join(', ')] as const]),
+      : [['out of sync on', legs.map((leg) => shortNameOf(leg, status.legs)).join(', ')] as const]),
     ['next', isPaused ? 'recovery is paused; p resumes' : NEXT_STEPS[appearance]],
     ...describeTime('written', regionMap.writtenAt(region), now),
     ['bytes', `${formatCount(first)} to ${formatCount(end - 1)}`],
@@ -76,9 +77,11 @@ export function describeDamage(
   { legs, regionSizeBytes }: MirrorStatus,
 ): readonly (readonly [label: string, value: string])[] {
   const range = { offset: region * regionSizeBytes, length: regionSizeBytes };
-  return legs.flatMap(({ path, damagedRanges }) => {
-    const bytes = bytesIn(commonBytes(damagedRanges, [range]));
-    return bytes === 0 ? [] : [['damaged', `${formatBytes(bytes)} on ${baseName(path)}`] as const];
+  return legs.flatMap((leg) => {
+    const bytes = bytesIn(commonBytes(leg.damagedRanges, [range]));
+    return bytes === 0
+      ? []
+      : [['damaged', `${formatBytes(bytes)} on ${shortNameOf(leg, legs)}`] as const];
   });
 }
 

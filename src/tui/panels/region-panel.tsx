@@ -1,6 +1,6 @@
 /** Panel with the region under the cursor. */
 import { Text } from 'ink';
-import { shortenLegPaths, wrapText } from '../format-values.ts';
+import { formatSentence, wrapText } from '../format-values.ts';
 import { textColour } from '../ink-colours.ts';
 import type { PanelProps } from './panel.tsx';
 import { describeDamage, describeRegion } from './region-detail.ts';
@@ -41,7 +41,7 @@ function rowsFor({ dashboard, status, width }: PanelProps): readonly Row[] | nul
   if (map.cursor === null || watch.regionMap === null) return null;
   if (explanation.region === map.cursor && explanation.lines.length > 0) {
     const lines = explanation.lines.map((line) =>
-      line.startsWith('next:') ? line : shortenLegPaths(line, status),
+      line.startsWith('next:') ? line : formatSentence(line, status),
     );
     // `why` names the damage in a line that a small panel does not reach.
     return wrapExplanation(lines, describeDamage(map.cursor, status), width);

@@ -4,7 +4,7 @@ import { openAction, openUsual } from '../actions/action-flow.ts';
 import { advisedActions } from '../actions/advised-actions.ts';
 import { jobTitle } from '../actions/job-lines.ts';
 import type { Dashboard } from '../dashboard.ts';
-import { shortenLegPaths } from '../format-values.ts';
+import { formatSentence } from '../format-values.ts';
 import { fittingActions, openActionMenu, openSettingsMenu } from '../overlays/menus.ts';
 import { quit } from '../overlays/quit-questions.ts';
 import { REGION_APPEARANCES, type RegionAppearance } from '../watch/region-states.ts';
@@ -286,7 +286,7 @@ function showProblem(dashboard: Dashboard): void {
     ? [connectionError.hint]
     : (status?.advice.map(({ text }) => text) ?? []);
   const answer = connectionError ? '' : (status?.verdict.text ?? '');
-  const cause = shortenLegPaths(problem, status ?? { legs: [] });
+  const cause = formatSentence(problem, status);
   const paragraphs = [answer, cause, ...advice].filter(Boolean);
   if (problem === '') dashboard.showMessage('nothing is wrong');
   else dashboard.showOverlay({ kind: 'text', title: 'What is wrong', paragraphs });

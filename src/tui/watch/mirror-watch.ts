@@ -55,7 +55,7 @@ export interface Snapshot {
   /** Set while the mirror is not active. Nothing that was seen earlier is in such a snapshot. */
   readonly stored: StoredState | null;
   /** Null unless the connection failed. */
-  readonly connectionError: { readonly message: string; readonly hint: string } | null;
+  readonly connectionError: Pick<MirrorError, 'message' | 'hint' | 'advice'> | null;
   /** If the connection failed: what was known last, without claims about the present. */
   readonly status: MirrorStatus | null;
   readonly events: readonly EngineEvent[];
@@ -287,14 +287,14 @@ export class MirrorWatch {
     this.#publish();
   }
 
-  #showFailure({ message, hint }: MirrorError): void {
+  #showFailure({ message, hint, advice }: MirrorError): void {
     const { status } = this.#next;
     this.#next = {
       ...this.#next,
       at: this.now,
       connection: 'failed',
       stored: null,
-      connectionError: { message, hint },
+      connectionError: { message, hint, advice },
       status: status === null ? null : withoutEngine(status),
       latest: null,
     };

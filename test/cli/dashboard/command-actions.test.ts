@@ -49,3 +49,11 @@ test('the actions for the selected region come first', () => {
     'mirrorctl check m0 --regions 7',
   ]);
 });
+
+test('the actions for two legs with the same file name can be told apart', () => {
+  const legs = RUNNING.legs.map((leg) => ({ ...leg, path: `/mnt/d${leg.index}/disk.img` }));
+  const status = { ...RUNNING, legs, mismatchedRegions: 1 };
+  const labels = commands.fitting({ ...SELECTION, status }).map(({ label }) => label);
+  expect(labels).toContain('Repair from d1/disk.img');
+  expect(labels).toEqual([...new Set(labels)]);
+});

@@ -34,7 +34,7 @@ test('a wide legend also shows the common states that do not occur', () => {
   const dashboard = dashboardIn();
   dashboard.resize(120, 30);
   expect(textOf(<Legend dashboard={dashboard} />).replaceAll(/\s+/g, ' ')).toBe(
-    ' . clean 128 D dirty 0 X out of sync 0',
+    ' . clean 128 D dirty 0 X out of sync 0 (regions of 512 KiB)',
   );
 });
 
@@ -42,7 +42,7 @@ test('the legend does not say "out of sync 0" while regions wait for an offline 
   const dashboard = dashboardIn({ status: { inSyncRegions: 108, recoverableRegions: 0 } });
   dashboard.resize(120, 30);
   expect(textOf(<Legend dashboard={dashboard} />).replaceAll(/\s+/g, ' ')).toBe(
-    ' . clean 108 D dirty 0 O leg offline 20',
+    ' . clean 108 D dirty 0 O leg offline 20 (regions of 512 KiB)',
   );
 });
 
@@ -51,7 +51,7 @@ test('in the view of legs, the legend shows how many regions are out of sync on 
   const dashboard = dashboardIn({ status: { legs } });
   dashboard.map.content = 'missing';
   expect(textOf(<Legend dashboard={dashboard} />).trimEnd()).toBe(
-    ' . in sync  A out of sync on a.img 0  B out of sync on b.img 20',
+    ' . in sync  A out of sync on a.img 0  B out of sync on b.img 20  (regions of 512 KiB)',
   );
 });
 

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { command, formatAdvice, type Step, step } from '../../../src/core/advice.ts';
+import { MirrorError } from '../../../src/core/errors.ts';
 import { describeAdvice } from '../../../src/schema/status/advice-step.ts';
 import { STEP_COLUMNS_MAX, TEXT_COLUMNS_MAX } from '../../../src/schema/status/verdict.ts';
 import { advisedActions } from '../../../src/tui/actions/advised-actions.ts';
@@ -107,8 +108,17 @@ test('a mirror whose daemon is silent is not offered an activation', () => {
   expect(line).toBe(' -> wait   Press w for details.');
 });
 
+const failure = (message, hint) => new MirrorError('ENGINE_UNREACHABLE', message, {}, hint);
+
+test('the advice of a connection that has failed is a key away', () => {
+  const connectionError = failure('x', [step('', command`mirrorctl status m0`)]);
+  const snapshot = { connection: 'failed', connectionError };
+  const [, line] = alertOf(snapshot, { directory: new ScriptedDirectory([]) });
+  expect(line).toBe(' -> mirrorctl status m0   Press ! to do it, w for details.');
+});
+
 test('a connection that has failed is no reason to activate, if the files would show that', () => {
-  const [directory, connectionError] = [new ScriptedDirectory([]), { message: 'x', hint: 'y' }];
+  const [directory, connectionError] = [new ScriptedDirectory([]), failure('x', 'y')];
   const source = { name: 'm0', kind: 'live', open: () => {}, readStored: async () => null };
   const snapshot = { connection: 'failed', connectionError, status: null };
   expect(advisedActions(dashboardIn(snapshot, { directory }, source))).toEqual([]);
@@ -122,7 +132,7 @@ test('the longest verdict and step leave room for the key in 80 columns', () => 
 });
 
 test('the alert shows why the engine does not answer', () => {
-  const connectionError = { message: 'm0 is not active', hint: 'start it' };
+  const connectionError = failure('m0 is not active', 'start it');
   expect(alertOf({ connection: 'failed', connectionError })).toEqual([
     ' m0 is not active. It is not known whether the data is safe.  this is its last known state',
     ' -> start it   Press w for details.',

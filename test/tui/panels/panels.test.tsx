@@ -128,3 +128,12 @@ test('without colours, a star marks the frame of the focused panel', () => {
   expect(frame(false)).toMatch(/^\+- Legs -+\+\n/);
   expect(frame(false, 'last 9')).toMatch(/^\+- Legs -- last 9 -\+\n/);
 });
+
+test('an event has local times, and leaves the advice to the present status', () => {
+  const at = new Date(2027, 0, 26, 3).toISOString();
+  const text = `/data/b.img was taken offline at ${at}. Next step: truncate -s 1G /data/b.img`;
+  const dashboard = dashboardIn({ events: [{ ...event(1, text), event: 'health-changed' }] });
+  expect(textOfPanel(EventsPanel, dashboard, 99, 1)).toBe(
+    '10:11:01 b.img was taken offline at 2027-01-26 03:00:00',
+  );
+});
