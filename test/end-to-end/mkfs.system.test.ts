@@ -98,6 +98,18 @@ describeUnless(noFuse ?? noRoot ?? missing('mkfs.ext4'))('attach --mkfs', () => 
     expect(byteAt(at('a'), 1080)).toBe(0);
   });
 
+  test.each([
+    ['offline', () => mirror.do('leg', 'fail', 'm', '1')],
+    ['missing', () => fs.renameSync(at('b'), at('away'))],
+  ])('refuses while a leg is %s, because that may hold data', async (_, takeAway) => {
+    await mirror.activate();
+    overwrite(at('b'), FAR, Buffer.of(1));
+    await mirror.do('deactivate', 'm');
+    await takeAway();
+    expect(await refusalOf('--yes')).toMatch(/b cannot be read, and may hold data/);
+    expect(byteAt(at('a'), 1080)).toBe(0);
+  });
+
   test('admits no other client, and can be repeated after an interruption', async () => {
     const socket = { path: path.join(mirror.stateDir, 'run/m.nbd') };
     await interrupt(() => expect(NbdClient.connect(socket, 'm')).rejects.toThrow(/being made/));

@@ -85,6 +85,15 @@ export async function refuseUncertain(mirror: MirrorAccess, status: MirrorStatus
     );
     throw refusal(name, 'USAGE', 'in shared use, other machines could write meanwhile', alone);
   }
+  // Recovery would overwrite it on its return.
+  const away = status.legs.find(
+    ({ cause, connection }) => cause !== null || connection?.connected === false,
+  );
+  if (away !== undefined) {
+    const why = `its leg ${away.path} cannot be read, and may hold data`;
+    const back = step('to see how to bring it back: ', command`mirrorctl status ${name}`);
+    throw refusal(name, 'CANNOT_CREATE', why, back, BY_HAND);
+  }
   if (status.mismatchedRegions || status.uncomparedRegions) {
     const why = 'its legs may differ, so one of them may hold data';
     throw refusal(name, 'CANNOT_CREATE', why, step('', command`mirrorctl check ${name}`), BY_HAND);
