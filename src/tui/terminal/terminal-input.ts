@@ -21,8 +21,11 @@ const INCOMPLETE_REPORT = /\x1b(\[[<?][\d;]*|\]11;[\w:/#]*\x1b?)$/;
 const START_OF_ANSWER = /\x1b(\[|\]1{0,2})?$/;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: escape sequences
 const ANSWER = /\x1b\]11;([\w:/#]*)(?:\x07|\x1b\\)|\x1b\[\?[\d;]*c/g;
-/** Terminals answer in order, and all answer the second question, so it ends the wait. */
-const QUESTIONS = '\x1b]11;?\x1b\\\x1b[c';
+/**
+ * Terminals answer in order, and all answer the second question, so it ends the wait. The first ends
+ * with BEL, because urxvt 9.31 answers ST with a bare ESC.
+ */
+const QUESTIONS = '\x1b]11;?\x07\x1b[c';
 const ANSWER_MS_MAX = 1000;
 
 export interface MouseEvent {

@@ -14,7 +14,7 @@ function ask() {
   input.askBackground(output, (isLight) => answers.push(isLight));
   expect(output.read()).toBeNull();
   input.setRawMode(true);
-  expect(String(output.read())).toBe('\x1b]11;?\x1b\\\x1b[c');
+  expect(String(output.read())).toBe('\x1b]11;?\x07\x1b[c');
   return { input, answers, send: (text: string) => keyboard.emit('data', text) };
 }
 
