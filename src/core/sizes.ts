@@ -116,10 +116,14 @@ export function formatRegions(count: number, total: number | null = null): strin
   return `${part}${formatCount(named)} ${named === 1 ? 'region' : 'regions'}`;
 }
 
-/** `12 MiB (3 regions)` */
-export function formatAmount(regions: number, regionBytes: number): string {
+/** `12 MiB (3 regions)`. The last region of a mirror may be shorter than the others. */
+export function formatAmount(
+  regions: number,
+  mirror: { readonly regionSizeBytes: number; readonly sizeBytes: number },
+): string {
   if (regions === 0) return 'no region';
-  return `${formatBytes(regions * regionBytes)} (${formatRegions(regions)})`;
+  const bytes = Math.min(regions * mirror.regionSizeBytes, mirror.sizeBytes);
+  return `${formatBytes(bytes)} (${formatRegions(regions)})`;
 }
 
 /** Returns `2.8 GiB`, `512 KiB` or `17 bytes`, with at most one decimal. */

@@ -131,8 +131,9 @@ function formatDamage({ legs }: MirrorStatus): string | null {
   return `without the mirror nothing records the damage of ${places.join(', and of ')}`;
 }
 
-function extentOf({ inSyncRegions, regionCount, regionSizeBytes }: MirrorStatus): string {
+function extentOf(status: MirrorStatus): string {
+  const { inSyncRegions, regionCount } = status;
   if (inSyncRegions === null) return 'in unknown regions';
   const count = regionCount - inSyncRegions;
-  return `in up to ${formatAmount(count, regionSizeBytes)}`;
+  return `in up to ${formatAmount(count, status)}`;
 }

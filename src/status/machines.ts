@@ -99,7 +99,8 @@ interface User extends Pick<Machine, 'node' | 'role' | 'markedRegions' | 'claime
 
 const NO_USE = { node: '', local: false, markedRegions: 0, claimedRegions: 0 } as const;
 
-function findUsers(status: MirrorStatus): User[] {
+/** The machines that use the mirror, have used it, or wait for it. */
+export function findUsers(status: MirrorStatus): User[] {
   if (!areNodesKnown(status)) return [];
   const { nodes, standbys, active } = status;
   const waits = (node: string): boolean => standbys.some((one) => one.node === node);
@@ -132,12 +133,17 @@ function findHost(url: string, users: readonly User[]): string {
 function conditionOf(leg: LegStatus, status: MirrorStatus): LegCondition {
   if (leg.state === 'unknown' || !areNodesKnown(status)) return 'unknown';
   if (!isOnline(leg) || leg.connection?.connected === false) return 'out';
-  const lacks =
-    leg.outOfSyncRegions ?? (leg.primary ? 0 : status.regionCount - (status.inSyncRegions ?? 0));
-  // The engine learns late of the writes of other machines that a leg has missed.
-  const mayTakeOver =
-    leg.primary || (status.etcd?.completeLegs ?? Infinity) >= status.legs.filter(isOnline).length;
-  return lacks === 0 && mayTakeOver ? 'in-sync' : 'behind';
+  const { legs, verdict, etcd, regionCount, inSyncRegions } = status;
+  const filled = legs
+    .filter(isOnline)
+    .filter(({ outOfSyncRegions, primary }) =>
+      outOfSyncRegions === null ? primary || inSyncRegions === regionCount : outOfSyncRegions === 0,
+    );
+  // Only a leg that the shared log calls complete takes over, and the log may lag behind the engine.
+  const mayTakeOver = leg.primary || (etcd?.completeLegs ?? Infinity) >= filled.length;
+  const isIntact =
+    verdict.safety === 'safe' ? verdict.legs.includes(leg.index) : leg.damagedRanges.length === 0;
+  return filled.includes(leg) && mayTakeOver && isIntact ? 'in-sync' : 'behind';
 }
 
 interface Parts {

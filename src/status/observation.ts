@@ -143,7 +143,7 @@ export interface StoreStatus {
   /** Marked by machines that are dead or have debts, so a leg may lack their writes. */
   readonly unconfirmed: { readonly regions: number; readonly hosts: readonly string[] };
   /** By the shared log, these have the acknowledged writes of all machines. Absent: the engine knows. */
-  readonly completeLegs?: readonly number[];
+  readonly completeLegs?: MirrorDefinition['legs'];
 }
 
 export interface Obstacle extends Pick<MirrorError, 'message' | 'advice'> {

@@ -45,7 +45,7 @@ import type {
 /** `12 MiB (3 regions) out of sync` */
 function formatOutOfSync({ definition, regionCount, engine }: ActiveObservation): string {
   const regions = regionCount - engine.inSyncRegions;
-  return `${formatAmount(regions, definition.regionSizeBytes)} out of sync`;
+  return `${formatAmount(regions, definition)} out of sync`;
 }
 
 /** Null: no request waits beyond the time limit. */
@@ -273,7 +273,7 @@ export function connectionAttention({ definition, engine }: ActiveObservation): 
 export function mismatchAttention(seen: Observation): Attention | null {
   const { definition, mismatchedRegions: regions, check } = seen;
   if (regions === null || regions === 0) return null;
-  const { name, regionSizeBytes, legs } = definition;
+  const { name, legs } = definition;
   const hasSums = (seen.source === 'daemon' ? seen.engine.sums : seen.checksums) !== null;
   const canJudge = hasSums || legs.length >= VOTERS_MIN;
   const [first, count = 1] = check?.differing ?? [];
@@ -283,7 +283,7 @@ export function mismatchAttention(seen: Observation): Attention | null {
   const planned = seen.source === 'store' && seen.plan.ok ? seen.plan.value.sourcePath : null;
   const source = planned ?? legs[seen.primary ?? -1]?.path ?? '';
   return activateIfLegIsGone(seen, {
-    status: `the legs differ in ${formatAmount(regions, regionSizeBytes)}, which are read from ${source}${formatFindings(seen)}`,
+    status: `the legs differ in ${formatAmount(regions, definition)}, which are read from ${source}${formatFindings(seen)}`,
     action: [
       ...(canJudge
         ? [
@@ -308,10 +308,10 @@ function formatFindings({ check }: Observation): string {
 }
 
 export function uncomparedAttention({ definition, check, source }: Observation): Attention | null {
-  const { name, regionSizeBytes } = definition;
+  const { name } = definition;
   const regions = countUncompared(check);
   if (regions === 0) return null;
-  const status = `the legs are not compared yet in ${formatAmount(regions, regionSizeBytes)}`;
+  const status = `the legs are not compared yet in ${formatAmount(regions, definition)}`;
   if (source === 'daemon' && check?.state === 'running') return { status, action: [] };
   const next =
     source === 'store'
@@ -404,6 +404,7 @@ const hasCrashed = ({ plan, nodes }: InactiveObservation): boolean =>
 /** For a mirror without a problem. Empty: there is nothing to say. */
 export function quietHeadline(seen: Observation): string {
   if (seen.source === 'store') return hasCrashed(seen) ? CRASHED : 'The mirror is not active';
+  if (seen.store.completeLegs && seen.store.nodes.length === 0) return 'etcd is slow to answer';
   if (seen.injectedFaults.length > 0) return 'Faults are injected';
   return seen.definition.legs.length === 1 ? 'There is no second copy' : '';
 }

@@ -14,6 +14,7 @@ import { mayHave, undecidedBytes } from '../engine/changes/last-copy.ts';
 import { isNoSpace } from '../io/syscalls/io-error.ts';
 import { countUncompared } from '../schema/check-report.ts';
 import { namesBytes } from '../schema/damage-record.ts';
+import { isSameLeg } from '../schema/definition.ts';
 import { NOT_KNOWN, type Safety } from '../schema/status/verdict.ts';
 import { areAllDeleted } from './leg-problem.ts';
 import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
@@ -55,7 +56,10 @@ function isConfirmed(seen: Observation, leg: number): boolean {
   if (seen.mismatchedRegions === null || countUncompared(seen.check) > 0) return false;
   // The engine learns that a leg has missed a write of another machine only when that region is
   // cleared. The shared log has the debt before the write is acknowledged.
-  return seen.source === 'store' || (seen.store.completeLegs?.includes(leg) ?? true);
+  const complete = seen.source === 'daemon' ? seen.store.completeLegs : undefined;
+  // By place, because the table may have changed since the log was read.
+  const place = seen.definition.legs[leg];
+  return complete?.some((one) => place !== undefined && isSameLeg(one, place)) ?? true;
 }
 
 /** Given up, unreadable, or wrong on every leg. */

@@ -40,6 +40,16 @@ test.each([
     { legs: [FIRST, { ...SECOND, path: FIRST.path }] },
     [NO_LEG, GOES_ON, GOES_ON],
   ],
+  [
+    'a third leg is being filled',
+    { legs: [FIRST, SECOND, { ...SECOND, index: 2, outOfSyncRegions: 1 }] },
+    ['host2 takes over', GOES_ON, GOES_ON],
+  ],
+  [
+    'the verdict names only one leg',
+    { verdict: { ...CLUSTER.verdict, legs: [0] } },
+    [NO_LEG, GOES_ON, GOES_ON],
+  ],
   ['an older daemon names no members', { etcd: null }, ['unknown', 'unknown']],
 ])('the failure of each machine is foreseen if %s', (_, facts, outcomes) => {
   expect(machinesOf(facts).map(({ ifItFails }) => ifItFails?.text)).toEqual(outcomes);

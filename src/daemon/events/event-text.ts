@@ -104,7 +104,7 @@ function describeEvent(
   definition: MirrorDefinition,
   cause: string,
 ): Notice {
-  const { legs, onLogFailure, regionSizeBytes } = definition;
+  const { legs, onLogFailure } = definition;
   if ('ranges' in event) return formatBytesEvent(event, definition);
   if ('tally' in event) return formatCheckEvent(event, legs.length);
   if ('leg' in event) return formatLegEvent(event, legs[event.leg]?.path ?? '', cause);
@@ -125,12 +125,12 @@ function describeEvent(
       return notice('checksums-written', 'good', 'checksums: writable again');
     case 'recoveryStarted': {
       const { regions } = event;
-      const text = `recovery started: ${formatAmount(regions, regionSizeBytes)} to copy`;
+      const text = `recovery started: ${formatAmount(regions, definition)} to copy`;
       return notice('recovery-started', 'plain', text, { regions });
     }
     case 'recoveryStalled': {
       const { regions } = event;
-      const text = `recovery stalled: ${formatAmount(regions, regionSizeBytes)} to copy${cause}`;
+      const text = `recovery stalled: ${formatAmount(regions, definition)} to copy${cause}`;
       return notice('recovery-stalled', 'bad', text, { regions });
     }
     case 'mismatch': {

@@ -183,7 +183,10 @@ export class ActiveEtcdStore implements ActiveStore {
     const nodes = client.port.problem === null ? await others.read() : [];
     const marks = reportMarks(nodes);
     const mayLag = this.request.mode === 'shared' || marks.unconfirmed.regions > 0;
-    const { legs } = this.#session.table.stored;
+    const { definition, stored } = this.#session.table;
+    const complete = definition.legs.filter((_, leg) =>
+      others.completeLegs.includes(stored.legs[leg] ?? ''),
+    );
     return {
       stateError: null,
       changesError:
@@ -194,7 +197,7 @@ export class ActiveEtcdStore implements ActiveStore {
       standbys: reportStandbys(nodes.length === 0 ? [] : others.standbys, others.node),
       etcd: nodes.length === 0 ? null : this.#members.read(others.completeLegs.length),
       ...marks,
-      ...(mayLag && { completeLegs: others.completeLegs.map((leg) => legs.indexOf(leg)) }),
+      ...(mayLag && { completeLegs: complete }),
     };
   }
 

@@ -5,6 +5,7 @@ import { printable, printableValue } from '../../core/printable.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import type { MirrorStatus, ObservedStatus } from '../../schema/status/mirror-status.ts';
 import { formatFaultState, formatInactive } from '../../status/format-activity.ts';
+import { findUsers } from '../../status/machines.ts';
 import { UNKNOWN } from '../format-values.ts';
 import type { Meaning } from '../ink-colours.ts';
 import { conditionOf, meaningOfVerdict } from '../mirror-condition.ts';
@@ -74,9 +75,9 @@ export function statusRow(answer: ListedStatus): MirrorRow {
 }
 
 function whereActive(status: ListedStatus): Phrase {
-  const { nodes, standbys, waiting, attached } = status;
-  const hosts = nodes
-    .filter(({ node, alive }) => alive && standbys.every((one) => one.node !== node))
+  const { waiting, attached } = status;
+  const hosts = findUsers(status)
+    .filter(({ role }) => role === 'serves')
     .map(({ host, local }) => (local ? 'here' : host));
   if (hosts.length === 0 && status.active) hosts.push('here');
   const parts = [
