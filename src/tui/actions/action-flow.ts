@@ -7,8 +7,8 @@ import { formatSentence } from '../format-values.ts';
 import { dialogSize } from '../overlays/dialog-lines.ts';
 import type { OverlayOf } from '../overlays/overlay.ts';
 import { afterKey } from '../overlays/text-input.ts';
-import { NO_MIRROR, type StateDirectory } from '../state-directory.ts';
-import { type Action, mirrorOf, withKnownValues } from './action.ts';
+import { NO_MIRROR } from '../state-directory.ts';
+import { type Action, mirrorOf, withKnownValues, wordsOf } from './action.ts';
 import { remedyOf } from './advised-actions.ts';
 import { Form } from './form.ts';
 import { Job } from './job.ts';
@@ -48,16 +48,12 @@ export function pressInForm(dashboard: Dashboard, form: Form, key: string): void
 function startJob(dashboard: Dashboard, action: Action, form: Form | null): void {
   const { directory } = dashboard.settings;
   if (directory === null) return;
-  const namesBefore = readNames(directory) ?? [];
   const job: Job = new Job(action, {
     directory,
     name: mirrorOf(action) ?? (dashboard.watch.source.name || 'yes'),
     columns: dialogSize(dashboard.layout).width,
     onChange: () => dashboard.changed(),
-    onEnd: () => {
-      if (job.stage === 'done' && action.changes) followMirror(dashboard, directory, namesBefore);
-      showEnd(dashboard, overlay);
-    },
+    onEnd: () => showEnd(dashboard, overlay),
   });
   const overlay = { kind: 'job', job, form } as const;
   dashboard.jobs.add(overlay);
@@ -69,6 +65,7 @@ function startJob(dashboard: Dashboard, action: Action, form: Form | null): void
 function showEnd(dashboard: Dashboard, overlay: OverlayOf<'job'>): void {
   const { job, form } = overlay;
   const { action, stage, lines } = job;
+  if (stage === 'done' && action.changes) followMirror(dashboard, action);
   if (dashboard.overlay !== overlay) return;
   const last = printable(lines.at(-1) ?? '');
   const [, error] = /^mirrorctl: (.*)/.exec(last) ?? [];
@@ -109,25 +106,17 @@ function showMirrorOf(dashboard: Dashboard, action: Action): void {
   dashboard.showOverview(false);
 }
 
-/** Null: the directory cannot be read. */
-function readNames(directory: StateDirectory): readonly string[] | null {
-  const names = attempt(() => directory.names());
-  return names.ok ? names.value : null;
-}
-
 /** If a command has renamed or removed the mirror, shows it under its new name, or the others. */
-function followMirror(
-  dashboard: Dashboard,
-  directory: StateDirectory,
-  namesBefore: readonly string[],
-): void {
+function followMirror(dashboard: Dashboard, done: Action): void {
+  const { directory } = dashboard.settings;
   const { name } = dashboard.watch.source;
-  const names = readNames(directory);
-  if (name === '' || names === null || names.includes(name)) return;
-  const renamed = names.find((other) => !namesBefore.includes(other));
+  if (directory === null || name === '') return;
+  const names = attempt(() => directory.names());
+  if (!names.ok || names.value.includes(name)) return;
+  const renamed = names.value.find((other) => wordsOf(done).includes(`name=${other}`));
   dashboard.showMirror(renamed === undefined ? NO_MIRROR : directory.source(renamed));
   const showsOthers = renamed === undefined || dashboard.overview !== null;
-  dashboard.showOverview(showsOthers && names.length > 0);
+  dashboard.showOverview(showsOthers && names.value.length > 0);
 }
 
 export function pressInJob(dashboard: Dashboard, overlay: OverlayOf<'job'>, key: string): void {

@@ -312,20 +312,21 @@ test('leaving activate --tui with d asks the question of deactivate if there are
   await press('d', /m0 is in use/, /to run: _/);
 });
 
-async function changeMirrors(before: string[], after: string[]) {
+async function changeMirrors(words: string[], namesAfter: string[]) {
   const { directory, press, dashboard } = await open();
-  directory.names = () => (directory.ran.length === 0 ? before : after);
-  await press('p', /y: run/);
+  directory.names = () => namesAfter;
+  openAction(dashboard, directory.commands.read(words));
+  await press('', /y: run/);
   await press('y', /done: /);
   return dashboard;
 }
 
 test('the dashboard follows a mirror that a command has renamed', async () => {
-  const { watch, overview } = await changeMirrors(['m0', 'other'], ['other', 'm1']);
+  const { watch, overview } = await changeMirrors(['set', 'm0', 'name=m1'], ['other', 'm1']);
   expect([watch.source.name, overview]).toEqual(['m1', null]);
 });
 
 test('after a command has removed the mirror, the overview shows the others', async () => {
-  const { overview } = await changeMirrors(['m0', 'm1'], ['m1']);
+  const { overview } = await changeMirrors(['remove', 'm0'], ['m1']);
   expect(overview?.rows).toMatchObject([{ name: 'm1' }]);
 });
