@@ -76,7 +76,7 @@ export const command: Command = {
     },
   ],
   notes: [
-    'Activates the mirror if it is not active. While it is deactivated, restarted or upgraded, or after a crash, programs that use the device wait, up to a day, and see no error.',
+    'Activates the mirror if it is not active. While it is deactivated, restarted or upgraded, or after a crash, programs that use the device wait, up to a day, and see no error unless others write meanwhile.',
     "Needs root and the kernel's nbd driver. Otherwise nbdfuse provides a file instead of a block device; root can mount that with --mount, other users with `fuse2fs`.",
     '--mkfs first reads the whole mirror, and refuses unless that is all zeroes; --yes does not change this. It also refuses a mirror whose backups hold data. No other client is served meanwhile. After an interruption, repeat the command.',
     'The legs, the log, the state directory, swap space and mirrorctl itself must not be on the device. A block device follows `resize`; the file that is provided without root must be detached and attached again.',

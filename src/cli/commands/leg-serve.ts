@@ -54,7 +54,7 @@ export const command: Command = {
     },
     log: {
       metavar: 'URI',
-      help: 'serve only the machine that uses the mirror, according to its log at etcd://HOST,…',
+      help: 'serve only the machines that use the mirror, according to its log at etcd://HOST,…',
     },
     ...TLS_FLAGS,
     direct: { help: 'bypass the page cache (O_DIRECT); needs io_uring' },

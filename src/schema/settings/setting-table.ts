@@ -120,7 +120,7 @@ export const SETTINGS = {
   checksums: row(onOrOff, {
     default: false,
     flagOf: 'create',
-    help: 'keep a checksum of each 4 KiB, verify every read, and heal damaged blocks from another leg',
+    help: 'keep a checksum of each 4 KiB, verify reads, and heal damaged blocks from another leg',
     refuse: (isOn, { log, regionSizeBytes }) => {
       if (!isOn) return null;
       if (log.type === 'etcd') return 'machines that share a log in etcd cannot share checksums';
