@@ -31,7 +31,7 @@ const SILENT = new MirrorError(
   'LOG_UNREACHABLE',
   'no answer from etcd',
   {},
-  'etcdctl endpoint health',
+  'check the members of etcd, and the network',
 );
 
 async function run(port: MessagePort, { access, name, leaseSeconds }: SessionStart): Promise<void> {

@@ -171,6 +171,8 @@ export interface MonitorFacts extends Pick<MirrorStatus, 'hooks' | 'checkSchedul
   /** Why files of the mirror in the state directory cannot be read; see record-errors.ts. */
   readonly recordErrors: readonly MirrorError[];
   readonly interruptedRollback: MirrorError | null;
+  /** A rollback has begun to write. While it runs, that is no problem for the health. */
+  readonly isRollingBack?: boolean;
   /** The files whose content is neither readable nor in memory. */
   readonly unreadableFiles?: readonly UnreadableFile[];
 }

@@ -404,6 +404,7 @@ const hasCrashed = ({ plan, nodes }: InactiveObservation): boolean =>
 /** For a mirror without a problem. Empty: there is nothing to say. */
 export function quietHeadline(seen: Observation): string {
   if (seen.source === 'store') return hasCrashed(seen) ? CRASHED : 'The mirror is not active';
+  if (seen.isRollingBack) return 'A rollback is running';
   if (seen.store.completeLegs && seen.store.nodes.length === 0) return 'etcd is slow to answer';
   if (seen.injectedFaults.length > 0) return 'Faults are injected';
   return seen.definition.legs.length === 1 ? 'There is no second copy' : '';

@@ -298,7 +298,17 @@ export const PROBLEMS: readonly Problem[] = [
     step: 'remove the cause, then activate the mirror',
     source: 'store',
     health: 'unknown',
-    find: ({ plan }) => (plan.ok ? null : attentionTo(plan.error)),
+    find({ plan }) {
+      if (plan.ok) return null;
+      const { code, message, advice } = plan.error;
+      // Then another machine may be using it.
+      const isOfEtcd = code === 'LOG_UNREACHABLE' || code === 'LOG_NO_QUORUM';
+      return {
+        status: message,
+        action: advice,
+        headline: isOfEtcd ? 'etcd cannot be used' : undefined,
+      };
+    },
   },
   {
     id: 'leg-disconnected',

@@ -33,7 +33,7 @@ export function judgeSafety(seen: Observation): Safety {
   const lost = bytesIn(findLostBytes(seen));
   if (lost > 0)
     return { safety: 'lost', sentence: `Data is lost: ${formatBytes(lost)} cannot be read.` };
-  if (seen.interruptedRollback !== null) return atRisk(RISKS.rollback);
+  if (isHalfRolledBack(seen)) return atRisk(RISKS.rollback);
   if (seen.source === 'daemon' && areAllDeleted(seen.engine.inSync, seen.targets))
     return atRisk(RISKS.deleted);
   if (seen.source === 'store' && !seen.plan.ok && seen.canServe) return NOT_KNOWN;
@@ -46,6 +46,9 @@ export function judgeSafety(seen: Observation): Safety {
   const confirmed = legs.filter((leg) => isConfirmed(seen, leg));
   return confirmed.length === 0 ? NOT_KNOWN : { safety: 'safe', legs: confirmed };
 }
+
+const isHalfRolledBack = (seen: Observation): boolean =>
+  seen.interruptedRollback !== null || seen.isRollingBack === true;
 
 function isOutOfDate(seen: Observation): boolean {
   if (seen.source === 'store') return seen.silentDaemon !== null;
@@ -91,6 +94,7 @@ function completeWhileActive({ engine, legProblems }: ActiveObservation): readon
 
 /** The legs in which the next activation would find all writes. */
 function completeAtStart({
+  definition,
   plan,
   legs,
   canServe,
@@ -99,7 +103,9 @@ function completeAtStart({
   if (!plan.ok || !canServe) return [];
   const { primary, copyRegions } = plan.value;
   const intact = findIntactLegs(plan.value);
-  return syncState.inSync.filter(
+  // Before the first activation no state file lists the legs that are in sync.
+  const isNewAndEqual = !definition.hasRun && copyRegions === 0;
+  return (isNewAndEqual ? syncState.online : syncState.inSync).filter(
     (leg) =>
       legs[leg]?.cause === null && (leg === primary || copyRegions === 0 || intact.includes(leg)),
   );

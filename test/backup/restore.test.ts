@@ -70,13 +70,16 @@ test('until a rollback is complete, the mirror serves neither clients nor backup
   const { m, backup, old } = await changedMirror();
   let during: unknown;
   atSecondWrite(async (client) => {
-    during = [await m.mirror.connect().catch(String), (await m.mirror.status()).health];
+    during = [await m.mirror.connect().catch(String), await m.mirror.status()];
     client.close();
   });
   const library = await openMirror('m', { stateDir: m.mirror.stateDir });
   const options = { confirmed: true, backupFirst: true };
   const error = await library.rollBack(m.directory, options).catch((cause) => cause);
-  expect(during, error.message).toEqual([expect.stringContaining('rollback'), 'ok']);
+  expect(during, error.message).toMatchObject([
+    expect.stringContaining('rollback'),
+    { health: 'ok', verdict: { safety: 'at-risk' } },
+  ]);
   expect(error.hint).toContain(`backup rollback m ${m.directory} --at ${backup}`);
   await withoutClients(m);
   await m.do('deactivate m');

@@ -10,7 +10,7 @@
  */
 
 import { status } from '@grpc/grpc-js';
-import { command, step } from '../../core/advice.ts';
+import { type CommandWords, command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { sleep, within } from '../../io/timers.ts';
 import { checkAnswer } from '../rules/stored-values.ts';
@@ -186,7 +186,8 @@ export class EtcdClient {
       answers.slice(0, members.length).filter(Boolean).length || answers.filter(Boolean).length;
     if (count === 0) {
       const hint = [
-        step('is it running? etcdctl endpoint health'),
+        step('start etcd, or check the network'),
+        step('to test it: ', healthCommand(this.access)),
         step('with TLS, set ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY'),
         step('if etcd has moved, repeat `import` with its new address'),
       ];
@@ -197,7 +198,12 @@ export class EtcdClient {
     const hint =
       count < members.length
         ? 'start the others: more than half of all members must run'
-        : 'their disks or their network may be slow, or other members are down: etcdctl endpoint health --cluster';
+        : [
+            step(
+              'their disks or their network may be slow, or other members are down: ',
+              healthCommand(this.access),
+            ),
+          ];
     return new MirrorError('LOG_NO_QUORUM', message, { answering: count }, hint);
   }
 
@@ -361,4 +367,11 @@ export class EtcdWatch {
       })),
     );
   }
+}
+
+function healthCommand({ members, tls, isOfCluster }: EtcdAccess): CommandWords {
+  if (isOfCluster) return command`mirrorctl cluster status`;
+  const endpoints = members.map((member) => `${tls === null ? 'http' : 'https'}://${member}`);
+  // etcdctl refuses the flag --endpoints while this variable is set.
+  return command`env ${`ETCDCTL_ENDPOINTS=${endpoints.join()}`} etcdctl endpoint health`;
 }

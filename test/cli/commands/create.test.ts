@@ -513,3 +513,9 @@ describe('legs and logs of other mirrors', () => {
     expect((await bench.run('create', 'm0', 'a.img', 'c.img')).code).toBe(0);
   });
 });
+
+test('the verdict of a new mirror names both of its empty legs', async () => {
+  const bench = new Bench();
+  await bench.run('create', 'm0', 'a.img', 'b.img', '--size', '4M');
+  expect((await bench.run('status', 'm0')).out).toContain('safe on a.img and b.img.');
+});

@@ -48,7 +48,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   'legs-full': { remedy: 'Free space, then run `mirrorctl recovery resume m0`.' },
   'bytes-unreadable': {
     remedy:
-      'Bring back an offline leg, or write the bytes from a backup. `mirrorctl recovery skip m0` [gives them up](repairing.md#bad-sectors).',
+      'Bring back an offline leg, or write the bytes from a backup and run a check. `mirrorctl recovery skip m0` [gives them up](repairing.md#bad-sectors).',
   },
   'legs-deleted': {
     remedy:
@@ -57,7 +57,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   'leg-failed': {
     says: ['LEG is gone', 'LEG is offline', 'LEG is full'],
     remedy:
-      'For a dead disk, run `mirrorctl leg replace m0 LEG NEW`. Otherwise remove the cause, such as [a mount](repairing.md#if-a-leg-is-mounted); then `mirrorctl leg clear m0 LEG` brings back an offline leg, and `mirrorctl recovery resume m0` retries after errors.',
+      'For a dead disk, run `mirrorctl leg replace m0 LEG NEW`. Otherwise remove the cause, such as a stopped leg server or [a mount](repairing.md#if-a-leg-is-mounted); then `mirrorctl leg clear m0 LEG` brings back an offline leg, and `mirrorctl recovery resume m0` retries after errors.',
   },
   'leg-unusable': {
     says: ['LEG was changed from outside'],
@@ -65,6 +65,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
       'Put the leg back, or run `mirrorctl leg replace m0 LEG NEW`. `mirrorctl leg clear m0 LEG` brings back an offline leg, and overwrites a changed one.',
   },
   'activation-refused': {
+    says: ['etcd cannot be used'],
     remedy: 'Follow the advice of `status`; see [the causes](failures.md#at-an-activation).',
   },
   'leg-disconnected': {
