@@ -122,15 +122,6 @@ export function commandToRead({ path: file, offsetBytes }: LegPlace): string {
   return `losetup --find --show --read-only${offset} ${quoted(file)}`;
 }
 
-/** `b.img`, or `host2/b` for a URI. */
-export function shortName(leg: string): string {
-  if (!isNbdUri(leg)) return path.basename(leg);
-  const { host, pathname, searchParams } = new URL(leg);
-  // Exports without a name differ only in their sockets.
-  const socket = pathname.length > 1 ? null : searchParams.get('socket');
-  return socket === null ? `${host}${pathname}` : path.basename(socket);
-}
-
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
 }

@@ -10,7 +10,6 @@
 
 import { printable } from '../../core/printable.ts';
 import { formatBytes, formatCount, formatDuration, formatRegions } from '../../core/sizes.ts';
-import { shortName } from '../../legs/leg-address.ts';
 import type {
   CheckFinding,
   CheckReport,
@@ -19,6 +18,7 @@ import type {
 } from '../../schema/check-report.ts';
 import { countMismatches, unrepairedIn } from '../../schema/check-report.ts';
 import { formatOneLeg } from '../../schema/definition.ts';
+import { shortLegNames } from '../../schema/leg-names.ts';
 import type { DamageGroup } from '../../status/damage-problem.ts';
 import { actionForDamage, formatDamage, groupDamage } from '../../status/damage-problem.ts';
 import { localTimeOf } from '../../status/format-activity.ts';
@@ -36,7 +36,7 @@ export function describeDamage(
   name: string,
   report: CheckReport,
 ): (DamageGroup & { readonly title: string })[] {
-  const names = report.legs.map(shortName);
+  const names = namesOf(report.legs);
   return groupDamage(report.damage ?? []).map((group) => {
     return { ...group, title: printable(`${name}: ${formatDamage(group, names)}`) };
   });
@@ -104,10 +104,17 @@ function formatDifferences(found: number, left: number, since: string): string {
   return `the legs differ in ${formatRegions(left)}, and differed in ${formatCount(found - left)} more`;
 }
 
+/** A report has no offsets, so legs on one device are numbered. */
+function namesOf(paths: readonly string[]): string[] {
+  if (new Set(paths).size < paths.length) return paths.map((_, leg) => `leg ${leg}`);
+  return shortLegNames(paths.map((path) => ({ path, offsetBytes: 0 })));
+}
+
 function findingLines({ findings, legs, repairFrom }: CheckReport): string[] {
   if (findings.length === 0) return [];
-  const head = ['REGION', 'OFFSET', 'LENGTH', ...legs.map((leg) => printable(shortName(leg)))];
-  const source = shortName(legs[repairFrom ?? 0] ?? '');
+  const names = namesOf(legs);
+  const head = ['REGION', 'OFFSET', 'LENGTH', ...names.map(printable)];
+  const source = names[repairFrom ?? 0] ?? '';
   const rows = findings.map((finding) => findingRow(finding, legs.length, source));
   const numbers = ['right', 'right', 'right'] as const;
   const alignments = [...numbers, ...legs.map(() => 'left' as const), 'left' as const];

@@ -106,6 +106,11 @@ describe('of an active mirror', () => {
     expect((await (await benchWithEngine(unread)).bench.run('check', 'm0')).code).toBe(1);
   });
 
+  test('the columns of the result tell the legs apart', async () => {
+    const { bench } = await benchWithEngine({ ...FINISHED, legs: ['/d0/disk', '/d1/disk'] });
+    expect((await bench.run('check', 'm0')).out).toMatch(/LENGTH +d0\/disk +d1\/disk/);
+  });
+
   test('a repair that has skipped a known mismatch says so, and when to repeat it', async () => {
     const tally = { ...EMPTY_TALLY, compared: 9, skipped: 1 };
     const skipped = { ...FINISHED, tally, repairFrom: 0, differing: [3, 1] };
