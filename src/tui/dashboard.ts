@@ -26,6 +26,7 @@ import type { StateDirectory } from './state-directory.ts';
 import type { TerminalTraits } from './terminal/terminal-traits.ts';
 import { THEMES, type Theme } from './theme.ts';
 import { MAP_INTERVAL_MS, MirrorWatch, type Source } from './watch/mirror-watch.ts';
+import { damagedRegions } from './watch/region-counts.ts';
 
 const SLOW_MAP_INTERVAL_MS = 500;
 const MESSAGE_SECONDS = 6;
@@ -224,7 +225,7 @@ export class Dashboard {
     const { status } = this.watch.snapshot;
     const needs = {
       regionCount: status?.regionCount ?? columns * rows,
-      isCalm: status === null || (status.health === 'ok' && this.map.content !== 'machines'),
+      isCalm: status === null || (isMapPlain(status) && this.map.content !== 'machines'),
       usesGlyphs: depth === 0 || ascii,
       ...(status !== null &&
         this.showsMachines && { enlargedRows: findMachines(status).length + MACHINES_EXTRA_ROWS }),
@@ -367,6 +368,13 @@ export class Dashboard {
       },
     };
   }
+}
+
+/** A problem such as a failed backup leaves no trace in the map, so its events need the rows more. */
+function isMapPlain(status: MirrorStatus): boolean {
+  const { health, inSyncRegions, regionCount, mismatchedRegions } = status;
+  if (health === 'ok') return true;
+  return inSyncRegions === regionCount && !mismatchedRegions && damagedRegions(status).size === 0;
 }
 
 const SLIDER_SETTLE_MS = 400;

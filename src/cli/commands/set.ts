@@ -46,7 +46,19 @@ export const command: Command = {
   },
   changes: true,
   losesData: true,
-  dashboard: { label: 'Change settings', usual: ['SETTING'] },
+  dashboard: {
+    label: 'Change settings',
+    usual: ['SETTING'],
+    offers: ({ log }) => [
+      {},
+      log.type !== 'etcd' && {
+        label: 'Rename',
+        words: ['name='],
+        usual: ['SETTING'],
+        rank: 'last',
+      },
+    ],
+  },
   examples: [
     { words: 'mirrorctl set m0', does: 'list the settings of m0' },
     { words: 'mirrorctl set m0 direct=on check-every=7d', does: 'change two settings' },

@@ -1,6 +1,7 @@
 /** Makes actions of the advice in a status or an error. */
 
 import { type AdviceStep, describeAdvice } from '../../schema/status/advice-step.ts';
+import { isUnknown } from '../../schema/status/mirror-status.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { type Action, legWord, withLegsAs, wordsOf } from './action.ts';
 import type { Job } from './job.ts';
@@ -16,7 +17,7 @@ export function advisedActions(dashboard: Dashboard): readonly Action[] {
   const isInactive =
     connection === 'failed'
       ? watch.source.readStored === undefined
-      : status !== null && !status.active && !hasSilentDaemon;
+      : status !== null && !status.active && !isUnknown(status, 'active') && !hasSilentDaemon;
   if (advised.length > 0 || !isInactive) return advised;
   const activation = settings.directory?.commands.read(['activate', watch.source.name]);
   return activation ? [activation] : [];

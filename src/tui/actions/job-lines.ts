@@ -1,5 +1,6 @@
 /** The dialog of a job: what is lost, the command, its plan or output, and the keys. */
 
+import { quoted } from '../../core/printable.ts';
 import type { Dashboard } from '../dashboard.ts';
 import {
   BLANK,
@@ -10,7 +11,7 @@ import {
   wrapLine,
 } from '../overlays/dialog-lines.ts';
 import type { OverlayLine } from '../overlays/overlay.ts';
-import { formatCommand } from './action.ts';
+import { wordsOf } from './action.ts';
 import { remedyOf } from './advised-actions.ts';
 import type { Job } from './job.ts';
 
@@ -36,7 +37,7 @@ export function viewOf(job: Job, { width, height: room }: Size): JobView {
   const body = [
     ...(question === null ? [] : [...loss, BLANK]),
     ...(advice ? wrapLine(`Advised: ${advice}`, width, 'faint') : []),
-    ...wrapLine(`$ ${formatCommand(action)}`, width, 'command'),
+    ...wrapLine(`$ mirrorctl ${wordsOf(action).map(quoted).join(' ')}`, width, 'command'),
     ...(stage === 'planned' ? wrapLine('The plan, from a dry run:', width, 'faint') : []),
     ...(stage === 'planning' ? [] : job.lines).flatMap((line) =>
       wrapLine(line, width, line.startsWith('mirrorctl: ') ? 'bad' : 'plain'),

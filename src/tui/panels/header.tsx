@@ -38,7 +38,8 @@ export function Header({ dashboard }: { readonly dashboard: Dashboard }) {
   const mode = formatMode(dashboard);
   const program = columns < WIDE_COLUMNS ? '' : PROGRAM;
   const name = ` ${truncateStart(status?.name ?? source.name, Math.floor(columns / 4))}`;
-  const condition = status === null ? CONNECTING : conditionOf(status, stored !== null);
+  const unanswered = snapshot.connection === 'failed' ? NOT_KNOWN : CONNECTING;
+  const condition = status === null ? unanswered : conditionOf(status, stored !== null);
   const otherWidth = program.length + name.length + condition.text.length + mode.length + 6;
   return (
     <Text wrap="truncate">
@@ -63,6 +64,7 @@ export function Header({ dashboard }: { readonly dashboard: Dashboard }) {
   );
 }
 
+const NOT_KNOWN = { text: 'UNKNOWN', meaning: 'faint' } as const;
 const CONNECTING = { text: 'connecting to the engine', meaning: 'faint' } as const;
 
 interface LastAliveProps {
@@ -193,11 +195,12 @@ function fitNotes(notes: readonly string[], width: number): string {
   return text === '' || widthOf(text) <= width ? text : fitNotes(notes.slice(0, -1), width);
 }
 
-const WHY = ['   Press w for details.', '   Press w', ' (w)'];
-const DO_IT = ['   Press ! to do it, w for details.', '   Press !', ' (!)'];
+const WHY = ['   Press w for details.', '   Press w', ' key w'];
+const DO_IT = ['   Press ! to do it, w for details.', '   Press !', ' key !'];
 
-const hasAction = (dashboard: Dashboard): boolean =>
-  dashboard.canChangeMirror && advisedActions(dashboard).length > 0;
+/** The command that `!` opens. */
+const advisedCommand = (dashboard: Dashboard): string | undefined =>
+  dashboard.canChangeMirror ? advisedActions(dashboard)[0]?.command : undefined;
 
 function alertOf(dashboard: Dashboard): AlertText {
   const { connectionError, status, at, alarmSince } = dashboard.watch.snapshot;
@@ -205,7 +208,7 @@ function alertOf(dashboard: Dashboard): AlertText {
     const { message, hint } = connectionError;
     const answer = verdictOfFailure(message, dashboard.layout.columns - 1);
     const notes = status === null ? [] : ['this is its last known state'];
-    const keys = hasAction(dashboard) ? DO_IT : WHY;
+    const keys = advisedCommand(dashboard) ? DO_IT : WHY;
     return { meaning: 'bad', answer, notes, step: hint || message, keys };
   }
   if (status === null) return { meaning: 'faint', answer: '', notes: [], step: '', keys: [] };
@@ -244,11 +247,11 @@ function describeClients(status: ShownStatus): string {
 /** `!` takes the first step of the advice that needs no other program. */
 function keysFor(dashboard: Dashboard, status: MirrorStatus): readonly string[] {
   const { advice, attention, activity } = status;
-  const canAct = hasAction(dashboard);
-  if (attention.status === '') return canAct ? ['   Press ! to activate it.', ' (!)'] : [];
-  if (canAct && advice[0]?.command === null)
-    return ['   Press ! for another way, w for details.', ...WHY];
-  if (canAct) return DO_IT;
+  const command = advisedCommand(dashboard);
+  if (attention.status === '') return command ? ['   Press ! to activate it.', ' key !'] : [];
+  if (command && advice[0]?.command === null)
+    return [`   Or press ! for ${command}, w for details.`, `   Or ! for ${command}`, ...WHY];
+  if (command) return DO_IT;
   const canPause = dashboard.canChangeMirror && activity === 'recovering';
   return canPause ? ['   Press p to pause, w for details.', ...WHY] : WHY;
 }

@@ -258,7 +258,8 @@ function columnsFor(panelWidth: number, { legs, checksums }: MirrorStatus): read
     .filter(({ title }) => title !== 'BAD BLOCKS' || checksums !== null)
     .map((column) => (column.title === 'STATE' ? { ...column, width: stateWidth } : column));
   const fitting = new Set<string>();
-  let width = panelWidth - BRANCH_WIDTH - 1 - PATH_WIDTH_MIN;
+  const nameWidth = Math.min(panelWidth / 2, Math.max(...shortLegNames(legs).map(widthOf)));
+  let width = panelWidth - BRANCH_WIDTH - 1 - Math.max(PATH_WIDTH_MIN, nameWidth);
   for (const title of PRIORITIES) {
     width -= columns.find((column) => column.title === title)?.width ?? 0;
     if (width < 0) break;

@@ -15,6 +15,7 @@
  * A running engine, a recording and a log on disk are sources that answer the same requests.
  */
 
+import { command, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { printableValue } from '../../core/printable.ts';
 import type { ControlAnswer, ControlRequest } from '../../daemon/control/protocol/messages.ts';
@@ -187,6 +188,7 @@ export class MirrorWatch {
   }
 
   async #pollStatus(connection: EngineConnection): Promise<void> {
+    this.#expireLater();
     try {
       const known = this.#counters === null ? [] : this.#next.events;
       const since = known.at(-1)?.number ?? 0;
@@ -205,6 +207,19 @@ export class MirrorWatch {
     } catch (error) {
       await this.#reconnect(connection, error);
     }
+  }
+
+  /** A source may take long to fail, for example through etcd. Its last status must not reassure meanwhile. */
+  #expireLater(): void {
+    const last = this.#next;
+    if (this.source.kind !== 'live' || last.connection !== 'open') return;
+    this.#startTimer(TRANSITION_SECONDS * 1000, () => {
+      if (this.#next !== last) return;
+      const { name } = this.source;
+      const hint = [step('to see what can be done: ', command`mirrorctl status ${name}`)];
+      const message = `the daemon of ${name} does not answer`;
+      this.#showFailure(new MirrorError('ENGINE_UNREACHABLE', message, {}, hint));
+    });
   }
 
   #updateSnapshot(

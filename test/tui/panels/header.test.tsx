@@ -95,7 +95,10 @@ test('the alert shows the verdict, for how long it has lasted, and its step', ()
 
 test.each([
   ['Press ! to do it, w for details.', troubled(GONE, step('', CLEAR))],
-  ['Press ! for another way, w for details.', troubled(GONE, step('put it back'), step('', CLEAR))],
+  [
+    'Or press ! for leg clear, w for details.',
+    troubled(GONE, step('put it back'), step('', CLEAR)),
+  ],
   ['Press p to pause, w for details.', { ...troubled(GONE), ...RECOVERING }],
 ])('the alert names the key: %s', (keys, status) => {
   const [, line] = alertOf({ status }, { directory: new ScriptedDirectory([]) });
@@ -128,7 +131,7 @@ test('the longest verdict and step leave room for the key in 80 columns', () => 
   const [text, next] = ['t'.repeat(TEXT_COLUMNS_MAX), 's'.repeat(STEP_COLUMNS_MAX)];
   const dashboard = dashboardIn({ status: troubled(text, step(next)), alarmSince: 0.001 });
   dashboard.resize(80, 24);
-  expect(textOf(<Alert dashboard={dashboard} />)).toBe(` ${text}\n -> ${next} (w)`);
+  expect(textOf(<Alert dashboard={dashboard} />)).toBe(` ${text}\n -> ${next} key w`);
 });
 
 test('the alert shows why the engine does not answer', () => {
@@ -150,4 +153,11 @@ test('a message does not hide the problem', () => {
 test('the header of a healthy mirror has the age of its last backup', () => {
   const backup = { lastSuccess: { ageSeconds: 7200 }, failures: [], running: true };
   expect(alertOf({ status: { backup } })[0]).toContain('backup 2 hours ago, job running');
+});
+
+test('a mirror that may be active on another machine is not offered an activation', () => {
+  const status = { active: false, unknown: ['active'] };
+  expect(advisedActions(dashboardIn({ status }, { directory: new ScriptedDirectory([]) }))).toEqual(
+    [],
+  );
 });

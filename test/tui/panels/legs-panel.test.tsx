@@ -78,3 +78,8 @@ test.each([60, 120])('wide characters in a path keep the columns at a width of %
   const [one, other] = rows.map((row) => row.replaceAll(/[日本]/g, '..').indexOf('alive'));
   expect(other).toBe(one);
 });
+
+test('a narrow panel drops a column rather than cut what tells the legs apart', () => {
+  const legs = RUNNING.legs.map((leg) => ({ ...leg, path: `/mnt/d${leg.index}/disk.img` }));
+  expect(linesOf(dashboardIn({ status: { legs } }), 38).join()).toMatch(/d0\/disk.*d1\/disk/);
+});

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { MirrorWatch } from '../../../src/tui/watch/mirror-watch.ts';
+import { VirtualTime } from '../../../src/tui/watch/virtual-time.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { ScriptedEngine } from '../scripted-engine.ts';
 
@@ -15,4 +16,21 @@ test('the age of a problem is that of its alert, not that of the watch', async (
   watch.start();
   await expect.poll(() => watch.snapshot.connection, WAIT_LIMIT).toBe('open');
   expect(Math.round((watch.snapshot.at - watch.snapshot.alarmSince) / 3600)).toBe(5);
+});
+
+test('a status expires while its source hangs, and returns with the next answer', async () => {
+  const [engine, time] = [new ScriptedEngine(8), new VirtualTime()];
+  let gate = Promise.resolve();
+  const ask = (request) => gate.then(() => engine.ask(request));
+  const source = { name: 'm0', kind: 'live', open: () => ({ ask, close() {} }) };
+  const watch = new MirrorWatch(source, time.now, time.setTimer);
+  const safetyAfter = (seconds) =>
+    time.run(seconds).then(() => watch.snapshot.status.verdict.safety);
+  watch.start();
+  expect(await safetyAfter(10)).toBe('safe');
+  const hang = Promise.withResolvers();
+  gate = hang.promise;
+  expect(await safetyAfter(7)).toBe('unknown');
+  hang.resolve();
+  expect(await safetyAfter(1)).toBe('safe');
 });
