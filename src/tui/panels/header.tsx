@@ -108,6 +108,9 @@ interface ProgressProps {
 /** A bar, and as many of the values as fit beside it. */
 function Progress({ dashboard, status, snapshot, width }: ProgressProps) {
   const share = doneShare(status.recovery);
+  // A full bar would reassure beside a problem that recovery does not solve.
+  if (share === 1 && status.health !== 'ok')
+    return <Text>{`  ${formatClientLatency(snapshot)}`}</Text>;
   const speed =
     status.activity === 'recovering'
       ? [
@@ -115,7 +118,7 @@ function Progress({ dashboard, status, snapshot, width }: ProgressProps) {
           `${formatEta(status.recovery.etaSeconds)} left`,
         ]
       : [];
-  const done = formatPercent(share) + (share === 1 && status.health === 'ok' ? ' in sync' : '');
+  const done = formatPercent(share) + (share === 1 ? ' in sync' : '');
   const [text = ''] = [speed, speed.slice(1), []]
     .map((shown) => ['', done, ...shown, formatClientLatency(snapshot)])
     .map((values) => values.join('  '))
@@ -195,8 +198,8 @@ function fitNotes(notes: readonly string[], width: number): string {
   return text === '' || widthOf(text) <= width ? text : fitNotes(notes.slice(0, -1), width);
 }
 
-const WHY = ['   Press w for details.', '   Press w', ' key w'];
-const DO_IT = ['   Press ! to do it, w for details.', '   Press !', ' key !'];
+const WHY = ['   Press w for details.', '   Press w', '  [w]'];
+const DO_IT = ['   Press ! to do it, w for details.', '   Press !', '  [!]'];
 
 /** The command that `!` opens. */
 const advisedCommand = (dashboard: Dashboard): string | undefined =>
@@ -213,7 +216,7 @@ function alertOf(dashboard: Dashboard): AlertText {
   }
   if (status === null) return { meaning: 'faint', answer: '', notes: [], step: '', keys: [] };
   const { text, step } = status.verdict;
-  const lasted = alarmSince === null ? [] : [`for ${formatElapsed(at - alarmSince)}`];
+  const lasted = alarmSince === null ? [] : [`noticed ${formatElapsed(at - alarmSince)} ago`];
   return {
     meaning: meaningOfVerdict(status),
     answer: text,
@@ -248,7 +251,7 @@ function describeClients(status: ShownStatus): string {
 function keysFor(dashboard: Dashboard, status: MirrorStatus): readonly string[] {
   const { advice, attention, activity } = status;
   const command = advisedCommand(dashboard);
-  if (attention.status === '') return command ? ['   Press ! to activate it.', ' key !'] : [];
+  if (attention.status === '') return command ? ['   Press ! to activate it.', '  [!]'] : [];
   if (command && advice[0]?.command === null)
     return [`   Or press ! for ${command}, w for details.`, `   Or ! for ${command}`, ...WHY];
   if (command) return DO_IT;

@@ -88,7 +88,9 @@ const CLEAR = command`mirrorctl leg clear m0 1`;
 
 test('the alert shows the verdict, for how long it has lasted, and its step', () => {
   expect(alertOf({ status: troubled(GONE, step('put it back')), alarmSince: 0.001 })).toEqual([
-    expect.stringMatching(/^ b\.img is gone\. All data is safe on a\.img\. {2}for \d+ (s|min|h)$/),
+    expect.stringMatching(
+      /^ b\.img is gone\. All data is safe on a\.img\. {2}noticed \d+ (s|min|h) ago$/,
+    ),
     ' -> put it back   Press w for details.',
   ]);
 });
@@ -131,7 +133,7 @@ test('the longest verdict and step leave room for the key in 80 columns', () => 
   const [text, next] = ['t'.repeat(TEXT_COLUMNS_MAX), 's'.repeat(STEP_COLUMNS_MAX)];
   const dashboard = dashboardIn({ status: troubled(text, step(next)), alarmSince: 0.001 });
   dashboard.resize(80, 24);
-  expect(textOf(<Alert dashboard={dashboard} />)).toBe(` ${text}\n -> ${next} key w`);
+  expect(textOf(<Alert dashboard={dashboard} />)).toBe(` ${text}\n -> ${next}  [w]`);
 });
 
 test('the alert shows why the engine does not answer', () => {
@@ -160,4 +162,8 @@ test('a mirror that may be active on another machine is not offered an activatio
   expect(advisedActions(dashboardIn({ status }, { directory: new ScriptedDirectory([]) }))).toEqual(
     [],
   );
+});
+
+test('the header has no full bar beside a problem', () => {
+  expect(headerOf({ status: { health: 'degraded' } })).toMatch(/DEGRADED {2}latency/);
 });
