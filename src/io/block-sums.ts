@@ -6,7 +6,7 @@
  * one sum.
  *
  * The CRC comes from the fastest library that is installed. For blocks of 4 KiB the call can cost
- * more than the CRC; docs/performance.md has the times.
+ * more than the CRC.
  */
 
 import { createRequire } from 'node:module';
