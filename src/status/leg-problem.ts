@@ -254,7 +254,7 @@ export function actionAfterDisconnect(
   return lacksEtcd
     ? [step('let its server use etcd again'), step(`then ${quoted(path)} returns by itself`)]
     : [
-        step(`check its server and network; then ${quoted(path)} returns by itself`),
+        step(`check its server and network, then ${quoted(path)} returns by itself`),
         step('to use what is there now: ', command`mirrorctl leg clear ${mirror} ${index}`),
         ...actionIfMoved(mirror),
       ];

@@ -9,7 +9,7 @@ import { findCommand } from '../../src/cli/main.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 
 const QUOTED = /\\.|'[^']*'/gs;
-const PROGRAM = /(?<=^|: |then )(mirrorctl|systemctl|kill|losetup|truncate|chown|rm) /;
+const PROGRAM = /(?<=^|: |then )(mirrorctl|systemctl|kill|losetup|truncate|chown|rm|env) /;
 const PLACEHOLDER = /^(LEG|NEW|PATH|PLACE|SIZE)$/;
 
 export async function expectStepsOfText({ attention, advice }: MirrorStatus): Promise<void> {
