@@ -94,11 +94,15 @@ function listWords(words: readonly string[]): string {
 }
 
 /** The first step of the advice, if it fits. A command is never shortened, so that it works as printed. */
-export function firstStep([first]: readonly AdviceStep[], legs: Legs): string | null {
+export function firstStep(
+  [first]: readonly AdviceStep[],
+  legs: Legs,
+  columnsMax: number = STEP_COLUMNS_MAX,
+): string | null {
   if (first === undefined) return null;
   const commands = first.text.slice(first.sentence.length);
   const step = printable(withShortNames(first.sentence, legs) + commands);
-  return widthOf(step) <= STEP_COLUMNS_MAX ? step : null;
+  return widthOf(step) <= columnsMax ? step : null;
 }
 
 interface EarlierStatus {

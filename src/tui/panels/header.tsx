@@ -4,6 +4,7 @@ import { Text } from 'ink';
 import { formatPeriod } from '../../core/sizes.ts';
 import { widthOf } from '../../core/text-width.ts';
 import type { MirrorStatus, ShownStatus } from '../../schema/status/mirror-status.ts';
+import { firstStep, STEP_COLUMNS_MAX } from '../../schema/status/verdict.ts';
 import { localTimeOf } from '../../status/format-activity.ts';
 import { formatAttached, formatNodes } from '../../status/format-peers.ts';
 import { advisedActions } from '../actions/advised-actions.ts';
@@ -221,9 +222,18 @@ function alertOf(dashboard: Dashboard): AlertText {
     meaning: meaningOfVerdict(status),
     answer: text,
     notes: status.attention.status === '' ? describeCheckAndHooks(status) : lasted,
-    step: step || describeClients(status),
+    step: findLongStep(status, dashboard.layout.columns) ?? (step || describeClients(status)),
     keys: keysFor(dashboard, status),
   };
+}
+
+/** The step of the verdict is made for so many columns. */
+const VERDICT_COLUMNS = 80;
+
+/** An advised command that is too long for the verdict, if this terminal has room for it. */
+function findLongStep({ advice, legs }: MirrorStatus, columns: number): string | null {
+  if (!advice[0]?.commands.length || firstStep(advice, legs) !== null) return null;
+  return firstStep(advice, legs, STEP_COLUMNS_MAX + columns - VERDICT_COLUMNS);
 }
 
 /** The most urgent comes first. */
