@@ -97,7 +97,9 @@ async function maintain(user: User) {
   await user.expectStatus({ sizeBytes: 6 * MIB, spares: [{}], inSyncRegions: 12 });
   await user.writeAndCompare(2 * MIB);
   await user.run('aback up\rbackups\r\r', /backup create m backups/);
-  await user.run('arestore\rbackups\rrestored.img\r\r', /would restore/);
+  // Once the status has the backup, the form is filled with its directory.
+  await user.press('', /last backup +(just now|\d)/);
+  await user.run('arestore\r\rrestored.img\r\r', /would restore/);
   user.expectData('restored.img');
 }
 
