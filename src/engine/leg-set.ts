@@ -91,6 +91,13 @@ export class LegSet {
     if (isCertain) this.#certainlyLostAt[leg] = this.#cacheLosses;
   }
 
+  /** `leg` inherits the certain losses of the primary, because recovery may have copied them to it. */
+  setPrimary(leg: LegIndex): void {
+    const lostAt = this.#certainlyLostAt;
+    lostAt[leg] = Math.max(lostAt[leg] ?? 0, lostAt[this.primary] ?? 0);
+    this.primary = leg;
+  }
+
   /**
    * The number of cache losses of all legs so far; a point in time for `legsWithCacheLossSince`.
    */

@@ -178,7 +178,7 @@ export class Members {
     const { legs, syncMap, trust } = this.#state;
     const [previous, regions] = [legs.primary, syncMap.outOfSyncCount(leg)];
     trust.takeOver(leg);
-    legs.primary = leg;
+    legs.setPrimary(leg);
     this.#noteReaders();
     const event = { event: 'primaryMoved', leg, ...(regions > 0 && { regions }) } as const;
     this.#state.emit({ kind: 'event', event });

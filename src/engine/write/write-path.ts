@@ -445,8 +445,8 @@ export class WritePath {
   }
 
   /**
-   * True if the primary may have lost the write in a failed flush. The error of that flush covers
-   * only writes that were acknowledged before it.
+   * True if this or an earlier primary may have lost the write in a failed flush. The error of that
+   * flush covers only writes that were acknowledged before it.
    */
   #mayBeLost({ cacheLossesAtStart }: WriteRequest): boolean {
     const { legs } = this.#state;
