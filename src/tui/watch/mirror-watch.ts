@@ -113,6 +113,8 @@ export class MirrorWatch {
   #mapped: StoredState | null = null;
   /** Becomes `snapshot` unless the watch is frozen. */
   #next: Snapshot;
+  /** How long `readStored` took last. A silent leg delays each call, and the status tells of it. */
+  #readSeconds = 0;
   #isFrozen = false;
   readonly #setTimer: SetTimer;
   readonly #cancelTimers = new Set<() => void>();
@@ -212,12 +214,13 @@ export class MirrorWatch {
   /** A source may take long to fail, for example through etcd. Its last status must not reassure meanwhile. */
   #expireLater(): void {
     const last = this.#next;
-    if (this.source.kind !== 'live' || last.connection !== 'open') return;
-    this.#startTimer(TRANSITION_SECONDS * 1000, () => {
+    if (this.source.kind !== 'live' || !['open', 'stored'].includes(last.connection)) return;
+    const usualSeconds = last.stored === null ? 0 : this.#readSeconds;
+    this.#startTimer((usualSeconds + TRANSITION_SECONDS) * 1000, () => {
       if (this.#next !== last) return;
       const { name } = this.source;
       const hint = [step('to see what can be done: ', command`mirrorctl status ${name}`)];
-      const message = `the daemon of ${name} does not answer`;
+      const message = `the ${last.stored === null ? 'daemon' : 'storage'} of ${name} does not answer`;
       this.#showFailure(new MirrorError('ENGINE_UNREACHABLE', message, {}, hint));
     });
   }
@@ -271,9 +274,11 @@ export class MirrorWatch {
     const failure = expected(error);
     connection.close();
     this.#connection = null;
+    const askedAt = this.now;
     const stored = this.source.readStored
       ? await this.source.readStored().catch(expected)
       : failure;
+    this.#readSeconds = this.now - askedAt;
     if (this.#isClosed) return;
     if (stored instanceof MirrorError) this.#showFailure(stored);
     else if (stored !== null) this.#showStored(stored);
@@ -354,7 +359,7 @@ function withoutEngine(status: MirrorStatus): MirrorStatus {
     active: false,
     pid: null,
     health: 'unknown',
-    verdict: unknownVerdict('The daemon has ended'),
+    verdict: unknownVerdict('The status cannot be read'),
     activity: 'idle',
     keptRegions: null,
     recoveringRegions: 0,

@@ -1,4 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
+import { MirrorError } from '../../../src/core/errors.ts';
+import { RegionBitset } from '../../../src/engine/log/region-bitset.ts';
 import { MirrorWatch } from '../../../src/tui/watch/mirror-watch.ts';
 import { VirtualTime } from '../../../src/tui/watch/virtual-time.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
@@ -34,3 +36,25 @@ test('a status expires while its source hangs, and returns with the next answer'
   hang.resolve();
   expect(await safetyAfter(1)).toBe('safe');
 });
+
+test.each([0, 8])(
+  'an inactive status that took %d s expires only when its store hangs',
+  async (seconds) => {
+    const time = new VirtualTime();
+    const { status } = await new ScriptedEngine(8, { active: false }).ask({ ask: 'status' });
+    const stored = { status, events: [], outlook: {}, inSync: new RegionBitset(8), differing: [] };
+    let delayMs = seconds * 1000;
+    const readStored = () => new Promise((done) => time.setTimer(delayMs, () => done(stored)));
+    const ask = () => Promise.reject(new MirrorError('ENGINE_UNREACHABLE', 'not active'));
+    const source = { name: 'm0', kind: 'live', open: () => ({ ask, close() {} }), readStored };
+    const watch = new MirrorWatch(source, time.now, time.setTimer);
+    const shown = new Set();
+    watch.onChange = () => shown.add(watch.snapshot.status.verdict.safety);
+    watch.start();
+    await time.run(30);
+    expect([...shown]).toEqual(['safe']);
+    delayMs = 3_600_000;
+    await time.run(2 * seconds + 7);
+    expect([...shown]).toEqual(['safe', 'unknown']);
+  },
+);
