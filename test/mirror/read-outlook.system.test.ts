@@ -133,6 +133,16 @@ test('reading an inactive mirror changes no file, and lets no command fail', asy
   expect(await source.readStored()).toBe(null);
 });
 
+test('the map shows no region in sync when all legs are gone, although the log is clean', async () => {
+  const m = await create();
+  const isInSync = async () => (await sourceOf(m).readStored()).inSync.bytes.some(Boolean);
+  const [first, second] = (await m.status()).legs;
+  fs.rmSync(second.path);
+  expect(await isInSync()).toBe(true);
+  fs.rmSync(first.path);
+  expect(await isInSync()).toBe(false);
+});
+
 test('formats without a forecast examine no leg, so they do not wait for one that hangs', async () => {
   const m = await create();
   const socket = path.join(m.directory, 'leg.nbd');

@@ -20,7 +20,9 @@ export async function readStoredState(mirror: Mirror): Promise<StoredState | nul
   const logBits = readStoredBits(facts);
   const planned = attempt(facts.readCleanRegions);
   const count = regionCount(status.regionCount);
+  const hasLeg = status.health !== 'failed' || status.legs.some(({ cause }) => cause === null);
   const unplanned = logBits?.regionCount === count ? logBits : new RegionBitset(count);
+  const clean = planned.ok ? planned.value : unplanned;
   const waits = status.waiting && { next: `waits ${status.waiting.reason}`, isRefused: false };
   return {
     status,
@@ -28,7 +30,7 @@ export async function readStoredState(mirror: Mirror): Promise<StoredState | nul
     outlook: { ...outlook, ...waits },
     readAtMs: mirror.caller.now().getTime(),
     logBits,
-    inSync: planned.ok ? planned.value : unplanned,
+    inSync: hasLeg ? clean : new RegionBitset(count),
     differing: readCheckFile(mirror.paths, facts.definition).report?.differing ?? [],
   };
 }

@@ -15,7 +15,7 @@ export interface StoredState {
   readonly readAtMs: number;
   /** The clean bits of the log; null: it has none, or they cannot be read. */
   readonly logBits: RegionBitset | null;
-  /** The regions that the next activation does not copy; without a plan, those that are clean. */
+  /** The regions that the next activation does not copy; without a plan, those that are clean. None without a leg. */
   readonly inSync: RegionBitset;
   /** As in the report of a check: `[first, count, first, count, …]`. */
   readonly differing: readonly number[];
