@@ -61,12 +61,19 @@ function startJob(dashboard: Dashboard, action: Action, form: Form | null): void
   dashboard.showOverlay(overlay);
 }
 
-/** A refusal leads back to the form, and a result of one line needs no dialog. */
 function showEnd(dashboard: Dashboard, overlay: OverlayOf<'job'>): void {
+  const { job } = overlay;
+  if (job.stage === 'done' && job.action.changes) followMirror(dashboard, job.action);
+  const shown = dashboard.overlay;
+  if (shown === overlay) showResult(dashboard, overlay);
+  // Even a short result stays open then, and takes the key that was meant for the question.
+  else if (shown?.kind === 'choice' && shown.about === job) dashboard.showOverlay(overlay);
+}
+
+/** A refusal leads back to the form, and a result of one line needs no dialog. */
+function showResult(dashboard: Dashboard, overlay: OverlayOf<'job'>): void {
   const { job, form } = overlay;
   const { action, stage, lines } = job;
-  if (stage === 'done' && action.changes) followMirror(dashboard, action);
-  if (dashboard.overlay !== overlay) return;
   const last = printable(lines.at(-1) ?? '');
   const [, error] = /^mirrorctl: (.*)/.exec(last) ?? [];
   const short = formatSentence(last, dashboard.watch.snapshot.status);
@@ -149,6 +156,7 @@ function stop(dashboard: Dashboard, overlay: OverlayOf<'job'>): void {
     dashboard.showOverlay({
       kind: 'choice',
       title: `${job.action.label}: stop it half done?`,
+      about: job,
       paragraphs: [halfDone],
       choices: [{ keys: ['s'], label: 'stop it now', run }],
       otherwise: { label: 'let it finish', run: back },

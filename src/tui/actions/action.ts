@@ -24,6 +24,8 @@ export interface Field {
   readonly max: number;
   /** A switch that is on has the value `ON`. */
   readonly values: readonly string[];
+  /** Values that the status suggests. They replace those of the shell's completion. */
+  readonly suggestions?: readonly string[];
 }
 
 export const ON = 'yes';
@@ -90,14 +92,17 @@ export function mirrorOf({ fields }: Action): string | undefined {
   return fields.find(({ key }) => key === 'NAME')?.values[0];
 }
 
-/** Fills an empty directory of backups with that of `backup-to`, or of the last backup. */
+/** Fills an empty directory of backups with that of `backup-to` or the last backup, and suggests the standbys. */
 export function withKnownValues(action: Action, status: MirrorStatus | null): Action {
-  const { directory, lastSuccess } = status?.backup ?? {};
-  const known = directory ?? lastSuccess?.directory;
-  if (known === undefined || (mirrorOf(action) ?? status?.name) !== status?.name) return action;
-  const fields = action.fields.map((field) =>
-    field.kind === 'backups' && field.values.length === 0 ? { ...field, values: [known] } : field,
-  );
+  if (status === null || (mirrorOf(action) ?? status.name) !== status.name) return action;
+  const known = status.backup?.directory ?? status.backup?.lastSuccess?.directory;
+  const standbys = [...new Set(status.standbys.map(({ host }) => host))];
+  const fields = action.fields.map((field) => {
+    if (action.command === 'move' && field.key === 'HOST')
+      return { ...field, suggestions: standbys };
+    const isEmpty = field.kind === 'backups' && field.values.length === 0;
+    return isEmpty && known !== undefined ? { ...field, values: [known] } : field;
+  });
   return { ...action, fields };
 }
 

@@ -71,7 +71,10 @@ export class Form {
 
   get candidates(): readonly Candidate[] {
     const list = this.#list;
-    if (!this.offersList) return this.#completions;
+    const suggested = this.focus?.field.suggestions
+      ?.filter((value) => value.startsWith(this.#typed))
+      .map((value) => ({ value, detail: '' }));
+    if (!this.offersList) return suggested ?? this.#completions;
     return typeof list === 'string' ? [] : list;
   }
 

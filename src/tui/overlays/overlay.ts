@@ -54,6 +54,8 @@ export type Overlay =
       /** What is at stake. */
       readonly paragraphs: readonly string[];
       readonly choices: readonly Choice[];
+      /** The question ends with this job. */
+      readonly about?: Job;
       /** For any other key. It loses nothing, and its label says what goes on. */
       readonly otherwise: { readonly label: string; readonly run?: () => void };
     }

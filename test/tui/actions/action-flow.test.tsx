@@ -1,4 +1,5 @@
 /** Forms, plans, questions and results on 80x24, with the command table and scripted commands. */
+
 import { expect, test, vi } from 'vitest';
 import { type Advice, command, retry, step } from '../../../src/core/advice.ts';
 import { describeAdvice } from '../../../src/schema/status/advice-step.ts';
@@ -7,6 +8,7 @@ import { quitChoice } from '../../../src/tui/overlays/quit-questions.ts';
 import { availableCommands } from '../../../src/tui/terminal/key-commands.ts';
 import { pressKey } from '../../../src/tui/terminal/keyboard.ts';
 import { handleMouse } from '../../../src/tui/terminal/mouse.ts';
+import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { dashboardIn, renderApp } from '../render-dashboard.tsx';
 import { ScriptedDirectory } from '../scripted-directory.ts';
 import { ScriptedEngine } from '../scripted-engine.ts';
@@ -302,6 +304,28 @@ test('Esc, Ctrl-C and q ask before they stop a rollback, also if they are repeat
   expect([job.isCancelled, quit.mock.calls]).toEqual([false, []]);
   await press('\x1b', /stop it now/);
   await press('s', /cancelled/);
+});
+
+test('the result replaces the question whether to stop a command that has ended', async () => {
+  const work = Promise.withResolvers();
+  const { press, dashboard } = await open({ canRun: work.promise }, [], BACKED_UP);
+  await press('aroll back\r\r\r', /y: run/);
+  await press('y', /esc: stop it/);
+  await press('\x1b', /stop it now/);
+  const [{ job }] = dashboard.jobs;
+  work.resolve();
+  await expect.poll(() => job.hasEnded, WAIT_LIMIT).toBe(true);
+  expect(dashboard.overlay.kind).toBe('job');
+  await press('', /done: backup rollback/);
+});
+
+test('the form of move offers each machine that stands by once', async () => {
+  const standbys = ['host2', 'host3', 'host3'].map((host, node) => ({ node: `${node}`, host }));
+  const { press, dashboard } = await open({}, [], { standbys });
+  await press('amove to a standby\r', /host: _/);
+  expect(dashboard.overlay.form.candidates.map(({ value }) => value)).toEqual(['host2', 'host3']);
+  await press('\t', /\$ mirrorctl move m0 host2/);
+  await press('\t', /\$ mirrorctl move m0 host3/);
 });
 
 test('leaving activate --tui with d asks the question of deactivate if there are clients', async () => {
