@@ -255,7 +255,10 @@ export function actionAfterDisconnect(
     ? [step('let its server use etcd again'), step(`then ${quoted(path)} returns by itself`)]
     : [
         step(`check its server and network, then ${quoted(path)} returns by itself`),
-        step('to use what is there now: ', command`mirrorctl leg clear ${mirror} ${index}`),
+        step(
+          'if the server is back with other data: ',
+          command`mirrorctl leg clear ${mirror} ${index}`,
+        ),
         ...actionIfMoved(mirror),
       ];
 }
