@@ -83,7 +83,7 @@ export function removeAttachment(paths: StatePaths, name: string): void {
     attachmentRecord.remove(paths, name);
     return null;
   };
-  // Without the lock, a change in progress would bring the file back. A full disk may have no room for the lock.
+  // Without the lock, a change in progress would bring the file back. Locking can fail on a full disk.
   if (!attempt(() => attachmentRecord.change(paths, name, remove)).ok) remove();
 }
 

@@ -230,7 +230,7 @@ function alertOf(dashboard: Dashboard): AlertText {
 /** The step of the verdict is made for so many columns. */
 const VERDICT_COLUMNS = 80;
 
-/** An advised command that is too long for the verdict, if this terminal has room for it. */
+/** An advised command that is too long for the verdict, if it fits this terminal. */
 function findLongStep({ advice, legs }: MirrorStatus, columns: number): string | null {
   if (!advice[0]?.commands.length || firstStep(advice, legs) !== null) return null;
   return firstStep(advice, legs, STEP_COLUMNS_MAX + columns - VERDICT_COLUMNS);
