@@ -113,7 +113,7 @@ export class MirrorWatch {
   #mapped: StoredState | null = null;
   /** Becomes `snapshot` unless the watch is frozen. */
   #next: Snapshot;
-  /** How long `readStored` took last. A silent leg delays each call, and the status tells of it. */
+  /** How long `readStored` took last, up to a limit. A silent leg delays each call, and the status tells of it. */
   #readSeconds = 0;
   #isFrozen = false;
   readonly #setTimer: SetTimer;
@@ -278,7 +278,7 @@ export class MirrorWatch {
     const stored = this.source.readStored
       ? await this.source.readStored().catch(expected)
       : failure;
-    this.#readSeconds = this.now - askedAt;
+    this.#readSeconds = Math.min(this.now - askedAt, TRANSITION_SECONDS);
     if (this.#isClosed) return;
     if (stored instanceof MirrorError) this.#showFailure(stored);
     else if (stored !== null) this.#showStored(stored);

@@ -53,8 +53,11 @@ test.each([0, 8])(
     watch.start();
     await time.run(30);
     expect([...shown]).toEqual(['safe']);
-    delayMs = 3_600_000;
+    delayMs = 300_000;
     await time.run(2 * seconds + 7);
     expect([...shown]).toEqual(['safe', 'unknown']);
+    // One late answer does not excuse the next.
+    await time.run(320);
+    expect(watch.snapshot.status.verdict.safety).toBe('unknown');
   },
 );
