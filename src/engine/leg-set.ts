@@ -30,8 +30,6 @@ export class LegSet {
   readonly #faulty: Record<LegFault, LegMask>;
   /** For each leg: the value of `cacheLosses` at its latest loss. */
   readonly #lostAt: number[];
-  /** Likewise, without the losses that are only suspected after a new connection. */
-  readonly #certainlyLostAt: number[] = [];
   #cacheLosses = 0;
   /** Legs whose failed flush is forgotten as soon as a flush succeeds. */
   #awaitingFlush = NO_LEGS;
@@ -85,17 +83,9 @@ export class LegSet {
   }
 
   /** `leg` may have lost the writes in its cache: a flush failed, or the leg went offline. */
-  recordCacheLoss(leg: LegIndex, isCertain = true): void {
+  recordCacheLoss(leg: LegIndex): void {
     this.#cacheLosses += 1;
     this.#lostAt[leg] = this.#cacheLosses;
-    if (isCertain) this.#certainlyLostAt[leg] = this.#cacheLosses;
-  }
-
-  /** `leg` inherits the certain losses of the primary, because recovery may have copied them to it. */
-  setPrimary(leg: LegIndex): void {
-    const lostAt = this.#certainlyLostAt;
-    lostAt[leg] = Math.max(lostAt[leg] ?? 0, lostAt[this.primary] ?? 0);
-    this.primary = leg;
   }
 
   /**
@@ -105,9 +95,9 @@ export class LegSet {
     return this.#cacheLosses;
   }
 
-  legsWithCacheLossSince(cacheLosses: number, which: 'any' | 'certain' = 'any'): LegMask {
+  legsWithCacheLossSince(cacheLosses: number): LegMask {
     if (cacheLosses === this.#cacheLosses) return NO_LEGS;
-    return (which === 'any' ? this.#lostAt : this.#certainlyLostAt).reduce<LegMask>(
+    return this.#lostAt.reduce<LegMask>(
       (mask, lostAt, leg) => (lostAt > cacheLosses ? union(mask, maskOf(leg as LegIndex)) : mask),
       NO_LEGS,
     );

@@ -49,6 +49,8 @@ export class Members {
   readonly #state: Parts;
   readonly #options: MemberOptions;
   #undecidedLegs = NO_LEGS;
+  /** `LegSet.cacheLosses` at the last certain loss of a leg that was the primary then. */
+  #primaryLostAt = 0;
 
   constructor(state: Parts, options: MemberOptions) {
     this.#state = state;
@@ -76,6 +78,11 @@ export class Members {
   /** No other leg is complete, so acknowledged writes are lost. */
   get hasLostPrimary(): boolean {
     return has(this.lostLegs, this.#state.legs.primary);
+  }
+
+  /** Recovery copies the loss of a primary to all legs, so it still counts when another has taken over. */
+  hasLostWritesSince(cacheLosses: number): boolean {
+    return this.#primaryLostAt > cacheLosses || this.hasLostPrimary;
   }
 
   /** The online legs that may take over by themselves. Without `handleErrors` the primary never moves. */
@@ -139,7 +146,8 @@ export class Members {
   /** `leg` may have lost the writes in its cache. If it is the primary, all others fall behind instead. */
   loseCache(leg: LegIndex, isCertain = true): void {
     const state = this.#state;
-    state.legs.recordCacheLoss(leg, isCertain);
+    state.legs.recordCacheLoss(leg);
+    if (isCertain && leg === state.legs.primary) this.#primaryLostAt = state.legs.cacheLosses;
     state.trust.loseCache(leg);
     if (isCertain) state.eras?.forgetCheckpoints();
     const own = maskOf(leg);
@@ -178,7 +186,7 @@ export class Members {
     const { legs, syncMap, trust } = this.#state;
     const [previous, regions] = [legs.primary, syncMap.outOfSyncCount(leg)];
     trust.takeOver(leg);
-    legs.setPrimary(leg);
+    legs.primary = leg;
     this.#noteReaders();
     const event = { event: 'primaryMoved', leg, ...(regions > 0 && { regions }) } as const;
     this.#state.emit({ kind: 'event', event });

@@ -69,17 +69,6 @@ describe('cache losses', () => {
     expect(legs.legsWithCacheLossSince(legs.cacheLosses)).toBe(0);
   });
 
-  test('of a primary pass to each successor, but not those after it has stepped down', () => {
-    const legs = threeLegs();
-    legs.recordCacheLoss(L0);
-    const between = legs.cacheLosses;
-    legs.setPrimary(L1);
-    legs.recordCacheLoss(L0);
-    legs.setPrimary(L2);
-    expect(legs.legsWithCacheLossSince(0, 'certain')).toBe(allLegs(3));
-    expect(legs.legsWithCacheLossSince(between, 'certain')).toBe(maskOf(L0));
-  });
-
   test('are not reset with the errors', () => {
     const legs = threeLegs();
     legs.recordCacheLoss(L1);

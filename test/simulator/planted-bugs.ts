@@ -760,8 +760,9 @@ const FLUSH_BUGS: readonly PlantedBug[] = [
     violations: ['acknowledged write lost', 'legs differ in sync'],
     seedsMin: 2,
     overrides: FLUSHES_FAIL,
-    createEngine: changedState(({ legs }) => {
+    createEngine: changedState(({ legs, members }) => {
       legs.legsWithCacheLossSince = () => NO_LEGS;
+      members.hasLostWritesSince = () => false;
     }),
   },
   {

@@ -82,6 +82,7 @@ export interface LegRead extends ReadRange {
   readonly cacheLossesAtStart: number;
   /** The former primary may have another of the writes that a crash has interrupted. */
   readonly takeoversAtStart: number;
+  readonly healedBlocksAtStart: number;
 }
 
 export class ReadPath {
@@ -199,7 +200,8 @@ export class ReadPath {
   #judgeData(operation: LegRead, sums: Sums): void {
     const { leg, mismatch, cacheLossesAtStart, offset } = operation;
     const { legs, sums: table, trust } = this.#state;
-    const isOutdated = trust.takeovers !== operation.takeoversAtStart;
+    const isOutdated =
+      trust.takeovers !== operation.takeoversAtStart || this.#mayBeHealed(operation);
     if (isOutdated || has(legs.legsWithCacheLossSince(cacheLossesAtStart), leg)) {
       this.#readAgain(operation);
     } else if (table?.matches(offset, sums) === false) {
@@ -212,6 +214,13 @@ export class ReadPath {
     } else {
       this.#accept(operation);
     }
+  }
+
+  /** The read may have the damage, and a write may since have removed the sum that would show it. */
+  #mayBeHealed(read: LegRead): boolean {
+    const { damage } = this.#state;
+    if (damage.healedBlocks === read.healedBlocksAtStart) return false;
+    return this.#state.regionsOf(read).some((region) => damage.healedRegions.has(region));
   }
 
   #accept(range: ReadRange): void {
@@ -389,6 +398,7 @@ export class ReadPath {
         leg,
         cacheLossesAtStart: legs.cacheLosses,
         takeoversAtStart: this.#state.trust.takeovers,
+        healedBlocksAtStart: this.#state.damage.healedBlocks,
       }),
       request: request.id,
       leg,

@@ -540,7 +540,8 @@ export class CheckPath {
       if (!isSafe && !this.#log.rejectsMarks) continue;
       this.#repairing.delete(region);
       this.#isLockingDue = true;
-      if (isSafe && legs.primary === this.#request?.repairFrom) {
+      const isSource = legs.primary === this.#request?.repairFrom;
+      if (isSafe && isSource && !this.#state.members.hasLostPrimary) {
         this.#count('repaired');
         this.#state.trust.mismatches.remove(region);
         this.#state.missWrite(region, without(syncMap.allLegs, maskOf(legs.primary)));

@@ -46,11 +46,10 @@ export class LostDataPath {
     state.members.lostLegs = union(state.members.lostLegs, maskOf(leg));
     // `status` shows it until the mirror is in sync.
     state.legs.recordError(leg, 'read');
-    state.eras?.forgetCheckpoints();
-    // First, so that a successor with all data does not inherit the loss.
-    state.members.takeOffline(leg);
     // Repeats reads in flight, which may return zeroes, and invalidates copies.
     state.legs.recordCacheLoss(leg);
+    state.eras?.forgetCheckpoints();
+    state.members.takeOffline(leg);
     this.#losses.delete(leg);
     this.#stateWriter.writeSoon();
   }

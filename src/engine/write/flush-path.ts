@@ -9,11 +9,10 @@
  * multi-conn).
  *
  * A leg whose flush fails may have lost all writes since its last successful flush. The region hash
- * tracks a superset of those regions until a flush succeeds, so the leg falls behind there. If
- * the leg is the primary and no other can take over, the other legs fall behind
- * instead, and a client receives an error: this one, or the next that flushes. Linux clears no bits
- * and keeps the regions in sync, so that later writes go to one leg while the status says that all
- * is well.
+ * tracks a superset of those regions until a flush succeeds, so the leg falls behind there. If the
+ * leg is the primary and no other can take over, the other legs fall behind instead, and the
+ * waiting flushes of clients fail, or else the next one. Linux clears no bits and keeps the regions
+ * in sync, so that later writes go to one leg while the status says that all is well.
  *
  * Offline legs are not flushed. While the primary is offline, flushes fail.
  */
@@ -33,6 +32,8 @@ interface FlushRequest {
   readonly ended: (outcome: FlushOutcome) => void;
   /** The outcome is sent to a client. */
   readonly isForClient: boolean;
+  /** It was waiting before any client could know of a loss. */
+  sharesLoss?: true;
 }
 
 export class FlushPath {
@@ -101,12 +102,14 @@ export class FlushPath {
     const requests = this.#round ?? [];
     const outcome = this.#outcome;
     this.#round = null;
+    if (this.#state.members.hasUnreportedLoss)
+      for (const request of this.#nextRound) request.sharesLoss = true;
     if (this.#nextRound.length > 0) this.#beginRound();
     const failsClients = this.#state.members.hasUnreportedLoss;
     if (requests.some(({ isForClient }) => isForClient))
       this.#state.members.hasUnreportedLoss = false;
-    for (const { isForClient, ended } of requests) {
-      ended(isForClient && failsClients ? 'failed' : outcome);
+    for (const { isForClient, sharesLoss, ended } of requests) {
+      ended(isForClient && (failsClients || sharesLoss) ? 'failed' : outcome);
     }
   }
 

@@ -445,12 +445,11 @@ export class WritePath {
   }
 
   /**
-   * True if this or an earlier primary may have lost the write in a failed flush. The error of that
-   * flush covers only writes that were acknowledged before it.
+   * True if a primary may have lost the write in a failed flush. The error of that flush covers
+   * only writes that were acknowledged before it.
    */
   #mayBeLost({ cacheLossesAtStart }: WriteRequest): boolean {
-    const { legs } = this.#state;
-    return has(legs.legsWithCacheLossSince(cacheLossesAtStart, 'certain'), legs.primary);
+    return this.#state.members.hasLostWritesSince(cacheLossesAtStart);
   }
 }
 
