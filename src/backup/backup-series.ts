@@ -122,9 +122,10 @@ function findFlaw(found: FoundFile, parent: UsableBackup | null): string | null 
   return parent && parent.file !== backing ? `${backing} is now called ${parent.file}` : null;
 }
 
-/** Of several files of one backup, the best one counts. */
+/** Of several files of one backup, the best one counts. Their tables are checked even for a list, so that it names the same file. */
 function withoutCopies(files: readonly FoundFile[]): FoundFile[] {
-  const rank = (one: FoundFile): number => (one.hasTables ? 2 : 0) + (isRenamed(one) ? 0 : 1);
+  const rank = (one: FoundFile): number =>
+    (one.hasTables && one.image.checkTables() ? 2 : 0) + (isRenamed(one) ? 0 : 1);
   const best = new Map<string, FoundFile>();
   for (const one of files) {
     const { seq, at, checkpoint, sum } = one.image.header.note;

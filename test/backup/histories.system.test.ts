@@ -212,6 +212,7 @@ const KNOWN = {
   'a file that is cut off costs no older backup': 'day, cut 1 4, intact 1',
   'the oldest file can be deleted': 'day, day 1, delete, intact 2, job, intact 3',
   'files can be renamed and copied': 'day, day 1, move 1, move 0 1, intact 3, job, intact 4',
+  'the list names the intact copy of a damaged file': 'move 0 21, day, flip 0 30, intact 2',
   'a wrong clock names only its own backup': 'clock, day, day 1 2, intact 2',
   'damage that verify has found stops the removal': 'day, day 1, flip 2 4, job 3, prune 1',
   'prune finds damage in what it would merge': 'day, flip 1 4, unaware, prune 1, intact 1',
