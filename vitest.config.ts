@@ -11,10 +11,10 @@ import { LongFilesFirst } from './test/long-files-first.ts';
 import { OWN_MOUNTS } from './test/own-mounts.ts';
 import { PLAIN_EXPORTS } from './test/plain-exports.ts';
 import { COMPILER, HUGE_PAGES, QUICK_START, TEST_PROCESS_FLAGS } from './test/quick-start.ts';
-import { IS_SAMPLE } from './test/sample.ts';
+import { timeLimitOf } from './test/sample.ts';
 
 /** Only a test that hangs takes this long, even on a busy machine. */
-const TIMEOUT_MS = IS_SAMPLE ? 120_000 : 1_200_000;
+const TIMEOUT_MS = timeLimitOf(120_000);
 const CORES = os.availableParallelism();
 const ALL = ['test/**/*.test.{ts,tsx}'];
 const SYSTEM = ['test/**/*.system.test.{ts,tsx}'];

@@ -9,6 +9,7 @@ import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { InProcessLeg } from '../end-to-end/in-process-leg.ts';
 import { MIB, MIRRORCTL, makeFile, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { testUnless } from '../io/scratch-devices.ts';
+import { timeLimitOf } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { BackedUpMirror, flipByte, UNIT } from './backed-up-mirror.ts';
@@ -18,7 +19,7 @@ const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
 const SIZE = 2 * MIB;
 
 // The schedule starts a process for each job.
-vi.setConfig({ testTimeout: 360_000 });
+vi.setConfig({ testTimeout: timeLimitOf(360_000) });
 
 /** Two machines with one inactive mirror, and one directory for its backups. */
 async function twoMachines() {

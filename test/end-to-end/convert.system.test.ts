@@ -6,14 +6,14 @@ import { afterEach, expect, vi } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { missing, testUnless } from '../io/scratch-devices.ts';
 import { overwrite } from '../overwrite-file.ts';
-import { IS_SAMPLE } from '../sample.ts';
+import { IS_SAMPLE, timeLimitOf } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { InProcessLeg } from './in-process-leg.ts';
 import { InProcessMirror, needOneDaemonProcess } from './in-process-mirror.ts';
 import { KIB, MIRRORCTL } from './scratch-mirror.ts';
 import type { ServedLeg } from './served-leg.ts';
 
-vi.setConfig({ testTimeout: 600_000 });
+vi.setConfig({ testTimeout: timeLimitOf(600_000) });
 
 const test = testUnless(noEtcd);
 const cluster = noEtcd === null ? await EtcdCluster.start(1) : null;

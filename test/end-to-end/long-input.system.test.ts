@@ -7,7 +7,7 @@ import { expect, test, vi } from 'vitest';
 import { flagsOf } from '../../src/cli/args/common-arguments.ts';
 import { valueKindOf } from '../../src/cli/args/declared-arguments.ts';
 import { COMMANDS } from '../../src/cli/command-table.ts';
-import { IS_SAMPLE } from '../sample.ts';
+import { IS_SAMPLE, timeLimitOf } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { InProcessMirror } from './in-process-mirror.ts';
 import type { ScratchMirror } from './scratch-mirror.ts';
@@ -64,7 +64,7 @@ async function bugsOf(
 }
 
 // On a busy machine, hundreds of commands take minutes.
-vi.setConfig({ testTimeout: 600_000 });
+vi.setConfig({ testTimeout: timeLimitOf(600_000) });
 
 test('each argument and flag of each command', async () => {
   const mirror = await usedMirror();

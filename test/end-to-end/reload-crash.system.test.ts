@@ -8,14 +8,14 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa, execaSync } from 'execa';
 import { expect, test, vi } from 'vitest';
-import { IS_SAMPLE } from '../sample.ts';
+import { IS_SAMPLE, timeLimitOf } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { InProcessMirror } from './in-process-mirror.ts';
 import { MIB, makeFile, type ScratchMirror } from './scratch-mirror.ts';
 
 // There are about 25 activations.
-vi.setConfig({ testTimeout: 600_000 });
+vi.setConfig({ testTimeout: timeLimitOf(600_000) });
 
 const MIRRORCTL = path.resolve(import.meta.dirname, '../../bin/mirrorctl');
 const SIZE = 4 * MIB;

@@ -2,12 +2,12 @@
 import { execa, execaSync } from 'execa';
 import { expect, vi } from 'vitest';
 import { testUnless } from '../io/scratch-devices.ts';
-import { IS_SAMPLE } from '../sample.ts';
+import { IS_SAMPLE, timeLimitOf } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { InProcessMirror } from './in-process-mirror.ts';
 import { MIRRORCTL, type ScratchMirror } from './scratch-mirror.ts';
 
-vi.setConfig({ testTimeout: 600_000 });
+vi.setConfig({ testTimeout: timeLimitOf(600_000) });
 
 const STRACE = ['-o', '/dev/null', '-e', 'trace=fsync'];
 const noStrace = execaSync('strace', [...STRACE, 'true'], { reject: false }).failed;

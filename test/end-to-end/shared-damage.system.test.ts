@@ -8,6 +8,7 @@ import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { overwrite } from '../overwrite-file.ts';
+import { timeLimitOf } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { InProcessLeg } from './in-process-leg.ts';
@@ -25,7 +26,7 @@ const [RIGHT, WRONG, NEW] = [1, 2, 3];
 const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
 const uri = etcd?.uri ?? '';
 const test = testUnless(noEtcd);
-vi.setConfig({ testTimeout: 360_000 });
+vi.setConfig({ testTimeout: timeLimitOf(360_000) });
 
 const blockOf = (value: number): Buffer => Buffer.alloc(BLOCK, value);
 const valueOn = ({ file }: ServedLeg): number | undefined => readFileSync(file)[AT];

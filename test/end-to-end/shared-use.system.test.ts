@@ -10,6 +10,7 @@ import { withOwnSockets } from '../../src/state-dir/paths.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { overwrite } from '../overwrite-file.ts';
+import { timeLimitOf } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { InProcessLeg, needServerProcess } from './in-process-leg.ts';
@@ -28,7 +29,7 @@ const etcd = noEtcd === null ? await EtcdCluster.start(1) : null;
 const uri = etcd?.uri ?? '';
 const test = testUnless(noEtcd);
 // Each test starts up to ten processes, one after the other.
-vi.setConfig({ testTimeout: 360_000 });
+vi.setConfig({ testTimeout: timeLimitOf(360_000) });
 
 function serveLeg(name: string): Promise<ServedLeg> {
   const file = makeFile(path.join(scratchDirectory(), `${name}.img`), SIZE, 'zero');

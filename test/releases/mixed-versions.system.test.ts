@@ -10,7 +10,7 @@ import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { MIRRORCTL, type Ran, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { describeUnless, missing, noMounts, testUnless } from '../io/scratch-devices.ts';
-import { IS_SAMPLE } from '../sample.ts';
+import { IS_SAMPLE, timeLimitOf } from '../sample.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { buildRelease } from './built-release.ts';
@@ -21,7 +21,7 @@ import { parseLines } from './stored-mirror.ts';
 const GEOMETRY = ['--size', `${SIZE_BYTES}`, '--region-size', `${REGION_BYTES}`, '--nosync'];
 
 // Each test starts up to forty processes, one after the other.
-vi.setConfig({ testTimeout: 360_000 });
+vi.setConfig({ testTimeout: timeLimitOf(360_000) });
 
 const [first, second] = await Promise.all([buildRelease('1c6773b'), buildRelease('1320e6c')]);
 const etcd = noEtcd === null && second.reason === null ? await EtcdCluster.start(1) : null;

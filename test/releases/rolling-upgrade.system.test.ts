@@ -7,6 +7,7 @@ import { expect, onTestFinished, vi } from 'vitest';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { MIB, MIRRORCTL, memoryDirectory, ScratchMirror } from '../end-to-end/scratch-mirror.ts';
 import { testUnless } from '../io/scratch-devices.ts';
+import { timeLimitOf } from '../sample.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { buildRelease } from './built-release.ts';
 import { Machine, until } from './machine.ts';
@@ -17,7 +18,7 @@ const SECTOR_BYTES = 512;
 const STRIDE_BYTES = 4099 * SECTOR_BYTES;
 const PAUSE_MS = 20;
 
-vi.setConfig({ testTimeout: 360_000 });
+vi.setConfig({ testTimeout: timeLimitOf(360_000) });
 
 const release = await buildRelease('af6a96fa');
 const reason = noEtcd ?? release.reason;

@@ -2,11 +2,11 @@
 import { execa } from 'execa';
 import { expect, test, vi } from 'vitest';
 import { missing, testUnless } from '../../io/scratch-devices.ts';
-import { IS_SAMPLE } from '../../sample.ts';
+import { IS_SAMPLE, timeLimitOf } from '../../sample.ts';
 import { examplesOf, ROOT, readDocument } from './documents.ts';
 
 // The benchmark starts dozens of processes.
-vi.setConfig({ testTimeout: 360_000 });
+vi.setConfig({ testTimeout: timeLimitOf(360_000) });
 
 const RULES = 'npm run rules';
 const COST = 'npm run bench -- first-rule';
