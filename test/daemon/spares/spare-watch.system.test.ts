@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { SpareHost } from '../../../src/daemon/spares/spare-watch.ts';
 import type { MirrorStatus } from '../../../src/schema/status/mirror-status.ts';
-import { IS_SAMPLE } from '../../sample.ts';
+import { IS_SAMPLE, timeLimitOf } from '../../sample.ts';
 import type { Distortion } from './simulated-spares.ts';
 import { AFTER_MS, PROMISES, SpareWorld, STEP_MS } from './simulated-spares.ts';
 
@@ -91,7 +91,7 @@ const runSeed = async (seed: number, distort?: Distortion): Promise<SpareWorld> 
   return world;
 };
 
-test('random histories keep all promises', { timeout: 600_000 }, async () => {
+test('random histories keep all promises', { timeout: timeLimitOf(600_000) }, async () => {
   const seeds = IS_SAMPLE ? 10 : SEEDS;
   let takeovers = 0;
   for (let seed = 1; seed <= seeds; seed += 1) {
