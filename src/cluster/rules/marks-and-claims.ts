@@ -2,11 +2,12 @@
  * Writes the changes of the engine's log: marks, clears, claims and completed copies. A transaction
  * contains the changes of several chunks.
  *
- * A copy counts only if no leg has lost its cache since the region was claimed; otherwise the region
- * stays as it was, and is only marked.
+ * A copy counts only if no leg has lost its cache since the region was claimed, and no leg that it
+ * has left out has become the primary; otherwise the region stays as it was, and is only marked.
  */
 
 import type { RegionIndex } from '../../core/units.ts';
+import { has, type LegMask } from '../../engine/leg-mask.ts';
 import type { LogEpoch, SharedChanges } from '../../engine/log/dirty-log.ts';
 import {
   CHUNK_REGIONS,
@@ -202,14 +203,15 @@ export class LogWriter {
 
   #writeChunk(changes: Part): Writes {
     const { number } = changes;
-    const { view, owner } = this.#session;
+    const { view, owner, primary } = this.#session;
     const chunk = view.chunk(number).copy();
     for (const region of changes.releases) chunk.release(region, owner);
     const { revision, knownIn } = this.#restart;
     const validFrom = revision === view.lastRestart ? knownIn : Infinity;
     forEachRegion(changes.completes, (region, { outOfSync, since }) => {
       chunk.release(region, owner);
-      if (since >= validFrom) chunk.recover(region, outOfSync);
+      if (since >= validFrom && !has(outOfSync as LegMask, primary))
+        chunk.recover(region, outOfSync);
     });
     forEachRegion(changes.clears, (region, { outOfSync }) => chunk.addMissing(region, outOfSync));
     for (const region of changes.claims) chunk.claim(region, owner);
