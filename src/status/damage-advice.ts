@@ -112,11 +112,13 @@ export function adviseOnHeldLeg(
   definition: MirrorDefinition,
   inSync: readonly number[],
 ): Finding | null {
-  const held = legs.find(({ isOnline, damage }, leg) => {
+  const all = legs.filter(({ isOnline, damage }, leg) => {
     if (isOnline) return damage.disputed;
     if (definition.legs[leg]?.stage !== 'leaving') return false;
     return damage.disputed || (damage.unheard?.length && inSync.includes(leg + 1));
   });
+  // A held leg that has taken over is released together with the leg that it would overwrite.
+  const held = all.find((one) => !inSync.includes(legs.indexOf(one))) ?? all[0];
   if (held === undefined) return null;
   const leg = legs.indexOf(held);
   const action = held.isOnline

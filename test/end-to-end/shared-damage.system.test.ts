@@ -3,8 +3,9 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { prefixOf } from '../../src/cluster/etcd/etcd-access.ts';
-import { all, NOTHING } from '../../src/cluster/rules/transaction.ts';
+import { all, key, NOTHING } from '../../src/cluster/rules/transaction.ts';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { NO_DAMAGE } from '../../src/schema/damage-record.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { overwrite } from '../overwrite-file.ts';
@@ -193,4 +194,27 @@ test('a mismatch outlasts a failover, and a leg that then misses a write is held
   expect(legs.map(valueOn)).toEqual([WRONG, RIGHT]);
   await first.do('leg', 'clear', 'm', '1', '--yes');
   await expect.poll(() => legs.map(valueOn), WAIT_LIMIT).toEqual([WRONG, WRONG]);
+});
+
+test('a held primary is not copied over the other leg until that is cleared, as advised', async () => {
+  const { legs, first, second } = await createMirror(2);
+  await keepMarked(await first.serve());
+  overwrite(legs[0]?.file ?? '', AT, blockOf(WRONG));
+  // A machine has stored its hold only after that leg became the primary.
+  const client = etcd.connect();
+  onTestFinished(() => client.close());
+  const commit = (change) =>
+    client.commit({ ...NOTHING, ...change }, prefixOf('m'), 0, { timeoutMs: WAIT_LIMIT.timeout });
+  const { entries } = await commit({ reads: [key('primary')] });
+  const value = JSON.stringify({ ...NO_DAMAGE, disputed: [{ offset: AT, length: 64 * KIB }] });
+  const place = `damage/${JSON.parse(entries[0].value).leg}`;
+  await commit({ puts: [{ key: place, value }] });
+  await second.serve([], '--take-over');
+  const action = async (): Promise<unknown> => (await second.status()).attention.action;
+  await expect.poll(action, WAIT_LIMIT).toContain('mirrorctl leg clear m 1');
+  expect((await second.run('leg', 'clear', 'm', '1')).stderr).toContain('CONFIRMATION_NEEDED');
+  expect(legs.map(valueOn)).toEqual([WRONG, RIGHT]);
+  await second.do('leg', 'clear', 'm', '1', '--yes');
+  await expect.poll(async () => (await second.status()).health, WAIT_LIMIT).toBe('ok');
+  expect(legs.map(valueOn)).toEqual([WRONG, WRONG]);
 });

@@ -12,6 +12,7 @@ import { SimulatedCluster } from '../cluster/simulator/simulated-cluster.ts';
 import type { SimulatedNode } from '../cluster/simulator/simulated-node.ts';
 import { IS_SAMPLE } from '../sample.ts';
 import { CLUSTER_LENGTH } from './detection.ts';
+import { runCluster } from './run-cluster.ts';
 
 const SEEDS = IS_SAMPLE ? 6 : 20;
 
@@ -68,6 +69,17 @@ test('no fault overwrites a version of a known mismatch', () => {
       new SimulatedCluster({ seed, isShared: seed % 2 === 0, hasPowerFailures: seed % 3 === 0 }),
     );
   }
+});
+
+test.each([1747, 2947, 3247])(
+  'a held leg that takes over overwrites no other version: seed %d',
+  (seed) => {
+    expect(runCluster(seed)).toBeNull();
+  },
+);
+
+test('a copy that ended before two takeovers leaves nothing missing on the primary', () => {
+  expect(runCluster(3360)).toBeNull();
 });
 
 test('legs serve no node after etcd was restored from a snapshot', () => {

@@ -2,16 +2,9 @@
 import { parentPort } from 'node:worker_threads';
 import type { SeedRequest } from '../../simulator/run-seed.ts';
 import { runSeed } from '../../simulator/run-seed.ts';
-import { flushWithoutLeg, keepVersions, losePrimary } from '../cluster/simulator/disasters.ts';
-import { SimulatedCluster } from '../cluster/simulator/simulated-cluster.ts';
 import { ModelChecker } from './model-checker.ts';
+import { runCluster } from './run-cluster.ts';
 import { LARGER_MODELS, SMALL_MODELS } from './small-models.ts';
-
-/** Most runs are short and dense with faults; two of a hundred are long. */
-const clusterLength = (seed: number) => (seed % 100 < 2 ? 3_000 : 250);
-
-/** Each runs for one seed in fifty, instead of random faults. */
-const HISTORIES = [losePrimary, flushWithoutLeg, keepVersions];
 
 /** A string is the name of a model, an array has seeds of several nodes on one log. */
 parentPort?.on('message', (request: SeedRequest | string | number[]) => {
@@ -20,28 +13,6 @@ parentPort?.on('message', (request: SeedRequest | string | number[]) => {
   else if (typeof request === 'string') parentPort?.postMessage(checkModel(request));
   else parentPort?.postMessage(runSeed(request));
 });
-
-/** Returns the first violation, or null. */
-function runCluster(seed: number): string | null {
-  const isShared = seed % 3 !== 0;
-  try {
-    const history = HISTORIES[49 - (seed % 50)];
-    // Three legs would decide a mismatch by a vote.
-    const legCount = seed % 7 < 2 && history !== keepVersions ? 3 : 2;
-    const hasPowerFailures = seed % 2 === 1;
-    const shortcuts = {
-      keepsExtents: seed % 11 < 7,
-      passesHoles: seed % 13 < 7,
-      hasNearLegs: seed % 17 < 9,
-    };
-    const cluster = new SimulatedCluster({ seed, isShared, legCount, hasPowerFailures, shortcuts });
-    if (history === undefined) cluster.run(clusterLength(seed));
-    else history(cluster);
-    return null;
-  } catch (error) {
-    return `seed ${seed}, ${isShared ? 'shared' : 'one active node'}: ${error}`;
-  }
-}
 
 function checkModel(name: string) {
   const [, model] = [...SMALL_MODELS, ...LARGER_MODELS].find(([other]) => other === name) ?? [];

@@ -4,6 +4,7 @@
  *
  *   the region becomes torn           its legs stay in sync, so nothing copies it
  *   only the primary has all writes   the other legs are held until `leg clear`
+ *   a held leg becomes the primary    the legs that it would overwrite are held, too
  *
  * The engine holds a leg that misses one of its own writes. But a leg also falls behind through the
  * log alone, when it restarts or a node dies, so every node applies these rules to what it reads there.
@@ -11,6 +12,7 @@
  * A mismatch is stored before the claim of its check ends, and each claim reads the key. It is removed
  * only after the records of damage are stored, because one of them may hold a leg in its place.
  */
+import { overlaps } from '../../core/byte-ranges.ts';
 import type { RegionIndex } from '../../core/units.ts';
 import { type LegMask, maskOf, NO_LEGS, union, without } from '../../engine/leg-mask.ts';
 import type { MirrorState } from '../../engine/mirror-state.ts';
@@ -149,6 +151,22 @@ export class SharedMismatches {
 
   /** Applies the rules to a fact on its way to the engine. */
   protect(fact: RegionFact): RegionFact {
+    const kept = this.#keepMismatch(fact);
+    this.#extendHold(kept);
+    return kept;
+  }
+
+  /** Another node can make a leg the primary before its hold is stored. Then the others have the version at risk. */
+  #extendHold({ region, outOfSync }: RegionFact): void {
+    if (this.#engine === null) return;
+    const { trust, legs, geometry } = this.#engine;
+    const { disputed } = trust.damage.of(legs.primary);
+    if (disputed === undefined || !overlaps(disputed, geometry.rangeOf(region))) return;
+    const targets = union(outOfSync as LegMask, trust.syncMap.outOfSyncLegs(region));
+    for (const range of disputed) trust.hold(range, targets);
+  }
+
+  #keepMismatch(fact: RegionFact): RegionFact {
     const { region, outOfSync, unconfirmed = 0, isClaimed } = fact;
     if (this.#engine?.trust.mismatches.isKnown(region) !== true) return fact;
     const { trust, legs, geometry } = this.#engine;

@@ -78,12 +78,22 @@ export async function forgetExplained(
   }
 }
 
-/** Lets recovery overwrite a held leg. Throws MIRROR_BUSY if its record has changed since `log`. */
+/**
+ * Lets recovery overwrite a held leg. A hold of the primary ends with it, or it would hold the leg again.
+ * Throws MIRROR_BUSY if a record has changed since `log`.
+ */
 export async function releaseLeg(stored: StoredMirror, log: LogSummary, id: string): Promise<void> {
-  const record = recordIn(log.snapshot, id);
-  if (record.disputed === undefined) return;
-  const change = storeDamage(log.snapshot, id, withoutHeld(record));
-  const answer = await stored.commit({ ...change, reads: DAMAGE_KEYS });
+  const isHeld = (leg: string): boolean => recordIn(log.snapshot, leg).disputed !== undefined;
+  if (!isHeld(id)) return;
+  const changes = [...new Set([id, log.primary])]
+    .filter(isHeld)
+    .map((leg) => storeDamage(log.snapshot, leg, withoutHeld(recordIn(log.snapshot, leg))));
+  const answer = await stored.commit({
+    compares: changes.flatMap(({ compares = [] }) => compares),
+    puts: changes.flatMap(({ puts = [] }) => puts),
+    deletes: changes.flatMap(({ deletes = [] }) => deletes),
+    reads: DAMAGE_KEYS,
+  });
   // The comparison is false, too, if an earlier attempt was successful.
   if (recordIn(answer, id).disputed === undefined) return;
   const message = 'the record of damage of the leg has changed meanwhile';
