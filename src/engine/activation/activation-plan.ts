@@ -19,7 +19,12 @@ import { RegionGeometry } from '../../core/region-geometry.ts';
 import { formatBytes, formatRegions } from '../../core/sizes.ts';
 import { byteCount, type LegIndex, legIndex, regionIndex } from '../../core/units.ts';
 import type { LegDamage } from '../../schema/damage-record.ts';
-import { asSuspicion, damageWithin, NO_DAMAGE } from '../../schema/damage-record.ts';
+import {
+  asSuspicion,
+  damageWithin,
+  NO_DAMAGE,
+  withUnreadable,
+} from '../../schema/damage-record.ts';
 import { formatPlace, type MirrorDefinition, type SyncIntent } from '../../schema/definition.ts';
 import { isUnfilled, type LegRecord, type StateFile } from '../../schema/recorded-state.ts';
 import { VOTERS_MIN } from '../checksums/judge-blocks.ts';
@@ -225,14 +230,19 @@ function damageOfCopy(input: PlanInput, leg: number, { disputed, unheard }: LegD
   return unheard && hasOwnLabel(input, leg) ? { ...NO_DAMAGE, unheard } : NO_DAMAGE;
 }
 
-/** A source that was named is right by definition, and the other legs are overwritten. */
+/**
+ * A source that was named is right by definition, and the other legs are overwritten. Naming a leg
+ * does not make it readable, so its bad sectors stay recorded until the engine has read them again.
+ */
 function findDamage(input: PlanInput, legs: RecognizedLegs): LegDamage[] {
   const { definition, source } = input;
   return definition.legs.map((_, leg) => {
     const stored = legs.stateFile?.legs[leg]?.damage;
-    if (stored === undefined || source !== null) return NO_DAMAGE;
-    if (legs.blank.includes(legIndex(leg))) return damageOfCopy(input, leg, stored);
+    if (stored === undefined) return NO_DAMAGE;
     const damage = damageWithin(stored, definition.sizeBytes);
+    if (source !== null)
+      return leg === source ? withUnreadable(NO_DAMAGE, damage.unreadable) : NO_DAMAGE;
+    if (legs.blank.includes(legIndex(leg))) return damageOfCopy(input, leg, stored);
     return definition.logIntent === 'accept' ? asSuspicion(damage) : damage;
   });
 }
