@@ -6,7 +6,8 @@
  * A write that failed on a leg is acknowledged only when the next activation would know about that
  * leg. So the file may name more damage than there is, never less. Improvements, such as a
  * recovered leg, are written without anything waiting for them. So are the records of damage: wrong
- * bytes immediately, bad sectors at the next tick, because most of them are rewritten by then.
+ * bytes and bad sectors immediately, because after a crash the status would call a leg safe that the
+ * file does not name; the rest at the next tick.
  *
  * One write is in flight at a time; callbacks that arrive meanwhile wait for the next one.
  */
@@ -123,7 +124,7 @@ export class StateWriter {
   startWrite(): void {
     if (this.#writing !== null) return;
     const hasImproved =
-      (this.#isWriteWanted || this.#hasWrongNews) && !isEqual(this.current, this.#written);
+      (this.#isWriteWanted || this.#hasUrgentNews) && !isEqual(this.current, this.#written);
     this.#isWriteWanted = false;
     const isReleased = this.#namesKept && !this.#state.kept.leavesHints;
     if (this.#nextCallbacks.length === 0 && !hasImproved && !isReleased) return;
@@ -188,9 +189,11 @@ export class StateWriter {
     return damage.records !== this.#triedDamage && log.durableEpoch >= RESUMED_EPOCH;
   }
 
-  get #hasWrongNews(): boolean {
-    const isNew = ({ wrong, suspect }: LegDamage, leg: number): boolean =>
-      wrong !== this.#triedDamage[leg]?.wrong || suspect !== this.#triedDamage[leg]?.suspect;
+  get #hasUrgentNews(): boolean {
+    const isNew = ({ wrong, suspect, unreadable }: LegDamage, leg: number): boolean => {
+      const tried = this.#triedDamage[leg];
+      return wrong !== tried?.wrong || suspect !== tried.suspect || unreadable !== tried.unreadable;
+    };
     return this.#hasNews && this.#state.damage.records.some(isNew);
   }
 

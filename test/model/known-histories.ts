@@ -97,4 +97,6 @@ export const KNOWN_HISTORIES = {
   'a failed flush of the only leg is reported once': `create m a --size 48k --region-size 16k; ${ACTIVATE}; leave a; leg add m b; return a; resize m 36k | yes; flush`,
   '--source does not forget the bad sectors of the source': `create m a ${SIZE} --checksums; use a 32k+4k; unreadable a 44k+4k; ${ACTIVATE}; advice 5; mend 0`,
   'the advice for a touched leg keeps the bad sector that a read has met': `create m a --size 48k --region-size 8k; ${ACTIVATE}; unreadable a 36k+4k; read 36k+4k; deactivate m; touch a; advice 4`,
+  'the only leg is not called safe after a crash that follows a failed read': `create m a --size 48k --region-size 8k; ${ACTIVATE}; unreadable a 16k+4k; read 0+48k; crash`,
+  'a bad sector that waits for its rewrite is still known after a crash': `${TWO}; set m read-policy=primary; ${ACTIVATE}; recovery pause m; unreadable a 16k+4k; read 0+48k; crash; mend 0`,
 } as const;

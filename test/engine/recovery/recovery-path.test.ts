@@ -145,7 +145,7 @@ describe('a copy that fails', () => {
     ]);
     expect(mirror.end('transfer', 'failed').effects()).toContain('transfer 0: 1 to 0,2 at 0+1024');
     expect(mirror.end('transfer', 'failed').effects()).toContain('event bytesUnreadable 0+1024');
-    expect([mirror.stateOf(0), mirror.inFlight]).toEqual(['nosync', []]);
+    expect([mirror.stateOf(0), mirror.inFlight]).toEqual(['nosync', ['state']]);
   });
 
   test('leaves no unreadable bytes behind when another machine completes it', () => {

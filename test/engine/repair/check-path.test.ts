@@ -316,6 +316,7 @@ describe('a leg that the check cannot read', () => {
       'event unreadable 0 1',
       'event mismatch 0 of 0,2',
       'event checkFinished at 1: 1 compared, 1 different, 1 unreadable',
+      'state: primary 0, missing none, log trusted',
     ]);
   });
 
@@ -335,7 +336,7 @@ describe('a leg that the check cannot read', () => {
 
   test('makes the check skip the region if only one other leg is left', () => {
     const mirror = checked({ end: 1 }).end('compare 0', 'failed');
-    expect(mirror.effects().at(-1)).toBe('event checkFinished at 1: 1 skipped, 1 unreadable');
+    expect(mirror.effects()).toContain('event checkFinished at 1: 1 skipped, 1 unreadable');
   });
 });
 

@@ -22,7 +22,12 @@ function findBadSector(mirror: ScriptedMirror) {
 describe('a sector that a leg could not read', () => {
   test('is rewritten alone from another leg, and its region stays in sync', () => {
     const mirror = failRead(new ScriptedMirror(OF_LEG_1), 1, 0);
-    expect(mirror.effects().slice(-3)).toEqual(['reply 1 ok', 'flush leg 0', 'flush leg 1']);
+    expect(mirror.effects().slice(-4)).toEqual([
+      'reply 1 ok',
+      'flush leg 0',
+      'flush leg 1',
+      'state: primary 0, missing none, log trusted',
+    ]);
     expect(findBadSector(mirror).effects()).toEqual([
       'event repair 1 0',
       'transfer 0: 1 to none at 0+1024',
@@ -39,7 +44,7 @@ describe('a sector that a leg could not read', () => {
 
   test('delays writes to its region until it is rewritten', () => {
     const mirror = findBadSector(failRead(new ScriptedMirror(OF_LEG_1), 1, 0));
-    expect(mirror.write(2, 0, 512).inFlight).toEqual(['transfer 0']);
+    expect(mirror.write(2, 0, 512).inFlight).toEqual(['state', 'transfer 0']);
     expect(mirror.end('transfer').endAll().effects()).toContain('reply 2 ok');
   });
 
@@ -72,7 +77,7 @@ describe('a sector that a leg could not read', () => {
 
   test('is not rewritten until recovery is resumed', () => {
     const mirror = failRead(new ScriptedMirror({ ...OF_LEG_1, recovers: false }), 1, 0);
-    expect(mirror.inFlight).toEqual([]);
+    expect(mirror.end('state').inFlight).toEqual([]);
     expect(mirror.feed({ kind: 'resumeRecovery' }).end('flush').inFlight).toEqual(['transfer 0']);
   });
 
