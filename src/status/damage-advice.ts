@@ -11,7 +11,7 @@ import type { LastCopies, LegCopy } from '../engine/changes/last-copy.ts';
 import { mayHave, namedBytes, wholeOf, withoutSureCopy } from '../engine/changes/last-copy.ts';
 import type { CheckReport } from '../schema/check-report.ts';
 import { doubtedBytes, NO_DAMAGE } from '../schema/damage-record.ts';
-import type { MirrorDefinition } from '../schema/definition.ts';
+import { formatPlace, type MirrorDefinition } from '../schema/definition.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { actionToBringBack, formatByteRanges } from './bytes-problem.ts';
 import { actionToRepair, formatBlocks, healingStoppedAttention } from './damage-problem.ts';
@@ -106,25 +106,43 @@ export function adviseOnDamage(mirror: DamagedMirror): Attention | null {
 const formatHeld = ({ path, damage }: DamagedMirror['legs'][number]): string =>
   `${path} has missed writes, but may have the only right version of other blocks within ${formatByteRanges(damage.disputed ?? damage.unheard ?? NO_BYTES)}`;
 
-/** A leg that is away has a problem of its own, unless it is being replaced. */
+type LegFailure = Pick<Attention, 'action'> & Readonly<Record<'cause' | 'headline', string>>;
+
+/**
+ * A leg that is away or fails has a problem of its own, unless it is being replaced. Its replacement
+ * does not end while it is unheard, and recovery can compare only a leg that works.
+ */
 export function adviseOnHeldLeg(
   { name, legs }: DamagedMirror,
   definition: MirrorDefinition,
   inSync: readonly number[],
+  legProblems: readonly (LegFailure | null)[],
 ): Finding | null {
   const all = legs.filter(({ isOnline, damage }, leg) => {
-    if (isOnline) return damage.disputed;
-    if (definition.legs[leg]?.stage !== 'leaving') return false;
-    return damage.disputed || (damage.unheard?.length && inSync.includes(leg + 1));
+    const isLeaving = definition.legs[leg]?.stage === 'leaving';
+    if (damage.disputed) return isOnline || isLeaving;
+    const works = isOnline && (legProblems[leg] === null || inSync.includes(leg));
+    return isLeaving && !works && damage.unheard?.length && inSync.includes(leg + 1);
   });
   // A held leg that has taken over is released together with the leg that it would overwrite.
   const held = all.find((one) => !inSync.includes(legs.indexOf(one))) ?? all[0];
   if (held === undefined) return null;
   const leg = legs.indexOf(held);
-  const action = held.isOnline
-    ? [step('to overwrite it: ', command`mirrorctl leg clear ${name} ${leg}`)]
-    : bringBackOrGiveUp(name, leg);
-  return { status: formatHeld(held), action, leg };
+  const status = formatHeld(held);
+  if (!held.isOnline) return { status, action: bringBackOrGiveUp(name, leg), leg };
+  const [problem, place] = [legProblems[leg], definition.legs[leg]];
+  if (held.damage.disputed || !problem || !place) {
+    const overwrite = step('to overwrite it: ', command`mirrorctl leg clear ${name} ${leg}`);
+    return { status, action: [overwrite], leg };
+  }
+  // By its path: if the leg works again, it is detached, and its replacement gets the index.
+  const action = [...problem.action, actionToGiveUp(name, formatPlace(place))];
+  return {
+    status: `leg ${held.path} ${problem.cause}; ${status}`,
+    action,
+    headline: problem.headline,
+    leg,
+  };
 }
 
 /** The advice for a leg that is away ends its hold. */
@@ -133,9 +151,12 @@ export function withHeldLegs(found: Finding | null, { legs }: DamagedMirror): Fi
   return found && { ...found, status: [found.status, ...held].join('; ') };
 }
 
+const actionToGiveUp = (name: string, leg: number | string): Step =>
+  step('to give that leg up: ', command`mirrorctl leg remove ${name} ${leg}`);
+
 const bringBackOrGiveUp = (name: string, leg: number): Step[] => [
   actionToBringBack(name, leg),
-  step('to give that leg up: ', command`mirrorctl leg remove ${name} ${leg}`),
+  actionToGiveUp(name, leg),
 ];
 
 /** No check ends a mismatch with a leg that is offline, and that leg may be the right one. */

@@ -265,7 +265,8 @@ export const PROBLEMS: readonly Problem[] = [
     step: 'look at the leg, then clear it or give it up',
     source: 'daemon',
     health: 'degraded',
-    find: ({ damage, definition, engine }) => adviseOnHeldLeg(damage, definition, engine.inSync),
+    find: ({ damage, definition, engine, legProblems }) =>
+      adviseOnHeldLeg(damage, definition, engine.inSync, legProblems),
   },
   {
     id: 'leg-failed',
