@@ -105,7 +105,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   'legs-may-differ': { remedy: 'Proceed as for `legs-differ`.' },
   'leg-held': {
     remedy:
-      'Copy the leg if you may need [its version](new-system.md#which-data-is-used), then run `mirrorctl leg clear m0 LEG`.',
+      'Copy the leg if you may need [its version](new-system.md#which-data-is-used), then run `mirrorctl leg clear m0 LEG`. If it is being replaced and does not work, restore or remove it.',
   },
   'legs-uncompared': {
     remedy:
