@@ -336,7 +336,10 @@ describe('a leg that the check cannot read', () => {
 
   test('makes the check skip the region if only one other leg is left', () => {
     const mirror = checked({ end: 1 }).end('compare 0', 'failed');
-    expect(mirror.effects()).toContain('event checkFinished at 1: 1 skipped, 1 unreadable');
+    expect(mirror.effects().slice(-2)).toEqual([
+      'event checkFinished at 1: 1 skipped, 1 unreadable',
+      'state: primary 0, missing none, log trusted',
+    ]);
   });
 });
 
