@@ -103,8 +103,12 @@ export function adviseOnDamage(mirror: DamagedMirror): Attention | null {
   return { status, action: ways };
 }
 
-const formatHeld = ({ path, damage }: DamagedMirror['legs'][number]): string =>
-  `${path} has missed writes, but may have the only right version of other blocks within ${formatByteRanges(damage.disputed ?? damage.unheard ?? NO_BYTES)}`;
+function formatHeld({ path, damage }: DamagedMirror['legs'][number], isPrimary: boolean): string {
+  const bytes = formatByteRanges(damage.disputed ?? damage.unheard ?? NO_BYTES);
+  return isPrimary
+    ? `the primary ${path} was held, so other legs may have the only right version within ${bytes}`
+    : `${path} has missed writes, but may have the only right version of other blocks within ${bytes}`;
+}
 
 type LegFailure = Pick<Attention, 'action'> & Readonly<Record<'cause' | 'headline', string>>;
 
@@ -113,7 +117,7 @@ type LegFailure = Pick<Attention, 'action'> & Readonly<Record<'cause' | 'headlin
  * does not end while it is unheard, and recovery can compare only a leg that works.
  */
 export function adviseOnHeldLeg(
-  { name, legs }: DamagedMirror,
+  { name, legs, primary }: DamagedMirror,
   definition: MirrorDefinition,
   inSync: readonly number[],
   legProblems: readonly (LegFailure | null)[],
@@ -124,16 +128,17 @@ export function adviseOnHeldLeg(
     const works = isOnline && (legProblems[leg] === null || inSync.includes(leg));
     return isLeaving && !works && damage.unheard?.length && inSync.includes(leg + 1);
   });
-  // A held leg that has taken over is released together with the leg that it would overwrite.
+  // Clearing any leg also ends the hold of the primary, so that one comes last.
   const held = all.find((one) => !inSync.includes(legs.indexOf(one))) ?? all[0];
   if (held === undefined) return null;
   const leg = legs.indexOf(held);
-  const status = formatHeld(held);
+  const status = formatHeld(held, leg === primary);
   if (!held.isOnline) return { status, action: bringBackOrGiveUp(name, leg), leg };
   const [problem, place] = [legProblems[leg], definition.legs[leg]];
   if (held.damage.disputed || !problem || !place) {
-    const overwrite = step('to overwrite it: ', command`mirrorctl leg clear ${name} ${leg}`);
-    return { status, action: [overwrite], leg };
+    const purpose = leg === primary ? 'to hold the legs that differ instead' : 'to overwrite it';
+    const clear = step(`${purpose}: `, command`mirrorctl leg clear ${name} ${leg}`);
+    return { status, action: [clear], leg };
   }
   // By its path: if the leg works again, it is detached, and its replacement gets the index.
   const action = [...problem.action, actionToGiveUp(name, formatPlace(place))];
@@ -146,8 +151,10 @@ export function adviseOnHeldLeg(
 }
 
 /** The advice for a leg that is away ends its hold. */
-export function withHeldLegs(found: Finding | null, { legs }: DamagedMirror): Finding | null {
-  const held = legs.filter(({ damage }) => damage.disputed).map(formatHeld);
+export function withHeldLegs(found: Finding | null, mirror: DamagedMirror): Finding | null {
+  const held = mirror.legs.flatMap((one, leg) =>
+    one.damage.disputed ? formatHeld(one, leg === mirror.primary) : [],
+  );
   return found && { ...found, status: [found.status, ...held].join('; ') };
 }
 

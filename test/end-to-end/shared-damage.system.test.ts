@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { prefixOf } from '../../src/cluster/etcd/etcd-access.ts';
-import { all, key, NOTHING } from '../../src/cluster/rules/transaction.ts';
+import { all, key, NOTHING, type Transaction } from '../../src/cluster/rules/transaction.ts';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { NO_DAMAGE } from '../../src/schema/damage-record.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
@@ -67,6 +67,42 @@ async function keepMarked(client: NbdClient): Promise<void> {
   write().catch(() => {});
 }
 
+function commit(change: Partial<Transaction>) {
+  const client = etcd.connect();
+  const limit = { timeoutMs: WAIT_LIMIT.timeout };
+  const answer = client.commit({ ...NOTHING, ...change }, prefixOf('m'), 0, limit);
+  return answer.finally(() => client.close());
+}
+
+/** Does what a machine does that stores its holds late, when a leg may have become the primary. */
+async function hold(...legs: number[]): Promise<void> {
+  const { entries } = await commit({ reads: [key('table')] });
+  const ids: string[] = JSON.parse(entries[0].value).legs;
+  const value = JSON.stringify({ ...NO_DAMAGE, disputed: [{ offset: AT, length: 64 * KIB }] });
+  await commit({ puts: legs.map((leg) => ({ key: `damage/${ids[leg]}`, value })) });
+}
+
+/** Its recovery is paused, and would copy the damaged block from the primary to all legs. */
+async function createMirrorToRecover(legCount: number, state: 'active' | 'inactive') {
+  const mirror = await createMirror(legCount);
+  const { legs, first } = mirror;
+  const client = await first.serve();
+  const others = legs.slice(1).map((leg) => leg.uri);
+  await first.do('recovery', 'pause', 'm');
+  for (const leg of others) await first.do('leg', 'fail', 'm', leg, '--yes');
+  await client.write(NEARBY, blockOf(NEW));
+  if (state === 'inactive') await first.do('deactivate', 'm', '--yes');
+  for (const leg of others) await first.do('leg', 'clear', 'm', leg);
+  overwrite(legs[0]?.file ?? '', AT, blockOf(WRONG));
+  return mirror;
+}
+
+const questionOf = async (machine: ScratchMirror, leg: number): Promise<string | null> =>
+  JSON.parse(await machine.do('leg', 'clear', 'm', `${leg}`, '--dry-run', '--json')).plan.loss;
+
+const expectAdvice = (machine: ScratchMirror, words: string): Promise<void> =>
+  expect.poll(async () => (await machine.status()).attention.action, WAIT_LIMIT).toContain(words);
+
 test('after a failover three legs vote without a check, as the plan says', async () => {
   const { legs, first, second } = await createMirror(3);
   await keepMarked(await first.serve());
@@ -123,12 +159,7 @@ test('a vote that only the report of an earlier version has is stored for all ma
   await first.activate();
   await outvotePrimary(first, legs);
   await first.do('deactivate', 'm');
-  const client = etcd?.connect();
-  const deletes = ['damage/', 'tracks/'].map(all);
-  await client?.commit({ ...NOTHING, deletes }, prefixOf('m'), 0, {
-    timeoutMs: WAIT_LIMIT.timeout,
-  });
-  client?.close();
+  await commit({ deletes: ['damage/', 'tracks/'].map(all) });
   await first.do('leg', 'remove', 'm', '2');
   expect((await first.run('leg', 'fail', 'm', '1')).stderr).toContain('CONFIRMATION_NEEDED');
   await first.activate();
@@ -200,21 +231,73 @@ test('a held primary is not copied over the other leg until that is cleared, as 
   const { legs, first, second } = await createMirror(2);
   await keepMarked(await first.serve());
   overwrite(legs[0]?.file ?? '', AT, blockOf(WRONG));
-  // A machine has stored its hold only after that leg became the primary.
-  const client = etcd.connect();
-  onTestFinished(() => client.close());
-  const commit = (change) =>
-    client.commit({ ...NOTHING, ...change }, prefixOf('m'), 0, { timeoutMs: WAIT_LIMIT.timeout });
-  const { entries } = await commit({ reads: [key('primary')] });
-  const value = JSON.stringify({ ...NO_DAMAGE, disputed: [{ offset: AT, length: 64 * KIB }] });
-  const place = `damage/${JSON.parse(entries[0].value).leg}`;
-  await commit({ puts: [{ key: place, value }] });
+  await hold(0);
   await second.serve([], '--take-over');
-  const action = async (): Promise<unknown> => (await second.status()).attention.action;
-  await expect.poll(action, WAIT_LIMIT).toContain('mirrorctl leg clear m 1');
+  await expectAdvice(second, 'mirrorctl leg clear m 1');
   expect((await second.run('leg', 'clear', 'm', '1')).stderr).toContain('CONFIRMATION_NEEDED');
   expect(legs.map(valueOn)).toEqual([WRONG, RIGHT]);
   await second.do('leg', 'clear', 'm', '1', '--yes');
   await expect.poll(async () => (await second.status()).health, WAIT_LIMIT).toBe('ok');
   expect(legs.map(valueOn)).toEqual([WRONG, WRONG]);
+});
+
+for (const held of [[0], [0, 1]]) {
+  test(`clearing the held primary of an inactive mirror keeps the other leg: holds of ${held}`, async () => {
+    const { legs, first } = await createMirrorToRecover(2, 'inactive');
+    await hold(...held);
+    expect(await questionOf(first, 0)).toBeNull();
+    expect(await questionOf(first, 1)).toContain(`only ${legs[1]?.uri} may have`);
+    await first.do('leg', 'clear', 'm', '0', '--yes');
+    await first.activate();
+    await expectAdvice(first, 'mirrorctl leg clear m 1');
+    expect(legs.map(valueOn)).toEqual([WRONG, RIGHT]);
+  });
+}
+
+test('the advice for a held primary overwrites no leg before a question has named it', async () => {
+  const { legs, first } = await createMirrorToRecover(2, 'active');
+  await hold(0);
+  await expectAdvice(first, 'mirrorctl leg clear m 0');
+  expect((await first.status()).attention.status).not.toContain('has missed writes');
+  expect(await questionOf(first, 0)).toBeNull();
+  await first.do('leg', 'clear', 'm', '0', '--yes');
+  await first.do('recovery', 'resume', 'm');
+  await expectAdvice(first, 'mirrorctl leg clear m 1');
+  expect(await questionOf(first, 1)).toContain(`only ${legs[1]?.uri} may have`);
+  expect(legs.map(valueOn)).toEqual([WRONG, RIGHT]);
+  await first.do('leg', 'clear', 'm', '1', '--yes');
+  await expect.poll(async () => (await first.status()).health, WAIT_LIMIT).toBe('ok');
+  expect(legs.map(valueOn)).toEqual([WRONG, WRONG]);
+});
+
+test('clearing one of three legs leaves the third held, which only a held primary has protected', async () => {
+  const { legs, first } = await createMirrorToRecover(3, 'inactive');
+  await hold(0, 1);
+  await first.do('leg', 'clear', 'm', '1', '--yes');
+  await first.activate();
+  await expect.poll(() => valueOn(legs[1]), WAIT_LIMIT).toBe(WRONG);
+  expect(legs.map(valueOn)).toEqual([WRONG, WRONG, RIGHT]);
+  await expectAdvice(first, 'mirrorctl leg clear m 2');
+});
+
+test('a held primary does not keep a new leg from being filled', async () => {
+  const [{ legs, first }, added] = await Promise.all([
+    createMirrorToRecover(2, 'inactive'),
+    serveLeg(),
+  ]);
+  await hold(0);
+  await first.do('leg', 'add', 'm', added.uri, '--yes');
+  expect(await questionOf(first, 2)).toBeNull();
+  await first.activate();
+  await expect.poll(() => valueOn(added), WAIT_LIMIT).toBe(WRONG);
+  expect(legs.map(valueOn)).toEqual([WRONG, RIGHT]);
+});
+
+test('a hold that was stored after the plan, beside a change of the table, does not end', async () => {
+  const { legs, first, second } = await createMirrorToRecover(2, 'inactive');
+  const clearing = await second.prepareChange({ change: 'clearLeg', leg: 1 });
+  await first.do('leg', 'fail', 'm', '1', '--yes');
+  await hold(1);
+  await expect(clearing.apply()).rejects.toThrow('changed meanwhile').finally(clearing.close);
+  expect(await questionOf(first, 1)).toContain(`only ${legs[1]?.uri} may have`);
 });

@@ -1,12 +1,11 @@
 /** The shared log at one revision, for commands that show or change a mirror without a session. */
 import { invariant } from '../../core/invariant.ts';
 import type { RegionIndex } from '../../core/units.ts';
-import { damageWithin, type LegDamage } from '../../schema/damage-record.ts';
 import { findRestartedLegs, RESTARTED } from './flushed-writes.ts';
 import { CHUNK_REGIONS, Chunk, parseRegions } from './keys-and-chunks.ts';
 import type { StoredTable } from './log-view.ts';
 import type { StoredPrimary } from './node-session.ts';
-import { RECORDS, recordIn, TRACKERS } from './shared-damage.ts';
+import { RECORDS, TRACKERS } from './shared-damage.ts';
 import { MISMATCHES, mismatchesIn, REPORTERS } from './shared-mismatches.ts';
 import type { Answer, Compare, KeyRange } from './transaction.ts';
 import {
@@ -75,11 +74,6 @@ export class LogSummary {
   /** The regions in which a check has found the legs different. */
   mismatches(): RegionIndex[] {
     return mismatchesIn(this.snapshot, this.table.regionCount);
-  }
-
-  /** One record for each leg, in a mirror of this size. */
-  damage(sizeBytes: number): LegDamage[] {
-    return this.table.legs.map((leg) => damageWithin(recordIn(this.snapshot, leg), sizeBytes));
   }
 
   /** The nodes with a session, in the order of their activation, then the dead ones. */

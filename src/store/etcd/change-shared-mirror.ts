@@ -43,7 +43,7 @@ import { examineSharedLegs, findServed, refuseTwice, servedIn } from './examine-
 import { adoptLeg, followExchange } from './open-shared-legs.ts';
 import { activeOn } from './report-wait.ts';
 import { shareLine } from './shared-settings.ts';
-import { forgetExplained, readDamage, readMismatches, releaseLeg } from './stored-damage.ts';
+import { forgetExplained, readDamage, readMismatches, storeHolds } from './stored-damage.ts';
 import type { StoredMirror } from './stored-mirror.ts';
 
 const POLL_MS = 100;
@@ -144,8 +144,8 @@ async function prepareFrom(
       // Otherwise the commit fails.
       if (isDeepStrictEqual(latest.table, log.table))
         planned.refuseFurtherLoss(readDamage(paths, latest, before));
-      if (change.change === 'clearLeg')
-        await releaseLeg(stored, latest, log.table.legs[findLegIndex(before, change.leg)] ?? '');
+      const released = change.change === 'clearLeg' ? findLegIndex(before, change.leg) : null;
+      await storeHolds(stored, { planned: log, log: latest }, before, released);
       const staying = table.legs.filter((id) => !next.added.includes(id));
       await forgetExplained(stored, latest, before, staying);
       await stored.claimLegs(table, next.added);

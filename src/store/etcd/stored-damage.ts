@@ -3,23 +3,28 @@
  * only in the report of the machine that has checked; its first activation stores them.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { chunkOf } from '../../cluster/rules/keys-and-chunks.ts';
 import type { LogSummary } from '../../cluster/rules/log-summary.ts';
 import {
   DAMAGE_KEYS,
   damageIn,
+  damageKey,
   recordIn,
   storeDamage,
   trackerKey,
 } from '../../cluster/rules/shared-damage.ts';
 import { changeMismatches, hasReported } from '../../cluster/rules/shared-mismatches.ts';
-import { find } from '../../cluster/rules/transaction.ts';
-import { type ByteRanges, joinRanges, overlaps } from '../../core/byte-ranges.ts';
+import { type Answer, find, isAsIn, type Transaction } from '../../cluster/rules/transaction.ts';
+import { type ByteRanges, joinRanges, overlaps, withoutBytes } from '../../core/byte-ranges.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
+import { rangesInSync } from '../../engine/changes/last-copy.ts';
 import {
+  damageWithin,
   doubtedBytes,
   type LegDamage,
+  withHeld,
   withoutHeld,
   withSuspect,
 } from '../../schema/damage-record.ts';
@@ -37,7 +42,31 @@ export function readDamage(
   definition: MirrorDefinition,
 ): LegDamage[] {
   const votes = readEarlierVotes(paths, log, definition);
-  return log.damage(definition.sizeBytes).map((one, leg) => withSuspect(one, votes[leg] ?? []));
+  return readRecords(log, definition).map((one, leg) =>
+    withSuspect(damageWithin(one, definition.sizeBytes), votes[leg] ?? []),
+  );
+}
+
+/**
+ * Nothing overwrites the primary, so its hold protects the other legs. Here these have it instead,
+ * wherever they may differ from the primary.
+ */
+function readRecords(log: LogSummary, definition: MirrorDefinition): LegDamage[] {
+  const records = log.table.legs.map((leg) => recordIn(log.snapshot, leg));
+  const primary = log.table.legs.indexOf(log.primary);
+  const held = records[primary]?.disputed;
+  if (held === undefined) return records;
+  const [outOfSync, mismatches] = [log.outOfSync(), storedMismatches(log, definition)];
+  return records.map((record, leg) => {
+    if (leg === primary) return withoutHeld(record);
+    const equal = withoutBytes(rangesInSync(definition, outOfSync, leg), mismatches);
+    return withoutBytes(held, equal).reduce(withHeld, record);
+  });
+}
+
+function storedMismatches(log: LogSummary, definition: MirrorDefinition): ByteRanges {
+  const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
+  return joinRanges(log.mismatches().map((region) => geometry.rangeOf(region)));
 }
 
 /** The regions in which the legs differ, also by a report of this machine that etcd lacks. */
@@ -46,10 +75,8 @@ export function readMismatches(
   log: LogSummary,
   definition: MirrorDefinition,
 ): ByteRanges {
-  const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
-  const stored = log.mismatches().map((region) => geometry.rangeOf(region));
   const own = hasReported(log.snapshot, nodeName(paths)) ? [] : readDisputed(paths, definition);
-  return joinRanges([...stored, ...own]);
+  return joinRanges([...storedMismatches(log, definition), ...own]);
 }
 
 /**
@@ -79,24 +106,40 @@ export async function forgetExplained(
 }
 
 /**
- * Lets recovery overwrite a held leg. A hold of the primary ends with it, or it would hold the leg again.
- * Throws MIRROR_BUSY if a record has changed since `log`.
+ * Stores the holds as `readDamage` shows them, and ends that of `released`, so that recovery overwrites
+ * this leg and no other. `planned` has the table and the primary for which the administrator was asked.
+ * Throws MIRROR_BUSY if these have changed, or a record since `log`.
  */
-export async function releaseLeg(stored: StoredMirror, log: LogSummary, id: string): Promise<void> {
-  const isHeld = (leg: string): boolean => recordIn(log.snapshot, leg).disputed !== undefined;
-  if (!isHeld(id)) return;
-  const changes = [...new Set([id, log.primary])]
-    .filter(isHeld)
-    .map((leg) => storeDamage(log.snapshot, leg, withoutHeld(recordIn(log.snapshot, leg))));
+export async function storeHolds(
+  stored: StoredMirror,
+  { planned, log }: Record<'planned' | 'log', LogSummary>,
+  definition: MirrorDefinition,
+  released: number | null,
+): Promise<void> {
+  const { legs } = log.table;
+  const records = readRecords(log, definition).map((record, leg) =>
+    leg === released ? withoutHeld(record) : record,
+  );
+  const changesFrom = (snapshot: Answer): Partial<Transaction>[] =>
+    legs.flatMap((id, leg) => {
+      const record = records[leg] as LegDamage;
+      const isStored = isDeepStrictEqual(recordIn(snapshot, id).disputed, record.disputed);
+      return isStored ? [] : [storeDamage(snapshot, id, record)];
+    });
+  const changes = changesFrom(log.snapshot);
+  if (changes.length === 0) return;
   const answer = await stored.commit({
-    compares: changes.flatMap(({ compares = [] }) => compares),
+    compares: [
+      ...planned.isUnchanged,
+      ...legs.map((id) => isAsIn(log.snapshot, damageKey(id).key)),
+    ],
     puts: changes.flatMap(({ puts = [] }) => puts),
     deletes: changes.flatMap(({ deletes = [] }) => deletes),
     reads: DAMAGE_KEYS,
   });
-  // The comparison is false, too, if an earlier attempt was successful.
-  if (recordIn(answer, id).disputed === undefined) return;
-  const message = 'the record of damage of the leg has changed meanwhile';
+  // The comparisons are false, too, if an earlier attempt was successful.
+  if (changesFrom(answer).length === 0) return;
+  const message = 'the mirror or the damage of its legs has changed meanwhile';
   throw new MirrorError('MIRROR_BUSY', message, {}, 'try again');
 }
 
