@@ -8,6 +8,8 @@ import { WAIT_LIMIT } from '../../wait-limit.ts';
 
 const POLL_MS = 30;
 
+const nextPoll = () => new Promise((resolve) => setTimeout(resolve, POLL_MS));
+
 export interface PtyOptions {
   readonly columns?: number;
   readonly rows?: number;
@@ -81,8 +83,10 @@ export class PtyScreen {
     return (await this.lines()).join('\n');
   }
 
+  /** A frame can arrive in pieces. As on a real terminal, it is shown when its synchronized update ends. */
   async lines(): Promise<string[]> {
     await new Promise<void>((resolve) => this.terminal.write('', resolve));
+    while (this.terminal.modes.synchronizedOutputMode && !this.#hasExited) await nextPoll();
     const { active } = this.terminal.buffer;
     return Array.from({ length: this.terminal.rows }, (_, row) => {
       return active.getLine(active.viewportY + row)?.translateToString(true) ?? '';
@@ -100,7 +104,7 @@ export class PtyScreen {
       if (unmet.length === 0) return text;
       if (performance.now() > deadline)
         throw new Error(`no match for ${unmet.join(', ')}:\n${text}`);
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await nextPoll();
     }
   }
 
