@@ -97,7 +97,8 @@ counted_tests() {
   FAILURE_LINES=300 execute "$@"
   status=$? passed=$(summed_up "$2" passed) failed=$(summed_up "$2" failed)
   count "$passed" "$failed"
-  grep -A 1 '^ FAIL ' "$(file_of "$2").log" >>$FAILURES
+  # The message of an error may be a screen of 24 lines, which alone tells where the test was.
+  grep -A 28 '^ FAIL ' "$(file_of "$2").log" >>$FAILURES
   ((failed > 0 || (status == 0 && passed > 0))) || fail "$2: exit status $status after $passed tests"
 }
 
