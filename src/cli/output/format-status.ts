@@ -282,7 +282,7 @@ function legLines(status: MirrorStatus): string[] {
   const rows = legs.map((leg) => [
     String(leg.index),
     printable(formatPlace(leg)),
-    leg.state,
+    leg.state === 'out' ? 'offline' : leg.state,
     ...[leg.readErrors, leg.writeErrors, leg.syncErrors, leg.flushErrors].map(count),
     ...(hasChecksums ? [count(leg.checksumErrors)] : []),
     formatRole(leg, status),

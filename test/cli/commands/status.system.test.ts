@@ -77,6 +77,11 @@ test('formatStatus shows a recovery', () => {
   ]);
 });
 
+test('formatStatus calls a leg offline, as the dashboard and the glossary do', () => {
+  const lines = formatStatus({ ...OBSERVED, legs: [A, { ...B, state: 'out' }] });
+  expect(lines).toContainEqual(expect.stringMatching(/b\.img +offline /));
+});
+
 test('formatStatus shows the connection to a leg on another machine', () => {
   const connection = {
     ...{ server: 'host2:10809', connected: false, problem: null, roundTripMs: 0.42 },
