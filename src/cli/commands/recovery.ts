@@ -77,7 +77,7 @@ export const recoveryThrottle: Command = {
     { words: 'mirrorctl recovery throttle m0', does: 'remove the limit' },
   ],
   notes: [
-    'Without a limit, recovery runs at full speed unless clients keep the mirror busy for most of the time. Then it is slowed to 32 MiB per second, after the first 128 MiB.',
+    'Without a limit, recovery runs at full speed unless clients keep the mirror busy for most of the time. Then it takes turns with them, so that they keep about 60 % of their rate.',
     'The limit applies until it is changed or the mirror is deactivated. `set NAME throttle=LIMIT` stores one.',
   ],
 

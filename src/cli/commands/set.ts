@@ -41,7 +41,7 @@ export const command: Command = {
   usage: 'NAME [KEY=VALUE…]',
   flags: {
     reset: {
-      help: 'discard the settings and hooks of this machine, also damaged ones; checksums and the policies of `create` stay',
+      help: 'discard the settings and hooks of this machine, also damaged ones; checksums, the policies of `create` and the settings in etcd stay',
     },
   },
   changes: true,
