@@ -59,8 +59,8 @@ import { isUnusable, spareAttention } from './spare-problem.ts';
 interface Row<Source, Seen> {
   /** Never changes, so that documents can refer to it. */
   readonly id: string;
-  /** One sentence for administrators. */
-  readonly meaning: string;
+  /** One sentence for the runbook, unless it would only repeat the headline. */
+  readonly meaning?: string;
   /** What has happened, in at most 34 columns; see `News`. A finding may have a more exact one. */
   readonly headline: string;
   /** Stands in for the first step of the advice, if there is none or it does not fit into a line. */
@@ -112,7 +112,6 @@ export const PROBLEMS: readonly Problem[] = [
   },
   {
     id: 'remote-daemon-silent',
-    meaning: 'Another machine uses the mirror, and its daemon cannot be asked.',
     headline: 'The active machine does not answer',
     step: 'ask for the status on that machine',
     source: 'store',
@@ -162,7 +161,6 @@ export const PROBLEMS: readonly Problem[] = [
   },
   {
     id: 'state-file-unreadable',
-    meaning: 'The state file cannot be read, and without it nothing can be done about a leg.',
     headline: 'The state file cannot be read',
     step: 'restore the state file, or name the leg that is right',
     source: 'store',
@@ -180,7 +178,6 @@ export const PROBLEMS: readonly Problem[] = [
   },
   {
     id: 'log-failed',
-    meaning: 'A write to the dirty log has failed.',
     headline: 'The log cannot be written',
     step: 'make the log writable, then reattach it',
     source: 'daemon',
@@ -196,7 +193,6 @@ export const PROBLEMS: readonly Problem[] = [
   },
   {
     id: 'writes-blocked',
-    meaning: 'Writes wait until the administrator decides about a leg that has failed.',
     headline: 'LEG has failed, and writes wait',
     step: 'bring the leg back, or replace it',
     source: 'daemon',
@@ -294,7 +290,6 @@ export const PROBLEMS: readonly Problem[] = [
   },
   {
     id: 'activation-refused',
-    meaning: 'The next activation would fail.',
     headline: 'The mirror cannot be activated',
     step: 'remove the cause, then activate the mirror',
     source: 'store',
@@ -416,7 +411,6 @@ export const PROBLEMS: readonly Problem[] = [
   },
   {
     id: 'core-log',
-    meaning: 'The log was in memory only, so it is unknown which regions are in sync.',
     headline: 'The log was in memory only',
     step: 'activate the mirror',
     source: 'store',
@@ -426,7 +420,6 @@ export const PROBLEMS: readonly Problem[] = [
   },
   {
     id: 'copy-planned',
-    meaning: 'Some regions are out of sync, and the next activation that may write copies them.',
     headline: 'The legs are not in sync',
     step: 'activate the mirror',
     source: 'store',
@@ -501,7 +494,6 @@ export const PROBLEMS: readonly Problem[] = [
   }),
   riskRow({
     id: 'no-standby',
-    meaning: 'The mirror has lost its last standby.',
     headline: 'No machine stands by',
     step: 'start the standby on the other machine',
   }),
@@ -513,7 +505,6 @@ export const PROBLEMS: readonly Problem[] = [
   }),
   {
     id: 'blocks-healed',
-    meaning: 'Blocks of a leg have failed their checksums, and all of them are repaired.',
     headline: 'LEG had damage, now repaired',
     step: 'if that happens again, replace the leg',
     source: 'daemon',
@@ -522,7 +513,6 @@ export const PROBLEMS: readonly Problem[] = [
   },
   {
     id: 'leg-slow',
-    meaning: 'A leg answers reads much later than another one.',
     headline: 'LEG is slow',
     step: 'check its disk or connection',
     source: 'daemon',

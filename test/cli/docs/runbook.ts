@@ -159,28 +159,6 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   },
 };
 
-/** The meaning of these problems would only repeat what `status` says. */
-const SELF_EXPLANATORY: ReadonlySet<string> = new Set([
-  'activation-refused',
-  'blocks-healed',
-  'checksums-missing',
-  'copy-planned',
-  'core-log',
-  'leg-failed',
-  'leg-slow',
-  'leg-unusable',
-  'legs-full',
-  'log-failed',
-  'log-lost',
-  'no-standby',
-  'out-of-sync',
-  'remote-daemon-silent',
-  'rollback-unfinished',
-  'spare-unusable',
-  'state-file-unreadable',
-  'writes-blocked',
-]);
-
 /** Wrapped as the formatter of the documents wraps it. */
 const PAGE_HEAD = `# Runbook
 
@@ -215,6 +193,6 @@ function formatRow({ id, headline, meaning }: (typeof PROBLEMS)[number]): string
   const entry = ENTRIES[id];
   if (entry === undefined) throw new Error(`runbook.ts has no entry for the problem ${id}`);
   const quotes = [headline, ...(entry.says ?? [])].map((text) => `"${text}."`).join(' ');
-  const advice = SELF_EXPLANATORY.has(id) ? entry.remedy : `${meaning} ${entry.remedy}`;
+  const advice = meaning === undefined ? entry.remedy : `${meaning} ${entry.remedy}`;
   return `| \`${id}\`: ${quotes} | ${advice} |\n`;
 }
