@@ -13,7 +13,7 @@ import type { CheckReport } from '../schema/check-report.ts';
 import { doubtedBytes, NO_DAMAGE } from '../schema/damage-record.ts';
 import { formatPlace, type MirrorDefinition } from '../schema/definition.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
-import { actionToBringBack, formatByteRanges } from './bytes-problem.ts';
+import { formatByteRanges } from './bytes-problem.ts';
 import { actionToRepair, formatBlocks, healingStoppedAttention } from './damage-problem.ts';
 import type { Finding } from './finding.ts';
 
@@ -133,18 +133,15 @@ export function adviseOnHeldLeg(
   if (held === undefined) return null;
   const leg = legs.indexOf(held);
   const status = formatHeld(held, leg === primary);
-  if (!held.isOnline) return { status, action: bringBackOrGiveUp(name, leg), leg };
-  const [problem, place] = [legProblems[leg], definition.legs[leg]];
-  if (held.damage.disputed || !problem || !place) {
+  const [problem, word] = [legProblems[leg], nameLeg(definition, leg)];
+  if (!held.isOnline) return { status, action: bringBackOrGiveUp(name, word), leg };
+  if (held.damage.disputed || !problem) {
     const purpose = leg === primary ? 'to hold the legs that differ instead' : 'to overwrite it';
-    const clear = step(`${purpose}: `, command`mirrorctl leg clear ${name} ${leg}`);
-    return { status, action: [clear], leg };
+    return { status, action: [actionToClear(purpose, name, word)], leg };
   }
-  // By its path: if the leg works again, it is detached, and its replacement gets the index.
-  const action = [...problem.action, actionToGiveUp(name, formatPlace(place))];
   return {
     status: `leg ${held.path} ${problem.cause}; ${status}`,
-    action,
+    action: [...problem.action, actionToGiveUp(name, word)],
     headline: problem.headline,
     leg,
   };
@@ -158,22 +155,34 @@ export function withHeldLegs(found: Finding | null, mirror: DamagedMirror): Find
   return found && { ...found, status: [found.status, ...held].join('; ') };
 }
 
-const actionToGiveUp = (name: string, leg: number | string): Step =>
+type LegWord = number | string;
+
+/** A leg that is being replaced may be detached at any time. Then others get its index and the later ones. */
+function nameLeg({ legs }: MirrorDefinition, leg: number): LegWord {
+  const mayShift = legs.slice(0, leg + 1).some(({ stage }) => stage === 'leaving');
+  return mayShift && legs[leg] ? formatPlace(legs[leg]) : leg;
+}
+
+const actionToClear = (purpose: string, name: string, leg: LegWord): Step =>
+  step(`${purpose}: `, command`mirrorctl leg clear ${name} ${leg}`);
+
+const actionToGiveUp = (name: string, leg: LegWord): Step =>
   step('to give that leg up: ', command`mirrorctl leg remove ${name} ${leg}`);
 
-const bringBackOrGiveUp = (name: string, leg: number): Step[] => [
-  actionToBringBack(name, leg),
+const bringBackOrGiveUp = (name: string, leg: LegWord): Step[] => [
+  actionToClear('to bring back the offline leg', name, leg),
   actionToGiveUp(name, leg),
 ];
 
 /** No check ends a mismatch with a leg that is offline, and that leg may be the right one. */
 export function whileLegIsAway(
   attention: Attention | null,
-  { source, damage: { name, legs } }: { readonly source: string; readonly damage: DamagedMirror },
+  seen: Readonly<{ source: string; definition: MirrorDefinition; damage: DamagedMirror }>,
 ): Attention | null {
-  const away = source === 'daemon' ? legs.findIndex(({ isOnline }) => !isOnline) : -1;
+  const { name, legs } = seen.damage;
+  const away = seen.source === 'daemon' ? legs.findIndex(({ isOnline }) => !isOnline) : -1;
   return attention && away >= 0
-    ? { ...attention, action: bringBackOrGiveUp(name, away) }
+    ? { ...attention, action: bringBackOrGiveUp(name, nameLeg(seen.definition, away)) }
     : attention;
 }
 

@@ -185,7 +185,7 @@ test('a leg that was away stays after its replacement only if a block has failed
   const waited = await run(
     `${ROTTEN}; ${ALONE}; leg replace m b c; wait m --until in-sync --timeout 5`,
   );
-  expect(waited).toMatch(/waiting until.*only right version.*mirrorctl leg remove m 1/);
+  expect(waited).toMatch(/waiting until.*only right version.*mirrorctl leg remove m \S*b\b/);
   expect(await run(`${held}; ${BACK}`)).toMatch(/only right version.* 20480-24575\n/);
   expect(await run(`${held}; advice 1 | yes; status m`)).toContain('state: OK');
 });

@@ -4,14 +4,21 @@ import { expect, test } from 'vitest';
 import { command, formatAdvice, step } from '../../src/core/advice.ts';
 import type { LegDamage } from '../../src/schema/damage-record.ts';
 import { NO_DAMAGE } from '../../src/schema/damage-record.ts';
-import { adviseOnDamage, whileReadOnly } from '../../src/status/damage-advice.ts';
+import {
+  adviseOnDamage,
+  adviseOnHeldLeg,
+  whileLegIsAway,
+  whileReadOnly,
+} from '../../src/status/damage-advice.ts';
 
 const REGION = 16384;
 const blocksIn = (...regions: number[]) =>
   regions.map((region) => ({ offset: region * REGION, length: 4096 }));
 
+type Records = (Partial<LegDamage> | null)[];
+
 /** Null stands for a leg that is offline. */
-function advise(...records: (Partial<LegDamage> | null)[]) {
+function mirrorWith(records: Records) {
   const legs = records.map((damage, leg) => ({
     path: `${leg}.img`,
     current: [{ offset: 0, length: 8 * REGION }],
@@ -20,7 +27,11 @@ function advise(...records: (Partial<LegDamage> | null)[]) {
     isOnline: damage !== null,
   }));
   const mirror = { name: 'm', regionSizeBytes: REGION, primary: 0, isHealingStopped: false };
-  const found = adviseOnDamage({ ...mirror, beforeRepair: null, legs });
+  return { ...mirror, beforeRepair: null, legs };
+}
+
+function advise(...records: Records) {
+  const found = adviseOnDamage(mirrorWith(records));
   return found && { ...found, action: formatAdvice(found.action) };
 }
 
@@ -62,4 +73,30 @@ test('a read-only mirror is made writable before it is repaired', () => {
     restore,
     step('to change or repair it, allow writes first: ', ['allow']),
   ]);
+});
+
+/** The end of the replacement of leg 1 gives its index, and the following ones, to other legs. */
+const REPLACING = {
+  legs: [0, 1, 2, 3].map((leg) => ({
+    path: `${leg}.img`,
+    offsetBytes: 0,
+    stage: leg === 1 ? 'leaving' : undefined,
+  })),
+};
+
+test.each([
+  [1, false, /leg clear m 1.img; .* leg remove m 1.img$/],
+  [1, true, /leg clear m 1.img$/],
+  [3, true, /leg clear m 3.img$/],
+])('held leg %i is named by its path during a replacement; online: %s', (leg, isOnline, advice) => {
+  const mirror = mirrorWith([{}, {}, {}, {}].with(leg, { disputed: blocksIn(1) }));
+  mirror.legs[leg].isOnline = isOnline;
+  const found = adviseOnHeldLeg(mirror, REPLACING, [0, 2], [null, null, null, null]);
+  expect(formatAdvice(found.action)).toMatch(advice);
+});
+
+test('a leg that is away beside a mismatch is named by its path while it is replaced', () => {
+  const seen = { source: 'daemon', damage: mirrorWith([{}, null, {}, {}]), definition: REPLACING };
+  const { action } = whileLegIsAway({ status: '', action: [] }, seen);
+  expect(formatAdvice(action)).toMatch(/leg clear m 1.img; .* leg remove m 1.img$/);
 });
