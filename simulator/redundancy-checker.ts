@@ -11,7 +11,15 @@ import { overlaps } from '../src/core/byte-ranges.ts';
 import type { LegIndex } from '../src/core/units.ts';
 import type { Engine } from '../src/engine/engine.ts';
 import type { LegMask } from '../src/engine/leg-mask.ts';
-import { has, legsOf, maskOfLegs, NO_LEGS, without } from '../src/engine/leg-mask.ts';
+import {
+  allLegs,
+  has,
+  legsOf,
+  maskOf,
+  maskOfLegs,
+  NO_LEGS,
+  without,
+} from '../src/engine/leg-mask.ts';
 import type { Oracle } from './oracle.ts';
 import type { SimulatedStorage } from './simulated-storage.ts';
 import type { RequestEvent } from './simulation-event.ts';
@@ -29,12 +37,7 @@ export class RedundancyChecker {
     this.#storage = storage;
     this.#engine = engine;
     this.#oracle = oracle;
-    const records = storage.isChanged ? [] : (storage.lastRecords.stateFile?.legs ?? []);
-    const complete = records.flatMap(({ missesSince, identity, damage }, leg) => {
-      const isSame = identity === storage.identities[leg] && damage === undefined;
-      return missesSince === null && isSame ? [leg as LegIndex] : [];
-    });
-    this.#soundLegs = without(maskOfLegs(complete), storage.absentLegs);
+    this.#soundLegs = without(findCompleteLegs(storage), storage.absentLegs);
   }
 
   isSound(leg: LegIndex): boolean {
@@ -97,4 +100,21 @@ export class RedundancyChecker {
     this.legsFailed(legsOf(this.#soundLegs).filter((leg) => legs[leg]?.hasBadSectors));
     return this.#soundLegs;
   }
+}
+
+/** The legs that have every write at the activation. */
+function findCompleteLegs({ isChanged, lastRecords, identities }: SimulatedStorage): LegMask {
+  const { definition, stateFile } = lastRecords;
+  if (isChanged) return NO_LEGS;
+  // Nothing is written to a new mirror before its first state file.
+  if (stateFile === null)
+    return definition.syncIntent === 'nosync'
+      ? allLegs(identities.length)
+      : maskOf(definition.source);
+  return maskOfLegs(
+    stateFile.legs.flatMap(({ missesSince, identity, damage }, leg) => {
+      const isSame = identity === identities[leg] && damage === undefined;
+      return missesSince === null && isSame ? [leg as LegIndex] : [];
+    }),
+  );
 }

@@ -569,7 +569,12 @@ const REMOTE_LEG_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'requests to a remote leg not repeated after an interruption',
-    violations: ['legs differ in sync', 'acknowledged write lost', 'missed write not recorded'],
+    violations: [
+      'legs differ in sync',
+      'acknowledged write lost',
+      'missed write not recorded',
+      'working leg misses a write',
+    ],
     seedsMin: 15,
     overrides: REMOTE_LEGS,
     createEngine: REAL_ENGINE,
@@ -696,7 +701,12 @@ const WRITE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'write acknowledged after the first leg',
-    violations: ['acknowledged write lost', 'missed write not recorded', 'write not counted'],
+    violations: [
+      'acknowledged write lost',
+      'missed write not recorded',
+      'write not counted',
+      'working leg misses a write',
+    ],
     seedsMin: 40,
     createEngine: acknowledgesAfterFirstLeg,
   },

@@ -42,6 +42,15 @@ export const TRUST_BUGS: readonly PlantedBug[] = [
     }),
   },
   {
+    name: 'no leg of a new mirror takes over',
+    violations: ['working leg does not take over'],
+    seedsMin: 20,
+    overrides: { ...NO_FAULTS, hangs: 0.05 },
+    createEngine: changed(({ members }) => {
+      members.movePrimary = () => false;
+    }),
+  },
+  {
     name: 'leg stays unconfirmed when it loses the cache of the previous process',
     violations: ['wrong new primary', 'wrong source of a copy'],
     seedsMin: 1,
