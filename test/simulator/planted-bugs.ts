@@ -514,6 +514,18 @@ const FLUSH_FAILS_IN_SWEEP: RecordedRun = {
   ],
 };
 
+/** The log hangs while it marks a region, and so does a leg, which recovery then brings back. */
+const RECOVERY_WITHOUT_MARK: RecordedRun = {
+  scenario: { ...NO_FAULTS, sectorCount: 4, onLogFailure: 'readonly' },
+  events: [
+    ...['open', 'log', 'log', 'session'].map((name) => ended(name)),
+    { kind: 'write', request: 1, sector: 0, count: 1, fua: false },
+    { kind: 'hang', operation: 'log' },
+    { kind: 'read', request: 2, sector: 2, count: 1 },
+    { kind: 'hang', operation: 'read 2 at 0' },
+  ],
+};
+
 /** A write of a killed process reaches one leg after the next process has recovered its region. */
 const WRITE_OUTLIVES_PROCESS: RecordedRun = {
   scenario: { ...NO_FAULTS, sectorCount: 4 },
@@ -823,8 +835,8 @@ const RECOVERY_BUGS: readonly PlantedBug[] = [
   {
     name: 'region repaired before its mark is durable',
     violations: ['change without a durable mark'],
-    seedsMin: 2,
-    overrides: { log: 'disk', legErrors: 0.2, legsEqual: true, requestsMax: 12 },
+    seedsMin: 0,
+    run: RECOVERY_WITHOUT_MARK,
     createEngine: changedState((state) => {
       state.marks.hasSafeMark = () => true;
     }),
