@@ -417,7 +417,7 @@ export class Run {
   /** An older state may know none of the legs. Its question about the source is a refusal. */
   async #insist(line: string, isConfirmed: boolean): Promise<Ending> {
     const ending = await this.#carryOut({ ...parseStep(line), isConfirmed });
-    const asks = typeof ending !== 'string' && ending.refusal.endsWith('anyway, add --yes');
+    const asks = typeof ending !== 'string' && ending.refusal.includes('anyway, add --yes');
     if (!asks || !this.#succession.isRestored) return ending;
     return isConfirmed ? await this.#carryOut(parseStep(`${line} --yes`)) : 'declined';
   }
