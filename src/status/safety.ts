@@ -10,7 +10,7 @@
 import { type ByteRanges, bytesIn, joinRanges, withoutBytes } from '../core/byte-ranges.ts';
 import { formatBytes } from '../core/sizes.ts';
 import { findIntactLegs } from '../engine/activation/activation-plan.ts';
-import { mayHave, undecidedBytes } from '../engine/changes/last-copy.ts';
+import { mayHave, undecidedBytes, withoutSureCopy } from '../engine/changes/last-copy.ts';
 import { isNoSpace } from '../io/syscalls/io-error.ts';
 import { countUncompared } from '../schema/check-report.ts';
 import { namesBytes } from '../schema/damage-record.ts';
@@ -71,11 +71,9 @@ function findLostBytes(seen: Observation): ByteRanges {
   const wrong = joinRanges(legs.flatMap(({ damage }) => damage.wrong));
   const nowhere = legs.reduce((rest, leg) => withoutBytes(rest, mayHave(leg, rest)), wrong);
   const isEveryLegAsked = legs.every(({ isOnline }) => isOnline);
-  return joinRanges([
-    ...seen.lostRanges,
-    ...(isEveryLegAsked ? unreadableIn(seen) : []),
-    ...nowhere,
-  ]);
+  // A leg that has just returned was not asked yet, so its record names nothing.
+  const unreadable = isEveryLegAsked ? withoutSureCopy(unreadableIn(seen), legs) : [];
+  return joinRanges([...seen.lostRanges, ...unreadable, ...nowhere]);
 }
 
 const unreadableIn = (seen: Observation): ByteRanges =>

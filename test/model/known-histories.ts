@@ -10,6 +10,9 @@ const BACKED_UP = `${TWO}; set m backups=on read-policy=primary`;
 
 export const KNOWN_HISTORIES = {
   'a leg that has missed a write is not called safe on its return': `${TWO}; ${ACTIVATE}; leg fail m b; write 0+4k; recovery pause m; leg clear m b`,
+  'data is not called lost when the leg that has it returns': `${SUMMED}; ${ACTIVATE}; leg fail m b; damage a 0+4k; read 0+4k; leg clear m b; sleep 1`,
+  'an old state of a removed mirror continues from a leg, although there is a backup': `${TWO}; set m backups=on; ${ACTIVATE}; ${BACK_UP}; save-state 1; deactivate m; remove m; restore-state 1; mend 3`,
+  'data is not called lost while a paused recovery has not asked the leg that has it': `${TWO}; ${ACTIVATE}; leg fail m b; unreadable a 0+4k; read 0+4k; recovery pause m; leg clear m b; advice 0; sleep 1; read 0+4k`,
   'a crash during a copy keeps a failing primary from the right leg': `${SUMMED}; damage a 0+36k; ${ACTIVATE}; check m; recovery pause m; leg add m c; crash; ${ACTIVATE}; sleep 1`,
   'after a crash the other leg takes over': `${TWO}; ${ACTIVATE}; sleep 6; write 0+48k; crash; ${ACTIVATE} --throttle 1B/s; leave a; read 0+48k; write 0+4k`,
   'a leg that fails after a crash is detached when it is replaced': `${SUMMED} --log core; leg add m c; ${ACTIVATE}; crash; ${ACTIVATE}; leave c; leg replace m c d; sleep 10; mend 0`,

@@ -378,6 +378,15 @@ export class Oracle {
     if (this.status.checksums?.healingStopped && !this.#legs.some(({ hadDamage }) => hadDamage)) {
       throw new Violation('advice', 'healing has stopped, although no leg was ever damaged');
     }
+    const { verdict, legs, lostRanges } = this.status;
+    if (verdict.safety !== 'lost' || lostRanges.length > 0) return;
+    const whole = this.#legs.find(
+      (leg, index) =>
+        legs[index]?.state === 'alive' &&
+        legs[index].outOfSyncRegions === 0 &&
+        this.#sectors.every((sector) => isRight(sector, this.#valueOn(leg, sector))),
+    );
+    if (whole) throw new Violation('verdict', `"${verdict.text}", but ${whole.path} has it all`);
   }
 
   /** Each leg that the verdict names has all data, except for damage that nothing has met. */

@@ -154,7 +154,7 @@ export class RepairQueue {
     }
   }
 
-  /** Salvages the regions with bytes that were given up, which recovery does not if they are in sync. */
+  /** Salvages the regions with these unreadable bytes, which recovery does not if they are in sync. */
   replaceUnreadable(ranges: ByteRanges): void {
     const { syncMap, legs } = this.#state;
     for (const region of ranges.flatMap((range) => this.#state.regionsOf(range))) {
@@ -182,6 +182,8 @@ export class RepairQueue {
     this.#attempts[leg]?.clear();
     this.#unrepaired = without(this.#unrepaired, maskOf(leg));
     this.#rewriteRecorded(leg);
+    // The leg may have what the others could not read.
+    this.replaceUnreadable(this.#state.badBytes.unreadable);
   }
 
   /** Only reads and writes that wait are served from now on. */

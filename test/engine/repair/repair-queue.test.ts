@@ -69,6 +69,17 @@ describe('a sector that a leg could not read', () => {
     expect([letterOf(mirror, 0), letterOf(mirror, 1)]).toEqual(['A', 'A']);
   });
 
+  test('is rewritten from a leg that was offline, when that returns', () => {
+    const leg = legIndex(1);
+    const mirror = new ScriptedMirror({ recovers: true, options: { sectorBytes: 512 } });
+    mirror.feed({ kind: 'legOffline', leg }).endAll().read(1, 0, 512).end('read', 'failed');
+    const { badBytes } = findBadSector(mirror).endAll().engine.state;
+    expect(badBytes.unreadable).toEqual([{ offset: 0, length: 512 }]);
+    findBadSector(mirror.feed({ kind: 'legOnline', leg })).endAll();
+    expect(mirror.effects()).toContain('transfer 0: 1 to 0 at 0+512');
+    expect(badBytes.unreadable).toEqual([]);
+  });
+
   test('is not rewritten while the leg is offline', () => {
     const mirror = new ScriptedMirror(OF_LEG_1).read(1, 0, 512).end('read', 'failed');
     mirror.feed({ kind: 'legOffline', leg: legIndex(1) }).end('read');
