@@ -87,6 +87,7 @@ function observeInactive(
     dirtyRegions: null,
     recoveringRegions: active ? null : 0,
     ...legs,
+    touchedLegs: facts.touched?.legs ?? [],
     canServe: legs.canServe && !lostData?.isBackupNewest,
     lostData,
     log: { letter: plan.ok ? 'A' : 'U', cause: null },

@@ -5,6 +5,7 @@ import { MirrorError } from '../core/errors.ts';
 import { REMIND_EVERY_MS } from '../schema/alert-rule.ts';
 import { type BackupFailure, formatBackupFailure } from '../schema/backup-record.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
+import type { Finding } from './finding.ts';
 import type { ActiveObservation, Observation } from './observation.ts';
 
 const FREE_SPACE = step('make the state directory writable, or free space there');
@@ -104,9 +105,11 @@ function adviseOn(name: string, { task, directory, advice }: BackupFailure): rea
   return isComplete ? left : [...left, step('to repeat the job: ', again)];
 }
 
-export function findBackupProblem(
-  seen: Observation,
-  kind: BackupProblem['kind'],
-): Attention | null {
-  return backupProblems(seen.definition.name, seen).find((one) => one.kind === kind) ?? null;
+export function findBackupProblem(seen: Observation, kind: BackupProblem['kind']): Finding | null {
+  const found = backupProblems(seen.definition.name, seen).find((one) => one.kind === kind);
+  // A stored failure has no code, but its message names the error of the system.
+  const isFull = /\((ENOSPC|EDQUOT)\)/.test(found?.status ?? '');
+  return found
+    ? { ...found, headline: isFull ? 'A backup has run out of space' : undefined }
+    : null;
 }

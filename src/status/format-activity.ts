@@ -1,7 +1,7 @@
 /** The words for the state of a mirror that the lists of the command line and the dashboard share. */
 import { EXIT, type MirrorError } from '../core/errors.ts';
 import { formatLocalTime } from '../io/local-time.ts';
-import { isUnknown, type MirrorStatus } from '../schema/status/mirror-status.ts';
+import { isUnknown, type LegStatus, type MirrorStatus } from '../schema/status/mirror-status.ts';
 
 export function formatActivity(status: MirrorStatus): string {
   if (!status.active) return formatInactive(status);
@@ -25,4 +25,11 @@ export function localTimeOf(at: string): string {
 /** Stored texts and JSON say in UTC when a leg was taken offline; screens say it in local time. */
 export function withLocalTimes(text: string): string {
   return text.replaceAll(/(?<= at )\d{4}-\d\d-\d\dT[\d:.]+Z/g, localTimeOf);
+}
+
+/** The state of a leg for people. Scripts have `state`, whose values cannot change. */
+export function nameLegState({ state, cause, connection }: LegStatus): string {
+  if (state === 'out') return 'offline';
+  if (state === 'unknown' && cause !== null) return 'unusable';
+  return state === 'alive' && connection?.connected === false ? 'disconnected' : state;
 }

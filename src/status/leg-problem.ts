@@ -179,7 +179,9 @@ export function targetProblem(place: LegPlace, target: PathTarget): LegProblem {
     const action = [step('to use the new one: ', clear)];
     return { ...lost, headline: 'LEG was exchanged', cause, usesOld: true, action };
   }
-  const action = [step('put it back'), ...otherwise];
+  // A file that has lost its last name cannot get it back.
+  const isReplaced = target.isDeleted && !place.isIrreplaceable;
+  const action = isReplaced ? otherwise : [step('put it back'), ...otherwise];
   return { ...lost, cause: 'was deleted or renamed', usesOld: true, action };
 }
 

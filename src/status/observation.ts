@@ -279,6 +279,8 @@ export interface InactiveObservation extends CommonFacts {
   readonly faults: readonly (string | null)[];
   /** The legs whose fault is that they have other data than expected. */
   readonly changedLegs: readonly number[];
+  /** The legs that the next activation compares first, because only their stamps have changed. */
+  readonly touchedLegs: readonly number[];
   /** How to continue with another leg, if the primary has a fault. */
   readonly withoutPrimary?: Advice | undefined;
   /** Null unless the mirror has backups, and no leg is known to have the present data. */

@@ -221,7 +221,7 @@ export const PROBLEMS: readonly Problem[] = [
   {
     id: 'bytes-unreadable',
     meaning: 'No leg can read some bytes, or they fail their checksums on all legs.',
-    headline: 'Some reads fail on every leg',
+    headline: 'Some reads fail',
     step: 'write these bytes again, for example from a backup',
     source: 'daemon',
     health: 'degraded',
@@ -271,10 +271,14 @@ export const PROBLEMS: readonly Problem[] = [
     step: 'bring the leg back, or replace it',
     source: 'daemon',
     health: 'degraded',
-    find: (seen) =>
-      seen.legProblems.some((one) => one !== null)
-        ? (withHeldLegs(failedLegAttention(seen), seen.damage) ?? NO_TEXT)
-        : null,
+    find(seen) {
+      const { engine, legProblems, damage } = seen;
+      if (legProblems.every((one) => one === null)) return null;
+      // No other leg can be recovered before the primary is connected again.
+      const isPrimaryAway = connectionAttention(seen)?.leg === engine.primary;
+      if (isPrimaryAway && legProblems[engine.primary] === null) return NO_TEXT;
+      return withHeldLegs(failedLegAttention(seen), damage) ?? NO_TEXT;
+    },
   },
   {
     id: 'leg-unusable',
@@ -294,9 +298,11 @@ export const PROBLEMS: readonly Problem[] = [
     step: 'remove the cause, then activate the mirror',
     source: 'store',
     health: 'unknown',
-    find({ plan }) {
+    find({ plan, touchedLegs: [leg] }) {
       if (plan.ok) return null;
       const { code, message, advice } = plan.error;
+      if (leg !== undefined)
+        return { status: message, action: advice, headline: 'LEG may have been changed', leg };
       // Then another machine may be using it.
       const isOfEtcd = code === 'LOG_UNREACHABLE' || code === 'LOG_NO_QUORUM';
       return {

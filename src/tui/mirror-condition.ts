@@ -4,7 +4,7 @@ import { widthOf } from '../core/text-width.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { LegStatus, MirrorStatus } from '../schema/status/mirror-status.ts';
 import { unknownVerdict } from '../schema/status/verdict.ts';
-import { formatInactive } from '../status/format-activity.ts';
+import { formatInactive, nameLegState } from '../status/format-activity.ts';
 import type { Meaning } from './ink-colours.ts';
 import { needsAction } from './watch/mirror-watch.ts';
 
@@ -60,8 +60,6 @@ export function meaningOfEvent({ event, kind, fields: { health } }: EngineEvent)
 }
 
 /** The counts of errors say which operation has failed. */
-export function formatLegState({ state, cause }: LegStatus): string {
-  if (state === 'out') return 'offline';
-  if (state === 'unknown' && cause !== null) return 'unusable';
-  return state.endsWith('-failed') ? 'failing' : state;
+export function formatLegState(leg: LegStatus): string {
+  return leg.state.endsWith('-failed') ? 'failing' : nameLegState(leg);
 }

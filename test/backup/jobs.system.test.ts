@@ -239,6 +239,8 @@ testUnless(noMounts)('a rollback on a full disk does not advise removing its bac
   const { stderr } = await m.run(`backup rollback m backups --at ${backup} --backup-first --yes`);
   expect(stderr).toMatch(/ENOSPC.*not rolled back.*backup create m DIR/);
   expect(stderr).not.toContain('prune');
+  await m.run('backup create m backups');
+  expect((await m.mirror.status()).verdict.text).toMatch(/^A backup has run out of space\. All/);
 });
 
 testUnless(noMounts ?? noLoopDevices ?? missing('mkfs.ext4'))(

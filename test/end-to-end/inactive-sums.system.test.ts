@@ -27,7 +27,10 @@ test('touched legs keep their checksums, and a damaged one is not copied over th
   const { mirror, data, legs } = await summedMirror(2);
   await mirror.do('deactivate', 'm', '--yes');
   legs.forEach(touch);
-  expect((await mirror.status()).attention.status).toContain('the next activation compares');
+  const { attention, verdict, advice } = await mirror.status();
+  expect(attention.status).toContain('the next activation compares');
+  expect(verdict.text).toMatch(/^\S+ may have been changed\. It is not known/);
+  expect(advice[0]?.command).toEqual(['activate', 'm', '--detach']);
   const activated = await mirror.run('activate', 'm', '--detach');
   expect(activated).toMatchObject({ exitCode: 0, stderr: expect.stringContaining('comparing') });
   expect((await mirror.status()).checksums?.coveredBytes).toBe(SIZE);

@@ -173,7 +173,8 @@ test('the mail of an alert has a line for each step', async () => {
   rmSync(mirror.legs[1]);
   await expect
     .poll(() => readFileSync(mail, 'utf8'), WAIT_LIMIT)
-    .toContain('\n  put it back\n  to replace it: mirrorctl leg replace m 1 NEW\n');
+    .toContain('\n  to replace it: mirrorctl leg replace m 1 NEW\n  if it has another name');
+  expect(readFileSync(mail, 'utf8')).not.toContain('put it back');
 });
 
 test('a leg that is being filled says so', async () => {

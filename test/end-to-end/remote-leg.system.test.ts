@@ -215,6 +215,20 @@ test('status names a leg that is not connected, also within the time limit', asy
   await expect.poll(attention, WAIT_LIMIT).toBe('');
 });
 
+test('status names a primary that is not connected before a leg that is offline', async () => {
+  needServerProcess();
+  await createMirror();
+  await mirror.activate('--io-timeout', '600');
+  await mirror.do('leg', 'fail', 'm', local);
+  await remote.kill();
+  const verdict = async () => (await mirror.status()).verdict;
+  await expect.poll(verdict, WAIT_LIMIT).toMatchObject({ safety: 'at-risk' });
+  expect(await verdict()).toMatchObject({ problem: 'leg-disconnected' });
+  expect(await mirror.do('status', 'm')).toMatch(/ disconnected +0 /);
+  await remote.start();
+  await expect.poll(verdict, WAIT_LIMIT).toMatchObject({ safety: 'safe', problem: 'leg-failed' });
+});
+
 testUnless(noNamespaces)('no client notices short interruptions of the network', async () => {
   const host = await createMirrorWithHost();
   await mirror.activate(...PATIENT);

@@ -9,8 +9,8 @@ const HARDWARE =
   /\b(restore|put it back|free space|connect it|bring back|responds|returns|leg clear)\b|check \//;
 /** Commands that give up on a disk. */
 const WITHOUT_HARDWARE = / (NEW|--from|--source|skip|remove)\b/;
-/** Ways for other cases than those of the model, and commands that only show something. */
-const NO_WAY = / (PLACE|--list|--dry-run|--read-only)\b/;
+/** Ways for other cases than those of the model, and commands that may only show something. */
+const NO_WAY = / (PLACE|--list|--dry-run|--read-only)\b|^to compare them: /;
 
 export interface Way {
   readonly lines: readonly string[];

@@ -39,7 +39,12 @@ import {
 import { formatSpare, formatTakeover } from '../../schema/status/spare-status.ts';
 import { unknownVerdict, type Verdict } from '../../schema/status/verdict.ts';
 import { formatIncident } from '../../schema/trouble-record.ts';
-import { formatFaultState, localTimeOf, withLocalTimes } from '../../status/format-activity.ts';
+import {
+  formatFaultState,
+  localTimeOf,
+  nameLegState,
+  withLocalTimes,
+} from '../../status/format-activity.ts';
 import {
   formatAttached,
   formatClients,
@@ -282,7 +287,7 @@ function legLines(status: MirrorStatus): string[] {
   const rows = legs.map((leg) => [
     String(leg.index),
     printable(formatPlace(leg)),
-    leg.state === 'out' ? 'offline' : leg.state,
+    nameLegState(leg),
     ...[leg.readErrors, leg.writeErrors, leg.syncErrors, leg.flushErrors].map(count),
     ...(hasChecksums ? [count(leg.checksumErrors)] : []),
     formatRole(leg, status),

@@ -7,7 +7,7 @@
  *              └ otherwise the change may be deliberate: LEG_CHANGED
  */
 
-import { command, prefixed, step } from '../../core/advice.ts';
+import { type Advice, command, prefixed, step } from '../../core/advice.ts';
 import { type ByteRanges, commonBytes, joinRanges } from '../../core/byte-ranges.ts';
 import { attempt, MirrorError } from '../../core/errors.ts';
 import { legIndex } from '../../core/units.ts';
@@ -133,7 +133,8 @@ export function touchedError(
     return changedError(definition, touched, left);
   }
   const next = 'the next activation compares the legs, and goes on if their data is unchanged';
-  return refusal(definition, touched, [next]);
+  const activate = command`mirrorctl activate ${definition.name} --detach`;
+  return refusal(definition, touched, [next], [step('to compare them: ', activate)]);
 }
 
 const hasFindings = ({ tally, damage = [] }: CheckReport): boolean =>
@@ -152,11 +153,12 @@ function changedError(
   return refusal(definition, touched, [...describeFindings(report), look]);
 }
 
-/** The hint works whatever a comparison finds. */
+/** After the steps of `first`, the hint has those that work whatever a comparison finds. */
 function refusal(
   definition: MirrorDefinition,
   touched: TouchedLegs,
   details: readonly string[],
+  first: Advice = [],
 ): MirrorError {
   const { name } = definition;
   const unchanged = touched.untouched.map(
@@ -177,7 +179,7 @@ function refusal(
     touched.sums === null || definition.readOnly
       ? source
       : [repair, ...prefixed('if the change was deliberate, ', source)];
-  return new MirrorError('LEG_CHANGED', message, { mirror: name }, hint);
+  return new MirrorError('LEG_CHANGED', message, { mirror: name }, [...first, ...hint]);
 }
 
 function describeFindings({ legs, damage = [], findings }: CheckReport): string[] {

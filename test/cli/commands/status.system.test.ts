@@ -77,9 +77,12 @@ test('formatStatus shows a recovery', () => {
   ]);
 });
 
-test('formatStatus calls a leg offline, as the dashboard and the glossary do', () => {
-  const lines = formatStatus({ ...OBSERVED, legs: [A, { ...B, state: 'out' }] });
-  expect(lines).toContainEqual(expect.stringMatching(/b\.img +offline /));
+test.each([
+  ['offline', { state: 'out' }],
+  ['unusable', { state: 'unknown', cause: 'does not exist' }],
+])('formatStatus calls a leg %s, as the dashboard does', (word, leg) => {
+  const lines = formatStatus({ ...OBSERVED, legs: [A, { ...B, ...leg }] });
+  expect(lines).toContainEqual(expect.stringMatching(`b.img +${word} `));
 });
 
 test('formatStatus shows the connection to a leg on another machine', () => {

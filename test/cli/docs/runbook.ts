@@ -65,7 +65,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
       'Put the leg back, or run `mirrorctl leg replace m0 LEG NEW`. `mirrorctl leg clear m0 LEG` brings back an offline leg, and overwrites a changed one.',
   },
   'activation-refused': {
-    says: ['etcd cannot be used'],
+    says: ['etcd cannot be used', 'LEG may have been changed'],
     remedy: 'Follow the advice of `status`; see [the causes](failures.md#at-an-activation).',
   },
   'leg-disconnected': {
@@ -88,6 +88,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
       'Remove the cause that `status` names. If the problem stays, run `mirrorctl set m0 backups=off`, and switch them on again.',
   },
   'backup-job-failed': {
+    says: ['A backup has run out of space'],
     remedy:
       'Remove the cause, such as an unmounted disk. The job is repeated within an hour. After damage, follow `mirrorctl backup verify /backup/m0`.',
   },
