@@ -180,12 +180,12 @@ test('if the engine stops answering, the error is shown with the last known stat
   const dashboard = new DashboardOnTerminal(engine);
   await dashboard.until(/OK/, /clean 800/);
   engine.isDown = true;
-  const lines = await dashboard.until(/NO ENGINE/);
+  const lines = await dashboard.until(/NO ANSWER/);
   expect(lines[1]).toContain('m0 is not active');
   expect(lines[2]).toContain('-> start it');
   expect(lines[3]).toContain('clean 800');
   engine.isDown = false;
-  await dashboard.until(/^(?![\s\S]*NO ENGINE)[\s\S]*OK/);
+  await dashboard.until(/^(?![\s\S]*NO ANSWER)[\s\S]*OK/);
 });
 
 test('after the engine has stopped nothing on the screen claims to be recovering', async () => {
@@ -199,7 +199,7 @@ test('after the engine has stopped nothing on the screen claims to be recovering
   const dashboard = new DashboardOnTerminal(engine, 160, 48);
   await dashboard.until(/RECOVERING/, /copying/, /R{100}/, /1 MiB\/s/);
   engine.isDown = true;
-  const lines = await dashboard.until(/NO ENGINE/, /X{100}/);
+  const lines = await dashboard.until(/NO ANSWER/, /X{100}/);
   expect(lines.join('\n')).not.toMatch(/recovering|copying|RRR|iB\/s| left|alive|connected/i);
 });
 

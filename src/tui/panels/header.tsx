@@ -66,7 +66,7 @@ export function Header({ dashboard }: { readonly dashboard: Dashboard }) {
 }
 
 const NOT_KNOWN = { text: 'UNKNOWN', meaning: 'faint' } as const;
-const CONNECTING = { text: 'connecting to the engine', meaning: 'faint' } as const;
+const CONNECTING = { text: 'connecting', meaning: 'faint' } as const;
 
 interface LastAliveProps {
   readonly dashboard: Dashboard;
@@ -144,7 +144,7 @@ function formatClientLatency({ latest }: Snapshot): string {
 /** Reasons why the screen does not show everything, or does not accept all keys. */
 function formatMode({ watch, map, settings, eventFilter }: Dashboard): string {
   const modes = [
-    watch.snapshot.connection === 'failed' ? 'NO ENGINE' : null,
+    watch.snapshot.connection === 'failed' ? 'NO ANSWER' : null,
     watch.source.kind === 'live' ? null : watch.source.kind.toUpperCase(),
     watch.isFrozen ? 'FROZEN' : null,
     eventFilter === '' ? null : 'FILTER',
@@ -218,12 +218,14 @@ function alertOf(dashboard: Dashboard): AlertText {
   if (status === null) return { meaning: 'faint', answer: '', notes: [], step: '', keys: [] };
   const { text, step } = status.verdict;
   const lasted = alarmSince === null ? [] : [`noticed ${formatElapsed(at - alarmSince)} ago`];
+  const longStep = findLongStep(status, dashboard.layout.columns);
+  const isStepShown = longStep !== null || step === firstStep(status.advice, status.legs);
   return {
     meaning: meaningOfVerdict(status),
     answer: text,
     notes: status.attention.status === '' ? describeCheckAndHooks(status) : lasted,
-    step: findLongStep(status, dashboard.layout.columns) ?? (step || describeClients(status)),
-    keys: keysFor(dashboard, status),
+    step: longStep ?? (step || describeClients(status)),
+    keys: keysFor(dashboard, status, isStepShown),
   };
 }
 
@@ -257,14 +259,22 @@ function describeClients(status: ShownStatus): string {
   return exports.length === 0 ? '' : `${count} connected to ${exports.join(' ')}`;
 }
 
-/** `!` takes the first step of the advice that needs no other program. */
-function keysFor(dashboard: Dashboard, status: MirrorStatus): readonly string[] {
+/**
+ * `!` takes the first step of the advice that needs no other program. Without `isStepShown`, other
+ * words stand in for the first step, and they may not say what its command does.
+ */
+function keysFor(
+  dashboard: Dashboard,
+  status: MirrorStatus,
+  isStepShown: boolean,
+): readonly string[] {
   const { advice, attention, activity } = status;
   const command = advisedCommand(dashboard);
   if (attention.status === '') return command ? ['   Press ! to activate it.', '  [!]'] : [];
   if (command && advice[0]?.command === null)
     return [`   Or press ! for ${command}, w for details.`, `   Or ! for ${command}`, ...WHY];
-  if (command) return DO_IT;
+  if (command && isStepShown) return DO_IT;
+  if (command) return [`   Press ! for ${command}, w for details.`, `   ! for ${command}`, ...WHY];
   const canPause = dashboard.canChangeMirror && activity === 'recovering';
   return canPause ? ['   Press p to pause, w for details.', ...WHY] : WHY;
 }

@@ -220,7 +220,9 @@ export class MirrorWatch {
       if (this.#next !== last) return;
       const { name } = this.source;
       const hint = [step('to see what can be done: ', command`mirrorctl status ${name}`)];
-      const message = `the ${last.stored === null ? 'daemon' : 'storage'} of ${name} does not answer`;
+      const silent = `the ${last.stored === null ? 'daemon' : 'storage'} of ${name}`;
+      // The way to the daemon of another machine leads through etcd.
+      const message = `${last.status?.log.type === 'etcd' ? 'etcd or a daemon' : silent} does not answer`;
       this.#showFailure(new MirrorError('ENGINE_UNREACHABLE', message, {}, hint));
     });
   }

@@ -45,7 +45,7 @@ test('a narrow header omits the speed, but not the latency or why keys are missi
 });
 
 test('the header names the mirror before the engine has answered', () => {
-  expect(headerOf({ status: null })).toBe(' mirrorctl  m0  connecting to the engine');
+  expect(headerOf({ status: null })).toBe(' mirrorctl  m0  connecting');
 });
 
 test('the header shows why the screen is not up to date or keys are missing', () => {
@@ -53,7 +53,7 @@ test('the header shows why the screen is not up to date or keys are missing', ()
   dashboard.setFrozen(true);
   dashboard.setSlow(true);
   expect(textOf(<Header dashboard={dashboard} />)).toMatch(
-    / NO ENGINE, FROZEN, READ-ONLY, SLOW \d+ KiB$/,
+    / NO ANSWER, FROZEN, READ-ONLY, SLOW \d+ KiB$/,
   );
   const recording = { name: 'm0', kind: 'replay', open: () => expect.fail('opened') } as const;
   expect(headerOf({}, {}, recording)).toMatch(/ REPLAY$/);
@@ -100,6 +100,13 @@ test.each([
   [
     'Or press ! for leg clear, w for details.',
     troubled(GONE, step('put it back'), step('', CLEAR)),
+  ],
+  [
+    'Press ! for leg clear, w for details.',
+    {
+      ...troubled(GONE, step('a sentence that leaves no room for its command. '.repeat(3), CLEAR)),
+      verdict: { ...RUNNING.verdict, step: 'remove the cause' },
+    },
   ],
   ['Press p to pause, w for details.', { ...troubled(GONE), ...RECOVERING }],
 ])('the alert names the key: %s', (keys, status) => {

@@ -3,6 +3,7 @@ import { MirrorError } from '../../../src/core/errors.ts';
 import { RegionBitset } from '../../../src/engine/log/region-bitset.ts';
 import { MirrorWatch } from '../../../src/tui/watch/mirror-watch.ts';
 import { VirtualTime } from '../../../src/tui/watch/virtual-time.ts';
+import { RUNNING } from '../../schema/status/mirror-status-example.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { ScriptedEngine } from '../scripted-engine.ts';
 
@@ -35,6 +36,19 @@ test('a status expires while its source hangs, and returns with the next answer'
   expect(await safetyAfter(7)).toBe('unknown');
   hang.resolve();
   expect(await safetyAfter(1)).toBe('safe');
+});
+
+test('a mirror in etcd that does not answer is not blamed on its daemon alone', async () => {
+  const log = { ...RUNNING.log, type: 'etcd' };
+  const [engine, time] = [new ScriptedEngine(8, { log }), new VirtualTime()];
+  let ask = (request) => engine.ask(request);
+  const source = { name: 'm0', kind: 'live', open: () => ({ ask: (one) => ask(one), close() {} }) };
+  const watch = new MirrorWatch(source, time.now, time.setTimer);
+  watch.start();
+  await time.run(2);
+  ask = () => new Promise(() => {});
+  await time.run(7);
+  expect(watch.snapshot.connectionError.message).toBe('etcd or a daemon does not answer');
 });
 
 test.each([0, 8])(
