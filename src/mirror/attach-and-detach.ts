@@ -4,6 +4,7 @@
  *   attach   activate ─▶ [mkfs] ─▶ start the attacher ─▶ mount      each only if it is not done yet
  *   detach   unmount ─▶ disconnect the device ─▶ the attacher ends ─▶ deactivate
  *
+ * An attach that fails undoes its own steps, except that a new file system stays.
  * The attacher is `mirrorctl attach` in a process of its own; see attach/attacher.ts.
  */
 
@@ -11,7 +12,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { rmSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { type Advice, command, retry, step } from '../core/advice.ts';
+import type { Advice } from '../core/advice.ts';
 import { expected, MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import { findMountOf } from '../daemon/attach/attached-use.ts';
@@ -39,6 +40,12 @@ import { refuseUnfinishedRollback } from '../state-dir/rollback-file.ts';
 import { type PlannedActivation, planActivation, startCommand } from './activate-mirror.ts';
 import { ANSWER_MS_MAX, refuseWaiting } from './daemon-connection.ts';
 import { deactivate } from './deactivate-mirror.ts';
+import {
+  adviseOnFailedMount,
+  createMountPoint,
+  findMissingDirectories,
+  removeDirectories,
+} from './file-system/mount-point.ts';
 import { startFollower } from './follow-mirror.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
@@ -54,13 +61,13 @@ export interface PlannedAttachment extends AttachedDevice {
 }
 
 export interface AttachOptions {
-  /** Where the file system is mounted; null: nowhere. */
+  /** Where the file system is mounted; null: nowhere. It is created if it is missing. */
   readonly directory: string | null;
   /** As `--yes` of an activation. */
   readonly confirmed: boolean;
   /** An activation that waits is no error. Not together with `directory`. */
   readonly whenActive: boolean;
-  /** Runs between the activation and the attachment. `directory` is then created if it is missing. */
+  /** Runs between the activation and the attachment. */
   readonly makeFileSystem?: (() => Promise<void>) | undefined;
 }
 
@@ -78,7 +85,7 @@ export async function prepareAttachment(
     device: attachedPath(paths, name, obstacle),
     mountPoint: directory === null ? null : path.resolve(caller.cwd, directory),
   };
-  checkMount(name, wanted, obstacle);
+  const missing = checkMount(name, wanted, obstacle);
   if (readAttachment(paths, name) === null) refuseForeignDevice(name);
   if (whenActive && log.type === 'etcd' && mirror.isActiveHere()) {
     const isDeferred = await isStarting(paths, name);
@@ -92,14 +99,43 @@ export async function prepareAttachment(
   refuseStale(mirror);
   const activation = mirror.isActiveHere() ? null : await planActivation(mirror, confirmed);
   const apply: PlannedAttachment['apply'] = async (onActivated) => {
-    if (activation !== null) onActivated((await activation.apply()).notes);
-    await makeFileSystem?.().catch(async (error: unknown) => {
-      if (activation !== null) await deactivate(mirror, false).catch(expected);
+    const done = { missing, activated: false, wasAttached: hasAttachment(mirror) };
+    try {
+      if (wanted.mountPoint !== null && missing.length > 0) createMountPoint(wanted.mountPoint);
+      if (activation !== null) onActivated((await activation.apply()).notes);
+      done.activated = activation !== null;
+      await makeFileSystem?.();
+      await attach(mirror, wanted.device, done.activated);
+      await mount(mirror, wanted, done.wasAttached);
+    } catch (error) {
+      await undo(mirror, done).catch(expected);
       throw error;
-    });
-    await attach(mirror, wanted, activation !== null, makeFileSystem !== undefined);
+    }
   };
   return { ...wanted, activation, obstacle, isDeferred: false, apply };
+}
+
+/** True also for an attacher that waits for the activation. */
+function hasAttachment({ paths, name }: MirrorAccess): boolean {
+  return readAttachment(paths, name) !== null || findDaemon(paths, name, 'attach') !== null;
+}
+
+interface StepsDone {
+  /** The directories that the mount point lacked. */
+  readonly missing: readonly string[];
+  readonly activated: boolean;
+  readonly wasAttached: boolean;
+}
+
+/** Programs may use an earlier attachment, so that stays, and its mirror stays active. */
+async function undo(mirror: MirrorAccess, done: StepsDone): Promise<void> {
+  const { paths, name } = mirror;
+  removeDirectories(done.missing);
+  if (readAttachment(paths, name) !== null) {
+    if (done.wasAttached) return;
+    await prepareDetachment(mirror).apply();
+  }
+  if (done.activated) await deactivate(mirror, false);
 }
 
 /** False also if the attachment is recorded, but its file has ended with its processes. */
@@ -131,18 +167,20 @@ export function findObstacle(): string | null {
   return checkDriver();
 }
 
+/** Returns the directories that the mount point lacks. */
 function checkMount(
   mirror: string,
   { device, mountPoint }: AttachedDevice,
   obstacle: string | null,
-): void {
-  if (mountPoint === null) return;
+): readonly string[] {
+  if (mountPoint === null) return [];
   if (obstacle !== null && process.getuid?.() !== 0) {
     const hint = `omit --mount, then mount ${quoted(device)} with fuse2fs; or run this as root`;
     throw new MirrorError('NOT_PERMITTED', `cannot mount ${mirror}: ${obstacle}`, {}, hint);
   }
   const mounted = findMountOf(device);
-  if (mounted === null || mounted === mountPoint) return;
+  if (mounted === null) return findMissingDirectories(mountPoint);
+  if (mounted === mountPoint) return [];
   const message = `${mirror} is already mounted on ${mounted}`;
   throw new MirrorError('MIRROR_BUSY', message, { mirror, mounted }, `umount ${quoted(mounted)}`);
 }
@@ -162,12 +200,7 @@ function refuseStale({ paths, name }: MirrorAccess): void {
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }
 
-async function attach(
-  mirror: MirrorAccess,
-  { device, mountPoint }: AttachedDevice,
-  activated: boolean,
-  isFormatted: boolean,
-): Promise<void> {
+async function attach(mirror: MirrorAccess, device: string, activated: boolean): Promise<void> {
   const { paths, name } = mirror;
   // The activation may have found that out.
   refuseStale(mirror);
@@ -187,26 +220,19 @@ async function attach(
     if (before === null) removeAttachment(paths, name);
     throw error;
   }
-  if (mountPoint !== null && findMountOf(device) === null) {
-    const hint = isFormatted
-      ? [
-          step(
-            'the file system is made; to mount it: ',
-            command`mirrorctl attach ${name} --mount DIR`,
-          ),
-        ]
-      : [retry('if it has no file system yet', command`--mkfs ext4`)];
-    // With this option, systemd unmounts it before it stops the service of the mirror, or the network.
-    await runMount(
-      hint,
-      'mount',
-      '-o',
-      isFormatted ? '_netdev,X-mount.mkdir' : '_netdev',
-      device,
-      mountPoint,
-    );
-    updateAttachment(paths, name, { mountPoint });
-  }
+}
+
+async function mount(
+  { paths, name }: MirrorAccess,
+  { device, mountPoint }: AttachedDevice,
+  staysAttached: boolean,
+): Promise<void> {
+  if (mountPoint === null || findMountOf(device) !== null) return;
+  const { sizeBytes } = readDefinition(paths, name);
+  const advise = () => adviseOnFailedMount({ name, sizeBytes, device, mountPoint, staysAttached });
+  // With this option, systemd unmounts it before it stops the service of the mirror, or the network.
+  await runMount(advise, 'mount', '-o', '_netdev', device, mountPoint);
+  updateAttachment(paths, name, { mountPoint });
 }
 
 /** The attacher checks regularly whether its device is still connected. */
@@ -349,12 +375,17 @@ async function findOtherClients(mirror: MirrorAccess): Promise<readonly Connecte
  * Runs mount(8) and its relatives.
  * Throws MOUNT_FAILED with the first line of the program's messages.
  */
-async function runMount(hint: string | Advice, program: string, ...words: string[]): Promise<void> {
+async function runMount(
+  hint: string | (() => Advice),
+  program: string,
+  ...words: string[]
+): Promise<void> {
   try {
     await promisify(execFile)(program, words);
   } catch (cause) {
     const { message, stderr = '' } = cause as Error & { readonly stderr?: string };
     const [reason = ''] = stderr.trim().split('\n');
-    throw new MirrorError('MOUNT_FAILED', reason || message, { program }, hint, cause);
+    const advice = typeof hint === 'string' ? hint : hint();
+    throw new MirrorError('MOUNT_FAILED', reason || message, { program }, advice, cause);
   }
 }

@@ -77,6 +77,43 @@ describeUnless(noFuse ?? noRoot ?? missing('mkfs.ext4'))('attach --mkfs', () => 
     expect(fs.existsSync(at('mnt/file'))).toBe(false);
   });
 
+  test('a mount of an empty mirror leaves nothing behind, and its advice works', async () => {
+    const words = ['attach', 'm', '--mount', at('new/mnt')];
+    expect((await mirror.run(...words)).stderr).toMatch(/MOUNT_FAILED.*, add --mkfs ext4$/);
+    expect(await mirror.status()).toMatchObject({ active: false, attached: null });
+    expect(fs.existsSync(at('new'))).toBe(false);
+    await mirror.do(...words, '--mkfs', 'ext4');
+    await mirror.do('detach', 'm');
+    await mirror.do('attach', 'm', '--mount', at('other/mnt'));
+    expect(fs.existsSync(at('other/mnt/lost+found'))).toBe(true);
+  });
+
+  test('a mount that fails keeps an earlier attachment, and its advice works', async () => {
+    await mirror.do('attach', 'm');
+    const { stderr } = await mirror.run('attach', 'm', '--mount', at('mnt'));
+    expect((await mirror.status()).attached).not.toBe(null);
+    const [, ...commands] = stderr.split(/(?::| &&) mirrorctl (?=\w+ m\b)/);
+    for (const line of commands) await mirror.do(...line.split(' '));
+    expect((await mirror.status()).attached.mountPoint).toBe(at('mnt'));
+  });
+
+  test('a mount that fails on data does not advise to format, and keeps an earlier activation', async () => {
+    await writeByte(0, 7);
+    await mirror.activate();
+    const { stderr } = await mirror.run('attach', 'm', '--mount', at('mnt'));
+    expect(stderr).toContain('m holds data of unknown kind');
+    expect(stderr).not.toContain('mkfs');
+    expect(await mirror.status()).toMatchObject({ active: true, attached: null });
+  });
+
+  test('a mount point that cannot be a directory is refused first, also by a dry run', async () => {
+    for (const flags of [['-n'], []]) {
+      const refusal = await refusalOf('--mount', at('a/mnt'), ...flags);
+      expect(refusal).toContain(`${at('a')} is not a directory [MOUNT_FAILED]`);
+    }
+    expect(byteAt(at('a'), 1080)).toBe(0);
+  });
+
   test('refuses one byte of data above 4 GiB, also with --yes', async () => {
     await writeByte(FAR, 7);
     expect(await refusalOf('--yes')).toMatch(/holds data, from byte 5368713216 on/);

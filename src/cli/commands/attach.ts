@@ -33,7 +33,7 @@ export const command: Command = {
     mount: {
       metavar: 'DIR',
       completes: 'directory',
-      help: 'mount the file system of the mirror on DIR',
+      help: 'mount the file system of the mirror on DIR, which is created if it is missing',
     },
     mkfs: {
       metavar: 'TYPE',

@@ -1,0 +1,67 @@
+/** The directory of `attach --mount`, and what to do if the mirror cannot be mounted there. */
+
+import { existsSync, mkdirSync, rmdirSync, statSync } from 'node:fs';
+import path from 'node:path';
+import { type Advice, command, retry, step } from '../../core/advice.ts';
+import { MirrorError } from '../../core/errors.ts';
+import { describeContent, readContent } from '../../io/identity/device-content.ts';
+import { formatCause } from '../../io/syscalls/io-error.ts';
+
+function unusable(mountPoint: string, why: string): MirrorError {
+  const message = `cannot mount on ${mountPoint}: ${why}`;
+  return new MirrorError('MOUNT_FAILED', message, { program: 'mount' }, 'choose another directory');
+}
+
+/** The directories that must be created, the innermost first. Throws MOUNT_FAILED. */
+export function findMissingDirectories(mountPoint: string): string[] {
+  const missing: string[] = [];
+  let place = mountPoint;
+  for (; !existsSync(place); place = path.dirname(place)) missing.push(place);
+  if (!statSync(place).isDirectory()) throw unusable(mountPoint, `${place} is not a directory`);
+  return missing;
+}
+
+/** Throws MOUNT_FAILED. */
+export function createMountPoint(mountPoint: string): void {
+  try {
+    mkdirSync(mountPoint, { recursive: true });
+  } catch (cause) {
+    throw unusable(mountPoint, `it cannot be created: ${formatCause(cause)}`);
+  }
+}
+
+export function removeDirectories(directories: readonly string[]): void {
+  for (const directory of directories) {
+    try {
+      rmdirSync(directory);
+    } catch {
+      // It was not created, or another program uses it by now.
+    }
+  }
+}
+
+interface FailedMount {
+  readonly name: string;
+  readonly sizeBytes: number;
+  readonly device: string;
+  readonly mountPoint: string;
+  /** It was attached before the command. `--mkfs` refuses such a mirror. */
+  readonly staysAttached: boolean;
+}
+
+/** Advises to format only a mirror in which no data is found. */
+export function adviseOnFailedMount(failed: FailedMount): Advice {
+  const { name, sizeBytes, device, mountPoint, staysAttached } = failed;
+  const content = readContent(device, { offsetBytes: 0, lengthBytes: sizeBytes });
+  if (content.kind !== 'empty') {
+    const holds = `${name} holds ${describeContent(content)}`;
+    const look = staysAttached
+      ? step(`you can examine it as ${device}`)
+      : step('to examine it without a mount: ', command`mirrorctl attach ${name}`);
+    return [step(holds), look];
+  }
+  const sentence = `${name} has no file system; to make one`;
+  if (!staysAttached) return [retry(sentence, command`--mkfs ext4`)];
+  const make = command`mirrorctl attach ${name} --mkfs ext4 --mount ${mountPoint}`;
+  return [step(`${sentence}: `, command`mirrorctl detach ${name}`, make)];
+}
