@@ -14,7 +14,7 @@ import { refuseAcceptance } from '../status/bytes-problem.ts';
 import { areAllDeleted } from '../status/leg-problem.ts';
 import type { ActiveStore } from './active-store.ts';
 import { answerSettings } from './apply-settings.ts';
-import { describeDisconnection } from './attach/attached-use.ts';
+import { describeDeactivationLoss } from './attach/attached-use.ts';
 import type { ChangePlan, ChangeRequest } from './control/protocol/change-plan.ts';
 import type { CheckRequest, ControlAnswer, ControlRequest } from './control/protocol/messages.ts';
 import { FIRST_EVENT_NAMES } from './control/protocol/messages.ts';
@@ -116,7 +116,8 @@ export class RequestHandler {
       case 'change':
         return await this.#change(request, request.dryRun);
       case 'deactivate':
-        return await this.#deactivate(request.confirmed);
+      case 'foreseeDeactivation':
+        return await this.#deactivate(request);
       case 'move':
       case 'awaitUnits':
       case 'stepDown':
@@ -124,8 +125,10 @@ export class RequestHandler {
     }
   }
 
-  async #deactivate(confirmed: boolean): Promise<ControlAnswer> {
-    if (!confirmed) await this.#refuseLoss();
+  async #deactivate(request: ControlRequest): Promise<ControlAnswer> {
+    if (request.ask !== 'deactivate') return { loss: (await this.#findLoss())?.message ?? null };
+    const refusal = request.confirmed ? null : await this.#findLoss();
+    if (refusal !== null) throw refusal;
     const { outOfSync, logClean, badLegs } = await this.#mirror.stop();
     return { deactivated: true, outOfSyncRegions: outOfSync, logClean, badLegs };
   }
@@ -242,26 +245,25 @@ export class RequestHandler {
     return { regions, regionSizeBytes, sizeBytes };
   }
 
-  /** Throws CONFIRMATION_NEEDED if the deactivation would disconnect clients or lose data. */
-  async #refuseLoss(): Promise<void> {
+  /** CONFIRMATION_NEEDED if the deactivation would disconnect clients or lose data. */
+  async #findLoss(): Promise<MirrorError | null> {
     const { name } = this.#activeStore.table.definition;
+    const { paths } = this.#activeStore.request;
     const clients = await this.#findClients();
-    if (clients.length > 0) {
-      const message = describeDisconnection(this.#activeStore.request.paths, name, clients);
-      const attachment = attempt(() => readAttachment(this.#activeStore.request.paths, name));
-      const detach =
-        attachment.ok && attachment.value
-          ? `; for the attached device: mirrorctl detach ${name}`
-          : '';
-      const hint = `stop these clients${detach}; to disconnect them, add --yes`;
-      throw new MirrorError('CONFIRMATION_NEEDED', message, { mirror: name }, hint);
-    }
     const { inSync } = await this.#worker.run({ command: 'snapshot' });
     const { targets } = await this.#mirror.legWatch.look();
-    if (!areAllDeleted(inSync, targets)) return;
-    const message = `the legs of ${name} that are in sync were deleted; their data would be lost`;
-    const hint = `copy it first: nbdcopy ${quoted(this.#mirror.exports[0] ?? '')} FILE; to delete it, add --yes`;
-    throw new MirrorError('CONFIRMATION_NEEDED', message, { mirror: name }, hint);
+    const areDeleted = areAllDeleted(inSync, targets);
+    const message = describeDeactivationLoss(paths, name, clients, areDeleted);
+    if (message === null) return null;
+    const attachment = attempt(() => readAttachment(paths, name));
+    const detach =
+      attachment.ok && attachment.value
+        ? `; for the attached device: mirrorctl detach ${name}`
+        : '';
+    const hint = areDeleted
+      ? `copy it first: nbdcopy ${quoted(this.#mirror.exports[0] ?? '')} FILE; to delete it, add --yes`
+      : `stop these clients${detach}; to disconnect them, add --yes`;
+    return new MirrorError('CONFIRMATION_NEEDED', message, { mirror: name }, hint);
   }
 
   /** Waits a moment for clients that are just disconnecting. */

@@ -5,9 +5,11 @@
  */
 
 import { attempt, expected, MirrorError } from '../core/errors.ts';
+import { describeDeactivationLoss } from '../daemon/attach/attached-use.ts';
 import { type AnswerWith, requireAnswer } from '../daemon/control/client.ts';
 import type { DeactivationReport } from '../daemon/worker/worker-messages.ts';
 import { pollUntil } from '../io/timers.ts';
+import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
 import { HealthFile } from '../state-dir/health-file.ts';
 import { examineDaemon, findDaemon } from '../state-dir/mirror-lock.ts';
@@ -15,7 +17,7 @@ import { refuseForeignState, type StatePaths } from '../state-dir/paths.ts';
 import { findEnabledService } from '../state-dir/service-unit.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import { actionForSilentDaemon } from '../status/daemon-problem.ts';
-import { askWaiting, isEngineMissing } from './daemon-connection.ts';
+import { ANSWER_MS_MAX, askWaiting, isEngineMissing } from './daemon-connection.ts';
 import type { MirrorAccess } from './mirror-access.ts';
 
 /** The last flush may wait for the timeout of a device that hangs. */
@@ -51,6 +53,21 @@ export async function deactivate(
   // A daemon that is read-only, or of mirrorctl 0.1, has not done it.
   attempt(() => endAlerts(paths, name));
   return { outOfSync: outOfSyncRegions, logClean, badLegs };
+}
+
+/** What `deactivate` would ask about, in the daemon's own words. Null: nothing. */
+export async function foreseeDeactivation(
+  mirror: MirrorAccess,
+  { clients, problems }: MirrorStatus,
+): Promise<string | null> {
+  try {
+    return (await mirror.ask({ ask: 'foreseeDeactivation' }, 'loss', ANSWER_MS_MAX, 'here')).loss;
+  } catch (error) {
+    if (expected(error).code !== 'CONTROL_REQUEST_MALFORMED') throw error;
+    // An earlier daemon has only its status, in which another problem may hide this one.
+    const areDeleted = problems.includes('legs-deleted');
+    return describeDeactivationLoss(mirror.paths, mirror.name, clients ?? [], areDeleted);
+  }
 }
 
 /** Waits as long as the daemon answers other requests. */

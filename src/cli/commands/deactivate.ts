@@ -3,18 +3,16 @@
 import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { formatRegions } from '../../core/sizes.ts';
-import { describeDisconnection } from '../../daemon/attach/attached-use.ts';
 import type { DeactivationReport } from '../../daemon/worker/worker-messages.ts';
 import { ANSWER_MS_MAX, askWaiting } from '../../mirror/daemon-connection.ts';
+import { foreseeDeactivation } from '../../mirror/deactivate-mirror.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import { namesBytes } from '../../schema/damage-record.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
-import { readAttachment } from '../../state-dir/attachment-file.ts';
 import { findValidDefinition } from '../../state-dir/definition-file.ts';
 import { readStateFile } from '../../state-dir/state-file.ts';
 import { formatByteRanges } from '../../status/bytes-problem.ts';
 import { actionForDamage } from '../../status/damage-problem.ts';
-import { formatClients } from '../../status/format-peers.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
@@ -111,32 +109,15 @@ async function printPlan(
   }
   const { status } = await mirror.ask({ ask: 'status' }, 'status', ANSWER_MS_MAX, 'here');
   const { pid, clients } = status;
-  const loss = clients?.length
-    ? printable(describeDisconnection(mirror.paths, name, clients))
-    : null;
-  foreseeLoss(environment, loss);
-  const isAttached = readAttachment(mirror.paths, name) !== null;
+  const loss = await foreseeDeactivation(mirror, status);
+  foreseeLoss(environment, loss && printable(loss));
   const outOfSyncRegions = countOutOfSync(status);
   const document = { mirror: name, pid, outOfSyncRegions, clients, dryRun: true };
-  printAnswer(
-    environment,
-    flags,
-    document,
-    isAttached && loss !== null
-      ? [formatDeactivationPlan(name, { ...status, clients: null }), `${name}: ${loss}`]
-      : [formatDeactivationPlan(name, status)],
-  );
+  printAnswer(environment, flags, document, [
+    `would deactivate ${name} (process ${pid}); ${formatOutOfSync(outOfSyncRegions)}`,
+    ...(loss === null ? [] : [printable(loss)]),
+  ]);
   return EXIT.ok;
-}
-
-function formatDeactivationPlan(name: string, status: MirrorStatus): string {
-  const { pid, clients } = status;
-  const disconnected =
-    clients === null || clients.length === 0
-      ? ''
-      : `; this would disconnect ${formatClients(clients)}`;
-  const outOfSync = formatOutOfSync(countOutOfSync(status));
-  return `would deactivate ${name} (process ${pid}); ${outOfSync}${printable(disconnected)}`;
 }
 
 function countOutOfSync({ inSyncRegions, regionCount }: MirrorStatus): number | null {

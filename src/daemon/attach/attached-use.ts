@@ -28,8 +28,22 @@ export function findMountOf(device: string): string | null {
   );
 }
 
-/** The loss of a deactivation, in the daemon's refusal and in the dry run. */
-export function describeDisconnection(
+/** All that a deactivation would lose, because one answer accepts all of it. Null: nothing. */
+export function describeDeactivationLoss(
+  paths: StatePaths,
+  name: string,
+  clients: readonly ConnectedClient[],
+  areLegsDeleted: boolean,
+): string | null {
+  const deleted = `the legs of ${name} that are in sync were deleted; their data would be lost`;
+  const losses = [
+    ...(areLegsDeleted ? [deleted] : []),
+    ...(clients.length > 0 ? [describeDisconnection(paths, name, clients)] : []),
+  ];
+  return losses.length === 0 ? null : losses.join('; ');
+}
+
+function describeDisconnection(
   paths: StatePaths,
   name: string,
   clients: readonly ConnectedClient[],

@@ -28,6 +28,9 @@ async function benchWith(
   const engine = await bench.engine('home', async (request) => {
     asked.push(request);
     if (request.ask === 'status') return { status: RUNNING };
+    // As a daemon of an earlier release does.
+    if (request.ask === 'foreseeDeactivation')
+      throw new MirrorError('CONTROL_REQUEST_MALFORMED', 'unknown request');
     if (request.ask === 'deactivate' && isInUse && !request.confirmed) throw IN_USE;
     return { deactivated: true, badLegs: [], ...report };
   });
@@ -160,12 +163,12 @@ test('a damaged definition of an inactive mirror is reported', async () => {
 test('-n prints the plan and does not deactivate', async () => {
   const { bench, asked } = await benchWith({ outOfSyncRegions: 0, logClean: true });
   expect((await bench.run('deactivate', 'home', '-n')).out).toBe(
-    'would deactivate home (process 4711); 0 regions out of sync; this would disconnect qemu-nbd (process 4712)\n',
+    'would deactivate home (process 4711); 0 regions out of sync\nhome is in use; this would disconnect qemu-nbd (process 4712)\n',
   );
   expect((await bench.json('deactivate', 'home', '-n')).document).toEqual({
     ...{ mirror: 'home', pid: 4711, outOfSyncRegions: 0, clients: RUNNING.clients, dryRun: true },
   });
-  expect(asked).toEqual([{ ask: 'status' }, { ask: 'status' }]);
+  expect(asked.map(({ ask }) => ask)).not.toContain('deactivate');
 });
 
 test('deactivate fails if the daemon keeps its lock', async () => {

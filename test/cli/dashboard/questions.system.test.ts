@@ -377,3 +377,21 @@ test('fields complete paths, legs and settings', async () => {
   expect(await complete('set', 'm', 'backup-scratch=s')).toEqual(['backup-scratch=state/']);
   expect(await complete('leg', 'add', 'm', 'missing/')).toEqual([]);
 });
+
+test.each([false, true])(
+  'a deactivation that loses deleted legs says so in its plan and its question; a client: %s',
+  async (hasClient) => {
+    const scene = await Scene.with();
+    await scene.activate();
+    const client = hasClient ? await scene.connect() : null;
+    onTestFinished(() => client?.close());
+    for (const leg of ['a', 'b']) rmSync(scene.at(leg));
+    const { questions } = await scene.questionsOf(['deactivate', 'm']);
+    expect(questions).toEqual([expect.stringContaining('their data would be lost')]);
+    expect(questions[0].includes('would disconnect')).toBe(hasClient);
+    const foresee = vi.fn();
+    const { stdout } = await scene.runHere(['deactivate', 'm', '-n'], { foresee });
+    expect(foresee.mock.calls).toEqual([questions]);
+    expect(stdout).toContain('their data would be lost');
+  },
+);

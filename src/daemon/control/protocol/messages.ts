@@ -146,6 +146,8 @@ const controlRequest = tagged('ask', {
   awaitUnits: object({ ask: oneOf('awaitUnits') }),
   /** From the attacher, which has given its disk up. */
   stepDown: object({ ask: oneOf('stepDown'), cause: text }),
+  /** Not a key of `deactivate`, because an earlier daemon would ignore that, and end. */
+  foreseeDeactivation: object({ ask: oneOf('foreseeDeactivation') }),
   /** Answered when the log is clean. No answer if the process dies before. */
   deactivate: object({
     ask: oneOf('deactivate'),
@@ -200,6 +202,8 @@ const ANSWERS = {
   /** The only answer of an activation that still waits. */
   waiting: object({ waiting: waitingActivation }),
   move: object({ move: movePlan }),
+  /** The message with which `deactivate` would be refused; null: none. */
+  loss: object({ loss: nullable(text) }),
   started: object({ started: flag }),
   done: object({ done: oneOf(true) }),
   /** `logClean` false: some regions in sync are still marked and will be copied. */
