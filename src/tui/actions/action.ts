@@ -34,6 +34,8 @@ export interface Action {
   readonly label: string;
   /** Why it is advised. */
   readonly advice?: string;
+  /** The steps before it in the advice. They may be better, or be needed first. */
+  readonly earlierSteps?: readonly string[];
   /** `leg add` */
   readonly command: string;
   /** Further text in which a search finds it. */

@@ -51,8 +51,8 @@ export function actionsOfAdvice(
     const own = commands.length > 1 ? text : sentence.trim();
     return {
       ...withLegsAs(action, status, legWord),
-      // An earlier step may be the better one, or be needed first.
-      advice: [...steps.slice(0, index).map((earlier) => earlier.text), own].join('; '),
+      advice: own,
+      earlierSteps: steps.slice(0, index).map((earlier) => earlier.text),
       next: commands
         .slice(1)
         .map(([, ...words]) => words.map((word) => (typeof word === 'string' ? word : ''))),

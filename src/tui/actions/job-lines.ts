@@ -11,7 +11,7 @@ import {
   wrapLine,
 } from '../overlays/dialog-lines.ts';
 import type { OverlayLine } from '../overlays/overlay.ts';
-import { wordsOf } from './action.ts';
+import { type Action, wordsOf } from './action.ts';
 import { remedyOf } from './advised-actions.ts';
 import type { Job } from './job.ts';
 
@@ -33,11 +33,10 @@ export function viewOf(job: Job, { width, height: room }: Size): JobView {
   const { action, confirmation, stage } = job;
   const { question = null, isDrawn = false } = confirmation ?? {};
   const loss = question === null ? [] : wrapLine(question, width, 'bad');
-  const advice = stage === 'planned' ? action.advice : undefined;
+  const line = wrapLine(`$ mirrorctl ${wordsOf(action).map(quoted).join(' ')}`, width, 'command');
   const body = [
     ...(question === null ? [] : [...loss, BLANK]),
-    ...(advice ? wrapLine(`Advised: ${advice}`, width, 'faint') : []),
-    ...wrapLine(`$ mirrorctl ${wordsOf(action).map(quoted).join(' ')}`, width, 'command'),
+    ...(stage === 'planned' ? withAdvice(line, action, width) : line),
     ...(stage === 'planned' ? wrapLine('The plan, from a dry run:', width, 'faint') : []),
     ...(stage === 'planning' ? [] : job.lines).flatMap((line) =>
       wrapLine(line, width, line.startsWith('mirrorctl: ') ? 'bad' : 'plain'),
@@ -50,6 +49,22 @@ export function viewOf(job: Job, { width, height: room }: Size): JobView {
     Math.max(0, body.length - height),
   );
   return { body, first, height, canConfirm: isDrawn && first + height >= loss.length };
+}
+
+/** Only the first step is called advised: a later one may give up data that an earlier one saves. */
+function withAdvice(
+  command: readonly OverlayLine[],
+  { advice = '', earlierSteps = [] }: Action,
+  width: number,
+): OverlayLine[] {
+  if (earlierSteps.length === 0)
+    return [...(advice ? wrapLine(`Advised: ${advice}`, width, 'faint') : []), ...command];
+  return [
+    ...wrapLine(`You have chosen a later step: ${advice}`, width, 'faint'),
+    ...command,
+    ...wrapLine('Advised before it, and not done here:', width, 'warning'),
+    ...earlierSteps.flatMap((text) => wrapLine(`- ${text}`, width, 'plain')),
+  ];
 }
 
 export function jobTitle({ action: { label, changes }, stage, isCancelled }: Job): string {

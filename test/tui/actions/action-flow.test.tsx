@@ -125,7 +125,7 @@ test('! takes the advised commands one by one, with paths for indexes and withou
   ];
   const { directory, press } = await open({}, [step('look'), step('then: ', ...commands)]);
   await press('', /! +leg fail/);
-  await press('!', /look; then:/, /y: run/);
+  await press('!', /later step: then:[\s\S]*- look/, /y: run/);
   await press('y', /enter: activate/);
   await press('\ra.img\r', /y: run/);
   await press('y', /done: activate/);
@@ -353,4 +353,17 @@ test('the dashboard follows a mirror that a command has renamed', async () => {
 test('after a command has removed the mirror, the overview shows the others', async () => {
   const { overview } = await changeMirrors(['remove', 'm0'], ['m1']);
   expect(overview?.rows).toMatchObject([{ name: 'm1' }]);
+});
+
+test('a later step of the advice stands apart from the earlier ones, and is not called advised', async () => {
+  const { press } = await open({}, [
+    step('put it back'),
+    step('to compare: ', command`mirrorctl check m0`),
+    step('to give that leg up: ', command`mirrorctl leg remove m0 1`),
+  ]);
+  const screen = await press('a\x1b[B\r', /y: run/);
+  expect(screen).toMatch(
+    /a later step: to give that leg up:.*\n.*\$ mirrorctl leg remove .*\n.*Advised before it, and not done here:.*\n.*- put it back .*\n.*- to compare: mirrorctl check m0 /,
+  );
+  expect(screen).not.toContain('Advised:');
 });
