@@ -48,7 +48,7 @@ export function formatConnection({
   ].join(', ');
 }
 
-/** `host1 (this one) writes 8 regions; host2 copies 4 regions; host3 idle; host4 standby` */
+/** `host1 (this one) serves, marks 8 regions; host2 serves; host3 standby` */
 export function formatNodes({ nodes, standbys }: MirrorStatus): string {
   // A standby that waits for a leg has a session already.
   const others = nodes.filter(({ node }) => standbys.every((one) => one.node !== node));
@@ -62,8 +62,9 @@ function formatNode(node: NodeStatus): string {
   const name = nameOf(node);
   if (!alive) return `${name} has ended with ${formatRegions(markedRegions)} marked`;
   const activities = [
+    'serves',
     ...(markedRegions === 0 ? [] : [`marks ${formatRegions(markedRegions)}`]),
     ...(claimedRegions === 0 ? [] : [`copies ${formatRegions(claimedRegions)}`]),
   ];
-  return `${name} ${activities.join(', ') || 'idle'}`;
+  return `${name} ${activities.join(', ')}`;
 }

@@ -24,7 +24,9 @@ const TITLES = [
   'claimed',
 ] as const;
 const NAME_WIDTH_MIN = 7;
-const WIDE_COLUMNS = 70;
+const GAP = 2;
+/** Role and leg may move closer to leave room for the names. Leg and etcd would read as one: `2 out up`. */
+const LAST_CLOSE_COLUMN = 2;
 const SWATCH_WIDTH = 2;
 
 export function MachinesPanel({ dashboard, status, width, height }: PanelProps) {
@@ -40,12 +42,7 @@ export function MachinesPanel({ dashboard, status, width, height }: PanelProps) 
     count(one.markedRegions),
     count(one.claimedRegions),
   ]);
-  const gap = width < WIDE_COLUMNS ? 1 : 2;
-  const table = {
-    dashboard,
-    gap,
-    widths: fitColumns([header, ...rows], width - SWATCH_WIDTH, gap),
-  };
+  const table = { dashboard, ...fitColumns([header, ...rows], width - SWATCH_WIDTH) };
   return (
     <>
       {lines.map((line) => (
@@ -65,14 +62,20 @@ export function MachinesPanel({ dashboard, status, width, height }: PanelProps) 
 }
 
 /** The widths of the columns that fit. Names are cut before role, leg and etcd are omitted. */
-function fitColumns(rows: readonly (readonly Cell[])[], width: number, gap: number): number[] {
+function fitColumns(
+  rows: readonly (readonly Cell[])[],
+  width: number,
+): Pick<RowProps, 'widths' | 'gaps'> {
   const [name = 0, ...others] = ['', ...TITLES].map((_, column) =>
     Math.max(...rows.map((cells) => widthOf(cells[column]?.[0] ?? ''))),
   );
-  const sumOf = (count: number) => others.slice(0, count).reduce((sum, one) => sum + one + gap, 0);
+  const isTight = others.slice(0, 3).reduce((sum, one) => sum + one + GAP, name) > width;
+  const gaps = others.map((_, index) => (isTight && index < LAST_CLOSE_COLUMN ? 1 : GAP));
+  const sumOf = (count: number) =>
+    [...others.slice(0, count), ...gaps.slice(0, count)].reduce((sum, one) => sum + one, 0);
   const nameWidth = Math.min(name, Math.max(NAME_WIDTH_MIN, width - sumOf(3)));
   const fitting = others.filter((_, column) => nameWidth + sumOf(column + 1) <= width);
-  return [nameWidth, ...fitting];
+  return { widths: [nameWidth, ...fitting], gaps: [0, ...gaps] };
 }
 
 interface RowProps {
@@ -80,10 +83,11 @@ interface RowProps {
   readonly machine?: Machine;
   readonly cells: readonly Cell[];
   readonly widths: readonly number[];
-  readonly gap: number;
+  /** Before each column. */
+  readonly gaps: readonly number[];
 }
 
-function Row({ dashboard, machine, cells, widths, gap }: RowProps) {
+function Row({ dashboard, machine, cells, widths, gaps }: RowProps) {
   const { depth, ascii } = dashboard.settings.traits;
   const colour = machine?.node
     ? USE_COLOUR + USE.marks + dashboard.watch.machines.numberOf(machine.node)
@@ -98,7 +102,7 @@ function Row({ dashboard, machine, cells, widths, gap }: RowProps) {
         return (
           // biome-ignore lint/suspicious/noArrayIndexKey: a cell is identified by its column
           <Text key={column} {...textColour(dashboard, meaning)} {...(column === 0 && own)}>
-            {' '.repeat(column === 0 ? 0 : gap) + padEnd(truncateEnd(text, width), width)}
+            {' '.repeat(gaps[column] ?? 0) + padEnd(truncateEnd(text, width), width)}
           </Text>
         );
       })}

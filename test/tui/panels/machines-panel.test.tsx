@@ -12,10 +12,19 @@ const [HOST1, HOST2] = [node('host1'), node('host2')];
 test('the first screen of 80x24 has the machines of a mirror in etcd', async () => {
   await new DashboardOnTerminal(new ScriptedEngine(128, CLUSTER)).until(
     /Survives the loss of any one machine/,
-    /1 host1 \(here\) +serves +in sync up/,
-    /2 host2 +standby in sync up/,
+    /1 host1 \(here\) +serves +in sync {2}up/,
+    /2 host2 +standby +in sync {2}up/,
     /host3 +up/,
     /etcd: 3 of 3 up/,
+  );
+});
+
+test('at 80 columns, the legs of a machine stand apart from its etcd, and the one that serves is not idle', async () => {
+  const legs = CLUSTER.legs.map((leg) => ({ ...leg, path: 'nbds://host2/m0' }));
+  legs[1] = { ...legs[1], state: 'missing', letter: 'D' };
+  await new DashboardOnTerminal(new ScriptedEngine(128, { ...CLUSTER, legs })).until(
+    /1\/2 out {2}up/,
+    /host1 \(this one\) serves; host2 standby/,
   );
 });
 
