@@ -103,9 +103,16 @@ export function formatSentence(text: string, status: Pick<MirrorStatus, 'legs'> 
   return withLocalTimes(withShortNames(text, status?.legs ?? []));
 }
 
-/** The advice of an alert may be outdated, so only the header gives advice. */
+/** `mirror m0 on host1 is DEGRADED, was OK: ` */
+const ALERT_HEAD = /^mirror \S+ on \S+ is ((?:still )?[A-Z][A-Z ]*[A-Z])[^:]*: /;
+
+/**
+ * The advice of an alert may be outdated, so only the header gives advice. The header also names the
+ * mirror, so an alert keeps only its health before its cause.
+ */
 export function formatEventText({ event, text }: EngineEvent, status: MirrorStatus | null): string {
-  return formatSentence(event === 'health-changed' ? withoutNextStep(text) : text, status);
+  const isAlert = event === 'health-changed';
+  return formatSentence(isAlert ? withoutNextStep(text).replace(ALERT_HEAD, '$1: ') : text, status);
 }
 
 /** Breaks lines at spaces where possible. */

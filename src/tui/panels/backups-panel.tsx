@@ -36,7 +36,7 @@ function linesOf(status: MirrorStatus, width: number, nowMs: number): readonly L
     ? { text: 'running', meaning: 'accent' }
     : describeDue(dueAt, status, nowMs, isUnknown(status, 'backup'));
   const reasons = failures.flatMap(({ task, message }) =>
-    wrapText(message, width).map(
+    wrapText(withCauseFirst(message), width).map(
       (text, row): Line => [row === 0 ? FAILURE_LABELS[task] : '', { text, meaning: 'bad' }],
     ),
   );
@@ -51,6 +51,11 @@ function linesOf(status: MirrorStatus, width: number, nowMs: number): readonly L
   if (directory)
     lines.push(['directory', { text: truncateStart(directory, width), meaning: null }]);
   return lines;
+}
+
+/** In `cannot use PATH: CAUSE`, the path alone would fill a small panel. */
+function withCauseFirst(message: string): string {
+  return message.replace(/^(cannot .+?): (.+)$/, '$2: $1');
 }
 
 const FAILURE_LABELS = {

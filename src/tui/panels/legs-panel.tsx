@@ -3,7 +3,7 @@
 import { Text } from 'ink';
 import { formatCount, formatDuration } from '../../core/sizes.ts';
 import { padEnd, widthOf } from '../../core/text-width.ts';
-import { shortLegNames, shortNameOf } from '../../schema/leg-names.ts';
+import { shortLegNames } from '../../schema/leg-names.ts';
 import type { LegLetter, LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { SpareStatus } from '../../schema/status/spare-status.ts';
 import type { Dashboard } from '../dashboard.ts';
@@ -131,21 +131,27 @@ const STORED_COLUMNS = ['STATE', 'BAD BLOCKS'];
 export function LegsPanel(props: PanelProps) {
   const { dashboard, status, width, height } = props;
   const isInactive = dashboard.watch.snapshot.stored !== null;
-  const columns = columnsFor(width, status).filter(
-    ({ title }) => !isInactive || STORED_COLUMNS.includes(title),
-  );
-  const columnsWidth = columns.reduce((sum, column) => sum + column.width, BRANCH_WIDTH + 1);
+  const fitting = columnsFor(width, status);
+  const columns = fitting.filter(({ title }) => !isInactive || STORED_COLUMNS.includes(title));
+  // With all columns, so that names and states stay where they are when the mirror is deactivated.
+  const columnsWidth = fitting.reduce((sum, column) => sum + column.width, BRANCH_WIDTH + 1);
   const pathWidth = Math.max(PATH_WIDTH_MIN, width - columnsWidth);
+  const names = namesOfRows(status, pathWidth);
   const titles = columns.map((column, index) => align(column.title, column.width, index)).join('');
   const first = firstLeg(dashboard, height - 1);
   const { selectedRow } = dashboard;
   const rows = [
     ...status.legs.map((leg) => (
-      <LegRow key={leg.index} {...{ panel: props, leg, pathWidth, columns }} />
+      <LegRow
+        key={leg.index}
+        name={names[leg.index] ?? ''}
+        {...{ panel: props, leg, pathWidth, columns }}
+      />
     )),
-    ...status.spares.map((spare) => (
+    ...status.spares.map((spare, index) => (
       <SpareRow
         key={`${spare.path}@${spare.offsetBytes}`}
+        name={names[status.legs.length + index] ?? ''}
         {...{ panel: props, spare, pathWidth }}
       />
     )),
@@ -163,6 +169,13 @@ export function LegsPanel(props: PanelProps) {
       {rows.slice(first, first + height - 1)}
     </>
   );
+}
+
+/** Of the legs, then the spares: their paths if all of them fit, otherwise their short names. */
+function namesOfRows({ legs, spares }: MirrorStatus, width: number): string[] {
+  const places = [...legs, ...spares];
+  const paths = places.map(({ path }) => path);
+  return paths.every((path) => widthOf(path) <= width) ? paths : shortLegNames(places);
 }
 
 /** The first of `count` rows that are shown. The selected one is among them. */
@@ -196,18 +209,20 @@ export function formatLegsFooter({ status }: PanelProps): string {
 interface SpareRowProps {
   readonly panel: PanelProps;
   readonly spare: SpareStatus;
+  readonly name: string;
   readonly pathWidth: number;
 }
 
-function SpareRow({ panel: { dashboard, status }, spare, pathWidth }: SpareRowProps) {
-  const short = shortNameOf(spare, [...status.legs, ...status.spares]);
-  const path = pathWidth < widthOf(spare.path) ? short : spare.path;
+function SpareRow({ panel: { dashboard, width }, spare, name, pathWidth }: SpareRowProps) {
+  const state = `spare, ${spare.state}`;
+  // A spare has no further columns, so its name may take their room.
+  const room = Math.max(pathWidth, width - BRANCH_WIDTH - 1 - state.length);
   const meaning = spare.state === 'ready' || spare.state === 'unknown' ? 'faint' : 'bad';
   return (
     <Text wrap="truncate">
-      {`${' '.repeat(BRANCH_WIDTH - 1)}${padEnd(truncateStart(path, pathWidth), pathWidth)} `}
+      {`${' '.repeat(BRANCH_WIDTH - 1)}${padEnd(truncateStart(name, room), pathWidth)} `}
       <Text bold={meaning === 'bad'} {...textColour(dashboard, meaning)}>
-        {`spare, ${spare.state}`}
+        {state}
       </Text>
     </Text>
   );
@@ -216,15 +231,14 @@ function SpareRow({ panel: { dashboard, status }, spare, pathWidth }: SpareRowPr
 interface LegRowProps {
   readonly panel: PanelProps;
   readonly leg: LegStatus;
+  readonly name: string;
   readonly pathWidth: number;
   readonly columns: readonly Column[];
 }
 
-function LegRow({ panel, leg, pathWidth, columns }: LegRowProps) {
+function LegRow({ panel, leg, name, pathWidth, columns }: LegRowProps) {
   const { dashboard, status } = panel;
   const data: LegData = { leg, status, sample: dashboard.watch.snapshot.latest?.legs[leg.index] };
-  const shortName = shortLegNames(status.legs)[leg.index] ?? '';
-  const path = pathWidth < widthOf(leg.path) ? shortName : leg.path;
   const isLast = leg.index === status.legs.length - 1;
   const [branch, corner, star] = dashboard.settings.traits.ascii
     ? ['|', '`', '*']
@@ -233,7 +247,7 @@ function LegRow({ panel, leg, pathWidth, columns }: LegRowProps) {
     <Text wrap="truncate">
       <Text {...textColour(dashboard, 'faint')}>{`${isLast ? corner : branch} `}</Text>
       <Text {...textColour(dashboard, 'accent')}>{leg.primary ? `${star} ` : '  '}</Text>
-      <Text bold={leg.primary}>{`${padEnd(truncateStart(path, pathWidth), pathWidth)} `}</Text>
+      <Text bold={leg.primary}>{`${padEnd(truncateStart(name, pathWidth), pathWidth)} `}</Text>
       {columns.map((column, index) => {
         const meaning = column.meaning?.(data) ?? null;
         return (

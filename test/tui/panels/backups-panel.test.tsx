@@ -36,3 +36,9 @@ test('the reason of a failure is visible in the smallest panel', () => {
     ' the device',
   ]);
 });
+
+test('the cause of a failure comes before the path of its file', () => {
+  const message = 'cannot use /mnt/backups/of/m0/.part: no space left on device (ENOSPC)';
+  const failures = [{ task: 'create', message }];
+  expect(linesOf({ backup: { ...BACKUP, failures } }, 3)[1]).toBe('job failed no space left on');
+});

@@ -83,3 +83,22 @@ test('a narrow panel drops a column rather than cut what tells the legs apart', 
   const legs = RUNNING.legs.map((leg) => ({ ...leg, path: `/mnt/d${leg.index}/disk.img` }));
   expect(linesOf(dashboardIn({ status: { legs } }), 38).join()).toMatch(/d0\/disk.*d1\/disk/);
 });
+
+test('the name of a spare is not cut while its row has room', () => {
+  const spares = [{ path: '/data/spare.img', offsetBytes: 0, state: 'ready', cause: null }];
+  expect(linesOf(dashboardIn({ status: { spares } }), 36)[3]).toMatch(/ spare\.img spare, ready$/);
+});
+
+test('one long path gives all legs their short names', () => {
+  const legs = RUNNING.legs.with(1, { ...RUNNING.legs[1], path: `${'/long'.repeat(20)}/b.img` });
+  expect(linesOf(dashboardIn({ status: { legs } }), 60).join('\n')).not.toContain('/');
+});
+
+test('an inactive mirror has the names of the active one, and room for the state of a spare', () => {
+  const spares = [{ path: '/data/s.img', offsetBytes: 0, state: 'too-small', cause: null }];
+  const [, first, , spare] = linesOf(dashboardIn({ status: { spares }, stored: {} }), 36);
+  expect([first, spare]).toEqual([
+    expect.stringMatching(/ a\.img +alive/),
+    expect.stringMatching(/ s\.img +spare, too-small$/),
+  ]);
+});

@@ -137,3 +137,14 @@ test('an event has local times, and leaves the advice to the present status', ()
     '10:11:01 b.img was taken offline at 2027-01-26 03:00:00',
   );
 });
+
+test.each([
+  ['is DEGRADED, was OK', 'DEGRADED'],
+  ['is AT RISK, was OK', 'AT RISK'],
+  ['is still FAILED', 'still FAILED'],
+  ['is OK after an incident', 'OK'],
+])('an alert that the mirror %s shows its cause in a narrow panel', (state, shown) => {
+  const text = `mirror home on vm ${state}: /data/b.img is gone`;
+  const dashboard = dashboardIn({ events: [{ ...event(1, text), event: 'health-changed' }] });
+  expect(textOfPanel(EventsPanel, dashboard, 36, 1)).toBe(`10:11:01 ${shown}: b.img is gone`);
+});
