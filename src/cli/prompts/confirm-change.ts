@@ -95,20 +95,28 @@ function documentOf({ definition, change, plan, seconds, isActive, dryRun }: Out
   return { ...document, request: { ask: change.change, leg } };
 }
 
-function formatPlan(
-  { definition: { name }, plan, seconds, makes }: PlannedMirrorChange,
-  dryRun: boolean,
-): string[] {
-  const { legs, primary, sizeBytes, readPolicy, lengthens } = plan;
+function formatPlan(planned: PlannedMirrorChange, dryRun: boolean): string[] {
+  const { definition, plan, seconds, makes } = planned;
+  const { name } = definition;
+  const { legs, primary, sizeBytes, lengthens } = plan;
   const size = `${formatBytes(sizeBytes)}, ${formatRegions(plan.regionCount)}`;
   return [
-    `${name}: ${size}, read policy ${readPolicy}${dryRun ? ' (--dry-run: nothing is changed)' : ''}`,
+    `${name}: ${size}${formatReads(planned)}${dryRun ? ' (--dry-run: nothing is changed)' : ''}`,
     ...legs.map((leg, index) => `  leg ${index}: ${formatLeg(leg, index === primary)}`),
     ...makes.map((file) => `  ${file.path} is created with ${formatBytes(file.sizeBytes)}`),
     ...lengthens.map((file) => `  ${file.path} is extended to ${formatBytes(file.sizeBytes)}`),
     `${name}: ${formatCopy(plan, seconds)}`,
     ...(plan.loss === null ? [] : [`${name}: ${plan.loss}`]),
   ];
+}
+
+/** Empty unless the change sets the read policy or removes the preferred leg. */
+function formatReads({ definition, change, plan: { readPolicy } }: PlannedMirrorChange): string {
+  const [, preferred] = /^leg:(\d+)$/.exec(readPolicy) ?? [];
+  const endsPreference = preferred === undefined && definition.readPolicy.startsWith('leg:');
+  if (change.change !== 'setReads' && !endsPreference) return '';
+  if (preferred !== undefined) return `, reads prefer leg ${preferred}`;
+  return readPolicy === 'queue' ? ', reads prefer no leg' : `, read policy ${readPolicy}`;
 }
 
 const STAGE_TEXT = {

@@ -392,3 +392,14 @@ function use(bench: Bench, name: string): void {
   const devices = openDevices([{ role: 'leg', path, access: 'write', ...whole }]);
   onTestFinished(() => closeDevices(devices));
 }
+
+test('a plan mentions reads only if it changes which leg they prefer', async () => {
+  const bench = await deactivatedMirror('abc');
+  const headOf = async (words: string) =>
+    (await bench.run(...words.split(' '), '-n')).out.split('\n')[0];
+  expect(await headOf('leg remove m 2')).toMatch(/16 regions \(--dry-run/);
+  expect(await headOf('leg set m 2 --prefer')).toContain(', reads prefer leg 2 ');
+  await bench.run('leg', 'set', 'm', '2', '--prefer');
+  expect(await headOf('leg remove m 1')).toMatch(/16 regions \(--dry-run/);
+  expect(await headOf('leg remove m 2')).toContain(', reads prefer no leg ');
+});
