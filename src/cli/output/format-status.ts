@@ -143,12 +143,12 @@ function riskLines({ risks, attention }: MirrorStatus): string[] {
   return further.map(({ text }) => labelled('risk', text));
 }
 
-function waitingLines({ waiting }: ObservedStatus): string[] {
+function waitingLines({ waiting, attention }: ObservedStatus): string[] {
   if (waiting === null) return [];
   const { standby, pid, reason, action } = waiting;
   return [
     labelled(standby ? 'standby' : 'waiting', `process ${pid} waits ${reason}`),
-    ...(action === '' ? [] : [labelled('action', action)]),
+    ...(action === '' || action === attention.action ? [] : [labelled('action', action)]),
   ];
 }
 

@@ -85,6 +85,12 @@ test.each([
   expect(lines).toContainEqual(expect.stringMatching(`b.img +${word} `));
 });
 
+test('formatStatus prints an action once, if a standby waits for the same', () => {
+  const waiting = { standby: true, pid: 7, reason: 'for etcd', action: 'check b.img' };
+  const lines = formatStatus({ ...RECOVERING, waiting });
+  expect(lines.filter((line) => line.includes('action: '))).toHaveLength(1);
+});
+
 test('formatStatus shows the connection to a leg on another machine', () => {
   const connection = {
     ...{ server: 'host2:10809', connected: false, problem: null, roundTripMs: 0.42 },
