@@ -63,3 +63,8 @@ export function meaningOfEvent({ event, kind, fields: { health } }: EngineEvent)
 export function formatLegState(leg: LegStatus): string {
   return leg.state.endsWith('-failed') ? 'failing' : nameLegState(leg);
 }
+
+export function meaningOfLeg({ letter, cause, connection }: LegStatus): Meaning {
+  if (letter === 'A') return connection?.connected === false ? 'warning' : 'good';
+  return letter === 'U' && cause === null ? 'faint' : 'bad';
+}

@@ -32,6 +32,7 @@ import {
   conditionOf,
   formatLegState,
   meaningOfEvent,
+  meaningOfLeg,
   meaningOfVerdict,
   verdictOfFailure,
 } from './mirror-condition.ts';
@@ -151,14 +152,13 @@ export function legLines(
   const names = shortLegNames(legs);
   return legs
     .flatMap((leg, index) => {
-      const meaning = ({ A: 'good', U: 'faint' } as const)[leg.letter as 'A' | 'U'] ?? 'bad';
       const name = escapeTags(truncateStart(names[index] ?? '', Math.max(6, width - 24)));
       const { readErrors, writeErrors, syncErrors, flushErrors, checksumErrors } = leg;
       const counts = [readErrors, writeErrors, syncErrors, flushErrors, checksumErrors];
       const errors = counts.reduce<number>((sum, count) => sum + (count ?? 0), 0);
       const errorText = errors === 0 ? '' : `  ${formatCount(errors)} errors`;
       return [
-        `${leg.primary ? '*' : ' '} ${name}  ${tagged(formatLegState(leg), meaning, look)}${errorText}`,
+        `${leg.primary ? '*' : ' '} ${name}  ${tagged(formatLegState(leg), meaningOfLeg(leg), look)}${errorText}`,
         ...loadLine(samples[index], width, look),
       ];
     })

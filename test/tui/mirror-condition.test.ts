@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { conditionOf } from '../../src/tui/mirror-condition.ts';
+import { conditionOf, formatLegState, meaningOfLeg } from '../../src/tui/mirror-condition.ts';
 import { RUNNING } from '../schema/status/mirror-status-example.ts';
 
 const recovering = { ...RUNNING, health: 'degraded', activity: 'recovering' } as const;
@@ -18,4 +18,15 @@ test('a mirror that recovers and needs an action is degraded', () => {
     text: 'DEGRADED, recovering',
     meaning: 'warning',
   });
+});
+
+test.each([
+  ['alive', 'good', {}],
+  ['disconnected', 'warning', { connection: { connected: false } }],
+  ['unknown', 'faint', { state: 'unknown', letter: 'U' }],
+  ['unusable', 'bad', { state: 'unknown', letter: 'U', cause: 'does not exist' }],
+  ['failing', 'bad', { state: 'write-failed', letter: 'D' }],
+])('a leg that is %s has the colour %s', (word, meaning, facts) => {
+  const leg = { ...RUNNING.legs[0], ...facts };
+  expect([formatLegState(leg), meaningOfLeg(leg)]).toEqual([word, meaning]);
 });

@@ -4,7 +4,7 @@ import { Text } from 'ink';
 import { formatCount, formatDuration } from '../../core/sizes.ts';
 import { padEnd, widthOf } from '../../core/text-width.ts';
 import { shortLegNames } from '../../schema/leg-names.ts';
-import type { LegLetter, LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
+import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { SpareStatus } from '../../schema/status/spare-status.ts';
 import type { Dashboard } from '../dashboard.ts';
 import {
@@ -18,7 +18,7 @@ import {
   UNKNOWN,
 } from '../format-values.ts';
 import { type Meaning, textColour } from '../ink-colours.ts';
-import { formatLegState } from '../mirror-condition.ts';
+import { formatLegState, meaningOfLeg } from '../mirror-condition.ts';
 import type { LegSample } from '../watch/rate-samples.ts';
 import type { PanelProps } from './panel.tsx';
 
@@ -35,7 +35,6 @@ interface Column {
   readonly meaning?: (data: LegData) => Meaning | null;
 }
 
-const LETTER_MEANING: Readonly<Partial<Record<LegLetter, Meaning>>> = { A: 'good', U: 'faint' };
 const BRANCH_WIDTH = 5;
 const PATH_WIDTH_MIN = 8;
 
@@ -46,8 +45,7 @@ const COLUMNS: readonly Column[] = [
     /** As wide as the longest state. */
     width: 0,
     text: ({ leg }) => formatLegState(leg),
-    meaning: ({ leg: { letter, cause } }) =>
-      letter === 'U' && cause !== null ? 'bad' : (LETTER_MEANING[letter] ?? 'bad'),
+    meaning: ({ leg }) => meaningOfLeg(leg),
   },
   errorColumn('READ ERR', 'readErrors'),
   errorColumn('WRITE ERR', 'writeErrors'),
