@@ -327,6 +327,7 @@ export class Engine {
         this.state.members.setOffline(leg, change.isLate === true);
         break;
       case 'legOnline':
+        if (!has(this.state.syncMap.onlineLegs, leg)) this.state.badBytes.retry();
         this.state.members.setOnline(leg);
         this.recovery.retryFailed();
         this.repair.legOnline(leg);

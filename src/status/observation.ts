@@ -100,8 +100,9 @@ export interface EngineSnapshot extends LegSyncState {
     /** Whole regions. */
     readonly healedRanges: ByteRanges;
   };
-  /** Bytes that no leg can read, and bytes that were given up; see bad-bytes.ts. */
+  /** Bytes that no leg can read, that are tried again, and that were given up; see bad-bytes.ts. */
   readonly unreadable: ByteRanges;
+  readonly retried: ByteRanges;
   readonly lost: ByteRanges;
   /** The NBD clients that use the mirror, one for each connection. */
   readonly clients: readonly ConnectedClient[];

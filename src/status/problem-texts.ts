@@ -13,11 +13,10 @@ import {
   startsWith,
   step,
 } from '../core/advice.ts';
-import { bytesIn, commonBytes, joinRanges } from '../core/byte-ranges.ts';
+import { commonBytes, joinRanges } from '../core/byte-ranges.ts';
 import { quoted } from '../core/printable.ts';
 import { formatAmount, formatBytes, formatCount, formatRegions } from '../core/sizes.ts';
 import { describeChoice } from '../engine/activation/activation-plan.ts';
-import { withoutSureCopy } from '../engine/changes/last-copy.ts';
 import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { countUncompared } from '../schema/check-report.ts';
@@ -98,9 +97,7 @@ export function unreadableAttention({ definition, engine, damage }: ActiveObserv
   const offline = definition.legs.flatMap(({ path }, leg) => (legs[leg]?.isOffline ? [path] : []));
   const first = legs.findIndex(({ isOffline }) => isOffline);
   const actions = [actionForUnreadable(definition, first)];
-  const online = damage.legs.filter(({ isOnline }) => isOnline);
-  const hasUnaskedLeg = bytesIn(withoutSureCopy(unreadable, online)) < bytesIn(unreadable);
-  if (hasUnaskedLeg && damage.beforeRepair !== null)
+  if (engine.retried.length > 0 && damage.beforeRepair !== null)
     actions.unshift([step('to try the leg that has returned: ', damage.beforeRepair)]);
   if (isDamaged || healingStopped) actions.push(adviseOnDamage(damage)?.action ?? []);
   const ways = new Map(actions.flat().map((way) => [formatStep(way), way]));

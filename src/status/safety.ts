@@ -10,7 +10,7 @@
 import { type ByteRanges, bytesIn, joinRanges, withoutBytes } from '../core/byte-ranges.ts';
 import { formatBytes } from '../core/sizes.ts';
 import { findIntactLegs } from '../engine/activation/activation-plan.ts';
-import { mayHave, undecidedBytes, withoutSureCopy } from '../engine/changes/last-copy.ts';
+import { mayHave, undecidedBytes } from '../engine/changes/last-copy.ts';
 import { isNoSpace } from '../io/syscalls/io-error.ts';
 import { countUncompared } from '../schema/check-report.ts';
 import { namesBytes } from '../schema/damage-record.ts';
@@ -71,8 +71,8 @@ function findLostBytes(seen: Observation): ByteRanges {
   const wrong = joinRanges(legs.flatMap(({ damage }) => damage.wrong));
   const nowhere = legs.reduce((rest, leg) => withoutBytes(rest, mayHave(leg, rest)), wrong);
   const isEveryLegAsked = legs.every(({ isOnline }) => isOnline);
-  // A leg that has just returned was not asked yet, so its record names nothing.
-  const unreadable = isEveryLegAsked ? withoutSureCopy(unreadableIn(seen), legs) : [];
+  const retried = seen.source === 'daemon' ? seen.engine.retried : [];
+  const unreadable = isEveryLegAsked ? withoutBytes(unreadableIn(seen), retried) : [];
   return joinRanges([...seen.lostRanges, ...unreadable, ...nowhere]);
 }
 

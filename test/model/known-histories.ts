@@ -13,6 +13,8 @@ export const KNOWN_HISTORIES = {
   'data is not called lost when the leg that has it returns': `${SUMMED}; ${ACTIVATE}; leg fail m b; damage a 0+4k; read 0+4k; leg clear m b; sleep 1`,
   'an old state of a removed mirror continues from a leg, although there is a backup': `${TWO}; set m backups=on; ${ACTIVATE}; ${BACK_UP}; save-state 1; deactivate m; remove m; restore-state 1; mend 3`,
   'data is not called lost while a paused recovery has not asked the leg that has it': `${TWO}; ${ACTIVATE}; leg fail m b; unreadable a 0+4k; read 0+4k; recovery pause m; leg clear m b; advice 0; sleep 1; read 0+4k`,
+  'a change of the mirror does not make it forget to ask the leg that has returned': `${TWO}; ${ACTIVATE}; leg fail m b; unreadable a 0+4k; read 0+4k; recovery pause m; leg clear m b; leg add m c; advice 0; sleep 1; read 0+4k`,
+  '--source gives up wrong data that has become a bad sector unnoticed': `create m a ${SIZE} --checksums; damage a 8k+4k; check m; touch a; unreadable a 8k+4k; mend 1`,
   'a crash during a copy keeps a failing primary from the right leg': `${SUMMED}; damage a 0+36k; ${ACTIVATE}; check m; recovery pause m; leg add m c; crash; ${ACTIVATE}; sleep 1`,
   'after a crash the other leg takes over': `${TWO}; ${ACTIVATE}; sleep 6; write 0+48k; crash; ${ACTIVATE} --throttle 1B/s; leave a; read 0+48k; write 0+4k`,
   'a leg that fails after a crash is detached when it is replaced': `${SUMMED} --log core; leg add m c; ${ACTIVATE}; crash; ${ACTIVATE}; leave c; leg replace m c d; sleep 10; mend 0`,

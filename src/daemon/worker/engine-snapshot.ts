@@ -65,6 +65,7 @@ export function describeEngine(
     },
     damage: describeDamage(state),
     unreadable: state.badBytes.unreadable,
+    retried: state.badBytes.retried,
     lost: state.badBytes.lost,
   };
 }

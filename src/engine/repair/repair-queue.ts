@@ -182,8 +182,7 @@ export class RepairQueue {
     this.#attempts[leg]?.clear();
     this.#unrepaired = without(this.#unrepaired, maskOf(leg));
     this.#rewriteRecorded(leg);
-    // The leg may have what the others could not read.
-    this.replaceUnreadable(this.#state.badBytes.unreadable);
+    this.replaceUnreadable(this.#state.badBytes.retried);
   }
 
   /** Only reads and writes that wait are served from now on. */

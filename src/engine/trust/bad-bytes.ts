@@ -22,6 +22,7 @@ export class BadBytes {
   #unreadable = NO_BYTES;
   /** The unreadable bytes that the administrator has given up. */
   #accepted = NO_BYTES;
+  #retried = NO_BYTES;
   #lost: ByteRanges;
   #lossCount = 0;
 
@@ -31,6 +32,11 @@ export class BadBytes {
 
   get unreadable(): ByteRanges {
     return this.#unreadable;
+  }
+
+  /** The unreadable bytes for which a leg that has returned was not asked yet. */
+  get retried(): ByteRanges {
+    return this.#retried;
   }
 
   /** The lost bytes. A change replaces the list, so callers can compare it by identity. */
@@ -48,6 +54,12 @@ export class BadBytes {
     const mirror = [{ offset: 0, length: sizeBytes }];
     this.#unreadable = commonBytes(before.#unreadable, mirror);
     this.#accepted = commonBytes(before.#accepted, mirror);
+    this.#retried = commonBytes(before.#retried, mirror);
+  }
+
+  /** A leg has returned, and may have the unreadable bytes. */
+  retry(): void {
+    this.#retried = this.#unreadable;
   }
 
   /** Returns those of `ranges` that are unreadable. */
@@ -80,6 +92,7 @@ export class BadBytes {
     // A range may have been split.
     this.#unreadable = rest.slice(0, UNREADABLE_RANGES_MAX);
     this.#accepted = commonBytes(this.#accepted, this.#unreadable);
+    this.#retried = commonBytes(this.#retried, this.#unreadable);
   }
 
   /** A write of `range` is durable. */
