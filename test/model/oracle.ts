@@ -321,10 +321,14 @@ export class Oracle {
     const [first = 0, last = first] = regions.split('-').map(Number);
     const isCovered = (sector: Sector) =>
       this.#regionOf(sector) >= first && this.#regionOf(sector) <= last;
+    // A bad sector that nothing has met is reported only as long as the wrong data that was there.
+    const met = (leg && this.#statusOf(leg).damage?.unreadable) ?? null;
     return (mayAsk) => {
       for (const [index, value] of values.entries()) {
         const sector = this.#sectors[index];
-        if (sector !== undefined && isCovered(sector)) this.#declareRight(sector, value, mayAsk);
+        if (sector === undefined || !isCovered(sector)) continue;
+        this.#declareRight(sector, value, mayAsk);
+        if (sector.isNamed && !covers(met, sector.offset)) leg?.reported.delete(sector);
       }
       this.suspectSums();
       if (dropsSums) this.#startFrom(leg);
