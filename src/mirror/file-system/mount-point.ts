@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, rmdirSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { type Advice, command, retry, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { quoted } from '../../core/printable.ts';
 import { describeContent, readContent } from '../../io/identity/device-content.ts';
 import { formatCause } from '../../io/syscalls/io-error.ts';
 
@@ -56,7 +57,7 @@ export function adviseOnFailedMount(failed: FailedMount): Advice {
   if (content.kind !== 'empty') {
     const holds = `${name} holds ${describeContent(content)}`;
     const look = staysAttached
-      ? step(`you can examine it as ${device}`)
+      ? step(`you can examine it as ${quoted(device)}`)
       : step('to examine it without a mount: ', command`mirrorctl attach ${name}`);
     return [step(holds), look];
   }
