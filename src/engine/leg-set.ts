@@ -76,6 +76,10 @@ export class LegSet {
     return before !== this.#faulty[fault];
   }
 
+  get awaitingFlush(): LegMask {
+    return this.#awaitingFlush;
+  }
+
   flushed(leg: LegIndex): void {
     if (!has(this.#awaitingFlush, leg)) return;
     this.#awaitingFlush = without(this.#awaitingFlush, maskOf(leg));

@@ -151,9 +151,10 @@ export class SweepPath {
   }
 
   get #hasCompletedLeg(): boolean {
-    const { syncMap, trust } = this.#state;
+    const { syncMap, trust, legs } = this.#state;
     const improved = without(this.#stateWriter.recordedMissing, trust.staleLegs);
-    const stale = union(trust.unflushedLegs, improved);
+    // A leg that had nothing to copy needs a flush too, to lose its letter F.
+    const stale = union(union(trust.unflushedLegs, legs.awaitingFlush), improved);
     return (stale & without(syncMap.onlineLegs, syncMap.legsBehind)) !== NO_LEGS;
   }
 

@@ -373,7 +373,8 @@ export class RepairQueue {
     const { legs, syncMap } = this.#state;
     const letters = legsOf(syncMap.allLegs).map((leg) => legs.letter(leg));
     const isLeft = this.#unrepaired !== NO_LEGS || !this.#workers.salvage.isIdle;
-    if (isLeft || !letters.includes('R')) return;
+    // F hides R.
+    if (isLeft || !(letters.includes('R') || letters.includes('F'))) return;
     if (this.#state.members.isInSyncDue) this.#state.members.reportIfInSync();
     else if (syncMap.incompleteLegs === NO_LEGS) legs.resetErrors();
   }
