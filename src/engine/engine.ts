@@ -327,7 +327,9 @@ export class Engine {
         this.state.members.setOffline(leg, change.isLate === true);
         break;
       case 'legOnline':
-        if (!has(this.state.syncMap.onlineLegs, leg)) this.state.badBytes.retry();
+        // A new engine is told of each leg, also of those that were never away.
+        if (!has(this.state.syncMap.onlineLegs, leg) || this.state.legs.letter(leg) === 'F')
+          this.state.badBytes.retry();
         this.state.members.setOnline(leg);
         this.recovery.retryFailed();
         this.repair.legOnline(leg);

@@ -16,7 +16,12 @@ import type { CheckReport, Damage } from '../schema/check-report.ts';
 import type { LegConnection, MirrorStatus } from '../schema/status/mirror-status.ts';
 import { readCheckFile } from '../state-dir/check-file.ts';
 import { readEvents } from '../state-dir/event-file.ts';
-import { actionForUnreadable, formatUnreadable, lostAttention } from '../status/bytes-problem.ts';
+import {
+  actionForUnreadable,
+  actionToBringBack,
+  formatUnreadable,
+  lostAttention,
+} from '../status/bytes-problem.ts';
 import { adviseOnDamage, type DamagedMirror, damagedMirrorOf } from '../status/damage-advice.ts';
 import { formatDamage, groupDamage } from '../status/damage-problem.ts';
 import { isEngineMissing } from './daemon-connection.ts';
@@ -369,7 +374,7 @@ function withBadBytes(explanation: Explanation, status: MirrorStatus, region: nu
       : [
           {
             status: formatUnreadable(unreadable, []),
-            action: actionForUnreadable(status, offline),
+            action: actionForUnreadable(status, actionToBringBack(status.name, offline)),
           },
         ]),
     ...(lost.length === 0 ? [] : [lostAttention(lost)]),

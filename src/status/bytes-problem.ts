@@ -1,6 +1,6 @@
 /** Words the bytes that no leg can read (engine/trust/bad-bytes.ts), and what to do about them. */
 
-import { type Advice, type Attention, command, prefixed, type Step, step } from '../core/advice.ts';
+import { type Advice, type Attention, command, prefixed, step } from '../core/advice.ts';
 import { type ByteRanges, bytesIn, endOf } from '../core/byte-ranges.ts';
 import { MirrorError } from '../core/errors.ts';
 import { formatBytes, formatCount } from '../core/sizes.ts';
@@ -23,13 +23,15 @@ export function formatByteRanges(ranges: ByteRanges): string {
   return `${formatBytes(bytesIn(ranges))} at bytes ${named.join(', ')}${more}`;
 }
 
-export const actionToBringBack = (name: string, leg: number): Step =>
-  step('to bring back the offline leg: ', command`mirrorctl leg clear ${name} ${leg}`);
+/** Empty if `leg` is negative. */
+export const actionToBringBack = (name: string, leg: number): Advice =>
+  leg < 0
+    ? []
+    : [step('to bring back the offline leg: ', command`mirrorctl leg clear ${name} ${leg}`)];
 
-/** `leg`: one that is offline and could not be asked; negative: none. */
-export function actionForUnreadable({ name, log }: NamedMirror, leg = -1): Advice {
-  const write =
-    leg < 0 ? OVERWRITE : [actionToBringBack(name, leg), ...prefixed('otherwise ', OVERWRITE)];
+/** `first`: the steps that let legs answer which could not be asked. */
+export function actionForUnreadable({ name, log }: NamedMirror, first: Advice = []): Advice {
+  const write = first.length === 0 ? OVERWRITE : [...first, ...prefixed('otherwise ', OVERWRITE)];
   if (log.type === 'etcd') return write;
   return [...write, step('to go on without them: ', command`mirrorctl recovery skip ${name}`)];
 }
@@ -43,6 +45,10 @@ export function formatUnreadable(
   const others = offline.length === 0 ? '' : `; ${offline.join(', ')} is offline and may have them`;
   return `no leg can read ${formatByteRanges(ranges)}${cause}${others}`;
 }
+
+/** Continues `formatUnreadable`, for legs that fail as a whole. */
+export const formatFailing = (paths: readonly string[]): string =>
+  paths.map((path) => `; ${path} has failed and may have them`).join('');
 
 export function lostAttention(ranges: ByteRanges): Attention {
   return { status: `lost: ${formatByteRanges(ranges)}; reads of them fail`, action: OVERWRITE };

@@ -19,7 +19,7 @@ import { causeIn } from '../legs/examine-legs.ts';
 import type { PathTarget } from '../legs/identity/path-watch.ts';
 import { formatPlace, type LegDefinition, type MirrorDefinition } from '../schema/definition.ts';
 import { LEG_STATE_OF_LETTER } from '../schema/status/mirror-status.ts';
-import type { EngineSnapshot, LegProblem } from './observation.ts';
+import type { ActiveObservation, EngineSnapshot, LegProblem } from './observation.ts';
 
 export interface LegPlace {
   readonly mirror: string;
@@ -188,6 +188,14 @@ export function targetProblem(place: LegPlace, target: PathTarget): LegProblem {
 /** The data exists only in files that are open, and have no name. */
 export function areAllDeleted(inSync: readonly number[], targets: readonly PathTarget[]): boolean {
   return inSync.length > 0 && inSync.every((leg) => targets[leg]?.isDeleted === true);
+}
+
+/** The legs that are online but fail as a whole, so a read that fails says nothing about their data. */
+export function findFailingLegs({ engine, legProblems }: ActiveObservation): number[] {
+  return engine.legs.flatMap(({ isOffline, letter }, leg) => {
+    const isGone = legProblems[leg]?.state === 'missing' && !legProblems[leg].usesOld;
+    return !isOffline && (isGone || letter === 'F') ? [leg] : [];
+  });
 }
 
 export function loopProblem({ mirror, index }: LegPlace, { text, path }: LoopUse): LegProblem {

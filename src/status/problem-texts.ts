@@ -10,6 +10,7 @@ import {
   command,
   formatStep,
   prefixed,
+  type Step,
   startsWith,
   step,
 } from '../core/advice.ts';
@@ -22,14 +23,22 @@ import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { countUncompared } from '../schema/check-report.ts';
 import { namesBytes } from '../schema/damage-record.ts';
 import { type LegDefinition, logPlaceOf, type MirrorDefinition } from '../schema/definition.ts';
-import { actionForUnreadable, formatByteRanges, formatUnreadable } from './bytes-problem.ts';
+import {
+  actionForUnreadable,
+  actionToBringBack,
+  formatByteRanges,
+  formatFailing,
+  formatUnreadable,
+} from './bytes-problem.ts';
 import { adviseOnDamage, whileReadOnly } from './damage-advice.ts';
 import { healingStoppedAttention } from './damage-problem.ts';
 import type { Finding } from './finding.ts';
 import {
   actionIfMoved,
   actionWithoutPrimary,
+  findFailingLegs,
   GONE,
+  type LegPlace,
   orReplace,
   placeOf,
   STALLED,
@@ -87,7 +96,8 @@ export function blockedWritesAttention(seen: ActiveObservation): Finding {
 }
 
 /** Names the bytes that no leg can read. If damage causes that, it adds the advice for the damage. */
-export function unreadableAttention({ definition, engine, damage }: ActiveObservation): Attention {
+export function unreadableAttention(seen: ActiveObservation): Attention {
+  const { definition, engine, damage } = seen;
   const [{ unreadable, legs }, { healingStopped }] = [engine, engine.damage];
   const isDamaged = legs.some(
     ({ readings }) => commonBytes(readings.damagedRanges, unreadable).length > 0,
@@ -96,14 +106,20 @@ export function unreadableAttention({ definition, engine, damage }: ActiveObserv
   const stopped = healingStopped ? `; ${healingStoppedAttention(definition.name).status}` : '';
   const offline = definition.legs.flatMap(({ path }, leg) => (legs[leg]?.isOffline ? [path] : []));
   const first = legs.findIndex(({ isOffline }) => isOffline);
-  const actions = [actionForUnreadable(definition, first)];
+  const failing = findFailingLegs(seen).map((leg) => placeOf(definition, leg, engine));
+  const toAsk = [...actionToBringBack(definition.name, first), ...failing.map(actionWhenMended)];
   if (engine.retried.length > 0 && damage.beforeRepair !== null)
-    actions.unshift([step('to try the leg that has returned: ', damage.beforeRepair)]);
+    toAsk.unshift(step('to try the leg that has returned: ', damage.beforeRepair));
+  const actions = [actionForUnreadable(definition, toAsk)];
   if (isDamaged || healingStopped) actions.push(adviseOnDamage(damage)?.action ?? []);
   const ways = new Map(actions.flat().map((way) => [formatStep(way), way]));
-  const status = formatUnreadable(unreadable, offline, cause) + stopped;
+  const unasked = formatFailing(failing.map(({ path }) => path));
+  const status = formatUnreadable(unreadable, offline, cause) + unasked + stopped;
   return { status, action: [...ways.values()] };
 }
+
+const actionWhenMended = ({ mirror, index, path }: LegPlace): Step =>
+  step(`when ${quoted(path)} works again: `, command`mirrorctl leg clear ${mirror} ${index}`);
 
 /** A deleted file cannot be put back, but it can be copied while it is open. */
 export function deletedAttention({ definition, engine }: ActiveObservation): Attention {

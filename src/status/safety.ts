@@ -16,7 +16,7 @@ import { countUncompared } from '../schema/check-report.ts';
 import { namesBytes } from '../schema/damage-record.ts';
 import { isSameLeg } from '../schema/definition.ts';
 import { NOT_KNOWN, type Safety } from '../schema/status/verdict.ts';
-import { areAllDeleted } from './leg-problem.ts';
+import { areAllDeleted, findFailingLegs } from './leg-problem.ts';
 import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
 
 export const RISKS = {
@@ -40,12 +40,15 @@ export function judgeSafety(seen: Observation): Safety {
   const complete = seen.source === 'daemon' ? completeWhileActive(seen) : completeAtStart(seen);
   const records = seen.damage.legs.map(({ damage }) => damage);
   const legs = complete.filter((leg) => records[leg] !== undefined && !namesBytes(records[leg]));
-  if (legs.length === 0 || unreadableIn(seen).length > 0) return atRisk(RISKS.incomplete);
+  if (legs.length === 0 || hasUnreadable(seen)) return atRisk(RISKS.incomplete);
   const known = { definition: seen.definition, legs: seen.damage.legs, disputed: seen.mismatches };
   if (undecidedBytes(known).length > 0) return atRisk(RISKS.differing);
   const confirmed = legs.filter((leg) => isConfirmed(seen, leg));
   return confirmed.length === 0 ? NOT_KNOWN : { safety: 'safe', legs: confirmed };
 }
+
+const hasUnreadable = (seen: Observation): boolean =>
+  seen.source === 'daemon' && seen.engine.unreadable.length > 0;
 
 const isHalfRolledBack = (seen: Observation): boolean =>
   seen.interruptedRollback !== null || seen.isRollingBack === true;
@@ -70,14 +73,15 @@ function findLostBytes(seen: Observation): ByteRanges {
   const { legs } = seen.damage;
   const wrong = joinRanges(legs.flatMap(({ damage }) => damage.wrong));
   const nowhere = legs.reduce((rest, leg) => withoutBytes(rest, mayHave(leg, rest)), wrong);
-  const isEveryLegAsked = legs.every(({ isOnline }) => isOnline);
-  const retried = seen.source === 'daemon' ? seen.engine.retried : [];
-  const unreadable = isEveryLegAsked ? withoutBytes(unreadableIn(seen), retried) : [];
+  const unreadable = seen.source === 'daemon' ? unreadableOnAllLegs(seen) : [];
   return joinRanges([...seen.lostRanges, ...unreadable, ...nowhere]);
 }
 
-const unreadableIn = (seen: Observation): ByteRanges =>
-  seen.source === 'daemon' ? seen.engine.unreadable : [];
+function unreadableOnAllLegs(seen: ActiveObservation): ByteRanges {
+  const isEveryLegAsked =
+    seen.damage.legs.every(({ isOnline }) => isOnline) && findFailingLegs(seen).length === 0;
+  return isEveryLegAsked ? withoutBytes(seen.engine.unreadable, seen.engine.retried) : [];
+}
 
 /** The legs that have missed no write, and that work. A full leg keeps what it has. */
 function completeWhileActive({ engine, legProblems }: ActiveObservation): readonly number[] {

@@ -54,6 +54,18 @@ async function legsAfterSpareTime(legs: string): Promise<string[]> {
   return [...printed.matchAll(/^ +\d +(\/mnt\/\w)/gm)].map(([, path]) => path);
 }
 
+test('an unplugged disk with the only right block is awaited, and is good again on its return', async () => {
+  const created = `create m a b --size 48k --region-size 16k --checksums; ${ACTIVATE}`;
+  const fails = 'leave b; damage a 0+4k; read 0+4k; sleep 10';
+  const history = `${created}; ${fails}; status m; return b; recovery skip m; leg clear m 1; sleep 5; status m`;
+  const transcript: string[] = [];
+  expect((await replay(machine, history.split('; '), transcript)).violation).toBeNull();
+  const [, gone, back] = transcript.join('\n').split('status m\n');
+  expect(gone).toMatch(/at risk.*works again: mirrorctl leg clear m 1; otherwise write/s);
+  expect(gone).toContain('/mnt/b has failed and may have them; these bytes will be lost');
+  expect(back).toContain('All data is safe on b.');
+});
+
 test('histories with kept extents break no rule', async () => {
   const keeping = new Machine(await bundleProgram([KEEP_EAGERLY]));
   const kept = `create m a b --size 48k --region-size 16k --checksums; ${ACTIVATE}; write 4k+4k; sleep 6; status m`;

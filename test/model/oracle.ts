@@ -384,11 +384,12 @@ export class Oracle {
     }
     const { verdict, legs, lostRanges } = this.status;
     if (verdict.safety !== 'lost' || lostRanges.length > 0) return;
+    if (this.#sectors.some(({ block }) => block.doubts.size > 0)) return;
+    const has = (leg: Leg, sector: Sector): boolean =>
+      isRight(sector, this.#valueOn(leg, sector)) && !isDamage(this.#valueOn(leg, sector));
     const whole = this.#legs.find(
       (leg, index) =>
-        legs[index]?.state === 'alive' &&
-        legs[index].outOfSyncRegions === 0 &&
-        this.#sectors.every((sector) => isRight(sector, this.#valueOn(leg, sector))),
+        legs[index]?.outOfSyncRegions === 0 && this.#sectors.every((sector) => has(leg, sector)),
     );
     if (whole) throw new Violation('verdict', `"${verdict.text}", but ${whole.path} has it all`);
   }

@@ -12,6 +12,7 @@ import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { parseThrottle } from '../../schema/throttle.ts';
 import {
   formatByteRanges,
+  formatFailing,
   formatUnreadable,
   refuseAcceptance,
 } from '../../status/bytes-problem.ts';
@@ -121,11 +122,13 @@ export const recoverySkip: Command = {
       ranges,
       offline.map(({ path }) => printable(path)),
     );
+    const failing = status.legs.filter(({ state }) => state === 'flush-failed');
+    const unasked = formatFailing(failing.map(({ path }) => printable(path)));
     const { paths: untried, answer } = await findUntriedLegs(mirror, ranges);
     const stale = untried
-      .filter((path) => offline.every((leg) => leg.path !== path))
+      .filter((path) => [...offline, ...failing].every((leg) => leg.path !== path))
       .map((path) => `; ${printable(path)} has missed writes nearby, but may have them`);
-    const loss = `${name}: ${unreadable}${stale.join('')}; these bytes will be lost`;
+    const loss = `${name}: ${unreadable}${unasked}${stale.join('')}; these bytes will be lost`;
     if (dryRun) {
       foreseeLoss(environment, loss);
       printAnswer(environment, flags, document, [loss, ...owners]);
