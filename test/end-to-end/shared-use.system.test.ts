@@ -246,7 +246,8 @@ test('an event reports that requests wait for the only complete leg', async () =
   await first.do('leg', 'fail', 'm', '1');
   await first.activate('--shared', '--io-timeout', '3');
   await a.kill();
-  await expect.poll(() => first.do('events', 'm'), WAIT_LIMIT).toContain('requests wait');
+  // Before the time limit, an event says that "requests wait for it".
+  await expect.poll(() => first.do('events', 'm'), WAIT_LIMIT).toMatch(/; requests wait$/m);
   expect((await first.status()).legs[0]?.state).toBe('out');
   await a.start();
   await expect.poll(() => first.do('events', 'm'), WAIT_LIMIT).toContain('requests continue');
