@@ -34,7 +34,7 @@ const SCREENS = {
   top: /^ m .*\n.*\n.*MiB\/s[\s\S]*0\.img/,
 };
 /** The present health, and not the text of an event. */
-const DEGRADED = /(?<!is |was )DEGRADED(?![,…])/;
+const DEGRADED = /(?<!is |was )DEGRADED(?![,:…])/;
 
 const newMirror = () => InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
 const until = (check: () => unknown) => vi.waitUntil(check, WAIT_LIMIT);
