@@ -83,7 +83,8 @@ describe('a sector that a leg could not read', () => {
   test('is not tried again when a new engine is told of a leg that was never away', () => {
     const mirror = new ScriptedMirror({ recovers: true, options: { sectorBytes: 512 } });
     mirror.feed({ kind: 'legOffline', leg: legIndex(1) }).endAll();
-    const { badBytes } = findBadSector(mirror.read(1, 0, 512).end('read', 'failed')).endAll().engine.state;
+    const { badBytes } = findBadSector(mirror.read(1, 0, 512).end('read', 'failed')).endAll().engine
+      .state;
     mirror.feed({ kind: 'legOnline', leg: legIndex(0) });
     expect([badBytes.unreadable, badBytes.retried]).toEqual([[{ offset: 0, length: 512 }], []]);
   });
