@@ -368,13 +368,14 @@ function withBadBytes(explanation: Explanation, status: MirrorStatus, region: nu
   const unreadable: ByteRanges = commonBytes(unreadableRanges ?? [], [range]);
   const lost: ByteRanges = commonBytes(lostRanges, [range]);
   const offline = status.legs.findIndex(({ state }) => state === 'out');
+  const toAsk = offline < 0 ? [] : [actionToBringBack(status.name, offline)];
   const problems: Attention[] = [
     ...(unreadable.length === 0
       ? []
       : [
           {
             status: formatUnreadable(unreadable, []),
-            action: actionForUnreadable(status, actionToBringBack(status.name, offline)),
+            action: actionForUnreadable(status, toAsk),
           },
         ]),
     ...(lost.length === 0 ? [] : [lostAttention(lost)]),

@@ -1,6 +1,6 @@
 /** Words the bytes that no leg can read (engine/trust/bad-bytes.ts), and what to do about them. */
 
-import { type Advice, type Attention, command, prefixed, step } from '../core/advice.ts';
+import { type Advice, type Attention, command, prefixed, type Step, step } from '../core/advice.ts';
 import { type ByteRanges, bytesIn, endOf } from '../core/byte-ranges.ts';
 import { MirrorError } from '../core/errors.ts';
 import { formatBytes, formatCount } from '../core/sizes.ts';
@@ -23,11 +23,8 @@ export function formatByteRanges(ranges: ByteRanges): string {
   return `${formatBytes(bytesIn(ranges))} at bytes ${named.join(', ')}${more}`;
 }
 
-/** Empty if `leg` is negative. */
-export const actionToBringBack = (name: string, leg: number): Advice =>
-  leg < 0
-    ? []
-    : [step('to bring back the offline leg: ', command`mirrorctl leg clear ${name} ${leg}`)];
+export const actionToBringBack = (name: string, leg: number | string): Step =>
+  step('to bring back the offline leg: ', command`mirrorctl leg clear ${name} ${leg}`);
 
 /** `first`: the steps that let legs answer which could not be asked. */
 export function actionForUnreadable({ name, log }: NamedMirror, first: Advice = []): Advice {

@@ -13,7 +13,7 @@ import type { CheckReport } from '../schema/check-report.ts';
 import { doubtedBytes, NO_DAMAGE } from '../schema/damage-record.ts';
 import { formatPlace, type MirrorDefinition } from '../schema/definition.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
-import { formatByteRanges } from './bytes-problem.ts';
+import { actionToBringBack, formatByteRanges } from './bytes-problem.ts';
 import { actionToRepair, formatBlocks, healingStoppedAttention } from './damage-problem.ts';
 import type { Finding } from './finding.ts';
 
@@ -137,7 +137,8 @@ export function adviseOnHeldLeg(
   if (!held.isOnline) return { status, action: bringBackOrGiveUp(name, word), leg };
   if (held.damage.disputed || !problem) {
     const purpose = leg === primary ? 'to hold the legs that differ instead' : 'to overwrite it';
-    return { status, action: [actionToClear(purpose, name, word)], leg };
+    const clear = step(`${purpose}: `, command`mirrorctl leg clear ${name} ${word}`);
+    return { status, action: [clear], leg };
   }
   return {
     status: `leg ${held.path} ${problem.cause}; ${status}`,
@@ -163,14 +164,11 @@ function nameLeg({ legs }: MirrorDefinition, leg: number): LegWord {
   return mayShift && legs[leg] ? formatPlace(legs[leg]) : leg;
 }
 
-const actionToClear = (purpose: string, name: string, leg: LegWord): Step =>
-  step(`${purpose}: `, command`mirrorctl leg clear ${name} ${leg}`);
-
 const actionToGiveUp = (name: string, leg: LegWord): Step =>
   step('to give that leg up: ', command`mirrorctl leg remove ${name} ${leg}`);
 
 const bringBackOrGiveUp = (name: string, leg: LegWord): Step[] => [
-  actionToClear('to bring back the offline leg', name, leg),
+  actionToBringBack(name, leg),
   actionToGiveUp(name, leg),
 ];
 

@@ -107,7 +107,8 @@ export function unreadableAttention(seen: ActiveObservation): Attention {
   const offline = definition.legs.flatMap(({ path }, leg) => (legs[leg]?.isOffline ? [path] : []));
   const first = legs.findIndex(({ isOffline }) => isOffline);
   const failing = findFailingLegs(seen).map((leg) => placeOf(definition, leg, engine));
-  const toAsk = [...actionToBringBack(definition.name, first), ...failing.map(actionWhenMended)];
+  const toAsk = failing.map(actionWhenMended);
+  if (first >= 0) toAsk.unshift(actionToBringBack(definition.name, first));
   if (engine.retried.length > 0 && damage.beforeRepair !== null)
     toAsk.unshift(step('to try the leg that has returned: ', damage.beforeRepair));
   const actions = [actionForUnreadable(definition, toAsk)];
