@@ -25,7 +25,7 @@ const TITLES = [
 ] as const;
 const NAME_WIDTH_MIN = 7;
 const GAP = 2;
-/** Role and leg may move closer to leave room for the names. Leg and etcd would read as one: `2 out up`. */
+/** A narrow panel halves the gaps before this column. Without its gap, leg and etcd read as `2 out up`. */
 const LAST_CLOSE_COLUMN = 2;
 const SWATCH_WIDTH = 2;
 
