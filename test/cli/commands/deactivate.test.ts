@@ -168,7 +168,8 @@ test('-n prints the plan and does not deactivate', async () => {
   expect((await bench.json('deactivate', 'home', '-n')).document).toEqual({
     ...{ mirror: 'home', pid: 4711, outOfSyncRegions: 0, clients: RUNNING.clients, dryRun: true },
   });
-  expect(asked.map(({ ask }) => ask)).not.toContain('deactivate');
+  const dryRun = [{ ask: 'status' }, { ask: 'foreseeDeactivation' }];
+  expect(asked).toEqual([...dryRun, ...dryRun]);
 });
 
 test('deactivate fails if the daemon keeps its lock', async () => {
