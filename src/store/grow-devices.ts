@@ -22,6 +22,7 @@ import { statOf } from '../io/identity/device-identity.ts';
 import { LARGER_FILES, whyTooLarge } from '../io/open/file-size-limit.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
 import { flushAsideSync } from '../io/open/side-flush.ts';
+import { pageAlignedBuffer, pageAlignedCopy } from '../io/syscalls/file-calls.ts';
 import { formatCause } from '../io/syscalls/io-error.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { typedName } from '../schema/leg-names.ts';
@@ -162,9 +163,10 @@ export function growLog(device: OpenDevice, growth: LogGrowth): void {
   if (device.kind === 'file') growFile(device, growth.bytes);
   if (growth.extendedRegion === null) return;
   try {
-    const image = new Uint8Array(logImageBytes(growth.regionCount, device.blockBytes));
+    // The log of an active mirror may use direct I/O.
+    const image = pageAlignedBuffer(logImageBytes(growth.regionCount, device.blockBytes));
     fs.readSync(device.fd, image, 0, image.length, 0);
-    const written = growLogImage(image, { ...growth, bytes: 0 });
+    const written = pageAlignedCopy(growLogImage(image, { ...growth, bytes: 0 }));
     flushAsideSync(device, () => fs.writeSync(device.fd, written, 0, image.length, 0));
   } catch (cause) {
     const { path } = device;

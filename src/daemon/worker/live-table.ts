@@ -19,7 +19,7 @@ import type { CopyOptions } from '../../io/copy/leg-copier.ts';
 import { type FaultPlan, FaultyBackend } from '../../io/injected-faults.ts';
 import { LegEnds } from '../../io/leg-ends.ts';
 import { type DiskProgress, diskProgressOf } from '../../io/open/device-properties.ts';
-import { enableDirectIo } from '../../io/open/direct-io.ts';
+import { enableDirectIo, enableDirectLog } from '../../io/open/direct-io.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { TimedBackend } from '../../io/timed-backend.ts';
 import type { DataPath } from '../../legs/data-path.ts';
@@ -94,6 +94,7 @@ export class LiveTable {
     const { path, faults, timed } = context;
     const cuts = [definition.sizeBytes, definition.regionSizeBytes];
     const accesses = context.direct ? enableDirectIo(ranges, cuts, log) : [];
+    if (log !== null) enableDirectLog(log, legs);
     this.ends = new LegEnds(ranges, definition.sizeBytes, (leg) => context.handleLostData(leg));
     const ringLegs = ranges.map((range, leg) => {
       const end = this.ends.ends[leg] ?? null;

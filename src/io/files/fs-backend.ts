@@ -39,6 +39,7 @@ import { withSideFailures } from '../open/side-flush.ts';
 import {
   fadviseAsync,
   pageAlignedBuffer,
+  pageAlignedCopy,
   preadNowait,
   preadSync,
   pwriteDurablyAsync,
@@ -78,7 +79,7 @@ const DIGESTS_MAX = 4;
 /** The devices are closed by the code that opened them. */
 export class FsBackend implements Backend {
   readonly #legs: readonly Leg[];
-  readonly #log: FsDevice | null;
+  readonly #log: LogDevice | null;
 
   /** `log` null: the mirror has a core log. */
   constructor(
@@ -94,7 +95,7 @@ export class FsBackend implements Backend {
       const fsDevice = new FsDevice(device, limit, zeroingOf(device));
       return { device: fsDevice, offset: offsetBytes };
     });
-    this.#log = log === null ? null : new FsDevice(log, new ConcurrencyLimit(threads));
+    this.#log = log === null ? null : logDeviceOf(log, new ConcurrencyLimit(threads));
   }
 
   submit(operation: Operation, done: Done): void {
@@ -135,6 +136,15 @@ export class FsBackend implements Backend {
   #leg(index: LegIndex): Leg {
     return this.#legs[index] ?? failInvariant(`no leg ${index}`);
   }
+}
+
+/** The log may use direct I/O (direct-io.ts), so its bits are copied to aligned memory. */
+function logDeviceOf(log: OpenDevice, limit: ConcurrencyLimit): LogDevice {
+  const device = new FsDevice(log, limit);
+  return {
+    write: (from, position, fua, done) => device.write(pageAlignedCopy(from), position, fua, done),
+    flush: (done) => device.flush(done),
+  };
 }
 
 /** Reads and writes one device; positions are bytes from its start. */

@@ -1,6 +1,6 @@
 /**
- * Switches legs to direct I/O (O_DIRECT), which bypasses the page cache. All reads and writes of
- * such a leg must use direct I/O, because the page cache can become stale:
+ * Switches legs and logs to direct I/O (O_DIRECT), which bypasses the page cache. All reads and writes
+ * of such a device must use direct I/O, because the page cache can become stale:
  *
  *   folio of the page cache   │ written through the cache │ read from the device before … │
  *   device                    │                           │ … a direct write changed it   │
@@ -62,6 +62,21 @@ export function enableDirectIo(
     accesses.set(device, isDirect ? access : null);
   }
   return parts.map(({ device }) => accesses.get(device) ?? null);
+}
+
+/**
+ * Switches a log that has a device of its own to direct I/O, if that accepts the blocks of the log. A
+ * durable write is then one request with FUA, where through the page cache it is a write and a flush.
+ *
+ * The log keeps its one descriptor, so that a write in flight keeps the lock. All who use that descriptor
+ * transfer whole blocks of page-aligned memory.
+ *
+ * Source: Linux dio_bio_write_op in block/fops.c, iomap_dio_bio_iter in fs/iomap/direct-io.c.
+ */
+export function enableDirectLog(log: OpenDevice, legs: readonly OpenDevice[]): void {
+  // FUSE and network file systems need a flush anyway.
+  const isWanted = log.traits.obeysSync && !legs.includes(log);
+  setDirect(log.fd, isWanted && accessTo(log, [log.blockBytes]) !== null);
 }
 
 function accessTo(device: OpenDevice, cuts: readonly number[]): DirectAccess | null {

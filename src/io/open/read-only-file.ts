@@ -11,6 +11,7 @@ import { MirrorError } from '../../core/errors.ts';
 import { type ByteCount, byteCount, SECTOR_BYTES } from '../../core/units.ts';
 import { holeLength } from '../files/allocation.ts';
 import { pathOfDescriptor } from '../identity/device-identity.ts';
+import { fadviseSync } from '../syscalls/file-calls.ts';
 import { codeOf, formatCause } from '../syscalls/io-error.ts';
 import { blockDeviceSize, type FileSystemTraits, fileSystemOf } from './device-properties.ts';
 import { readBounded } from './read-bounded.ts';
@@ -69,6 +70,8 @@ function openUnchanged(path: string): number {
 function onBlockDevice(path: string, fd: number): ReadOnlyFile {
   const size = blockDeviceSize(fd);
   if (typeof size === 'number') throw unreadable(path, 'its size is unknown');
+  // What was cached during a direct write of a daemon is stale (direct-io.ts).
+  fadviseSync(fd, 'dontNeed', 0, 0);
   return onDescriptor(path, fd, size.sizeBytes, size.logicalBlockBytes, null);
 }
 

@@ -239,6 +239,13 @@ export function pageAlignedBuffer(length: number): Buffer {
   return buffer.subarray(start, start + length);
 }
 
+/** A copy of `bytes` that direct I/O accepts. */
+export function pageAlignedCopy(bytes: Uint8Array): Buffer {
+  const copy = pageAlignedBuffer(bytes.length);
+  copy.set(bytes);
+  return copy;
+}
+
 /**
  * The alignment that direct I/O requires, in bytes; null: the file does not support it. If the file
  * system does not report it (or Linux is older than 6.1), pages are assumed.

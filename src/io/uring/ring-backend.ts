@@ -3,7 +3,7 @@
  * holes are rare and use `FsBackend`.
  *
  * Clients' data is already in native memory, where the kernel can access it at any time. The log's
- * bits are in the JavaScript heap, so each log write copies them.
+ * bits are in the JavaScript heap, so each log write copies them. The copy is aligned for direct I/O.
  */
 import { availableParallelism } from 'node:os';
 import { failInvariant } from '../../core/invariant.ts';

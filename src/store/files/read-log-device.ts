@@ -6,16 +6,21 @@ import { RegionGeometry } from '../../core/region-geometry.ts';
 import type { LogImage } from '../../engine/activation/activation-plan.ts';
 import { logImageBytes } from '../../engine/log/disk-format.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
+import { fadviseSync, pageAlignedBuffer } from '../../io/syscalls/file-calls.ts';
 import { formatCause } from '../../io/syscalls/io-error.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 
-/** Throws LOG_READ_FAILED. */
+/**
+ * The daemon may write the log with direct I/O (io/open/direct-io.ts). So the memory is aligned, and
+ * pages that another reader has cached during such a write are dropped. Throws LOG_READ_FAILED.
+ */
 export function readLogArea(
   { sizeBytes, regionSizeBytes }: MirrorDefinition,
   { path, fd, blockBytes }: OpenDevice,
 ): LogImage {
   const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
-  const bytes = new Uint8Array(logImageBytes(regionCount, blockBytes));
+  const bytes = pageAlignedBuffer(logImageBytes(regionCount, blockBytes));
+  fadviseSync(fd, 'dontNeed', 0, 0);
   let filled = 0;
   try {
     for (let count = -1; count !== 0 && filled < bytes.length; filled += count) {
@@ -31,7 +36,7 @@ export function readLogArea(
       cause,
     );
   }
-  return logImage(path, bytes.subarray(0, filled), blockBytes);
+  return logImage(path, new Uint8Array(bytes.subarray(0, filled)), blockBytes);
 }
 
 export function logImage(path: string, bytes: Uint8Array, blockBytes: number): LogImage {

@@ -7,6 +7,7 @@ import { PAGE, systemError } from './files.ts';
 import type { Kernel } from './kernel.ts';
 import type { Network, TcpEnd } from './network.ts';
 
+const F_SETFL = 4;
 const F_OFD_GETLK = 36;
 const [F_RDLCK, F_WRLCK, F_UNLCK] = [0, 1, 2];
 const [SEEK_SET, SEEK_END, SEEK_DATA] = [0, 2, 3];
@@ -79,8 +80,9 @@ function callsOnAttributes(kernel: Kernel) {
       attributesOf(name).delete(attribute);
       return 0;
     },
-    /** F_OFD_GETLK or F_OFD_SETLK. */
+    /** F_OFD_GETLK or F_OFD_SETLK. F_SETFL only ever switches direct I/O off here. */
     fcntl(fd: number, command: number, lock: Uint8Array): number {
+      if (command === F_SETFL) return 0;
       const open = kernel.opened(fd);
       const wanted = lock[0] === F_RDLCK ? 'read' : 'write';
       const isTaken = [...open.file.locks].some(

@@ -1,0 +1,50 @@
+/** Which legs and logs of an active mirror bypass the page cache, and what still uses them. */
+import { randomBytes } from 'node:crypto';
+import { constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import path from 'node:path';
+import { expect } from 'vitest';
+import { mountInside, noFreezing, scratchFile, testUnless } from '../io/scratch-devices.ts';
+import { noRing } from '../io/uring/ring-for-test.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
+import { InProcessMirror } from './in-process-mirror.ts';
+import { MIB } from './scratch-mirror.ts';
+
+/** For each descriptor of `file` in this process, whether it has O_DIRECT. */
+function areDirect(file: string): boolean[] {
+  return readdirSync('/proc/self/fd').flatMap((fd) => {
+    try {
+      if (readlinkSync(`/proc/self/fd/${fd}`) !== file) return [];
+      const [, flags = ''] =
+        readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8').match(/flags:\s+(\d+)/) ?? [];
+      return (Number.parseInt(flags, 8) & constants.O_DIRECT) !== 0;
+    } catch {
+      // It was closed meanwhile.
+      return [];
+    }
+  });
+}
+
+for (const backend of ['uring', 'fs']) {
+  testUnless(noFreezing ?? noRing)(
+    `with ${backend}, a log on ext4 is written directly, and can still be grown and read`,
+    async () => {
+      const directory = scratchDirectory();
+      const log = path.join(mountInside(scratchFile(directory, 'ext4', 8 * MIB), 'ext4'), 'log');
+      // The last region is short, so growing changes its bit.
+      const legs = ['a', 'b'].map((name) => scratchFile(directory, name, MIB + 4096));
+      const mirror = new InProcessMirror(directory, legs);
+      await mirror.do('create', 'm', ...legs, '--log', log, '--nosync', '--yes');
+      await mirror.activate('--io', backend);
+      expect(areDirect(log)).toContain(true);
+      await mirror.do('resize', 'm', '4M', '--grow-legs', '--yes');
+      const client = await mirror.connect();
+      await client.write(3 * MIB, randomBytes(700));
+      client.close();
+      await mirror.inSync();
+      await mirror.do('log', 'dump', log);
+      expect(await mirror.status()).toMatchObject({ health: 'ok' });
+      await mirror.do('deactivate', 'm', '--yes');
+      expect(areDirect(log)).toEqual([]);
+    },
+  );
+}
