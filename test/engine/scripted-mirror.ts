@@ -244,7 +244,7 @@ function coreLog(geometry: RegionGeometry, dirtyRegions: readonly number[]): Cor
 function diskLog(geometry: RegionGeometry, dirtyRegions: readonly number[]): DiskLog {
   const resumed = DiskLog.resume({
     path: 'log',
-    bytes: new Uint8Array(1536),
+    bytes: new Uint8Array(1024 + 512 * Math.ceil(geometry.regionCount / 4096)),
     blockBytes: byteCount(512),
     geometry,
     syncIntent: 'nosync',

@@ -3,6 +3,9 @@
  *
  *   many writes to clean regions ─▶ the whole extent is marked ─▶ not busy for `keepMs` ─▶ released
  *
+ * A client that waits for each mark of a slow log cannot make an extent busy by itself. So all written
+ * extents are busy if the writes keep returning to them, and all of them fit into the limit (`#loadFits`).
+ *
  * Only the bits of the log differ. The sweep still flushes the legs, stores sums and eras, and makes
  * the regions `clean`. So a failed leg misses only what was written, and a release flushes no leg.
  *
@@ -41,6 +44,8 @@ const SHARED_POLICY = { ...POLICY, extentWrites: 3 };
 const EXTENT_BYTES_MAX = 128 * 1024 * 1024;
 const WINDOW_MS = 10_000;
 const WAIT_WINDOW_MS = 1_000;
+/** Of the writes of a load that fits. Those all over terabytes return to an extent far more rarely. */
+const RETURNING_SHARE = 1 / 8;
 /** The weight of the latest write of the log in the average of their durations. */
 const LATEST_SHARE = 1 / 8;
 /** So many extents of the usual size share a key of the shared log, and are marked as fast as one. */
@@ -68,6 +73,8 @@ export class KeptExtents {
   readonly #wantedAt = new Map<number, number>();
   /** The legs that were stale or offline when the extents were marked. */
   #keptWithout: LegMask = NO_LEGS;
+  /** The writes of this window to an extent that had one before. */
+  #returns = 0;
   #releases = 0;
   #markMs = 0;
   #waitedMs = 0;
@@ -155,11 +162,18 @@ export class KeptExtents {
     const extent = this.#extentOf(region);
     const writes = (this.#writes.get(extent) ?? 0) + 1;
     this.#writes.set(extent, writes);
+    if (writes > 1) this.#returns += 1;
     this.#waitedMs += this.#markMs;
     this.#areMarksCostly ||= this.#waitedMs >= this.#policy.waitMs;
     if (!this.#areMarksCostly || !this.#mayKeep(region)) return;
     if (this.#areMarksFree()) this.#keepSpan(extent);
-    else if (writes >= this.#policy.extentWrites) this.#keep(extent);
+    else if (writes >= this.#policy.extentWrites || this.#loadFits()) this.#keep(extent);
+  }
+
+  #loadFits(): boolean {
+    const extents = this.#writes.size;
+    const needed = Math.max(this.#policy.extentWrites, (extents + this.#returns) * RETURNING_SHARE);
+    return this.#returns >= needed && extents <= this.#extentsMax();
   }
 
   /**
@@ -185,6 +199,7 @@ export class KeptExtents {
       this.#windowBeganAt = now;
       this.#areMarksCostly = false;
       this.#writes.clear();
+      this.#returns = 0;
     }
     if (Math.abs(now - this.#waitsBeganAt) >= WAIT_WINDOW_MS) {
       this.#waitsBeganAt = now;
@@ -281,13 +296,15 @@ export class KeptExtents {
     return Math.floor(regions / this.#policy.extentRegions);
   }
 
-  /** Hints find damage only beside a second leg that is right. */
+  /**
+   * Hints find damage only beside a second leg that is right. A leg that is only unconfirmed is no
+   * obstacle, because a second crash leaves it so.
+   */
   #isHealthy(): boolean {
     const { log, syncMap, trust, damage, sums } = this.#state;
     if (sums !== null && (!hasSeveral(syncMap.allLegs) || sums.cache.hasFailed)) return false;
     if (trust.mismatches.count > 0 || !damage.isEmpty) return false;
-    const isComplete = union(this.#keptWithout, syncMap.incompleteLegs) === NO_LEGS;
-    return isComplete || log.traits.knowsMissedWrites;
+    return this.#keptWithout === NO_LEGS || log.traits.knowsMissedWrites;
   }
 
   #extentOf(region: RegionIndex): number {

@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest';
+import { SeededRandom } from '../../../simulator/seeded-random.ts';
 import { SumDirectory } from '../../../src/engine/checksums/sum-directory.ts';
 import { SumTable } from '../../../src/engine/checksums/sum-table.ts';
 import { UNCOMPARED } from '../../../src/engine/trust/sync-map.ts';
@@ -79,6 +80,28 @@ test('24 writes a second keep nothing if the log is fast', () => {
 test('the engine learns how long a mark takes', () => {
   const mirror = create(9, { markMs: 0 }).write(1, 0, 512).end('log', 'ok', 64).endAll();
   expect(marked(scatter(mirror))).toBe(REGIONS);
+});
+
+test('extents are kept while a leg is only unconfirmed, as after a crash', () => {
+  expect(marked(scatter(create(9, { unconfirmed: [0] })))).toBe(REGIONS);
+});
+
+/** One client writes for 20 s to random regions of `extents`, and waits `markMs` for each. */
+function keptAfterSlowWrites(extents, markMs, everyMs = markMs) {
+  const mirror = create(512, { regions: extents * EXTENT, markMs });
+  const random = new SeededRandom(1);
+  for (let write = 0; write < 20_000 / everyMs; write += 1)
+    wait(mirror.write(write, random.below(extents * EXTENT) * REGION_BYTES, 512), everyMs);
+  return Math.ceil(mirror.engine.state.kept.countRegions() / EXTENT);
+}
+
+test('a working set that fits is kept, although a slow log lets no extent get busy', () => {
+  expect(keptAfterSlowWrites(384, 15)).toBeGreaterThan(340);
+});
+
+test('a slow log keeps nothing of a light load, or of one that is far larger than the limit', () => {
+  expect(keptAfterSlowWrites(4, 15, 200)).toBe(0);
+  expect(keptAfterSlowWrites(8192, 15)).toBe(0);
 });
 
 test('a stream keeps nothing', () => {
