@@ -29,6 +29,8 @@ export interface Scenario {
   readonly sectorsPerRegion: number;
   /** The number of sectors that a leg writes as a unit; the rest of a block is read first. */
   readonly blockSectors: number;
+  /** The engine compares such blocks also without checksums, instead of sectors. No seed chooses it. */
+  readonly comparesBlocks?: true;
   readonly log: 'disk' | 'core';
   /** True: the legs are equal at first, and the mirror is created with `--nosync`. */
   readonly legsEqual: boolean;

@@ -283,7 +283,8 @@ export class SimulatedStorage {
 
   /** The unit that has a checksum, and that the engine takes for a sector then. */
   get blockBytes(): number {
-    return this.sums?.layout.blockBytes ?? this.scenario.sectorBytes;
+    const { sectorBytes, blockSectors, comparesBlocks } = this.scenario;
+    return this.sums?.layout.blockBytes ?? sectorBytes * (comparesBlocks ? blockSectors : 1);
   }
 
   firstSectorOf(region: number): number {

@@ -3,8 +3,11 @@
 import type { Scenario } from '../../simulator/scenario.ts';
 import { NO_FAULTS } from '../../simulator/scenario.ts';
 import type { CreateEngine } from '../../simulator/simulated-mirror.ts';
+import { REAL_ENGINE } from '../../simulator/simulation.ts';
+import { NOTHING_LOST, type SimulationEvent } from '../../simulator/simulation-event.ts';
 import { Engine } from '../../src/engine/engine.ts';
 import { NO_LEGS, without } from '../../src/engine/leg-mask.ts';
+import { SettlePath } from '../../src/engine/repair/settle-path.ts';
 import type { PlantedBug } from './planted-bugs.ts';
 
 const CRASHES: Partial<Scenario> = { ...NO_FAULTS, crashes: 0.05, requestsMax: 12 };
@@ -12,6 +15,35 @@ const LEGS_HANG: Partial<Scenario> = { ...CRASHES, hangs: 0.05 };
 const FLUSHES_FAIL: Partial<Scenario> = { ...CRASHES, flushErrors: 0.3 };
 /** A region must still wait for recovery when its leg is needed. */
 const SLOW_RECOVERY = { sectorCount: 32, recoveriesMax: 1, crashes: 0.02, requestsMax: 3 };
+
+const ended = (...operations: string[]): SimulationEvent[] =>
+  operations.map((operation) => ({ kind: 'end', operation, outcome: 'ok', luck: 0 }));
+const ACTIVATION = ended('open', 'log', 'log', 'session');
+
+/** A client writes a part of a block in which the legs differ, and the primary loses that during the copy. */
+const SOURCE_LOSES_WRITE: PlantedBug['run'] = {
+  scenario: {
+    ...NO_FAULTS,
+    sectorCount: 4,
+    blockSectors: 2,
+    comparesBlocks: true,
+    recoveriesMax: 1,
+  },
+  events: [
+    ...ACTIVATION,
+    { kind: 'write', request: 1, sector: 1, count: 2, fua: true },
+    ...ended('log', 'write 1 leg 0 at 0'),
+    { kind: 'crash', luck: { ...NOTHING_LOST, power: true, cached: 'lost', inFlight: 'lost' } },
+    ...ACTIVATION,
+    { kind: 'tick', by: 100 },
+    ...ended('flush leg 0', 'flush leg 1'),
+    { kind: 'write', request: 2, sector: 3, count: 1, fua: false },
+    ...ended('write 2 leg 0 at 0', 'write 2 leg 1 at 0', 'survey 0', 'copy 0', 'survey 1'),
+    { kind: 'flush', request: 3 },
+    { kind: 'end', operation: 'flush leg 0', outcome: 'failed', luck: 1 },
+    ...ended('copy 1', 'flush leg 1', 'copy 0', 'memory'),
+  ],
+};
 
 const changed =
   (change: (state: Engine['state']) => void): CreateEngine =>
@@ -79,6 +111,31 @@ export const TRUST_BUGS: readonly PlantedBug[] = [
       regionHash.writtenAt = () => null;
       Object.defineProperty(trust, 'oldCaches', { get: () => NO_LEGS });
     }),
+  },
+  {
+    name: 'differing block is copied without a flush, although a client has just written it',
+    violations: ['acknowledged write lost'],
+    seedsMin: 0,
+    run: SOURCE_LOSES_WRITE,
+    createEngine: changed(({ trust }) => {
+      trust.unflushedBlocks.has = () => false;
+    }),
+  },
+  {
+    name: 'region that was just written counts as equal, although its legs differ',
+    violations: ['legs differ in sync'],
+    seedsMin: 5,
+    overrides: CRASHES,
+    createEngine: REAL_ENGINE,
+    plant: () => {
+      const { compare } = SettlePath.prototype;
+      SettlePath.prototype.compare = function (region, targets, done) {
+        compare.call(this, region, targets, (found) => done(found && { ...found, differing: [] }));
+      };
+      return () => {
+        SettlePath.prototype.compare = compare;
+      };
+    },
   },
   {
     name: 'legs vote after a client has read the region',

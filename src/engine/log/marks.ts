@@ -40,7 +40,9 @@ export class Marks {
 
   /** Counts the region as written now, so that the next sweep flushes the legs and clears it. */
   countAsWritten(region: RegionIndex): void {
-    const { regionHash, log, now } = this.#state;
+    const { regionHash, log, now, syncMap, trust, geometry } = this.#state;
+    if (syncMap.unconfirmedLegs(region) !== NO_LEGS)
+      trust.unflushedBlocks.add(geometry.rangeOf(region));
     regionHash.beginWrite(region);
     regionHash.recordMark(region, log.mark(region));
     regionHash.endWrite(region, now);

@@ -10,6 +10,9 @@
  *   settle (settle-path.ts) ─▶ copy ─ wrong or failing its sum ─▶ verify (verify-path.ts) ─▶ copy
  *                                └ unreadable, or still wrong ─▶ salvage sector by sector (salvage-path.ts)
  *
+ * After a crash, a region that clients have just written is compared first, and only its differing blocks
+ * are copied. That needs no flush, which would take long beside these clients (unflushed-blocks.ts).
+ *
  * With checksums the copy verifies what it reads, and computes the sums that are unknown.
  *
  * A leg that has failed gets one region at a time, until it has flushed one (leg-trials.ts).
@@ -22,7 +25,6 @@
 import { type ByteRange, joinRanges, unitsOf } from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
 import { UNKNOWN_SUM } from '../../core/sums.ts';
-import { RECOVERY_STALLED_MS } from '../../core/time-limits.ts';
 import { byteCount, byteOffset, type LegIndex, type RegionIndex } from '../../core/units.ts';
 import type { Throttle } from '../../schema/throttle.ts';
 import type { VerifyPath } from '../checksums/verify-path.ts';
@@ -54,6 +56,8 @@ interface RegionCopy {
   lacking: LegMask;
   failedTargets: LegMask;
   isVerified: boolean;
+  /** The blocks that may be copied without a flush before; null: all of the region. */
+  differing: readonly ByteRange[] | null;
   /** The effect in flight, and the pieces after it. */
   pass: { source: LegIndex; piece: ByteRange; readonly rest: Iterator<ByteRange> } | null;
 }
@@ -314,6 +318,10 @@ export class RecoveryPath {
 
   #salvageCopy(copy: RegionCopy, suspect: LegIndex | null): void {
     const { region, lacking: targets } = copy;
+    if (copy.differing !== null) {
+      this.#flushAndSettle(copy);
+      return;
+    }
     if (this.#isOutdated(copy)) {
       this.#endCopy(copy, false);
       return;
@@ -421,33 +429,54 @@ export class RecoveryPath {
       lacking: targets,
       failedTargets: NO_LEGS,
       isVerified: false,
+      differing: null,
       pass: null,
     };
     this.#copies.set(region, copy);
-    const mayLoseWrites =
-      regionHash.writtenAt(region) !== null ||
-      intersection(trust.oldCaches, syncMap.usableLegs(region)) !== NO_LEGS;
-    if (!mayLoseWrites || intersection(targets, syncMap.unconfirmedLegs(region)) === NO_LEGS) {
-      this.#settleCopy(copy);
-      return;
-    }
-    // An unconfirmed target may take over at any moment. If the source lost its cache during the copy,
-    // the target would get older data over a write that was acknowledged.
+    const mayLoseWrites = regionHash.writtenAt(region) !== null || trust.hasOldCache(region);
+    const hasUnconfirmed = intersection(targets, syncMap.unconfirmedLegs(region)) !== NO_LEGS;
+    if (mayLoseWrites && hasUnconfirmed) this.#compareFirst(copy);
+    else this.#settleCopy(copy);
+  }
+
+  #compareFirst(copy: RegionCopy): void {
+    const { region, targets } = copy;
+    this.#settle.compare(region, targets, (found) => {
+      const lacking = without(targets, found?.equal ?? NO_LEGS);
+      const unconfirmed = intersection(lacking, this.#state.syncMap.unconfirmedLegs(region));
+      // A leg that is behind needs all of the region, which no unconfirmed leg may get yet.
+      if (found === null || (unconfirmed !== NO_LEGS && unconfirmed !== lacking)) {
+        this.#flushAndSettle(copy);
+        return;
+      }
+      if (unconfirmed !== NO_LEGS) copy.differing = found.differing;
+      this.#copyRest(copy, found.equal);
+    });
+  }
+
+  /**
+   * An unconfirmed target may take over at any moment. If the source lost its cache during the copy, the
+   * target would get older data over a write that was acknowledged.
+   */
+  #flushAndSettle(copy: RegionCopy): void {
+    copy.differing = null;
     this.#flushes.flush((outcome) =>
       outcome === 'failed' ? this.#endCopy(copy, false) : this.#settleCopy(copy),
     );
   }
 
   #settleCopy(copy: RegionCopy): void {
+    this.#settle.start(copy.region, (equal) => this.#copyRest(copy, equal), copy.targets);
+  }
+
+  /** `equal`: the targets that need no copy; null: the region could not be settled. */
+  #copyRest(copy: RegionCopy, equal: LegMask | null): void {
     const { region } = copy;
-    const copyRest = (equal: LegMask | null): void => {
-      copy.targets = without(copy.targets, this.#state.trust.spareHeld(region, copy.targets));
-      copy.lacking = without(copy.targets, equal ?? NO_LEGS);
-      if (copy.targets === NO_LEGS) this.#scheduler.recordSuccess(region);
-      if (equal !== null && copy.targets !== NO_LEGS) this.#copyFromBest(copy);
-      else this.#endCopy(copy, false);
-    };
-    this.#settle.start(region, copyRest, copy.targets);
+    copy.targets = without(copy.targets, this.#state.trust.spareHeld(region, copy.targets));
+    copy.lacking = without(copy.targets, equal ?? NO_LEGS);
+    if (copy.targets === NO_LEGS) this.#scheduler.recordSuccess(region);
+    if (equal !== null && copy.targets !== NO_LEGS) this.#copyFromBest(copy);
+    else this.#endCopy(copy, false);
   }
 
   #copyFromBest(copy: RegionCopy): void {
@@ -457,12 +486,17 @@ export class RecoveryPath {
     if (source === undefined || this.#isOutdated(copy)) this.#endCopy(copy, false);
     else if (has(damage.wrongIn(range), source)) this.#passOverDamage(copy);
     else if (copy.lacking === NO_LEGS) this.#copyNext(copy, source, [].values());
+    else if (copy.differing !== null) this.#copyNext(copy, source, copy.differing.values());
     else if (sums === null) this.#copyNext(copy, source, [range].values());
     else this.#copyNext(copy, source, unitsOf(range, sums.layout.pageBytes));
   }
 
   /** The best source has a wrong block. A verification may heal it, or find a better source. */
   #passOverDamage(copy: RegionCopy): void {
+    if (copy.differing !== null) {
+      this.#flushAndSettle(copy);
+      return;
+    }
     if (copy.isVerified) {
       this.#salvageCopy(copy, null);
       return;
@@ -494,7 +528,9 @@ export class RecoveryPath {
       const range = { offset: byteOffset(piece.offset), length: byteCount(piece.length) };
       const sums = state.expectedSums(piece);
       const targets = legsOf(copy.lacking);
-      const compares = without(copy.lacking, state.syncMap.unconfirmedLegs(region)) === NO_LEGS;
+      const areUnconfirmed =
+        without(copy.lacking, state.syncMap.unconfirmedLegs(region)) === NO_LEGS;
+      const compares = areUnconfirmed && copy.differing === null;
       const options = { ...(sums && { sums }), ...(compares && { compares }) };
       state.emit({ kind: 'copyRegion', region, source, targets, ...range, ...options });
     };
@@ -526,65 +562,5 @@ export class RecoveryPath {
       while (region !== null && !isFree(region)) region = syncMap.nextRecoverable(region + 1, legs);
       return region;
     });
-  }
-}
-
-/**
- * Emits an event when recovery starts, and one when no region was recovered for RECOVERY_STALLED_MS. The
- * end is reported as `inSync`.
- */
-export class RecoveryMonitor {
-  readonly #state: MirrorState;
-  readonly #recovery: RecoveryPath;
-  #hasStarted = false;
-  #isStalled = false;
-  #recoveredBytes = 0;
-  #regionsLeft = 0;
-  #lastProgress = 0;
-
-  constructor(state: MirrorState, recovery: RecoveryPath) {
-    this.#state = state;
-    this.#recovery = recovery;
-  }
-
-  /** Runs at the end of each step. */
-  update(): void {
-    const { now } = this.#state;
-    const { regionsLeft } = this.#recovery;
-    if (regionsLeft === 0) {
-      this.#hasStarted = false;
-      return;
-    }
-    const { isPaused, claimedCount, progress } = this.#recovery;
-    if (isPaused) {
-      this.#lastProgress = now;
-      return;
-    }
-    if (!this.#hasStarted && claimedCount > 0) {
-      this.#hasStarted = true;
-      this.#recordProgress(progress.doneBytes);
-      this.#emit('recoveryStarted');
-    }
-    // Other nodes may copy instead of this one.
-    const hasFewer = regionsLeft < this.#regionsLeft;
-    this.#regionsLeft = regionsLeft;
-    if (progress.doneBytes !== this.#recoveredBytes || hasFewer) {
-      this.#recordProgress(progress.doneBytes);
-    }
-    if (!this.#hasStarted || this.#isStalled || now - this.#lastProgress < RECOVERY_STALLED_MS)
-      return;
-    this.#isStalled = true;
-    this.#emit('recoveryStalled');
-  }
-
-  #recordProgress(recoveredBytes: number): void {
-    this.#recoveredBytes = recoveredBytes;
-    this.#lastProgress = this.#state.now;
-    this.#isStalled = false;
-  }
-
-  #emit(event: 'recoveryStarted' | 'recoveryStalled'): void {
-    const regions = this.#recovery.regionsLeft;
-    this.#state.emit({ kind: 'event', event: { event, regions } });
   }
 }

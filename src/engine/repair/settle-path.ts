@@ -6,6 +6,7 @@
  *                                            └ an unheard leg has another version ─▶ it is held
  *
  * That happens before the region is copied or verified. The caller keeps writes away from it.
+ * `compare` does the same in a region with writes that are not flushed, and also finds what to copy.
  *
  * A block that fails its hint on the legs that are there has either rotted, or was written just before
  * the crash. So it is served, but has no checksum while a leg is unheard. The version of that leg is
@@ -13,13 +14,14 @@
  */
 import {
   type ByteRange,
+  endOf,
   isInOneUnit,
   joinRanges,
   overlaps,
   unitsOf,
   withoutBytes,
 } from '../../core/byte-ranges.ts';
-import { matchSums, type Sum, UNKNOWN_SUM } from '../../core/sums.ts';
+import { matchSums, type Sum, type Sums, UNKNOWN_SUM } from '../../core/sums.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import {
   appendFinding,
@@ -55,7 +57,16 @@ interface Job {
   /** The unconfirmed legs that have the data of the primary so far. */
   equal: LegMask;
   isSettled: boolean;
+  /** Null unless `compare` has started the job. */
+  readonly comparison: { readonly legs: LegMask; readonly differing: ByteRange[] } | null;
   readonly done: (equal: LegMask | null) => void;
+}
+
+export interface Comparison {
+  /** The targets that need no copy. */
+  readonly equal: LegMask;
+  /** The other unconfirmed targets need these blocks. None has an unflushed write. */
+  readonly differing: readonly ByteRange[];
 }
 
 export class SettlePath {
@@ -74,38 +85,79 @@ export class SettlePath {
    * one of the `targets` of a copy could not be compared. It is called immediately if there is no choice.
    */
   start(region: RegionIndex, done: Job['done'], targets: LegMask = NO_LEGS): void {
+    const job = this.#createJob(region, targets, done);
+    if (this.#state.trust.needsSettling(region) || job.returned !== NO_LEGS) this.#next(job);
+    else done(NO_LEGS);
+  }
+
+  /**
+   * Settles a region without a flush before it, and compares the unconfirmed `targets` with the primary.
+   * `done` gets null where the caller must flush the legs and call `start` after all.
+   */
+  compare(region: RegionIndex, targets: LegMask, done: (found: Comparison | null) => void): void {
+    const legs = intersection(targets, this.#state.syncMap.unconfirmedLegs(region));
+    const differing: ByteRange[] = [];
+    const job = this.#createJob(region, targets, (equal) => {
+      if (equal === null) done(null);
+      else done({ equal: differing.length === 0 ? legs : equal, differing });
+    });
+    this.#next({ ...job, comparison: { legs, differing } });
+  }
+
+  #createJob(region: RegionIndex, targets: LegMask, done: Job['done']): Job {
     const { trust } = this.#state;
-    const returned = intersection(trust.unheardLegs(region), targets);
-    if (!trust.needsSettling(region) && returned === NO_LEGS) {
-      done(NO_LEGS);
-      return;
-    }
-    const pieces = this.#surveys.piecesOf([this.#state.rangeOf(region)]);
-    const [equal, { takeovers }] = [trust.suppliers(region), trust];
-    this.#next({ region, pieces, blocks: [], returned, takeovers, equal, isSettled: true, done });
+    return {
+      region,
+      pieces: this.#surveys.piecesOf([this.#state.rangeOf(region)]),
+      blocks: [],
+      returned: intersection(trust.unheardLegs(region), targets),
+      takeovers: trust.takeovers,
+      equal: trust.suppliers(region),
+      isSettled: true,
+      comparison: null,
+      done,
+    };
   }
 
   #next(job: Job): void {
     const { region, returned } = job;
     const { legs, syncMap, damage, sectorBytes, trust } = this.#state;
     const { primary } = legs;
-    const isCutOff = without(union(maskOf(primary), returned), syncMap.onlineLegs) !== NO_LEGS;
+    const asked = union(returned, job.comparison?.legs ?? NO_LEGS);
+    const isCutOff = without(union(maskOf(primary), asked), syncMap.onlineLegs) !== NO_LEGS;
     const piece = job.blocks.shift() ?? (job.pieces.next().value as ByteRange | undefined);
     if (isCutOff || trust.takeovers !== job.takeovers) {
       job.done(null);
     } else if (piece === undefined) {
       this.#end(job);
     } else {
-      const surveyed = [primary, ...legsOf(union(trust.suppliers(region), returned))];
+      const surveyed = [primary, ...legsOf(union(trust.suppliers(region), asked))];
       // A leg that is equal is not written, so its cache must not hide what its disk lacks.
       this.#surveys.start({ region, piece, legs: surveyed, uncached: true }, (survey, read) => {
         if (survey.unreadable.includes(primary) && isInOneUnit(piece, sectorBytes))
           damage.addUnreadable(piece, maskOf(primary));
         const isUnanswered = without(returned, union(read, maskOfLegs(survey.unreadable)));
         if (isUnanswered !== NO_LEGS || legs.primary !== primary) job.done(null);
+        else if (this.#needsFlush(job, piece, survey, without(maskOfLegs(surveyed), read)))
+          job.done(null);
         else this.#decide(job, piece, survey, read);
       });
     }
+  }
+
+  /** A comparison goes on only if the legs are sound, and differ in no block that a lost cache could change. */
+  #needsFlush(job: Job, piece: ByteRange, survey: LegSurvey, unread: LegMask): boolean {
+    if (job.comparison === null) return false;
+    const state = this.#state;
+    const { trust, damage, sectorBytes } = state;
+    const mayBeLost = ({ offset }: ByteRange): boolean =>
+      trust.hasOldCache(job.region) || trust.unflushedBlocks.has(offset);
+    const hasCertainSums =
+      !trust.unsettled.has(job.region) && !this.#surveys.isNewHole(piece, survey);
+    const isDamaged =
+      union(unread, damage.doubtedIn(piece)) !== NO_LEGS ||
+      (hasCertainSums && !isMatching(state.expectedSums(piece), survey));
+    return isDamaged || differingBlocks(piece, survey, sectorBytes).some(mayBeLost);
   }
 
   #decide(job: Job, range: ByteRange, survey: LegSurvey, read: LegMask): void {
@@ -114,6 +166,7 @@ export class SettlePath {
     const [{ primary }, { region }] = [state.legs, job];
     const legs = intersection(read, union(maskOf(primary), trust.suppliers(region)));
     job.equal = intersection(job.equal, has(legs, primary) ? legs : NO_LEGS);
+    job.comparison?.differing.push(...joinRanges(differingBlocks(range, survey, blockBytes)));
     if (this.#surveys.isNewHole(range, survey)) {
       if (has(legs, primary)) sums?.put(range, null);
       else sums?.forget(range);
@@ -179,7 +232,14 @@ export class SettlePath {
   }
 }
 
-const isMatching = (expected: Int32Array | null, { sums }: LegSurvey): boolean =>
+function differingBlocks(piece: ByteRange, survey: LegSurvey, blockBytes: number): ByteRange[] {
+  return survey.differences.map(({ block }) => {
+    const offset = piece.offset + block * blockBytes;
+    return { offset, length: Math.min(blockBytes, endOf(piece) - offset) };
+  });
+}
+
+const isMatching = (expected: Sums | null, { sums }: LegSurvey): boolean =>
   expected === null || matchSums(expected, sums ?? new Int32Array(expected.length));
 
 interface Candidates extends Omit<Evidence, 'inSync' | 'trusted'> {
@@ -221,13 +281,10 @@ interface Settlement {
  * block without a right leg keeps its sum, so that a leg which is out of sync can still supply it.
  */
 export function settleBlocks(candidates: Candidates): Settlement {
-  const { range, blockBytes, survey, legs, primary, areHints, damage } = candidates;
+  const { range, blockBytes, survey, legs, primary, damage } = candidates;
   const sums = new Int32Array(Math.ceil(range.length / blockBytes));
   sums.set(survey.sums ?? []);
-  const isPlain = survey.differences.length === 0 && damage.doubtedIn(range) === NO_LEGS;
-  if (areHints && isPlain && has(legs, primary)) {
-    return { sums, takes: [], cleared: [], unproved: [], agreeing: legs };
-  }
+  if (isPlain(candidates)) return { sums, takes: [], cleared: [], unproved: [], agreeing: legs };
   const differences = new Map(survey.differences.map(({ block, versions }) => [block, versions]));
   const [takes, cleared, unproved]: [Finding[], Place[], Place[]] = [[], [], []];
   const isBacked = (block: number, sum: Sum, place: ByteRange): boolean =>
@@ -248,6 +305,13 @@ export function settleBlocks(candidates: Candidates): Settlement {
     if (isOutdone(right)) appendFinding(takes, { ...place, basis: 'checksum', wrong, right });
   }
   return { sums, takes, cleared, unproved, agreeing };
+}
+
+/** True if the legs are equal, and nothing speaks against their data. */
+function isPlain(candidates: Candidates): boolean {
+  const { range, survey, legs, primary, areHints, damage, expected } = candidates;
+  if (survey.differences.length > 0 || damage.doubtedIn(range) !== NO_LEGS) return false;
+  return has(legs, primary) && (areHints || isMatching(expected, survey));
 }
 
 /** With all legs that have the version of `right`, also those that could not be taken. */

@@ -43,6 +43,7 @@ import { type DamageView, KnownDamage } from './known-damage.ts';
 import { RewrittenMismatches } from './rewritten-mismatches.ts';
 import { type StandingEvent, standingAfter } from './standing-transitions.ts';
 import { Mismatches, type SyncMap, type SyncView } from './sync-map.ts';
+import { UnflushedBlocks } from './unflushed-blocks.ts';
 import { UnsettledRegions } from './unsettled-regions.ts';
 
 /** What an engine starts from: after an activation, a change of the table, or joining a shared log. */
@@ -71,6 +72,7 @@ interface Conditions extends LogTraits {
 
 export class Trust {
   readonly rewritten: RewrittenMismatches;
+  readonly unflushedBlocks: UnflushedBlocks;
   readonly #geometry: RegionGeometry;
   readonly #conditions: Conditions;
   readonly #map: SyncMap;
@@ -101,6 +103,7 @@ export class Trust {
     this.#mismatches = new Mismatches(start.differing, syncMap);
     this.#unsettled = start.unsettled;
     this.rewritten = new RewrittenMismatches(geometry, this.#mismatches, conditions);
+    this.unflushedBlocks = new UnflushedBlocks(conditions.blockBytes);
     this.#intact = conditions.knowsMissedWrites ? null : new IntactRanges(geometry, syncMap);
     this.#oldCaches = start.oldCaches;
     this.#absentLegs = start.absentLegs;
@@ -208,6 +211,11 @@ export class Trust {
     if (this.#damage.isEmpty || this.suppliers(region) === NO_LEGS) return false;
     const doubted = this.#damage.doubtedIn(this.#geometry.rangeOf(region));
     return intersection(doubted, this.#map.inSyncLegs(region)) !== NO_LEGS;
+  }
+
+  /** True if an earlier process may have left writes in the caches of the legs that are in sync. */
+  hasOldCache(region: RegionIndex): boolean {
+    return intersection(this.#oldCaches, this.#map.usableLegs(region)) !== NO_LEGS;
   }
 
   /** Returns those of `legs` that recovery must leave alone in `region`, and takes it out of their work. */
@@ -324,6 +332,7 @@ export class Trust {
   beginFlush(): void {
     this.#copiedBeforeFlush = this.unflushedLegs;
     this.#copiedSinceFlush = NO_LEGS;
+    this.unflushedBlocks.beginFlush();
   }
 
   flushed(leg: LegIndex): void {

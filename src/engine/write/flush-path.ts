@@ -119,6 +119,7 @@ export class FlushPath {
     const requests = this.#round ?? [];
     const outcome = this.#outcome;
     this.#round = null;
+    if (outcome !== 'failed') this.#state.trust.unflushedBlocks.flushSucceeded();
     if (this.#state.members.hasUnreportedLoss)
       for (const request of this.#nextRound) request.sharesLoss = true;
     if (this.#nextRound.length > 0) this.#beginRound();

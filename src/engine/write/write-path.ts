@@ -386,10 +386,13 @@ export class WritePath {
   }
 
   #end(piece: WritePiece, outcome: WriteOutcome): void {
-    const { regionHash, now, drainedRegions } = this.#state;
+    const { regionHash, now, drainedRegions, syncMap, trust } = this.#state;
+    let isUnconfirmed = false;
     for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
       if (regionHash.endWrite(region, now)) drainedRegions.push(region);
+      isUnconfirmed ||= syncMap.unconfirmedLegs(region) !== NO_LEGS;
     }
+    if (isUnconfirmed) trust.unflushedBlocks.add(piece);
     const { request } = piece;
     if (outcome !== 'ok' && request.outcome !== 'failed') request.outcome = outcome;
     request.piecesLeft -= 1;

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { RegionGeometry } from '../../../src/core/region-geometry.ts';
 import { UnsettledRegions } from '../../../src/engine/trust/unsettled-regions.ts';
 import { HEALED_BLOCKS_MAX, NO_DAMAGE } from '../../../src/schema/damage-record.ts';
@@ -61,6 +61,8 @@ describe('an unconfirmed leg', () => {
       const damage = [{ ...NO_DAMAGE, [list]: FIRST_SECTOR, failedBlocks: HEALED_BLOCKS_MAX + 1 }];
       const mirror = crashed({ damage }).write(1, 512, 512).endAll();
       mirror.feed({ kind: 'resumeRecovery' });
+      // The comparison before the flush finds the damage. A repair has already locked wrong bytes.
+      if (list === 'suspect') mirror.endSurvey(0, 'ab');
       while (!mirror.inFlight.includes('survey 0')) mirror.end('flush');
       mirror.endSurvey(0, 'ab').end('flush');
       expect(dataEffectsOf(mirror)).toContain('transfer 0: 1 to 0 at 0+512');
@@ -84,10 +86,47 @@ describe('an unconfirmed leg', () => {
     expect(standingsOf(mirror, 1)).toEqual(['unconfirmed', 'unconfirmed', 'inSync']);
   });
 
-  test('gets no copy of a region whose writes the source could still lose', () => {
-    const mirror = crashed().write(1, 0, 512).endAll().feed({ kind: 'resumeRecovery' });
+  /** Recovery reaches region 0 after a write at `offset`. The surveys of these tests differ at 0. */
+  function recoverAfterWrite(offset: number) {
+    const mirror = new ScriptedMirror({ unconfirmed: [0], options: { sectorBytes: 512 } });
+    mirror.write(1, offset, 512).endAll().feed({ kind: 'resumeRecovery' }).effects();
+    return mirror;
+  }
+
+  test('is in sync without a flush in a region that was just written and is equal', () => {
+    const mirror = recoverAfterWrite(0).endEqualSurvey(0, []);
+    expect(standingsOf(mirror, 1)[0]).toBe('inSync');
+    expect(mirror.effects().filter((line) => /^(flush|copy)/.test(line))).toEqual([]);
+  });
+
+  test('gets the blocks that a crash has left different without a flush, and no others', () => {
+    const mirror = recoverAfterWrite(512);
+    const emit = vi.spyOn(mirror.engine.state, 'emit');
+    expect(mirror.endSurvey(0, 'ab').inFlight).toEqual(['copy 0']);
+    expect(emit.mock.lastCall[0]).toMatchObject({ offset: 0, length: 512 });
+    expect(standingsOf(mirror.end('copy'), 1)[0]).toBe('inSync');
+  });
+
+  test('gets no copy of a block whose write the source could still lose', () => {
+    const mirror = recoverAfterWrite(0).endSurvey(0, 'ab');
     expect(mirror.inFlight).toEqual(['flush leg 0', 'flush leg 1']);
     expect(mirror.end('flush').inFlight).toContain('copy 0');
+  });
+
+  test('gets such a block without another flush once a client has flushed it', () => {
+    const mirror = new ScriptedMirror({ unconfirmed: [0], options: { sectorBytes: 512 } });
+    mirror.write(1, 0, 512).endAll().flush(2).endAll().feed({ kind: 'resumeRecovery' });
+    expect(mirror.endSurvey(0, 'ab').inFlight).toEqual(['copy 0']);
+  });
+
+  test('is not confirmed by a comparison in which it could not be read', () => {
+    const mirror = recoverAfterWrite(0).endEqualSurvey(0, [1]);
+    expect(mirror.inFlight).toEqual(['flush leg 0', 'flush leg 1']);
+  });
+
+  test('waits for a flush before the source is salvaged', () => {
+    const mirror = recoverAfterWrite(512).endSurvey(0, 'ab').endCopy(0, { readFailed: true });
+    expect(mirror.inFlight).toEqual(['flush leg 0', 'flush leg 1']);
   });
 
   test('is the source of a new copy if it takes over during one', () => {
