@@ -3,6 +3,7 @@
  * docs/performance.md.
  *
  *   disk        the default: writes, reads and streams on 6 GiB on a disk, against qemu's quorum
+ *   kernel      an attached mirror against md, dm-mirror and DRBD, in an emulated guest
  *   postgres    pgbench on ext4 on the same servers; needs root
  *   matrix      IOPS and CPU with legs in memory, against quorum and a plain C mirror
  *   remote      the same with one leg over TCP on this machine: behind leg serve, and qemu-nbd for quorum
@@ -12,8 +13,9 @@
  *   tracking    the loads of `matrix` with backups=on, against backups=off
  *   backups     increments, views and restores against qemu's; a link of 50 ms and 100 Mbit/s
  *   silence     how long clients wait for a server that is stopped or killed
- *   recovery    a whole recovery against dd, cp and nbdcopy; one after a crash, with checksums
- *   direct-recovery   the same with direct I/O
+ *   recovery    a whole recovery against dd; one after a crash, with checksums
+ *   busy-recovery     one after a crash against a rebuild, both beside a writer
+ *   direct-recovery   a whole recovery with direct I/O
  *   remote-recovery   the same to a leg behind qemu-nbd, against nbdcopy
  *   thin        checks and recovery of terabytes of holes; the space and traffic of a new leg
  *   digests     the network traffic of recovery and checks of an equal leg behind leg serve
@@ -32,7 +34,7 @@
  * Run it on a machine without other load; otherwise it warns that the figures are not reliable.
  * Requires fio; servers that are not installed are skipped with a message. `--quick` runs one short
  * round. `--seconds N` sets the time of each server in a round, and `--only PATTERN` selects loads by their names.
- * With `--against COMMAND`, `disk`, `postgres`, `matrix`, `tracking`, `recovery`, `thin` and `screen` also run that build of mirrorctl.
+ * With `--against COMMAND`, `disk`, `kernel`, `postgres`, `matrix`, `tracking`, `recovery`, `busy-recovery`, `thin` and `screen` also run that build of mirrorctl.
  * All builds run on the Node.js of this command, or on $MIRRORCTL_NODE.
  *
  * `disk` needs 24 GiB in $TMPDIR, and `postgres` 15. They also take:
@@ -43,6 +45,13 @@
  *                      `other-default`, and allows `other-protected` and `other-core`.
  *   --warm-up SECONDS  before each turn; half of `--seconds`
  *   --keep DIRECTORY   puts the legs there, and keeps them filled for the next run
+ *
+ * `kernel` needs Debian 12 and 7 GiB of memory, but neither root nor an idle machine. It downloads
+ * Debian's kernel and tools into .cache/, and installs nothing. It also takes:
+ *
+ *   --mirrors LIST     md,dm,drbd,mirrorctl; `--against` adds `other`. Settings may follow the name of
+ *                      a build, as in mirrorctl+direct=on.
+ *   --scenes LIST      loads,rebuild,crash; `--only` selects among the loads of the first
  */
 
 import { cpus, release, tmpdir } from 'node:os';
@@ -55,9 +64,11 @@ import { benchCrowd } from './crowd.ts';
 import { benchDiskLoads } from './disk-loads.ts';
 import { benchFailover } from './failover-time.ts';
 import { benchFirstRule } from './first-rule-cost.ts';
+import { benchKernelMirrors, listMirrors, SCENES } from './kernel/kernel-mirrors.ts';
 import { benchMatrix, MATRICES } from './nbd-matrix.ts';
 import { watchOtherLoad } from './other-load.ts';
 import { benchPostgres } from './postgres.ts';
+import { benchRecoveryBesideWriter } from './recovery-beside-writer.ts';
 import { benchRecoveryPace } from './recovery-pace.ts';
 import {
   benchDirectRecovery,
@@ -89,6 +100,8 @@ const { values, positionals } = parseArgs({
     contenders: { type: 'string' },
     'warm-up': { type: 'string' },
     keep: { type: 'string' },
+    mirrors: { type: 'string' },
+    scenes: { type: 'string', default: SCENES.join() },
   },
 });
 const { quick } = values;
@@ -129,9 +142,21 @@ const onDisk = {
   keep: values.keep,
 };
 
+const mirrors = values.mirrors?.split(',') ?? listMirrors(against);
+for (const mirror of mirrors) select(mirror.split('+')[0], listMirrors(against), String);
+const inGuest = {
+  mirrors,
+  scenes: select(values.scenes, SCENES, String),
+  only: values.only ?? '',
+  rounds,
+  against,
+  parent: tmpdir(),
+};
+
 /** A section returns its report, or prints it row by row. */
 const SECTIONS: Readonly<Record<string, () => Promise<string> | Promise<void>>> = {
   disk: () => benchDiskLoads(onDisk),
+  kernel: () => benchKernelMirrors(inGuest),
   postgres: () => benchPostgres(onDisk),
   matrix: () => benchMatrix(MATRICES.matrix, { ...local, parent: IN_MEMORY }),
   checksums: () => benchChecksumMemory(IN_MEMORY),
@@ -146,6 +171,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<string> | Promise<void>>> 
       await benchRecovery({ rounds, legMib: quick ? 512 : 4096, parents, against }),
       await benchCrashRecovery(rounds, quick ? 512 : 2048, parents, against),
     ].join('\n\n'),
+  'busy-recovery': () => benchRecoveryBesideWriter(rounds, tmpdir(), local.only, against),
   'direct-recovery': () =>
     benchDirectRecovery({ rounds, legMib: quick ? 512 : 2048, parents: [tmpdir()] }),
   'remote-recovery': () => benchRemoteRecovery(rounds, quick ? 1024 : 2048, IN_MEMORY),
@@ -174,6 +200,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<string> | Promise<void>>> 
 /** Programs that a section requires; the other sections require fio. */
 const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   disk: ['fio', 'qemu-storage-daemon'],
+  kernel: ['qemu-system-x86_64', 'apt-get', 'cc', 'dmsetup', 'mkfs.ext4'],
   postgres: ['pgbench', 'pg_config', 'nbdfuse', 'nbdcopy', 'qemu-storage-daemon'],
   recovery: [],
   thin: [],

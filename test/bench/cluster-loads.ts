@@ -8,7 +8,7 @@ import path from 'node:path';
 import { libc } from '../../src/io/syscalls/libc.ts';
 import { type TurnOptions, withRange } from './contenders.ts';
 import { LOADS, scatter } from './disk-loads.ts';
-import { runFio, runFioFor } from './fio.ts';
+import { runSustained } from './fio.ts';
 import { quorumExport } from './peers.ts';
 import { dropCaches, inScratch, makeLeg, mirrorctl, table } from './scratch.ts';
 import { type Servers, withServers } from './served-mirror.ts';
@@ -44,9 +44,11 @@ interface Row {
 
 export function benchCluster(options: TurnOptions): Promise<string> {
   const { only, parent, seconds, warmUpSeconds } = options;
-  const warmUp = `--ramp_time=${Math.round(warmUpSeconds * 1000)}ms`;
   const sustained = SUSTAINED.filter((name) => only.test(name)).map(
-    (name): Row => ({ name, measure: (uri) => runFio(uri, [...LOADS[name], warmUp], seconds) }),
+    (name): Row => ({
+      name,
+      measure: (uri) => runSustained(uri, LOADS[name], warmUpSeconds, seconds),
+    }),
   );
   const scattered = only.test(SCATTERED) ? [{ name: SCATTERED, measure: scatter }] : [];
   return inScratch(parent, async (directory) => {
@@ -107,8 +109,6 @@ async function measureRows(rows: readonly Row[], uris: readonly string[]): Promi
   for (const { measure } of rows) {
     const loads = await Promise.all(uris.map(measure));
     rates.push(loads.reduce((sum, { iops }) => sum + iops, 0));
-    // The next load must not pay for what this one has left in the cache.
-    await runFioFor(2, uris[0], LOADS.commit);
   }
   return rates;
 }

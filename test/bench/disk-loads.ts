@@ -1,6 +1,6 @@
 /** Sustained loads on legs that are too large for their regions to stay dirty by chance. */
 import { type Content, compare, type Row, type TurnOptions } from './contenders.ts';
-import { RANDOM_WRITES, runFio, runFioFor } from './fio.ts';
+import { LAST_FLUSH, RANDOM_WRITES, runFio, runFioFor, runSustained } from './fio.ts';
 
 const SIZE_GIB = 6;
 const ONE_WRITE = ['--rw=randwrite', '--bs=4k', '--iodepth=1'];
@@ -28,17 +28,16 @@ const WRITTEN: Content = {
 const SCATTERED_BLOCKS = 4000;
 /** Always the same blocks, which bounds the space of the legs, and allocates none in a turn. */
 export const scatter = (uri: string) =>
-  runFioFor(SCATTERED_BLOCKS, uri, [...ONE_WRITE, '--randrepeat=1', '--randseed=1']);
+  runFioFor(SCATTERED_BLOCKS, uri, [...ONE_WRITE, '--randrepeat=1', '--randseed=1', LAST_FLUSH]);
 const SPARSE: Content = { name: 'sparse', sizeGib: 2048, isSparse: true, fill: scatter };
 
 export function benchDiskLoads(options: TurnOptions): Promise<void> {
   const { seconds, warmUpSeconds } = options;
-  const warmUp = `--ramp_time=${Math.round(warmUpSeconds * 1000)}ms`;
   const rows = Object.entries(LOADS).map(
     ([name, args]): Row => ({
       name,
       content: WRITTEN,
-      measure: async (uri) => (await runFio(uri, [...args, warmUp], seconds)).iops,
+      measure: async (uri) => (await runSustained(uri, args, warmUpSeconds, seconds)).iops,
     }),
   );
   const scattered: Row = {

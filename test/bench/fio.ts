@@ -21,6 +21,20 @@ export function runFio(uri: string, args: readonly string[], seconds: number): P
   return run(uri, [...lasting(seconds), ...args]);
 }
 
+/** The time of a load includes a last flush, so that a server gains nothing from only caching writes. */
+export const LAST_FLUSH = '--end_fsync=1';
+
+/** Measures a load after a warm-up with the same load. Each ends with a flush. */
+export async function runSustained(
+  uri: string,
+  args: readonly string[],
+  warmUpSeconds: number,
+  seconds: number,
+): Promise<Load> {
+  await runFio(uri, [...args, LAST_FLUSH], warmUpSeconds);
+  return runFio(uri, [...args, LAST_FLUSH], seconds);
+}
+
 /** `requests` is the number per job. */
 export function runFioFor(requests: number, uri: string, args: readonly string[]): Promise<Load> {
   return run(uri, [`--number_ios=${requests}`, ...args]);

@@ -27,6 +27,8 @@ const CLIENTS = {
 const FIO_START_MS = 500;
 const WINDOW_MS = 3_000;
 const SAMPLE_MS = 250;
+/** A client that runs for so long covers the window of `recover`. */
+export const CLIENT_MS = FIO_START_MS + WINDOW_MS;
 
 interface Subject {
   readonly state: string;
@@ -119,7 +121,7 @@ async function whilePaused<Value>(
 }
 
 /** Resumes recovery when fio has started, and returns its MiB/s until it or the window ends. */
-async function recover(state: string): Promise<number> {
+export async function recover(state: string): Promise<number> {
   const observe = async () => {
     const { status } = requireAnswer('m', await ask(state, 'status'), 'status');
     const mib = ((status.recovery.doneRegions ?? 0) * status.regionSizeBytes) / MIB;
@@ -140,7 +142,7 @@ async function recover(state: string): Promise<number> {
 }
 
 /** A command would take too long to start. */
-function ask(
+export function ask(
   state: string,
   what: 'status' | 'pauseRecovery' | 'resumeRecovery',
 ): Promise<ControlAnswer> {

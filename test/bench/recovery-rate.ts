@@ -2,11 +2,8 @@
  * The speed of a complete recovery compared with tools that copy one leg's file to the other, and
  * the latency of a client during recovery.
  *
- * Both legs are cached. Each round runs every tool and then a recovery. The tools write into the
- * existing file without a sync, and the time of a recovery ends when all regions are in sync,
- * before the flush: all results are copies into the page cache. Before each copy the cache is
- * written back, dropped and filled again, because its layout, which depends on the tool that wrote
- * it, can change the speed by a factor of two. With direct I/O the disk is measured.
+ * All do the same work: they begin with nothing in the page cache, write into the existing file, and
+ * end with a flush. Each round runs every tool and then a recovery.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import path from 'node:path';
@@ -15,14 +12,12 @@ import { runFio } from './fio.ts';
 import { serveLeg } from './peers.ts';
 import {
   dropCaches,
-  has,
   inScratch,
   MIB,
   MIRRORCTL,
   makeLeg,
   median,
   mirrorctl,
-  readIntoCache,
   runBuild,
   statusOf,
   stopServer,
@@ -39,50 +34,33 @@ export interface RecoveryOptions {
 
 type CopyCommand = (from: string, to: string) => string[];
 
-/** The tools, the arguments of `activate`, and the preparation of each copy. */
 interface Contest {
   readonly title: string;
-  readonly tools: Readonly<Record<string, CopyCommand>>;
+  /** The arguments of `activate`. */
   readonly activation: readonly string[];
-  readonly settle: (...legs: string[]) => void;
 }
 
-const dd = (from: string, to: string) => [
+const dd: CopyCommand = (from, to) => [
   'dd',
   `if=${from}`,
   `of=${to}`,
   'bs=1M',
-  'conv=notrunc',
+  'conv=notrunc,fsync',
   'status=none',
 ];
 
-const CACHED: Contest = {
-  title: 'Recovery of a cached pair',
-  tools: {
-    'dd bs=1M': dd,
-    cp: (from, to) => ['cp', '--sparse=never', '--reflink=never', from, to],
-    nbdcopy: (from, to) => ['nbdcopy', from, to],
-  },
-  activation: [],
-  settle: (...legs) => {
-    dropCaches(...legs);
-    readIntoCache(...legs);
-  },
-};
-
-const DIRECT: Contest = {
-  title: 'Recovery past the page cache',
-  tools: { 'dd O_DIRECT': (from, to) => [...dd(from, to), 'iflag=direct', 'oflag=direct'] },
-  activation: ['--direct'],
-  settle: dropCaches,
+/** Recovery is compared with the first. */
+const TOOLS: Readonly<Record<string, CopyCommand>> = {
+  'dd past the cache': (from, to) => [...dd(from, to), 'iflag=direct', 'oflag=direct'],
+  'dd through the cache': dd,
 };
 
 export function benchRecovery(options: RecoveryOptions): Promise<string> {
-  return runContest(CACHED, options);
+  return runContest({ title: 'A rebuild', activation: [] }, options);
 }
 
 export function benchDirectRecovery(options: RecoveryOptions): Promise<string> {
-  return runContest(DIRECT, options);
+  return runContest({ title: 'A rebuild with direct I/O', activation: ['--direct'] }, options);
 }
 
 /** Recovery to a leg behind qemu-nbd, compared with nbdcopy to the same server. */
@@ -98,8 +76,8 @@ export function benchRemoteRecovery(
     try {
       mirrorctl(state, 'create', 'm', a, uri, '--yes');
       for (let round = 0; round < rounds; round += 1) {
-        copies.push(copySeconds(['nbdcopy', a, uri]));
-        recoveries.push(await recoverySeconds(state, []));
+        copies.push(copySeconds(['nbdcopy', '--flush', a, uri]));
+        recoveries.push(await recoverySeconds(state, b, []));
       }
     } finally {
       await stopServer(server);
@@ -114,12 +92,12 @@ export function benchRemoteRecovery(
 const formatRate = (mib: number, seconds: number) => ((mib * MIB) / 1e6 / seconds).toFixed(0);
 
 async function runContest(
-  { title, tools: all, activation, settle }: Contest,
+  contest: Contest,
   { rounds, legMib, parents, against }: RecoveryOptions,
 ): Promise<string> {
-  if (against !== undefined)
-    return await runBuilds(title, settle, { rounds, legMib, parents, against });
-  const tools = Object.keys(all).filter((tool) => has(tool.split(' ')[0] ?? ''));
+  if (against !== undefined) return await runBuilds(contest, { rounds, legMib, parents, against });
+  const { title, activation } = contest;
+  const tools = Object.keys(TOOLS);
   const rows: string[][] = [];
   for (const parent of parents) {
     await inScratch(parent, async (directory) => {
@@ -128,17 +106,15 @@ async function runContest(
       const recovery: number[] = [];
       for (let round = 0; round < rounds; round += 1) {
         for (const [tool, took] of tookEach) {
-          settle(a, b);
-          took.push(copySeconds(all[tool]?.(a, b) ?? []));
+          dropCaches(a, b);
+          took.push(copySeconds(TOOLS[tool](a, b)));
         }
-        settle(a, b);
-        recovery.push(await recoverySeconds(state, activation));
+        dropCaches(a, b);
+        recovery.push(await recoverySeconds(state, b, activation));
       }
       const rate = (seconds: number) => formatRate(legMib, seconds);
-      const best = recovery.map((_, round) =>
-        Math.min(...[...tookEach.values()].map((took) => took[round] ?? Number.POSITIVE_INFINITY)),
-      );
-      const ratio = median(best.map((seconds, round) => seconds / (recovery[round] ?? 0)));
+      const [reference] = tookEach.values();
+      const ratio = median(reference.map((seconds, round) => seconds / (recovery[round] ?? 0)));
       rows.push([
         parent,
         ...[...tookEach.values()].map((took) => rate(median(took))),
@@ -147,13 +123,12 @@ async function runContest(
       ]);
     });
   }
-  const head = ['legs on', ...tools, 'mirrorctl', '× fastest'];
+  const head = ['legs on', ...tools, 'mirrorctl', `× ${tools[0]}`];
   return `### ${title}, MB/s (medians)\n\n${table(head, rows)}`;
 }
 
 async function runBuilds(
-  title: string,
-  settle: Contest['settle'],
+  { title, activation }: Contest,
   { rounds, legMib, parents, against }: Required<RecoveryOptions>,
 ): Promise<string> {
   const rows: string[][] = [];
@@ -164,8 +139,8 @@ async function runBuilds(
       for (let turn = 0; turn < 2 * rounds; turn += 1) {
         const program = turn % 2 === 0 ? MIRRORCTL : against;
         runBuild(program, state, 'create', 'm', a, b, '--yes');
-        settle(a, b);
-        took[turn % 2].push(await recoverySeconds(state, [], program));
+        dropCaches(a, b);
+        took[turn % 2].push(await recoverySeconds(state, b, activation, program));
         runBuild(program, state, 'remove', 'm', '--yes');
       }
       const ratio = median(took[1].map((seconds, round) => seconds / took[0][round]));
@@ -256,16 +231,18 @@ function startEngine(state: string, words: readonly string[], program = MIRRORCT
   });
 }
 
-/** Time from the activation until all regions are in sync. */
+/** Time from the activation until all regions are in sync, and the file `target` is flushed. */
 async function recoverySeconds(
   state: string,
+  target: string,
   activation: readonly string[],
   program = MIRRORCTL,
 ): Promise<number> {
   const engine = startEngine(state, activation, program);
   const serving = lineWith(engine.stdout, 'serving').then(() => performance.now());
-  const inSync = lineWith(engine.stderr, 'all regions are in sync\n').then(() => performance.now());
-  const seconds = ((await inSync) - (await serving)) / 1000;
+  await lineWith(engine.stderr, 'all regions are in sync\n');
+  execFileSync('sync', [target]);
+  const seconds = (performance.now() - (await serving)) / 1000;
   await stopServer(engine);
   return seconds;
 }

@@ -53,10 +53,6 @@ export function dropCaches(...legs: readonly string[]): void {
   }
 }
 
-export function readIntoCache(...legs: readonly string[]): void {
-  for (const leg of legs) execFileSync('dd', [`if=${leg}`, 'of=/dev/null', 'bs=1M', 'status=none']);
-}
-
 export const mirrorctl = (stateDir: string, ...words: string[]): string =>
   runBuild(MIRRORCTL, stateDir, ...words);
 
