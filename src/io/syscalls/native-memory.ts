@@ -88,6 +88,8 @@ export class NativeSlot {
 }
 
 export class NativeMemory {
+  /** See `PayloadPool`. */
+  alignmentBytes = 1;
   readonly #calls: RingCalls;
   readonly #pageBytes: number;
   readonly #free: readonly NativeSlot[][] = Array.from({ length: CLASS_COUNT }, () => []);
@@ -108,6 +110,11 @@ export class NativeMemory {
    */
   preferHugePages(): void {
     this.#hugeBytesLeft = HUGE_BYTES_MAX;
+  }
+
+  /** For direct I/O that needs addresses at multiples of `bytes`, a power of two. */
+  alignPayloads(bytes: number): void {
+    this.alignmentBytes = Math.max(this.alignmentBytes, bytes);
   }
 
   /** At least `length` bytes, not initialized. */

@@ -22,6 +22,7 @@ import { SlotTable } from '../../core/slot-table.ts';
 import type { RingCalls } from '../syscalls/io-uring-calls.ts';
 
 export const OPERATION = {
+  NOP: 0,
   FSYNC: 3,
   POLL_ADD: 6,
   TIMEOUT: 11,
@@ -159,6 +160,11 @@ export class IoUring {
     if (taken >= 0) this.#prepared -= taken;
     // Interrupted by a signal, or completions must be reaped first: the next call submits the rest.
     else invariant(TRANSIENT_ERRORS.includes(-taken), `io_uring_enter failed with errno ${-taken}`);
+  }
+
+  /** True for a kernel that may need parallel-flushes.ts. No feature tells that, so this one stands in. */
+  get isBeforeLinux615(): boolean {
+    return this.#idleFlags === 0;
   }
 
   /** The number of entries not submitted yet. */

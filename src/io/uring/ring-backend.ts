@@ -15,6 +15,7 @@ import type { OpenDevice } from '../open/open-device.ts';
 import type { RingCalls } from '../syscalls/io-uring-calls.ts';
 import type { NativeMemory } from '../syscalls/native-memory.ts';
 import type { IoUring } from './io-uring.ts';
+import { ParallelFlushes } from './parallel-flushes.ts';
 import { IN_FLIGHT_MAX, RingDevice, WriteCost } from './ring-device.ts';
 
 export interface RingParts {
@@ -47,9 +48,13 @@ export class RingBackend implements Backend {
   ) {
     const devices = new Map<OpenDevice, RingDevice>();
     const lastLocal = legs.findLast(({ device }) => device.kind !== 'remote');
+    const mayFlushInTurn = legs.length > 1 && parts.ring.isBeforeLinux615;
+    const flushes = mayFlushInTurn ? new ParallelFlushes(parts.ring) : null;
     this.#legs = legs.map(({ device, offsetBytes, direct }) => {
       const cost = newWriteCost(device === lastLocal?.device);
-      const ringDevice = devices.get(device) ?? new RingDevice(parts, device, direct, cost);
+      const ringDevice =
+        devices.get(device) ?? new RingDevice(parts, device, direct, cost, flushes);
+      if (direct !== null) parts.memory.alignPayloads(direct.memoryBytes);
       devices.set(device, ringDevice);
       return { device: ringDevice, offset: offsetBytes };
     });

@@ -34,6 +34,7 @@ import { ioError, ioErrorOfErrno } from '../syscalls/io-error.ts';
 import type { RingCalls } from '../syscalls/io-uring-calls.ts';
 import type { NativeMemory, NativeSlot } from '../syscalls/native-memory.ts';
 import { IOSQE_ASYNC, type IoUring, OPERATION } from './io-uring.ts';
+import type { ParallelFlushes } from './parallel-flushes.ts';
 
 /** More requests in flight do not increase throughput. */
 export const IN_FLIGHT_MAX = 64;
@@ -79,6 +80,7 @@ export const NO_RANGE: TransferRange = { address: 0, length: 0, position: 0 };
 export class RingDevice {
   readonly #ring: IoUring;
   readonly #calls: RingCalls;
+  readonly #flushes: ParallelFlushes | null;
   readonly memory: NativeMemory;
   readonly blockBytes: number;
   readonly #device: OpenDevice;
@@ -93,16 +95,21 @@ export class RingDevice {
   readonly #pair: NativeSlot;
   readonly #pairView: DataView;
 
-  /** `direct` null: through the page cache. `cost` null: no write is expensive. */
+  /**
+   * `direct` null: through the page cache. `cost` null: no write is expensive. `flushes` null: the
+   * kernel needs no help to flush devices side by side.
+   */
   constructor(
     parts: { ring: IoUring; calls: RingCalls; memory: NativeMemory },
     device: OpenDevice,
     direct: DirectAccess | null,
     cost: WriteCost | null,
+    flushes: ParallelFlushes | null = null,
   ) {
     const { traits } = device;
     this.#ring = parts.ring;
     this.#calls = parts.calls;
+    this.#flushes = flushes;
     this.memory = parts.memory;
     this.#device = device;
     this.#fd = device.fd;
@@ -193,6 +200,7 @@ export class RingDevice {
       this.#limit.leave();
       done(error);
     };
+    if (kind === TRANSFER.flush) this.#flushes?.announce();
     this.#limit.enter(() => transfer(this.#ring, this.#device, kind, range, ended));
     // A short write starts before this thread writes the last leg, a long one with the next receive.
     const isUrgent = kind === TRANSFER.writeOnWorker && range.length < LONG_BYTES;

@@ -24,6 +24,8 @@ export interface PayloadBuffer extends ReleasableBuffer {
 }
 
 export interface PayloadPool {
+  /** A payload is written without further copies only if it starts at a multiple of this in its buffer. */
+  readonly alignmentBytes?: number;
   /** Returns a buffer for `length` bytes of data. */
   take(length: number): PayloadBuffer;
 }

@@ -11,6 +11,8 @@
  * The memory budget counts payloads, not windows. So a connection keeps no window of a large
  * payload, and copies small payloads while it has more than `WINDOWS_MAX` windows.
  *
+ * A payload that direct I/O would not accept at its address is copied here, once for all legs.
+ *
  * After a large payload, another one is likely. Then an empty window receives only
  * `SHORT_RECEIVE_BYTES`: enough for many requests, but little of a payload.
  *
@@ -159,8 +161,9 @@ export class ReceiveWindow implements ByteSource {
   takePayload(bytes: number): WritePayload {
     this.#wasPayloadLarge = this.awaitsPayload;
     this.#payloadBytes = 0;
+    const isAligned = this.#start % (this.#pool.alignmentBytes ?? 1) === 0;
     const payload = this.#view(bytes);
-    if (bytes <= LARGE_PAYLOAD_BYTES && this.#windows.count > WINDOWS_MAX) {
+    if (!isAligned || (bytes <= LARGE_PAYLOAD_BYTES && this.#windows.count > WINDOWS_MAX)) {
       const copy = this.#pool.take(bytes);
       copy.data(bytes).set(payload);
       return { payload: copy.data(bytes), buffer: copy };

@@ -57,6 +57,21 @@ describe('ReceiveWindow', () => {
     expect(pool.usedBytes).toBe(0);
   });
 
+  test('a payload is copied only if it is not aligned as its pool needs it', () => {
+    const pool = Object.assign(new CountingPool(), { alignmentBytes: 512 });
+    const window = new ReceiveWindow(pool);
+    const idleBytes = pool.usedBytes;
+    receive(window, Buffer.alloc(2048, 7));
+    window.takePayload(512);
+    expect(pool.usedBytes).toBe(idleBytes);
+    window.skip(28);
+    const { payload, buffer } = window.takePayload(512);
+    expect(pool.usedBytes).toBe(idleBytes + 512);
+    expect(payload).toEqual(Buffer.alloc(512, 7));
+    buffer.release();
+    expect(pool.usedBytes).toBe(idleBytes);
+  });
+
   test('the rest of a large payload is received into a window of its own', () => {
     const window = new ReceiveWindow(new HeapPayloadPool());
     receive(window, Buffer.alloc(1000, 1));
