@@ -20,6 +20,8 @@ const BUILD_PARTS = [
 const KERNEL_OPTIONS =
   'console=ttyS0 loglevel=2 panic=-1 mitigations=off nokaslr tsc=reliable no_timer_check ' +
   'random.trust_cpu=on cryptomgr.notests init_on_alloc=0 transparent_hugepage=never nowatchdog ' +
+  // On one processor, null_make_cache_space of null_blk spins forever for pages of a preempted thread.
+  'preempt=none ' +
   'lsm=capability';
 const EMULATOR_OPTIONS = [
   ...['-nodefaults', '-no-user-config', '-no-reboot', '-display', 'none', '-serial', 'stdio'],
