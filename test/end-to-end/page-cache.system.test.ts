@@ -3,7 +3,15 @@ import { randomBytes } from 'node:crypto';
 import { constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import path from 'node:path';
 import { expect } from 'vitest';
-import { mountInside, noFreezing, scratchFile, testUnless } from '../io/scratch-devices.ts';
+import {
+  attachLoop,
+  bytesAt,
+  mountInside,
+  noFreezing,
+  noLoopDevices,
+  scratchFile,
+  testUnless,
+} from '../io/scratch-devices.ts';
 import { noRing } from '../io/uring/ring-for-test.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { InProcessMirror } from './in-process-mirror.ts';
@@ -45,6 +53,32 @@ for (const backend of ['uring', 'fs']) {
       expect(await mirror.status()).toMatchObject({ health: 'ok' });
       await mirror.do('deactivate', 'm', '--yes');
       expect(areDirect(log)).toEqual([]);
+    },
+  );
+}
+
+for (const [setting, isDiskDirect] of [
+  ['direct=', true],
+  ['direct=off', false],
+  ['io=fs', false],
+] as const) {
+  testUnless(noLoopDevices ?? noRing)(
+    `with ${setting} a disk ${isDiskDirect ? 'bypasses' : 'uses'} the page cache, and a file uses it`,
+    async () => {
+      const directory = scratchDirectory();
+      const disk = attachLoop(scratchFile(directory, 'disk', 2 * MIB));
+      const file = scratchFile(directory, 'file', MIB);
+      const mirror = new InProcessMirror(directory, [file, disk]);
+      await mirror.do('create', 'm', file, disk, '--size', '1M', '--nosync', '--yes');
+      await mirror.do('set', 'm', setting);
+      await mirror.activate();
+      const [client, data] = [await mirror.connect(), randomBytes(5000)];
+      await client.write(700, data);
+      client.close();
+      expect(areDirect(disk).includes(true)).toBe(isDiskDirect);
+      expect(areDirect(file)).not.toContain(true);
+      await mirror.do('deactivate', 'm', '--yes');
+      expect(bytesAt(disk, 700, data.length)).toEqual(data);
     },
   );
 }

@@ -18,6 +18,7 @@ import {
   type Kind,
   leaseSeconds,
   mailAddresses,
+  onOffOrAuto,
   onOrOff,
   pathOrNone,
   periodOrOff,
@@ -219,10 +220,10 @@ export const SETTINGS = {
     default: 'auto',
     help: 'I/O backend: uring (io_uring), fs (Node.js), or auto (default): uring if available',
   }),
-  direct: row(onOrOff, {
+  direct: row(onOffOrAuto, {
     ...AT_ACTIVATION,
-    default: false,
-    help: 'bypass the page cache (O_DIRECT) where file system and alignment allow it',
+    default: null,
+    help: 'bypass the page cache (O_DIRECT) where file system and alignment allow it; by default (auto) only for legs that are block devices',
   }),
   compare: row(onOrOff, {
     ...AT_ACTIVATION,
