@@ -3,7 +3,8 @@
  *
  * Each flush needs a worker thread of the kernel. For each request the kernel wakes the first idle worker,
  * but that worker counts as idle until it has begun to run. So flushes that are submitted together all
- * wake the same one. It should get help when it blocks, but with Linux 6.12 it runs them in turn.
+ * wake the same one. When it blocks it asks for another worker (`create_worker_cb`), but in Linux 6.12
+ * none comes, so it runs the flushes in turn.
  *
  * So each flush follows an empty request. When that has completed, its worker is busy with the flush, and
  * one more empty request wakes another worker, which continues with the queue:

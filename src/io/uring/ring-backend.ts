@@ -53,7 +53,7 @@ export class RingBackend implements Backend {
     this.#legs = legs.map(({ device, offsetBytes, direct }) => {
       const cost = newWriteCost(device === lastLocal?.device);
       const ringDevice =
-        devices.get(device) ?? new RingDevice(parts, device, direct, cost, flushes);
+        devices.get(device) ?? new RingDevice(parts, device, direct, cost, { flushes });
       if (direct !== null) parts.memory.alignPayloads(direct.memoryBytes);
       devices.set(device, ringDevice);
       return { device: ringDevice, offset: offsetBytes };
@@ -103,7 +103,7 @@ export class RingBackend implements Backend {
   }
 
   #logDevice(parts: RingParts, log: OpenDevice): LogDevice {
-    const device = new RingDevice(parts, log, null, null);
+    const device = new RingDevice(parts, log, null, null, { writesOnWorker: log.kind === 'file' });
     return {
       write: (from, position, fua, done) => {
         const slot = parts.memory.take(from.length);

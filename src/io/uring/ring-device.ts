@@ -61,6 +61,11 @@ export const TRANSFER = {
   write: { verb: 'write', operation: OPERATION.WRITE, flags: 0 },
   writeDurably: { verb: 'write', operation: OPERATION.WRITE, flags: RWF_DSYNC },
   writeOnWorker: { verb: 'write', operation: OPERATION.WRITE | IOSQE_ASYNC, flags: 0 },
+  writeDurablyOnWorker: {
+    verb: 'write',
+    operation: OPERATION.WRITE | IOSQE_ASYNC,
+    flags: RWF_DSYNC,
+  },
   flush: { verb: 'flush', operation: OPERATION.FSYNC, flags: FSYNC_DATASYNC },
 } as const;
 
@@ -76,6 +81,14 @@ export interface TransferRange {
 /** The range of a flush. */
 export const NO_RANGE: TransferRange = { address: 0, length: 0, position: 0 };
 
+/** How a device uses the worker threads of the kernel. */
+interface WorkerUse {
+  /** Null: the kernel needs no help to flush devices side by side. */
+  readonly flushes?: ParallelFlushes | null;
+  /** Before Linux 6.12, submitting a direct write to a frozen file system blocks the calling thread. */
+  readonly writesOnWorker?: boolean;
+}
+
 /** Positions are bytes from the start of the device. */
 export class RingDevice {
   readonly #ring: IoUring;
@@ -89,27 +102,28 @@ export class RingDevice {
   readonly #writesSync: boolean;
   readonly #readsSync: boolean;
   readonly #read: TransferKind;
+  readonly #write: TransferKind;
+  readonly #writeDurably: TransferKind;
   readonly #cost: WriteCost | null;
   readonly #limit = new ConcurrencyLimit(IN_FLIGHT_MAX);
   readonly #durable: DurableWrites;
   readonly #pair: NativeSlot;
   readonly #pairView: DataView;
 
-  /**
-   * `direct` null: through the page cache. `cost` null: no write is expensive. `flushes` null: the
-   * kernel needs no help to flush devices side by side.
-   */
+  /** `direct` null: through the page cache. `cost` null: no write is expensive. */
   constructor(
     parts: { ring: IoUring; calls: RingCalls; memory: NativeMemory },
     device: OpenDevice,
     direct: DirectAccess | null,
     cost: WriteCost | null,
-    flushes: ParallelFlushes | null = null,
+    { flushes = null, writesOnWorker = false }: WorkerUse = {},
   ) {
     const { traits } = device;
     this.#ring = parts.ring;
     this.#calls = parts.calls;
     this.#flushes = flushes;
+    this.#write = writesOnWorker ? TRANSFER.writeOnWorker : TRANSFER.write;
+    this.#writeDurably = writesOnWorker ? TRANSFER.writeDurablyOnWorker : TRANSFER.writeDurably;
     this.memory = parts.memory;
     this.#device = device;
     this.#fd = device.fd;
@@ -150,10 +164,10 @@ export class RingDevice {
       writeUnaligned(this, from, position, fua, done);
     } else if (fua && !traits.inMemory) {
       this.#durable.write((isSynced, written) => {
-        this.#begin(isSynced ? TRANSFER.writeDurably : TRANSFER.write, range, written);
+        this.#begin(isSynced ? this.#writeDurably : this.#write, range, written);
       }, done);
     } else if (!this.#writesSync) {
-      this.#begin(TRANSFER.write, range, done);
+      this.#begin(this.#write, range, done);
     } else if (this.#cost?.isExpensive(range.length) === true) {
       this.#begin(TRANSFER.writeOnWorker, range, done);
     } else {
