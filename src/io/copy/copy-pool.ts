@@ -3,7 +3,8 @@
  * thread never blocks.
  *
  *   run(task) ─▶ worker with the shortest queue ─▶ task.done(outcome)
- *                (the first worker while its queue is short)
+ *                (the first worker while its queue is short; while all have work, the one that
+ *                has the previous region, which joins the two: joined-copies.ts)
  *
  * Jobs are sent to a worker immediately and queue up there; the engine limits how many there are.
  * Each job runs on one worker. A worker that fails or cannot start says nothing about the legs, so
@@ -29,6 +30,7 @@ import { ABANDONED } from '../timed-backend.ts';
 import type { CopyLeg } from './copy-access.ts';
 import { type Copier, type Task, withoutLegs } from './copy-tasks.ts';
 import { CopyWatchdog } from './copy-watchdog.ts';
+import { continuesRun } from './joined-copies.ts';
 import { type CopyOptions, DEFAULT_COPY_OPTIONS } from './leg-copier.ts';
 
 export interface CopyWorkerStart {
@@ -174,11 +176,7 @@ export class CopyPool implements Copier {
   #place(task: Task): void {
     if (this.#nextId >= this.#workers.length * JOBS_PER_START) this.#startNext();
     const usable = this.#closed === null ? this.#workers : [];
-    const worker = usable.reduce<CopyWorker | null>((chosen, other) => {
-      if (chosen === null) return other;
-      const isBusy = chosen.queue.size >= SHORT_QUEUE;
-      return isBusy && other.queue.size < chosen.queue.size ? other : chosen;
-    }, null);
+    const worker = chooseWorker(usable, task, this.#nextId - 1);
     if (worker !== null) this.#enqueue(worker, task);
     else if (this.#substitute === null) throw this.#failure;
     else this.#substitute.run(task);
@@ -278,6 +276,24 @@ export class CopyPool implements Copier {
     };
     return worker;
   }
+}
+
+/** `previousId`: of the work item that was placed last. */
+function chooseWorker(
+  workers: readonly CopyWorker[],
+  task: Task,
+  previousId: number,
+): CopyWorker | null {
+  const isBusy = ({ queue }: CopyWorker): boolean => queue.size >= SHORT_QUEUE;
+  const joining = workers.find(({ queue }) => {
+    const previous = queue.get(previousId);
+    return previous !== undefined && continuesRun(previous, task);
+  });
+  if (joining !== undefined && workers.every(isBusy)) return joining;
+  return workers.reduce<CopyWorker | null>((chosen, other) => {
+    if (chosen === null) return other;
+    return isBusy(chosen) && other.queue.size < chosen.queue.size ? other : chosen;
+  }, null);
 }
 
 function send(worker: CopyWorker): void {

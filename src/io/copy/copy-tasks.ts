@@ -33,7 +33,7 @@ interface TaskOf<Kind, Job, Outcome> {
   readonly done: (outcome: Outcome) => void;
 }
 
-type CopyTask = TaskOf<'copy', CopyJob, CopyOutcome>;
+export type CopyTask = TaskOf<'copy', CopyJob, CopyOutcome>;
 
 export type Task =
   | CopyTask

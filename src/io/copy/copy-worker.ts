@@ -20,6 +20,7 @@ import type {
 import { type Task, TaskRunner } from './copy-tasks.ts';
 import { CopyWatchdog, WorkerAbandoned } from './copy-watchdog.ts';
 import { DescriptorAccess } from './descriptor-access.ts';
+import { runNext } from './joined-copies.ts';
 
 /** Client writes may wait for a copied region, so its result is delayed by at most this time. */
 const BATCH_MS = 0.5;
@@ -40,9 +41,13 @@ let sentAt = 0;
 port.on('message', (first: ToCopyWorker) => {
   let isLast = false;
   try {
-    for (const message of waitingMessages(first)) {
-      if (message === 'finish') isLast = true;
-      else for (const item of message) work(item);
+    const waiting: Task[] = [];
+    let message = first as ToCopyWorker | undefined;
+    while (message !== undefined || waiting.length > 0) {
+      if (message === undefined) work(waiting);
+      else if (message === 'finish') isLast = true;
+      else waiting.push(...message.map(taskOf));
+      message = receiveMessageOnPort(port)?.message;
     }
     sendResults();
     if (isLast) port.close();
@@ -53,15 +58,14 @@ port.on('message', (first: ToCopyWorker) => {
   }
 });
 
-function* waitingMessages(first: ToCopyWorker): Generator<ToCopyWorker> {
-  let message: ToCopyWorker | undefined = first;
-  for (; message !== undefined; message = receiveMessageOnPort(port)?.message) yield message;
+function taskOf({ id, kind, job }: WorkItem): Task {
+  const done = (outcome: unknown): void => void results.push({ id, outcome });
+  return { kind, job, done } as Task;
 }
 
-/** The access blocks, so the item has ended when this returns. */
-function work({ id, kind, job }: WorkItem): void {
-  const done = (outcome: unknown): void => void results.push({ id, outcome });
-  runner.run({ kind, job, done } as Task);
+/** The access blocks, so the tasks that this takes have ended when it returns. */
+function work(waiting: Task[]): void {
+  runNext(runner, waiting);
   if (performance.now() - sentAt >= BATCH_MS) sendResults();
 }
 

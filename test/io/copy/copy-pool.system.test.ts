@@ -95,13 +95,10 @@ describe.each([1, 2])('with %d workers', (workers) => {
     const { legs: copyLegs, files } = legs(3, 4 * MIB);
     const pool = new CopyPool(copyLegs, workers);
     const copies = regionsOf(4 * MIB).map((at) => copy(pool, jobAt(at, REGION, [2, 1])));
-    const done = {
-      readError: null,
-      writeErrors: [null, null],
-      bytesCopied: REGION,
-      bytesSkippedAsHoles: 0,
-    };
-    expect(await Promise.all(copies)).toEqual(copies.map(() => done));
+    const done = { readError: null, writeErrors: [null, null], bytesSkippedAsHoles: 0 };
+    const outcomes = await Promise.all(copies);
+    expect(outcomes).toMatchObject(copies.map(() => done));
+    expect(outcomes.reduce((sum, { bytesCopied }) => sum + bytesCopied, 0)).toBe(4 * MIB);
     await pool.close();
     const [source, ...targets] = files.map((file) => fs.readFileSync(file));
     assert(source !== undefined);
