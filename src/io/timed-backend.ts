@@ -38,10 +38,10 @@ import {
   IO_TICK_MS_MAX,
 } from '../core/time-limits.ts';
 import type { ByteCount, ByteOffset, LegIndex } from '../core/units.ts';
-import { byteCount, byteOffset } from '../core/units.ts';
 import type { Backend, Done, IoError, Operation, ZeroOperation } from './backend.ts';
 import type { DiskProgress } from './open/device-properties.ts';
 import { ioError } from './syscalls/io-error.ts';
+import { zeroInPieces } from './zero-in-pieces.ts';
 
 /** The error code of an abandoned operation. */
 export const ABANDONED = 'ETIMEDOUT';
@@ -279,27 +279,14 @@ export class TimedBackend implements Backend {
     else this.#submit(operation, done);
   }
 
-  /**
-   * Zeroes a range in pieces, each with its own time limit. They end at multiples of their size, so that
-   * no block is cut in two.
-   */
   #zero(operation: ZeroOperation, done: Done): void {
-    const { leg, offset, length } = operation;
-    const pieceBytes = this.#pieceBytes - (offset % this.#pieceBytes);
-    if (length <= pieceBytes) {
-      this.#submit(operation, done);
-      return;
-    }
     const backend = this.#backend;
-    const rest = {
-      offset: byteOffset(offset + pieceBytes),
-      length: byteCount(length - pieceBytes),
+    const submit = (part: Operation, ended: Done): void => {
+      if (this.#backend === backend) this.#submit(part, ended);
+      else
+        ended(ioError(REFUSED, `leg ${operation.leg}: the table was replaced while it was zeroed`));
     };
-    this.#submit({ ...operation, length: byteCount(pieceBytes) }, (error) => {
-      if (error !== null) done(error);
-      else if (this.#backend === backend) this.#zero({ ...operation, ...rest }, done);
-      else done(ioError(REFUSED, `leg ${leg}: the table was replaced while it was zeroed`));
-    });
+    zeroInPieces(submit, operation, this.#pieceBytes, done);
   }
 
   #submit(operation: Operation, done: Done): void {
