@@ -2,6 +2,7 @@
  * The main thread's side of the engine worker: starts it, pairs answers with messages, and rejects
  * pending messages when the worker ends.
  */
+import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
@@ -19,6 +20,15 @@ import type {
   WorkerAnswer,
 } from './worker-messages.ts';
 
+/**
+ * A request passes through more small functions than V8 inlines by default. But the larger functions take
+ * long to compile, again after each change of the load, and on one processor the clients wait for that.
+ */
+const INLINING_FLAGS =
+  availableParallelism() > 1
+    ? ['--max-inlined-bytecode-size=1000', '--max-inlined-bytecode-size-cumulative=3000']
+    : [];
+
 export const V8_FLAGS = {
   /**
    * For all threads that start later. After an idle period V8 would shrink the young generation to
@@ -26,15 +36,10 @@ export const V8_FLAGS = {
    */
   atStart: ['--min-semi-space-size=8'],
   /**
-   * A request passes through more small functions than V8 inlines by default. The old generation would
-   * grow to four times its live size. Once these are set, V8 rejects the compiled code that Node.js has
-   * for its own modules, so a thread takes longer to start.
+   * The old generation would grow to four times its live size. Once these are set, V8 rejects the compiled
+   * code that Node.js has for its own modules, so a thread takes longer to start.
    */
-  whenServing: [
-    '--heap-growing-percent=30',
-    '--max-inlined-bytecode-size=1000',
-    '--max-inlined-bytecode-size-cumulative=3000',
-  ],
+  whenServing: ['--heap-growing-percent=30', ...INLINING_FLAGS],
 };
 
 /** Three semi-spaces of the size above. Under load V8 would let them grow to several times that. */

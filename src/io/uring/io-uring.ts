@@ -162,11 +162,6 @@ export class IoUring {
     else invariant(TRANSIENT_ERRORS.includes(-taken), `io_uring_enter failed with errno ${-taken}`);
   }
 
-  /** True for a kernel that may need parallel-flushes.ts. No feature tells that, so this one stands in. */
-  get isBeforeLinux615(): boolean {
-    return this.#idleFlags === 0;
-  }
-
   /** The number of entries not submitted yet. */
   get prepared(): number {
     return this.#prepared;

@@ -18,6 +18,11 @@ import { IOSQE_ASYNC, type IoUring, OPERATION } from './io-uring.ts';
 
 type Ring = Pick<IoUring, 'prepare'>;
 
+/** `release`: as from uname(2). No feature of the ring tells; Linux 7 is known to start the other worker. */
+export function mayRunFlushesInTurn(release: string): boolean {
+  return Number.parseInt(release, 10) < 7;
+}
+
 export class ParallelFlushes {
   readonly #ring: Ring;
   /** Flushes that no worker has reached yet. */

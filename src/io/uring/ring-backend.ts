@@ -5,7 +5,7 @@
  * Clients' data is already in native memory, where the kernel can access it at any time. The log's
  * bits are in the JavaScript heap, so each log write copies them. The copy is aligned for direct I/O.
  */
-import { availableParallelism } from 'node:os';
+import { availableParallelism, release } from 'node:os';
 import { failInvariant } from '../../core/invariant.ts';
 import type { ByteCount, ByteOffset, LegIndex } from '../../core/units.ts';
 import type { Backend, Done, Operation } from '../backend.ts';
@@ -15,7 +15,7 @@ import type { OpenDevice } from '../open/open-device.ts';
 import type { RingCalls } from '../syscalls/io-uring-calls.ts';
 import type { NativeMemory } from '../syscalls/native-memory.ts';
 import type { IoUring } from './io-uring.ts';
-import { ParallelFlushes } from './parallel-flushes.ts';
+import { mayRunFlushesInTurn, ParallelFlushes } from './parallel-flushes.ts';
 import { IN_FLIGHT_MAX, RingDevice, WriteCost } from './ring-device.ts';
 
 export interface RingParts {
@@ -48,8 +48,8 @@ export class RingBackend implements Backend {
   ) {
     const devices = new Map<OpenDevice, RingDevice>();
     const lastLocal = legs.findLast(({ device }) => device.kind !== 'remote');
-    const mayFlushInTurn = legs.length > 1 && parts.ring.isBeforeLinux615;
-    const flushes = mayFlushInTurn ? new ParallelFlushes(parts.ring) : null;
+    const needsHelp = legs.length > 1 && mayRunFlushesInTurn(release());
+    const flushes = needsHelp ? new ParallelFlushes(parts.ring) : null;
     this.#legs = legs.map(({ device, offsetBytes, direct }) => {
       const cost = newWriteCost(device === lastLocal?.device);
       const ringDevice =

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Completion } from '../../../src/io/uring/io-uring.ts';
-import { ParallelFlushes } from '../../../src/io/uring/parallel-flushes.ts';
+import { mayRunFlushesInTurn, ParallelFlushes } from '../../../src/io/uring/parallel-flushes.ts';
 
 /**
  * The workers of Linux 6.12 for a disk that never answers: each submission wakes one, which works until
@@ -34,4 +34,9 @@ function countBegun(flushCount: number): { begun: number; submissions: number } 
 
 test.each([1, 2, 3, 8])('%i flushes that are submitted together get a worker each', (count) => {
   expect(countBegun(count)).toEqual({ begun: count, submissions: count });
+});
+
+test('only kernels before Linux 7 get that help', () => {
+  const releases = ['6.1.0-37-amd64', '6.12.122+deb12-amd64', '7.3.0', '10.0.1'];
+  expect(releases.map(mayRunFlushesInTurn)).toEqual([true, true, false, false]);
 });
