@@ -366,8 +366,11 @@ export class Trust {
     const lost = without(lossy, map.unconfirmedLegs(region));
     const unconfirmed = without(outOfSync, union(union(loggedBehind, ownBehind), lost));
     // The node that has died may not have flushed its writes.
-    if (without(unconfirmed, map.unconfirmedLegs(region)) !== NO_LEGS)
+    if (without(unconfirmed, map.unconfirmedLegs(region)) !== NO_LEGS) {
       this.#oldCaches = map.allLegs;
+      // A flush in flight ends `oldCaches`, but covers none of the writes that ended after its start.
+      this.unflushedBlocks.add(this.#geometry.rangeOf(region));
+    }
     this.#keepVersions(region, outOfSync);
     map.set(region, outOfSync, unconfirmed);
     this.#mismatches.follow(region);

@@ -119,6 +119,14 @@ describe('an unconfirmed leg', () => {
     expect(mirror.endSurvey(0, 'ab').inFlight).toEqual(['copy 0']);
   });
 
+  test('gets no copy of a block that was written during a flush, before another node left it unconfirmed', () => {
+    const mirror = new ScriptedMirror({ options: { sectorBytes: 512 } });
+    mirror.flush(1).write(2, 0, 512).end('write');
+    mirror.engine.state.learn({ region: 0, outOfSync: 0b10, unconfirmed: 0b10, isComplete: true });
+    mirror.end('flush').feed({ kind: 'resumeRecovery' }).endSurvey(0, 'ab');
+    expect(mirror.inFlight).toEqual(['flush leg 0', 'flush leg 1']);
+  });
+
   test('is not confirmed by a comparison in which it could not be read', () => {
     const mirror = recoverAfterWrite(0).endEqualSurvey(0, [1]);
     expect(mirror.inFlight).toEqual(['flush leg 0', 'flush leg 1']);
