@@ -41,13 +41,31 @@ export function runNext(copier: Copier, waiting: Task[]): void {
 function runJoined(copier: Copier, tasks: readonly CopyTask[]): void {
   const joined = joinJobs(tasks.map(({ job }) => job));
   const done = (outcome: CopyOutcome): void => {
-    const hasFailed = outcome.readError !== null || outcome.writeErrors.some(Boolean);
-    for (const task of tasks) {
-      if (hasFailed) copier.run(task);
-      else task.done(partOf(outcome, task.job.offset - joined.offset, task.job));
+    if (hasFailed(outcome)) {
+      repeatAlone(copier, tasks, outcome);
+      return;
     }
+    for (const task of tasks) task.done(partOf(outcome, task.job.offset - joined.offset, task.job));
   };
   copier.run({ kind: 'copy', job: joined, done });
+}
+
+/** If the failure does not repeat, the last task gets it, so that it is counted for its leg. */
+function repeatAlone(copier: Copier, tasks: readonly CopyTask[], failure: CopyOutcome): void {
+  let left = tasks.length;
+  let hasRepeated = false;
+  for (const task of tasks) {
+    const done = (outcome: CopyOutcome): void => {
+      left -= 1;
+      hasRepeated ||= hasFailed(outcome);
+      task.done(left > 0 || hasRepeated ? outcome : { ...failure, sums: outcome.sums });
+    };
+    copier.run({ ...task, done });
+  }
+}
+
+function hasFailed({ readError, writeErrors }: CopyOutcome): boolean {
+  return readError !== null || writeErrors.some((error) => error !== null);
 }
 
 function joinJobs(jobs: readonly CopyJob[]): CopyJob {

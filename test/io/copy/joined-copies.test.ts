@@ -52,3 +52,11 @@ test.each([{ readError: { code: 'EIO' } }, { writeErrors: [{ code: 'EIO' }] }])(
     expect([...outcomes.values()]).toMatchObject([COPIED, failure, COPIED]);
   },
 );
+
+test('a failure that does not repeat is still reported, once', () => {
+  const failure = { readError: { code: 'EIO' } };
+  const { outcomes } = copy([0, 1], {
+    outcomeOf: ({ length }) => (length > REGION ? failure : {}),
+  });
+  expect([...outcomes.values()]).toMatchObject([COPIED, failure]);
+});
