@@ -38,10 +38,10 @@ import {
   IO_TICK_MS_MAX,
 } from '../core/time-limits.ts';
 import type { ByteCount, ByteOffset, LegIndex } from '../core/units.ts';
+import { byteCount, byteOffset } from '../core/units.ts';
 import type { Backend, Done, IoError, Operation, ZeroOperation } from './backend.ts';
 import type { DiskProgress } from './open/device-properties.ts';
 import { ioError } from './syscalls/io-error.ts';
-import { zeroInPieces } from './zero-in-pieces.ts';
 
 /** The error code of an abandoned operation. */
 export const ABANDONED = 'ETIMEDOUT';
@@ -54,6 +54,8 @@ const ZEROED_BYTES_PER_MS = 2 * 1024;
 const ZEROED_PIECE_BYTES_MIN = 1024 * 1024;
 /** For long time limits: other operations on the leg wait for the piece. */
 const ZEROED_PIECE_BYTES_MAX = 32 * 1024 * 1024;
+/** A hole is punched in up to so many pieces at a time. The last may meet data, and take much longer. */
+const PUNCHED_PIECES_MAX = 32;
 
 /** An operation that was submitted to the backend, and has not ended within that call. */
 interface Pending {
@@ -279,14 +281,30 @@ export class TimedBackend implements Backend {
     else this.#submit(operation, done);
   }
 
-  #zero(operation: ZeroOperation, done: Done): void {
-    const backend = this.#backend;
-    const submit = (part: Operation, ended: Done): void => {
-      if (this.#backend === backend) this.#submit(part, ended);
-      else
-        ended(ioError(REFUSED, `leg ${operation.leg}: the table was replaced while it was zeroed`));
+  /**
+   * Zeroes a range in pieces, each with its own time limit. They end at multiples of their size, so that
+   * no block is cut in two. While holes are punched within a tick, `count` pieces are joined, and twice as
+   * many the next time: `mkfs` discards terabytes that are holes already.
+   */
+  #zero(operation: ZeroOperation, done: Done, count = 1): void {
+    const { leg, offset, length, mayPunch } = operation;
+    const pieceBytes = count * this.#pieceBytes - (offset % this.#pieceBytes);
+    if (length <= pieceBytes) {
+      this.#submit(operation, done);
+      return;
+    }
+    const [backend, began] = [this.#backend, this.#elapsed];
+    const rest = {
+      offset: byteOffset(offset + pieceBytes),
+      length: byteCount(length - pieceBytes),
     };
-    zeroInPieces(submit, operation, this.#pieceBytes, done);
+    this.#submit({ ...operation, length: byteCount(pieceBytes) }, (error) => {
+      const isQuick = mayPunch && this.#elapsed === began;
+      const next = isQuick ? Math.min(2 * count, PUNCHED_PIECES_MAX) : 1;
+      if (error !== null) done(error);
+      else if (this.#backend === backend) this.#zero({ ...operation, ...rest }, done, next);
+      else done(ioError(REFUSED, `leg ${leg}: the table was replaced while it was zeroed`));
+    });
   }
 
   #submit(operation: Operation, done: Done): void {

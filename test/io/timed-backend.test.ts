@@ -296,6 +296,18 @@ describe('a leg that is slow but works', () => {
     expect([results, queue]).toEqual([[null], []]);
   });
 
+  test('punches ever longer pieces while that takes no time, and a short one after a slow one', () => {
+    const { backend, pass, queue, end, done } = createQueue();
+    backend.submit(zero(LEG, 0, 1024 * MIB, { mayPunch: true }), done);
+    const lengths = [0, 0, 0, 0, 0, 0, 500, 0].map((tookMs) => {
+      const { length } = queue[0].operation;
+      if (tookMs > 0) pass(tookMs);
+      end();
+      return length / MIB;
+    });
+    expect(lengths).toEqual([4, 8, 16, 32, 64, 128, 128, 4]);
+  });
+
   test('zeroes no further piece after an error', () => {
     const { backend, queue, end, results, done } = createQueue();
     backend.submit(zero(LEG, 0, 12 * MIB), done);
