@@ -1,9 +1,11 @@
 /** Which legs and logs of an active mirror bypass the page cache, and what still uses them. */
+import { execFileSync, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { constants, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect } from 'vitest';
 import {
+  atEnd,
   attachLoop,
   bytesAt,
   mountInside,
@@ -32,18 +34,33 @@ function areDirect(file: string): boolean[] {
   });
 }
 
-for (const backend of ['uring', 'fs']) {
+/** Loop devices have no FUA, so the attribute of the one below `mountPoint` is covered by a file. */
+function pretendFua(mountPoint: string): void {
+  const device = execFileSync('findmnt', ['-no', 'SOURCE', mountPoint], { encoding: 'utf8' });
+  const attribute = `/sys/block/${path.basename(device.trim())}/queue/fua`;
+  const file = `${mountPoint}.fua`;
+  writeFileSync(file, '1\n');
+  execFileSync('mount', ['--bind', file, attribute]);
+  atEnd(() => spawnSync('umount', ['--lazy', attribute]));
+}
+
+for (const [backend, hasFua] of [
+  ['uring', true],
+  ['fs', true],
+  ['uring', false],
+] as const) {
   testUnless(noFreezing ?? noRing)(
-    `with ${backend}, a log on ext4 is written directly, and can still be grown and read`,
+    `with ${backend}, a log ${hasFua ? 'with FUA bypasses' : 'without FUA uses'} the page cache, and can be grown and read`,
     async () => {
       const directory = scratchDirectory();
       const log = path.join(mountInside(scratchFile(directory, 'ext4', 8 * MIB), 'ext4'), 'log');
+      if (hasFua) pretendFua(path.dirname(log));
       // The last region is short, so growing changes its bit.
       const legs = ['a', 'b'].map((name) => scratchFile(directory, name, MIB + 4096));
       const mirror = new InProcessMirror(directory, legs);
       await mirror.do('create', 'm', ...legs, '--log', log, '--nosync', '--yes');
       await mirror.activate('--io', backend);
-      expect(areDirect(log)).toContain(true);
+      expect(areDirect(log).includes(true)).toBe(hasFua);
       await mirror.do('resize', 'm', '4M', '--grow-legs', '--yes');
       const client = await mirror.connect();
       await client.write(3 * MIB, randomBytes(700));

@@ -82,9 +82,20 @@ export function zeroesByWriting({ kind, id }: DeviceIdentity, traits: FileSystem
   return ['write_zeroes', 'discard'].some((command) => queueLimit(id, command) === '0');
 }
 
-/** The most bytes of one `command`, as sysfs shows them. A partition has the queue of its disk. */
+/** True if the disk, or that below a file, can make one write durable without flushing its cache. */
+export function hasFua({ id }: DeviceIdentity): boolean {
+  const [, number] = /^(?:block|file) (\d+:\d+)/.exec(id) ?? [];
+  return number !== undefined && readQueue(number, 'fua') === '1';
+}
+
+/** The most bytes of one `command`, as sysfs shows them. */
 function queueLimit(id: string, command: string): string | null {
-  const [directory, name] = [`/sys/dev/block/${blockNumberIn(id)}`, `${command}_max_bytes`];
+  return readQueue(blockNumberIn(id), `${command}_max_bytes`);
+}
+
+/** `number`: MAJOR:MINOR. A partition has the queue of its disk. */
+function readQueue(number: string, name: string): string | null {
+  const directory = `/sys/dev/block/${number}`;
   return readSysfs(`${directory}/queue/${name}`) ?? readSysfs(`${directory}/../queue/${name}`);
 }
 

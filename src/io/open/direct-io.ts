@@ -24,6 +24,7 @@ import { BLOCK_BYTES_MAX } from '../../core/units.ts';
 import type { Done, IoError } from '../backend.ts';
 import { directAlignment, setDirect } from '../syscalls/file-calls.ts';
 import type { NativeSlot } from '../syscalls/native-memory.ts';
+import { hasFua } from './device-properties.ts';
 import type { OpenDevice } from './open-device.ts';
 
 /** What direct I/O requires. Plain data, so that it can be sent to other threads. */
@@ -74,8 +75,8 @@ export function enableDirectIo(
  * Source: Linux dio_bio_write_op in block/fops.c, iomap_dio_bio_iter in fs/iomap/direct-io.c.
  */
 export function enableDirectLog(log: OpenDevice, legs: readonly OpenDevice[]): void {
-  // FUSE and network file systems need a flush anyway.
-  const isWanted = log.traits.obeysSync && !legs.includes(log);
+  // Without FUA a flush follows anyway, and a direct write passes through one more thread to start it.
+  const isWanted = log.traits.obeysSync && hasFua(log.identity) && !legs.includes(log);
   setDirect(log.fd, isWanted && accessTo(log, [log.blockBytes]) !== null);
 }
 
