@@ -36,8 +36,9 @@ function areDirect(file: string): boolean[] {
 
 /** Loop devices have no FUA, so the attribute of the one below `mountPoint` is covered by a file. */
 function pretendFua(mountPoint: string): void {
-  const device = execFileSync('findmnt', ['-no', 'SOURCE', mountPoint], { encoding: 'utf8' });
-  const attribute = `/sys/block/${path.basename(device.trim())}/queue/fua`;
+  const mounts = readFileSync('/proc/self/mounts', 'utf8').split('\n');
+  const [device = ''] = mounts.find((line) => line.includes(` ${mountPoint} `))?.split(' ') ?? [];
+  const attribute = `/sys/block/${path.basename(device)}/queue/fua`;
   const file = `${mountPoint}.fua`;
   writeFileSync(file, '1\n');
   execFileSync('mount', ['--bind', file, attribute]);
