@@ -31,8 +31,8 @@ import type { RemoteIo } from './remote/leg-connections.ts';
 /** The I/O options of `activate`. */
 export interface IoOptions {
   readonly backend: 'auto' | IoName;
-  /** Bypass the page cache of the legs (O_DIRECT) where possible. Null: only of block devices. */
-  readonly direct: boolean | null;
+  /** Bypass the page cache of the legs (O_DIRECT) where possible. */
+  readonly direct: boolean;
   /** The time limit for an operation on a leg or the log. */
   readonly timeoutMs: number;
   /** The administrator has chosen that limit, so it also applies to a server that is silent. */
@@ -64,9 +64,9 @@ export function openDataPath(
   calls: RingCalls | null = ringCalls(),
 ): DataPath {
   if (backend === 'fs') return createFsPath('--io fs');
-  const ring = openRingPath(calls, direct === true);
+  const ring = openRingPath(calls, direct);
   if (typeof ring !== 'string') return ring;
-  if (backend === 'auto' && direct !== true) return createFsPath(ring);
+  if (backend === 'auto' && !direct) return createFsPath(ring);
   throw new MirrorError(
     'IO_UNAVAILABLE',
     `io_uring cannot be used: ${ring}`,

@@ -1,19 +1,10 @@
-/** Which legs and logs of an active mirror bypass the page cache, and what still uses them. */
+/** When the log of an active mirror bypasses the page cache, and what still uses it. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { constants, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect } from 'vitest';
-import {
-  atEnd,
-  attachLoop,
-  bytesAt,
-  mountInside,
-  noFreezing,
-  noLoopDevices,
-  scratchFile,
-  testUnless,
-} from '../io/scratch-devices.ts';
+import { atEnd, mountInside, noFreezing, scratchFile, testUnless } from '../io/scratch-devices.ts';
 import { noRing } from '../io/uring/ring-for-test.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { InProcessMirror } from './in-process-mirror.ts';
@@ -71,32 +62,6 @@ for (const [backend, hasFua] of [
       expect(await mirror.status()).toMatchObject({ health: 'ok' });
       await mirror.do('deactivate', 'm', '--yes');
       expect(areDirect(log)).toEqual([]);
-    },
-  );
-}
-
-for (const [setting, isDiskDirect] of [
-  ['direct=', true],
-  ['direct=off', false],
-  ['io=fs', false],
-] as const) {
-  testUnless(noLoopDevices ?? noRing)(
-    `with ${setting} a disk ${isDiskDirect ? 'bypasses' : 'uses'} the page cache, and a file uses it`,
-    async () => {
-      const directory = scratchDirectory();
-      const disk = attachLoop(scratchFile(directory, 'disk', 2 * MIB));
-      const file = scratchFile(directory, 'file', MIB);
-      const mirror = new InProcessMirror(directory, [file, disk]);
-      await mirror.do('create', 'm', file, disk, '--size', '1M', '--nosync', '--yes');
-      await mirror.do('set', 'm', setting);
-      await mirror.activate();
-      const [client, data] = [await mirror.connect(), randomBytes(5000)];
-      await client.write(700, data);
-      client.close();
-      expect(areDirect(disk).includes(true)).toBe(isDiskDirect);
-      expect(areDirect(file)).not.toContain(true);
-      await mirror.do('deactivate', 'm', '--yes');
-      expect(bytesAt(disk, 700, data.length)).toEqual(data);
     },
   );
 }

@@ -240,7 +240,7 @@ describe('a block device', () => {
       const legs = [makeFile(path.join(directory, '0.img'), SIZE, 'zero'), attachLoop(image)];
       const mirror = new ScratchMirror(directory, legs);
       await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--nosync');
-      const client = await activate(mirror, '--no-direct');
+      const client = await activate(mirror);
       await mirror.do('recovery', 'pause', 'm');
       await fillFileSystem(small);
       await client.write(3 * REGION, block(1));

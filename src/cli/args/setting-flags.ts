@@ -26,7 +26,7 @@ export function settingKeysOf(command: NonNullable<Setting['flagOf']>): string[]
 
 /**
  * Declares the flags of settings. A switch gets the flag for the opposite of its default. With
- * `overrides`, one that is off or auto by default also gets `--no-KEY`, which overrides a stored `on`.
+ * `overrides`, one that is off by default also gets `--no-KEY`, which overrides a stored `on`.
  */
 export function settingFlags(keys: readonly string[], overrides = false): FlagTable {
   const flags = keys.flatMap((key): (readonly [string, Flag])[] => {
@@ -47,8 +47,7 @@ export function settingFlags(keys: readonly string[], overrides = false): FlagTa
       ];
     }
     if (value === true) return [[`no-${key}`, { help: `disable ${help}` }]];
-    const offHelp = value === null ? `use ${key}=off` : `ignore the setting ${key}=on`;
-    const off = [`no-${key}`, { help: `${offHelp} this time` }] as const;
+    const off = [`no-${key}`, { help: `ignore the setting ${key}=on this time` }] as const;
     return [[key, { help }], ...(overrides ? [off] : [])];
   });
   return Object.fromEntries(flags);

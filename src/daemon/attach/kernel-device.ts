@@ -183,8 +183,6 @@ async function connect(
     invariant(index !== null, 'the driver did not return the number of the device');
     if (nameOf(`nbd${index}`) !== name) refuseOldDriver(driver, index);
     setResendTime(index, RESEND_MS);
-    // As with md, only the legs have a scheduler. A second one costs time for each request.
-    writeFileSync(`/sys/block/nbd${index}/queue/scheduler`, 'none');
     // The driver had announced the device to udev before it set the name.
     writeFileSync(`/sys/block/nbd${index}/uevent`, 'change');
     return index;

@@ -22,7 +22,7 @@ import { type DiskProgress, diskProgressOf } from '../../io/open/device-properti
 import { enableDirectIo, enableDirectLog } from '../../io/open/direct-io.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { TimedBackend } from '../../io/timed-backend.ts';
-import type { DataPath, IoOptions } from '../../legs/data-path.ts';
+import type { DataPath } from '../../legs/data-path.ts';
 import type { LegConnections } from '../../legs/remote/leg-connections.ts';
 import type { RemoteLegs } from '../../legs/remote/lost-connections.ts';
 import { RemoteBackend, RemoteProgress, traitsOfLegs } from '../../legs/remote/remote-backend.ts';
@@ -65,7 +65,8 @@ export interface TableContext extends EngineHost {
   readonly remoteLegs: RemoteLegs;
   readonly readOnly: boolean;
   readonly copyOptions: CopyOptions;
-  readonly direct: IoOptions['direct'];
+  /** Legs bypass the page cache where they can (`--direct`). */
+  readonly direct: boolean;
 }
 
 export class LiveTable {
@@ -92,13 +93,12 @@ export class LiveTable {
     const ranges = rangesOf(options);
     const { path, faults, timed } = context;
     const cuts = [definition.sizeBytes, definition.regionSizeBytes];
-    const directRanges = ranges.filter(({ device }) => wantsDirectIo(device, context));
-    const accesses = enableDirectIo(directRanges, cuts, log);
+    const accesses = context.direct ? enableDirectIo(ranges, cuts, log) : [];
     if (log !== null) enableDirectLog(log, legs);
     this.ends = new LegEnds(ranges, definition.sizeBytes, (leg) => context.handleLostData(leg));
     const ringLegs = ranges.map((range, leg) => {
       const end = this.ends.ends[leg] ?? null;
-      return { ...range, direct: accesses[directRanges.indexOf(range)] ?? null, end };
+      return { ...range, direct: accesses[leg] ?? null, end };
     });
     const remoteLegs = context.remoteLegs.use(legs);
     const backend = new RemoteBackend(path.openBackend(ringLegs, log), remoteLegs);
@@ -152,11 +152,6 @@ export class LiveTable {
     await this.#copyPool.close();
     this.ends.close();
   }
-}
-
-/** By default disks bypass the page cache, and files use it. The backend `fs` always uses it. */
-function wantsDirectIo({ kind }: OpenDevice, { direct, path }: TableContext): boolean {
-  return direct ?? (kind === 'block' && path.name === 'uring');
 }
 
 /** Copy workers access only local legs, so a task with a remote leg goes through the backend. */

@@ -67,7 +67,7 @@ export type ActivateOptions = Options<
       degraded: 'auto' | 'yes' | 'no';
       /** The leg to copy from, whatever the state file says. */
       source: LegName;
-      /** Bypass the page cache. Default: only for legs that are block devices. */
+      /** Bypass the page cache. */
       direct: boolean;
     }
 >;

@@ -57,9 +57,6 @@ function orWord<Value>(word: string, kind: Kind<Value>): Kind<Value | null> {
   };
 }
 
-/** Null: auto. Its flags are those of a switch. */
-export const onOffOrAuto: Kind<boolean | null> = orWord('auto', onOrOff);
-
 const OFF_WORD = /^\s*(none|off|no|never|false|disabled?|null|0)\s*$/i;
 
 /** For a kind that would otherwise take any word for a name. */

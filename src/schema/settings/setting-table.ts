@@ -18,7 +18,6 @@ import {
   type Kind,
   leaseSeconds,
   mailAddresses,
-  onOffOrAuto,
   onOrOff,
   pathOrNone,
   periodOrOff,
@@ -220,10 +219,10 @@ export const SETTINGS = {
     default: 'auto',
     help: 'I/O backend: uring (io_uring), fs (Node.js), or auto (default): uring if available',
   }),
-  direct: row(onOffOrAuto, {
+  direct: row(onOrOff, {
     ...AT_ACTIVATION,
-    default: null,
-    help: 'bypass the page cache (O_DIRECT) where file system and alignment allow it; by default (auto) only for legs that are block devices',
+    default: false,
+    help: 'bypass the page cache (O_DIRECT) where file system and alignment allow it',
   }),
   compare: row(onOrOff, {
     ...AT_ACTIVATION,

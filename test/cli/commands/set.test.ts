@@ -157,7 +157,7 @@ test('a file of version 1 counts for its own mirror, and `next` once its policie
     hooks: [{ event: 'leg-failed', command: 'echo "$MIRRORCTL_TEXT" | wall' }],
   });
   const committed = readSettings(bench.paths, { ...own, holdOnFailure: true });
-  expect(committed).toMatchObject({ direct: null, compare: true });
+  expect(committed).toMatchObject({ direct: false, compare: true });
 });
 
 test('a rename is refused for a name that is invalid, taken, or has a log', async () => {
