@@ -123,7 +123,7 @@ export class WritePath {
     if (!isSequential && !this.#log.hasFailed) this.#state.kept.noteWrite(first);
     const marksAhead = isSequential && log.isClean(request.last);
     for (const piece of pieces) this.beginPiece(piece);
-    if (marksAhead) this.#markAhead(request.last + 1);
+    if (marksAhead) this.#markAhead(request);
   }
 
   /** Begins a new piece, or one that was delayed. */
@@ -270,11 +270,13 @@ export class WritePath {
    * Marks the next regions of a stream as if they had been written, so that the sweep clears unused
    * marks.
    */
-  #markAhead(first: number): void {
+  #markAhead(request: WriteRequest): void {
     const { regionHash, log, syncMap, geometry } = this.#state;
+    const first = request.last + 1;
+    const zeroedRegions = request.input.kind === 'write' ? 0 : request.last - request.first;
     const wasWritten = (back: number): boolean =>
       back < first && regionHash.stateOf((first - 1 - back) as RegionIndex) === 'dirty';
-    const ahead = regionsMarkedAhead(geometry.regionBytes, wasWritten);
+    const ahead = regionsMarkedAhead(geometry.regionBytes, wasWritten, zeroedRegions);
     const end = Math.min(first + ahead, syncMap.regionCount);
     for (let region = first as RegionIndex; region < end; region = (region + 1) as RegionIndex) {
       if (!log.isClean(region) || regionHash.delaysWrites(region)) return;
@@ -468,20 +470,26 @@ function legsOfOperations(operations: readonly LegWrite[]): LegMask {
 
 const AHEAD_AT_FIRST = { regions: 7, bytes: 16 * 1024 * 1024 };
 const AHEAD_MAX = { regions: 256, bytes: 128 * 1024 * 1024 };
+/** One discard can be longer than `AHEAD_MAX`. Clients wait while the engine marks these regions. */
+const DISCARDS_AHEAD_MAX = { requests: 16, regions: 8192 };
 
 /**
  * The number of regions after a sequential write that are marked with it, because each write of the
  * log flushes a disk. A fast stream gets as many as it has written since the sweep, so a crash copies
  * at most twice as much for it. `wasWritten(1)` is about the region before that of the write.
+ * `zeroedRegions`: the length of the write if it is a discard or has zeroes, else 0.
  */
 export function regionsMarkedAhead(
   regionBytes: number,
   wasWritten: (back: number) => boolean,
+  zeroedRegions = 0,
 ): number {
   const within = ({ regions, bytes }: typeof AHEAD_MAX): number =>
     Math.min(regions, Math.floor(bytes / regionBytes));
+  const { requests, regions } = DISCARDS_AHEAD_MAX;
+  const most = Math.max(within(AHEAD_MAX), Math.min(requests * zeroedRegions, regions));
   let written = 0;
-  while (written < within(AHEAD_MAX) && wasWritten(written + 1)) written += 1;
+  while (written < most && wasWritten(written + 1)) written += 1;
   return Math.max(written, within(AHEAD_AT_FIRST));
 }
 

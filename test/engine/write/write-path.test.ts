@@ -342,3 +342,8 @@ test.each([
   const sizes = [4096, 2 * MIB, 4 * MIB, 16 * MIB, 64 * MIB];
   expect(sizes.map((bytes) => regionsMarkedAhead(bytes, wasWritten))).toEqual(expected);
 });
+
+test('a stream of long discards is marked up to sixteen of them ahead', () => {
+  const aheadOf = (zeroedRegions) => regionsMarkedAhead(2 * MIB, () => true, zeroedRegions);
+  expect([0, 1, 100, 1000].map(aheadOf)).toEqual([64, 64, 1600, 8192]);
+});
