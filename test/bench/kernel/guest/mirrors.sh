@@ -144,6 +144,7 @@ mirrorctl_restart() { run_build activate m --detach; }
 mirrorctl_wait_in_sync() { run_build wait m --until in-sync; }
 mirrorctl_stop() {
   run_build detach m
-  run_build deactivate m --yes
+  # This fails if `attach` has activated the mirror, because `detach` has then deactivated it.
+  "/builds/${MIRROR%%+*}/bin/mirrorctl" deactivate m --yes >/dev/null 2>&1
   until umount /state 2>/dev/null; do sleep 0.2; done
 }
