@@ -12,6 +12,7 @@ import { paste } from './overlays/overlay-keys.ts';
 import { layOutOverlay } from './overlays/overlay-layout.ts';
 import { MirrorList } from './overview/mirror-list.tsx';
 import { BackupsPanel } from './panels/backups-panel.tsx';
+import { CaptionRows } from './panels/caption.tsx';
 import { EventsPanel, formatFilter } from './panels/events-panel.tsx';
 import { Alert, Header } from './panels/header.tsx';
 import { INACTIVE_PANELS } from './panels/inactive-panels.tsx';
@@ -77,6 +78,7 @@ export function App({ dashboard, ink }: AppProps) {
     <Box flexDirection="column" width={columns} height={rows} overflow="hidden">
       {overview === null ? (
         <>
+          <CaptionRows dashboard={dashboard} />
           <Header dashboard={dashboard} />
           <Alert dashboard={dashboard} />
         </>

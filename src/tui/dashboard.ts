@@ -63,6 +63,12 @@ export interface OpenDashboard {
   stop(): void;
 }
 
+/** What a demonstration says above the header. */
+export interface Caption {
+  readonly title: string;
+  readonly text: string;
+}
+
 export class Dashboard {
   watch: MirrorWatch;
   readonly map: MapView;
@@ -84,6 +90,7 @@ export class Dashboard {
   readonly jobs = new Set<OverlayOf<'job'>>();
   /** Null: one mirror fills the screen. */
   overview: Overview | null = null;
+  caption: Caption | null = null;
   eventFilter = '';
   isMouseOn = true;
   panelMode: PanelMode = 'all';
@@ -205,6 +212,11 @@ export class Dashboard {
     this.changed();
   }
 
+  showCaption(caption: Caption): void {
+    this.caption = caption;
+    this.changed();
+  }
+
   /** Opens a dialog, menu or prompt; null closes the open one. */
   showOverlay(overlay: Overlay | null): void {
     if (this.overlay?.kind === 'form') this.overlay.form.close();
@@ -227,6 +239,7 @@ export class Dashboard {
       regionCount: status?.regionCount ?? columns * rows,
       isCalm: status === null || (isMapPlain(status) && this.map.content !== 'machines'),
       usesGlyphs: depth === 0 || ascii,
+      hasCaption: this.caption !== null,
       ...(status !== null &&
         this.showsMachines && { enlargedRows: findMachines(status).length + MACHINES_EXTRA_ROWS }),
     };

@@ -13,6 +13,7 @@
  *            strip         events and backups, in the rows that the map does not need
  *   last     keys
  *
+ * The caption of a demonstration comes before the header.
  * In the overview, the list of mirrors follows the header, and only a tall terminal has the map.
  */
 import { neededRows } from './map/map-layout.ts';
@@ -55,6 +56,7 @@ export interface MapNeeds {
   /** The mirror is healthy, so the map has little to show. */
   readonly isCalm: boolean;
   readonly usesGlyphs: boolean;
+  readonly hasCaption?: boolean;
   /** Set if the enlarged panel needs only so many rows. */
   readonly enlargedRows?: number;
 }
@@ -73,7 +75,8 @@ export function layOutScreen(
   needs: MapNeeds,
 ): ScreenLayout {
   const isTooSmall = columns < COLUMNS_MIN || rows < ROWS_MIN;
-  const body = Math.max(0, rows - HEAD_ROWS - KEY_ROWS);
+  const headRows = HEAD_ROWS + (needs.hasCaption ? captionHeight(columns) : 0);
+  const body = Math.max(0, rows - headRows - KEY_ROWS);
   const { panelRows, panelColumns } = gridFor(mode, columns, rows);
   const panelHeight = Math.min(panelHeightFor(mode, rows, body), needs.enlargedRows ?? rows);
   const free = isTooSmall ? 0 : body - panelRows * panelHeight;
@@ -85,12 +88,20 @@ export function layOutScreen(
     columns,
     rows,
     isTooSmall,
-    map: { x: 0, y: HEAD_ROWS, width: isTooSmall ? 0 : columns, height },
+    map: { x: 0, y: headRows, width: isTooSmall ? 0 : columns, height },
     panelColumns,
     panelRows,
     panelHeight: hasStrip ? panelHeight : panelHeight + free - height,
     stripHeight: hasStrip ? free - height : 0,
   };
+}
+
+/** The text of a caption fits into one row of so many columns. */
+const CAPTION_COLUMNS = 80;
+
+/** With its title. */
+export function captionHeight(columns: number): number {
+  return columns >= CAPTION_COLUMNS ? 2 : 3;
 }
 
 function gridFor(

@@ -62,6 +62,39 @@ if (!IS_SAMPLE) {
   });
 }
 
+const NEXT = /mirrorctl create m0 a\.img b\.img --size 1G[\s\S]*docs\/guide\.md/;
+
+async function openStory(): Promise<{ screen: PtyScreen; scratch: string }> {
+  const screen = new PtyScreen(MIRRORCTL, ['demo'], { env: { NO_COLOR: '1' } });
+  onTestFinished(() => screen.kill('SIGTERM'));
+  await screen.until(/Step 1 of 4/, /quit/);
+  const [, scratch = ''] = /temporary files in (\S+)/.exec(screen.output) ?? [];
+  expect([screen.isAlternate, existsSync(scratch)]).toEqual([true, true]);
+  return { screen, scratch };
+}
+
+test('on a terminal, demo opens the dashboard, and q ends it with what to try next', async () => {
+  const { screen, scratch } = await openStory();
+  screen.send('q');
+  expect(await screen.exited).toMatchObject({ exitCode: 0 });
+  expect(await screen.text()).toMatch(NEXT);
+  expect([screen.isAlternate, existsSync(scratch)]).toEqual([false, false]);
+});
+
+// It takes most of a minute.
+if (!IS_SAMPLE) {
+  test('on a terminal, demo tells all its steps, and ends by itself with a summary', async () => {
+    const { screen, scratch } = await openStory();
+    expect(await screen.exited).toMatchObject({ exitCode: 0 });
+    const steps = new Set(screen.output.match(/(?<=Step )\d(?= of 4)/g));
+    expect([...steps]).toEqual(['1', '2', '3', '4']);
+    const text = await screen.text();
+    expect(text).toMatch(/read back all [\d,]+ blocks that it wrote\.\nThe two copies are equal/);
+    expect(text).toMatch(NEXT);
+    expect(existsSync(scratch)).toBe(false);
+  });
+}
+
 /** Resolves when the dashboard is shown. */
 async function openDemo(): Promise<{ screen: PtyScreen; scratch: string }> {
   const screen = new PtyScreen(MIRRORCTL, ['demo', '--tui'], {

@@ -13,7 +13,7 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import path from 'node:path';
-import { attempt, EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
+import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { nodeArguments } from '../../daemon/process/background-process.ts';
 import { pollUntil } from '../../io/timers.ts';
 import { Mirror } from '../../mirror/mirror.ts';
@@ -23,9 +23,9 @@ import { filePath } from '../../state-dir/paths.ts';
 import { daemonSource } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { CommandEntry } from '../command.ts';
-import { type Environment, hasScreenReader, requireTerminal } from '../environment.ts';
+import type { Environment } from '../environment.ts';
 import { main } from '../main.ts';
-import { DemoScreen } from './demo-screen.ts';
+import { canWatch, DemoScreen, withCast } from './demo-screen.ts';
 import {
   fillLeg,
   firstDifference,
@@ -132,7 +132,11 @@ export class ClusterDemo {
     };
     const paths = this.#pathsOf('host2');
     const source = daemonSource(new Mirror(paths, NAME, this.#environment));
-    await this.#screen.open(this.#flags, source, cast, { ...paths, table: this.#table });
+    await this.#screen.open(this.#flags, withCast(source, cast), {
+      ...paths,
+      table: this.#table,
+      onOpen: (dashboard) => dashboard.showMachines(true),
+    });
     this.#say('host2 claims and copies regions, and goes around the marks of host1');
     const share = ({ inSyncRegions, regionCount }: MirrorStatus) =>
       (inSyncRegions ?? 0) / regionCount;
@@ -296,11 +300,6 @@ export class ClusterDemo {
   #nbd(host: Host) {
     return { path: filePath(this.#pathsOf(host), NAME, 'nbdSocket') };
   }
-}
-
-function canWatch(environment: Environment): boolean {
-  const isDrawn = attempt(() => requireTerminal(environment, 'mirrorctl demo')).ok;
-  return isDrawn && !hasScreenReader(environment);
 }
 
 async function findPorts(count: number): Promise<number[]> {

@@ -1,16 +1,17 @@
 /**
- * The dashboard of `demo --cluster`. While it is open, it shows what the demo says, and the output of
- * the commands waits. All processes have the host name of this machine, so they are shown with the
- * names of the machines that they play.
+ * The dashboard of a demo that runs by itself. While it is open, it shows what the demo says, and
+ * the output of the commands waits.
  */
 
 import { hostname } from 'node:os';
+import { attempt } from '../../core/errors.ts';
 import type { ControlAnswer } from '../../daemon/control/protocol/messages.ts';
-import type { Dashboard } from '../../tui/dashboard.ts';
+import type { Caption, Dashboard } from '../../tui/dashboard.ts';
+import { COLUMNS_MIN, ROWS_MIN } from '../../tui/screen-layout.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import { type DashboardOptions, openDashboard } from '../dashboard/open-dashboard.ts';
-import type { Environment } from '../environment.ts';
+import { type Environment, hasScreenReader, requireTerminal } from '../environment.ts';
 
 /** The next one comes earlier. */
 const CAPTION_SECONDS = 60;
@@ -46,17 +47,17 @@ export class DemoScreen {
     return this.#waiting !== null;
   }
 
-  /** Resolves when it is shown. The user may close it, and the demo continues with lines. */
-  async open(flags: Flags, source: Source, cast: Cast, options: DashboardOptions): Promise<void> {
+  /** Resolves when it is shown. The user may close it. */
+  async open(flags: Flags, source: Source, options: DashboardOptions): Promise<void> {
     const opened = Promise.withResolvers<void>();
     const onOpen = (dashboard: Dashboard): void => {
       this.#dashboard = dashboard;
-      dashboard.showMachines(true);
+      options.onOpen?.(dashboard);
       opened.resolve();
     };
     const own = { ...options, readOnly: true, closeSignal: this.#close.signal, onOpen };
     this.#waiting = [];
-    this.#closed = openDashboard(this.#terminal, flags, withCast(source, cast), own).finally(() => {
+    this.#closed = openDashboard(this.#terminal, flags, source, own).finally(() => {
       for (const print of this.#waiting ?? []) print();
       this.#waiting = null;
     });
@@ -67,6 +68,10 @@ export class DemoScreen {
     if (this.isOpen) this.#dashboard?.showMessage(text, false, CAPTION_SECONDS);
   }
 
+  showCaption(caption: Caption): void {
+    if (this.isOpen) this.#dashboard?.showCaption(caption);
+  }
+
   /** Throws the error that has ended the dashboard. */
   async close(): Promise<void> {
     this.#close.abort();
@@ -74,7 +79,18 @@ export class DemoScreen {
   }
 }
 
-function withCast(source: Source, cast: Cast): Source {
+/** Whether the dashboard can be drawn on the terminal. */
+export function canWatch(environment: Environment): boolean {
+  const isDrawn = attempt(() => requireTerminal(environment, 'mirrorctl demo')).ok;
+  const fits = environment.columns() >= COLUMNS_MIN && environment.rows() >= ROWS_MIN;
+  return isDrawn && fits && !hasScreenReader(environment);
+}
+
+/**
+ * All processes of `demo --cluster` have the host name of this machine, so they are shown with the
+ * names of the machines that they play.
+ */
+export function withCast(source: Source, cast: Cast): Source {
   return {
     ...source,
     open() {

@@ -1,6 +1,6 @@
 /**
  * `mirrorctl demo`: shows the life of a mirror on temporary files, with the commands that a user
- * would type.
+ * would type. On a terminal, demo-story.ts takes its place.
  *
  *   two legs that differ ─▶ create ─▶ activate --detach ─▶ writes over NBD during recovery
  *     ─▶ wait ─▶ damage both legs ─▶ a read and a check heal them ─▶ backup ─▶ kill -9 ─▶ increment
@@ -16,29 +16,27 @@
  * code is 1 if the legs differ or a write cannot be read back.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
+import { EXIT, type ExitCode } from '../../core/errors.ts';
 import { invariant } from '../../core/invariant.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { byteCount } from '../../core/units.ts';
-import { askDaemon } from '../../daemon/control/client.ts';
 import { pollUntil } from '../../io/timers.ts';
 import { isEngineMissing } from '../../mirror/daemon-connection.ts';
-import { Mirror } from '../../mirror/mirror.ts';
 import type { AllowedCheck } from '../../mirror/mirror-access.ts';
-import type { NbdAddress } from '../../schema/nbd-uri.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
-import { filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { daemonSource } from '../args/find-mirror.ts';
 import { type Flags, refuseTogether } from '../args/parse-arguments.ts';
 import type { Command, CommandEntry } from '../command.ts';
 import { openDashboard } from '../dashboard/open-dashboard.ts';
 import { type Environment, requireTerminal } from '../environment.ts';
-import { main } from '../main.ts';
 import { PROGRESS_FLAG, Progress, recoveryJob, showRecovery } from '../output/progress.ts';
 import { ClusterDemo } from './demo-cluster.ts';
+import { DemoMirror, NAME, POLL_EVERY_MS } from './demo-mirror.ts';
+import { canWatch } from './demo-screen.ts';
+import { DemoStory } from './demo-story.ts';
 import {
   BLOCK_BYTES,
   fillLeg,
@@ -46,22 +44,18 @@ import {
   flipBits,
   isDisconnected,
   Workload,
-  withShortPaths,
 } from './demo-workload.ts';
 
-const NAME = 'demo';
 const MIB = 1024 * 1024;
 const LEG_BYTES = 256 * MIB;
 /** Limits recovery, so that it can be watched. */
 const RECOVERY_RATE = '48M';
 const DASHBOARD_RECOVERY_RATE = '20M';
 const DASHBOARD_CHECK_RATE = { bytesPerSecond: 64 * MIB };
-const POLL_EVERY_MS = 200;
 /** With the dashboard, the pause between two batches of writes. */
 const BATCH_PAUSE_MS = 20;
 /** How long the mirror is healthy before a leg is damaged, and before one fails. */
 const HEALTHY_MS = 4_000;
-const STOP_MS = 60_000;
 /** After a slow flush, the next sweep of the log is up to a minute later. */
 const SWEEP_MS_MAX = 90_000;
 const FAILING_LEG = 1;
@@ -83,15 +77,16 @@ export const command: Command = {
   changes: false,
   dashboard: { needsTerminal: true },
   examples: [
-    { words: 'mirrorctl demo', does: 'create, activate, write, recover and heal a mirror' },
+    { words: 'mirrorctl demo', does: 'watch a mirror survive a crash and a dead disk' },
     {
       words: 'mirrorctl demo --cluster',
       does: 'run three etcd members, two leg servers and two machines here, and kill some',
     },
-    { words: 'mirrorctl demo --tui', does: 'do the same in the dashboard, with a leg that fails' },
+    { words: 'mirrorctl demo --tui', does: 'try the keys of the dashboard, with a leg that fails' },
   ],
   notes: [
-    'Creates two legs of 256 MiB that differ, mirrors them, writes to the mirror over NBD during recovery, flips bits in the legs, lets checksums heal them, makes a backup before and after a kill -9, compares the legs and deletes all files. This takes about fifteen seconds.',
+    'On a terminal, the dashboard shows a resync while a client writes, a crash, a dead disk and its replacement, each with a caption. This takes less than a minute; q ends it earlier.',
+    'In a pipe or a small terminal, it prints each command with its output. It creates two legs of 256 MiB that differ, mirrors them, writes to the mirror over NBD during recovery, flips bits in the legs, lets checksums heal them, makes a backup before and after a kill -9, compares the legs and deletes all files. This takes about fifteen seconds.',
     'With --cluster on a terminal, the dashboard shows how the recovery of one machine goes around the writes of the other.',
     'With --tui it runs until you close the dashboard. Some seconds after recovery a leg is damaged and healed. Then a leg goes offline, and the dashboard shows how to bring it back online.',
   ],
@@ -100,9 +95,7 @@ export const command: Command = {
     refuseTogether(flags, 'tui', 'cluster');
     if (flags.has('tui')) requireTerminal(environment, 'mirrorctl demo');
     const directory = mkdtempSync(path.join(tmpdir(), 'mirrorctl-demo-'));
-    const demo = flags.has('cluster')
-      ? new ClusterDemo(environment, directory, flags, table)
-      : new Demo(environment, directory, flags, table);
+    const demo = new (kindOfDemo(environment, flags))(environment, directory, flags, table);
     try {
       return await demo.run();
     } finally {
@@ -111,15 +104,19 @@ export const command: Command = {
   },
 };
 
+function kindOfDemo(
+  environment: Environment,
+  flags: Flags,
+): typeof ClusterDemo | typeof DemoStory | typeof Demo {
+  if (flags.has('cluster')) return ClusterDemo;
+  return canWatch(environment) && !flags.has('tui') ? DemoStory : Demo;
+}
+
 class Demo {
   readonly #environment: Environment;
-  readonly #directory: string;
   readonly #flags: Flags;
-  readonly #paths: StatePaths;
-  readonly #mirror: Mirror;
-  readonly #table: readonly CommandEntry[];
+  readonly #demo: DemoMirror;
   readonly #legs: readonly [string, string];
-  #mayBeActive = false;
 
   constructor(
     environment: Environment,
@@ -127,24 +124,22 @@ class Demo {
     flags: Flags,
     table: readonly CommandEntry[],
   ) {
-    const stateDir = path.join(directory, 'state');
     this.#environment = environment;
-    this.#directory = directory;
     this.#flags = flags;
-    this.#table = table;
-    this.#paths = { stateDir, runtimeDir: path.join(stateDir, 'run') };
-    this.#mirror = new Mirror(this.#paths, NAME, environment);
-    this.#legs = [path.join(directory, 'a.img'), path.join(directory, 'b.img')];
+    this.#demo = new DemoMirror(environment, directory, table);
+    this.#legs = [this.#demo.fileOf('a.img'), this.#demo.fileOf('b.img')];
   }
 
   async run(): Promise<ExitCode> {
     const [legA, legB] = this.#legs;
     const withDashboard = this.#flags.has('tui');
     const interruption = this.#environment.interruption();
-    this.#say(`creating two legs of ${formatBytes(LEG_BYTES)} that differ in ${this.#directory}`);
+    this.#say(
+      `creating two legs of ${formatBytes(LEG_BYTES)} that differ in ${this.#demo.directory}`,
+    );
     fillLeg(legA, LEG_BYTES, 1);
     fillLeg(legB, LEG_BYTES, 2);
-    await this.#command(
+    await this.#demo.command(
       'create',
       NAME,
       legA,
@@ -154,74 +149,42 @@ class Demo {
       'primary',
       '--yes',
     );
-    await this.#activate();
+    await this.#demo.activate();
     const rate = withDashboard ? DASHBOARD_RECOVERY_RATE : RECOVERY_RATE;
-    await this.#command('recovery', 'throttle', NAME, rate);
+    await this.#demo.command('recovery', 'throttle', NAME, rate);
     let workload = withDashboard
       ? await this.#runDashboard()
       : await this.#writeDuringRecovery(interruption);
     interruption.throwIfAborted();
-    await this.#command('recovery', 'throttle', NAME, '100');
-    await this.#command('wait', NAME, '--until', 'in-sync');
+    await this.#demo.command('recovery', 'throttle', NAME, '100');
+    await this.#demo.command('wait', NAME, '--until', 'in-sync');
     const isReadRight = await this.#damageAndHeal(workload);
     if (!withDashboard) workload = await this.#backUpAcrossKill(workload);
     const readBack = await workload.readBack();
     workload.close();
-    await this.#command('deactivate', NAME);
-    this.#mayBeActive = false;
+    await this.#demo.deactivate();
     const difference = firstDifference(legA, legB, LEG_BYTES);
-    await this.#command('log', 'dump', path.join(this.#paths.stateDir, `${NAME}.log`));
+    await this.#demo.command('log', 'dump', path.join(this.#demo.paths.stateDir, `${NAME}.log`));
     const code = this.#conclude(workload, readBack, difference);
     return isReadRight ? code : EXIT.findings;
   }
 
-  /** Stops the daemon and deletes all files, also after a failure. */
   async cleanUp(): Promise<void> {
-    if (this.#mayBeActive) {
-      await askDaemon(
-        filePath(this.#paths, NAME, 'controlSocket'),
-        { ask: 'deactivate', confirmed: true },
-        STOP_MS,
-      ).catch(() => {
-        // The mirror was not activated, or is already inactive.
-      });
-    }
-    rmSync(this.#directory, { recursive: true, force: true });
+    await this.#demo.cleanUp();
   }
 
   #say(text: string): void {
     this.#environment.print(`# ${text}\n`);
   }
 
-  async #activate(): Promise<void> {
-    this.#mayBeActive = true;
-    await this.#command('activate', NAME, '--detach');
-  }
-
-  /** Prints a command line and runs it. */
-  async #command(...words: string[]): Promise<void> {
-    const environment = withShortPaths(this.#environment, this.#directory);
-    environment.print(`$ mirrorctl ${words.join(' ')}
-`);
-    const code = await main(
-      [...words, '--state-dir', this.#paths.stateDir],
-      environment,
-      this.#table,
-    );
-    // A check reports the damage that it has healed.
-    if (code !== EXIT.ok && !(words[0] === 'check' && code === EXIT.findings)) {
-      throw new MirrorError('CANNOT_CREATE', `demo: ${words[0]} failed with exit code ${code}`);
-    }
-  }
-
   async #writeDuringRecovery(interruption: AbortSignal): Promise<Workload> {
     this.#say(`writing random blocks of ${formatBytes(BLOCK_BYTES)} over NBD during recovery`);
     const progress = new Progress(this.#environment, this.#flags, recoveryJob(NAME));
-    const workload = await Workload.connect(this.#nbd, NAME, 'random');
+    const workload = await Workload.connect(this.#demo.nbd, NAME, 'random');
     for (let recovering = true; recovering && !interruption.aborted; ) {
       const pollAt = this.#environment.now().getTime() + POLL_EVERY_MS;
       while (this.#environment.now().getTime() < pollAt) await workload.writeBatch();
-      const status = await this.#status();
+      const status = await this.#demo.status();
       showRecovery(progress, status);
       recovering = status.recovery.active;
     }
@@ -231,15 +194,12 @@ class Demo {
   }
 
   async #backUpAcrossKill(workload: Workload): Promise<Workload> {
-    const [backups, image] = [
-      path.join(this.#directory, 'backups'),
-      path.join(this.#directory, 'restored.img'),
-    ];
+    const [backups, image] = [this.#demo.fileOf('backups'), this.#demo.fileOf('restored.img')];
     // After a crash all marked regions count as changed, and the random writes have marked every one.
     // On a slow disk they would stay marked for a minute.
-    await this.#command('set', NAME, 'backups=on', 'keep-marked=0');
-    await this.#command('backup', 'create', NAME, backups);
-    await pollUntil(() => this.#status(), {
+    await this.#demo.command('set', NAME, 'backups=on', 'keep-marked=0');
+    await this.#demo.command('backup', 'create', NAME, backups);
+    await pollUntil(() => this.#demo.status(), {
       until: ({ dirtyRegions, keptRegions }) => !dirtyRegions && !keptRegions,
       everyMs: POLL_EVERY_MS,
       pausesMsMax: SWEEP_MS_MAX,
@@ -249,12 +209,11 @@ class Demo {
     await workload.writeBatch();
     await workload.flush();
     workload.close();
-    process.kill((await this.#status()).pid as number, 'SIGKILL');
-    while (this.#mirror.isActiveHere()) await this.#environment.sleep(POLL_EVERY_MS);
-    await this.#activate();
-    await this.#command('wait', NAME, '--until', 'in-sync');
-    await this.#command('backup', 'create', NAME, backups);
-    await this.#command('backup', 'restore', backups, image);
+    await this.#demo.kill();
+    await this.#demo.activate();
+    await this.#demo.command('wait', NAME, '--until', 'in-sync');
+    await this.#demo.command('backup', 'create', NAME, backups);
+    await this.#demo.command('backup', 'restore', backups, image);
     invariant(
       firstDifference(this.#legs[0], image, LEG_BYTES) === null,
       'the backup equals the mirror',
@@ -262,16 +221,16 @@ class Demo {
     this.#say(
       'despite the crash, the second backup has read only the marked regions, and equals the mirror',
     );
-    return await workload.reconnect(this.#nbd, NAME);
+    return await workload.reconnect(this.#demo.nbd, NAME);
   }
 
   /** Returns false if the client has read wrong data. */
   async #damageAndHeal(workload: Workload): Promise<boolean> {
     const [legA, legB] = this.#legs;
-    const status = await this.#status();
+    const status = await this.#demo.status();
     // A check of the dashboard ends first: it may have passed the blocks that are damaged next.
     if (status.check?.state === 'running' || status.check?.state === 'paused') {
-      await this.#command('check', NAME);
+      await this.#demo.command('check', NAME);
     }
     if (!this.#canHeal(status)) {
       this.#say('no leg is damaged, because the legs or their checksums were changed');
@@ -284,8 +243,8 @@ class Demo {
     this.#say(`a client reads them over NBD, and gets ${isRight ? 'the right' : 'WRONG'} data`);
     this.#say(`flipping a bit in ${CHECKED_DAMAGE.length} blocks of b.img that no client reads`);
     flipBits(legB, CHECKED_DAMAGE);
-    await this.#command('check', NAME);
-    const { checksums } = await this.#status();
+    await this.#demo.command('check', NAME);
+    const { checksums } = await this.#demo.status();
     this.#say(
       `${checksums?.healedBlocks} blocks were healed, because their checksums told which leg is right`,
     );
@@ -305,14 +264,17 @@ class Demo {
   /** Returns when the dashboard is closed and all legs are online again. */
   async #runDashboard(): Promise<Workload> {
     const closed = new AbortController();
-    const workload = await Workload.connect(this.#nbd, NAME, 'moving');
+    const workload = await Workload.connect(this.#demo.nbd, NAME, 'moving');
     const background = Promise.all([
       this.#writeUntil(closed.signal, workload),
       this.#causeFaults(closed.signal),
     ]);
-    const source = daemonSource(this.#mirror);
-    const { stateDir } = this.#paths;
-    await openDashboard(this.#environment, this.#flags, source, { stateDir, table: this.#table });
+    const source = daemonSource(this.#demo.mirror);
+    const { stateDir } = this.#demo.paths;
+    await openDashboard(this.#environment, this.#flags, source, {
+      stateDir,
+      table: this.#demo.table,
+    });
     closed.abort();
     await background;
     return await this.#bringLegOnline(workload);
@@ -346,7 +308,7 @@ class Demo {
       const now = this.#environment.now().getTime();
       if (closed.aborted || this.#environment.interruption().aborted) return false;
       if (now - healthySince >= HEALTHY_MS) return true;
-      const { activity, check, inSyncRegions, regionCount } = await this.#status();
+      const { activity, check, inSyncRegions, regionCount } = await this.#demo.status();
       const isIdle = activity === 'idle' && check?.state !== 'paused';
       healthySince =
         isIdle && inSyncRegions === regionCount ? Math.min(healthySince, now) : Infinity;
@@ -356,7 +318,7 @@ class Demo {
 
   /** Damages a leg and starts a check. Prints nothing, because the dashboard is open. */
   async #damageAndCheck(): Promise<void> {
-    const status = await this.#status();
+    const status = await this.#demo.status();
     if (!this.#canHeal(status)) return;
     flipBits(this.#legs[0], WATCHED_DAMAGE);
     const request: AllowedCheck = {
@@ -368,41 +330,33 @@ class Demo {
       throttle: DASHBOARD_CHECK_RATE,
       anew: false,
     };
-    await (await this.#mirror.check()).start(request);
+    await (await this.#demo.mirror.check()).start(request);
   }
 
   /** Takes a leg offline as `leg fail` does, but prints nothing, because the dashboard is open. */
   async #failLeg(): Promise<void> {
-    const { path = '' } = (await this.#status()).legs[FAILING_LEG] ?? {};
+    const { path = '' } = (await this.#demo.status()).legs[FAILING_LEG] ?? {};
     const leg = { path, offsetBytes: byteCount(0) };
     const at = this.#environment.now().toISOString();
     const change = { change: 'failLeg', leg, at, uuid: null } as const;
     const request = { ask: 'change', change, growLegs: false, dryRun: false } as const;
-    await this.#mirror.ask(request, 'plan');
+    await this.#demo.mirror.ask(request, 'plan');
   }
 
   /** Activates the mirror again if the user has deactivated it. */
   async #bringLegOnline(workload: Workload): Promise<Workload> {
     try {
-      const { legs } = await this.#status();
+      const { legs } = await this.#demo.status();
       if (legs[FAILING_LEG]?.state !== 'alive') {
-        await this.#command('leg', 'clear', NAME, String(FAILING_LEG));
+        await this.#demo.command('leg', 'clear', NAME, String(FAILING_LEG));
       }
       return workload;
     } catch (error) {
       if (!isEngineMissing(error)) throw error;
       workload.close();
-      await this.#activate();
-      return await this.#bringLegOnline(await workload.reconnect(this.#nbd, NAME));
+      await this.#demo.activate();
+      return await this.#bringLegOnline(await workload.reconnect(this.#demo.nbd, NAME));
     }
-  }
-
-  get #nbd(): NbdAddress {
-    return { path: filePath(this.#paths, NAME, 'nbdSocket') };
-  }
-
-  async #status(): Promise<MirrorStatus> {
-    return await this.#mirror.activeStatus();
   }
 
   #conclude({ count, blockCount }: Workload, readBack: number, difference: number | null) {
