@@ -113,7 +113,10 @@ function readClock([, hour, minute = '0', second = '0', fraction = '0', half]: s
   return ms > DAY_MS || (half && Number(hour) > 12) ? refuse('a day has no such hour') : ms;
 }
 
-const startOfDay = (wallMs: number): number => Date.parse(`${formatDay(wallMs)}T00:00`);
+function startOfDay(wallMs: number): number {
+  const ms = Date.parse(`${formatDay(wallMs)}T00:00`);
+  return ms + zoneErrorMsAt(ms);
+}
 
 /** Returns the midnight of that day in UTC. */
 function readDay(text: string, now: Date): number {
@@ -165,17 +168,41 @@ function placeInZone(wallMs: number, zone: string | undefined): number {
   if (zone !== undefined) {
     const ms = local.find((one) => zoneNameAt(one) === zone);
     const cause = `${zone.toUpperCase()} is not the local zone at that time, and may name several`;
-    return ms ?? wallMs - (ZONE_HOURS[zone] ?? refuse(cause)) * 3_600_000;
+    if (ms !== undefined) return ms + zoneErrorMsAt(ms);
+    return wallMs - (ZONE_HOURS[zone] ?? refuse(cause)) * 3_600_000;
   }
+  local.forEach(refuseDisputedZone);
   if (local.length < 2) return local[0] ?? refuse('the clocks were set forward over that time');
   const both = local.map((ms) => new Date(ms).toISOString()).join(' or ');
   return refuse(`the clocks were set back, so it could mean ${both}`);
 }
 
+/** A clock may be copied from `date`, or from the output of mirrorctl. */
+function refuseDisputedZone(ms: number): void {
+  if (zoneErrorMsAt(ms) === 0) return;
+  const cause = 'Node.js and the system have different rules for the local zone';
+  refuse(`${cause}; if the time is that of the system, add ${askDate(ms, '%:z')}`);
+}
+
 /** Intl knows most of these names only in the locale of their country. */
 function zoneNameAt(ms: number): string | undefined {
-  const words = ['-d', `@${Math.floor(ms / 1000)}`, '+%Z'];
-  return spawnSync('date', words, { encoding: 'utf8' }).stdout?.trim().toLowerCase();
+  return askDate(ms, '%Z')?.toLowerCase();
+}
+
+/**
+ * By how much the local clock of Node.js is ahead of that of the system. Node.js has its own zone rules,
+ * which no update of tzdata changes. 0 also if `date` does not tell.
+ */
+function zoneErrorMsAt(ms: number): number {
+  const [, sign, hours, minutes] = /^([+-])(\d\d):(\d\d)$/.exec(askDate(ms, '%:z') ?? '') ?? [];
+  if (sign === undefined) return 0;
+  const systemMinutes = (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes));
+  return Math.trunc(-new Date(ms).getTimezoneOffset() - systemMinutes) * 60_000;
+}
+
+function askDate(ms: number, format: string): string | undefined {
+  const words = ['-d', `@${Math.floor(ms / 1000)}`, `+${format}`];
+  return spawnSync('date', words, { encoding: 'utf8' }).stdout?.trim();
 }
 
 const offsetMsAt = (date: Date): number => -date.getTimezoneOffset() * 60_000;

@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { formatLocalTime, parseMoment } from '../../src/io/local-time.ts';
 import { checkSetting } from '../../src/schema/settings/setting-rules.ts';
+import { scratchDirectory } from '../scratch-directory.ts';
 
 const local = (text: string): number => new Date(text).getTime();
 const read = (word: string, now = new Date('2027-01-26T10:00')): number =>
@@ -126,4 +127,16 @@ test.each([
   ['1m', '1m'],
 ])('the period %j is stored as %s, which earlier versions read', (typed, stored) => {
   expect(checkSetting(['backup-every', typed], '', String)).toEqual(['backup-every', stored]);
+});
+
+test('where the system has other zone rules than Node.js, a day is that of the system, and a clock needs a zone', () => {
+  useZone('America/Phoenix');
+  const zones = scratchDirectory();
+  execFileSync('/usr/sbin/zic', ['-d', zones, '-'], { input: 'Zone America/Phoenix -6 - XST\n' });
+  vi.stubEnv('TZDIR', zones);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(() => read('2027-01-20 12:00')).toThrow('add -06:00');
+  expect(read('2027-01-20 12:00:00 -06:00')).toBe(local('2027-01-20T18:00Z'));
+  expect(read('2027-01-20 12:00:00 XST')).toBe(local('2027-01-20T18:00Z'));
+  expect(read('2027-01-20')).toBe(local('2027-01-21T05:59:59Z'));
 });
