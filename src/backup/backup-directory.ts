@@ -329,8 +329,10 @@ export function refuseLocked(fd: number, file: string, type: 'read' | 'write'): 
   const result = lockFile(fd, type, type === 'read' ? WRITERS_ONLY : undefined);
   const isTaken = result === -os.constants.errno.EAGAIN;
   if (result === 0 || (type === 'read' && !isTaken)) return;
+  const mayBeMounted = type === 'write' && path.basename(file) === BASE;
+  const unmount = mayBeMounted ? '; if a backup is mounted, `backup umount` ends that' : '';
   const [state, hint] = isTaken
-    ? ['is in use by another process', 'try again when that has ended']
+    ? ['is in use by another process', `try again when that has ended${unmount}`]
     : ['cannot be locked', 'use a file system that has locks'];
   throw new MirrorError('MIRROR_BUSY', `${file} ${state}`, { path: file, isTaken }, hint);
 }

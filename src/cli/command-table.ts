@@ -97,9 +97,11 @@ export const COMMANDS: readonly CommandEntry[] = [
       'Back up a running mirror to a directory',
       () => import('./commands/backup-create.ts'),
     ),
-    entry('backup list', 'List the backups in a directory', backup('backupList')),
+    entry('backup list', 'List the backups of a mirror', backup('backupList')),
     entry('backup verify', 'Check backups for damage', backup('backupVerify')),
     entry('backup prune', 'Remove old backups', () => import('./commands/backup-prune.ts')),
+    entry('backup mount', 'Show the files of a backup', backupMount('backupMount')),
+    entry('backup umount', 'Unmount a backup', backupMount('backupUmount')),
     entry(
       'backup restore',
       'Write a backup to a file or disk',
@@ -233,4 +235,10 @@ function recovery(
 
 function backup(name: keyof typeof import('./commands/backup.ts')): CommandEntry['load'] {
   return async () => ({ command: (await import('./commands/backup.ts'))[name] });
+}
+
+function backupMount(
+  name: keyof typeof import('./commands/backup-mount.ts'),
+): CommandEntry['load'] {
+  return async () => ({ command: (await import('./commands/backup-mount.ts'))[name] });
 }

@@ -26,12 +26,12 @@ import type { AllowedRequest, MirrorAccess } from './mirror-access.ts';
 import { readStatus } from './read-status.ts';
 import { findShared } from './shared-settings.ts';
 
-const PUT_OFF = 'old backups are being read, so the next job removes them';
+const PUT_OFF = 'old backups are mounted or being read, so a later job removes them';
 
 export type LocalBackup = Omit<BackupRequest, 'source' | 'isRemote'>;
 
 export interface JobResult extends BackupResult {
-  /** Sentences on how the freeze has differed from what was asked. They are no failure. */
+  /** Sentences on how the freeze or the removal has differed from what was asked. They are no failure. */
   readonly notes: readonly string[];
 }
 
@@ -51,7 +51,9 @@ export async function runJob(
   const result = await (paths === null
     ? createBackup(job, watcher)
     : createOnKnownDisk(paths, job, watcher, shared));
-  return { ...result, notes };
+  if (!isInUse(result.pruneError, path.join(request.directory, BASE))) return { ...result, notes };
+  watcher.say(PUT_OFF);
+  return { ...result, pruneError: null, notes: [...notes, PUT_OFF] };
 }
 
 async function createOnKnownDisk(
@@ -101,16 +103,14 @@ export async function backUp(
     await tellDaemon(mirror, { ask: 'backupStarted', pid: process.pid, directory });
     const result = await runJob(mirror.paths, request, watcher, shared);
     const [{ previous }, { history }] = [result.plan, result];
-    const isPutOff = isInUse(result.pruneError, path.join(job.directory, BASE));
     const made = {
       name: nameOf(result),
       previous: previous && nameOf(previous),
       startedMs,
       history,
-      notes: result.notes.concat(isPutOff ? PUT_OFF : []),
+      notes: [...result.notes],
     };
-    const pruneError = isPutOff ? null : result.pruneError;
-    const message = result.findings.concat(pruneError?.message ?? []).join('; ');
+    const message = result.findings.concat(result.pruneError?.message ?? []).join('; ');
     const failure = message === '' ? null : { message, advice: [] };
     report = { directory, task: failure === null ? 'create' : 'prune', made, failure };
     return result;

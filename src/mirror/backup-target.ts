@@ -1,4 +1,4 @@
-/** Checks the directory of `backup-to` when it is set, so that its job does not fail at night. */
+/** Finds the directory of `backup-to`, and checks it when it is set, so that its job does not fail at night. */
 
 import fs from 'node:fs';
 import path from 'node:path';
@@ -7,16 +7,37 @@ import { claimDirectory, findMissingDisk, realPlace } from '../backup/missing-di
 import { findLoss } from '../backup/plan-backup.ts';
 import { BASE } from '../backup/qcow2-format.ts';
 import { type Advice, command, step } from '../core/advice.ts';
-import { attempt, MirrorError } from '../core/errors.ts';
+import { attempt, expected, MirrorError } from '../core/errors.ts';
+import { quoted } from '../core/printable.ts';
 import { lockFile } from '../io/open/file-locks.ts';
 import { LARGER_FILES, openNameless } from '../io/open/file-size-limit.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import type { SettingPair } from '../schema/settings/setting-rules.ts';
 import { listMirrors, readDefinition } from '../state-dir/definition-file.ts';
 import { reasonOf } from '../state-dir/file-errors.ts';
+import { BackupFile } from '../state-dir/health-file.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import type { SharedFacts } from '../store/etcd/shared-settings.ts';
 import type { MirrorAccess } from './mirror-access.ts';
+import { findShared } from './shared-settings.ts';
+
+/** Throws USAGE if the mirror has no `backup-to`, or the error of etcd if only that could tell. */
+export async function findTarget(mirror: MirrorAccess): Promise<string> {
+  const { paths, name } = mirror;
+  const definition = readDefinition(paths, name);
+  const shared = await findShared(mirror).catch(expected);
+  const pairs = shared instanceof MirrorError ? undefined : shared?.pairs;
+  const target = readSettings(paths, definition, pairs)['backup-to'];
+  if (target !== null) return target;
+  if (shared instanceof MirrorError) throw shared;
+  const last = new BackupFile(paths, name).read().series.at(-1)?.directory;
+  const known = last === undefined ? '' : `, such as ${quoted(last)}`;
+  const setting = [{ placeholder: 'backup-to=DIR' }];
+  throw new MirrorError('USAGE', `${name} has no backup-to`, { mirror: name }, [
+    step(`give the directory of its backups${known}`),
+    step('for daily backups: ', command`mirrorctl set ${name} ${setting}`),
+  ]);
+}
 
 /** `given`: checked pairs, whose directory or its parent exists. Returns warnings. Throws USAGE or BACKUP_FAILED. */
 export function prepareTarget(

@@ -13,6 +13,7 @@ const TESTED_ELSEWHERE = [
   / --(plain|progress|tui|no-tui|tls-certificates)$/,
   /^attach --(mount|partition|assume-blank|when-active|follow)$/,
   /^backup \w+ --(freeze|quiet|new-leg)$/,
+  /^backup u?mount /,
   /^cluster /,
   /^create --mail$/,
   /^import --(lvm|lv|read-write)$/,

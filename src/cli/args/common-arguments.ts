@@ -2,7 +2,7 @@
 
 import type { LogIntent } from '../../schema/definition.ts';
 import type { Argument, Command, Flag } from '../command.ts';
-import type { Flags } from './parse-arguments.ts';
+import { type Flags, invalidFlag } from './parse-arguments.ts';
 
 export const MIRROR: Argument = {
   name: 'NAME',
@@ -18,6 +18,12 @@ export const BACKUP_DIRECTORY: Argument = {
   min: 1,
   max: 1,
   completes: 'directory',
+};
+
+/** For the commands that need no mirror; see find-backups.ts. */
+export const BACKUPS: Argument = {
+  ...BACKUP_DIRECTORY,
+  help: 'directory of the backups, or the name of a mirror that has backup-to',
 };
 
 /** For the commands that add legs to a mirror. */
@@ -63,4 +69,12 @@ export function logIntentOf(flags: Flags): LogIntent {
 /** Declares a flag whose value is a file. */
 export function fileFlag(help: string): Flag {
   return { metavar: 'FILE', completes: 'file', help };
+}
+
+/** The value of `--partition`. Throws USAGE. */
+export function readPartition(flags: Flags): number | null {
+  const word = flags.value('partition');
+  if (word === null) return null;
+  if (/^[1-9]\d{0,5}$/.test(word)) return Number(word);
+  throw invalidFlag('partition', word, 'use the number of a partition, from 1 on');
 }

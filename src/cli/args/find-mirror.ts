@@ -31,9 +31,13 @@ export function mirrorFor(environment: Environment, flags: Flags, name: string):
 }
 
 /** For commands that need no state directory: none if it cannot be read. */
-export function localMirrors(environment: Environment, flags: Flags): Mirror[] {
+export function localMirrors(
+  environment: Environment,
+  flags: Flags,
+  wanted: string | null = null,
+): Mirror[] {
   const found = attempt(() => {
-    const paths = statePathsFor(environment, flags);
+    const paths = statePathsFor(environment, flags, wanted);
     return listMirrors(paths).map((name) => mirrorFor(environment, flags, name));
   });
   return found.ok ? found.value : [];

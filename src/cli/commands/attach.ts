@@ -21,7 +21,7 @@ import type { Mirror } from '../../mirror/mirror.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { formatAttached } from '../../status/format-peers.ts';
-import { MIRROR } from '../args/common-arguments.ts';
+import { MIRROR, readPartition } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { type Flags, invalidFlag, refuseTogether, usageError } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
@@ -98,7 +98,7 @@ export const command: Command = {
 
   async run(environment, input, flags) {
     refuseConflicts(flags);
-    const partition = partitionOf(flags);
+    const partition = readPartition(flags);
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const { paths, name } = mirror;
     const parent = findParent(paths, name, 'attach');
@@ -143,13 +143,6 @@ function refuseConflicts(flags: Flags): void {
   if (flags.has('assume-blank') && !flags.has('mkfs')) {
     throw usageError('--assume-blank needs --mkfs', 'add --mkfs ext4');
   }
-}
-
-function partitionOf(flags: Flags): number | null {
-  const word = flags.value('partition');
-  if (word === null) return null;
-  if (/^[1-9]\d{0,5}$/.test(word)) return Number(word);
-  throw invalidFlag('partition', word, 'use the number of a partition, from 1 on');
 }
 
 /** Empty without `--mkfs`. */

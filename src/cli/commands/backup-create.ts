@@ -1,4 +1,4 @@
-/** `mirrorctl backup create NAME|URI DIR`: adds a backup of a running mirror to a directory. */
+/** `mirrorctl backup create NAME|URI [DIR]`: adds a backup of a running mirror to a directory. */
 
 import path from 'node:path';
 import { nameOf } from '../../backup/backup-series.ts';
@@ -12,6 +12,7 @@ import { attempt, EXIT, type ExitCode, MirrorError } from '../../core/errors.ts'
 import { printable, quoted } from '../../core/printable.ts';
 import { formatBytes, formatDuration, parseSize } from '../../core/sizes.ts';
 import { type JobResult, type LocalBackup, runJob } from '../../mirror/back-up.ts';
+import { findTarget } from '../../mirror/backup-target.ts';
 import { isNbdUri, parseNbdUri } from '../../schema/nbd-uri.ts';
 import { BACKUP_DIRECTORY, MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor, ownPathsFor } from '../args/find-mirror.ts';
@@ -28,9 +29,9 @@ const RATE_MIN = 64 * 1024;
 export const command: Command = withQuiet({
   args: [
     { ...MIRROR, help: 'name of the mirror, or the NBD URI of its backup-listen' },
-    BACKUP_DIRECTORY,
+    { ...BACKUP_DIRECTORY, min: 0, help: 'directory of the backups; default: that of backup-to' },
   ],
-  usage: 'NAME|URI DIR',
+  usage: 'NAME|URI [DIR]',
   flags: {
     keep: {
       metavar: 'COUNT',
@@ -59,7 +60,8 @@ export const command: Command = withQuiet({
   losesData: true,
   dashboard: {
     label: 'Back up',
-    usual: ['--keep'],
+    usual: ['DIR', '--keep'],
+    needs: ['DIR'],
     offers: ({ active, backup }) => [
       active &&
         !!backup?.directory && { label: 'Back up now', words: [backup.directory], rank: 'often' },
@@ -67,6 +69,10 @@ export const command: Command = withQuiet({
     ],
   },
   examples: [
+    {
+      words: 'mirrorctl backup create m0',
+      does: 'make a backup in the directory of backup-to now',
+    },
     {
       words: 'mirrorctl backup create m0 /backup/m0 --keep 30',
       does: 'store what has changed, and keep 30 backups',
@@ -86,7 +92,7 @@ export const command: Command = withQuiet({
   },
 
   async run(environment, input, flags): Promise<ExitCode> {
-    const request = readRequest(environment, input, flags);
+    const request = readRequest(environment, await findDirectory(environment, input, flags), flags);
     const startedMs = environment.now().getTime();
     const result = await runRequest(environment, flags, input.one('NAME'), request).catch(
       explainConnection,
@@ -163,11 +169,20 @@ function runRequest(
   });
 }
 
-function readRequest(environment: Environment, input: Input, flags: Flags): LocalBackup {
-  const [freeze, directory] = [
-    flags.value('freeze'),
-    path.resolve(environment.cwd, input.one('DIR')),
-  ];
+async function findDirectory(
+  environment: Environment,
+  input: Input,
+  flags: Flags,
+): Promise<string> {
+  const [word, place] = [input.one('NAME'), input.optional('DIR')];
+  if (place !== null) return path.resolve(environment.cwd, place);
+  if (!isNbdUri(word)) return await findTarget(mirrorFor(environment, flags, word));
+  const hint = 'after a URI, give the directory of the backups';
+  throw new MirrorError('USAGE', 'missing argument: DIR', {}, hint);
+}
+
+function readRequest(environment: Environment, directory: string, flags: Flags): LocalBackup {
+  const freeze = flags.value('freeze');
   const wishes = {
     keep: readKeep(flags),
     bytesPerSecond: readRate(flags),

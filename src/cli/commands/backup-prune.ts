@@ -1,6 +1,5 @@
 /** `mirrorctl backup prune DIR`: removes old backups without making a new one. */
 
-import path from 'node:path';
 import type { BackupDirectory } from '../../backup/backup-directory.ts';
 import { withDirectory, withLockedDirectory } from '../../backup/backup-directory.ts';
 import type { JobWatcher } from '../../backup/job-watcher.ts';
@@ -16,7 +15,8 @@ import {
 import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { findMirrorDamage } from '../../mirror/back-up.ts';
-import { BACKUP_DIRECTORY } from '../args/common-arguments.ts';
+import { BACKUPS } from '../args/common-arguments.ts';
+import { findBackups } from '../args/find-backups.ts';
 import { localMirrors } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
@@ -28,7 +28,8 @@ import { foreseeLoss } from '../prompts/confirm-loss.ts';
 import { readKeep } from './backup-create.ts';
 
 export const command: Command = withQuiet({
-  args: [BACKUP_DIRECTORY],
+  args: [BACKUPS],
+  usage: 'NAME|DIR',
   flags: {
     keep: {
       metavar: 'COUNT',
@@ -50,7 +51,8 @@ export const command: Command = withQuiet({
   ],
 
   async run(environment, input, flags): Promise<ExitCode> {
-    const [place, dryRun] = [path.resolve(environment.cwd, input.one('DIR')), flags.has('dry-run')];
+    const place = await findBackups(environment, flags, input.one('DIR'));
+    const dryRun = flags.has('dry-run');
     // A directory without backups gets no lock file.
     await withDirectory(place, (directory) => {
       directory.load('list');

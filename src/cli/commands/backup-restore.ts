@@ -1,6 +1,5 @@
 /** `mirrorctl backup restore`: writes a backup to a file or a disk. */
 
-import path from 'node:path';
 import { withDirectory } from '../../backup/backup-directory.ts';
 import { nameOf } from '../../backup/backup-series.ts';
 import { chooseBackup, formatNext, type RestoreWishes } from '../../backup/restore-backup.ts';
@@ -14,21 +13,24 @@ import { identityAt } from '../../io/identity/device-identity.ts';
 import { resolveWholeFile } from '../../legs/leg-address.ts';
 import { refuseFileOfMirror } from '../../mirror/backup-source.ts';
 import { listMirrors } from '../../state-dir/definition-file.ts';
-import { BACKUP_DIRECTORY } from '../args/common-arguments.ts';
+import { BACKUPS } from '../args/common-arguments.ts';
+import { findBackups } from '../args/find-backups.ts';
 import { ownPathsFor } from '../args/find-mirror.ts';
 import type { Flags, FlagTable } from '../args/parse-arguments.ts';
-import type { Command } from '../command.ts';
+import type { Command, Flag } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { printAnswer, printNotes } from '../output/print-answer.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
 import { watchJob } from '../output/watch-backup.ts';
 import { foreseeLoss } from '../prompts/confirm-loss.ts';
 
+export const AT_FLAG: Flag = {
+  metavar: 'BACKUP',
+  help: "a name from `backup list`, or the last backup until a local time such as 2027-01-26, 'yesterday 18:00' or '3 days ago'; default: the newest",
+};
+
 export const FLAGS: FlagTable = {
-  at: {
-    metavar: 'BACKUP',
-    help: "a name from `backup list`, or the last backup until a local time such as 2027-01-26, 'yesterday 18:00' or '3 days ago'; default: the newest",
-  },
+  at: AT_FLAG,
   partial: { help: 'of a damaged backup, restore all that is intact, and list the rest' },
   ...PROGRESS_FLAG,
 };
@@ -41,9 +43,10 @@ export const readWishes = (flags: Flags): RestoreWishes => ({
 
 export const command: Command = {
   args: [
-    BACKUP_DIRECTORY,
+    BACKUPS,
     { name: 'FILE', help: 'the new image, or a disk', min: 1, max: 1, completes: 'file' },
   ],
+  usage: 'NAME|DIR FILE',
   flags: FLAGS,
   changes: true,
   losesData: true,
@@ -65,39 +68,42 @@ export const command: Command = {
     },
   ],
   notes: [
-    'It needs no mirror. A file appears, and a disk is overwritten, only when all data has passed its checksums. Either can be mounted, or become the first leg of a new mirror. To restore into a mirror, use `backup rollback`.',
+    'It needs no mirror. A file appears, and a disk is overwritten, only when all data has passed its checksums. Either can be mounted, or become the first leg of a new mirror. To restore into a mirror, use `backup rollback`; for single files, `backup mount`.',
   ],
   exitCodes: EXIT_CODES,
 
-  run: (environment, input, flags) =>
-    withDirectory(path.resolve(environment.cwd, input.one('DIR')), async (directory) => {
-      directory.load('read');
-      const [word, paths] = [input.one('FILE'), ownPathsFor(environment, flags)];
-      const file = resolveWholeFile(word, environment.cwd, 'a restored backup');
-      const dryRun = flags.has('dry-run');
-      const chosen = chooseBackup(directory, readWishes(flags), environment.now());
-      const [backup, { sizeBytes, note }] = [nameOf(chosen.backup), chosen.backup.image.header];
-      printNotes(environment, chosen.warnings, directory.path);
-      refuseFileOfMirror(paths, file, [directory.path, '--at', backup]);
-      const isDisk = identityAt(file)?.kind === 'block';
-      const { loss, apply } = await (isDisk ? planDisk : planFile)(chosen, file);
-      const job = { name: 'backup-restore', subject: directory.path };
-      const damagedRanges = dryRun ? [] : await watchJob(environment, flags, job, apply);
-      const { sectorBytes } = note;
-      const next = formatNext(file, sectorBytes, isDisk && sizeBytes);
-      const what = `${chosen.title} to ${file}, ${formatBytes(sizeBytes)}`;
-      if (dryRun) foreseeLoss(environment, loss && printable(loss));
-      const lines = dryRun
-        ? [`would restore ${what}`, loss].filter((line) => line !== null)
-        : [`restored ${what}`, next];
-      if (listMirrors(paths).includes(word))
-        lines.push(`the mirror ${word} stays as it is; \`backup rollback\` restores into it`);
-      const document = {
-        ...{ schema: 'mirrorctl.backup-restore/1', backup, at: chosen.madeAt.toISOString() },
-        ...{ file, sizeBytes, sectorBytes, damagedRanges, dryRun },
-      };
-      return report(environment, flags, document, lines);
-    }),
+  run: async (environment, input, flags) =>
+    await withDirectory(
+      await findBackups(environment, flags, input.one('DIR')),
+      async (directory) => {
+        directory.load('read');
+        const [word, paths] = [input.one('FILE'), ownPathsFor(environment, flags)];
+        const file = resolveWholeFile(word, environment.cwd, 'a restored backup');
+        const dryRun = flags.has('dry-run');
+        const chosen = chooseBackup(directory, readWishes(flags), environment.now());
+        const [backup, { sizeBytes, note }] = [nameOf(chosen.backup), chosen.backup.image.header];
+        printNotes(environment, chosen.warnings, directory.path);
+        refuseFileOfMirror(paths, file, [directory.path, '--at', backup]);
+        const isDisk = identityAt(file)?.kind === 'block';
+        const { loss, apply } = await (isDisk ? planDisk : planFile)(chosen, file);
+        const job = { name: 'backup-restore', subject: directory.path };
+        const damagedRanges = dryRun ? [] : await watchJob(environment, flags, job, apply);
+        const { sectorBytes } = note;
+        const next = formatNext(file, sectorBytes, isDisk && sizeBytes);
+        const what = `${chosen.title} to ${file}, ${formatBytes(sizeBytes)}`;
+        if (dryRun) foreseeLoss(environment, loss && printable(loss));
+        const lines = dryRun
+          ? [`would restore ${what}`, loss].filter((line) => line !== null)
+          : [`restored ${what}`, next];
+        if (listMirrors(paths).includes(word))
+          lines.push(`the mirror ${word} stays as it is; \`backup rollback\` restores into it`);
+        const document = {
+          ...{ schema: 'mirrorctl.backup-restore/1', backup, at: chosen.madeAt.toISOString() },
+          ...{ file, sizeBytes, sectorBytes, damagedRanges, dryRun },
+        };
+        return report(environment, flags, document, lines);
+      },
+    ),
 };
 
 export function report(

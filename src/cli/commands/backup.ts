@@ -1,6 +1,5 @@
 /** The `mirrorctl backup` commands that need only the directory: `list` and `verify`. */
 
-import path from 'node:path';
 import type { BackupDirectory } from '../../backup/backup-directory.ts';
 import { DAMAGE_FOUND, withDirectory } from '../../backup/backup-directory.ts';
 import type { Backup, UsableBackup } from '../../backup/backup-series.ts';
@@ -17,7 +16,8 @@ import { reportVerification } from '../../mirror/back-up.ts';
 import { findValidDefinition, listMirrors } from '../../state-dir/definition-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { removeQuietly } from '../../state-dir/write-file.ts';
-import { BACKUP_DIRECTORY } from '../args/common-arguments.ts';
+import { BACKUPS } from '../args/common-arguments.ts';
+import { findBackups } from '../args/find-backups.ts';
 import { localMirrors, ownPathsFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
@@ -36,14 +36,15 @@ type Run = (
 
 const onDirectory =
   (purpose: 'list' | 'read', run: Run): Command['run'] =>
-  (environment, input, flags) =>
-    withDirectory(path.resolve(environment.cwd, input.one('DIR')), (directory) => {
+  async (environment, input, flags) =>
+    await withDirectory(await findBackups(environment, flags, input.one('DIR')), (directory) => {
       directory.load(purpose);
       return run(directory, environment, flags, input);
     });
 
 export const backupList: Command = {
-  args: [BACKUP_DIRECTORY],
+  args: [BACKUPS],
+  usage: 'NAME|DIR',
   flags: {
     within: {
       metavar: 'TIME',
@@ -52,6 +53,7 @@ export const backupList: Command = {
   },
   changes: false,
   examples: [
+    { words: 'mirrorctl backup list m0', does: 'list the backups of m0' },
     {
       words: 'mirrorctl backup list /backup/m0 --within 36h',
       does: 'list the backups, and fail if the daily one is missing',
@@ -145,7 +147,7 @@ function describe(directory: BackupDirectory, backup: Backup, now: Date): Listed
 
 export const backupVerify: Command = withQuiet({
   args: [
-    BACKUP_DIRECTORY,
+    BACKUPS,
     {
       name: 'BACKUP',
       help: 'a name from `backup list`; default: all',
@@ -154,6 +156,7 @@ export const backupVerify: Command = withQuiet({
       completes: 'nothing',
     },
   ],
+  usage: 'NAME|DIR [BACKUP]',
   flags: PROGRESS_FLAG,
   changes: false,
   examples: [

@@ -1,7 +1,7 @@
-/** Chooses the partition that `attach --mount` mounts, and says how mount(8) reaches it. */
+/** Chooses the partition that `attach --mount` or `backup mount` mounts, and says how mount(8) reaches it. */
 
 import { closeSync, openSync } from 'node:fs';
-import { type Advice, command, retry, step } from '../../core/advice.ts';
+import { type Advice, command, retry, type Step, step } from '../../core/advice.ts';
 import type { ByteRange } from '../../core/byte-ranges.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { formatBytes } from '../../core/sizes.ts';
@@ -9,7 +9,7 @@ import { partitionDevicesOf } from '../../daemon/attach/attached-use.ts';
 import { describeContent, pathWithSbin, readContent } from '../../io/identity/device-content.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
 import { type FoundPartition, findPartitions } from '../affected-files/image-owners.ts';
-import { LookupFailure } from '../affected-files/run-program.ts';
+import { LookupFailure, type Programs } from '../affected-files/run-program.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
 
 /**
@@ -21,8 +21,21 @@ export async function choosePartition(
   device: string,
   wanted: number | null,
 ): Promise<FoundPartition | null> {
-  const { name } = mirror;
-  const partitions = await readPartitions(mirror, device);
+  const { paths, name, caller } = mirror;
+  const { sizeBytes } = readDefinition(paths, name);
+  const programs = { searchPath: pathWithSbin(caller.env), limit: caller.interruption() };
+  const partitions = await readPartitions(name, device, sizeBytes, programs);
+  const attach = step('to use it without a mount: ', command`mirrorctl attach ${name}`);
+  return pickPartition(name, partitions, wanted, attach);
+}
+
+/** As `choosePartition`. `otherWay` is the advice if no partition has a file system. */
+export function pickPartition(
+  name: string,
+  partitions: readonly FoundPartition[],
+  wanted: number | null,
+  otherWay: Step,
+): FoundPartition | null {
   if (partitions.length === 0) {
     if (wanted === null) return null;
     throw cannotMount(`${name} has no partitions`, [step('omit --partition')]);
@@ -31,10 +44,7 @@ export async function choosePartition(
   const chosen = mountable.filter(({ number }) => wanted === null || number === wanted);
   if (chosen.length === 1) return chosen[0] as FoundPartition;
   const message = `${name} has ${describeLack(partitions, chosen.length, wanted)}; ${partitions.map(formatPartition).join('; ')}`;
-  if (mountable.length === 0) {
-    const attach = command`mirrorctl attach ${name}`;
-    throw cannotMount(message, [step('to use it without a mount: ', attach)]);
-  }
+  if (mountable.length === 0) throw cannotMount(message, [otherWay]);
   if (wanted !== null) throw cannotMount(message, [step('choose one that has a file system')]);
   throw cannotMount(message, [retry('to mount one of them', command`--partition NUMBER`)]);
 }
@@ -59,14 +69,15 @@ export function formatPartition({ number, length, content }: FoundPartition): st
   return `partition ${number} (${formatBytes(length)}): ${holds}`;
 }
 
-async function readPartitions(
-  { paths, name, caller }: MirrorAccess,
+/** `name` stands for the device in messages. Throws MOUNT_FAILED. */
+export async function readPartitions(
+  name: string,
   device: string,
+  sizeBytes: number,
+  programs: Programs,
 ): Promise<FoundPartition[]> {
-  const { sizeBytes } = readDefinition(paths, name);
   const content = readContent(device, { offsetBytes: 0, lengthBytes: sizeBytes });
   if (content.kind !== 'known' || content.usage !== 'partitions') return [];
-  const programs = { searchPath: pathWithSbin(caller.env), limit: caller.interruption() };
   const fd = openSync(device, 'r');
   try {
     return await findPartitions(programs, { fd, offsetBytes: 0, sizeBytes });

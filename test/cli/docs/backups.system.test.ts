@@ -125,9 +125,9 @@ test('a mirror gets a whole backup or nothing', async () => {
 });
 
 const [byHand, singleFile] = [recipe('Back up by hand'), recipe('Restore single files')];
-for (const [kind, size, options] of [
-  ['ext4', '16M', '-o loop'],
-  ['xfs', '300M', /XFS: (.*)/.exec(PAGE)[1]],
+for (const [kind, size] of [
+  ['ext4', '16M'],
+  ['xfs', '300M'],
 ]) {
   const reason = noFuse ?? noFreezing ?? noMounts ?? missing(`mkfs.${kind}`) ?? missing('qemu-nbd');
   testUnless(reason)(`a file that a mounted ${kind} had not synced comes back`, async () => {
@@ -145,7 +145,8 @@ for (const [kind, size, options] of [
     fs.writeFileSync(m.at('srv/file'), 'new data');
     await succeeds(byHand(m));
     fs.rmSync(m.at('srv/file'));
-    const restore = () => singleFile(m, { '-o loop': options });
+    await m.do(`set m backup-to=${m.directory}`);
+    const restore = () => singleFile(m, { '--at yesterday': '--at now' });
     if (kind === 'ext4') await failsWithDamage(m, restore, 0);
     expect(fs.existsSync(m.at('srv/file.restored'))).toBe(false);
     await succeeds(restore());

@@ -1,0 +1,31 @@
+/** Finds the directory of backups that a command line names, by its path or by its mirror. */
+
+import path from 'node:path';
+import { BASE } from '../../backup/qcow2-format.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
+import { printable, quoted } from '../../core/printable.ts';
+import { statOf } from '../../io/identity/device-identity.ts';
+import { findTarget } from '../../mirror/backup-target.ts';
+import type { Environment } from '../environment.ts';
+import { printNotes } from '../output/print-answer.ts';
+import { localMirrors } from './find-mirror.ts';
+import type { Flags } from './parse-arguments.ts';
+
+/** An existing directory comes before a mirror of the same name. Throws USAGE. */
+export async function findBackups(
+  environment: Environment,
+  flags: Flags,
+  word: string,
+): Promise<string> {
+  const place = path.resolve(environment.cwd, word);
+  if (word.includes('/') || statOf(path.join(place, BASE)) !== null) return place;
+  const mirror = localMirrors(environment, flags, word).find(({ name }) => name === word);
+  if (mirror === undefined) return place;
+  if (!statOf(place)?.isDirectory()) return await findTarget(mirror);
+  const target = await findTarget(mirror).catch(expected);
+  if (!(target instanceof MirrorError) && target !== place && !flags.has('json')) {
+    const note = `this is a directory; for the backups of the mirror, give ${quoted(target)}`;
+    printNotes(environment, [printable(note)], word);
+  }
+  return place;
+}
