@@ -19,6 +19,7 @@ import { quoted } from '../core/printable.ts';
 import { findMountOf, findMountsOf } from '../daemon/attach/attached-use.ts';
 import { attachedPath, devicePath, isStarting, kernelName } from '../daemon/attach/attacher.ts';
 import { findHolder } from '../daemon/attach/find-holder.ts';
+import { fuseMountPoint, removeFuseFile, resolveFuseFile } from '../daemon/attach/fuse-paths.ts';
 import {
   checkDriver,
   disconnectKernelDevice,
@@ -368,20 +369,29 @@ async function detach(
   if (attacher) process.kill(attacher, 'SIGKILL');
   if (isActive || isFuseFile) await unmount();
   if (!isFuseFile) disconnect(name, device, isActive);
-  else if (isMountedFile(device)) await runMount(UNMOUNT_HINT, 'fusermount3', '-u', device);
+  else await unmountFile(device);
   // It would provide the next disk.
   const follower = units && findDaemon(paths, name, 'attach')?.pid;
   if (follower) process.kill(follower, 'SIGTERM');
   if (!isActive && !isFuseFile) await unmount();
   await awaitAttacherEnd(mirror);
-  rmSync(device, { force: true });
+  removeDevice(device, isFuseFile);
   removeAttachment(paths, name);
 }
 
-/** nbdfuse mounts its file over an empty one. If it was killed, the mount remains and fails. */
+function removeDevice(device: string, isFuseFile: boolean): void {
+  if (isFuseFile) removeFuseFile(device);
+  else rmSync(device, { force: true });
+}
+
+async function unmountFile(file: string): Promise<void> {
+  if (isMountedFile(file)) await runMount(UNMOUNT_HINT, 'fusermount3', '-u', fuseMountPoint(file));
+}
+
+/** Without its mount the file is missing or empty. If nbdfuse was killed, the mount remains and fails. */
 function isMountedFile(file: string): boolean {
   try {
-    return statSync(file).size > 0;
+    return statSync(resolveFuseFile(file)).size > 0;
   } catch (error) {
     return (error as NodeJS.ErrnoException).code !== 'ENOENT';
   }

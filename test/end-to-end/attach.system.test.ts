@@ -2,9 +2,18 @@
  * `attach` and `detach` where block devices cannot be added, so that nbdfuse provides a file.
  * kernel-device.system.test.ts tests them with the kernel's driver.
  */
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { constants, existsSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { once } from 'node:events';
+import {
+  constants,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { open } from 'node:fs/promises';
 import path from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
@@ -39,12 +48,36 @@ describeUnless(noFuse)('attach', () => {
     expect(statSync(device).size).toBe(MIB);
     await mirror.do('detach', 'm');
     expect(await mirror.status()).toMatchObject({ active: false, attached: null });
+    expect(readdirSync(path.dirname(device)).filter((name) => name.includes('.disk'))).toEqual([]);
+  });
+
+  test('mounts on a directory, as AppArmor demands, which detach finds without the link', async () => {
+    await mirror.do('attach', 'm');
+    expect(statSync(`${device}.fuse`).isDirectory()).toBe(true);
+    expect(readFileSync('/proc/mounts', 'utf8')).toContain(` ${device}.fuse fuse`);
+    rmSync(device);
+    await mirror.do('detach', 'm');
+    expect(readFileSync('/proc/mounts', 'utf8')).not.toContain(device);
+  });
+
+  test('detach ends a mount on the file itself, as releases up to 0.5.0 have made it', async () => {
+    await mirror.do('attach', 'm');
+    spawnSync('fusermount3', ['-u', `${device}.fuse`]);
+    rmSync(device);
+    rmSync(`${device}.fuse`, { recursive: true });
+    writeFileSync(device, '');
+    const socket = path.join(mirror.stateDir, 'run/m.nbd');
+    const nbdfuse = spawn('nbdfuse', [device, `nbd+unix:///m?socket=${socket}`]);
+    const ended = once(nbdfuse, 'exit');
+    await expect.poll(() => statSync(device).size, WAIT_LIMIT).toBe(MIB);
+    await mirror.do('detach', 'm');
+    await ended;
     expect(existsSync(device)).toBe(false);
   });
 
   test('detach and then attach work after the file was unmounted and removed', async () => {
     await mirror.do('attach', 'm');
-    spawnSync('fusermount3', ['-u', device]);
+    spawnSync('fusermount3', ['-u', `${device}.fuse`]);
     rmSync(device);
     await mirror.do('detach', 'm');
     expect(await mirror.status()).toMatchObject({ active: false, attached: null });

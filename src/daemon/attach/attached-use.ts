@@ -1,7 +1,6 @@
 /** Finds where an attached mirror is mounted, and what its deactivation would do to its users. */
 
 import { existsSync, realpathSync } from 'node:fs';
-import path from 'node:path';
 import { attempt } from '../../core/errors.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import { deviceNumber, readSysfs, statOf } from '../../io/identity/device-identity.ts';
@@ -13,6 +12,7 @@ import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { admit } from '../../status/admit.ts';
 import { formatAttached, formatClients, formatDisconnection } from '../../status/format-peers.ts';
+import { resolveFuseFile } from './fuse-paths.ts';
 
 /** A block device that shows the bytes of another device, or of a file, from `offset` on. */
 interface DeviceOnTop {
@@ -46,9 +46,7 @@ function isFuseFile(device: string): boolean {
 /** The partitions and the loop devices on a device or file. */
 export function devicesOn(below: string): DeviceOnTop[] {
   const resolved = (file: string): string => (existsSync(file) ? realpathSync(file) : file);
-  const backing = isFuseFile(below)
-    ? path.join(resolved(path.dirname(below)), path.basename(below))
-    : resolved(below);
+  const backing = isFuseFile(below) ? resolveFuseFile(below) : resolved(below);
   const loops = namesIn('/sys/block')
     .filter((name) => readSysfs(`/sys/block/${name}/loop/backing_file`) === backing)
     .map((name) => ({

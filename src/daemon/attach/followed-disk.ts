@@ -15,6 +15,7 @@ import { type StatePaths, SYSTEM_PATHS } from '../../state-dir/paths.ts';
 import { findMountsOf } from './attached-use.ts';
 import { attachedPath, devicePath, keepDevice, kernelName, link } from './attacher.ts';
 import { findHolder } from './find-holder.ts';
+import { fuseMountPoint, removeFuseFile } from './fuse-paths.ts';
 import { checkDriver, findKernelDevice } from './kernel-device.ts';
 import { findMountUsers } from './mount-users.ts';
 import { runTool } from './run-units.ts';
@@ -110,13 +111,14 @@ export class FollowedDisk {
     this.#mustEnd = true;
     await this.#kept;
     if (this.#needsLink) rmSync(devicePath(this.#name), { force: true });
-    rmSync(this.#device, { force: true });
+    if (this.#isFile) removeFuseFile(this.#device);
+    else rmSync(this.#device, { force: true });
     removeAttachment(this.#paths, this.#name);
     return true;
   }
 
   async #unmountFile(): Promise<boolean> {
-    const words = ['-u', ...(this.#isGone ? ['-z'] : []), this.#device];
+    const words = ['-u', ...(this.#isGone ? ['-z'] : []), fuseMountPoint(this.#device)];
     return (await runTool('fusermount3', words)).failure === null || this.#isGone;
   }
 

@@ -3,14 +3,19 @@
  *
  *   programs ─▶ file ─▶ nbdfuse ─▶ this process ─▶ daemon
  *
+ * The file is a link into a directory on which nbdfuse is mounted, because Ubuntu's AppArmor profile
+ * of fusermount3 permits no mount on a file. Up to 0.5.0, nbdfuse was mounted on the file itself.
+ *
  * nbdfuse fails once its connection is lost. So it is connected to this process, which does what the
  * kernel's driver does: it keeps the requests that are unanswered, and sends them again on the next
  * connection. An error that the daemon replies is passed on.
  */
+
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, statSync, symlinkSync } from 'node:fs';
 import type { Socket } from 'node:net';
+import path from 'node:path';
 import { viewOf } from '../../core/bytes.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { pollUntil, sleep } from '../../io/timers.ts';
@@ -32,13 +37,14 @@ import {
 } from '../../nbd/protocol/decode-request.ts';
 import { SIMPLE_REPLY_BYTES } from '../../nbd/protocol/reply.ts';
 import type { NbdAddress } from '../../schema/nbd-uri.ts';
+import { fuseDirectory, fuseMountPoint, NBDFUSE_FILE, removeFuseFile } from './fuse-paths.ts';
 import { RECONNECT_EVERY_MS, RECONNECT_SECONDS_MAX } from './kernel-device.ts';
 
 const CHECK_EVERY_MS = 20;
 const NBDFUSE_FD = 3;
 
 /**
- * Mounts an export on `file` and calls `mounted`. Returns when it was unmounted. Once `mustEnd`, all
+ * Provides an export as `file` and calls `mounted`. Returns when it was unmounted. Once `mustEnd`, all
  * requests fail. Throws NBD_CLIENT_FAILED with `hint`, and IO_UNAVAILABLE.
  */
 export async function keepFuseFile(
@@ -56,10 +62,12 @@ export async function keepFuseFile(
   const connected = requests.keepConnected(first, open, mustEnd, unmounted.signal);
   try {
     // The mount of an attacher that was killed remains, and fails each access.
-    spawnSync('fusermount3', ['-u', '-z', file]);
-    // nbdfuse mounts its file over this one.
-    writeFileSync(file, '');
-    const nbdfuse = spawn('nbdfuse', [file, '--fd', String(NBDFUSE_FD)], {
+    spawnSync('fusermount3', ['-u', '-z', fuseMountPoint(file)]);
+    removeFuseFile(file);
+    const directory = fuseDirectory(file);
+    mkdirSync(directory, { recursive: true });
+    symlinkSync(path.join(path.basename(directory), NBDFUSE_FILE), file);
+    const nbdfuse = spawn('nbdfuse', [directory, '--fd', String(NBDFUSE_FD)], {
       stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
     });
     const ended = once(nbdfuse, 'exit').catch((cause: Error) => {
@@ -69,7 +77,8 @@ export async function keepFuseFile(
     });
     serve(nbdfuse.stdio[NBDFUSE_FD] as Socket, first, requests);
     const { signal } = unmounted;
-    const hasContent = (): boolean => signal.aborted || statSync(file).size > 0;
+    const hasContent = (): boolean =>
+      signal.aborted || (statSync(file, { throwIfNoEntry: false })?.size ?? 0) > 0;
     await Promise.race([ended, pollUntil(hasContent, { everyMs: CHECK_EVERY_MS, signal })]);
     if (nbdfuse.exitCode !== null || nbdfuse.signalCode !== null) {
       const message = `nbdfuse ended with ${nbdfuse.signalCode ?? `exit code ${nbdfuse.exitCode}`}`;
