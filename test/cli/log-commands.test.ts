@@ -122,9 +122,58 @@ describe('log dump of a file that is not a log', () => {
     });
   });
 
-  test('says nothing about the log of a new mirror, which contains zeroes', async () => {
+  test('calls zeroes a log that is not written yet, without a warning', async () => {
     fs.writeFileSync(bench.at('new.log'), Buffer.alloc(1536));
-    expect(await bench.log('dump', 'new.log')).toMatchObject({ code: 0, aside: '' });
+    expect(await bench.log('dump', 'new.log')).toMatchObject({
+      code: 0,
+      aside: '',
+      out: '      log: new.log\n   header: none: all zeroes, no log has been written here yet\n',
+    });
+  });
+
+  test.each(['dump', 'verify', 'explain'])(
+    'log %s names the kind, and forecasts nothing',
+    async (verb) => {
+      await bench.run('create', 'f', 'f1.img', 'f2.img', '--size', '8M');
+      fs.writeFileSync(bench.at('notes'), 'a rather long shopping list\n');
+      fs.writeFileSync(bench.at('vm'), Buffer.from('KDMV'.padEnd(4096, '\0')));
+      const kinds = { 'f1.img': 'a leg of the mirror f', notes: 'text', vm: 'a vmdk image' };
+      for (const [file, kind] of Object.entries(kinds)) {
+        const { out } = await bench.log(verb, file, '--size', '1M', '--region-size', '512k');
+        expect(out).toContain(`it looks like ${kind}\n`);
+        expect(out).not.toMatch(/kernel|activation|copies|regions/);
+      }
+    },
+  );
+});
+
+describe('the log of a new mirror', () => {
+  const forecast = async (): Promise<string> =>
+    (await bench.json('dump', 'f')).report.mirrorctlOnResume;
+
+  test('is valid, and has no clean region, because the legs can still be filled', async () => {
+    await bench.run('create', 'f', 'f1.img', 'f2.img', '--size', '8M');
+    expect((await bench.json('dump', 'f')).report).toMatchObject({
+      magicOk: true,
+      version: 2,
+      regionCountFound: '16',
+      cleanRegions: 0,
+    });
+    expect((await bench.log('verify', 'f')).code).toBe(0);
+    fs.writeFileSync(bench.at('f1.img'), 'data', { flag: 'r+' });
+    expect(await forecast()).toMatch(/^copies 16 regions /);
+  });
+
+  test('follows a resize, and empty legs are not copied even if a crash has prevented that', async () => {
+    await bench.run('create', 'f', 'f1.img', 'f2.img', '--size', '8M', '--log', 'f.log');
+    const created = fs.readFileSync(bench.at('f.log'));
+    expect((await bench.run('resize', 'f', '16M', '--grow-legs', '--yes')).code).toBe(0);
+    expect((await bench.log('verify', 'f')).code).toBe(0);
+    // The second is what a crash before the write of the header leaves, and earlier releases.
+    for (const content of [created, Buffer.alloc(created.length)]) {
+      fs.writeFileSync(bench.at('f.log'), content);
+      expect(await forecast()).toBe('copies nothing: all regions are in sync (the legs are empty)');
+    }
   });
 });
 

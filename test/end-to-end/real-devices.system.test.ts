@@ -3,11 +3,13 @@
  * unreadable sectors. Tests that need root, mounts or loop devices are skipped with the reason
  * where these are unavailable.
  */
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   copyFileSync,
   readFileSync,
   rmSync,
+  statSync,
   truncateSync,
   unlinkSync,
   writeFileSync,
@@ -94,6 +96,10 @@ describe('a file system that is full', () => {
     const mirror = new ScratchMirror(directory, legs);
     const log = path.join(small, 'm.log');
     await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--nosync', '--log', log);
+    // Frees the block of the header.
+    const { size } = statSync(log);
+    truncateSync(log, 0);
+    truncateSync(log, size);
     await fillFileSystem(small);
     const { exitCode, stderr } = await mirror.run('activate', 'm', '--detach');
     expect([exitCode, stderr]).toEqual([

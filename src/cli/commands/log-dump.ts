@@ -2,10 +2,9 @@
 
 import { EXIT } from '../../core/errors.ts';
 import { printable, quoted } from '../../core/printable.ts';
-import { foreignContent } from '../../forensics/foreign/foreign-signatures.ts';
 import { describeMdBitmap } from '../../forensics/foreign/md-bitmap.ts';
 import { describeDump, type ScannedLog, scanLog } from '../../forensics/log/log-dump.ts';
-import { examine } from '../../forensics/log/log-excerpt.ts';
+import { examine, isUnwritten, likelyKind } from '../../forensics/log/log-excerpt.ts';
 import { explainLog, hexdumpLines } from '../../forensics/log/log-explain.ts';
 import {
   csvLines,
@@ -139,13 +138,15 @@ export const command: Command = {
 };
 
 /** Most formats show only bits, and a file that is not a log has bits, too. */
-function warnUnlessLog(environment: Environment, { excerpt, facts }: LogInput): void {
+function warnUnlessLog(environment: Environment, { excerpt, facts, legOf }: LogInput): void {
   const { magicOk, path } = examine(excerpt, facts);
-  // The first activation writes the log of a new mirror.
-  if (magicOk || excerpt.bytes.every((byte) => byte === 0)) return;
-  const guess = foreignContent(excerpt.bytes)?.what ?? 'no known format';
+  if (magicOk || isUnwritten(excerpt)) return;
+  const next =
+    legOf === undefined
+      ? `To search it for one: mirrorctl log carve ${quoted(printable(path))}`
+      : `To see the log of that mirror: mirrorctl log dump ${quoted(legOf)}`;
   environment.printError(
-    `${printable(path)} is not a dirty log; it looks like ${guess}. To search it for one: mirrorctl log carve ${quoted(printable(path))}\n`,
+    `${printable(`${path} is not a dirty log; it looks like ${likelyKind(excerpt)}`)}. ${next}\n`,
   );
 }
 

@@ -72,6 +72,8 @@ export interface LogInput {
   /** The md bitmap, if there is one instead of a log. */
   readonly mdBitmap: MdBitmap | null;
   readonly modifiedAtMs: number | null;
+  /** The file is no log, but a leg of this mirror, which is defined here. */
+  readonly legOf?: string | undefined;
 }
 
 /** Throws LOG_NOT_FOUND, LOG_READ_FAILED, NOT_PERMITTED or USAGE, and the errors of the flags. */
@@ -94,7 +96,12 @@ export async function readLogInput(
     const excerpt = readExcerpt(file, place.shown, place.offsetBytes, facts, givenBlock);
     const isLog = examine(excerpt, facts).magicOk;
     const mdBitmap = isLog ? null : findMdBitmap(file, place.shown, place.offsetBytes);
-    return { excerpt, facts, place, definition, mdBitmap, modifiedAtMs: file.modifiedAtMs };
+    const input = { excerpt, facts, place, definition, mdBitmap, modifiedAtMs: file.modifiedAtMs };
+    if (isLog || mdBitmap !== null || place.kind !== 'file' || definition !== null) return input;
+    const { identifyFile } = await import('./identify-file.ts');
+    const found = identifyFile(() => statePathsFor(environment, flags), place, excerpt);
+    if (found === null) return input;
+    return { ...input, excerpt: { ...excerpt, knownAs: found.what }, legOf: found.legOf };
   } finally {
     file.close();
   }

@@ -31,6 +31,7 @@ import { VOTERS_MIN } from '../checksums/judge-blocks.ts';
 import type { FoundLeg, Verdict } from '../identity/judge-leg.ts';
 import { compareStamps, HAS_LOST_DATA } from '../identity/judge-leg.ts';
 import { isMissing, type RecognizedLegs, recognizeLegs } from '../identity/recognize-legs.ts';
+import { isNewLog } from '../log/disk-format.ts';
 import { DiskLog } from '../log/disk-log.ts';
 import type { LogArea, ResumeDecision } from '../log/log-resume.ts';
 import { byPrecedence } from './restore-state.ts';
@@ -508,6 +509,14 @@ function formatBlank(
   return verdicts[leg]?.reason ?? HAS_LOST_DATA;
 }
 
+/**
+ * The log is as `create` has made it. It says nothing about the legs, which may be empty and therefore
+ * equal, and the mirror may have been resized since. So the first activation starts a new log.
+ */
+export function isUnusedLog({ log, hasRun }: MirrorDefinition, bytes: Uint8Array): boolean {
+  return log.type === 'disk' && log.ours && hasRun !== true && isNewLog(bytes);
+}
+
 export function logAreaOf(
   definition: MirrorDefinition,
   stateFile: StateFile | null,
@@ -519,7 +528,7 @@ export function logAreaOf(
     bytes,
     blockBytes: byteCount(blockBytes),
     syncIntent,
-    logIntent: definition.logIntent,
+    logIntent: isUnusedLog(definition, bytes) ? 'init' : definition.logIntent,
     remembered: stateFile,
   };
 }
@@ -559,8 +568,8 @@ function planLog(
   // No copy would ever clear the marks that a crash has left.
   if (definition.legs.length === 1) return { ...planWith('nosync'), basis: 'one-leg' };
   // A log that is neither on disk nor in memory is planned only when it is created.
-  const isNewLog = plan.basis === 'core' && definition.log.type !== 'core';
-  return isNewLog ? { ...plan, basis: 'empty' } : plan;
+  const isBeingCreated = plan.basis === 'core' && definition.log.type !== 'core';
+  return isBeingCreated ? { ...plan, basis: 'empty' } : plan;
 }
 
 function estimateCopy(

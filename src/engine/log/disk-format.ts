@@ -74,6 +74,21 @@ export function encodeLog(cleanBits: RegionBitset, blockBytes: ByteCount): Uint8
   return image;
 }
 
+/** The header of the log of a new mirror. Zeroes follow it, so each region is dirty. */
+export function newLogHeader(count: RegionCount): Uint8Array {
+  const header = new Uint8Array(HEADER_BYTES);
+  encodeLogHeader({ magic: LOG_MAGIC, version: LOG_VERSION, regionCount: BigInt(count) }, header);
+  return header;
+}
+
+/** True for `newLogHeader` of any count, followed by zeroes. */
+export function isNewLog(image: Uint8Array): boolean {
+  if (image.length < HEADER_BYTES) return false;
+  const { magic, version } = decodeLogHeader(image);
+  const isHeader = magic === LOG_MAGIC && version === LOG_VERSION;
+  return isHeader && image.subarray(HEADER_BYTES).every((byte) => byte === 0);
+}
+
 /** The byte of a log that holds the clean bit of a region, and the mask of that bit. */
 export function cleanBitPosition(region: number): { readonly byte: number; readonly mask: number } {
   return { byte: CLEAN_BITS_OFFSET + Math.floor(region / 8), mask: 1 << (region % 8) };

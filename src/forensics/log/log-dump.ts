@@ -27,7 +27,7 @@ import { byteCount, REGION_COUNT_MAX, type RegionCount, regionCount } from '../.
 import { CLEAN_BITS_OFFSET, cleanBitsIn, HEADER_BYTES } from '../../engine/log/disk-format.ts';
 import { bitsetBytes, type RegionBitset } from '../../engine/log/region-bitset.ts';
 import type { ExaminedLog, HeaderState, LogExcerpt, MirrorFacts } from './log-excerpt.ts';
-import { examine } from './log-excerpt.ts';
+import { examine, isUnwritten, likelyKind } from './log-excerpt.ts';
 import { describeSession, MARKED_AT_CRASH, type Outlook } from './outlook.ts';
 import { predictKernelResume, predictResume } from './predict-resume.ts';
 import { formatRange, spansOf } from './region-ranges.ts';
@@ -38,6 +38,8 @@ export interface LogDump {
   readonly schema: typeof LOG_DUMP_SCHEMA;
   readonly path: string;
   readonly magicOk: boolean;
+  /** The likely kind of what is no log, such as `text`; null for a log, and for zeroes. */
+  readonly looksLike: string | null;
   readonly version: number | null;
   /** The region count of the header or, if that has none, of the mirror. */
   readonly regionCount: number | null;
@@ -91,6 +93,7 @@ export function scanLog(excerpt: LogExcerpt, facts: MirrorFacts): ScannedLog {
     schema: LOG_DUMP_SCHEMA,
     path: excerpt.path,
     magicOk: log.magicOk,
+    looksLike: log.magicOk || isUnwritten(excerpt) ? null : likelyKind(excerpt),
     version: log.magicOk ? (log.header?.version ?? null) : null,
     regionCount: log.bitsWanted,
     headerState: log.state,
@@ -152,14 +155,23 @@ export function dirtyRunsOf(cleanBits: RegionBitset): Iterable<RegionRange> {
 
 /** Lists at most `runsMax` dirty runs and counts the others. */
 export function describeDump(dump: ScannedLog, runsMax: number): string[] {
+  const session = describeSession(dump).map((text, index) =>
+    line(index === 0 ? 'session' : '', text),
+  );
+  const next = line('mirrorctl', `the next activation ${dump.mirrorctlOnResume}`);
+  if (!dump.magicOk) {
+    // What is no log has no bits, and only a mirror that names it has a next activation.
+    const ofMirror = dump.lastSession === null ? [] : [...session, next];
+    return [line('log', dump.path), line('header', formatNoHeader(dump)), ...ofMirror];
+  }
   return [
     line('log', dump.path),
     line('header', formatHeader(dump)),
     line('sizes', formatSizes(dump)),
-    ...describeSession(dump).map((text, index) => line(index === 0 ? 'session' : '', text)),
+    ...session,
     ...bitLines(dump, runsMax),
     line('kernel', `on resume ${dump.kernelOnResume}`),
-    line('mirrorctl', `the next activation ${dump.mirrorctlOnResume}`),
+    next,
   ];
 }
 
@@ -169,9 +181,13 @@ function line(label: string, text: string): string {
   return `${label.padStart(LABEL_WIDTH)}${label === '' ? ' ' : ':'} ${text}`;
 }
 
-function formatHeader({ magicOk, version, headerState, regionCountFound, headerHex }: ScannedLog) {
-  if (!magicOk)
-    return `not a dirty log (${headerHex === '' ? 'the file is empty' : `first bytes ${headerHex}`})`;
+function formatNoHeader({ looksLike, headerHex }: ScannedLog): string {
+  if (headerHex === '') return 'none: the file is empty';
+  if (looksLike === null) return 'none: all zeroes, no log has been written here yet';
+  return `not a dirty log (first bytes ${headerHex}); it looks like ${looksLike}`;
+}
+
+function formatHeader({ version, headerState, regionCountFound }: ScannedLog): string {
   if (headerState === 'lvm-new') return `version ${version}, created by LVM and not yet activated`;
   return `version ${version}, ${BigInt(regionCountFound ?? 0).toLocaleString('en-US')} regions`;
 }
@@ -201,7 +217,6 @@ function bitLines(dump: ScannedLog, runsMax: number): string[] {
   }
   const missing =
     missingRegions === 0 ? [] : [line('missing', `bits of ${formatRegions(missingRegions)}`)];
-  const cause = dump.lastSession === 'crashed' && dirtyRegions > 0 ? `: ${MARKED_AT_CRASH}` : '';
   const listed: string[] = [];
   let unlisted = 0;
   for (const run of dirtyRuns) {
@@ -211,11 +226,16 @@ function bitLines(dump: ScannedLog, runsMax: number): string[] {
   const more = unlisted > 0 ? [line('', `and ${unlisted} more runs; --json lists all`)] : [];
   return [
     line('clean', formatRegions(cleanRegions)),
-    line('dirty', `${formatRegions(dirtyRegions)}${formatDirtyBytes(dump)}${cause}`),
+    line('dirty', `${formatRegions(dirtyRegions)}${formatDirtyBytes(dump)}${formatCause(dump)}`),
     ...listed,
     ...more,
     ...missing,
   ];
+}
+
+function formatCause({ lastSession, cleanRegions, dirtyRegions }: ScannedLog): string {
+  if (lastSession === 'none' && cleanRegions === 0) return ': a new log has no clean region yet';
+  return lastSession === 'crashed' && dirtyRegions !== 0 ? `: ${MARKED_AT_CRASH}` : '';
 }
 
 function formatDirtyBytes(dump: ScannedLog): string {

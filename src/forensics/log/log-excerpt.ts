@@ -28,6 +28,7 @@ import {
 } from '../../engine/log/disk-format.ts';
 import type { LogArea } from '../../engine/log/log-resume.ts';
 import { bitsetBytes, RegionBitset } from '../../engine/log/region-bitset.ts';
+import { foreignContent } from '../foreign/foreign-signatures.ts';
 import type { Outlook } from './outlook.ts';
 
 export interface LogExcerpt {
@@ -38,6 +39,8 @@ export interface LogExcerpt {
   readonly roomBytes: number | null;
   /** Logical block size of the log device. */
   readonly blockBytes: ByteCount;
+  /** What the file is, if more than `bytes` show it, as the label of a leg. Completes "it looks like …". */
+  readonly knownAs?: string;
 }
 
 /**
@@ -133,6 +136,17 @@ export function examine(excerpt: LogExcerpt, facts: MirrorFacts): ExaminedLog {
     cleanBits: bitsWanted === null ? null : bitsRead(bytes, bitsWanted),
     imageBytes: bitsWanted === null ? null : logImageBytes(bitsWanted, blockBytes),
   };
+}
+
+/** The place has no content, not even a log. An activation writes a new log there. */
+export function isUnwritten({ bytes, knownAs }: LogExcerpt): boolean {
+  return knownAs === undefined && bytes.every((byte) => byte === 0);
+}
+
+/** For an excerpt without the magic of a log. Completes "it looks like …". */
+export function likelyKind({ bytes, knownAs }: LogExcerpt): string {
+  if (bytes.length === 0) return 'an empty file';
+  return knownAs ?? foreignContent(bytes)?.what ?? 'no known format';
 }
 
 function headerState(known: boolean, isLvmNew: boolean, own: RegionCount | null): HeaderState {

@@ -9,8 +9,7 @@ import { formatRegions } from '../../core/sizes.ts';
 import { byteCount } from '../../core/units.ts';
 import { CLEAN_BITS_OFFSET, HEADER_BYTES } from '../../engine/log/disk-format.ts';
 import { bitsetBytes } from '../../engine/log/region-bitset.ts';
-import { foreignContent } from '../foreign/foreign-signatures.ts';
-import type { ExaminedLog, MirrorFacts } from './log-excerpt.ts';
+import { type ExaminedLog, likelyKind, type MirrorFacts } from './log-excerpt.ts';
 import { predictKernelResume, predictResume } from './predict-resume.ts';
 
 export const LOG_EXPLAIN_SCHEMA = 'mirrorctl.log-explain/1';
@@ -32,6 +31,9 @@ export interface LogExplanation {
   readonly kernel: string;
   readonly mirrorctl: string;
 }
+
+/** The name of the only range of what is no log. */
+const FOREIGN = 'foreign';
 
 interface Part {
   /** End of the part; it starts at the end of the previous one. */
@@ -69,10 +71,10 @@ function rangesOf(bytes: Uint8Array, parts: readonly Part[]): NamedRange[] {
   return ranges;
 }
 
-function foreignParts({ bytes }: ExaminedLog): Part[] {
-  const looksLike = foreignContent(bytes)?.what ?? 'no known format';
+function foreignParts(log: ExaminedLog): Part[] {
+  const looksLike = likelyKind(log);
   return [
-    { end: Infinity, name: 'foreign', says: () => `not a dirty log; it looks like ${looksLike}` },
+    { end: Infinity, name: FOREIGN, says: () => `not a dirty log; it looks like ${looksLike}` },
   ];
 }
 
@@ -161,6 +163,8 @@ export function describeExplanation({ path, ranges, kernel, mirrorctl }: LogExpl
       `${' '.repeat(10)}${says}`,
     ];
   });
+  if (ranges.length === 0) return [`${path}: the file is empty`];
+  if (ranges[0]?.name === FOREIGN) return [path, ...rows.flat()];
   return [
     path,
     ...rows.flat(),

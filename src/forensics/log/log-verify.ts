@@ -33,7 +33,13 @@ import { bitsetBytes } from '../../engine/log/region-bitset.ts';
 import { foreignContent } from '../foreign/foreign-signatures.ts';
 import type { LegComparison, LegDifference, Verdict, VerdictRun } from './legs-against-log.ts';
 import { bytesOfRun } from './legs-against-log.ts';
-import { type ExaminedLog, examine, type LogExcerpt, type MirrorFacts } from './log-excerpt.ts';
+import {
+  type ExaminedLog,
+  examine,
+  isUnwritten,
+  type LogExcerpt,
+  type MirrorFacts,
+} from './log-excerpt.ts';
 import { predictKernelResume } from './predict-resume.ts';
 
 export const LOG_VERIFY_SCHEMA = 'mirrorctl.log-verify/1';
@@ -98,18 +104,20 @@ function atHeader(log: ExaminedLog, offset: number, length: number) {
 
 function tooShort(log: ExaminedLog): Finding {
   const message = `the file has ${log.bytes.length} bytes, a log header alone has ${HEADER_BYTES}`;
-  return aboutLog('LOG_TRUNCATED', 'critical', message, atHeader(log, 0, HEADER_BYTES));
+  const evidence = evidenceAt(log.bytes, 0, HEADER_BYTES);
+  return aboutLog('LOG_TRUNCATED', 'critical', message, { evidence });
 }
 
 function noMagic(log: ExaminedLog): Finding {
-  if (log.bytes.every((byte) => byte === 0)) {
+  if (isUnwritten(log)) {
     const message = 'all zeroes: no log has been written here yet';
     return aboutLog('LOG_EMPTY', 'info', message, atHeader(log, 0, HEADER_BYTES));
   }
-  const looksLike = foreignContent(log.bytes);
-  const guess = looksLike === null ? '' : `; it looks like ${looksLike.what}`;
+  const signature = foreignContent(log.bytes);
+  const kind = log.knownAs ?? signature?.what;
+  const guess = kind === undefined ? '' : `; it looks like ${kind}`;
   const message = `this is not a dirty log${guess}`;
-  const { offset, length } = looksLike ?? { offset: 0, length: HEADER_BYTES };
+  const { offset, length } = signature ?? { offset: 0, length: HEADER_BYTES };
   return aboutLog('LOG_MAGIC_MISSING', 'critical', message, atHeader(log, offset, length));
 }
 
@@ -318,12 +326,12 @@ function bitFindings({ cleanBits }: ExaminedLog, shown: RegionCount): Finding[] 
   if (shown === 0) return [];
   if (clean === 0) {
     const message =
-      'all regions are dirty: the mirror was never in sync, a resync was forced, or a leg failed to flush';
+      'all regions are dirty: the log is new, the mirror was never in sync, a resync was forced, or a leg failed to flush';
     return [aboutLog('LOG_ALL_DIRTY', 'info', message)];
   }
   if (clean < shown) return [];
   const message =
-    'all regions are clean: the mirror was deactivated in order, or created with nosync';
+    'all regions are clean: the mirror was deactivated cleanly, or created with nosync';
   return [aboutLog('LOG_ALL_CLEAN', 'info', message)];
 }
 
@@ -404,7 +412,7 @@ export function stateFileFindings({ stateFile }: MirrorFacts): Finding[] {
     found.push(aboutLog('LEG_MISSES_WRITES', 'warning', message, { kernel }));
   }
   if (stateFile.open) {
-    const message = 'the mirror is active, or was not deactivated in order';
+    const message = 'the mirror is active, or was not deactivated cleanly';
     found.push(aboutLog('MIRROR_NOT_CLOSED', 'info', message));
   }
   return found;
@@ -435,14 +443,23 @@ const WORST_FIRST: readonly Severity[] = ['critical', 'warning', 'info'];
 
 export function describeVerification(verification: LogVerification): string[] {
   const { path, level, findings } = verification;
+  const shown = withoutForecastForNoLog(findings);
   const sorted = WORST_FIRST.flatMap((severity) =>
-    findings.filter((finding) => finding.severity === severity),
+    shown.filter((finding) => finding.severity === severity),
   );
   const serious = findings.filter(({ severity }) => severity !== 'info').length;
   const verdict =
     serious === 0 ? 'no findings' : `${serious} ${serious === 1 ? 'finding' : 'findings'}`;
   const last = `${path}: checked to level ${level}${formatComparedRegions(verification)}: ${verdict}`;
   return [...sorted.flatMap(describeFinding), last];
+}
+
+/** What is no log gets no forecast, and no advice to give a size. Scripts still get both. */
+function withoutForecastForNoLog(findings: readonly Finding[]): readonly Finding[] {
+  if (!findings.some(({ id }) => id === 'LOG_MAGIC_MISSING' || id === 'LOG_EMPTY')) return findings;
+  return findings
+    .filter(({ id }) => id !== 'GEOMETRY_UNKNOWN')
+    .map((finding) => ({ ...finding, kernel: null }));
 }
 
 function formatComparedRegions({ comparedRegions, regionCount }: LogVerification): string {

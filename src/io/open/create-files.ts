@@ -114,6 +114,15 @@ export function createImage(file: string, sizeBytes: ByteCount): void {
   }
 }
 
+/** Writes the first bytes of a file that `createImage` has made. Durable, and throws, like that. */
+export function writeStart({ path: file, sizeBytes }: NewFile, bytes: Uint8Array): void {
+  try {
+    fs.writeFileSync(file, bytes, { flag: 'r+', flush: true });
+  } catch (cause) {
+    throw cannotCreate(file, sizeBytes, cause as NodeJS.ErrnoException);
+  }
+}
+
 /** Throws like `createImage`. The activation that follows makes the size durable. */
 export function extendImage(file: string, sizeBytes: ByteCount): void {
   try {

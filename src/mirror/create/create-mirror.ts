@@ -3,10 +3,12 @@
 import { rmSync } from 'node:fs';
 import { command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { RegionGeometry } from '../../core/region-geometry.ts';
 import { LEG_COUNT_MAX, LEG_COUNT_MIN } from '../../core/units.ts';
 import { isCurrent } from '../../engine/activation/restore-state.ts';
 import { findLastCopies, recordedCopies } from '../../engine/changes/last-copy.ts';
-import { createFiles } from '../../io/open/create-files.ts';
+import { newLogHeader } from '../../engine/log/disk-format.ts';
+import { createFiles, type NewFile, writeStart } from '../../io/open/create-files.ts';
 import { findMissingProtection, refuseUnfitServers } from '../../legs/check-new-legs.ts';
 import { agreeToLose } from '../../legs/examine-legs.ts';
 import { findLockedLegs } from '../../legs/identity/legs-in-use.ts';
@@ -68,6 +70,7 @@ export async function prepareCreation(
       const log = filePath(paths, definition.name, 'defaultLog');
       if (makes.some((file) => file.path === log)) rmSync(log, { force: true });
       createFiles(makes, () => {
+        writeNewLog(definition, makes);
         if (input.stateFile !== null) writeStateFile(paths, definition.name, input.stateFile);
         writeRecords?.();
         if (claims.length > 0) writeClaims(paths, definition, claims);
@@ -86,6 +89,16 @@ export async function prepareCreation(
   const locked = await findLockedLegs(definition);
   const unequal = findUnequal(mirror);
   return { ...mirror, forgotten, unequal, warnings, locked, missingProtection, notes, apply };
+}
+
+/** A log that existed before is not locked yet, and stays as it is. */
+function writeNewLog(
+  { log, sizeBytes, regionSizeBytes }: MirrorDefinition,
+  makes: readonly NewFile[],
+): void {
+  const file = makes.find(({ path }) => log.type === 'disk' && path === log.path);
+  if (file === undefined) return;
+  writeStart(file, newLogHeader(RegionGeometry.of(sizeBytes, regionSizeBytes).regionCount));
 }
 
 /**

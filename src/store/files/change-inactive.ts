@@ -9,21 +9,27 @@
 import { command, step } from '../../core/advice.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
-import { type ByteCount, legIndex } from '../../core/units.ts';
+import { type ByteCount, byteCount, legIndex } from '../../core/units.ts';
 import type {
   ChangePlan,
   ChangeRequest,
   LengthenedFile,
 } from '../../daemon/control/protocol/change-plan.ts';
-import { outdatedError, planNextActivation } from '../../engine/activation/activation-plan.ts';
+import {
+  isUnusedLog,
+  outdatedError,
+  planNextActivation,
+} from '../../engine/activation/activation-plan.ts';
 import type { LegSyncState, MirrorChange } from '../../engine/changes/change-rules.ts';
 import { clearedPlace, findLegIndex, previousLegs } from '../../engine/changes/change-rules.ts';
 import { LINE_AFTER_SHRINKING } from '../../engine/changes/last-backup.ts';
 import { type FoundLeg, isProved, UNRECOGNIZABLE } from '../../engine/identity/judge-leg.ts';
 import type { RecognizedLegs } from '../../engine/identity/recognize-legs.ts';
 import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
+import { newLogHeader } from '../../engine/log/disk-format.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { legStamp } from '../../io/identity/leg-identity.ts';
+import { writeStart } from '../../io/open/create-files.ts';
 import { closeDevices, type OpenDevice } from '../../io/open/open-device.ts';
 import type { ContentLoss } from '../../legs/examine-legs.ts';
 import {
@@ -201,8 +207,22 @@ async function applyChange(
     },
     planned,
   );
+  if (definition.sizeBytes !== before.sizeBytes) resizeUnusedLog(definition, devices);
   await eraseLabels({ ...definition, legs: removedLegs(before, definition) });
   return planned.plan;
+}
+
+/** Only readers of the log need its new region count, so an error does not fail the change. */
+function resizeUnusedLog(definition: MirrorDefinition, devices: readonly OpenDevice[]): void {
+  const { legs, sizeBytes, regionSizeBytes } = definition;
+  const log = devices[legs.length];
+  if (log === undefined) return;
+  attempt(() => {
+    const { bytes } = readLogArea(definition, log);
+    if (!isUnusedLog(definition, bytes)) return;
+    const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
+    writeStart({ path: log.path, sizeBytes: byteCount(bytes.length) }, newLogHeader(regionCount));
+  });
 }
 
 function refuseChange({ name, readOnly }: MirrorDefinition, { change }: MirrorChange): void {

@@ -49,8 +49,9 @@ test('with nosync nothing is copied', () => {
 });
 
 test('nosync is ignored after a leg has missed a write, and the log applies', () => {
-  const { copyRegions, reason } = plan({ definition: NOSYNC, stateFile: stateFile(1) });
-  expect(copyRegions).toBe(GEOMETRY.regionCount);
+  const log = { ...LOG, bytes: dirtyLog().fill(1, 1024, 1025) };
+  const { copyRegions, reason } = plan({ definition: NOSYNC, stateFile: stateFile(1), log });
+  expect(copyRegions).toBe(GEOMETRY.regionCount - 1);
   expect(reason).toContain('marked in the log');
 });
 
@@ -122,12 +123,17 @@ describe('legs without data', () => {
     }
   });
 
+  test('are equal with the log that create has written', () => {
+    expect(plan({ found: [EMPTY, EMPTY] }).copyRegions).toBe(0);
+  });
+
   test('are copied if one of them may hold data, if a log exists, and on request', () => {
     const sync = { ...HOME, syncIntent: 'sync' } as const;
+    const foreignLog = { type: 'disk', path: LOG.path, ours: false } as const;
     for (const input of [
       { log: newLog, found: [EMPTY, UNRECOGNIZABLE] },
       { log: newLog, found: [EMPTY, null] },
-      { found: [EMPTY, EMPTY] },
+      { found: [EMPTY, EMPTY], definition: { ...HOME, log: foreignLog } },
       { log: newLog, found: [EMPTY, EMPTY], definition: sync },
       { log: newLog, found: [EMPTY, EMPTY], stateFile: stateFile(null) },
     ]) {
