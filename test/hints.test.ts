@@ -111,8 +111,7 @@ test('no hint contains a path or other text that is not passed through quoted()'
 test('no hint names an activation that stays in the foreground', () => {
   const found = listFiles(SRC, /\.ts$/).flatMap((file) => {
     const source = readFileSync(path.join(SRC, file), 'utf8');
-    // After `next:`, and in the overview, it is how a mirror is tried.
-    const commands = source.match(/(?<!next: |\[`)mirrorctl activate \$\{[^`;]*/g) ?? [];
+    const commands = source.match(/mirrorctl activate \$\{[^`;]*/g) ?? [];
     return commands.filter((command) => !/ (--detach|-n)\b/.test(command));
   });
   expect(found).toEqual([]);

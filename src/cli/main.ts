@@ -23,7 +23,6 @@ import {
 import type { CommandEntry } from './command.ts';
 import { type Environment, expandHome } from './environment.ts';
 import {
-  FIRST_EXAMPLE,
   formatCommandHelp,
   formatCommandList,
   formatUsage,
@@ -59,9 +58,11 @@ async function dispatch(
   const { flags } = parseArguments(found.rest, GLOBAL_FLAGS);
   if (flags.has('version')) return printVersion(environment, flags);
   if (flags.has('help')) {
-    const [listed, example] =
-      found.kind === 'group' ? [commandsOfGroup(found.name, table), []] : [table, FIRST_EXAMPLE];
-    environment.print(formatCommandList(listed, example, flags.has('json'), environment.columns()));
+    const [listed, scope] =
+      found.kind === 'group'
+        ? [commandsOfGroup(found.name, table), 'group' as const]
+        : [table, 'all' as const];
+    environment.print(formatCommandList(listed, scope, flags.has('json'), environment.columns()));
     return EXIT.ok;
   }
   const overview = table.find(({ name }) => name === OVERVIEW);

@@ -33,10 +33,12 @@ import type { Command, CommandEntry } from '../command.ts';
 import { Foreground, TUI_FLAGS, wantsDashboard } from '../dashboard/foreground.ts';
 import type { Environment } from '../environment.ts';
 import {
+  announceForeground,
   announceServing,
   announceStandby,
   extendStart,
   printExports,
+  WITH_DETACH,
 } from '../output/announce-serving.ts';
 import { printNotes } from '../output/print-answer.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
@@ -100,8 +102,8 @@ export const command: Command = {
     offers: ({ name, pid }) => [pid === null && { label: `Activate ${name}`, rank: 'needed' }],
   },
   examples: [
-    { words: 'mirrorctl activate m0', does: 'activate m0 until Ctrl-C' },
     { words: 'mirrorctl activate m0 --detach', does: 'activate m0 in the background' },
+    { words: 'mirrorctl activate m0', does: 'activate m0 until Ctrl-C' },
     {
       words: 'mirrorctl activate m0 --standby',
       does: 'activate m0 when the machine that uses it dies; its log must be in etcd',
@@ -252,6 +254,9 @@ function createHost(
   handleListening: () => void,
 ): DaemonHost {
   const { paths, name } = mirror;
+  const sayHowItEnds = (): void => {
+    if (dashboardTable === null) announceForeground(environment, flags, name, WITH_DETACH);
+  };
   return {
     env: environment.env,
     interruption: () => environment.interruption(),
@@ -284,9 +289,15 @@ function createHost(
       };
     },
     handleListening,
-    announceStandby: () => announceStandby(environment),
+    announceStandby() {
+      announceStandby(environment);
+      sayHowItEnds();
+    },
     announceWaitEnded: () => printNotes(environment, [formatWaitEnded(name)]),
-    announceServing: (serving, parent) => announceServing(environment, flags, serving, parent),
+    announceServing(serving, parent) {
+      announceServing(environment, flags, serving, parent);
+      sayHowItEnds();
+    },
     announceDeactivated: (report) =>
       environment.printError(`${name}: ${formatDeactivated({ paths, name }, report)}\n`),
   };

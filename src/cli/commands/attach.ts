@@ -26,7 +26,7 @@ import { mirrorFor } from '../args/find-mirror.ts';
 import { type Flags, invalidFlag, refuseTogether, usageError } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
-import { announceStandby } from '../output/announce-serving.ts';
+import { announceForeground, announceStandby } from '../output/announce-serving.ts';
 import { printAnswer, printNotes } from '../output/print-answer.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
 import { watchJob } from '../output/watch-backup.ts';
@@ -102,7 +102,7 @@ export const command: Command = {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const { paths, name } = mirror;
     const parent = findParent(paths, name, 'attach');
-    if (flags.has('follow')) return await follow(environment, mirror, parent);
+    if (flags.has('follow')) return await follow(environment, flags, mirror, parent);
     if (parent !== null) return await runAttacher(paths, name, parent);
     const planned = await mirror.prepareAttachment({
       ...(await planFileSystem(environment, flags, mirror)),
@@ -228,6 +228,7 @@ function adviseOnMount(
 
 async function follow(
   environment: Environment,
+  flags: Flags,
   mirror: Mirror,
   parent: DaemonParent | null,
 ): Promise<ExitCode> {
@@ -239,6 +240,7 @@ async function follow(
   const lock = parent?.lock ?? lockMirror(paths, name, 'attach');
   parent?.reportServing({ exports: [], notes: [] });
   announceStandby(environment);
+  announceForeground(environment, flags, name);
   try {
     await followMirror(mirror, (text) => printNotes(environment, [text], name));
     return EXIT.ok;

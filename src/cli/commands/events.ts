@@ -7,6 +7,7 @@ import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { refuseTogether } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
+import { announceForeground } from '../output/announce-serving.ts';
 import { printNotes } from '../output/print-answer.ts';
 
 export const command: Command = {
@@ -41,6 +42,7 @@ export const command: Command = {
       const { printAlertTest } = await import('../output/print-alerts.ts');
       return await printAlertTest(environment, flags, mirror);
     }
+    if (flags.has('follow')) announceForeground(environment, flags, mirror.name);
     const onProblem = (problem: string) => printNotes(environment, [problem]);
     for await (const event of mirror.events({ follow: flags.has('follow'), onProblem })) {
       const { at, kind, text } = event;

@@ -102,7 +102,10 @@ export const command: Command = {
     const words = input.all('LEG');
     if (flags.has('read-write') && !flags.has('dry-run') && (await continueTakeOver(paths, name))) {
       const definition = findValidDefinition(paths, name);
-      const lines = [`${name}: the take-over is complete`, `next: mirrorctl activate ${name}`];
+      const lines = [
+        `${name}: the take-over is complete`,
+        `next: mirrorctl activate ${name} --detach`,
+      ];
       printAnswer(
         environment,
         flags,
@@ -128,7 +131,7 @@ async function importShared(
   const isKnown = isMirrorName(name) && findValidDefinition(paths, name) !== null;
   const next = isKnown
     ? 'at their next start, give the servers of the legs this address with --log, too'
-    : `next: mirrorctl activate ${name}`;
+    : `next: mirrorctl activate ${name} --detach`;
   const definition = await importMirror(paths, name, uri, dryRun);
   warnWithoutEffect(environment, 'import', flags, definition);
   const lines = [
@@ -225,7 +228,10 @@ async function importLvm(
     ...(mirror.metadata ? [`  it stays read-only; ${formatAdvice(HOW_TO_LEAVE_LVM)}`] : []),
     ...(made === null
       ? ['dry run: nothing was changed']
-      : [describePlan(made.input, made.firstActivation), `next: mirrorctl activate ${name}`]),
+      : [
+          describePlan(made.input, made.firstActivation),
+          `next: mirrorctl activate ${name} --detach`,
+        ]),
   ];
   printAnswer(environment, flags, document, lines.map(printable));
   return EXIT.ok;

@@ -32,7 +32,12 @@ import type { Flags, FlagTable, Input } from '../args/parse-arguments.ts';
 import { readSettingFlags, settingFlags } from '../args/setting-flags.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
-import { announceServing, printExports } from '../output/announce-serving.ts';
+import {
+  announceForeground,
+  announceServing,
+  printExports,
+  WITH_DETACH,
+} from '../output/announce-serving.ts';
 import { printNotes } from '../output/print-answer.ts';
 
 export const TLS_FLAGS: FlagTable = settingFlags(['tls-certificates', 'tls-psk', 'plain']);
@@ -179,6 +184,7 @@ async function serveLeg(
       const notes = request.direct && !server.isDirect ? [`${name}: ${NOT_DIRECT}`] : [];
       printNotes(environment, notes);
       announceServing(environment, flags, { exports, notes }, parent);
+      announceForeground(environment, flags, name, WITH_DETACH);
       if (!interruption.aborted) await Promise.race([interrupted, server.failed]);
     } finally {
       await server.close();

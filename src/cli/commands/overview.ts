@@ -37,7 +37,7 @@ function nextSteps(listed: readonly Listed[]): Step[] {
   const [first] = known;
   const steps: (Step | false | undefined)[] = [
     unhealthy && [`mirrorctl status ${unhealthy.name}`, 'show the problem and how to fix it'],
-    inactive && [`mirrorctl activate ${inactive.name}`, 'activate it and serve it over NBD'],
+    inactive && [`mirrorctl activate ${inactive.name} --detach`, 'start it in the background'],
     first && [`mirrorctl show ${first.name}`, 'show its status, definition and files'],
     ['mirrorctl create NAME LEG LEG', 'define a mirror'],
     ['mirrorctl demo', 'demonstrate a mirror on temporary files'],

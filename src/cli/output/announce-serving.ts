@@ -8,7 +8,7 @@ import type { DaemonParent, Serving } from '../../daemon/process/background-proc
 import { libc } from '../../io/syscalls/libc.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
-import { printAnswer } from './print-answer.ts';
+import { printAnswer, printNotes } from './print-answer.ts';
 
 export function announceServing(
   environment: Environment,
@@ -19,6 +19,20 @@ export function announceServing(
   printExports(environment, flags, serving.exports);
   parent?.reportServing(serving);
   notifySystemd(environment.env, 'READY=1');
+}
+
+export const WITH_DETACH = 'with --detach it runs in the background';
+
+/** A command that keeps the terminal and prints nothing more would seem to hang. */
+export function announceForeground(
+  environment: Environment,
+  flags: Flags,
+  name: string,
+  alternative: string | null = null,
+): void {
+  if (!environment.stderrIsTerminal || flags.has('json')) return;
+  const rest = alternative === null ? '' : `; ${alternative}`;
+  printNotes(environment, [`this command runs until Ctrl-C${rest}`], name);
 }
 
 /** A standby may wait for months, so it counts as started. */

@@ -20,7 +20,7 @@ export function documentOf({ definition, makes, firstActivation }: NewMirror) {
 export function formatNextStep({ name, log }: MirrorDefinition): string {
   return log.type === 'etcd' && clusterOf(log.uri, process.env) !== null
     ? `next, on each machine that is to serve it: mirrorctl cluster enable ${name}`
-    : `next: mirrorctl activate ${name}`;
+    : `next: mirrorctl activate ${name} --detach`;
 }
 
 /** Lines: the legs, the log, and what the first activation does. */

@@ -15,9 +15,13 @@ const FLAG_WIDTH_MAX = 26;
 const WIDTH_MIN = 40;
 const WIDTH_MAX = 100;
 
+/** The first sentences of the help and of the manual page. */
+export const WHAT_IT_IS =
+  'mirrorctl is RAID 1 in user space. It makes one disk out of two or more files, disks or machines, and keeps working when one of them dies. Mount it, or give it to a VM.';
+
 /** Needs no root. A test runs it. */
 export const FIRST_EXAMPLE: readonly string[] = [
-  'mirrorctl create m0 a.img b.img --size 4G',
+  'mirrorctl create m0 a.img b.img --size 1G',
   'mirrorctl activate m0 --detach',
   'mirrorctl status m0',
   'mirrorctl deactivate m0',
@@ -35,10 +39,10 @@ export function tasksOf(table: readonly CommandEntry[]): Task[] {
   return titles.map((title) => ({ title, entries: shown.filter(({ task }) => task === title) }));
 }
 
-/** The list is longer than a screen, so `example` follows it, where it remains visible. */
+/** The list of all commands is longer than a screen, so the example follows it, where it remains visible. */
 export function formatCommandList(
   table: readonly CommandEntry[],
-  example: readonly string[],
+  scope: 'all' | 'group',
   asJson: boolean,
   columns: number,
 ): string {
@@ -51,7 +55,9 @@ export function formatCommandList(
   const width = Math.min(Math.max(columns, WIDTH_MIN), WIDTH_MAX);
   const nameWidth = Math.max(...shown.map(({ name }) => name.length));
   const row = ({ name, summary }: CommandEntry) => [name.padEnd(nameWidth), summary] as const;
+  const example = scope === 'all' ? FIRST_EXAMPLE : [];
   return lines(
+    ...(scope === 'all' ? [...wrap(WHAT_IT_IS, width), ''] : []),
     'Usage: mirrorctl COMMAND [OPTIONS]',
     ...tasks.flatMap(({ title, entries }) =>
       section(`${title}:`, twoColumns(entries.map(row), width, '  ')),

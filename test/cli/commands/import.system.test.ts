@@ -35,7 +35,7 @@ describe('import', () => {
     expect(out).toContain(
       `home: read-only: 3 of 96 regions (192 KiB) are read from ${bench.at('vda.img')} only`,
     );
-    expect(out).toMatch(/next: mirrorctl activate home$/m);
+    expect(out).toMatch(/next: mirrorctl activate home --detach$/m);
     expect(definition('home')).toMatchObject({
       ...{ sizeBytes: 6 * MIB, regionSizeBytes: 65536, source: 0, readOnly: true },
       legs: [

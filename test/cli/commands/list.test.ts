@@ -94,7 +94,7 @@ test('mirrorctl without a command lists mirrors and three next steps', async () 
   );
   bench.define(HOME);
   expect(await nextSteps(bench)).toEqual([
-    'mirrorctl activate home',
+    'mirrorctl activate home --detach',
     'mirrorctl show home',
     'mirrorctl create NAME LEG LEG',
   ]);

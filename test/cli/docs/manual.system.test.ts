@@ -69,6 +69,12 @@ test('the first example is on the last screen of the help, and no line is too lo
   expect((await new Bench().run('leg', '--help')).out).not.toContain('$ mirrorctl');
 });
 
+test('the help and the manual page begin with what mirrorctl is', async () => {
+  expect((await new Bench().run('--help')).out).toMatch(/^mirrorctl is RAID 1 in user space\./);
+  expect(manual).toContain('.SH DESCRIPTION\n.PP\nmirrorctl is RAID 1 in user space.');
+  expect((await new Bench().run('leg', '--help')).out).toMatch(/^Usage: /);
+});
+
 test('groff formats the manual page without warnings', async ({ skip }) => {
   const { exitCode } = await execa('sh', ['-c', 'command -v groff'], { reject: false });
   if (exitCode !== 0) skip('groff is not installed');

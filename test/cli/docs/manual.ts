@@ -12,6 +12,7 @@ import {
   formatFlag,
   formatUsage,
   tasksOf,
+  WHAT_IT_IS,
 } from '../../../src/cli/output/help-text.ts';
 
 const EXIT_CODES: readonly (readonly [string, string])[] = [
@@ -87,14 +88,15 @@ export async function formatManual(
     '.\\" Generated from src/cli/command-table.ts by `npm run docs`; do not edit.',
     `.TH MIRRORCTL 1 "" "mirrorctl ${version}" "User Commands"`,
     '.SH NAME',
-    'mirrorctl \\- mirror a block device to several files or devices, in user space',
+    'mirrorctl \\- RAID 1 in user space',
     '.SH SYNOPSIS',
     '.B mirrorctl',
     '.I COMMAND',
     '[OPTIONS]',
     '.SH DESCRIPTION',
+    ...paragraph(WHAT_IT_IS),
     ...paragraph(
-      "mirrorctl keeps a block device on one to nine legs (image files or block devices) with the semantics and the on-disk dirty log of Linux's dm-mirror, and serves it over NBD. It recovers legs that are out of sync, continues after failures of legs, log and power, heals silent corruption with checksums, and examines and repairs dirty logs, its own and those of a kernel. It needs neither root nor a kernel module.",
+      "Each of the one to nine copies is called a leg. mirrorctl serves the mirror over NBD, the network block device protocol. It has the semantics of Linux's dm-mirror, and its dirty log, which md calls a write-intent bitmap. It resyncs legs that are out of sync, continues after failures of legs, log and power, heals silent corruption with checksums, and examines and repairs dirty logs, its own and those of a kernel. It needs neither root nor a kernel module.",
     ),
     ...paragraph(
       'A mirror is divided into regions. A region is in sync if all legs are equal there. It is clean if, in addition, no write is in flight and the dirty log records it as clean. After a crash, only regions that are not clean are copied. The source of these copies is one of the legs, the primary.',
