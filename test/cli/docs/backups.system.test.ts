@@ -1,5 +1,5 @@
 /**
- * Runs each recipe of docs/backups.md as it would be pasted, without `set -e`: first with a fault that
+ * Runs each recipe of the two pages on backups as it would be pasted, without `set -e`: first with a fault that
  * makes its first command fail, then without it.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -23,7 +23,7 @@ import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { examplesOf, ROOT, readDocument } from './documents.ts';
 
-const PAGE = readDocument('docs/backups.md');
+const PAGE = readDocument('docs/backups.md') + readDocument('docs/backup-details.md');
 const tested = new Set<string>();
 
 /** Returns a function that runs the recipe in the directory of a mirror, and on the loopback interface. */

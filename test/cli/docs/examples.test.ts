@@ -14,6 +14,7 @@ import { findCommand } from '../../../src/cli/main.ts';
 import { formatUsage } from '../../../src/cli/output/help-text.ts';
 import { FORMATS } from '../../../src/core/format-versions.ts';
 import { examplesOf, PAGES, ROOT, readDocument } from './documents.ts';
+import { withSettingsTable } from './settings-page.ts';
 
 const DECISIONS = readdirSync(path.join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter(
   (name) => name.endsWith('DECISIONS.md'),
@@ -157,6 +158,20 @@ test('each link of docs/idea.md into the code names a definition or a test of th
 test('the README links to each page under docs/', () => {
   const readme = readDocument('README.md');
   expect(PAGES.filter((page) => !readme.includes(`](${page})`))).toEqual([]);
+});
+
+test('the guide leaves etcd to the pages on several machines', () => {
+  const [, guide] = readDocument('README.md').split(/^### (?:Guide|Several machines)$/m);
+  const pages = guide.match(/docs\/[\w-]+\.md/g);
+  // These two also serve the owners of several machines, in parts of their own.
+  const others = pages.filter((page) => !/upgrading|dashboard/.test(page));
+  expect(others).toContain('docs/backups.md');
+  expect(others.filter((page) => /etcd/i.test(readDocument(page)))).toEqual([]);
+});
+
+test('docs/settings.md has each setting with its default (otherwise: npm run docs)', () => {
+  const page = readDocument('docs/settings.md');
+  expect(page).toBe(withSettingsTable(page));
 });
 
 test('docs/upgrading.md has the current version of each format', () => {

@@ -38,7 +38,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   },
   'device-stalled': {
     remedy:
-      'Check its disk and whether its file system is frozen, or its server and the network. For a remote leg, `mirrorctl set m0 wait-for-last-leg=off` lets [requests fail instead](remote-legs.md#the-last-complete-leg).',
+      'Check its disk and whether its file system is frozen, or its server and the network. For a remote leg, `mirrorctl set m0 wait-for-last-leg=off` lets [requests fail instead](leg-servers.md#the-last-complete-leg).',
   },
   'log-failed': {
     remedy: 'Make the log writable, then run `mirrorctl log reattach m0`.',
@@ -50,7 +50,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   'legs-full': { remedy: 'Free space, then run `mirrorctl recovery resume m0`.' },
   'bytes-unreadable': {
     remedy:
-      'Bring back an offline or failed leg, or write the bytes from a backup and run a check. `mirrorctl recovery skip m0` [gives them up](repairing.md#bad-sectors), or with `--from` takes them from a leg that is behind.',
+      'Bring back an offline or failed leg, or write the bytes from a backup and run a check. `mirrorctl recovery skip m0` [gives them up](failures.md#unreadable-bytes), or with `--from` takes them from a leg that is behind.',
   },
   'legs-deleted': {
     remedy:
@@ -59,7 +59,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   'leg-failed': {
     says: ['LEG is gone', 'LEG is offline', 'LEG is full'],
     remedy:
-      'For a dead disk, run `mirrorctl leg replace m0 LEG NEW`. Otherwise remove the cause, such as a stopped leg server or [a mount](repairing.md#if-a-leg-is-mounted); then `mirrorctl leg clear m0 LEG` brings back an offline leg, and `mirrorctl recovery resume m0` retries after errors.',
+      'For a dead disk, run `mirrorctl leg replace m0 LEG NEW`. Otherwise remove the cause, such as a stopped leg server or [a mount](legs.md#if-a-leg-is-mounted); then `mirrorctl leg clear m0 LEG` brings back an offline leg, and `mirrorctl recovery resume m0` retries after errors.',
   },
   'leg-unusable': {
     says: ['LEG was changed from outside'],

@@ -1,18 +1,32 @@
 /**
- * Runs the first example of the pages that set up a mirror, and compares the output that they show.
+ * Runs the examples of the README and the guide, and compares the output that they show.
  * Each host of an example is a directory and a port of the loopback interface.
  */
 import { mkdirSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { FIRST_EXAMPLE } from '../../../src/cli/output/help-text.ts';
 import { EtcdCluster, noEtcd } from '../../cluster/etcd-cluster.ts';
 import { freePorts } from '../../cluster/free-ports.ts';
+import { noFuse } from '../../end-to-end/no-fuse.ts';
 import { missing, testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { WAIT_LIMIT } from '../../wait-limit.ts';
 import type { Step } from './documents.ts';
 import { examplesOf, ROOT, readDocument } from './documents.ts';
+
+const RUNTIME_DIR = '/run/user/1000/mirrorctl';
+
+/** Waits until the process has ended, or is a zombie. */
+async function endProcess(pid: number, signal: NodeJS.Signals): Promise<void> {
+  process.kill(pid, signal);
+  const hasEnded = async () => {
+    const states = await execa('ps', ['-L', '-o', 'state=', '-p', `${pid}`], { reject: false });
+    return /^Z?$/.test(states.stdout);
+  };
+  await expect.poll(hasEnded, WAIT_LIMIT).toBe(true);
+}
 
 /** The first example after `heading` in the document `name`. */
 function exampleAfter(name: string, heading: string): Step[] {
@@ -25,31 +39,39 @@ function exampleAfter(name: string, heading: string): Step[] {
 /** Runs commands with bash in a scratch directory, and ends their daemons after the test. */
 class Hosts {
   readonly folder = scratchDirectory();
-  readonly #hosts = new Set<string>();
-  readonly #legServers: number[] = [];
+  /** For each host: the mirror that it has activated. */
+  readonly #active = new Map<string, string>();
+  readonly #legServers = new Map<string, number>();
   /** Variables of the shell, which apply to all hosts. */
   #assignments = '';
 
   constructor() {
     symlinkSync(path.join(ROOT, 'bin'), path.join(this.folder, 'bin'));
     onTestFinished(async () => {
-      for (const host of this.#hosts) await this.#shell(host, 'mirrorctl deactivate m0');
-      for (const pid of this.#legServers) process.kill(pid);
+      for (const [host, name] of this.#active)
+        await this.#shell(host, `mirrorctl deactivate ${name} --yes`);
+      for (const pid of this.#legServers.values()) process.kill(pid);
     });
   }
 
-  /** Returns the output of a command that must succeed. */
-  async run(host: string, command: string): Promise<string> {
+  async stopLegServer(host: string): Promise<void> {
+    await endProcess(this.#legServers.get(host), 'SIGTERM');
+    this.#legServers.delete(host);
+  }
+
+  /** Returns the output of a command that must end with `expectedCode`. */
+  async run(host: string, command: string, expectedCode = 0): Promise<string> {
     if (/^\w+=/.test(command)) this.#assignments += `${command}\n`;
-    if (command.startsWith('mirrorctl activate')) this.#hosts.add(host);
+    const [, activated] = /^mirrorctl activate (\S+)/.exec(command) ?? [];
+    if (activated !== undefined) this.#active.set(host, activated);
     const { all, exitCode } = await this.#shell(host, command);
-    expect(exitCode, `${command}\n${all}`).toBe(0);
+    expect(exitCode, `${command}\n${all}`).toBe(expectedCode);
     const [, leg] = /^mirrorctl leg serve (\S+)/.exec(command) ?? [];
     if (leg !== undefined) {
       const scanned = await this.run(host, `mirrorctl scan ${leg}`);
       const [, pid] = /process (\d+)/.exec(scanned) ?? [];
       expect(pid, scanned).toBeDefined();
-      this.#legServers.push(Number(pid));
+      this.#legServers.set(host, Number(pid));
     }
     return all;
   }
@@ -78,51 +100,124 @@ class Hosts {
   }
 }
 
-test('the first mirror of the README is that of the help, and its commands succeed', async () => {
-  const commands = exampleAfter('README.md', 'mirrorctl').map(({ command }) => command);
-  expect(commands.slice(1).map((command) => command.replace(/ +#.*/, ''))).toEqual(FIRST_EXAMPLE);
-  const hosts = new Hosts();
-  for (const command of commands) await hosts.run('', command);
-});
-
-/** Replaces paths, process ids, times and blanks of real output by those in the document. */
-function asInDocument(text: string, folder: string): string[] {
+/** Has the paths of the manual's examples in place of those of `hosts`, and single blanks. */
+function asInDocument(text: string, { folder }: Hosts): string[] {
   return text
-    .replaceAll(`${folder}/state/run`, '/run/user/1000/mirrorctl')
+    .replaceAll(`${folder}/state/run`, RUNTIME_DIR)
     .replaceAll(`${folder}/state`, '/home/me/.local/state/mirrorctl')
     .replaceAll(folder, '/srv')
-    .replaceAll(/process \d+/g, 'process 4711')
-    .replaceAll(/due \S+ \S+/g, 'due TIME')
-    .replaceAll(/[\d,]+ clean$/gm, '8,192 clean')
     .split('\n')
-    .map((line) => line.trim().replaceAll(/ +/g, ' '))
-    .filter((line) => line !== '' && !line.startsWith('m0: recovering: '));
+    .map((line) => line.trim().replaceAll(/ +/g, ' '));
 }
 
-test('the first example of docs/mirrors.md prints what the page shows', async () => {
+/** The first line of `shown` that `real` lacks after the earlier ones. `…` stands for any text. */
+function findMissingLine(shown: string[], real: string[]): string | undefined {
+  let next = 0;
+  return shown
+    .filter((line) => line !== '' && line !== '…')
+    .find((line) => {
+      const parts = line.split('…').map((part) => part.replaceAll(/\W/g, '\\$&'));
+      const pattern = RegExp(`^${parts.join('.*')}$`);
+      next = real.findIndex((other, at) => at >= next && pattern.test(other)) + 1;
+      return next === 0;
+    });
+}
+
+/** Runs the commands of a page that need no root, in their order, and compares what it shows. */
+async function follow(page: string, before: readonly string[]): Promise<string[]> {
   const hosts = new Hosts();
-  for (const { command, output } of exampleAfter('docs/mirrors.md', 'Create a mirror and use it')) {
-    const real = await hosts.run('', command);
-    expect(asInDocument(real, hosts.folder), command).toEqual(asInDocument(output, hosts.folder));
+  for (const command of before) await hosts.run('', command);
+  const text = readDocument(page).replaceAll(/^```\n# .*?^```$/gms, '');
+  const steps = examplesOf(text).flat();
+  for (const { command, output } of steps) {
+    const local = command.replaceAll(RUNTIME_DIR, `${hosts.folder}/state/run`);
+    const step = async () => {
+      const real = await hosts.run('', local, output.includes('the legs differed') ? 1 : 0);
+      const missing = findMissingLine(asInDocument(output, hosts), asInDocument(real, hosts));
+      expect(missing, `${command}\n${real}`).toBeUndefined();
+    };
+    // A reader is slower than the daemon, and than the end of fuse2fs.
+    if (/^mirrorctl (status|list|detach)/.test(command)) await vi.waitFor(step, WAIT_LIMIT);
+    else await step();
   }
+  return steps.map(({ command }) => command);
+}
+
+testUnless(missing('nbdcopy'))(
+  'the walk of the README prints what it shows, and has the first example of the help',
+  async () => {
+    expect(await follow('README.md', [])).toEqual(expect.arrayContaining([...FIRST_EXAMPLE]));
+  },
+);
+
+const ACTIVE = ['mirrorctl create m0 a.img b.img --size 1G', 'mirrorctl activate m0 --detach'];
+
+test.each([
+  ['docs/changing.md', ACTIVE],
+  ['docs/repairing.md', ACTIVE],
+  ['docs/leaving.md', ACTIVE],
+])('the commands of %s print what it shows', async (page, before) => {
+  expect(await follow(page, before)).not.toEqual([]);
 });
 
-testUnless(missing('openssl'))(
-  'the first example of docs/remote-legs.md activates a healthy mirror with a remote leg',
+testUnless(noFuse ?? missing('fuse2fs'))(
+  'the commands of docs/guide.md print what it shows',
+  async () => {
+    expect(await follow('docs/guide.md', [])).not.toEqual([]);
+  },
+);
+
+test('an image with data is mirrored as docs/existing-data.md shows', async () => {
+  const hosts = new Hosts();
+  await hosts.run('', 'yes | head -c 64M >old.img');
+  for (const { command, output } of exampleAfter('docs/existing-data.md', 'An image with data')) {
+    const real = asInDocument(await hosts.run('', command), hosts);
+    expect(findMissingLine(asInDocument(output, hosts), real), command).toBeUndefined();
+  }
+  await hosts.run('', 'cmp old.img new.img');
+});
+
+testUnless(missing('openssl') ?? missing('nbdcopy'))(
+  'docs/remote-legs.md makes a mirror on two machines, fails over by hand, and back',
   async () => {
     const hosts = new Hosts();
-    const [port] = await freePorts(1);
-    const address = `127.0.0.1:${port}`;
-    const local = (text: string) =>
-      hosts.localCommand(text.replace('@host2/', `@${address}/`), address);
-    for (const { host, command, output } of exampleAfter(
-      'docs/remote-legs.md',
-      'Legs on other machines',
-    )) {
-      expect(`${await hosts.run(host, local(command))}\n`).toContain(local(output));
-    }
+    const ports = await freePorts(2);
+    const addressOf = (host: string) => `127.0.0.1:${ports[Number(host.at(-1)) - 1]}`;
+    const local = (host: string, text: string) =>
+      hosts.localCommand(
+        text
+          .replaceAll(/@(host\d)\//g, (_, named) => `@${addressOf(named)}/`)
+          .replace('--size 4G', '--size 8M')
+          .replace(
+            /^systemctl enable --now leg-(\w)/,
+            'mirrorctl leg serve /srv/$1.img --tls-psk /etc/mirror.psk --detach',
+          ),
+        addressOf(host),
+      );
+    const run = async (steps: readonly Step[]) => {
+      for (const { host, command, output } of steps) {
+        if (command.startsWith('systemctl disable')) await hosts.stopLegServer(host);
+        else
+          expect(`${await hosts.run(host, local(host, command))}\n`).toContain(local(host, output));
+      }
+    };
+    const uri = (host: string) => `'nbd+unix:///m0?socket=${host}/state/run/m0.nbd'`;
+    const write = (host: string) =>
+      hosts.run(host, `echo ${host} | nbdcopy --flush - ${uri(host)}`);
+    const firstLine = (file: string) => hosts.run('', `head -n 1 srv/${file}`);
+
+    const [setUp, prepare, failOver, ...failBack] = examplesOf(readDocument('docs/remote-legs.md'));
+    await run([...setUp, ...prepare]);
+    await write('host1');
+    const { mirrors } = JSON.parse(await hosts.run('host1', 'mirrorctl status m0 --json'));
+    await endProcess(mirrors[0].pid, 'SIGKILL');
+    await run(failOver);
+    expect(await firstLine('b.img')).toBe('host1');
+    await write('host2');
+    await hosts.run('host1', '! mirrorctl activate m0 --detach');
+    await run(failBack.flat());
+    expect([await firstLine('a.img'), await firstLine('b.img')]).toEqual(['host2', 'host2']);
     await hosts.run('host1', 'mirrorctl wait m0 --until healthy');
-    expect(await hosts.run('host1', 'mirrorctl status m0')).toContain(`connected to ${address}`);
   },
 );
 

@@ -1,15 +1,18 @@
 /** `npm run docs`: writes man/mirrorctl.1, docs/commands.md and docs/runbook.md. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { COMMANDS } from '../../../src/cli/command-table.ts';
 import { readVersion } from '../../../src/cli/output/help-text.ts';
 import { formatCommandPage, formatManual } from './manual.ts';
 import { formatRunbook } from './runbook.ts';
+import { withSettingsTable } from './settings-page.ts';
 
 const MANUAL = new URL('../../../man/mirrorctl.1', import.meta.url);
 const COMMAND_PAGE = new URL('../../../docs/commands.md', import.meta.url);
 const RUNBOOK = new URL('../../../docs/runbook.md', import.meta.url);
+const SETTINGS_PAGE = new URL('../../../docs/settings.md', import.meta.url);
 
 mkdirSync(new URL('.', MANUAL), { recursive: true });
 writeFileSync(MANUAL, await formatManual(COMMANDS, readVersion()));
 writeFileSync(COMMAND_PAGE, await formatCommandPage(COMMANDS));
 writeFileSync(RUNBOOK, formatRunbook());
+writeFileSync(SETTINGS_PAGE, withSettingsTable(readFileSync(SETTINGS_PAGE, 'utf8')));
