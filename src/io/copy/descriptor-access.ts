@@ -36,6 +36,9 @@ import type { WatchCall } from './copy-watchdog.ts';
 
 const HOLE_BYTES_MAX = 32 * 1024 * 1024;
 
+/** The stretches of several legs fit into the processor cache together. Disks gain more from long reads. */
+const MEMORY_STRETCH_BYTES = 256 * 1024;
+
 const ZEROES = pageAlignedBuffer(PIECE_BYTES);
 
 interface WatchedLeg extends CopyLeg {
@@ -44,13 +47,14 @@ interface WatchedLeg extends CopyLeg {
 }
 
 export class DescriptorAccess implements CopyAccess {
-  /** The stretches of several legs fit into the processor cache together. */
-  readonly stretchBytes = 256 * 1024;
+  readonly stretchBytes: number;
   readonly #legs: readonly WatchedLeg[];
   readonly #free: Buffer[] = [];
 
   /** Calls on a leg go through `watch`, which may throw to end the job. */
   constructor(legs: readonly CopyLeg[], watch: WatchCall) {
+    const areInMemory = legs.every(({ device }) => device.traits.inMemory);
+    this.stretchBytes = areInMemory ? MEMORY_STRETCH_BYTES : PIECE_BYTES;
     this.#legs = legs.map((leg, index) => ({
       ...leg,
       call: (call) => watch(index as LegIndex, () => call(leg.device.fd)),
