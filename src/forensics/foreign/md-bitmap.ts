@@ -22,7 +22,8 @@ import { hexOf, viewOf } from '../../core/bytes.ts';
 import type { RegionRange } from '../../core/region-geometry.ts';
 import { REGION_COUNT_MAX, regionCount, SECTOR_BYTES } from '../../core/units.ts';
 import { bitsetBytes, RegionBitset } from '../../engine/log/region-bitset.ts';
-import { aboutLog, type Finding, type Severity } from '../log/log-verify.ts';
+import type { FindingId } from '../log/finding-table.ts';
+import { aboutLog, type Finding } from '../log/log-verify.ts';
 import { formatRanges, spansOf } from '../log/region-ranges.ts';
 
 export const MD_BITMAP_SCHEMA = 'mirrorctl.md-bitmap/1';
@@ -218,60 +219,59 @@ const WRITE_FAILED = 4;
 const VERSIONS = [3, 4, 5];
 
 interface Check {
-  readonly id: string;
-  readonly severity: Severity;
+  readonly id: FindingId;
   readonly fails: (bitmap: MdBitmap) => boolean;
   readonly says: (bitmap: MdBitmap) => string;
 }
 
 const CHECKS: readonly Check[] = [
   {
-    ...{ id: 'MD_VERSION_UNSUPPORTED', severity: 'critical' },
+    id: 'MD_VERSION_UNSUPPORTED',
     fails: ({ version }) => !VERSIONS.includes(version),
     says: ({ version }) => `bitmap version ${version} is unknown`,
   },
   {
-    ...{ id: 'MD_GEOMETRY_INVALID', severity: 'critical' },
+    id: 'MD_GEOMETRY_INVALID',
     fails: ({ chunkCount, chunkBytes }) =>
       chunkCount === null || !Number.isInteger(Math.log2(chunkBytes)),
     says: ({ syncSizeBytes, chunkBytes }) =>
       `invalid sizes: ${syncSizeBytes} bytes in chunks of ${chunkBytes} bytes`,
   },
   {
-    ...{ id: 'MD_TRUNCATED', severity: 'critical' },
+    id: 'MD_TRUNCATED',
     fails: ({ missingChunks }) => missingChunks > 0,
     says: ({ missingChunks }) => `the bits of ${missingChunks} chunks are missing`,
   },
   {
-    ...{ id: 'MD_STALE', severity: 'critical' },
+    id: 'MD_STALE',
     fails: ({ state }) => (state & STALE) !== 0,
     says: () => 'the array was changed without updating the bitmap, so md copies everything',
   },
   {
-    ...{ id: 'MD_WRITE_FAILED', severity: 'critical' },
+    id: 'MD_WRITE_FAILED',
     fails: ({ state }) => (state & WRITE_FAILED) !== 0,
     says: () => 'a write of the bitmap failed, so dirty chunks may be recorded as clean',
   },
   {
-    ...{ id: 'MD_EVENTS_CONTRADICT', severity: 'warning' },
+    id: 'MD_EVENTS_CONTRADICT',
     fails: ({ events, eventsCleared }) => eventsCleared > events,
     says: ({ events, eventsCleared }) =>
       `bits were cleared at event ${eventsCleared}, after its last event ${events}`,
   },
   {
-    ...{ id: 'MD_SUPERBLOCK_DAMAGED', severity: 'critical' },
+    id: 'MD_SUPERBLOCK_DAMAGED',
     fails: ({ superblock }) => superblock !== null && !superblock.checksumOk,
     says: () => 'the checksum of the superblock is wrong',
   },
   {
-    ...{ id: 'MD_UUID_MISMATCH', severity: 'critical' },
+    id: 'MD_UUID_MISMATCH',
     fails: ({ superblock, uuid }) => superblock !== null && superblock.uuid !== uuid,
     says: ({ superblock, uuid }) =>
       `the bitmap belongs to array ${uuid}, the superblock to ${superblock?.uuid}`,
   },
   {
     // As `md_bitmap_read_sb`, which forces a full recovery if the bitmap is behind at all.
-    ...{ id: 'MD_BEHIND', severity: 'critical' },
+    id: 'MD_BEHIND',
     fails: ({ superblock, events }) => superblock !== null && superblock.events > events,
     says: ({ superblock, events }) =>
       `the superblock is at event ${superblock?.events}, the bitmap at ${events}: md does not trust it`,
@@ -279,7 +279,7 @@ const CHECKS: readonly Check[] = [
 ];
 
 export function mdFindings(bitmap: MdBitmap): Finding[] {
-  return CHECKS.filter(({ fails }) => fails(bitmap)).map(({ id, severity, says }) =>
-    aboutLog(id, severity, says(bitmap)),
+  return CHECKS.filter(({ fails }) => fails(bitmap)).map(({ id, says }) =>
+    aboutLog(id, says(bitmap)),
   );
 }

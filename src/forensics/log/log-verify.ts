@@ -11,6 +11,7 @@
  *
  * Only the level `legs` finds wrong bits. A `LogVerification` is the output of `log verify --json`
  * (mirrorctl.log-verify/1). Scripts match the `id` of a finding; its message may change.
+ * finding-table.ts lists them.
  *
  *   critical   relying on the log can lose data, or the log cannot be read
  *   warning    something is wrong or costs a needless copy, but no data is at risk
@@ -31,6 +32,7 @@ import {
 } from '../../engine/log/disk-format.ts';
 import { bitsetBytes } from '../../engine/log/region-bitset.ts';
 import { foreignContent } from '../foreign/foreign-signatures.ts';
+import { type FindingId, type Severity, severityOf } from './finding-table.ts';
 import type { LegComparison, LegDifference, Verdict, VerdictRun } from './legs-against-log.ts';
 import { bytesOfRun } from './legs-against-log.ts';
 import {
@@ -86,7 +88,7 @@ function headerFindings(log: ExaminedLog): Finding[] {
   if (!magicOk) return [noMagic(log)];
   if (!isVersionKnown(header.version)) {
     const message = `unknown version ${header.version}: the bits cannot be interpreted`;
-    return [aboutLog('LOG_VERSION_UNSUPPORTED', 'critical', message, atHeader(log, 4, 4))];
+    return [aboutLog('LOG_VERSION_UNSUPPORTED', message, atHeader(log, 4, 4))];
   }
   return [
     ...(header.version === LOG_VERSION ? [] : [oldVersion(log)]),
@@ -105,40 +107,40 @@ function atHeader(log: ExaminedLog, offset: number, length: number) {
 function tooShort(log: ExaminedLog): Finding {
   const message = `the file has ${log.bytes.length} bytes, a log header alone has ${HEADER_BYTES}`;
   const evidence = evidenceAt(log.bytes, 0, HEADER_BYTES);
-  return aboutLog('LOG_TRUNCATED', 'critical', message, { evidence });
+  return aboutLog('LOG_TRUNCATED', message, { evidence });
 }
 
 function noMagic(log: ExaminedLog): Finding {
   if (isUnwritten(log)) {
     const message = 'all zeroes: no log has been written here yet';
-    return aboutLog('LOG_EMPTY', 'info', message, atHeader(log, 0, HEADER_BYTES));
+    return aboutLog('LOG_EMPTY', message, atHeader(log, 0, HEADER_BYTES));
   }
   const signature = foreignContent(log.bytes);
   const kind = log.knownAs ?? signature?.what;
   const guess = kind === undefined ? '' : `; it looks like ${kind}`;
   const message = `this is not a dirty log${guess}`;
   const { offset, length } = signature ?? { offset: 0, length: HEADER_BYTES };
-  return aboutLog('LOG_MAGIC_MISSING', 'critical', message, atHeader(log, offset, length));
+  return aboutLog('LOG_MAGIC_MISSING', message, atHeader(log, offset, length));
 }
 
 function oldVersion(log: ExaminedLog): Finding {
   const message = 'version 1, written by old kernels: the same as 2 on little-endian hosts';
-  return aboutLog('LOG_VERSION_1', 'info', message, atHeader(log, 4, 4));
+  return aboutLog('LOG_VERSION_1', message, atHeader(log, 4, 4));
 }
 
 function countFindings(log: ExaminedLog, count: bigint): Finding[] {
   const place = atHeader(log, 8, 8);
   if (count === LVM_NEW_REGION_COUNT) {
     const message = 'created by LVM and not yet activated: the header has no region count';
-    return [aboutLog('LOG_LVM_NEW', 'info', message, place)];
+    return [aboutLog('LOG_LVM_NEW', message, place)];
   }
   if (log.ownRegionCount === null) {
     const message = `the header is damaged: ${count} regions exceed the maximum`;
-    return [aboutLog('LOG_REGION_COUNT_UNSAFE', 'critical', message, place)];
+    return [aboutLog('LOG_REGION_COUNT_UNSAFE', message, place)];
   }
   if (log.ownRegionCount === 0) {
     const message = 'the header is damaged: the region count is 0';
-    return [aboutLog('LOG_REGION_COUNT_ZERO', 'critical', message, place)];
+    return [aboutLog('LOG_REGION_COUNT_ZERO', message, place)];
   }
   return [];
 }
@@ -151,10 +153,9 @@ function cutOff(log: ExaminedLog): Finding {
     missing === 0 ? 'no bits are missing' : `the bits of ${formatRegions(missing)} are missing`;
   const message = `the log ends after ${bytes.length} of ${wanted} bytes; ${bits}`;
   const evidence = evidenceAt(bytes, Math.max(0, bytes.length - 16), 16);
-  return aboutLog('LOG_TRUNCATED', 'critical', message, { evidence });
+  return aboutLog('LOG_TRUNCATED', message, { evidence });
 }
 
-export type Severity = 'critical' | 'warning' | 'info';
 /** How certain the finding is. */
 export type Confidence = 'certain' | 'likely' | 'possible';
 
@@ -165,7 +166,7 @@ export interface Evidence {
 }
 
 export interface Finding {
-  readonly id: string;
+  readonly id: FindingId;
   readonly severity: Severity;
   readonly confidence: Confidence;
   /** The first affected region; null if the finding concerns the whole log. */
@@ -185,13 +186,12 @@ export interface Finding {
 
 /** Creates a finding that concerns the whole log. */
 export function aboutLog(
-  id: string,
-  severity: Severity,
+  id: FindingId,
   message: string,
   rest: Partial<Pick<Finding, 'confidence' | 'evidence' | 'kernel'>> = {},
 ): Finding {
   const nothing = { region: null, regionCount: 0, bytes: null, evidence: null, kernel: null };
-  return { id, severity, confidence: 'certain', ...nothing, message, ...rest };
+  return { id, severity: severityOf(id), confidence: 'certain', ...nothing, message, ...rest };
 }
 
 const EVIDENCE_BYTES_MAX = 16;
@@ -224,16 +224,14 @@ export function geometryFindings(log: ExaminedLog, facts: MirrorFacts): Finding[
 function unknownGeometry(): Finding {
   const message =
     'geometry not checked, because the mirror’s size is unknown; give --size or --table';
-  return aboutLog('GEOMETRY_UNKNOWN', 'info', message);
+  return aboutLog('GEOMETRY_UNKNOWN', message);
 }
 
 function roomFindings({ roomBytes, blockBytes }: ExaminedLog, regions: RegionCount): Finding[] {
   const wanted = logImageBytes(regions, blockBytes);
   if (roomBytes === null || roomBytes >= wanted) return [];
   const message = `a log of ${formatRegions(regions)} needs ${wanted} bytes, only ${roomBytes} are available`;
-  return [
-    aboutLog('LOG_TOO_SMALL', 'critical', message, { kernel: 'refuses the table: log too small' }),
-  ];
+  return [aboutLog('LOG_TOO_SMALL', message, { kernel: 'refuses the table: log too small' })];
 }
 
 function regionCountFindings(log: ExaminedLog, own: RegionCount, wanted: RegionCount): Finding[] {
@@ -242,7 +240,7 @@ function regionCountFindings(log: ExaminedLog, own: RegionCount, wanted: RegionC
   const message = `the log has ${formatRegions(own)}, the mirror ${formatCount(wanted)}: the mirror ${change}, or the log belongs to another mirror`;
   const evidence = evidenceAt(log.bytes, 8, 8);
   const kernel = `keeps the first ${Math.min(own, wanted)} bits and ${predictKernelResume(log, wanted).words}`;
-  return [aboutLog('LOG_GEOMETRY_MISMATCH', 'critical', message, { evidence, kernel })];
+  return [aboutLog('LOG_GEOMETRY_MISMATCH', message, { evidence, kernel })];
 }
 
 function inferredFindings(
@@ -254,10 +252,10 @@ function inferredFindings(
   const evidence = evidenceAt(log.bytes, 8, 8);
   if (candidates.length === 0) {
     const message = `no region size divides ${sizeBytes} bytes into ${formatRegions(own)}: the log belongs to another mirror`;
-    return [aboutLog('LOG_GEOMETRY_MISMATCH', 'critical', message, { evidence })];
+    return [aboutLog('LOG_GEOMETRY_MISMATCH', message, { evidence })];
   }
   const message = `the region size must be ${candidates.map(formatBytes).join(' or ')}`;
-  return [aboutLog('REGION_SIZE_INFERRED', 'info', message, { evidence })];
+  return [aboutLog('REGION_SIZE_INFERRED', message, { evidence })];
 }
 
 export function plausibilityFindings(log: ExaminedLog): Finding[] {
@@ -281,7 +279,7 @@ function overlappingContent({ bytes }: ExaminedLog): Finding[] {
   if (found === null || found.offset < HEADER_BYTES) return [];
   const message = `the bytes after the header look like ${found.what}: the log may have been overwritten`;
   const evidence = evidenceAt(bytes, found.offset, found.length);
-  return [aboutLog('LOG_OVERWRITTEN', 'critical', message, { confidence: 'possible', evidence })];
+  return [aboutLog('LOG_OVERWRITTEN', message, { confidence: 'possible', evidence })];
 }
 
 function unusedFindings({ bytes }: ExaminedLog): Finding[] {
@@ -290,7 +288,7 @@ function unusedFindings({ bytes }: ExaminedLog): Finding[] {
   const message =
     'the unused bytes 16 to 1023 are not zero: the device had other content before the log';
   const evidence = evidenceAt(bytes, place, CLEAN_BITS_OFFSET - place);
-  return [aboutLog('LOG_UNUSED_BYTES_SET', 'info', message, { evidence })];
+  return [aboutLog('LOG_UNUSED_BYTES_SET', message, { evidence })];
 }
 
 function paddingFindings({ bytes }: ExaminedLog, shown: RegionCount): Finding[] {
@@ -298,7 +296,7 @@ function paddingFindings({ bytes }: ExaminedLog, shown: RegionCount): Finding[] 
   if (place === null) return [];
   const message = `padding bits after region ${shown - 1} are set, although 64-bit kernels clear them at every resume`;
   const evidence = evidenceAt(bytes, place, 8);
-  return [aboutLog('LOG_PADDING_SET', 'warning', message, { confidence: 'likely', evidence })];
+  return [aboutLog('LOG_PADDING_SET', message, { confidence: 'likely', evidence })];
 }
 
 /** Returns the offset of the first byte with a padding bit that is set, or null. */
@@ -318,7 +316,7 @@ function slackFindings(log: ExaminedLog, shown: RegionCount): Finding[] {
   const message =
     'the slack after the bits is not zero: older content, or bits from before the mirror shrank';
   const evidence = evidenceAt(bytes, place, 16);
-  return [aboutLog('LOG_SLACK_SET', 'info', message, { evidence })];
+  return [aboutLog('LOG_SLACK_SET', message, { evidence })];
 }
 
 function bitFindings({ cleanBits }: ExaminedLog, shown: RegionCount): Finding[] {
@@ -327,12 +325,12 @@ function bitFindings({ cleanBits }: ExaminedLog, shown: RegionCount): Finding[] 
   if (clean === 0) {
     const message =
       'all regions are dirty: the log is new, the mirror was never in sync, a resync was forced, or a leg failed to flush';
-    return [aboutLog('LOG_ALL_DIRTY', 'info', message)];
+    return [aboutLog('LOG_ALL_DIRTY', message)];
   }
   if (clean < shown) return [];
   const message =
     'all regions are clean: the mirror was deactivated cleanly, or created with nosync';
-  return [aboutLog('LOG_ALL_CLEAN', 'info', message)];
+  return [aboutLog('LOG_ALL_CLEAN', message)];
 }
 
 /** Returns the offset of the first nonzero byte from `start` to before `end`, or null. */
@@ -342,34 +340,39 @@ function firstSet(bytes: Uint8Array, start: number, end: number): number | null 
   return null;
 }
 
-type Words = Pick<Finding, 'id' | 'severity' | 'confidence' | 'kernel'> & {
+type Words = Pick<Finding, 'id' | 'confidence' | 'kernel'> & {
   readonly says: (run: VerdictRun) => string;
 };
 
 const WORDS: Readonly<Record<Verdict, Words>> = {
   'clean-different': {
-    ...{ id: 'LOG_CLEAN_BUT_DIFFERENT', severity: 'critical', confidence: 'certain' },
+    id: 'LOG_CLEAN_BUT_DIFFERENT',
+    confidence: 'certain',
     kernel: 'copies nothing there, and reads return the data of any leg',
     says: ({ difference }) => `clean in the log, but ${formatDifference(difference)}`,
   },
   'clean-one-sided': {
-    ...{ id: 'LOG_CLEAN_BUT_ONE_SIDED', severity: 'critical', confidence: 'possible' },
+    id: 'LOG_CLEAN_BUT_ONE_SIDED',
+    confidence: 'possible',
     kernel: 'copies nothing there, and reads return the data of any leg',
     says: ({ difference }) =>
       `clean in the log, but ${formatDifference(difference)}, with zeroes on one side only: a possible discard, which the kernel does not track, or a missing write`,
   },
   'dirty-equal': {
-    ...{ id: 'LOG_DIRTY_BUT_EQUAL', severity: 'info', confidence: 'certain' },
+    id: 'LOG_DIRTY_BUT_EQUAL',
+    confidence: 'certain',
     kernel: 'copies it needlessly',
     says: () => 'dirty in the log, but the legs are equal',
   },
   'dirty-different': {
-    ...{ id: 'LOG_DIRTY_AND_DIFFERENT', severity: 'info', confidence: 'certain' },
+    id: 'LOG_DIRTY_AND_DIFFERENT',
+    confidence: 'certain',
     kernel: 'copies the default mirror to the others, even if it is older',
     says: ({ difference }) => `dirty in the log, and ${formatDifference(difference)}`,
   },
   unreadable: {
-    ...{ id: 'LEG_UNREADABLE', severity: 'critical', confidence: 'certain' },
+    id: 'LEG_UNREADABLE',
+    confidence: 'certain',
     kernel: null,
     says: ({ failure }) => `could not be compared: ${failure}`,
   },
@@ -377,8 +380,10 @@ const WORDS: Readonly<Record<Verdict, Words>> = {
 
 export function legFindings(runs: readonly VerdictRun[], geometry: RegionGeometry): Finding[] {
   return runs.map((run) => {
-    const { says, ...words } = WORDS[run.verdict];
+    const { id, says, ...words } = WORDS[run.verdict];
     return {
+      id,
+      severity: severityOf(id),
       ...words,
       region: run.first,
       regionCount: run.count,
@@ -403,17 +408,17 @@ export function stateFileFindings({ stateFile }: MirrorFacts): Finding[] {
   if (!stateFile.logTrusted) {
     const message = 'a write of the log failed, so dirty regions may be recorded as clean';
     const kernel = 'does not know this and relies on the log';
-    found.push(aboutLog('LOG_NOT_TRUSTED', 'critical', message, { kernel }));
+    found.push(aboutLog('LOG_NOT_TRUSTED', message, { kernel }));
   }
   if (stateFile.legsThatMiss.length > 0) {
     const legs = stateFile.legsThatMiss.join(', ');
     const message = `leg ${legs} missed writes and must not be copied to the others`;
     const kernel = 'copies leg 0 to the others, even if leg 0 missed writes';
-    found.push(aboutLog('LEG_MISSES_WRITES', 'warning', message, { kernel }));
+    found.push(aboutLog('LEG_MISSES_WRITES', message, { kernel }));
   }
   if (stateFile.open) {
     const message = 'the mirror is active, or was not deactivated cleanly';
-    found.push(aboutLog('MIRROR_NOT_CLOSED', 'info', message));
+    found.push(aboutLog('MIRROR_NOT_CLOSED', message));
   }
   return found;
 }
@@ -436,7 +441,7 @@ export function legAgeFindings(
   );
   if (later.length === 0) return [];
   const message = `leg ${later.join(', ')} was changed after the log, which records all regions as clean: the leg was written directly, the log is old, or the files are copies`;
-  return [aboutLog('LEG_CHANGED_AFTER_LOG', 'info', message, { confidence: 'possible' })];
+  return [aboutLog('LEG_CHANGED_AFTER_LOG', message, { confidence: 'possible' })];
 }
 
 const WORST_FIRST: readonly Severity[] = ['critical', 'warning', 'info'];

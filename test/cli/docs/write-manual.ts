@@ -2,12 +2,14 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { COMMANDS } from '../../../src/cli/command-table.ts';
 import { readVersion } from '../../../src/cli/output/help-text.ts';
+import { withFindings } from './log-format.ts';
 import { formatCommandPage, formatManual } from './manual.ts';
 import { formatRunbook } from './runbook.ts';
 import { withSettingsTable } from './settings-page.ts';
 
 const MANUAL = new URL('../../../man/mirrorctl.1', import.meta.url);
 const COMMAND_PAGE = new URL('../../../docs/commands.md', import.meta.url);
+const LOG_FORMAT = new URL('../../../docs/log-format.md', import.meta.url);
 const RUNBOOK = new URL('../../../docs/runbook.md', import.meta.url);
 const SETTINGS_PAGE = new URL('../../../docs/settings.md', import.meta.url);
 
@@ -16,3 +18,4 @@ writeFileSync(MANUAL, await formatManual(COMMANDS, readVersion()));
 writeFileSync(COMMAND_PAGE, await formatCommandPage(COMMANDS));
 writeFileSync(RUNBOOK, formatRunbook());
 writeFileSync(SETTINGS_PAGE, withSettingsTable(readFileSync(SETTINGS_PAGE, 'utf8')));
+writeFileSync(LOG_FORMAT, withFindings(readFileSync(LOG_FORMAT, 'utf8')));
