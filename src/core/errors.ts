@@ -182,6 +182,12 @@ export class MirrorError<Code extends MirrorErrorCode = MirrorErrorCode> extends
     return new MirrorError(this.code, this.#statement, this.facts, hint, this.cause);
   }
 
+  /** For a command that fails halfway. `done`: what stays of it; `next`: how to go on, once the cause is gone. */
+  after(done: string, ...next: Advice): MirrorError<Code> {
+    const message = `${this.message}; ${done}`;
+    return new MirrorError(this.code, message, this.facts, [...this.advice, ...next], this.cause);
+  }
+
   get exitCode(): ExitCode {
     return EXIT_CODE_OF[this.code];
   }

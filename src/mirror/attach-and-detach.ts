@@ -13,7 +13,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { rmSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import type { Advice } from '../core/advice.ts';
+import { type Advice, command, step } from '../core/advice.ts';
 import { expected, MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import { findMountOf, findMountsOf } from '../daemon/attach/attached-use.ts';
@@ -125,6 +125,7 @@ async function carryOut(
   onNotes: (notes: readonly string[]) => void,
 ): Promise<void> {
   const done = { missing, activated: false, wasAttached: hasAttachment(mirror) };
+  let hasMadeFileSystem = false;
   const activate = async (): Promise<void> => {
     if (activation !== null) onNotes((await activation.apply()).notes);
     done.activated = activation !== null;
@@ -133,13 +134,28 @@ async function carryOut(
     if (wanted.mountPoint !== null && missing.length > 0) createMountPoint(wanted.mountPoint);
     await (blankFormat === undefined ? activate() : blankFormat.activateAsEqual(activate));
     await makeFileSystem?.();
+    hasMadeFileSystem = makeFileSystem !== undefined;
     await attach(mirror, wanted.device, done.activated);
     await blankFormat?.format(wanted.device);
+    hasMadeFileSystem ||= blankFormat !== undefined;
     onNotes(await mount(mirror, wanted, partition, done.wasAttached));
   } catch (error) {
     await undo(mirror, done).catch(expected);
-    throw error;
+    throw hasMadeFileSystem ? afterFileSystem(expected(error), mirror.name, wanted) : error;
   }
+}
+
+/** `--mkfs` refuses a mirror that has a file system, so the command is repeated without it. */
+function afterFileSystem(
+  error: MirrorError,
+  name: string,
+  { mountPoint }: AttachedDevice,
+): MirrorError {
+  const again = command`mirrorctl attach ${name} ${mountPoint === null ? [] : ['--mount', mountPoint]}`;
+  return error.after(
+    `the file system on ${name} was made, and stays`,
+    step('to try again, omit --mkfs: ', again),
+  );
 }
 
 /** True also for an attacher that waits for the activation. */

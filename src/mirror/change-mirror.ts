@@ -384,7 +384,11 @@ function withCreation(
       throw error;
     }
     // The file stays after an error, because the change may have been committed.
-    return await open.apply();
+    return await open.apply().catch((error: unknown) => {
+      const status = command`mirrorctl status ${predicted.definition.name}`;
+      const again = step('repeat the command, unless this lists the file: ', status);
+      throw expected(error).after(`${file.path} was created, and stays`, again);
+    });
   };
   return { ...predicted, apply, close };
 }

@@ -12,7 +12,8 @@ import {
   type MachineFiles,
   type Membership,
 } from '../cluster/setup/machine-files.ts';
-import { attempt } from '../core/errors.ts';
+import { command, step } from '../core/advice.ts';
+import { attempt, expected } from '../core/errors.ts';
 import type { Mirror } from '../mirror/mirror.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { isNbdUri } from '../schema/nbd-uri.ts';
@@ -69,7 +70,17 @@ const LEASE_SECONDS = 5;
 /** For a mirror whose log has just come to its place. */
 export async function setClusterLease(mirror: Mirror, { log }: MirrorDefinition): Promise<void> {
   if (log.type !== 'etcd' || clusterOf(log.uri, mirror.caller.env) === null) return;
-  await mirror.set({ pairs: [['lease', String(LEASE_SECONDS)]], dryRun: false, confirm: () => {} });
+  const { name } = mirror;
+  try {
+    await mirror.set({
+      pairs: [['lease', String(LEASE_SECONDS)]],
+      dryRun: false,
+      confirm: () => {},
+    });
+  } catch (error) {
+    const rest = command`mirrorctl set ${name} ${`lease=${LEASE_SECONDS}`}`;
+    throw expected(error).after(`${name} was created`, step('then set its lease: ', rest));
+  }
 }
 
 /** The member on this machine also knows those that have joined later. */

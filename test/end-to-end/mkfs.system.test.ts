@@ -88,6 +88,16 @@ describeUnless(noFuse ?? noRoot ?? missing('mkfs.ext4'))('attach --mkfs', () => 
     expect(fs.existsSync(at('other/mnt/lost+found'))).toBe(true);
   });
 
+  test('a mount that fails after mkfs says that the file system stays, and its advice works', async () => {
+    fs.mkdirSync(at('bin'));
+    fs.writeFileSync(at('bin/mount'), '#!/bin/sh\necho no driver >&2\nexit 32\n', { mode: 0o755 });
+    vi.stubEnv('PATH', `${at('bin')}:${process.env.PATH}`);
+    const refusal = await refusalOf('--mount', at('mnt')).finally(() => vi.unstubAllEnvs());
+    expect(refusal).toContain('no driver; the file system on m was made, and stays');
+    await mirror.do(...(refusal.split('omit --mkfs: mirrorctl ')[1] ?? '').split(' '));
+    expect(fs.existsSync(at('mnt/lost+found'))).toBe(true);
+  });
+
   test('a mount that fails keeps an earlier attachment, and its advice works', async () => {
     await mirror.do('attach', 'm');
     const { stderr } = await mirror.run('attach', 'm', '--mount', at('mnt'));

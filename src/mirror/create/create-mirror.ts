@@ -2,7 +2,7 @@
 
 import { rmSync } from 'node:fs';
 import { command, step } from '../../core/advice.ts';
-import { MirrorError } from '../../core/errors.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { LEG_COUNT_MAX, LEG_COUNT_MIN } from '../../core/units.ts';
 import { isCurrent } from '../../engine/activation/restore-state.ts';
@@ -76,6 +76,8 @@ export async function prepareCreation(
         if (claims.length > 0) writeClaims(paths, definition, claims);
         writeNewMirror(paths, definition, settings);
       });
+    }).catch((error: unknown) => {
+      throw afterStore(expected(error), definition);
     });
   };
   // The label of a leg takes the place of its signature.
@@ -89,6 +91,13 @@ export async function prepareCreation(
   const locked = await findLockedLegs(definition);
   const unequal = findUnequal(mirror);
   return { ...mirror, forgotten, unequal, warnings, locked, missingProtection, notes, apply };
+}
+
+/** New files are removed after an error, but other machines may already use what is in etcd. */
+function afterStore(error: MirrorError, { name, log }: MirrorDefinition): MirrorError {
+  if (log.type !== 'etcd') return error;
+  const again = step('then define it here: ', command`mirrorctl import ${name} ${log.uri}`);
+  return error.after(`${name} was created in etcd, and stays`, again);
 }
 
 /** A log that existed before is not locked yet, and stays as it is. */

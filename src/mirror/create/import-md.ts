@@ -124,7 +124,11 @@ export async function prepareMdImport(
     ],
     apply: async () => {
       const defined = await defineForeignMirror(paths, mirror, claims, !readOnly);
-      if (!readOnly) takeOver(paths, defined);
+      if (readOnly) return;
+      const taken = attempt(() => takeOver(paths, defined));
+      if (taken.ok) return;
+      const done = `${name} is defined, but its disks may still have md’s signatures`;
+      throw taken.error.after(done, step('then repeat the command'));
     },
   };
 }
