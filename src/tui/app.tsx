@@ -92,7 +92,7 @@ export function App({ dashboard, ink }: AppProps) {
           <Box height={layout.map.height} flexShrink={0} />
         </>
       )}
-      {placePanels(layout, focusedPanel, dashboard.panels).map((panels) => (
+      {placePanels(layout, focusedPanel, dashboard.shownPanels).map((panels) => (
         <Box key={panels[0]?.name} flexShrink={0}>
           {panels.map((panel) => (
             <PanelBox key={panel.name} dashboard={dashboard} panel={panel} />

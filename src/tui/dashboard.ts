@@ -19,9 +19,10 @@ import { MapView } from './map/map-view.ts';
 import type { Rect } from './map/painter.ts';
 import type { Overlay, OverlayOf } from './overlays/overlay.ts';
 import { Overview } from './overview/overview.ts';
+import { isPanelEmpty } from './panels/empty-panels.ts';
 import { RegionExplanation } from './panels/region-detail.ts';
 import type { PanelMode, PanelName, ScreenLayout } from './screen-layout.ts';
-import { layOutOverview, layOutScreen, PANELS } from './screen-layout.ts';
+import { layOutOverview, layOutScreen, PANELS, STRIP_PANELS } from './screen-layout.ts';
 import type { StateDirectory } from './state-directory.ts';
 import type { TerminalTraits } from './terminal/terminal-traits.ts';
 import { THEMES, type Theme } from './theme.ts';
@@ -32,6 +33,8 @@ const SLOW_MAP_INTERVAL_MS = 500;
 const MESSAGE_SECONDS = 6;
 /** The frame of their panel, the outlook, an empty row and the titles. */
 const MACHINES_EXTRA_ROWS = 5;
+/** The frame of their panel, and the titles. */
+const LEGS_EXTRA_ROWS = 3;
 
 export interface DashboardSettings {
   readonly traits: TerminalTraits;
@@ -235,11 +238,14 @@ export class Dashboard {
   layOut(columns: number, rows: number): ScreenLayout {
     const { depth, ascii } = this.settings.traits;
     const { status } = this.watch.snapshot;
+    const panelCount = this.shownPanels.length - STRIP_PANELS.length;
     const needs = {
       regionCount: status?.regionCount ?? columns * rows,
       isCalm: status === null || (isMapPlain(status) && this.map.content !== 'machines'),
       usesGlyphs: depth === 0 || ascii,
       hasCaption: this.caption !== null,
+      panelCount,
+      ...(panelCount === 1 && { legRows: this.legWords.length + LEGS_EXTRA_ROWS }),
       ...(status !== null &&
         this.showsMachines && { enlargedRows: findMachines(status).length + MACHINES_EXTRA_ROWS }),
     };
@@ -273,6 +279,14 @@ export class Dashboard {
     if (status?.log.type !== 'etcd') return others;
     // The next activation of an inactive mirror stays on the first page.
     return others.toSpliced(stored === null ? 1 : 2, 0, 'machines');
+  }
+
+  /** An empty panel is shown only while it has the focus. */
+  get shownPanels(): readonly PanelName[] {
+    const hasCursor = this.map.cursor !== null;
+    return this.panels.filter(
+      (name) => name === this.focusedPanel || !isPanelEmpty(name, this.watch.snapshot, hasCursor),
+    );
   }
 
   get showsMachines(): boolean {

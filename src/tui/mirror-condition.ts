@@ -15,10 +15,10 @@ export interface Condition {
 }
 
 /**
- * A mirror that only recovers is not in sync, but nothing is wrong with it: after its creation, or
+ * A mirror that only recovers is degraded, but needs nothing from the user: after its creation, or
  * when a leg has returned.
  */
-export function onlyRecovers(status: MirrorStatus): boolean {
+function onlyRecovers(status: MirrorStatus): boolean {
   return status.health === 'degraded' && status.activity === 'recovering' && !needsAction(status);
 }
 
@@ -28,7 +28,6 @@ export function conditionOf(
   isInactive = false,
 ): Condition & { readonly word: string } {
   const { health, activity } = status;
-  if (onlyRecovers(status)) return { word: 'RECOVERING', text: 'RECOVERING', meaning: 'accent' };
   const word = health.toUpperCase();
   const parts = [word, ...(activity === 'idle' ? [] : [activity])];
   return {

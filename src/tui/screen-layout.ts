@@ -17,12 +17,13 @@
  * In the overview, the list of mirrors follows the header, and only a tall terminal has the map.
  */
 import { neededRows } from './map/map-layout.ts';
+import { OFFSET_COLUMNS } from './map/offsets.ts';
 import type { Rect } from './map/painter.ts';
 
 export const COLUMNS_MIN = 60;
 export const ROWS_MIN = 18;
 
-const STRIP_PANELS = ['events', 'backups'] as const;
+export const STRIP_PANELS = ['events', 'backups'] as const;
 export const PANELS = [
   'legs',
   'machines',
@@ -53,10 +54,14 @@ export interface ScreenLayout {
 /** What decides how many rows the map gets. */
 export interface MapNeeds {
   readonly regionCount: number;
-  /** The mirror is healthy, so the map has little to show. */
+  /** The mirror is healthy, so the map leaves rows to the events. */
   readonly isCalm: boolean;
   readonly usesGlyphs: boolean;
   readonly hasCaption?: boolean;
+  /** How many panels have something to show, without the strip; default: all. */
+  readonly panelCount?: number;
+  /** Set if only the legs have: the rows that they need. */
+  readonly legRows?: number;
   /** Set if the enlarged panel needs only so many rows. */
   readonly enlargedRows?: number;
 }
@@ -65,7 +70,7 @@ const HEAD_ROWS = 5;
 const KEY_ROWS = 1;
 const MAP_ROWS_MIN = 5;
 const STRIP_ROWS_MIN = 5;
-/** From this height on, there are two rows of panels and always a strip. */
+/** From this height on, there may be two rows of panels, and there is always a strip. */
 const TALL_ROWS = 40;
 
 export function layOutScreen(
@@ -77,12 +82,12 @@ export function layOutScreen(
   const isTooSmall = columns < COLUMNS_MIN || rows < ROWS_MIN;
   const headRows = HEAD_ROWS + (needs.hasCaption ? captionHeight(columns) : 0);
   const body = Math.max(0, rows - headRows - KEY_ROWS);
-  const { panelRows, panelColumns } = gridFor(mode, columns, rows);
-  const panelHeight = Math.min(panelHeightFor(mode, rows, body), needs.enlargedRows ?? rows);
+  const { panelRows, panelColumns } = gridFor(mode, columns, rows, needs.panelCount);
+  const panelHeight = panelHeightFor(mode, rows, body, needs);
   const free = isTooSmall ? 0 : body - panelRows * panelHeight;
-  const offered = panelRows === 2 ? free - STRIP_ROWS_MIN - 1 : free;
+  const offered = mode === 'all' && rows >= TALL_ROWS ? free - STRIP_ROWS_MIN - 1 : free;
   const isFitted = mode === 'all' || needs.enlargedRows !== undefined;
-  const height = isFitted && !isTooSmall ? mapHeight(needs, columns, offered, body) : free;
+  const height = isFitted && !isTooSmall ? mapHeight(needs, columns, offered, free) : free;
   const hasStrip = free - height >= STRIP_ROWS_MIN;
   return {
     columns,
@@ -108,15 +113,18 @@ function gridFor(
   mode: PanelMode,
   columns: number,
   rows: number,
+  panelCount = Infinity,
 ): Pick<ScreenLayout, 'panelRows' | 'panelColumns'> {
   if (mode !== 'all') return { panelRows: mode === 'none' ? 0 : 1, panelColumns: 1 };
-  return { panelRows: rows >= TALL_ROWS ? 2 : 1, panelColumns: columns >= 120 ? 3 : 2 };
+  const panelColumns = columns >= 120 ? 3 : 2;
+  return { panelRows: rows >= TALL_ROWS && panelCount > panelColumns ? 2 : 1, panelColumns };
 }
 
 /** With the row that shows the whole mirror while the map is zoomed. */
-function mapHeight(needs: MapNeeds, columns: number, offered: number, body: number): number {
-  const max = needs.isCalm ? Math.min(offered, Math.floor(body / 3)) : offered;
-  return neededRows(needs.regionCount, columns, max - 1, needs.usesGlyphs) + 1;
+function mapHeight(needs: MapNeeds, columns: number, offered: number, free: number): number {
+  const calm = Math.max(MAP_ROWS_MIN, free - STRIP_ROWS_MIN);
+  const max = needs.isCalm ? Math.min(offered, calm) : offered;
+  return neededRows(needs.regionCount, columns - OFFSET_COLUMNS, max - 1, needs.usesGlyphs) + 1;
 }
 
 const LIST_PANEL_ROWS_MIN = 6;
@@ -137,7 +145,7 @@ export function layOutOverview(
     columns >= COLUMNS_MIN &&
     spare >= MAP_HEADING_ROWS + LIST_MAP_ROWS + 2 * LIST_PANEL_ROWS_MIN + 1;
   const height = hasMap
-    ? neededRows(needs.regionCount, columns, LIST_MAP_ROWS, needs.usesGlyphs) + 1
+    ? neededRows(needs.regionCount, columns - OFFSET_COLUMNS, LIST_MAP_ROWS, needs.usesGlyphs) + 1
     : 0;
   const mapRows = hasMap ? MAP_HEADING_ROWS + height : 0;
   const free = spare >= STRIP_ROWS_MIN ? spare - mapRows : 0;
@@ -160,10 +168,11 @@ export function listHeight({ map }: ScreenLayout): number {
   return map.y - 1 - (map.height === 0 ? 0 : MAP_HEADING_ROWS);
 }
 
-function panelHeightFor(mode: PanelMode, rows: number, body: number): number {
+function panelHeightFor(mode: PanelMode, rows: number, body: number, needs: MapNeeds): number {
   const height = rows >= 46 ? 9 : rows >= 30 ? 8 : 7;
-  if (mode !== 'focused') return height;
-  return Math.max(height, body - Math.max(MAP_ROWS_MIN, Math.floor(body / 3)));
+  if (mode !== 'focused') return Math.min(height, needs.legRows ?? rows);
+  const enlarged = Math.max(height, body - Math.max(MAP_ROWS_MIN, Math.floor(body / 3)));
+  return Math.min(enlarged, needs.enlargedRows ?? rows);
 }
 
 export interface PlacedPanel {

@@ -25,6 +25,9 @@ export interface Theme {
   readonly regions: Readonly<Record<RegionAppearance, ThemeColour>>;
   /** Replaces the colour of regions that are in sync while a leg does not work. */
   readonly fewerCopies: ThemeColour;
+  /** Replace the colour of clean regions that are empty, or were written lately. */
+  readonly empty: ThemeColour;
+  readonly lately: ThemeColour;
   /** For the map of legs that are out of sync. */
   readonly missing: {
     readonly none: ThemeColour;
@@ -49,7 +52,7 @@ const DARK: Theme = {
   name: 'dark',
   isLight: false,
   regions: {
-    clean: { rgb: [30, 64, 50], ansi: 32, indexed: 22 },
+    clean: { rgb: [36, 92, 66], mark: [62, 140, 100], ansi: 32, indexed: 22 },
     dirty: { rgb: [190, 136, 36], ansi: 33 },
     writing: { rgb: [255, 238, 150], ansi: 93 },
     nosync: { rgb: [122, 62, 98], mark: [224, 124, 172], ansi: 35, indexed: 96 },
@@ -60,6 +63,8 @@ const DARK: Theme = {
     damaged: { rgb: [255, 32, 32], ansi: 91 },
   },
   fewerCopies: { rgb: [98, 48, 30], ansi: 90, indexed: 52 },
+  empty: { rgb: [36, 44, 44], ansi: 30, indexed: 236 },
+  lately: { rgb: [76, 170, 112], ansi: 92, indexed: 71 },
   missing: {
     none: { rgb: [36, 66, 54], ansi: 32, indexed: 22 },
     legs: [
@@ -91,7 +96,7 @@ const LIGHT: Theme = {
   name: 'light',
   isLight: true,
   regions: {
-    clean: { rgb: [208, 232, 214], ansi: 32, indexed: 151 },
+    clean: { rgb: [178, 218, 190], mark: [120, 184, 140], ansi: 32, indexed: 151 },
     dirty: { rgb: [238, 190, 84], ansi: 33 },
     writing: { rgb: [186, 112, 0], ansi: 93 },
     nosync: { rgb: [222, 168, 200], mark: [166, 40, 110], ansi: 35 },
@@ -102,6 +107,8 @@ const LIGHT: Theme = {
     damaged: { rgb: [110, 0, 0], ansi: 91 },
   },
   fewerCopies: { rgb: [250, 200, 172], ansi: 90, indexed: 223 },
+  empty: { rgb: [232, 236, 234], ansi: 37, indexed: 254 },
+  lately: { rgb: [84, 176, 116], ansi: 92, indexed: 71 },
   missing: {
     none: { rgb: [206, 226, 212], ansi: 32, indexed: 151 },
     legs: [
@@ -133,7 +140,7 @@ const SAFE: Theme = {
   ...DARK,
   name: 'safe',
   regions: {
-    clean: { rgb: [8, 54, 86], ansi: 34, indexed: 24 },
+    clean: { rgb: [8, 62, 100], mark: [40, 100, 144], ansi: 34, indexed: 24 },
     dirty: { rgb: [230, 159, 0], ansi: 33 },
     writing: { rgb: [255, 226, 140], ansi: 93 },
     nosync: { rgb: [134, 78, 112], mark: [230, 160, 200], ansi: 35, indexed: 96 },
@@ -143,6 +150,8 @@ const SAFE: Theme = {
     healed: { rgb: [0, 190, 140], ansi: 92 },
     damaged: { rgb: [226, 226, 226], ansi: 91 },
   },
+  empty: { rgb: [34, 38, 46], ansi: 30, indexed: 236 },
+  lately: { rgb: [0, 114, 178], ansi: 94, indexed: 32 },
   missing: {
     ...DARK.missing,
     none: { rgb: [0, 52, 84], ansi: 34, indexed: 24 },

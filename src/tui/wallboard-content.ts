@@ -25,7 +25,7 @@ import {
 } from './format-values.ts';
 import type { Meaning } from './ink-colours.ts';
 import { colourCode, glyphOf, glyphStyles } from './map/cell-styles.ts';
-import { fitItems, formatItem, stateItems } from './map/legend.ts';
+import { fitItems, formatItem, shadeItems, stateItems } from './map/legend.ts';
 import { MapCanvas } from './map/map-canvas.ts';
 import { Painter } from './map/painter.ts';
 import {
@@ -41,6 +41,7 @@ import { type Theme, toHex } from './theme.ts';
 import type { Snapshot } from './watch/mirror-watch.ts';
 import type { LegSample } from './watch/rate-samples.ts';
 import { doneShare } from './watch/recovery-estimate.ts';
+import type { RegionShades } from './watch/region-shades.ts';
 import type { RegionMap } from './watch/region-states.ts';
 
 export const COLUMNS_MIN = 60;
@@ -129,9 +130,14 @@ export function regionLines(
 }
 
 /** Returns the states that occur and the number of their regions, as many as fit into `width`. */
-export function legendLine(status: MirrorStatus, width: number, { theme, traits }: Look): string {
+export function legendLine(
+  status: MirrorStatus,
+  width: number,
+  { theme, traits }: Look,
+  shades?: RegionShades,
+): string {
   const { depth, ascii } = traits;
-  return fitItems(stateItems(status, false, false), width, 4)
+  return fitItems([...stateItems(status, false, false), ...shadeItems(status, shades)], width, 4)
     .map((item) => {
       const symbol =
         depth === 0 || ascii

@@ -182,7 +182,7 @@ class Wallboard {
         height: layout.regions.height - BORDER,
       };
       const lines = regionLines(regionMap, inner.width, inner.height - 1, look);
-      lines.push(legendLine(status, inner.width, look));
+      lines.push(legendLine(status, inner.width, look, regionMap.shades));
       this.#regions.setContent(lines.join('\n'));
     }
     this.#screen.render();

@@ -78,7 +78,7 @@ async function createAndLoseLeg(user: User) {
   truncateSync(user.at('b.img'), 0);
   rmSync(user.at('b.img'));
   await user.writeAndCompare(MIB);
-  await user.press('', /DEGRADED/, /! +leg replace/);
+  await user.press('', /DEGRADED/, /!: leg replace/);
   makeFile(user.at('my disk.img'), 4 * MIB, 'random');
   await user.press('!my\t', /leg: my disk\.img_/);
   await user.press('\r', /overwritten/, /type m and enter/);
@@ -106,7 +106,7 @@ async function maintain(user: User) {
 async function crashAndRemove(user: User) {
   await user.writeAndCompare(3 * MIB);
   await user.mirror.kill();
-  await user.press('', /! +activate/);
+  await user.press('', /!: activate/);
   await user.press('L', /mirrorctl log history m/, /enter: close/);
   await user.press('\rV', /mirrorctl log verify m/, /enter: close/);
   await user.run('\r!', /activate m --detach/);

@@ -105,7 +105,7 @@ test('the dashboard of a standby shows the machines and their marks, and moves t
   const [, number] = /(\d) \S+ +serves/.exec(await screen.until(/\(here\) +standby/, /serves/));
   const client = await first.connect();
   const writeAndLook = () => client.write(0, new Uint8Array(512)).then(() => screen.text());
-  await expect.poll(writeAndLook, WAIT_LIMIT).toMatch(new RegExp(`^${number}+ ·`, 'm'));
+  await expect.poll(writeAndLook, WAIT_LIMIT).toMatch(new RegExp(`^ +0 ${number}+ ·`, 'm'));
   client.close();
 
   screen.send('R');

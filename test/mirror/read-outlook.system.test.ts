@@ -104,7 +104,7 @@ test.each([
     const lines = await witness.until(/not active +CRASHED +last known alive/, ...wanted);
     expect(await new DashboardOnTerminal(sourceOf(m), 160, 48).until(...wanted)).toEqual(lines);
     await m.activate();
-    await witness.until(/ OK /, /Clients/);
+    await witness.until(/ OK /, /clients? connected/);
   },
 );
 

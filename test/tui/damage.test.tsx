@@ -11,14 +11,14 @@ import { ScriptedDirectory } from './scripted-directory.ts';
 import { ScriptedEngine } from './scripted-engine.ts';
 
 const REGION = RUNNING.regionSizeBytes;
-const REGIONS = 800;
+const REGIONS = 720;
 
 /** Region 2 is healed; two blocks of region 5 are damaged on b.img. */
 const DAMAGED: Partial<MirrorStatus> = {
   health: 'degraded',
   sizeBytes: REGIONS * REGION,
   checksums: {
-    ...{ coveredBytes: 600 * REGION, healedBlocks: 1, outdatedBlocks: 0 },
+    ...{ coveredBytes: 540 * REGION, healedBlocks: 1, outdatedBlocks: 0 },
     ...{ healingStopped: false, problem: null },
   },
   healedRanges: [{ offset: 2 * REGION, length: REGION }],
@@ -38,12 +38,12 @@ test('the screen shows damaged and healed regions, errors, coverage and the last
   const directory = new ScriptedDirectory([engine]);
   const terminal = new DashboardOnTerminal(engine, 80, 24, { directory });
   await terminal.until(
-    /^\.\.H\.\.!\.{74}$/m,
+    /^ +0 \.\.H\.\.!\.{67}$/m,
     /H healed 1 +! damaged 1/,
     /checksums cover 75\.0 %/,
     /STATE +ERRORS +TO SYNC[\s\S]*b\.img +alive +3 +0/,
     /last check 3 days ago/,
-    /S +settings/,
+    /S: settings/,
   );
   terminal.press('\t\t\t\tn');
   await terminal.until(/ 5 damaged /, /damaged:? +8 KiB on b\.img/);
@@ -54,7 +54,7 @@ test('the screen shows damaged and healed regions, errors, coverage and the last
 
   terminal.press('\x1b');
   engine.status = { ...engine.status, legs: RUNNING.legs };
-  await terminal.until(/^\.\.H\.{77}$/m, /H healed 1 +\(regions of/);
+  await terminal.until(/^ +0 \.\.H\.{70}$/m, /H healed 1 +\(regions of/);
 });
 
 test('the first screen of a large mirror shows its kept extents', async () => {

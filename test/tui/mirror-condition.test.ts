@@ -4,12 +4,12 @@ import { RUNNING } from '../schema/status/mirror-status-example.ts';
 
 const recovering = { ...RUNNING, health: 'degraded', activity: 'recovering' } as const;
 
-test('a mirror that only recovers is not shown as a problem', () => {
+test('a mirror that only recovers has the same word as in status and events', () => {
   const attention = { status: '128 regions out of sync, recovery is running', action: '' };
   expect(conditionOf({ ...recovering, attention })).toEqual({
-    word: 'RECOVERING',
-    text: 'RECOVERING',
-    meaning: 'accent',
+    word: 'DEGRADED',
+    text: 'DEGRADED, recovering',
+    meaning: 'warning',
   });
 });
 

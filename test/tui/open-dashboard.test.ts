@@ -61,10 +61,10 @@ test('the dashboard reacts to keys, mouse and resize', async () => {
   await screen.until(...COMPLETE);
   screen.send('g100\r');
   await screen.until(/ 100 clean /);
-  screen.send('\x1b[<0;1;6M');
+  screen.send('\x1b[<0;8;6M');
   await screen.until(/ 0 clean /);
   screen.resize(120, 40);
-  const text = await screen.until(/Dirty log[\s\S]*Events/);
+  const text = await screen.until(/region 0: clean[\s\S]*Events/);
   expect(text.split('\n').every((line) => line.length <= 120)).toBe(true);
   screen.send('\x03');
   expect(await screen.exited).toMatchObject({ exitCode: 0 });
@@ -92,7 +92,7 @@ test('Ctrl-Z returns to the shell, and fg shows the dashboard again', async () =
   shell.send(`${MIRRORCTL} tui m --state-dir ${stateDir}\r`);
   // The painter fills the rows of the map after the frame is drawn.
   const isPainted = (text: string) => !text.split('\n').slice(5, 13).includes('');
-  const before = await shell.until(...COMPLETE, /3 per cell/, isPainted);
+  const before = await shell.until(...COMPLETE, /^ +0 /m, isPainted);
   shell.send('\x1a');
   await shell.until(/Stopped[\s\S]*shell> /);
   expect(shell.isAlternate).toBe(false);
@@ -100,7 +100,8 @@ test('Ctrl-Z returns to the shell, and fg shows the dashboard again', async () =
   shell.send('echo $((6 * 7)) is the shell\r');
   await shell.until(/42 is the shell/);
   shell.send('fg\r');
-  const mapOf = (text: string) => text.split('\n').slice(2, 14).join('\n');
+  // Without the legend, which gets another entry when the holes are found.
+  const mapOf = (text: string) => text.split('\n').slice(4, 14).join('\n');
   await shell.until((text) => mapOf(text) === mapOf(before));
   expect(shell.isAlternate).toBe(true);
   shell.send('g100\r');

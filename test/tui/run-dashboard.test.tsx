@@ -1,6 +1,7 @@
 /** The dashboard on a terminal: map, mouse, overlays over the map, and resizing. */
 import assert from 'node:assert/strict';
 import { expect, test, vi } from 'vitest';
+import { OFFSET_COLUMNS } from '../../src/tui/map/offsets.ts';
 import { RUNNING } from '../schema/status/mirror-status-example.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { DashboardOnTerminal } from './dashboard-on-terminal.tsx';
@@ -8,16 +9,22 @@ import { ScriptedDirectory } from './scripted-directory.ts';
 import { ScriptedEngine } from './scripted-engine.ts';
 
 const MAP_ROW = 5;
-const MAP_ROWS = 5;
+const MAP_ROWS = 6;
 /** The map of a mirror with 800 clean regions on 80 columns. */
-const CLEAN_MAP = /(^\.{80}\n){5}/m;
+const CLEAN_MAP = /(^.{6} \.{73}\n){5}/m;
+
+/** The cells of the map in one line, without the offsets. */
+function cellsOf(lines: readonly string[]): string {
+  const rows = lines.slice(MAP_ROW, MAP_ROW + MAP_ROWS);
+  return rows.map((row) => row.slice(OFFSET_COLUMNS).trimEnd()).join('');
+}
 
 test('a mirror in sync is shown as ok, with every region on the map', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(800));
   const lines = await dashboard.until(/OK/, /clean 800/, CLEAN_MAP);
   expect(lines[0]).toMatch(/^ m0 {2}OK {2}=+ {2}100 % in sync {2}latency -/);
   expect(lines[1]).toContain('All data is safe on a.img and b.img.');
-  expect(lines.slice(MAP_ROW, MAP_ROW + MAP_ROWS).join('')).toBe('.'.repeat(400));
+  expect(cellsOf(lines)).toBe('.'.repeat(400));
 });
 
 test('keys that the terminal echoed before the start do not displace the first row', async () => {
@@ -31,15 +38,15 @@ test('a single region out of sync is visible on the map, and n moves the cursor 
   engine.states[44_017] = 2;
   const dashboard = new DashboardOnTerminal(engine);
   // In lower case, because the other regions of the cell are in sync.
-  const lines = await dashboard.until(/out of sync 1 /, /^\.*x\.*$/m);
-  expect(lines[MAP_ROW + 5]?.indexOf('x')).toBe(40);
+  const lines = await dashboard.until(/out of sync 1 /, /^.{7}\.*x\.*$/m);
+  expect(lines[MAP_ROW + 5]?.indexOf('x')).toBe(OFFSET_COLUMNS + 35);
   dashboard.press('n');
   await dashboard.until(/44,017 out of sync/);
 });
 
 test('+ shows fewer regions, and 0 shows the whole mirror', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(8000));
-  await dashboard.until(/all 8,000 regions, 20 per cell/);
+  await dashboard.until(/all 8,000 regions, 16 per cell/);
   dashboard.press('+');
   await dashboard.until(/regions 3,000 - 4,999 of 8,000/);
   dashboard.press('0');
@@ -49,9 +56,9 @@ test('+ shows fewer regions, and 0 shows the whole mirror', async () => {
 test('the wheel zooms, and a click selects a region', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(800));
   await dashboard.until(/clean 800/);
-  dashboard.press('\x1b[<0;3;7M');
-  await dashboard.until(/ 164 clean /);
-  dashboard.press('\x1b[<64;3;');
+  dashboard.press('\x1b[<0;10;7M');
+  await dashboard.until(/ 150 clean /);
+  dashboard.press('\x1b[<64;10;');
   dashboard.press('7M');
   await dashboard.until(/regions [\d,]+ - [\d,]+ of 800/);
 });
@@ -114,11 +121,11 @@ test('changes of the map do not overwrite an open overlay', async () => {
   const dashboard = new DashboardOnTerminal(engine);
   await dashboard.until(/OK/, /clean 800/);
   dashboard.press('?');
-  const before = await dashboard.until(/\.[|].*zoom in.*[|]\./);
+  const before = await dashboard.until(/[|].*zoom in.*[|]\./);
   // ink's output for this change makes the painter write every cell again.
   engine.status = { ...engine.status, health: 'degraded' };
   engine.states.fill(1);
-  const after = await dashboard.until(/DEGRADED[\s\S]*D[|].*zoom in.*[|]D/);
+  const after = await dashboard.until(/DEGRADED[\s\S]*[|].*zoom in.*[|]D/);
   const helpOf = (lines: string[]) => lines.map((line) => line.slice(3, -3)).slice(4, 16);
   expect(helpOf(after)).toEqual(helpOf(before));
 });
@@ -134,9 +141,9 @@ test('a frozen map does not change, and is complete after an overlay was closed'
   await dashboard.until(/type to search/);
   dashboard.press('\x1b');
   const lines = await dashboard.until(/^(?![\s\S]*type to search)/, CLEAN_MAP);
-  expect(lines.slice(MAP_ROW, MAP_ROW + MAP_ROWS).join('')).toBe('.'.repeat(400));
+  expect(cellsOf(lines)).toBe('.'.repeat(400));
   dashboard.press('f');
-  await dashboard.until(/D{80}/);
+  await dashboard.until(/D{73}/);
 });
 
 test.each([
@@ -197,7 +204,7 @@ test('after the engine has stopped nothing on the screen claims to be recovering
   const engine = new ScriptedEngine(800, status);
   engine.states.fill(4, 100, 200);
   const dashboard = new DashboardOnTerminal(engine, 160, 48);
-  await dashboard.until(/RECOVERING/, /copying/, /R{100}/, /1 MiB\/s/);
+  await dashboard.until(/DEGRADED, recovering/, /copying/, /R{100}/, /1 MiB\/s/);
   engine.isDown = true;
   const lines = await dashboard.until(/NO ANSWER/, /X{100}/);
   expect(lines.join('\n')).not.toMatch(/recovering|copying|RRR|iB\/s| left|alive|connected/i);
@@ -272,12 +279,14 @@ test('a click on the throttle slider sets the limit of recovery', async () => {
 
 test('a click focuses a panel, a click on its title enlarges it, escape shows all panels', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(100), 100, 30);
-  const lines = await dashboard.until(/clean 100/, /\* Legs[\s\S]*Clients/);
-  const row = lines.findIndex((line) => line.includes('Clients')) + 1;
+  await dashboard.until(/clean 100/);
+  dashboard.press('g5\r');
+  const lines = await dashboard.until(/\* Legs.*- Region/);
+  const row = lines.findIndex((line) => line.includes('- Region')) + 1;
   dashboard.press(`\x1b[<0;70;${row + 2}M`);
-  await dashboard.until(/\* Clients/);
+  await dashboard.until(/\* Region/);
   dashboard.press(`\x1b[<0;70;${row}M`);
-  await dashboard.until(/^\+- \* Clients.*\n(\|.*\n){14}/m, /^(?![\s\S]*Legs)/);
+  await dashboard.until(/^\+- \* Region.*\n(\|.*\n){14}/m, /^(?![\s\S]*Legs)/);
   dashboard.press('\x1b');
-  await dashboard.until(/Legs[\s\S]*\* Clients/);
+  await dashboard.until(/Legs[\s\S]*\* Region/);
 });

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { dotsPerCell, MapLayout, NO_SLOT } from '../../src/tui/map/map-layout.ts';
+import { OFFSET_COLUMNS } from '../../src/tui/map/offsets.ts';
 import { layOutOverview, layOutScreen, PANELS, placePanels } from '../../src/tui/screen-layout.ts';
 
 const screens = fc.record({
@@ -30,10 +31,11 @@ test('the map has no empty row, and the panels fill the rest of the screen', () 
           expect(area).toBe(columns * (rows - 1 - y - height));
           if (height === 0) continue;
           const count = needs.regionCount;
-          const dots = dotsPerCell(count, columns, height - 1, needs.usesGlyphs);
-          const map = new MapLayout({ first: 0, count }, columns, (height - 1) * dots, 'linear');
+          const width = columns - OFFSET_COLUMNS;
+          const dots = dotsPerCell(count, width, height - 1, needs.usesGlyphs);
+          const map = new MapLayout({ first: 0, count }, width, (height - 1) * dots, 'linear');
           const lastRow = Math.floor(
-            map.slotAtDot.findLastIndex((slot) => slot !== NO_SLOT) / columns,
+            map.slotAtDot.findLastIndex((slot) => slot !== NO_SLOT) / width,
           );
           // One row of dots may be the gap below the last tiles.
           expect(Math.ceil((lastRow + 2) / dots)).toBeGreaterThanOrEqual(height - 1);

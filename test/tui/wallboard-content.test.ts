@@ -144,6 +144,8 @@ test('the summary shows health and progress, and a sign where it is cut', () => 
   const status = { ...RUNNING, health: 'degraded', activity: 'recovering', recovery } as const;
   const lineFor = (width: number) =>
     summaryLines({ ...status, verdict }, width, LOOK).replaceAll(/[{][^}]*[}]/g, '');
-  expect(lineFor(80)).toBe(` m0  RECOVERING  50.0 %  1 MiB/s  0:00:32 left\n ${verdict.text}`);
+  expect(lineFor(80)).toBe(
+    ` m0  DEGRADED, recovering  50.0 %  1 MiB/s  0:00:32 left\n ${verdict.text}`,
+  );
   expect(lineFor(60)).toMatch(/\n.{59}…$/);
 });

@@ -49,6 +49,7 @@ const SCREEN_MS_MAX = 5_000;
 export function daemonSource(mirror: Mirror): Source {
   // Not when the daemon ends: an upgrade may have replaced the file by then.
   const stored = import('../dashboard/stored-state.ts');
+  const holes = import('../dashboard/find-holes.ts');
   return {
     name: mirror.name,
     kind: 'live',
@@ -66,6 +67,7 @@ export function daemonSource(mirror: Mirror): Source {
       };
     },
     openLog: async () => (await mirror.store()).otherMachines(),
+    findHoles: async (status) => await (await holes).findHoles(status),
     readStored: async () => await (await stored).readStoredState(mirror),
   };
 }

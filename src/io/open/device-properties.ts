@@ -68,7 +68,12 @@ export const BLOCK_DEVICE_TRAITS: FileSystemTraits = {
 };
 
 export function fileSystemOf(path: string): FileSystemTraits {
-  const magic = fs.statfsSync(path).type >>> 0;
+  return fileSystemOfType(fs.statfsSync(path).type);
+}
+
+/** `type`: as statfs(2) reports it. */
+export function fileSystemOfType(type: number): FileSystemTraits {
+  const magic = type >>> 0;
   return FILE_SYSTEMS.get(magic) ?? { name: `0x${magic.toString(16)}`, ...REMOTE };
 }
 

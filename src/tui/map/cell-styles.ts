@@ -6,12 +6,14 @@
  *   halves    upper colour × 64 + lower colour              ▀
  *   mark      colour × 64 + mark's colour, + MARK           ● •     a few regions are in this state
  *   glyph     colour, + FEW, + INVERSE                      X x     without colours, all or a few regions
+ *   text      ASCII code + TEXT                             1G      the offsets in the margin
  *
  * The theme's RGB values are reduced to what the terminal supports.
  */
 import { LEG_COUNT_MAX } from '../../core/units.ts';
 import type { Rgb, Theme, ThemeColour } from '../theme.ts';
 import { USE } from '../watch/machine-watch.ts';
+import { SHADE } from '../watch/region-shades.ts';
 import { REGION_APPEARANCES, type RegionMap } from '../watch/region-states.ts';
 import type { RegionValues, SlotShape } from './map-slots.ts';
 import type { CellStyles } from './painter.ts';
@@ -29,9 +31,13 @@ export const HEAD_COLOUR = EMPTY_COLOUR + 3;
 export const USE_COLOUR = HEAD_COLOUR + 1;
 /** Replaces the first colour of each content while a leg does not work. */
 export const FEWER_COPIES_COLOUR = USE_COLOUR + USE.count;
+/** Replace the colour of clean regions. */
+export const HOLE_COLOUR = FEWER_COPIES_COLOUR + 1;
+export const LATELY_COLOUR = FEWER_COPIES_COLOUR + 2;
 const COLOURS_MAX = 64;
 const MARK = COLOURS_MAX * COLOURS_MAX;
 const LARGE_MARK = 2 * MARK;
+const TEXT = 3 * MARK;
 const FEW = COLOURS_MAX;
 const INVERSE = 2 * COLOURS_MAX;
 
@@ -41,17 +47,32 @@ export type ColourDepth = 0 | 16 | 256 | 16_777_216;
 /** What the map shows: the states of regions, the legs that are out of sync, or who uses them. */
 export type MapContent = 'states' | 'missing' | 'machines';
 
-/** The values of regions, and the map colour of the first one; the others follow. */
-export const MAP_CONTENTS: Readonly<
-  Record<MapContent, { readonly values: RegionValues; readonly firstColour: number }>
-> = {
+interface ContentType {
+  readonly values: RegionValues;
+  /** The map colour of each value. */
+  readonly colours: readonly number[];
+  /** So many of the first values mean that a region is in sync and unused. */
+  readonly plainCount: number;
+}
+
+const coloursFrom = (first: number, length: number): number[] =>
+  Array.from({ length }, (_, index) => first + index);
+
+/** The shades take the place of `clean`, the first appearance, so the others move by this much. */
+const SHIFT = SHADE.count - 1;
+
+export const MAP_CONTENTS: Readonly<Record<MapContent, ContentType>> = {
   states: {
     values: {
-      count: REGION_APPEARANCES.length,
-      firstProblem: REGION_APPEARANCES.indexOf('healed'),
-      of: ({ appearances }: RegionMap, region) => appearances[region] ?? 0,
+      count: REGION_APPEARANCES.length + SHIFT,
+      firstProblem: REGION_APPEARANCES.indexOf('healed') + SHIFT,
+      of: ({ appearances, shades }: RegionMap, region) => {
+        const appearance = appearances[region] ?? 0;
+        return appearance === 0 ? shades.of(region) : appearance + SHIFT;
+      },
     },
-    firstColour: 0,
+    colours: [HOLE_COLOUR, 0, LATELY_COLOUR, ...coloursFrom(1, REGION_APPEARANCES.length - 1)],
+    plainCount: SHADE.count,
   },
   missing: {
     values: {
@@ -59,7 +80,8 @@ export const MAP_CONTENTS: Readonly<
       firstProblem: 1,
       of: ({ missing }: RegionMap, region) => missingColour(missing[region] ?? 0) - NONE_MISSING,
     },
-    firstColour: NONE_MISSING,
+    colours: coloursFrom(NONE_MISSING, LEG_COUNT_MAX + 2),
+    plainCount: 1,
   },
   machines: {
     values: {
@@ -70,7 +92,8 @@ export const MAP_CONTENTS: Readonly<
       of: (map: RegionMap, region) =>
         map.users?.[region] || (map.isInSync(region) ? USE.inSync : USE.outOfSync),
     },
-    firstColour: USE_COLOUR,
+    colours: coloursFrom(USE_COLOUR, USE.count),
+    plainCount: 1,
   },
 };
 
@@ -93,14 +116,18 @@ export function markCode(ground: number, mark: number, isLarge: boolean): number
   return (isLarge ? LARGE_MARK : MARK) + ground * COLOURS_MAX + mark;
 }
 
+export function textCode(character: string): number {
+  return TEXT + character.charCodeAt(0);
+}
+
 /** `isFew`: only a few regions of the cell have this colour. */
 export function glyphCode(colour: number, isFew: boolean, isInverse: boolean): number {
   return colour + (isFew ? FEW : 0) + (isInverse ? INVERSE : 0);
 }
 
-/** By appearance, then by legs out of sync, then the markers, by use, and fewer copies. Lower case: a few regions. */
-const UNICODE_GLYPHS = '·DWHXROM!·ABCDEFGHIS   »·X123456789+ABCDEFGHI-';
-const ASCII_GLYPHS = '.DWHXROM!.ABCDEFGHIS   >.X123456789+ABCDEFGHI-';
+/** By appearance, then by legs out of sync, then the markers, by use, fewer copies, and the shades. Lower case: a few regions. */
+const UNICODE_GLYPHS = '·DWHXROM!·ABCDEFGHIS   »·X123456789+ABCDEFGHI-_~';
+const ASCII_GLYPHS = '.DWHXROM!.ABCDEFGHIS   >.X123456789+ABCDEFGHI-_~';
 
 export function glyphOf(colour: number, ascii: boolean): string {
   return (ascii ? ASCII_GLYPHS : UNICODE_GLYPHS)[colour] ?? '?';
@@ -128,22 +155,26 @@ export function halfBlockStyles(theme: Theme, depth: ColourDepth): CellStyles {
     rgb: mark,
     ansi: ansi < 90 ? ansi + 60 : ansi,
   }));
+  const textColour = foregroundCode({ rgb: theme.faint, ansi: 90 }, depth);
   const isMark = (code: number) => code >= MARK;
   const upper = (code: number) => Math.floor((code % MARK) / COLOURS_MAX);
   const lower = (code: number) => code % COLOURS_MAX;
   return {
     foreground(code) {
+      if (code >= TEXT) return textColour;
       if (isMark(code)) return markColours[lower(code)] ?? '';
       const colour = upper(code) === EMPTY_COLOUR ? lower(code) : upper(code);
       const isBlank = upper(code) === lower(code) || colour === EMPTY_COLOUR;
       return isBlank ? '' : (colours[colour] ?? '');
     },
     background(code) {
+      if (code >= TEXT) return '49';
       const isUpper = isMark(code) || upper(code) === EMPTY_COLOUR;
       const colour = isUpper ? upper(code) : lower(code);
       return colour === EMPTY_COLOUR ? '49' : toBackground(colours[colour] ?? '');
     },
     glyph(code) {
+      if (code >= TEXT) return String.fromCharCode(code - TEXT);
       if (isMark(code)) return code >= LARGE_MARK ? '●' : '•';
       if (upper(code) === lower(code)) return ' ';
       return upper(code) === EMPTY_COLOUR ? '▄' : '▀';
@@ -154,9 +185,10 @@ export function halfBlockStyles(theme: Theme, depth: ColourDepth): CellStyles {
 /** Shows one map colour in each cell, as a glyph. */
 export function glyphStyles(ascii: boolean): CellStyles {
   return {
-    foreground: (code) => (code >= INVERSE ? '7' : '27'),
+    foreground: (code) => (code >= INVERSE && code < TEXT ? '7' : '27'),
     background: () => '',
     glyph(code) {
+      if (code >= TEXT) return String.fromCharCode(code - TEXT);
       const glyph = glyphOf(code % COLOURS_MAX, ascii);
       return code % INVERSE >= FEW ? glyph.toLowerCase() : glyph;
     },
@@ -177,6 +209,8 @@ function themeColours(theme: Theme): (ThemeColour | null)[] {
     { rgb: theme.head, ansi: theme.isLight ? 34 : 96 },
     ...coloursOfUse(theme),
     theme.fewerCopies,
+    theme.empty,
+    theme.lately,
   ];
 }
 

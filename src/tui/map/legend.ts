@@ -8,8 +8,16 @@ import { UNKNOWN } from '../format-values.ts';
 import { APPEARANCE_LABELS } from '../panels/region-detail.ts';
 import { type MachineWatch, USE } from '../watch/machine-watch.ts';
 import { countCopiesLeft, countDamage, countRegions } from '../watch/region-counts.ts';
+import type { RegionShades } from '../watch/region-shades.ts';
 import { REGION_APPEARANCES, type RegionAppearance } from '../watch/region-states.ts';
-import { FEWER_COPIES_COLOUR, HEAD_COLOUR, missingColour, USE_COLOUR } from './cell-styles.ts';
+import {
+  FEWER_COPIES_COLOUR,
+  HEAD_COLOUR,
+  HOLE_COLOUR,
+  LATELY_COLOUR,
+  missingColour,
+  USE_COLOUR,
+} from './cell-styles.ts';
 
 export interface LegendItem {
   readonly colour: number;
@@ -29,7 +37,7 @@ export function widthOfItems(items: readonly LegendItem[], gap: number): number 
 }
 
 /**
- * Omits items until the others fit: those without a number, those without regions, then the least
+ * Omits items until the others fit: the shades, those without a number, those without regions, then the least
  * severe states.
  */
 export function fitItems(
@@ -39,7 +47,9 @@ export function fitItems(
 ): readonly LegendItem[] {
   if (widthOfItems(items, gap) <= columns || items.length <= 1) return items;
   const omitted =
-    items.find(({ count }) => count === undefined) ?? items.find(({ count }) => count === 0);
+    items.find(({ colour }) => colour === HOLE_COLOUR || colour === LATELY_COLOUR) ??
+    items.find(({ count }) => count === undefined) ??
+    items.find(({ count }) => count === 0);
   return fitItems(
     items.filter((item) => item !== (omitted ?? items[0])),
     columns,
@@ -83,6 +93,17 @@ export function stateItems(status: MirrorStatus, hasHead: boolean, isWide: boole
 }
 
 const NOSYNC = REGION_APPEARANCES.indexOf('nosync');
+
+/** The shades of clean regions that the map shows. */
+export function shadeItems(status: MirrorStatus, shades: RegionShades | undefined): LegendItem[] {
+  if (shades === undefined || countCopiesLeft(status) !== null) return [];
+  const percent = Math.floor((100 * shades.emptyCount) / status.regionCount);
+  const empty = { colour: HOLE_COLOUR, label: percent === 0 ? 'empty' : `empty ${percent} %` };
+  return [
+    ...(shades.emptyCount > 0 ? [empty] : []),
+    ...(shades.latelyCount > 0 ? [{ colour: LATELY_COLOUR, label: 'written lately' }] : []),
+  ];
+}
 
 export function missingItems(status: MirrorStatus): LegendItem[] {
   const { legs } = status;

@@ -1,6 +1,6 @@
 /**
  * Converts region states into the painter's cells: the map and, in the last row, an overview of the
- * whole mirror.
+ * whole mirror. The left margin has the offset at which each row begins.
  *
  *   regionMap ─▶ slots (map) ──────┐
  *             └▶ slots (overview) ─┴▶ cells ─▶ painter
@@ -24,10 +24,12 @@ import {
   type MapContent,
   markCode,
   SINGLE_CELL,
+  textCode,
   WINDOW_COLOUR,
 } from './cell-styles.ts';
 import { dotsPerCell, MapLayout, type MapOrder, NO_SLOT } from './map-layout.ts';
 import { MapSlots, NO_MARK, type SlotShape } from './map-slots.ts';
+import { OFFSET_COLUMNS, offsetLabels } from './offsets.ts';
 import { EMPTY_RECT, type Painter, type Rect } from './painter.ts';
 
 export interface MapSettings {
@@ -36,6 +38,7 @@ export interface MapSettings {
   readonly order: MapOrder;
   readonly window: RegionRange;
   readonly content: MapContent;
+  readonly hasOffsets?: boolean;
 }
 
 export class MapCanvas {
@@ -48,6 +51,8 @@ export class MapCanvas {
   /** A cell has two dots if every region has a dot of its own, and the terminal has colours. */
   #dotsPerCell = 1;
   #settings: MapSettings | null = null;
+  /** The columns left of the regions. */
+  #margin = 0;
   #cursorSlot = NO_SLOT;
   #headSlot = NO_SLOT;
   /** Null: not shown. */
@@ -74,7 +79,8 @@ export class MapCanvas {
       rect,
       this.#usesGlyphs ? glyphStyles(traits.ascii) : halfBlockStyles(theme, traits.depth),
     );
-    const width = Math.max(1, rect.width);
+    this.#margin = settings.hasOffsets && rect.width > OFFSET_COLUMNS ? OFFSET_COLUMNS : 0;
+    const width = Math.max(1, rect.width - this.#margin);
     const rows = Math.max(1, rect.height - 1);
     this.#dotsPerCell = dotsPerCell(window.count, width, rows, this.#usesGlyphs);
     const { values } = MAP_CONTENTS[content];
@@ -110,14 +116,15 @@ export class MapCanvas {
   /** Returns the region at a terminal cell; null if there is none. */
   regionAt(x: number, y: number): number | null {
     const { rect } = this.#painter;
-    if (this.#map === null || x < rect.x || x >= rect.x + rect.width) return null;
+    const column = x - rect.x - this.#margin;
+    if (this.#map === null || column < 0 || x >= rect.x + rect.width) return null;
     const row = y - rect.y;
     if (row === rect.height - 1 && this.#overview !== null) {
-      return this.#overview.layout.firstRegion(this.#overview.layout.slotAtDot[x - rect.x] ?? 0);
+      return this.#overview.layout.firstRegion(this.#overview.layout.slotAtDot[column] ?? 0);
     }
     if (row < 0 || row >= rect.height) return null;
     const { layout } = this.#map;
-    const slot = layout.slotAtDot[row * this.#dotsPerCell * layout.width + x - rect.x] ?? NO_SLOT;
+    const slot = layout.slotAtDot[row * this.#dotsPerCell * layout.width + column] ?? NO_SLOT;
     return slot === NO_SLOT ? null : layout.firstRegion(slot);
   }
 
@@ -145,15 +152,38 @@ export class MapCanvas {
   #fillCells(map: MapSlots): void {
     const { width, height } = this.#painter.rect;
     const { cells } = this.#painter;
-    const mapCells = (height - 1) * width;
     this.#cursorSlot = this.cursor === null ? NO_SLOT : map.layout.slotOf(this.cursor);
     // There the claims show where recovery is.
     const head = this.#settings?.content === 'machines' ? null : this.head;
     this.#headSlot = head === null ? NO_SLOT : map.layout.slotOf(head);
-    for (let cell = 0; cell < mapCells; cell += 1) {
-      cells[cell] = this.#dotsPerCell === 2 ? this.#dotsCode(map, cell) : this.#slotCode(map, cell);
+    const labels = offsetLabels(
+      Array.from({ length: height }, (_, row) => this.#offsetOf(map, row)),
+    );
+    const columns = width - this.#margin;
+    for (const [row, label] of labels.entries()) {
+      for (let x = 0; x < this.#margin; x += 1) cells[row * width + x] = textCode(label[x] ?? ' ');
+      for (let x = 0; x < columns; x += 1) {
+        const code =
+          row === height - 1 ? this.#overviewCode(x) : this.#mapCode(map, row * columns + x);
+        cells[row * width + this.#margin + x] = code;
+      }
     }
-    for (let x = 0; x < width; x += 1) cells[mapCells + x] = this.#overviewCode(x);
+  }
+
+  /** Where a row of cells begins, in bytes. Null: unknown, or the regions do not lie in rows. */
+  #offsetOf({ layout }: MapSlots, row: number): number | null {
+    const regionSizeBytes = this.#regionMap?.regionSizeBytes ?? null;
+    if (regionSizeBytes === null || this.#settings?.order !== 'linear') return null;
+    const dot = row * this.#dotsPerCell * layout.width;
+    const upper = layout.slotAtDot[dot] ?? NO_SLOT;
+    // The upper half of a cell may be the gap between two rows of tiles.
+    const lower = layout.slotAtDot[dot + (this.#dotsPerCell - 1) * layout.width] ?? NO_SLOT;
+    const slot = upper === NO_SLOT ? lower : upper;
+    return slot === NO_SLOT ? null : layout.firstRegion(slot) * regionSizeBytes;
+  }
+
+  #mapCode(map: MapSlots, cell: number): number {
+    return this.#dotsPerCell === 2 ? this.#dotsCode(map, cell) : this.#slotCode(map, cell);
   }
 
   /** Two regions, one above the other. */
@@ -192,8 +222,9 @@ export class MapCanvas {
   }
 
   #colourOf(value = 0): number {
-    if (value === 0 && this.#regionMap?.lacksCopy) return FEWER_COPIES_COLOUR;
-    return MAP_CONTENTS[this.#settings?.content ?? 'states'].firstColour + value;
+    const { colours, plainCount } = MAP_CONTENTS[this.#settings?.content ?? 'states'];
+    if (value < plainCount && this.#regionMap?.lacksCopy) return FEWER_COPIES_COLOUR;
+    return colours[value] ?? EMPTY_COLOUR;
   }
 
   /** The upper half, or inverse video, marks the visible part of the mirror. */

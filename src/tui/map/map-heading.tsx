@@ -14,6 +14,7 @@ import {
   formatItem,
   machineItems,
   missingItems,
+  shadeItems,
   stateItems,
   widthOfItems,
 } from './legend.ts';
@@ -29,7 +30,8 @@ export function Legend({ dashboard }: { readonly dashboard: Dashboard }) {
   const itemsFor = (mirror: MirrorStatus) => {
     if (map.content === 'machines') return machineItems(mirror, watch.machines);
     if (map.content === 'missing') return missingItems(mirror);
-    return stateItems(mirror, map.canvas.head !== null, isWide);
+    const states = stateItems(mirror, map.canvas.head !== null, isWide);
+    return [...states, ...shadeItems(mirror, watch.regionMap?.shades)];
   };
   const gap = isWide ? 6 : 4;
   const shown = status === null ? [] : fitItems(itemsFor(status), layout.columns, gap);
@@ -101,15 +103,18 @@ function formatCoverage({ watch }: Dashboard, end: string, width: number): strin
   return texts.find((text) => text.length <= width) ?? '';
 }
 
-function formatWindow({ map, settings, watch }: Dashboard): string {
+function formatWindow({ map, settings, watch, layout }: Dashboard): string {
   if (watch.regionMap === null) return '';
   const { window, regionCount, canvas, order, content } = map;
   const perCell = canvas.regionsPerCell;
   const to = settings.traits.ascii ? '-' : '–';
   const last = window.first + window.count - 1;
+  const { status } = watch.snapshot;
+  const hasRoom = content === 'states' && (map.cursor === null || layout.columns >= WIDE_COLUMNS);
+  const size = status !== null && hasRoom ? `${formatBytes(status.sizeBytes)}, ` : '';
   const regions =
     window.count === regionCount
-      ? `${regionCount === 1 ? '' : 'all '}${formatRegions(regionCount)}`
+      ? `${size}${regionCount === 1 ? '' : 'all '}${formatRegions(regionCount)}`
       : `regions ${formatCount(window.first)} ${to} ${formatCount(last)} of ${formatCount(regionCount)}`;
   const use = watch.machines.isUnknown ? 'marks and claims are UNKNOWN' : 'marks and claims';
   const subject = { states: '', missing: 'legs out of sync: ', machines: `${use}: ` }[content];

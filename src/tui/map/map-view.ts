@@ -78,7 +78,7 @@ export class MapView {
       return;
     }
     const { theme, order, window, content } = this;
-    const settings = { theme, order, window, content, traits: this.#traits };
+    const settings = { theme, order, window, content, traits: this.#traits, hasOffsets: true };
     this.canvas.show(this.#regionMap, this.#rect, settings);
     if (this.isSlow) this.paint();
     else this.bytes += this.canvas.paint(Infinity);
@@ -90,7 +90,14 @@ export class MapView {
     canvas.cursor = original.cursor;
     canvas.head = original.head;
     if (this.#regionMap !== null && rect !== null) {
-      canvas.show(this.#regionMap, rect, { theme, order, window, content, traits });
+      canvas.show(this.#regionMap, rect, {
+        theme,
+        order,
+        window,
+        content,
+        traits,
+        hasOffsets: true,
+      });
     }
     this.canvas = canvas;
     try {

@@ -61,7 +61,7 @@ export function KeyBar({ dashboard }: { readonly dashboard: Dashboard }) {
           key={command.name}
           {...textColour(dashboard, label === command.label ? null : 'warning')}
         >
-          <Text inverse>{` ${key} `}</Text>
+          <Text bold {...textColour(dashboard, 'accent')}>{` ${key}:`}</Text>
           {` ${label} `}
         </Text>
       ))}

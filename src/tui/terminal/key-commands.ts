@@ -29,7 +29,7 @@ const indexesOf = (...appearances: RegionAppearance[]) =>
   appearances.map((appearance) => REGION_APPEARANCES.indexOf(appearance));
 const NOT_IN_SYNC = indexesOf('nosync', 'recovering', 'legOffline', 'mismatch', 'damaged');
 
-const KEY_COMMANDS: readonly KeyCommand[] = [
+export const KEY_COMMANDS: readonly KeyCommand[] = [
   on('help', ['?'], 'help', 'show the keys; type to search them', (dashboard) =>
     dashboard.showOverlay({ kind: 'help', text: '', scroll: 0 }),
   ),
@@ -188,7 +188,7 @@ const KEY_COMMANDS: readonly KeyCommand[] = [
 ];
 
 /** The overview has these keys, and some of the others for the selected mirror. */
-const OVERVIEW_COMMANDS: readonly KeyCommand[] = [
+export const OVERVIEW_COMMANDS: readonly KeyCommand[] = [
   on('open', ['enter'], 'open', 'open the selected mirror', ({ overview }) => overview?.open()),
   on('up', ['up', 'k'], null, 'select the previous mirror', ({ overview }) => overview?.move(-1)),
   on('down', ['down', 'j'], null, 'select the next mirror', ({ overview }) => overview?.move(1)),

@@ -18,7 +18,11 @@ export function handleMouse(dashboard: Dashboard, event: MouseEvent): void {
     handleInOverlay(dashboard, event);
     return;
   }
-  const panels = placePanels(dashboard.layout, dashboard.focusedPanel, dashboard.panels).flat();
+  const panels = placePanels(
+    dashboard.layout,
+    dashboard.focusedPanel,
+    dashboard.shownPanels,
+  ).flat();
   const panel = panels.find(({ rect }) => contains(rect, x, y));
   if (y === dashboard.layout.rows - 1) handleInKeyBar(dashboard, event);
   else if (dashboard.overview !== null) handleInOverview(dashboard.overview, event);

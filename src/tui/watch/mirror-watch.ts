@@ -25,6 +25,7 @@ import { PROBLEM_IDS } from '../../schema/status/diagnosis.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { isOnline, NO_IO } from '../../schema/status/mirror-status.ts';
 import { unknownVerdict } from '../../schema/status/verdict.ts';
+import { type FindHoles, HoleWatch } from './hole-watch.ts';
 import { type LogConnection, MachineWatch } from './machine-watch.ts';
 import { calculateSample, type Sample } from './rate-samples.ts';
 import {
@@ -54,6 +55,8 @@ export interface Source {
   readStored?(): Promise<StoredState | null>;
   /** Reaches a log in etcd without a daemon. */
   openLog?(): Promise<LogConnection>;
+  /** Asks no daemon. */
+  readonly findHoles?: FindHoles;
 }
 
 export interface Snapshot {
@@ -113,6 +116,7 @@ export class MirrorWatch {
   mapIntervalMs = MAP_INTERVAL_MS;
   /** Returns the time in seconds, above 0. */
   readonly clock: () => number;
+  readonly #holes: HoleWatch | null;
   #connection: EngineConnection | null = null;
   #counters: CounterReading | null = null;
   #mapVersion = 0;
@@ -130,6 +134,7 @@ export class MirrorWatch {
   constructor(source: Source, clock = secondsOfProcess, startTimer = setTimer) {
     this.source = source;
     this.clock = clock;
+    this.#holes = source.findHoles ? new HoleWatch(source.findHoles) : null;
     this.#setTimer = startTimer;
     this.snapshot = {
       ...{ at: this.now, connection: 'connecting', connectionError: null, status: null },
@@ -271,13 +276,29 @@ export class MirrorWatch {
     }
     this.#markFromStatus();
     if (this.snapshot.connection === 'failed') this.regionMap?.stop(this.onMap);
+    this.#searchHoles();
     this.onMap.updated();
     this.onChange();
+  }
+
+  /** A mirror with a problem is left alone, because a call on a failing disk may never return. */
+  #searchHoles(): void {
+    const { regionMap } = this;
+    const { status, connection } = this.snapshot;
+    if (regionMap === null || status === null || connection === 'failed') return;
+    const onlyRecovers = status.activity === 'recovering' && !needsAction(status);
+    if (status.health !== 'ok' && !onlyRecovers) return;
+    void this.#holes?.update(regionMap, status, this.now, {
+      changed: (first, count) => {
+        if (regionMap === this.regionMap && !this.#isClosed) this.onMap.changed(first, count);
+      },
+    });
   }
 
   #markFromStatus(): void {
     const { status } = this.snapshot;
     if (status === null || this.regionMap === null) return;
+    this.regionMap.regionSizeBytes = status.regionSizeBytes;
     this.regionMap.lacksCopy = countCopiesLeft(status) !== null;
     if (status.active) this.regionMap.setOnlineLegs(onlineLegs(status), this.onMap);
     this.regionMap.setReplacedLegs(findReplacedLegs(status), this.onMap);

@@ -11,9 +11,11 @@
  *   healed       clean or dirty, and blocks with wrong data were rewritten
  *   damaged      in any state: a leg has wrong data that is not repaired
  */
+import type { RegionRange } from '../../core/region-geometry.ts';
 import type { MapChanges, ValueRuns } from '../../daemon/control/protocol/region-map.ts';
 import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import type { DamageAppearance } from './region-counts.ts';
+import { RegionShades } from './region-shades.ts';
 
 /** From good to bad. */
 export const REGION_APPEARANCES = [
@@ -59,6 +61,9 @@ export class RegionMap {
   readonly appearances: Uint8Array;
   /** By region: the legs that are out of sync, bit i for leg i. */
   readonly missing: Uint16Array;
+  readonly shades: RegionShades;
+  /** Null: not known yet. */
+  regionSizeBytes: number | null = null;
   /** By region: who has marked or claimed it (machine-watch.ts); null: that is not shown. */
   users: Uint8Array | null = null;
   /** A leg does not work, so even the regions in sync have fewer good copies than legs. */
@@ -86,6 +91,7 @@ export class RegionMap {
 
   constructor(regionCount: number) {
     this.regionCount = regionCount;
+    this.shades = new RegionShades(regionCount);
     this.appearances = new Uint8Array(regionCount);
     this.missing = new Uint16Array(regionCount);
     this.#states = new Uint8Array(regionCount);
@@ -108,6 +114,7 @@ export class RegionMap {
         listener.changed(first, count);
       });
     this.#endWrites(now - WRITING_SECONDS, listener);
+    this.shades.age(now, (first, count) => listener.changed(first, count));
     // As `#writtenAt` stores it.
     const at = Math.fround(now);
     const written: number[] = [];
@@ -121,6 +128,8 @@ export class RegionMap {
     update(writes, (region) => {
       this.#writtenAt[region] = at;
       written.push(region);
+      // The first map has the writes that an earlier dashboard has seen, of any age.
+      if (this.#hasFirstMap) this.shades.written(region, now);
     });
     if (written.length > 0) this.#recentWrites.push({ at, regions: written });
     this.#updateHead();
@@ -139,6 +148,12 @@ export class RegionMap {
     if (legs === this.#replacedLegs) return;
     this.#replacedLegs = legs;
     this.#updateAll(listener);
+  }
+
+  /** `searchedAt`: when the search began, in seconds. */
+  setHoles(holes: readonly RegionRange[], searchedAt: number, listener: RegionMapListener): void {
+    this.shades.setHoles(holes, (region) => (this.#writtenAt[region] ?? 0) > searchedAt);
+    listener.changed(0, this.regionCount);
   }
 
   #updateAll(listener: RegionMapListener): void {
@@ -213,6 +228,7 @@ export class RegionMap {
   #setState(region: number, state: number, now: number): void {
     const before = this.#states[region] ?? 0;
     this.#states[region] = state;
+    if (!this.#hasFirstMap && state === DIRTY_STATE) this.shades.written(region, now);
     if (!this.#hasFirstMap || before === state) return;
     this.#changedAt[region] = now;
     if (before >= NOSYNC_STATE && state < NOSYNC_STATE) this.#recovered.push(region);

@@ -50,7 +50,7 @@ test('tui --log --export writes the regions of a log as text', async () => {
   const text = picture(bench, 'log.txt');
   expect(text.split('\n')).toHaveLength(49);
   expect(text).toMatch(/out of sync 2,048\b/);
-  expect(text).toContain('X'.repeat(160));
+  expect(text).toContain('X'.repeat(153));
 });
 
 test('tui --export shows an inactive mirror from its files, in color', async () => {

@@ -124,7 +124,7 @@ test('! takes the advised commands one by one, with paths for indexes and withou
     command`mirrorctl activate m0 --source LEG --yes --detach`,
   ];
   const { directory, press } = await open({}, [step('look'), step('then: ', ...commands)]);
-  await press('', /! +leg fail/);
+  await press('', /!: leg fail/);
   await press('!', /later step: then:[\s\S]*- look/, /y: run/);
   await press('y', /enter: activate/);
   await press('\ra.img\r', /y: run/);
@@ -136,7 +136,7 @@ test('long work shows its progress, also in the background, and Esc cancels it',
   const { directory, press } = await open({ canRun: new Promise(() => {}) });
   await press('acheck the\r', /y: run/);
   await press('y', /={38}-{38}/, /half done/);
-  await press('J', /J +check: 50\.0 %/);
+  await press('J', /J: check: 50\.0 %/);
   await press('q', /s: stop it and quit/);
   await press('nJ', /half done/);
   await press('\x1b', /Check the legs: cancelled/);

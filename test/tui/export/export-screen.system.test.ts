@@ -14,8 +14,7 @@ function degraded(): ScriptedEngine {
 
 test('the exported text is the same as the screen', async () => {
   const screen = new DashboardOnTerminal(degraded());
-  // Rates are shown from the second reading of the counters on. After that no number changes.
-  await screen.until(/DEGRADED/, /out of sync 10 /, /read 0 bytes/);
+  await screen.until(/DEGRADED/, /out of sync 10 /, /^ +0 \./m);
   screen.press('f');
   const lines = await screen.until(/FROZEN/);
   const { dashboard } = screen.run;
@@ -55,7 +54,7 @@ test(':export FILE creates a file and refuses an existing one', async () => {
   await screen.until(/written: /);
   const text = readFileSync(file, 'utf8');
   expect(text).toMatch(/^ m0 +DEGRADED/);
-  expect(text).toContain(`${'.'.repeat(40)}${'X'.repeat(10)}${'.'.repeat(30)}\n`);
+  expect(text).toContain(`${'.'.repeat(40)}${'X'.repeat(10)}${'.'.repeat(23)}\n`);
   writeFileSync(file, 'other data');
   screen.press(`:export ${file}\r`);
   await screen.until(/view.txt exists/);

@@ -58,7 +58,7 @@ test('in the view of legs, the legend shows how many regions are out of sync on 
 test('the title shows the visible regions and the region under the cursor', () => {
   const dashboard = dashboardIn();
   const titleOf = () => textOf(<MapTitle dashboard={dashboard} />);
-  expect(titleOf()).toMatch(/^-- all 128 regions -+$/);
+  expect(titleOf()).toMatch(/^-- 64 MiB, all 128 regions -+$/);
   dashboard.map.setCursor(42);
   dashboard.map.zoom(4);
   expect(titleOf()).toMatch(/^-- regions 32 - 63 of 128 -+ 42 clean -$/);

@@ -110,7 +110,7 @@ test('Esc returns to the mirror on which M was pressed, with its map', async () 
   terminal.press('k');
   await terminal.until(/Legs of a/);
   terminal.press('\x1b');
-  await terminal.until(/^ m0 +OK/, /(^\.{80}\n){5}/m);
+  await terminal.until(/^ m0 +OK/, /(^.{7}\.{73}\n){5}/m);
 });
 
 test('a row names the machines that serve, and a backup that has failed', () => {

@@ -29,7 +29,7 @@ test('the header shows name, health, activity and progress', () => {
 
 test('the header shows speed and time left during recovery', () => {
   expect(headerOf({ status: RECOVERING })).toMatch(
-    /RECOVERING {2}=+-+ {2}50\.0 % {2}1 MiB\/s {2}0:00:32 left {2}latency –$/,
+    /DEGRADED, recovering {2}=+-+ {2}50\.0 % {2}1 MiB\/s {2}0:00:32 left {2}latency –$/,
   );
 });
 
@@ -38,9 +38,9 @@ test('a narrow header omits the speed, but not the latency or why keys are missi
     { status: { ...RECOVERING, name: 'a-long-name' } },
     { readOnly: true },
   );
-  dashboard.resize(66, 20);
+  dashboard.resize(76, 20);
   expect(textOf(<Header dashboard={dashboard} />)).toMatch(
-    /^ a-long-name {2}RECOVERING {2}=+-+ {2}50\.0 % {2}latency – {3}READ-ONLY$/,
+    /^ a-long-name {2}DEGRADED, recovering {2}=+-+ {2}50\.0 % {2}latency – {3}READ-ONLY$/,
   );
 });
 

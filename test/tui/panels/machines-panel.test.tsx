@@ -53,12 +53,12 @@ test('the map has the marks and claims of each machine, and reads them only whil
   expect(openLog).not.toHaveBeenCalled();
 
   screen.press('C');
-  await screen.until(/^1+\++2+B+b?X+/m, /1 host1 marks +A copies +2 host2 marks +B copies/);
+  await screen.until(/^ +0 1+\++2+B+b?X+/m, /1 host1 marks +A copies +2 host2 marks +B copies/);
   log.readUse.mockResolvedValue([second]);
   engine.status = { ...engine.status, nodes: [HOST2] };
-  await screen.until(/^B+2+B+b?X+/m, /out of sync +2 host2 marks/);
+  await screen.until(/^ +0 B+2+B+b?X+/m, /out of sync +2 host2 marks/);
   log.readUse.mockRejectedValue(new MirrorError('LOG_UNREACHABLE', 'no answer from etcd'));
-  await screen.until(/marks and claims are UNKNOWN/, /regions.*\nX+ *$/m);
+  await screen.until(/marks and claims are UNKNOWN/, /regions.*\n +0 X+ *$/m);
 
   screen.press('C');
   await expect.poll(() => log.close, WAIT_LIMIT).toHaveBeenCalled();
@@ -75,5 +75,5 @@ test('many scattered marks of one machine do not hide those of another', async (
   const screen = new DashboardOnTerminal(Object.assign(engine, { openLog }));
   await screen.until(/Machines/);
   screen.press('C');
-  await screen.until(/^1\.\./m, /^\.*2/m);
+  await screen.until(/^ +0 1\.\./m, /^.{7}\.*2/m);
 });

@@ -97,7 +97,7 @@ test('the key bar shows keys that change the mirror only where they are availabl
   const directory = new ScriptedDirectory([]);
   const keysOf = (...state: Parameters<typeof dashboardIn>) =>
     textOf(<KeyBar dashboard={dashboardIn(...state)} />);
-  expect(keysOf({}, { directory })).toMatch(/^ \? {2}help {2}q {2}quit {2}a {2}actions /);
+  expect(keysOf({}, { directory })).toMatch(/^ \?: help {2}q: quit {2}a: actions /);
   expect(keysOf({}, { directory, readOnly: true })).not.toMatch(/actions|pause/);
 });
 

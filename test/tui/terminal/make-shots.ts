@@ -147,6 +147,24 @@ const AFTER_DAMAGE: Session = {
   shots: [{ name: 'damaged', keys: 'n', wanted: /healed \d[\s\S]*damaged: / }],
 };
 
+const HEALTHY: Session = {
+  args: ['tui', 'vm1'],
+  columns: 120,
+  rows: 40,
+  shots: [{ name: 'healthy', wanted: /dirty 0 .*empty \d+ %.*written lately/ }],
+};
+
+/** A mirror with some data, to which a client writes for a moment after the dashboard has opened. */
+async function showHealthy(target: string): Promise<void> {
+  const uri = `nbd+unix:///vm1?socket=${path.join(RUNTIME_DIRECTORY, 'vm1.nbd')}`;
+  const write = (...ranges: string[]) =>
+    execa('qemu-io', ['-f', 'raw', ...ranges.flatMap((range) => ['-c', `write ${range}`]), uri]);
+  await write('0 150M', '256M 70M', '384M 2M', '512M 110M', '640M 2M', '896M 2M');
+  await execa(MIRRORCTL, ['deactivate', 'vm1']);
+  await execa(MIRRORCTL, ['activate', 'vm1', '--detach']);
+  await runSession(HEALTHY, target, () => write('0 2M', '90M 9M', '320M 28M', '560M 3M'));
+}
+
 /** Damages one leg in some blocks and both in another, and lets a check find them. */
 async function damageAndCheck(name: string): Promise<void> {
   const legOf = (leg: string): string => path.join(LEG_DIRECTORY, `${name}-${leg}.img`);
@@ -164,6 +182,13 @@ async function takePictures(target: string): Promise<void> {
   };
   mkdirSync(target, { recursive: true });
   await runSession(FIRST_MIRROR, target);
+  await create('vm1', '1G');
+  await mirrorctl('activate', 'vm1', '--detach');
+  try {
+    await showHealthy(target);
+  } finally {
+    await mirrorctl('deactivate', 'vm1');
+  }
   await create('m0', '1G', '--region-size', '16k', '--sync');
   await create('db', '512M', '--region-size', '16k', '--nosync');
   await create('home', '64M', '--nosync');
@@ -194,11 +219,16 @@ async function takePictures(target: string): Promise<void> {
   }
 }
 
-async function runSession(session: Session, target: string): Promise<void> {
+async function runSession(
+  session: Session,
+  target: string,
+  whenOpen?: () => Promise<unknown>,
+): Promise<void> {
   const { args, columns, rows, env = {}, shots } = session;
   const screen = new PtyScreen(MIRRORCTL, args, { columns, rows, env });
   try {
     await screen.until(/(clean|one copy) \d|First steps/);
+    await whenOpen?.();
     for (const { name, keys = '', wanted } of shots) {
       screen.send(keys);
       await screen.until(wanted);

@@ -82,8 +82,10 @@ export async function recordCrash(program: string): Promise<string> {
     screen.send('y');
     await screen.until(/enter: close/);
     screen.send('\r');
-    await screen.until(/RECOVERING/, (text) => !text.includes('enter: close'));
-    while (/RECOVERING/.test(await recorder.take('Only those regions are copied.', FRAME_MS))) {
+    await screen.until(/DEGRADED, recovering/, (text) => !text.includes('enter: close'));
+    while (
+      /DEGRADED, recovering/.test(await recorder.take('Only those regions are copied.', FRAME_MS))
+    ) {
       await setTimeout(FRAME_MS);
     }
     await recorder.take('The legs are equal again.', 3000, / OK /, /clean 1,000/);

@@ -1,0 +1,80 @@
+/**
+ * What tells the clean regions of a map apart: a region is empty, holds data, or was written lately.
+ * Writes are known from the map that the dashboard polls anyway, and so only since it was opened.
+ */
+
+import type { RegionRange } from '../../core/region-geometry.ts';
+
+/** Where the regions of a cell differ, the later one gets a mark. */
+export const SHADE = { empty: 0, data: 1, lately: 2, count: 3 } as const;
+
+export const LATELY_SECONDS = 300;
+/** Aging visits every region, so it happens in steps. */
+const AGING_SECONDS = 20;
+const AGING_STEPS = LATELY_SECONDS / AGING_SECONDS;
+
+type Changed = (first: number, count: number) => void;
+
+export class RegionShades {
+  /** How many regions are known to be empty. */
+  emptyCount = 0;
+  /** How many regions that are not empty were written lately. */
+  latelyCount = 0;
+  /** In seconds; 0: never. */
+  lastWriteAt = 0;
+  /** By region: 1 if it is a hole. */
+  readonly #isEmpty: Uint8Array;
+  /** By region: for how many more steps it counts as written lately. */
+  readonly #stepsLeft: Uint8Array;
+  #agedAt = 0;
+
+  constructor(regionCount: number) {
+    this.#isEmpty = new Uint8Array(regionCount);
+    this.#stepsLeft = new Uint8Array(regionCount);
+  }
+
+  of(region: number): number {
+    if (this.#isEmpty[region] === 1) return SHADE.empty;
+    return this.#stepsLeft[region] ? SHADE.lately : SHADE.data;
+  }
+
+  written(region: number, now: number): void {
+    if (this.latelyCount === 0) this.#agedAt = now;
+    if (this.#isEmpty[region] === 1) this.emptyCount -= 1;
+    if (this.#stepsLeft[region] === 0) this.latelyCount += 1;
+    this.#isEmpty[region] = 0;
+    this.#stepsLeft[region] = AGING_STEPS;
+    this.lastWriteAt = now;
+  }
+
+  age(now: number, changed: Changed): void {
+    const steps = Math.floor((now - this.#agedAt) / AGING_SECONDS);
+    if (this.latelyCount === 0 || steps < 1) return;
+    this.#agedAt += steps * AGING_SECONDS;
+    for (let region = 0; region < this.#stepsLeft.length; region += 1) {
+      const left = this.#stepsLeft[region] ?? 0;
+      if (left === 0) continue;
+      this.#stepsLeft[region] = Math.max(0, left - steps);
+      if (left > steps) continue;
+      this.latelyCount -= 1;
+      changed(region, 1);
+    }
+  }
+
+  /** `isStale`: the region was written after the search for `holes` had begun. */
+  setHoles(holes: readonly RegionRange[], isStale: (region: number) => boolean): void {
+    this.#isEmpty.fill(0);
+    this.emptyCount = 0;
+    for (const { first, count } of holes) {
+      const end = Math.min(first + count, this.#isEmpty.length);
+      for (let region = first; region < end; region += 1) {
+        if (isStale(region)) continue;
+        // A discard counts as a write.
+        if (this.#stepsLeft[region] !== 0) this.latelyCount -= 1;
+        this.#stepsLeft[region] = 0;
+        this.#isEmpty[region] = 1;
+        this.emptyCount += 1;
+      }
+    }
+  }
+}
