@@ -7,7 +7,7 @@
  */
 
 import { spawnSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import path from 'node:path';
 import { chainOf, nameOf } from '../../backup/backup-series.ts';
 import type { JobWatcher } from '../../backup/job-watcher.ts';
@@ -253,6 +253,8 @@ interface Mount {
 
 /** The uppermost one. Lines of mountinfo: `36 35 98:0 /root /mnt options - type source options`. */
 function findMount(mountPoint: string): Mount | null {
+  // The mount point itself cannot be examined if its fuse2fs was killed.
+  if (!existsSync(path.dirname(mountPoint))) return null;
   const real = realPlace(mountPoint);
   const fields = (readSysfs('/proc/self/mountinfo') ?? '')
     .split('\n')
