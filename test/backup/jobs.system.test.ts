@@ -139,7 +139,7 @@ test('a reader puts off the removal without an alarm, and a later job makes it u
   for (const backups of [2, 3]) expect(await m.backUp()).toMatchObject({ backups });
   fs.closeSync(reader);
   expect(await m.mirror.status()).toMatchObject({ health: 'ok', backup: { lastFailure: null } });
-  expect(await m.do('events m')).toContain('next job');
+  expect(await m.do('events m')).toContain('later job');
   expect(await m.backUp()).toMatchObject({ backups: 1 });
 });
 
