@@ -120,14 +120,15 @@ function startOfDay(wallMs: number): number {
 
 /** Returns the midnight of that day in UTC. */
 function readDay(text: string, now: Date): number {
-  const today = Date.UTC(now.getFullYear(), now.getMonth(), now.getDate());
+  const local = new Date(now.getTime() - zoneErrorMsAt(now.getTime()));
+  const today = Date.UTC(local.getFullYear(), local.getMonth(), local.getDate());
   const [, last, name = '', date] = /^(last )?(\p{L}{2,})\.?(?: (.+))?$/u.exec(text) ?? [];
   const weekday = findName(WEEKDAYS, name);
   if (date === undefined && name === 'today') return today;
   if (date === undefined && name === 'yesterday') return today - DAY_MS;
   if (weekday < 0) return readDate(text, today);
   if (date === undefined)
-    return today - ((now.getDay() + 7 - weekday) % 7 || (last ? 7 : 0)) * DAY_MS;
+    return today - ((local.getDay() + 7 - weekday) % 7 || (last ? 7 : 0)) * DAY_MS;
   const day = readDate(date, today);
   return new Date(day).getUTCDay() === weekday
     ? day

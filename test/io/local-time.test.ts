@@ -139,4 +139,6 @@ test('where the system has other zone rules than Node.js, a day is that of the s
   expect(read('2027-01-20 12:00:00 -06:00')).toBe(local('2027-01-20T18:00Z'));
   expect(read('2027-01-20 12:00:00 XST')).toBe(local('2027-01-20T18:00Z'));
   expect(read('2027-01-20')).toBe(local('2027-01-21T05:59:59Z'));
+  const justAfterMidnight = new Date('2027-01-21T06:30Z');
+  expect(read('yesterday', justAfterMidnight)).toBe(local('2027-01-21T05:59:59Z'));
 });
