@@ -15,7 +15,7 @@ import { type StatePaths, SYSTEM_PATHS } from '../../state-dir/paths.ts';
 import { findMountsOf } from './attached-use.ts';
 import { attachedPath, devicePath, keepDevice, kernelName, link } from './attacher.ts';
 import { findHolder } from './find-holder.ts';
-import { fuseMountPoint, removeFuseFile } from './fuse-paths.ts';
+import { fuseMountPoint, removeFuseFile, resolveFuseFile } from './fuse-paths.ts';
 import { checkDriver, findKernelDevice } from './kernel-device.ts';
 import { findMountUsers } from './mount-users.ts';
 import { runTool } from './run-units.ts';
@@ -96,7 +96,7 @@ export class FollowedDisk {
     // Another mirror may have the number of the device now.
     if (!this.#isFile && this.#isGone) return;
     // The file is served by this process, which therefore must not wait for it.
-    const words = ['--noheadings', '--output=NAME', '--associated', this.#device];
+    const words = ['--noheadings', '--output=NAME', '--associated', resolveFuseFile(this.#device)];
     const loops = this.#isFile ? (await runTool('losetup', words)).output : null;
     const devices = loops?.split('\n') ?? findMountsOf(this.#device).map(({ device }) => device);
     for (const device of devices) {
