@@ -141,7 +141,7 @@ describe('log dump of a file that is not a log', () => {
       for (const [file, kind] of Object.entries(kinds)) {
         const { out } = await bench.log(verb, file, '--size', '1M', '--region-size', '512k');
         expect(out).toContain(`it looks like ${kind}\n`);
-        expect(out).not.toMatch(/kernel|activation|copies|regions/);
+        expect(out).not.toMatch(/kernel|activation|copies|dirty:/);
       }
     },
   );

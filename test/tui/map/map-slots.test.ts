@@ -50,9 +50,9 @@ test('a slot shows only values of its regions', () => {
       const slots = new MapSlots(layout, regionMap, values, shape);
       slots.update();
       for (let slot = 0; slot < layout.slotCount; slot += 1) {
-        const own = regionMap.appearances.slice(
-          layout.firstRegion(slot),
-          layout.firstRegion(slot + 1),
+        const [first, end] = [layout.firstRegion(slot), layout.firstRegion(slot + 1)];
+        const own = Array.from({ length: end - first }, (_, at) =>
+          values.of(regionMap, first + at),
         );
         const shown = [slots.upper[slot], slots.lower[slot], slots.marks[slot]];
         for (const value of shown) assert.ok(value === NO_MARK || own.includes(value ?? -1));
