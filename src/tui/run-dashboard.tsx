@@ -328,6 +328,8 @@ class TerminalSuspension {
     await this.ink.suspendTerminal(async () => {
       await new Promise((resolve) => this.#output.write('', resolve));
       if (!this.#hasEnded) await program();
+      // ink draws from the cursor on, which another program may have left anywhere in a line.
+      this.#output.write('\r');
       // ink draws as soon as it has the terminal again, which may have another size by now.
       this.#dashboard.layout = this.#dashboard.layOut(this.#output.columns, this.#output.rows);
       this.#dashboard.changed();
