@@ -41,7 +41,7 @@ export function present(
   const { attention, advice } = wordAttention(withInjectedFaults(seen, withDisk(seen, shown)));
   const usual = problem === null ? quietHeadline(seen) : PROBLEM_WORDS[problem].headline;
   const isDiverged = seen.legs[shown.leg ?? -1]?.fault === 'diverged';
-  const step = isDiverged ? STEP_FOR_TWO_VERSIONS : chooseStep(advice, legs, problem);
+  const step = isDiverged ? STEP_FOR_TWO_VERSIONS : chooseStep(advice, legs, problem, shown.step);
   const news = { problem, headline: shown.headline ?? usual, leg: shown.leg, step };
   return { verdict: wordVerdict(news, wordSafety(safety, copies), legs), attention, advice };
 }
@@ -99,7 +99,9 @@ export function chooseStep(
   advice: MirrorStatus['advice'],
   legs: Parameters<typeof firstStep>[1],
   problem: string | null,
+  shortStep?: string,
 ): string {
   const id = PROBLEM_IDS.find((one) => one === problem);
-  return stepToBackup(advice) ?? firstStep(advice, legs) ?? (id ? PROBLEM_WORDS[id].step : '');
+  const usual = shortStep ?? (id ? PROBLEM_WORDS[id].step : '');
+  return stepToBackup(advice) ?? firstStep(advice, legs) ?? usual;
 }

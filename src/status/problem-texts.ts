@@ -420,12 +420,13 @@ export function recoveryAttention(seen: ActiveObservation): ProblemText {
       status: `${outOfSync}; a read-only mirror is not recovered`,
       headline: 'The legs are not in sync',
       action: [step('', ...allowWrites(seen.definition))],
+      step: 'nothing is copied while the mirror is read-only',
     };
   }
   if (seen.engine.recovery.paused) {
     const status = `${outOfSync}; recovery is paused`;
     const action = [step('', command`mirrorctl recovery resume ${name}`)];
-    return { status, action, headline: 'Recovery is paused' };
+    return { status, action, headline: 'Recovery is paused', step: 'resume the recovery' };
   }
   const leaving = legs.findIndex(({ stage }) => stage === 'leaving');
   const replacement =

@@ -75,6 +75,8 @@ export interface News {
 
 /** What a row of status/problem-words.ts says about a mirror. */
 export interface ProblemText extends Attention {
+  /** Replaces the usual step of the problem, for advice that is too long for the verdict. */
+  readonly step?: string;
   /** Replaces the headline of the row. */
   readonly headline?: string | undefined;
   /** The leg that the headline names. */
