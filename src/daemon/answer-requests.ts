@@ -137,8 +137,10 @@ export class RequestHandler {
     if (request.ask !== 'deactivate') return { loss: (await this.#findLoss())?.message ?? null };
     const refusal = request.confirmed ? null : await this.#findLoss();
     if (refusal !== null) throw refusal;
-    const { outOfSync, logClean, badLegs, showedOneLeg = false } = await this.#mirror.stop();
-    return { deactivated: true, outOfSyncRegions: outOfSync, logClean, badLegs, showedOneLeg };
+    const report = await this.#mirror.stop();
+    const { outOfSync, logClean, badLegs, showedOneLeg = false, legsDiffer } = report;
+    const outOfSyncRegions = outOfSync;
+    return { deactivated: true, outOfSyncRegions, logClean, badLegs, showedOneLeg, legsDiffer };
   }
 
   async #askSuccession(request: ControlRequest): Promise<ControlAnswer> {

@@ -41,7 +41,7 @@ export async function deactivate(
     endAlerts(paths, name);
     return null;
   }
-  const { outOfSyncRegions, logClean, badLegs, showedOneLeg } = await askToEnd(
+  const { outOfSyncRegions, logClean, badLegs, showedOneLeg, legsDiffer } = await askToEnd(
     mirror,
     confirmed,
   ).catch(async (error: unknown) => {
@@ -53,7 +53,7 @@ export async function deactivate(
   await waitForRelease(mirror);
   // A daemon that is read-only, or of mirrorctl 0.1, has not done it.
   attempt(() => endAlerts(paths, name));
-  return { outOfSync: outOfSyncRegions, logClean, badLegs, showedOneLeg };
+  return { outOfSync: outOfSyncRegions, logClean, badLegs, showedOneLeg, legsDiffer };
 }
 
 /** What `deactivate` would ask about, in the daemon's own words. Null: nothing. */

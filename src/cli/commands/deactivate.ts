@@ -133,7 +133,7 @@ function formatOutOfSync(regions: number | null): string {
 /** `deactivated; all regions are in sync and clean` */
 export function formatDeactivated(
   mirror: Pick<Mirror, 'paths' | 'name'>,
-  { outOfSync, logClean, badLegs, showedOneLeg }: DeactivationReport,
+  { outOfSync, logClean, badLegs, showedOneLeg, legsDiffer }: DeactivationReport,
 ): string {
   const damage = describeDamage(mirror);
   const notes = [...badLegs, ...damage.notes].map((note) => `; ${printable(note)}`).join('');
@@ -147,6 +147,8 @@ export function formatDeactivated(
     const copied = isKept ? formatRegions(outOfSync) : 'all regions';
     return `deactivated; the next activation copies ${copied}${notes}`;
   }
+  if (legsDiffer && notes === '')
+    return `deactivated; the legs differ; ${actionForDamage(mirror.name, false)}`;
   return `deactivated${notes || '; all regions are in sync and clean'}`;
 }
 

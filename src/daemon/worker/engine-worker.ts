@@ -102,7 +102,8 @@ class EngineWorker {
       handleEvent: (event) => this.#postEvent(event),
       handleStopped: (logClean, outOfSync) => {
         const { online } = findSyncState(this.#table.engine);
-        this.#stopReport = { logClean, outOfSync, online };
+        const legsDiffer = this.#table.engine.state.trust.mismatches.count > 0;
+        this.#stopReport = { logClean, outOfSync, online, ...(legsDiffer && { legsDiffer }) };
         this.#carryOut(this.#lifecycle.report('engineStopped'));
       },
       handleNoSpace: (bytes) => this.#post({ kind: 'noSpace', bytes }),

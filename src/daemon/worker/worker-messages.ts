@@ -180,6 +180,8 @@ export type ToWorker =
   | { readonly kind: 'stop' };
 
 export interface StopReport {
+  /** A check has found a mismatch that is not repaired. */
+  readonly legsDiffer?: boolean | undefined;
   readonly logClean: boolean;
   readonly outOfSync: number;
   /** The other legs may still carry out writes that were given up. */

@@ -97,6 +97,13 @@ describe('with damage in the state file', () => {
   });
 });
 
+test('legs that are known to differ are not called in sync', async () => {
+  const { bench } = await benchWith({ outOfSyncRegions: 0, logClean: true, legsDiffer: true });
+  expect((await bench.run('deactivate', 'home')).out).toBe(
+    'home is deactivated; the legs differ; to see what can be done: mirrorctl status home\n',
+  );
+});
+
 test('the exit code is 1 if the log is not clean', async () => {
   const { bench } = await benchWith({ outOfSyncRegions: 0, logClean: false });
   expect(await bench.run('deactivate', 'home')).toMatchObject({

@@ -228,6 +228,7 @@ const ANSWERS = {
     /** Legs that are not good copies, and why. */
     badLegs: withDefault(listOf(text), []),
     showedOneLeg: optional(flag),
+    legsDiffer: optional(flag),
   }),
 };
 export type ControlAnswer = ValueOf<(typeof ANSWERS)[keyof typeof ANSWERS]>;
