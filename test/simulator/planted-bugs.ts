@@ -534,8 +534,7 @@ const WRITE_OUTLIVES_PROCESS: RecordedRun = {
     { kind: 'write', request: 1, sector: 0, count: 1, fua: false },
     ended('log'),
     { kind: 'crash', luck: { ...NOTHING_LOST, power: false } },
-    ...['open', 'log', 'log', 'session', 'flush leg 0', 'flush leg 1'].map((name) => ended(name)),
-    ended('copy 0'),
+    ...['open', 'log', 'log', 'session', 'survey 0'].map((name) => ended(name)),
     { kind: 'late', operation: 'previous write 1 leg 1 at 0', outcome: 'ok', luck: 0 },
   ],
 };

@@ -40,8 +40,19 @@ const BUGS: readonly Omit<PlantedBug, 'overrides'>[] = [
     name: 'read fails unless one leg has the whole region',
     violations: ['read fails without a reason'],
     seedsMin: 6,
-    createEngine: (options) =>
-      new Engine({ ...options, sectorBytes: options.geometry.regionBytes }),
+    createEngine: (options) => {
+      const engine = new Engine({ ...options, sectorBytes: options.geometry.regionBytes });
+      const step = engine.step.bind(engine);
+      // For this engine, a region is one block.
+      engine.step = (input) => {
+        if (input.kind !== 'surveyEnded') return step(input);
+        const differences = input.survey.differences
+          .slice(0, 1)
+          .map((one) => ({ ...one, block: 0 }));
+        return step({ ...input, survey: { ...input.survey, sums: null, differences } });
+      };
+      return engine;
+    },
   },
   {
     name: 'sector given up without asking every leg',
