@@ -17,6 +17,8 @@ const SETUP = COMMANDS.map(({ name }) => name).filter((name) => name.startsWith(
 const WITHOUT_A_MIRROR = [...SETUP, 'demo', 'completion', 'help'];
 /** It only causes a deactivation and an activation. */
 const WITHOUT_DATA = ['move'];
+/** These mirrors have no file system. The backup is verified as for `backup verify`, and read by qemu. */
+const NEED_FILE_SYSTEM = ['backup mount', 'backup umount'];
 const ODD_BYTES = 2_469_135 * 512;
 /** The one size of the sample lies beyond all limits of 32-bit numbers, and ends within a block. */
 const SIZES = IS_SAMPLE
@@ -29,6 +31,7 @@ test('each command has a step', () => {
     ...STEPS.map(([command]) => command),
     ...WITHOUT_A_MIRROR,
     ...WITHOUT_DATA,
+    ...NEED_FILE_SYSTEM,
   ]);
   expect(covered).toEqual(new Set(COMMANDS.map(({ name }) => name)));
 });

@@ -122,10 +122,15 @@ function callsOnContent(kernel: Kernel) {
     options?.throwIfNoEntry === false && kernel.find(name) === undefined
       ? undefined
       : new Stats(kernel.require(name), options);
-  const writeFile = (target: string | number, content: string | Uint8Array): void => {
-    const fd =
-      typeof target === 'number' ? target : kernel.open(target, O_WRONLY | O_CREAT | O_TRUNC);
+  const writeFile = (
+    target: string | number,
+    content: string | Uint8Array,
+    options?: { flag?: string; flush?: boolean },
+  ): void => {
+    const flags = options?.flag === 'r+' ? O_WRONLY : O_WRONLY | O_CREAT | O_TRUNC;
+    const fd = typeof target === 'number' ? target : kernel.open(target, flags);
     kernel.write(fd, Buffer.from(content), null);
+    if (options?.flush) kernel.flush(fd);
     if (fd !== target) kernel.close(fd);
   };
   const contentOf = ({ bytes, size }: File): Buffer => Buffer.from(bytes.subarray(0, size));
