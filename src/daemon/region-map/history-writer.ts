@@ -13,6 +13,7 @@ import { attempt } from '../../core/errors.ts';
 import { type RegionIndex, regionCount } from '../../core/units.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import type { MirrorEvent } from '../../engine/effect.ts';
+import { isNewLog } from '../../engine/log/disk-format.ts';
 import { RegionBitset } from '../../engine/log/region-bitset.ts';
 import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import { examine, NO_FACTS } from '../../forensics/log/log-excerpt.ts';
@@ -68,7 +69,9 @@ export class HistoryWriter {
     this.#endOnError(() => {
       this.#file = new HistoryFile(request.paths, definition);
     });
-    const found = readBits(plan.area);
+    // The bits with which `create` has made the log say nothing about the legs.
+    const isUnused = plan.area?.logIntent === 'init' && isNewLog(plan.area.bytes);
+    const found = isUnused ? null : readBits(plan.area);
     if (found !== null) this.#append('found', found);
     this.#append('resumed', this.#cleanBits());
     this.#timer = setInterval(() => this.#tick(), RUNNING_EVERY_MS).unref();
