@@ -138,8 +138,13 @@ export class RequestHandler {
     const refusal = request.confirmed ? null : await this.#findLoss();
     if (refusal !== null) throw refusal;
     const report = await this.#mirror.stop();
-    const { outOfSync, logClean, badLegs, showedOneLeg = false, legsDiffer } = report;
-    const outOfSyncRegions = outOfSync;
+    const {
+      outOfSync: outOfSyncRegions,
+      logClean,
+      badLegs,
+      showedOneLeg = false,
+      legsDiffer,
+    } = report;
     return { deactivated: true, outOfSyncRegions, logClean, badLegs, showedOneLeg, legsDiffer };
   }
 

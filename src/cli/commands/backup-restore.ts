@@ -72,38 +72,37 @@ export const command: Command = {
   ],
   exitCodes: EXIT_CODES,
 
-  run: async (environment, input, flags) =>
-    await withDirectory(
-      await findBackups(environment, flags, input.one('DIR')),
-      async (directory) => {
-        directory.load('read');
-        const [word, paths] = [input.one('FILE'), ownPathsFor(environment, flags)];
-        const file = resolveWholeFile(word, environment.cwd, 'a restored backup');
-        const dryRun = flags.has('dry-run');
-        const chosen = chooseBackup(directory, readWishes(flags), environment.now());
-        const [backup, { sizeBytes, note }] = [nameOf(chosen.backup), chosen.backup.image.header];
-        printNotes(environment, chosen.warnings, directory.path);
-        refuseFileOfMirror(paths, file, [directory.path, '--at', backup]);
-        const isDisk = identityAt(file)?.kind === 'block';
-        const { loss, apply } = await (isDisk ? planDisk : planFile)(chosen, file);
-        const job = { name: 'backup-restore', subject: directory.path };
-        const damagedRanges = dryRun ? [] : await watchJob(environment, flags, job, apply);
-        const { sectorBytes } = note;
-        const next = formatNext(file, sectorBytes, isDisk && sizeBytes);
-        const what = `${chosen.title} to ${file}, ${formatBytes(sizeBytes)}`;
-        if (dryRun) foreseeLoss(environment, loss && printable(loss));
-        const lines = dryRun
-          ? [`would restore ${what}`, loss].filter((line) => line !== null)
-          : [`restored ${what}`, next];
-        if (listMirrors(paths).includes(word))
-          lines.push(`the mirror ${word} stays as it is; \`backup rollback\` restores into it`);
-        const document = {
-          ...{ schema: 'mirrorctl.backup-restore/1', backup, at: chosen.madeAt.toISOString() },
-          ...{ file, sizeBytes, sectorBytes, damagedRanges, dryRun },
-        };
-        return report(environment, flags, document, lines);
-      },
-    ),
+  async run(environment, input, flags) {
+    const place = await findBackups(environment, flags, input.one('DIR'));
+    return await withDirectory(place, async (directory) => {
+      directory.load('read');
+      const [word, paths] = [input.one('FILE'), ownPathsFor(environment, flags)];
+      const file = resolveWholeFile(word, environment.cwd, 'a restored backup');
+      const dryRun = flags.has('dry-run');
+      const chosen = chooseBackup(directory, readWishes(flags), environment.now());
+      const [backup, { sizeBytes, note }] = [nameOf(chosen.backup), chosen.backup.image.header];
+      printNotes(environment, chosen.warnings, directory.path);
+      refuseFileOfMirror(paths, file, [directory.path, '--at', backup]);
+      const isDisk = identityAt(file)?.kind === 'block';
+      const { loss, apply } = await (isDisk ? planDisk : planFile)(chosen, file);
+      const job = { name: 'backup-restore', subject: directory.path };
+      const damagedRanges = dryRun ? [] : await watchJob(environment, flags, job, apply);
+      const { sectorBytes } = note;
+      const next = formatNext(file, sectorBytes, isDisk && sizeBytes);
+      const what = `${chosen.title} to ${file}, ${formatBytes(sizeBytes)}`;
+      if (dryRun) foreseeLoss(environment, loss && printable(loss));
+      const lines = dryRun
+        ? [`would restore ${what}`, loss].filter((line) => line !== null)
+        : [`restored ${what}`, next];
+      if (listMirrors(paths).includes(word))
+        lines.push(`the mirror ${word} stays as it is; \`backup rollback\` restores into it`);
+      const document = {
+        ...{ schema: 'mirrorctl.backup-restore/1', backup, at: chosen.madeAt.toISOString() },
+        ...{ file, sizeBytes, sectorBytes, damagedRanges, dryRun },
+      };
+      return report(environment, flags, document, lines);
+    });
+  },
 };
 
 export function report(
