@@ -28,7 +28,7 @@ const HEADER = {
 
 const GEOMETRY = {
   GEOMETRY_UNKNOWN: info('The size of the mirror is unknown. Give `--size` or `--table`.'),
-  LOG_TOO_SMALL: critical('The file or device has no room for the bits of all regions.'),
+  LOG_TOO_SMALL: critical('The file or device is too small for the bits of all regions.'),
   LOG_GEOMETRY_MISMATCH: critical(
     'The region count does not fit the mirror: that was resized, or the log belongs to another one.',
   ),
