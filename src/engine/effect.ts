@@ -167,6 +167,8 @@ export type Effect =
       readonly offset: ByteOffset;
       readonly length: ByteCount;
       readonly uncached: boolean;
+      /** False: the sums of equal blocks are not used, so remote legs need not send them. */
+      readonly needsSums: boolean;
     }
   /** At most one in flight; the range may be written meanwhile. Ends as `holeFound`. */
   | {

@@ -576,12 +576,13 @@ export class EffectRunner implements NbdExport {
   }
 
   #surveyLegs(effect: Extract<Effect, { kind: 'surveyLegs' }>): void {
-    const { region, legs, offset, length, uncached } = effect;
+    const { region, legs, offset, length, uncached, needsSums } = effect;
     const done = (outcome: SurveyOutcome): void => {
       const unreadable = this.#unreadableLegs(outcome.unreadable);
       this.feed({ kind: 'surveyEnded', region, survey: { ...outcome, unreadable } });
     };
-    this.#options.copier.run({ kind: 'survey', job: { legs, offset, length, uncached }, done });
+    const job = { legs, offset, length, uncached, needsSums };
+    this.#options.copier.run({ kind: 'survey', job, done });
   }
 
   #findHole({ legs, offset, length }: Extract<Effect, { kind: 'findHole' }>): void {

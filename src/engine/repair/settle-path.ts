@@ -137,17 +137,21 @@ export class SettlePath {
         if (survey.unreadable.includes(primary) && isInOneUnit(piece, sectorBytes))
           damage.addUnreadable(piece, maskOf(primary));
         const isUnanswered = without(returned, union(read, maskOfLegs(survey.unreadable)));
+        const unread = without(maskOfLegs(surveyed), read);
         if (isUnanswered !== NO_LEGS || legs.primary !== primary) job.done(null);
-        else if (this.#needsFlush(job, piece, survey, without(maskOfLegs(surveyed), read)))
-          job.done(null);
-        else this.#decide(job, piece, survey, read);
+        else if (this.#extendComparison(job, piece, survey, unread))
+          this.#decide(job, piece, survey, read);
+        else job.done(null);
       });
     }
   }
 
-  /** A comparison goes on only if the legs are sound, and differ in no block that a lost cache could change. */
-  #needsFlush(job: Job, piece: ByteRange, survey: LegSurvey, unread: LegMask): boolean {
-    if (job.comparison === null) return false;
+  /**
+   * Adds the differing blocks to the job's comparison, if it has one. Returns false where that needs a
+   * flush: a leg is not sound, or the legs differ in a block that a lost cache could change.
+   */
+  #extendComparison(job: Job, piece: ByteRange, survey: LegSurvey, unread: LegMask): boolean {
+    if (job.comparison === null) return true;
     const state = this.#state;
     const { trust, damage, sectorBytes } = state;
     const mayBeLost = ({ offset }: ByteRange): boolean =>
@@ -157,7 +161,10 @@ export class SettlePath {
     const isDamaged =
       union(unread, damage.doubtedIn(piece)) !== NO_LEGS ||
       (hasCertainSums && !isMatching(state.expectedSums(piece), survey));
-    return isDamaged || differingBlocks(piece, survey, sectorBytes).some(mayBeLost);
+    const differing = differingBlocks(piece, survey, sectorBytes);
+    if (isDamaged || differing.some(mayBeLost)) return false;
+    job.comparison.differing.push(...joinRanges(differing));
+    return true;
   }
 
   #decide(job: Job, range: ByteRange, survey: LegSurvey, read: LegMask): void {
@@ -166,7 +173,6 @@ export class SettlePath {
     const [{ primary }, { region }] = [state.legs, job];
     const legs = intersection(read, union(maskOf(primary), trust.suppliers(region)));
     job.equal = intersection(job.equal, has(legs, primary) ? legs : NO_LEGS);
-    job.comparison?.differing.push(...joinRanges(differingBlocks(range, survey, blockBytes)));
     if (this.#surveys.isNewHole(range, survey)) {
       if (has(legs, primary)) sums?.put(range, null);
       else sums?.forget(range);

@@ -51,7 +51,8 @@ export class Surveys {
       else sums.load(piece, end);
     });
     const range = { offset: byteOffset(piece.offset), length: byteCount(piece.length) };
-    this.#state.emit({ kind: 'surveyLegs', region, legs, ...range, uncached });
+    const needsSums = sums !== null;
+    this.#state.emit({ kind: 'surveyLegs', region, legs, ...range, uncached, needsSums });
   }
 
   ended(region: RegionIndex, survey: LegSurvey): void {

@@ -264,6 +264,8 @@ function differingSectors(contents: readonly Buffer[]): ByteRange | null {
 /** Surveys whole blocks on at least one leg. */
 export interface SurveyJob extends CompareJob {
   readonly uncached: boolean;
+  /** False: a stretch with equal digests is not read, and gets the sums of zeroes. */
+  readonly needsSums: boolean;
 }
 
 /** The result of a survey, in the form of the engine's `LegSurvey`. */
@@ -287,9 +289,7 @@ type Difference = SurveyOutcome['differences'][number];
 export function* surveyLegs(access: CopyAccess, job: SurveyJob): Steps<SurveyOutcome> {
   const { offset, length, uncached } = job;
   const end = offset + length;
-  const isHole = (start: number, stop: number): boolean =>
-    job.legs.every((leg) => start + access.holeAt(leg, start) >= stop);
-  if (isHole(offset, end)) return EMPTY_SURVEY;
+  if (sharedHoleBytes(access, job.legs, job) === length) return EMPTY_SURVEY;
   const legs = job.legs.map((leg): ComparedLeg => {
     return { leg, buffer: access.take(access.stretchBytes), error: null, isCached: !uncached };
   });
@@ -299,8 +299,7 @@ export function* surveyLegs(access: CopyAccess, job: SurveyJob): Steps<SurveyOut
     const range = between(start, stretchEnd(access, start, end));
     const first = (start - offset) / SUM_BLOCK_BYTES;
     start = endOf(range);
-    // A leg that has failed may hang.
-    if (legs.every(({ error }) => error === null) && isHole(range.offset, endOf(range))) continue;
+    if (yield* mayPassOver(access, job, legs, range)) continue;
     const contents = yield* readLegs(access, legs, range);
     const [model] = contents;
     if (model === undefined) break;
@@ -310,6 +309,19 @@ export function* surveyLegs(access: CopyAccess, job: SurveyJob): Steps<SurveyOut
   }
   for (const { buffer, error } of legs) release(buffer, [error]);
   return { unreadable: failuresOf(legs), sums, differences };
+}
+
+/** True if a survey has its result for `range` without reading it. */
+function* mayPassOver(
+  access: CopyAccess,
+  job: SurveyJob,
+  legs: readonly ComparedLeg[],
+  range: ByteRange,
+): Steps<boolean> {
+  // A leg that has failed may hang.
+  const areReadable = legs.every(({ error }) => error === null);
+  if (areReadable && sharedHoleBytes(access, job.legs, range) === range.length) return true;
+  return !job.needsSums && (yield* haveEqualDigests(access, readable(legs), range));
 }
 
 /** `contents`: of `legs`, from the block `first` on. */

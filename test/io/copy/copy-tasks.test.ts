@@ -136,7 +136,7 @@ test('a survey continues with one leg, and reports only the failures of its own 
   const failures = [0, 1, 2].map((leg) => {
     return { leg: legIndex(leg), error: { code: 'EIO', message: '' } };
   });
-  const job = { ...JOB, legs: [legIndex(0), legIndex(1)], uncached: false };
+  const job = { ...JOB, legs: [legIndex(0), legIndex(1)], uncached: false, needsSums: true };
   const done = vi.fn();
   const rest = withoutLegs({ kind: 'survey', job, done }, failures.slice(1));
   expect(rest?.job).toEqual({ ...job, legs: [0] });
