@@ -14,7 +14,8 @@ import { MIB, MIRRORCTL, makeFile } from './scratch-mirror.ts';
 import { ServedLeg } from './served-leg.ts';
 
 const test = testUnless(noEtcd ?? missing('etcdctl'));
-const QUOTA_BYTES = 8 * MIB;
+/** The database grows by up to 1 MiB at a time, and must not leap from the warning to the quota. */
+const QUOTA_BYTES = 20 * MIB;
 const QUOTA = ['--quota-backend-bytes', String(QUOTA_BYTES)];
 const etcd = noEtcd === null ? await EtcdCluster.start(1, ['--bcrypt-cost', '4', ...QUOTA]) : null;
 const BLOCK = Buffer.alloc(4096, 0x11);
