@@ -83,6 +83,7 @@ execute() {
 step() {
   execute "$@" && count 1 0 && return
   fail "$2: see $(file_of "$2").log"
+  tail -n 12 "$(file_of "$2").log" | sed 's/^/        /' >>$FAILURES
   return 1
 }
 
