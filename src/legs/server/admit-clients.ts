@@ -74,8 +74,8 @@ export class LegExports implements ExportSet {
   guard: OwnerGuard | null = null;
   /** Why no further client may use that export now; null: they may. */
   obstacle: (wanted: 'data' | 'label') => ExportRefusal | null = () => null;
-  /** By owner: what to call when that mirror learns of the shutdown. Null: none has begun. */
-  #toBeTold: Map<string, () => void> | null = null;
+  /** The attachments that the shutdown has closed, and what to call when their mirror learns of it. */
+  #toBeTold: Map<Attachment, () => void> | null = null;
 
   /** Without a guard, `changeOwner` is called before a mirror uses the data, or another client writes. */
   constructor(data: LegData, labels: NbdExport, changeOwner: (owner: string) => void) {
@@ -107,7 +107,7 @@ export class LegExports implements ExportSet {
   connect(name: string, client: ExportClient): NbdExport | 'later' | ExportRefusal {
     if (name === this.#labels.exportName) return this.obstacle('label') ?? this.#labels;
     const asked = attachmentFor(name, client.peer);
-    this.#toBeTold?.get(asked.owner)?.();
+    this.#noteTold(asked);
     const obstacle = this.#toBeTold === null ? this.obstacle('data') : SHUTTING_DOWN;
     if (obstacle === null && this.#waitsForGuard(asked.owner, client)) return 'later';
     const refusal = obstacle ?? this.#refusalOf(asked);
@@ -142,15 +142,23 @@ export class LegExports implements ExportSet {
    * connected again, and so has learned why. A reply to a request would not reach an idle one.
    */
   async announceShutdown(): Promise<void> {
-    const toBeTold = new Map<string, () => void>();
+    const toBeTold = new Map<Attachment, () => void>();
     this.#toBeTold = toBeTold;
     const mirrors = [...this.#clients].filter(
       ([client, { isMirror }]) => isMirror && client.usesExport,
     );
-    const owners = new Set(mirrors.map(([, { owner }]) => owner));
-    const told = [...owners].map((owner) => new Promise<void>((tell) => toBeTold.set(owner, tell)));
+    const told = mirrors.map(
+      ([, closed]) => new Promise<void>((tell) => toBeTold.set(closed, tell)),
+    );
     for (const client of this.#clients.keys()) client.close();
     await Promise.all(told);
+  }
+
+  /** A further connection of an attachment that was closed does not count: the mirror has abandoned it. */
+  #noteTold(asked: Attachment): void {
+    for (const [closed, tell] of this.#toBeTold ?? []) {
+      if (closed.owner === asked.owner && closed.number < asked.number) tell();
+    }
   }
 
   #own({ owner, number }: Attachment): void {

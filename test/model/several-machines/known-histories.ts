@@ -7,6 +7,7 @@ export const KNOWN_HISTORIES = {
   'the first step for a dead local disk replaces it': `${LOCAL}; die a; load 1; first-step; settle; die b; read 0+48k`,
   'a dead disk in a cluster hardly delays clients': `${ETCD}; die a; load 3; mend`,
   'a server that shuts down hardly delays clients': `${REMOTE}; stop b; load 1; mend`,
+  'a server that shuts down while a mirror opens its connections tells it so': `${REMOTE}; die b; write 0+512; stop b; load 1`,
   'a remote leg gets again what its host has lost': `${REMOTE}; write 0+48k; power-cut host2; boot host2; settle`,
   'data is not at risk while a new daemon connects its legs': `${ETCD}; kill host1; start host1`,
   'a bad sector after a failover is not called lost': `${ETCD}; write 20k+4k; power-cut host1; unreadable b 16k+4k; settle; boot host1; settle; read 0+48k; mend`,
