@@ -60,9 +60,9 @@ export function createCrashImage(crashed: CrashedMirror, luck: CrashLuck): Crash
     storage.eras?.device.cutPower(survives);
   }
   const oracle = crashed.oracle.clone();
-  oracle.crash(luck.power);
   // Depending on the moment of the crash, the state file may not say which leg lost these sectors.
   for (const sector of crashed.lostInFlush) oracle.allowUnreportedLoss(sector);
+  oracle.crash(luck.power);
   lengthenLegs(storage, oracle, crashed.storage.absentLegs);
   // If the state file is an old one, it takes a newer leg to notice that.
   const isPresent = luck.gone === null || storage.isChanged;
