@@ -9,16 +9,10 @@
  */
 
 import { open, readdir, readFile, readlink } from 'node:fs/promises';
-import { namesIn, unescapeOctal } from '../../io/open/device-holders.ts';
+import { type Mount, parseMounts } from '../../io/identity/mount-table.ts';
+import { namesIn } from '../../io/open/device-holders.ts';
 
 const O_PATH = 0o10000000;
-
-interface Mount {
-  readonly id: string;
-  /** Identifies the file system, as 8:1. */
-  readonly number: string;
-  readonly point: string;
-}
 
 /** Also the users of its other mounts and in containers, but never this process or init. */
 export async function findMountUsers(mountPoint: string): Promise<number[]> {
@@ -44,11 +38,7 @@ function readProc(file: string): Promise<string> {
 }
 
 async function readMounts(pid: number | 'self'): Promise<Mount[]> {
-  const lines = (await readProc(`${pid}/mountinfo`)).split('\n');
-  return lines.map((line) => {
-    const [id = '', , number = '', , point = ''] = line.split(' ');
-    return { id, number, point: unescapeOctal(point) };
-  });
+  return parseMounts(await readProc(`${pid}/mountinfo`));
 }
 
 async function isOn(mounts: readonly Mount[], pid: number, fd: number | string): Promise<boolean> {

@@ -15,12 +15,14 @@
  * leg has no label, its stamp is `SCOPE#START VALUE`, with a digest of its first bytes, or
  * `empty` for zeroes. The scope is `-` for a part of a disk, whose writes are not counted.
  */
+
 import { createHash } from 'node:crypto';
 import type { BigIntStats } from 'node:fs';
 import fs from 'node:fs';
 import type { DeviceExtent } from '../../core/byte-ranges.ts';
 import { pageAlignedBuffer, preadSync } from '../syscalls/file-calls.ts';
 import { backingFileOf, deviceNumber, readBootId, readSysfs, statOf } from './device-identity.ts';
+import { readMounts } from './mount-table.ts';
 
 /** Names in sysfs, below the directory of the device, of numbers that no other disk has. */
 const UNIQUE = ['dm/uuid', 'md/uuid', 'wwid', 'device/wwid', 'serial', 'device/serial'];
@@ -43,10 +45,10 @@ export function fileIdentity({ dev, ino, birthtimeNs }: BigIntStats): string {
 /** File systems that have times of birth, but may give out inode numbers anew at each mount. */
 const RENUMBERING = /^(vfat|msdos|exfat|fuse)/;
 
-/** The type of a mounted file system; empty if it is unknown. See proc_pid_mountinfo(5). */
+/** The type of a mounted file system; empty if it is unknown. */
 function fileSystemType(dev: bigint): string {
-  const line = new RegExp(`^\\d+ \\d+ ${deviceNumber(dev)} .* - (\\S+)`, 'm');
-  return line.exec(readSysfs('/proc/self/mountinfo') ?? '')?.[1] ?? '';
+  const number = deviceNumber(dev);
+  return readMounts().find((mount) => mount.number === number)?.type ?? '';
 }
 
 /** True for a disk without a serial number. */

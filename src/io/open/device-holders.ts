@@ -19,6 +19,7 @@ import {
   statOf,
   storageOfBlockDevice,
 } from '../identity/device-identity.ts';
+import { type Mount, readMounts, unescapeOctal } from '../identity/mount-table.ts';
 import { isBackedBySync } from '../syscalls/loop-backing.ts';
 
 export const THIS_PROCESS = 'this process';
@@ -176,10 +177,8 @@ export function disksHolding({
 /** btrfs gives each subvolume a number of its own, which is not that of a disk. */
 export function findMountedDevice(fd: number): string | null {
   const id = /^mnt_id:\s*(\d+)/m.exec(readSysfs(`/proc/self/fdinfo/${fd}`) ?? '')?.[1];
-  const lines = (readSysfs('/proc/self/mountinfo') ?? '').split('\n');
-  const fields = lines.find((line) => line.startsWith(`${id} `))?.split(' ') ?? [];
-  const source = fields[fields.indexOf('-') + 2];
-  const stat = source?.startsWith('/dev/') ? statOf(unescapeOctal(source)) : null;
+  const source = readMounts().find((mount) => mount.id === id)?.source;
+  const stat = source?.startsWith('/dev/') ? statOf(source) : null;
   return stat?.isBlockDevice() ? deviceNumber(stat.rdev) : null;
 }
 
@@ -198,17 +197,12 @@ export function findMountPoint(device: string): string | null {
   return stat?.isBlockDevice() ? mountPointOf(deviceNumber(stat.rdev)) : null;
 }
 
-/** Lines of mountinfo (proc_pid_mountinfo(5)): `36 35 98:0 /root /mnt opts - type source super`. */
 function mountPointOf(number: string): string | null {
-  for (const line of (readSysfs('/proc/self/mountinfo') ?? '').split('\n')) {
-    const fields = line.split(' ');
-    const source = fields[fields.indexOf('-') + 2];
-    // btrfs reports another device number, so the source is compared, too.
-    if (fields[2] === number || (source?.startsWith('/') && isBlockDevice(source, number))) {
-      return unescapeOctal(fields[4] ?? '');
-    }
-  }
-  return null;
+  // btrfs reports another device number, so the source is compared, too.
+  const isOnDevice = (mount: Mount): boolean =>
+    mount.number === number ||
+    (mount.source.startsWith('/') && isBlockDevice(mount.source, number));
+  return readMounts().find(isOnDevice)?.point ?? null;
 }
 
 function isSwap(number: string): boolean {
@@ -247,10 +241,4 @@ export function namesIn(directory: string): string[] {
     // Expected for other users' processes, and for processes that have just ended.
     return [];
   }
-}
-
-export function unescapeOctal(text: string): string {
-  return text.replaceAll(/\\([0-7]{3})/g, (_, digits) =>
-    String.fromCharCode(Number.parseInt(digits, 8)),
-  );
 }

@@ -20,7 +20,7 @@ import { MirrorError } from '../../core/errors.ts';
 import type { DeviceContent } from '../../io/identity/device-content.ts';
 import { describeContent, pathWithSbin, readContent } from '../../io/identity/device-content.ts';
 import { readSysfs, statOf } from '../../io/identity/device-identity.ts';
-import { unescapeOctal } from '../../io/open/device-holders.ts';
+import { readMounts } from '../../io/identity/mount-table.ts';
 import {
   createMountPoint,
   findMissingDirectories,
@@ -245,23 +245,19 @@ function damaged(chosen: ChosenBackup, fault: string): MirrorError {
   ]);
 }
 
-interface Mount {
+interface FoundMount {
   readonly isLoop: boolean;
   /** The name of the image of a backup; null: something else is mounted. */
   readonly image: string | null;
 }
 
-/** The uppermost one. Lines of mountinfo: `36 35 98:0 /root /mnt options - type source options`. */
-function findMount(mountPoint: string): Mount | null {
+/** The uppermost one. */
+function findMount(mountPoint: string): FoundMount | null {
   // The mount point itself cannot be examined if its fuse2fs was killed.
   if (!existsSync(path.dirname(mountPoint))) return null;
   const real = realPlace(mountPoint);
-  const fields = (readSysfs('/proc/self/mountinfo') ?? '')
-    .split('\n')
-    .map((line) => line.split(' ').map(unescapeOctal))
-    .findLast((one) => one[4] === real);
-  if (fields === undefined) return null;
-  const source = fields[fields.indexOf('-') + 2] ?? '';
+  const source = readMounts().findLast(({ point }) => point === real)?.source;
+  if (source === undefined) return null;
   const backing = readSysfs(`/sys/block/${path.basename(source)}/loop/backing_file`);
   return { isLoop: backing !== null, image: IMAGE_PATH.exec(backing ?? source)?.[1] ?? null };
 }
