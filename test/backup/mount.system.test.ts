@@ -65,6 +65,26 @@ for (const [kind, size] of [
   );
 }
 
+const WITH_OTHER_DEVICE = {
+  // mkfs wants a block device as the journal.
+  ext4: `truncate -s 8M a.img other; journal=$(losetup --find --show other)
+    trap 'losetup --detach $journal' EXIT
+    mkfs.ext4 -q -b 4096 -O journal_dev $journal; mkfs.ext4 -q -b 4096 -J device=$journal a.img`,
+  btrfs: 'truncate -s 120M a.img other; mkfs.btrfs -q a.img other',
+};
+
+for (const [kind, script] of Object.entries(WITH_OTHER_DEVICE)) {
+  testUnless(cannotMount ?? missing(`mkfs.${kind}`))(
+    `${kind} with a second device is refused, because a mount would write to that device`,
+    async () => {
+      const m = await backUpImage(script);
+      const { stderr } = await m.run('backup mount backups old');
+      expect(stderr).toMatch(/another device.*which a mount could change/);
+      expect([isReleased(m), fs.existsSync(m.at('old'))]).toEqual([true, false]);
+    },
+  );
+}
+
 testUnless(cannotMount)(
   'jobs keep a mounted backup without an alarm, until a plain umount',
   async () => {

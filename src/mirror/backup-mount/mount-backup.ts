@@ -28,6 +28,7 @@ import {
 } from '../file-system/mount-point.ts';
 import { pickPartition, readPartitions } from '../file-system/partitions.ts';
 import { awaitImageEnd, IMAGE_PATH, withBackupImage } from './backup-image.ts';
+import { isExt, usesOtherDevice } from './other-devices.ts';
 
 export interface MountRequest {
   readonly mountPoint: string;
@@ -75,6 +76,7 @@ export async function mountBackup(
   const file = chosen.directory.pathOf(chosen.backup.file);
   return await withBackupImage(file, env, async (image) => {
     const found = await findFileSystem(chosen, image, request, watcher);
+    refuseOtherDevice(chosen, image, found);
     if (!isRoot()) refuseWithoutRoot(chosen, found);
     if (dryRun) return found;
     try {
@@ -154,8 +156,19 @@ function fileSystemIn(content: DeviceContent | null): string | null {
   return content?.kind === 'known' && content.usage === 'filesystem' ? content.type : null;
 }
 
+function refuseOtherDevice(
+  chosen: ChosenBackup,
+  image: string,
+  { type, offset }: FoundFileSystem,
+): void {
+  if (!usesOtherDevice(image, type, offset)) return;
+  const why = `its ${type} has a part on another device, which a mount could change`;
+  const withoutJournal = step('an image of it can be mounted with -o ro,noload');
+  throw mountFailed(chosen, why, isExt(type) ? [withoutJournal] : []);
+}
+
 function refuseWithoutRoot(chosen: ChosenBackup, { type }: FoundFileSystem): void {
-  if (/^ext[234]$/.test(type)) return;
+  if (isExt(type)) return;
   const message = `backup ${nameOf(chosen.backup)} has ${type}, and without root only ext2, ext3 and ext4 can be mounted`;
   const advice = [step('run this as root'), restoreInstead(chosen)];
   throw new MirrorError('NOT_PERMITTED', message, {}, advice);
