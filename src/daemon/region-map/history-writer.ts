@@ -11,9 +11,8 @@
 
 import { attempt } from '../../core/errors.ts';
 import { type RegionIndex, regionCount } from '../../core/units.ts';
-import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
+import { type ActivationPlan, isUnusedLog } from '../../engine/activation/activation-plan.ts';
 import type { MirrorEvent } from '../../engine/effect.ts';
-import { isNewLog } from '../../engine/log/disk-format.ts';
 import { RegionBitset } from '../../engine/log/region-bitset.ts';
 import { REGION_STATES } from '../../engine/region/region-transitions.ts';
 import { examine, NO_FACTS } from '../../forensics/log/log-excerpt.ts';
@@ -38,6 +37,7 @@ const MOMENTS: Partial<Record<MirrorEvent['event'], HistoryMoment>> = {
 
 interface Activation {
   readonly request: { readonly paths: StatePaths };
+  /** As it was before this activation has recorded that the mirror has run. */
   readonly definition: MirrorDefinition;
   readonly plan: ActivationPlan;
 }
@@ -69,9 +69,7 @@ export class HistoryWriter {
     this.#endOnError(() => {
       this.#file = new HistoryFile(request.paths, definition);
     });
-    // The bits with which `create` has made the log say nothing about the legs.
-    const isUnused = plan.area?.logIntent === 'init' && isNewLog(plan.area.bytes);
-    const found = isUnused ? null : readBits(plan.area);
+    const found = readBits(definition, plan.area);
     if (found !== null) this.#append('found', found);
     this.#append('resumed', this.#cleanBits());
     this.#timer = setInterval(() => this.#tick(), RUNNING_EVERY_MS).unref();
@@ -141,9 +139,9 @@ export class HistoryWriter {
 
 const CLEAN = REGION_STATES.indexOf('clean');
 
-/** The bits of the log before the activation; null for a core log or an invalid one. */
-function readBits(area: ActivationPlan['area']): RegionBitset | null {
-  if (area === null) return null;
+/** The bits of the log before the activation; null for a core log, an unused or an invalid one. */
+function readBits(definition: MirrorDefinition, area: ActivationPlan['area']): RegionBitset | null {
+  if (area === null || isUnusedLog(definition, area.bytes)) return null;
   const log = examine({ ...area, roomBytes: null }, NO_FACTS);
   const isWhole = log.state === 'normal' && log.cleanBits?.regionCount === log.ownRegionCount;
   return isWhole ? log.cleanBits : null;

@@ -36,7 +36,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-function newWriter(area: ActivationPlan['area'] = null): HistoryWriter {
+function newWriter(area: ActivationPlan['area'] = null, definition = HOME): HistoryWriter {
   const plan: ActivationPlan = {
     ...{ geometry: RegionGeometry.of(HOME.sizeBytes, HOME.regionSizeBytes), primary: legIndex(0) },
     ...{ sourcePath: '/data/a.img', session: 4, copyRegions: 0, copyBytes: 0, reason: '' },
@@ -54,9 +54,7 @@ function newWriter(area: ActivationPlan['area'] = null): HistoryWriter {
     ...{ logIntent: null, confirmed: false, dryRun: false },
     io: { backend: 'fs', direct: false, timeoutMs: 1, comparesCopies: false, faults: [] },
   } as const;
-  return new HistoryWriter({ request, definition: HOME, plan }, states, (text) =>
-    warnings.push(text),
-  );
+  return new HistoryWriter({ request, definition, plan }, states, (text) => warnings.push(text));
 }
 
 function areaOf(bytes: Uint8Array): ActivationPlan['area'] {
@@ -69,7 +67,7 @@ const written = () =>
 
 test('the log before the activation and the resumed log are recorded', () => {
   const found = encodeLog(new RegionBitset(regionCount(64)), byteCount(512));
-  newWriter(areaOf(found)).begin();
+  newWriter(areaOf(found), { ...HOME, hasRun: true }).begin();
   expect(written()).toEqual([
     ['found', 0],
     ['resumed', 128],
@@ -77,12 +75,17 @@ test('the log before the activation and the resumed log are recorded', () => {
   expect(readHistory(paths, HOME).records[0]).toMatchObject({ regionCount: 64, session: 4 });
 });
 
+test('the log with which `create` has left a mirror is not recorded', () => {
+  newWriter(areaOf(encodeLog(new RegionBitset(regionCount(128)), byteCount(512)))).begin();
+  expect(written()).toEqual([['resumed', 128]]);
+});
+
 const LARGE = encodeLog(new RegionBitset(regionCount(20_000)), byteCount(512));
 
 test.each([new Uint8Array(1536), new Uint8Array(4), LARGE.subarray(0, 1536)])(
   'an invalid or truncated log before the activation is not recorded (%#)',
   (bytes) => {
-    newWriter(areaOf(bytes)).begin();
+    newWriter(areaOf(bytes), { ...HOME, hasRun: true }).begin();
     expect(written()).toEqual([['resumed', 128]]);
   },
 );
