@@ -99,8 +99,9 @@ function readCalendar(given: string, now: Date, edge: 'first' | 'last'): number 
   const [zone, day] = [ZONE.exec(rest)?.[1], rest.replace(ZONE, '').replace(/ +/g, ' ').trim()];
   const wallMs = readDay(day || 'today', now) + readClock(clock);
   if (edge === 'first') return placeInZone(wallMs, zone);
-  const isAhead = (zone ? placeInZone(wallMs, zone) : wallMs - offsetMsAt(now)) > now.getTime();
-  const daysBack = day === '' && isAhead ? 1 : 0;
+  const isAhead = (): boolean =>
+    (zone ? placeInZone(wallMs, zone) : wallMs - offsetMsAt(now)) > now.getTime();
+  const daysBack = day === '' && isAhead() ? 1 : 0;
   const hasSeconds = clock[3] !== undefined;
   return placeInZone(wallMs - daysBack * DAY_MS, zone) + (hasSeconds ? 0 : 59_000);
 }
@@ -115,45 +116,56 @@ function readClock([, hour, minute = '0', second = '0', fraction = '0', half]: s
 
 function startOfDay(wallMs: number): number {
   const ms = Date.parse(`${formatDay(wallMs)}T00:00`);
-  return ms + zoneErrorMsAt(ms);
+  return ms + askZone(ms).errorMs;
+}
+
+/** Returns the midnight of the local day in UTC. */
+function findToday(now: Date): number {
+  const local = new Date(now.getTime() - askZone(now.getTime()).errorMs);
+  return Date.UTC(local.getFullYear(), local.getMonth(), local.getDate());
 }
 
 /** Returns the midnight of that day in UTC. */
 function readDay(text: string, now: Date): number {
-  const local = new Date(now.getTime() - zoneErrorMsAt(now.getTime()));
-  const today = Date.UTC(local.getFullYear(), local.getMonth(), local.getDate());
   const [, last, name = '', date] = /^(last )?(\p{L}{2,})\.?(?: (.+))?$/u.exec(text) ?? [];
   const weekday = findName(WEEKDAYS, name);
-  if (date === undefined && name === 'today') return today;
-  if (date === undefined && name === 'yesterday') return today - DAY_MS;
-  if (weekday < 0) return readDate(text, today);
-  if (date === undefined)
-    return today - ((local.getDay() + 7 - weekday) % 7 || (last ? 7 : 0)) * DAY_MS;
-  const day = readDate(date, today);
+  if (date === undefined && name === 'today') return findToday(now);
+  if (date === undefined && name === 'yesterday') return findToday(now) - DAY_MS;
+  if (weekday < 0) return readDate(text, now);
+  if (date === undefined) {
+    const today = findToday(now);
+    const daysBack = (new Date(today).getUTCDay() + 7 - weekday) % 7 || (last ? 7 : 0);
+    return today - daysBack * DAY_MS;
+  }
+  const day = readDate(date, now);
   return new Date(day).getUTCDay() === weekday
     ? day
     : refuse(`${formatDay(day)} is another weekday`);
 }
 
 /** Without a year, it is the last such day. A year of two digits is none of the future. */
-function readDate(text: string, today: number): number {
+function readDate(text: string, now: Date): number {
   const [form, ...orders] = DATE_FORMS.find(([one]) => one.test(text)) ?? refuse();
   const [, ...parts] = form.exec(text) ?? [];
-  const thisYear = new Date(today).getUTCFullYear();
+  const hasFullYear = /\d{4}/.test(text);
+  const latest = hasFullYear ? Infinity : findToday(now);
   const readings = orders.flatMap((order) => {
     const [year, name = '', day] = [...'ymd'].map((letter) => parts[order.indexOf(letter)]);
     const month = /\d/.test(name) ? Number(name) - 1 : findName(MONTHS, name);
-    // February 29 can be eight years ago.
-    const recent = Array.from({ length: 9 }, (_, back) => thisYear - back);
-    return (year === undefined ? recent : [Number(year.padStart(4, '20'))])
+    return (year === undefined ? yearsUpTo(latest) : [Number(year.padStart(4, '20'))])
       .map((one) => Date.UTC(one, month, Number(day)))
-      .filter((ms) => new Date(ms).getUTCMonth() === month && (ms <= today || year?.length === 4))
+      .filter((ms) => new Date(ms).getUTCMonth() === month && ms <= latest)
       .slice(0, 1);
   });
   const [day = refuse('there has been no such day'), ...others] = new Set(readings);
   return others.length === 0
     ? day
     : refuse(`it could mean ${[day, ...others].map(formatDay).join(' or ')}`);
+}
+
+/** The latest first. February 29 can be eight years ago. */
+function yearsUpTo(ms: number): number[] {
+  return Array.from({ length: 9 }, (_, back) => new Date(ms).getUTCFullYear() - back);
 }
 
 const findName = (names: string, start: string): number =>
@@ -166,44 +178,54 @@ function placeInZone(wallMs: number, zone: string | undefined): number {
     return wallMs - (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
   const nearby = [wallMs - DAY_MS, wallMs + DAY_MS].map((ms) => wallMs - offsetMsAt(new Date(ms)));
   const local = [...new Set(nearby)].filter((ms) => ms + offsetMsAt(new Date(ms)) === wallMs);
-  if (zone !== undefined) {
-    const ms = local.find((one) => zoneNameAt(one) === zone);
-    const cause = `${zone.toUpperCase()} is not the local zone at that time, and may name several`;
-    if (ms !== undefined) return ms + zoneErrorMsAt(ms);
-    return wallMs - (ZONE_HOURS[zone] ?? refuse(cause)) * 3_600_000;
-  }
+  if (zone !== undefined) return placeInNamedZone(wallMs, zone, local);
   local.forEach(refuseDisputedZone);
   if (local.length < 2) return local[0] ?? refuse('the clocks were set forward over that time');
   const both = local.map((ms) => new Date(ms).toISOString()).join(' or ');
   return refuse(`the clocks were set back, so it could mean ${both}`);
 }
 
+/** `local`: the moments at which the local clock shows `wallMs`. */
+function placeInNamedZone(wallMs: number, zone: string, local: readonly number[]): number {
+  for (const ms of local) {
+    const { name, errorMs } = askZone(ms);
+    if (name === zone) return ms + errorMs;
+  }
+  const cause = `${zone.toUpperCase()} is not the local zone at that time, and may name several`;
+  return wallMs - (ZONE_HOURS[zone] ?? refuse(cause)) * 3_600_000;
+}
+
 /** A clock may be copied from `date`, or from the output of mirrorctl. */
 function refuseDisputedZone(ms: number): void {
-  if (zoneErrorMsAt(ms) === 0) return;
+  const { offset, errorMs } = askZone(ms);
+  if (errorMs === 0) return;
   const cause = 'Node.js and the system have different rules for the local zone';
-  refuse(`${cause}; if the time is that of the system, add ${askDate(ms, '%:z')}`);
+  refuse(`${cause}; if the time is that of the system, add ${offset}`);
 }
 
-/** Intl knows most of these names only in the locale of their country. */
-function zoneNameAt(ms: number): string | undefined {
-  return askDate(ms, '%Z')?.toLowerCase();
+/** The local zone of the system at some moment. */
+interface SystemZone {
+  /** In lower case. Intl knows most of these names only in the locale of their country. */
+  readonly name: string;
+  /** As `+01:00`. */
+  readonly offset: string;
+  /**
+   * By how much the local clock of Node.js is ahead of that of the system. Node.js has its own zone
+   * rules, which no update of tzdata changes. 0 also if `date` does not tell.
+   */
+  readonly errorMs: number;
 }
 
-/**
- * By how much the local clock of Node.js is ahead of that of the system. Node.js has its own zone rules,
- * which no update of tzdata changes. 0 also if `date` does not tell.
- */
-function zoneErrorMsAt(ms: number): number {
-  const [, sign, hours, minutes] = /^([+-])(\d\d):(\d\d)$/.exec(askDate(ms, '%:z') ?? '') ?? [];
-  if (sign === undefined) return 0;
+/** Starts `date`. */
+function askZone(ms: number): SystemZone {
+  const words = ['-d', `@${Math.floor(ms / 1000)}`, '+%Z %:z'];
+  const answer = spawnSync('date', words, { encoding: 'utf8' }).stdout ?? '';
+  const [name = '', offset = ''] = answer.trim().toLowerCase().split(' ');
+  const [, sign, hours, minutes] = /^([+-])(\d\d):(\d\d)$/.exec(offset) ?? [];
+  if (sign === undefined) return { name, offset, errorMs: 0 };
   const systemMinutes = (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes));
-  return Math.trunc(-new Date(ms).getTimezoneOffset() - systemMinutes) * 60_000;
-}
-
-function askDate(ms: number, format: string): string | undefined {
-  const words = ['-d', `@${Math.floor(ms / 1000)}`, `+${format}`];
-  return spawnSync('date', words, { encoding: 'utf8' }).stdout?.trim();
+  const errorMs = Math.trunc(-new Date(ms).getTimezoneOffset() - systemMinutes) * 60_000;
+  return { name, offset, errorMs };
 }
 
 const offsetMsAt = (date: Date): number => -date.getTimezoneOffset() * 60_000;

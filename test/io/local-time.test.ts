@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { formatLocalTime, parseMoment } from '../../src/io/local-time.ts';
 import { checkSetting } from '../../src/schema/settings/setting-rules.ts';
@@ -141,4 +142,21 @@ test('where the system has other zone rules than Node.js, a day is that of the s
   expect(read('2027-01-20')).toBe(local('2027-01-21T05:59:59Z'));
   const justAfterMidnight = new Date('2027-01-21T06:30Z');
   expect(read('yesterday', justAfterMidnight)).toBe(local('2027-01-21T05:59:59Z'));
+});
+
+test.each([
+  ['2027-01-20 12:00:00 +01:00', 0],
+  ['2027-01-20', 1],
+  ['2027-01-20 12:00 MST', 1],
+  ['yesterday', 2],
+])('%s starts `date` once for each moment whose local zone matters', (word, count) => {
+  useZone('America/Phoenix');
+  const directory = scratchDirectory();
+  writeFileSync(`${directory}/calls`, '');
+  const script = `#!/bin/sh\nprintf x >>${directory}/calls\nexec /bin/date "$@"\n`;
+  writeFileSync(`${directory}/date`, script, { mode: 0o755 });
+  vi.stubEnv('PATH', directory);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  read(word);
+  expect(readFileSync(`${directory}/calls`)).toHaveLength(count);
 });
