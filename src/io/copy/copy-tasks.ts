@@ -176,6 +176,6 @@ function copyWithoutLegs(
   if (readError === null && targets.length > 0) {
     return { kind, job: { ...job, targets }, done: ended };
   }
-  ended({ readError, writeErrors: [], bytesCopied: 0, bytesSkippedAsHoles: 0 });
+  ended({ readError, writeErrors: [] });
   return null;
 }

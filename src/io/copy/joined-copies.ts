@@ -77,10 +77,8 @@ function joinJobs(jobs: readonly CopyJob[]): CopyJob {
   return { ...first, length, sums };
 }
 
-/** The first job of a run gets its counts of bytes. */
 function partOf(outcome: CopyOutcome, offset: number, job: CopyJob): CopyOutcome {
-  const part = offset === 0 ? outcome : { ...outcome, bytesCopied: 0, bytesSkippedAsHoles: 0 };
-  if (job.sums === undefined) return part;
+  if (job.sums === undefined) return outcome;
   const first = offset / SUM_BLOCK_BYTES;
-  return { ...part, sums: outcome.sums?.slice(first, first + job.sums.length) };
+  return { ...outcome, sums: outcome.sums?.slice(first, first + job.sums.length) };
 }

@@ -74,10 +74,6 @@ export interface CopyOutcome {
   readonly readError: IoError | null;
   /** One per target, in the order of the job. After an error the target is not written any more. */
   readonly writeErrors: readonly (IoError | null)[];
-  /** The bytes of data in the source, including those that the targets had already. */
-  readonly bytesCopied: number;
-  /** The bytes in holes of the source. The targets have holes there, too. */
-  readonly bytesSkippedAsHoles: number;
   /** The checksums of the data, if the job has sums. They are complete unless the copy has failed. */
   readonly sums?: Int32Array | undefined;
 }
@@ -117,8 +113,6 @@ interface Progress extends CopyErrors {
   /** The holes of the source up to `surveyed`. */
   holes: readonly ByteRange[];
   surveyed: number;
-  bytesCopied: number;
-  bytesSkippedAsHoles: number;
 }
 
 export class LegCopier {
@@ -149,8 +143,6 @@ export class LegCopier {
       readError: null,
       writeErrors: targets.map(() => null),
       sums: job.sums && new Int32Array(job.sums.length),
-      bytesCopied: 0,
-      bytesSkippedAsHoles: 0,
     });
     this.#startPieces();
   }
@@ -186,20 +178,16 @@ export class LegCopier {
     progress.next = endOf(piece);
     if (endOf(piece) < end) this.#waiting.unshift(progress);
     this.#startPieces();
-    const holeBytes = bytesIn(holes);
-    if (holeBytes === piece.length) yield* this.#pieces.copyHole(progress, piece);
+    if (bytesIn(holes) === piece.length) yield* this.#pieces.copyHole(progress, piece);
     else yield* this.#pieces.copyData(progress, piece, holes);
-    if (!canContinue(progress)) return;
-    progress.bytesSkippedAsHoles += holeBytes;
-    progress.bytesCopied += piece.length - holeBytes;
   }
 
   #endPiece(progress: Progress): void {
     this.#inFlight -= 1;
     progress.inFlight -= 1;
     if (progress.inFlight === 0 && progress.next === progress.end) {
-      const { readError, writeErrors, bytesCopied, bytesSkippedAsHoles, sums } = progress;
-      const outcome = { readError, writeErrors, bytesCopied, bytesSkippedAsHoles };
+      const { readError, writeErrors, sums } = progress;
+      const outcome = { readError, writeErrors };
       progress.done(sums === undefined ? outcome : { ...outcome, sums });
     }
     this.#startPieces();

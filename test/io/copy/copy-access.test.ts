@@ -47,9 +47,7 @@ test('data is read and written, and a hole becomes a hole', () => {
   for (const { done } of operations.splice(0)) done(null);
   expect(operations.map(({ operation }) => operation.kind)).toEqual(['write', 'write']);
   for (const { done } of operations.splice(0)) done(null);
-  expect(outcomes).toMatchObject([
-    { readError: null, writeErrors: [null], bytesCopied: 2 * MIB, bytesSkippedAsHoles: MIB },
-  ]);
+  expect(outcomes).toMatchObject([{ readError: null, writeErrors: [null] }]);
   expect(buffersInUse()).toBe(0);
 });
 

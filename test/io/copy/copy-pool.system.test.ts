@@ -87,7 +87,7 @@ describe.each([1, 2])('with %d workers', (workers) => {
       };
       startCopy(pool, jobAt(first), copyNext);
     });
-    expect((await copy(pool, jobAt(first))).bytesCopied).toBe(REGION);
+    expect(await copy(pool, jobAt(first))).toEqual({ readError: null, writeErrors: [null] });
     await pool.close();
   });
 
@@ -95,10 +95,9 @@ describe.each([1, 2])('with %d workers', (workers) => {
     const { legs: copyLegs, files } = legs(3, 4 * MIB);
     const pool = new CopyPool(copyLegs, workers);
     const copies = regionsOf(4 * MIB).map((at) => copy(pool, jobAt(at, REGION, [2, 1])));
-    const done = { readError: null, writeErrors: [null, null], bytesSkippedAsHoles: 0 };
+    const done = { readError: null, writeErrors: [null, null] };
     const outcomes = await Promise.all(copies);
     expect(outcomes).toMatchObject(copies.map(() => done));
-    expect(outcomes.reduce((sum, { bytesCopied }) => sum + bytesCopied, 0)).toBe(4 * MIB);
     await pool.close();
     const [source, ...targets] = files.map((file) => fs.readFileSync(file));
     assert(source !== undefined);
@@ -201,7 +200,6 @@ testUnless(noFreezing)(
     expect((await between).writeErrors).toEqual([null]);
     expect(await toBoth).toMatchObject({
       writeErrors: [{ code: 'ETIMEDOUT' }, null],
-      bytesCopied: REGION,
     });
     expect((await compared).unreadable).toEqual([]);
     await pool.close();
@@ -282,11 +280,11 @@ describe('a program', () => {
 
   test('copies, and exits after the pool is closed', () => {
     const { files, ...ended } = run(
-      `pool.run({ kind: 'copy', job, done: ({ bytesCopied }) => console.log(bytesCopied) });
+      `pool.run({ kind: 'copy', job, done: ({ readError }) => console.log(readError) });
        await pool.close();`,
       MIB,
     );
-    expect(ended).toEqual({ status: 0, stdout: `${MIB}\n`, stderr: '' });
+    expect(ended).toEqual({ status: 0, stdout: 'null\n', stderr: '' });
     expect(fs.readFileSync(files[1] ?? '').every((byte) => byte === 5)).toBe(true);
   });
 

@@ -23,7 +23,7 @@ async function copied(faults: readonly string[], fenced: readonly number[] = [])
       const writeErrors = job.targets.map((leg) =>
         leg === 3 ? { code: 'EROFS', message: '' } : null,
       );
-      setImmediate(done, { readError: null, writeErrors, bytesCopied: 1, bytesSkippedAsHoles: 0 });
+      setImmediate(done, { readError: null, writeErrors });
     },
   };
   const plan = new FaultPlan(
@@ -123,7 +123,7 @@ test('a copy without its source does not use up the faults of its targets', () =
 });
 
 test('a task that ends immediately is reported after `run` has returned', async () => {
-  const outcome = { readError: null, writeErrors: [], bytesCopied: 0, bytesSkippedAsHoles: 0 };
+  const outcome = { readError: null, writeErrors: [] };
   const run = (task: Task) => task.kind === 'copy' && task.done(outcome);
   const done = vi.fn();
   new GuardedCopier({ run }, new FaultPlan([]), () => null).run({ kind: 'copy', job: JOB, done });

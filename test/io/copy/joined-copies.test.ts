@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { runNext } from '../../../src/io/copy/joined-copies.ts';
 
 const REGION = 512 * 1024;
-const COPIED = { readError: null, writeErrors: [null], bytesCopied: 0, bytesSkippedAsHoles: 0 };
+const COPIED = { readError: null, writeErrors: [null] };
 
 /** Copies `regions`. Returns the copies that were made as `first+count`, and the outcome of each region. */
 function copy(regions: number[], { jobOf = () => ({}), outcomeOf = () => ({}) } = {}) {

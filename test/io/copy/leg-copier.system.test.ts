@@ -126,9 +126,7 @@ function testCopies(
       });
       const before = files.map((file) => fs.readFileSync(file));
       const outcome = copy(legs, offset, length, copier);
-      const { bytesCopied, bytesSkippedAsHoles, ...errors } = outcome;
-      assert.deepEqual(errors, withoutErrors(files.length - 1));
-      assert.equal(bytesCopied + bytesSkippedAsHoles, length);
+      assert.deepEqual(outcome, withoutErrors(files.length - 1));
       const [source, ...targets] = before;
       assert(source !== undefined);
       const [from, to] = [start + offset, start + offset + length];
@@ -199,7 +197,7 @@ test('the option compares writes only blocks that differ', () => {
   write(source, 70 * KIB, Buffer.alloc(10, 7));
   const legs = legsOver([source, target]);
   const outcome = copy(legs, 0, 3 * MIB, copierOf(legs, true));
-  expect(outcome).toMatchObject({ ...withoutErrors(1), bytesCopied: 3 * MIB });
+  expect(outcome).toEqual(withoutErrors(1));
   assert.deepEqual(fs.readFileSync(target), fs.readFileSync(source));
   // Zeroes on both legs were not written: the target has no blocks for them.
   expect(fs.statSync(target).blocks * 512).toBeLessThanOrEqual(64 * KIB);
@@ -219,10 +217,7 @@ test('copies unaligned ranges that are larger than a chunk', () => {
   const legs = legsOver(files);
   for (const targets of [legs.slice(0, 2), legs]) {
     const outcome = copy(targets, 777, size - 777);
-    expect(outcome).toMatchObject({
-      ...withoutErrors(targets.length - 1),
-      bytesCopied: size - 777,
-    });
+    expect(outcome).toEqual(withoutErrors(targets.length - 1));
   }
   for (const [index, file] of files.slice(1).entries()) {
     const bytes = fs.readFileSync(file);
@@ -238,21 +233,15 @@ test('holes become holes, and existing holes are not changed', () => {
   const legs = legsOver(files);
   const copier = copierOf(legs);
   // The data first, then the holes behind and before it.
-  const outcomes = [MIB, 2 * MIB, 3 * MIB, 0].map((at) => copy(legs, at, MIB, copier));
-  expect(outcomes.map(({ bytesSkippedAsHoles }) => bytesSkippedAsHoles)).toEqual([
-    0,
-    MIB,
-    MIB,
-    MIB,
-  ]);
-  expect(outcomes.map(({ bytesCopied }) => bytesCopied)).toEqual([MIB, 0, 0, 0]);
+  for (const at of [MIB, 2 * MIB, 3 * MIB, 0])
+    expect(copy(legs, at, MIB, copier)).toEqual(withoutErrors(1));
   for (const { device } of legs) fs.fsyncSync(device.fd);
   const [source = 0, target = 0] = files.map((file) => fs.statSync(file).blocks * 512);
   // File systems also count the blocks of the extent tree, which may differ.
   expect(Math.abs(target - source)).toBeLessThanOrEqual(8 * KIB);
   expect(fs.readFileSync(files[1] ?? '').equals(fs.readFileSync(files[0] ?? ''))).toBe(true);
   const changed = fs.statSync(files[1] ?? '').mtimeMs;
-  expect(copy(legs, 2 * MIB, 2 * MIB).bytesSkippedAsHoles).toBe(2 * MIB);
+  expect(copy(legs, 2 * MIB, 2 * MIB)).toEqual(withoutErrors(1));
   expect(fs.statSync(files[1] ?? '').mtimeMs).toBe(changed);
 });
 
@@ -344,7 +333,6 @@ test('a target that fails is reported, and the others are completed', () => {
   const alone = copy(legs.slice(0, 2), 0, MIB);
   expect(alone.writeErrors[0]?.code).toBe('EBADF');
   expect(alone.readError).toBeNull();
-  expect(alone.bytesCopied).toBeLessThan(MIB);
 });
 
 test('a target on which no hole can be made is reported', () => {
@@ -366,8 +354,6 @@ test('a source that cannot be read is reported, and nothing is written', () => {
         message: `${files[0]}: copying from byte 4096: bad file descriptor`,
       },
       writeErrors: some.slice(1).map(() => null),
-      bytesCopied: 0,
-      bytesSkippedAsHoles: 0,
     });
   }
   expect(fs.readFileSync(files[1] ?? '').every((byte) => byte === 6)).toBe(true);
@@ -380,7 +366,6 @@ test('a source that is too short is an error, not zeroes', () => {
   for (const some of [legs.slice(0, 2), legs]) {
     const outcome = copy(some, 0, 2 * MIB);
     expect(outcome.readError).toMatchObject({ code: 'EOF' });
-    expect(outcome.bytesCopied).toBe(MIB);
     for (const { device } of some.slice(1)) {
       const bytes = fs.readFileSync(device.path);
       expect(bytes.subarray(0, MIB).every((byte) => byte === 5)).toBe(true);
@@ -394,7 +379,7 @@ test('a source that is truncated between two copies is an error', () => {
     const files = Array.from({ length: 1 + targets }, (_, index) => image(2 * MIB, index + 1));
     const legs = legsOver(files);
     const copier = copierOf(legs);
-    expect(copy(legs, 0, MIB, copier)).toMatchObject({ readError: null, bytesCopied: MIB });
+    expect(copy(legs, 0, MIB, copier)).toEqual(withoutErrors(targets));
     fs.truncateSync(files[0] ?? '', MIB + 4096);
     expect(copy(legs, MIB, MIB, copier).readError).toEqual({
       code: 'EOF',
