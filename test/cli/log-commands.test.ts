@@ -122,6 +122,19 @@ describe('log dump of a file that is not a log', () => {
     });
   });
 
+  test('log verify names the kind of a file that is shorter than a header', async () => {
+    fs.writeFileSync(bench.at('note'), 'milk\n');
+    const { out } = await bench.log('verify', 'note');
+    expect(out).toContain('it looks like text\n');
+  });
+
+  test('log diff says so of each such file', async () => {
+    fs.writeFileSync(bench.at('notes'), 'shopping list\n');
+    fs.writeFileSync(bench.at('vm'), Buffer.from('KDMV'.padEnd(4096, '\0')));
+    const { aside } = await bench.log('diff', 'notes', 'vm');
+    expect(aside).toMatch(/^notes is not a dirty log.*text.*\nvm is not a dirty log.*vmdk/);
+  });
+
   test('calls zeroes a log that is not written yet, without a warning', async () => {
     fs.writeFileSync(bench.at('new.log'), Buffer.alloc(1536));
     expect(await bench.log('dump', 'new.log')).toMatchObject({

@@ -17,6 +17,7 @@ import {
   readLogInput,
   readLogOrLive,
 } from '../log/log-input.ts';
+import { warnUnlessLog } from '../log/warn-unless-log.ts';
 import { jsonText, linesText, printPieces } from '../output/print-answer.ts';
 
 export const command: Command = {
@@ -56,6 +57,9 @@ export const command: Command = {
             await readLogOrLive(environment, toWord, flags),
           ]
         : await overTime(environment, flags, fromWord, at, toWord);
+    if (!flags.has('json')) {
+      for (const log of [from, to]) warnUnlessLog(environment, log);
+    }
     const diff = diffLogs(examine(from.excerpt, from.facts), examine(to.excerpt, to.facts));
     const text = flags.has('json') ? jsonText(diff) : linesText(describeDiff(diff));
     await printPieces(environment, text);

@@ -1,10 +1,9 @@
 /** `mirrorctl log dump LOG`: shows the contents of a dirty log or an md bitmap. */
 
 import { EXIT } from '../../core/errors.ts';
-import { printable, quoted } from '../../core/printable.ts';
 import { describeMdBitmap } from '../../forensics/foreign/md-bitmap.ts';
 import { describeDump, type ScannedLog, scanLog } from '../../forensics/log/log-dump.ts';
-import { examine, isUnwritten, likelyKind } from '../../forensics/log/log-excerpt.ts';
+import { examine } from '../../forensics/log/log-excerpt.ts';
 import { explainLog, hexdumpLines } from '../../forensics/log/log-explain.ts';
 import {
   csvLines,
@@ -21,7 +20,6 @@ import { fileFlag } from '../args/common-arguments.ts';
 import { type Flags, usageError } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import { formatTableLine } from '../dm/table-line.ts';
-import type { Environment } from '../environment.ts';
 import { AT_FLAG, readEarlierLog } from '../log/log-at-time.ts';
 import {
   LIVE_FLAG,
@@ -33,6 +31,7 @@ import {
   withOutlook,
 } from '../log/log-input.ts';
 import { pngImage } from '../log/png-image.ts';
+import { warnUnlessLog } from '../log/warn-unless-log.ts';
 import { jsonText, linesText, printPieces } from '../output/print-answer.ts';
 
 /** The text format lists at most this many ranges; --json lists all. */
@@ -136,19 +135,6 @@ export const command: Command = {
     return EXIT.ok;
   },
 };
-
-/** Most formats show only bits, and a file that is not a log has bits, too. */
-function warnUnlessLog(environment: Environment, { excerpt, facts, legOf }: LogInput): void {
-  const { magicOk, path } = examine(excerpt, facts);
-  if (magicOk || isUnwritten(excerpt)) return;
-  const next =
-    legOf === undefined
-      ? `To search it for one: mirrorctl log carve ${quoted(printable(path))}`
-      : `To see the log of that mirror: mirrorctl log dump ${quoted(legOf)}`;
-  environment.printError(
-    `${printable(`${path} is not a dirty log; it looks like ${likelyKind(excerpt)}`)}. ${next}\n`,
-  );
-}
 
 function inFormat(log: LogInput, format: string, columns: number): Output {
   if (log.mdBitmap === null) {

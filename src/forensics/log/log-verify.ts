@@ -105,7 +105,8 @@ function atHeader(log: ExaminedLog, offset: number, length: number) {
 }
 
 function tooShort(log: ExaminedLog): Finding {
-  const message = `the file has ${log.bytes.length} bytes, a log header alone has ${HEADER_BYTES}`;
+  const size = `the file has ${log.bytes.length} bytes, a log header alone has ${HEADER_BYTES}`;
+  const message = `${size}${formatGuess(log)}`;
   const evidence = evidenceAt(log.bytes, 0, HEADER_BYTES);
   return aboutLog('LOG_TRUNCATED', message, { evidence });
 }
@@ -115,12 +116,14 @@ function noMagic(log: ExaminedLog): Finding {
     const message = 'all zeroes: no log has been written here yet';
     return aboutLog('LOG_EMPTY', message, atHeader(log, 0, HEADER_BYTES));
   }
-  const signature = foreignContent(log.bytes);
-  const kind = log.knownAs ?? signature?.what;
-  const guess = kind === undefined ? '' : `; it looks like ${kind}`;
-  const message = `this is not a dirty log${guess}`;
-  const { offset, length } = signature ?? { offset: 0, length: HEADER_BYTES };
+  const message = `this is not a dirty log${formatGuess(log)}`;
+  const { offset, length } = foreignContent(log.bytes) ?? { offset: 0, length: HEADER_BYTES };
   return aboutLog('LOG_MAGIC_MISSING', message, atHeader(log, offset, length));
+}
+
+function formatGuess({ bytes, knownAs }: ExaminedLog): string {
+  const kind = knownAs ?? foreignContent(bytes)?.what;
+  return kind === undefined ? '' : `; it looks like ${kind}`;
 }
 
 function oldVersion(log: ExaminedLog): Finding {
