@@ -7,19 +7,11 @@ import type { LegStatus, MirrorStatus } from '../schema/status/mirror-status.ts'
 import { unknownVerdict } from '../schema/status/verdict.ts';
 import { formatInactive, nameLegState } from '../status/format-activity.ts';
 import type { Meaning } from './ink-colours.ts';
-import { needsAction } from './watch/mirror-watch.ts';
+import { onlyRecovers } from './watch/mirror-watch.ts';
 
 export interface Condition {
   readonly text: string;
   readonly meaning: Meaning;
-}
-
-/**
- * A mirror that only recovers is degraded, but needs nothing from the user: after its creation, or
- * when a leg has returned.
- */
-function onlyRecovers(status: MirrorStatus): boolean {
-  return status.health === 'degraded' && status.activity === 'recovering' && !needsAction(status);
 }
 
 /** `isInactive`: its files say so. A daemon that does not answer may still be active. */

@@ -75,6 +75,7 @@ async function openStory(): Promise<{ screen: PtyScreen; scratch: string }> {
 
 test('on a terminal, demo opens the dashboard, and q ends it with what to try next', async () => {
   const { screen, scratch } = await openStory();
+  expect(await screen.until(/Step \d of 4/, / demo +(DEGRADED|OK)/)).not.toContain('READ-ONLY');
   screen.send('q');
   expect(await screen.exited).toMatchObject({ exitCode: 0 });
   expect(await screen.text()).toMatch(NEXT);
@@ -85,10 +86,17 @@ test('on a terminal, demo opens the dashboard, and q ends it with what to try ne
 if (!IS_SAMPLE) {
   test('on a terminal, demo tells all its steps, and ends by itself with a summary', async () => {
     const { screen, scratch } = await openStory();
+    const steps = new Set<string>();
+    // Only changed cells are sent, so the caption is read from the screen, at the end of each frame.
+    screen.terminal.parser.registerCsiHandler({ prefix: '?', final: 'l' }, () => {
+      const title = screen.terminal.buffer.active.getLine(0)?.translateToString() ?? '';
+      const [, step] = /Step (\d) of 4/.exec(title) ?? [];
+      if (step !== undefined) steps.add(step);
+      return false;
+    });
     expect(await screen.exited).toMatchObject({ exitCode: 0 });
-    const steps = new Set(screen.output.match(/(?<=Step )\d(?= of 4)/g));
-    expect([...steps]).toEqual(['1', '2', '3', '4']);
     const text = await screen.text();
+    expect([...steps].filter((step) => step !== '1')).toEqual(['2', '3', '4']);
     expect(text).toMatch(/read back all [\d,]+ blocks that it wrote\.\nThe two copies are equal/);
     expect(text).toMatch(NEXT);
     expect(existsSync(scratch)).toBe(false);

@@ -142,13 +142,15 @@ function formatClientLatency({ latest }: Snapshot): string {
 }
 
 /** Reasons why the screen does not show everything, or does not accept all keys. */
-function formatMode({ watch, map, settings, eventFilter }: Dashboard): string {
+function formatMode({ watch, map, settings, eventFilter, caption }: Dashboard): string {
+  // In a demonstration, a newcomer would take it for a state of the mirror.
+  const showsReadOnly = settings.readOnly && watch.source.kind === 'live' && caption === null;
   const modes = [
     watch.snapshot.connection === 'failed' ? 'NO ANSWER' : null,
     watch.source.kind === 'live' ? null : watch.source.kind.toUpperCase(),
     watch.isFrozen ? 'FROZEN' : null,
     eventFilter === '' ? null : 'FILTER',
-    settings.readOnly && watch.source.kind === 'live' ? 'READ-ONLY' : null,
+    showsReadOnly ? 'READ-ONLY' : null,
     map.isSlow ? `SLOW ${Math.ceil(map.bytes / 1024)} KiB` : null,
   ].filter((mode) => mode !== null);
   return modes.length === 0 ? '' : ` ${modes.join(', ')} `;

@@ -286,8 +286,7 @@ export class MirrorWatch {
     const { regionMap } = this;
     const { status, connection } = this.snapshot;
     if (regionMap === null || status === null || connection === 'failed') return;
-    const onlyRecovers = status.activity === 'recovering' && !needsAction(status);
-    if (status.health !== 'ok' && !onlyRecovers) return;
+    if (status.health !== 'ok' && !onlyRecovers(status)) return;
     void this.#holes?.update(regionMap, status, this.now, {
       changed: (first, count) => {
         if (regionMap === this.regionMap && !this.#isClosed) this.onMap.changed(first, count);
@@ -414,8 +413,16 @@ function withoutEngine(status: MirrorStatus): MirrorStatus {
 }
 
 /** Returns true for a problem that does not end by itself, as recovery of online legs does. */
-export function needsAction({ health, attention }: MirrorStatus): boolean {
+function needsAction({ health, attention }: MirrorStatus): boolean {
   return health === 'failed' || attention.action !== '';
+}
+
+/**
+ * A mirror that only recovers is degraded, but needs nothing from the user: after its creation, or
+ * when a leg has returned.
+ */
+export function onlyRecovers(status: MirrorStatus): boolean {
+  return status.health === 'degraded' && status.activity === 'recovering' && !needsAction(status);
 }
 
 /** Bit i for leg i; all if no region waits for a leg. */
