@@ -2,7 +2,7 @@
  * Recovery after a crash against a rebuild, both beside a client that writes all over the mirror and
  * never pauses. The legs are on a disk, and not cached.
  */
-import { rmSync } from 'node:fs';
+import { rmSync, truncateSync } from 'node:fs';
 import path from 'node:path';
 import { withRange } from './contenders.ts';
 import { RANDOM_WRITES, runFio } from './fio.ts';
@@ -17,19 +17,27 @@ import {
   stopServer,
   table,
 } from './scratch.ts';
+import { withServers } from './served-mirror.ts';
 
 interface Variant {
   readonly name: string;
   readonly legCount: number;
   /** For `create`. */
   readonly flags: readonly string[];
+  readonly measure: (subject: Subject, flags: readonly string[]) => Promise<Round>;
 }
 
 const VARIANTS: readonly Variant[] = [
-  { name: 'default settings', legCount: 2, flags: [] },
-  { name: 'checksums', legCount: 2, flags: ['--checksums'] },
-  { name: 'three legs', legCount: 3, flags: [] },
-  { name: 'regions of 8 MiB', legCount: 2, flags: ['--region-size', '8M'] },
+  { name: 'default settings', legCount: 2, flags: [], measure: measureRound },
+  { name: 'checksums', legCount: 2, flags: ['--checksums'], measure: measureRound },
+  { name: 'three legs', legCount: 3, flags: [], measure: measureRound },
+  { name: 'regions of 8 MiB', legCount: 2, flags: ['--region-size', '8M'], measure: measureRound },
+  {
+    name: 'log in etcd',
+    legCount: 2,
+    flags: ['--sync', '--source', '0'],
+    measure: measureSharedRound,
+  },
 ];
 const LEG_MIB = 2048;
 /** Long enough to mark all regions. */
@@ -65,11 +73,13 @@ export function benchRecoveryBesideWriter(
     makeLegs(files, LEG_MIB, 0);
     const state = path.join(directory, 'state');
     const rows: string[][] = [];
-    for (const { name, legCount, flags } of VARIANTS.filter(({ name }) => only.test(name))) {
+    for (const { name, legCount, flags, measure } of VARIANTS.filter(({ name }) =>
+      only.test(name),
+    )) {
       for (const { program, suffix } of builds) {
         const subject = { program, state, legs: files.slice(0, legCount) };
         const results: Round[] = [];
-        while (results.length < rounds) results.push(await measureRound(subject, flags));
+        while (results.length < rounds) results.push(await measure(subject, flags));
         rows.push([name + suffix, ...formatCells(results)]);
       }
     }
@@ -97,9 +107,31 @@ function formatCells(results: readonly Round[]): string[] {
   ];
 }
 
-async function measureRound(subject: Subject, flags: readonly string[]): Promise<Round> {
-  const { program, state, legs } = subject;
-  runBuild(program, state, 'create', 'm', ...legs, '--yes', ...flags);
+/** The legs are behind `leg serve`, and three members of etcd have the log. */
+function measureSharedRound(subject: Subject, flags: readonly string[]): Promise<Round> {
+  // The rebuild would pass over what the target has already.
+  truncateSync(subject.legs[1], 0);
+  truncateSync(subject.legs[1], LEG_MIB * 2 ** 20);
+  return withServers(path.dirname(subject.state), async (servers) => {
+    const log = ['--log', await servers.startEtcd(3)];
+    const served = await Promise.all(
+      subject.legs.map((file) =>
+        servers.serve('legs', path.parse(file).name, ['leg', 'serve', file, ...log]),
+      ),
+    );
+    const uris = served.map(({ uri }) => uri);
+    return measureRound(subject, [...flags, ...log], uris);
+  });
+}
+
+/** `places`: how `create` reaches the legs. */
+async function measureRound(
+  subject: Subject,
+  flags: readonly string[],
+  places = subject.legs,
+): Promise<Round> {
+  const { program, state } = subject;
+  runBuild(program, state, 'create', 'm', ...places, '--yes', ...flags);
   const rebuild = await whileActive(subject, 'SIGKILL', async () => {
     const rates = await recoverBesideWriter(state);
     runBuild(program, state, 'wait', 'm', '--until', 'in-sync');
