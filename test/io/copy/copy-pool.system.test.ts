@@ -96,8 +96,7 @@ describe.each([1, 2])('with %d workers', (workers) => {
     const pool = new CopyPool(copyLegs, workers);
     const copies = regionsOf(4 * MIB).map((at) => copy(pool, jobAt(at, REGION, [2, 1])));
     const done = { readError: null, writeErrors: [null, null] };
-    const outcomes = await Promise.all(copies);
-    expect(outcomes).toMatchObject(copies.map(() => done));
+    expect(await Promise.all(copies)).toEqual(copies.map(() => done));
     await pool.close();
     const [source, ...targets] = files.map((file) => fs.readFileSync(file));
     assert(source !== undefined);
@@ -198,9 +197,7 @@ testUnless(noFreezing)(
     expect((await secondHanging).writeErrors[0]?.code).toBe('ETIMEDOUT');
     expect((await requestedByFence)?.writeErrors).toEqual([null]);
     expect((await between).writeErrors).toEqual([null]);
-    expect(await toBoth).toMatchObject({
-      writeErrors: [{ code: 'ETIMEDOUT' }, null],
-    });
+    expect(await toBoth).toMatchObject({ writeErrors: [{ code: 'ETIMEDOUT' }, null] });
     expect((await compared).unreadable).toEqual([]);
     await pool.close();
     expect(bytesAt(copyLegs[1]?.device.path ?? '', REGION, 1)[0]).toBe(REGION % 251);
