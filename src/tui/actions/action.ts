@@ -2,6 +2,7 @@
 
 import { quoted } from '../../core/printable.ts';
 import { formatPlace } from '../../schema/definition.ts';
+import { shortNameOf } from '../../schema/leg-names.ts';
 import { isFit, type LegStatus, type MirrorStatus } from '../../schema/status/mirror-status.ts';
 
 export interface Field {
@@ -116,7 +117,7 @@ export function legWord(leg: LegStatus): string {
   return /\\[nut]/.test(leg.path) ? String(leg.index) : formatPlace(leg);
 }
 
-/** Replaces each index or place of a leg of `status` by what `wordOf` calls that leg. */
+/** Replaces each index, place or short name of a leg of `status` by what `wordOf` calls that leg. */
 export function withLegsAs(
   action: Action,
   status: MirrorStatus | null,
@@ -124,7 +125,10 @@ export function withLegsAs(
 ): Action {
   if (status === null || status.name !== mirrorOf(action)) return action;
   const rename = (value: string): string => {
-    const leg = status.legs.find((one) => [String(one.index), legWord(one)].includes(value));
+    const { legs } = status;
+    const leg =
+      legs.find((one) => [String(one.index), legWord(one)].includes(value)) ??
+      legs.find((one) => shortNameOf(one, legs) === value);
     return leg === undefined ? value : wordOf(leg);
   };
   const fields = action.fields.map((field) =>

@@ -2,8 +2,10 @@
 
 import { expect, test, vi } from 'vitest';
 import { type Advice, command, retry, step } from '../../../src/core/advice.ts';
+import { shortNameOf } from '../../../src/schema/leg-names.ts';
 import { describeAdvice } from '../../../src/schema/status/advice-step.ts';
 import { openAction } from '../../../src/tui/actions/action-flow.ts';
+import { fittingActions } from '../../../src/tui/overlays/menus.ts';
 import { quitChoice } from '../../../src/tui/overlays/quit-questions.ts';
 import { availableCommands } from '../../../src/tui/terminal/key-commands.ts';
 import { pressKey } from '../../../src/tui/terminal/keyboard.ts';
@@ -281,6 +283,14 @@ test('advice that replaces the refused command does not lead back to it', async 
   const advice = [step('', command`mirrorctl leg replace m0 1 c.img`)];
   const { press } = await open({ refusal: 'mirrorctl: no [X]', advice });
   await press('p', /!: leg replace, as advised/);
+});
+
+test('advice that calls a leg by its short name is listed once among the actions', async () => {
+  const legs = new ScriptedEngine(100).status.legs;
+  const name = shortNameOf(legs[1], legs);
+  const { dashboard } = await open({}, [step('', command`mirrorctl leg replace m0 ${name} NEW`)]);
+  const replacements = fittingActions(dashboard).filter((one) => one.command === 'leg replace');
+  expect(replacements.map(({ advice }) => advice !== undefined)).toEqual([true, false]);
 });
 
 test('an error whose hint asks for a field of the form is shown at that field', async () => {
